@@ -73,7 +73,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			waits++
 			continue
 		}
-		if err == nil && (!f.delegatedElsewhere(st) || f.o.Recall == nil || errors.Is(f.o.CutOff(), fault.ReadOnly)) {
+		if err == nil && (!f.delegatedElsewhere(st) || errors.Is(f.o.CutOff(), fault.ReadOnly)) {
 			if f.delegatedElsewhere(st) {
 				until = 0
 			}

@@ -277,7 +277,7 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 func (f *FS) beginCopyBeside(ctx context.Context, c *conflict, st, dir meta.Inode, e meta.Entry) error {
 	rights := c.attrs
 	rights.Ino, rights.Mask = c.of, rights.Mask&meta.SetRights
-	if cluster, ok := f.store.(level.Source); ok && cluster.Level() >= level.Homes && rights.Mask != 0 && !c.rightsSet {
+	if f.store.Level() >= level.Homes && rights.Mask != 0 && !c.rightsSet {
 		// In a numbered commit, they yield to rights that another peer has set.
 		op := meta.Commit{Ino: c.of, TruncGen: st.TruncGen, Attrs: rights, Time: f.now(), Partial: true}
 		if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {

@@ -87,11 +87,7 @@ func (fc *fences) list() []*fence {
 }
 
 func (fc *fences) now() moment {
-	m := moment{time: fc.fs.now()}
-	if fc.fs.o.Applied != nil {
-		m.index = fc.fs.o.Applied()
-	}
-	return m
+	return moment{time: fc.fs.now(), index: fc.fs.o.Applied()}
 }
 
 // confirm records that the session of the locks has lasted beyond m.

@@ -16,7 +16,7 @@ import (
 // inlines reports whether the bytes of a file with this size and layout are stored in its inode. A layout with unit=512
 // turns that off, because users choose this layout to watch which peers get each block.
 func (f *FS) inlines(size int64, w placement.Layout) bool {
-	return size <= extent.InlineMax && w.UnitBlocks != 1 && f.o.Inline != nil && f.o.Inline()
+	return size <= extent.InlineMax && w.UnitBlocks != 1 && f.o.Inline()
 }
 
 // inline carries out the action Place for a file that is small enough to be stored in its inode. It contacts no peer,

@@ -154,7 +154,7 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if here {
 		return held, locked, nil
 	}
-	if err = f.locks.awaitConfirmed(ctx); err == nil && f.o.Barrier != nil && !f.locks.grantsOffline() {
+	if err = f.locks.awaitConfirmed(ctx); err == nil && !f.locks.grantsOffline() {
 		err = f.o.Barrier(ctx)
 	}
 	if err == nil || f.locks.grantsOffline() {

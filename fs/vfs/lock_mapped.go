@@ -27,7 +27,8 @@ func (lk *locker) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival
 		}
 		return err
 	}
-	if err = lk.fs.newest(look); found && lk.fs.o.Barrier != nil && !lk.grantsOffline() {
+	err = lk.fs.newest(look)
+	if found && !lk.grantsOffline() {
 		if err = lk.fs.o.Barrier(ctx); err == nil { // the rival may just have left
 			err = lk.fs.newest(look)
 		}

@@ -124,8 +124,7 @@ func (lk *locker) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lo
 		i := slices.IndexFunc(list, func(b lock.Lock) bool {
 			return b.Owner.ID == lock.Reservation && b.Owner.Session != l.Owner.Session
 		})
-		if i < 0 || lk.fs.o.Recall == nil ||
-			r.recall(ctx, lk.fs, meta.Inode{Ino: ino, DelegatedTo: list[i].Owner.Session}) != nil {
+		if i < 0 || r.recall(ctx, lk.fs, meta.Inode{Ino: ino, DelegatedTo: list[i].Owner.Session}) != nil {
 			return list, err
 		}
 	}

@@ -23,7 +23,7 @@ type Carrier interface {
 
 // carry carries out the action Place without a request to a peer, if the commit can carry the bytes.
 func (f *FS) carry(n *node, a writeback.Place) (p writeback.Placed, ok bool) {
-	if !a.MayLog || f.o.Carrier == nil {
+	if !a.MayLog {
 		return p, false
 	}
 	note := f.note(n.ino, a.Payloads[0], a.Session)

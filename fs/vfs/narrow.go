@@ -30,7 +30,7 @@ const (
 
 // distant reports whether st is such a file. It judges by the middle, because a cache often has only the header.
 func (f *FS) distant(st *meta.Inode) bool {
-	if st.Size < distantBytes || f.o.Distance == nil {
+	if st.Size < distantBytes {
 		return false
 	}
 	var m extent.Map

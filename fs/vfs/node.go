@@ -86,8 +86,7 @@ func (f *FS) lockNode(n *node) writeback.EventContext {
 	n.mu.Lock()
 	at := writeback.EventContext{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1), Applied: applied}
 	if n.file.Recorded() {
-		cluster, ok := f.store.(level.Source)
-		at.Numbered = ok && cluster.Level() >= level.Homes
+		at.Numbered = f.store.Level() >= level.Homes
 	}
 	return at
 }

@@ -19,7 +19,7 @@ func threadOf(ctx context.Context) uint32 {
 
 // removing returns the origin of a name that the caller removes; see origin.Tracker.Removes.
 func (f *FS) removing(ctx context.Context, n origin.Name) (o meta.Origin, done func(error)) {
-	if f.o.Origins == nil || !f.o.Origins() {
+	if !f.o.Origins() {
 		return o, func(error) {}
 	}
 	n.Way = func() []meta.Ino { return f.wayUp(n.Dir) }

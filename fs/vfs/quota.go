@@ -194,14 +194,11 @@ func (c *charges) settleCrowded(ctx context.Context, try int) error {
 
 // byteQuotas returns the quotas that limit the bytes of n.
 func (c *charges) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err error) {
-	var index uint64
 	unlogged := c.unlogged.Load()
-	if c.fs.o.Applied != nil {
-		index = c.fs.o.Applied()
-		known := n.quotas.Load()
-		if known != nil && known.index == index && (known.unlogged == unlogged || len(known.list) == 0) {
-			return known.list, nil
-		}
+	index := c.fs.o.Applied()
+	known := n.quotas.Load()
+	if known != nil && known.index == index && (known.unlogged == unlogged || len(known.list) == 0) {
+		return known.list, nil
 	}
 	var st meta.Inode
 	err = c.fs.awaitNewest(ctx, func(v meta.View) (err error) {
@@ -219,7 +216,7 @@ func (c *charges) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota,
 	if err != nil && !errors.Is(err, fault.NotExist) { // the flush reports a file that is gone
 		return nil, err
 	}
-	known := &knownQuotas{index, unlogged, st.Tree, quotas}
+	known = &knownQuotas{index, unlogged, st.Tree, quotas}
 	n.quotas.Store(known)
 	if st.Nlink > 0 {
 		c.newest.Store(known)

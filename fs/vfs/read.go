@@ -126,7 +126,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 			}
 			return got, nil
 		}
-		if errors.Is(err, fault.Unreachable) && unreachable == nil && f.o.CatchUp != nil && f.o.CatchUp(ctx) == nil {
+		if errors.Is(err, fault.Unreachable) && unreachable == nil && f.o.CatchUp(ctx) == nil {
 			last, unreachable = m, err
 			continue
 		}

@@ -66,7 +66,7 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *versionPiece) ([]by
 	}
 	data := make([]byte, p.end-p.off)
 	err := f.readExtent(ctx, ino, p.extent, p.off, data)
-	if goneForGood(err) && f.o.DiskAway != nil && f.o.DiskAway(p.extent.Location) {
+	if goneForGood(err) && f.o.DiskAway(p.extent.Location) {
 		return nil, fault.New("vfs rescue", fault.Unreachable, "a disk that may have the bytes is away")
 	}
 	if p.lost = goneForGood(err); p.lost {

@@ -30,7 +30,7 @@ func (f *FS) needRoom(ctx context.Context, n *node, off, size int64) error {
 	n.mu.Lock()
 	earlier, refused := n.file.Cost(), n.file.WaitsForRoom()
 	n.mu.Unlock()
-	if f.o.Room == nil || (!refused && !f.shortage.some.Load()) {
+	if !refused && !f.shortage.some.Load() {
 		return nil
 	}
 	w, need := f.layoutOf(n.ino), roomFor(size)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/vfs/loss"
@@ -144,7 +143,7 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 			// Readers check f.merged after their read, and read again if it has changed.
 			f.merged.add(n.ino)
 		}
-		if p, is := t.next.(writeback.Propose); is && f.o.Fragmented != nil {
+		if p, is := t.next.(writeback.Propose); is {
 			fragmented = n.countFragmentsLocked(p.Op.Extents, f.o.FragmentsMax)
 		}
 	}
@@ -194,15 +193,12 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 // some bytes of a block, the block's other bytes are needed, so it also finds the extent that holds each such block.
 func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback.Answer {
 	var l writeback.Looked
-	cluster, ok := f.store.(level.Source)
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		l = writeback.Looked{Index: v.Index()}
 		if l.Inode, err = v.Stat(ino); err != nil {
 			return err
 		}
-		if ok {
-			l.Level = cluster.Level()
-		}
+		l.Level = f.store.Level()
 		if l.Writers, err = f.writersOf(l.Inode); err != nil {
 			return err
 		}

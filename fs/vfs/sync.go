@@ -68,9 +68,6 @@ func (f *FS) checkWhole(ctx context.Context, st meta.Inode) error {
 
 // secureNames is the last step of an fsync. The changes of the file or directory must be in the log.
 func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
-	if f.o.SecureNames == nil {
-		return nil
-	}
 	var st meta.Inode
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Stat(ino)
@@ -121,8 +118,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 			failed = peers
 		}
 	}
-	source, ok := f.store.(level.Source)
-	marksEnds := ok && source.Level() >= level.Programs
+	marksEnds := f.store.Level() >= level.Programs
 	if err == nil && (end != meta.EndFirm || len(peers) > 0 && (!marksEnds || ino.InSnapshot())) {
 		err = f.findExtents(ctx, st, failed)
 	}

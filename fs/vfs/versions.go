@@ -14,7 +14,7 @@ import (
 // that empties a file through a handle with which it has written is reusing a journal or a scratch file. And if the
 // drive has no room for such contents a second time, the save would only have to wait until they are dropped.
 func (f *FS) keepsVersion(n *node, h *handle) bool {
-	if (h != nil && h.wrote.Load()) || f.o.Versions == nil || !f.o.Versions() {
+	if (h != nil && h.wrote.Load()) || !f.o.Versions() {
 		return false
 	}
 	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.o.Now()) {
@@ -31,7 +31,7 @@ func (f *FS) keepsVersion(n *node, h *handle) bool {
 	if err != nil || keep == 0 {
 		return false
 	}
-	return f.o.Room == nil || !f.o.Room.Scarce(st.Layout, roomFor(int64(st.Blocks)*blockstore.Size))
+	return !f.o.Room.Scarce(st.Layout, roomFor(int64(st.Blocks)*blockstore.Size))
 }
 
 // In a new directory a save needs no round trip, so a loop can make thousands in a second. A version of each would

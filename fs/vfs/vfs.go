@@ -55,8 +55,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
-	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -65,17 +64,13 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
 	"dfs/fs/coherence"
-	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
-	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
 	"dfs/fs/vfs/loss"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
-	"dfs/net/latency"
 )
 
 // Store is the metadata. Its level says which ops and fields the cluster understands.
@@ -158,21 +153,6 @@ type Proposer interface {
 	Released(ctx context.Context, index uint64) error
 }
 
-// waitingProposer is the default Proposer. It calls the store's Apply, so it does wait for the release.
-type waitingProposer struct{ meta.Store }
-
-var _ Proposer = waitingProposer{}
-
-func (w waitingProposer) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return w.Apply(ctx, op)
-}
-
-func (w waitingProposer) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
-	return w.Apply(ctx, op)
-}
-
-func (waitingProposer) Released(context.Context, uint64) error { return nil }
-
 // Delegations manages the directories and files that only this mount may change. fs/delegate implements it.
 type Delegations interface {
 	// Delegated reports whether ino is delegated to this mount.
@@ -222,177 +202,13 @@ type Entry struct {
 	AttrUntil  time.Duration
 }
 
-// Options of an FS. The zero value works.
-type Options struct {
-	Session uint64         // this daemon's first session; FS.Renew sets a later one
-	Self    cluster.PeerID // extents with a replica on this peer are not read ahead
-	Log     *slog.Logger
-	Now     func() time.Time     // wall clock of timestamps; default time.Now
-	Boot    func() time.Duration // clock of leases; default CLOCK_BOOTTIME
-
-	DirtyBytes int64 // limit on the buffers of all files; default 64 MiB
-	FileBytes  int64 // limit on the buffer of one file; default half of DirtyBytes
-	AheadBytes int64 // read-ahead cache; default 64 MiB
-	PageBytes  int   // page size of this machine's kernel, a power of two; default os.Getpagesize
-	CloneMin   int64 // a copy of this size or more shares the source's blocks; default 1 MiB
-
-	Idle         time.Duration // a buffer is flushed after this time without writes; default 1 s
-	FlushTimeout time.Duration // time limit of a step of a flush (see FS.do); default 60 s
-	RecallWait   time.Duration // limit on the wait until another mount gives up a file; default FlushTimeout
-
-	Stretch func(time.Duration) time.Duration // lengthens time limits on slow machines and links; may be nil
-
-	// Proposer changes the metadata without waiting for the release. nil: every change waits.
-	Proposer Proposer
-	// Delegations are this mount's delegated directories. nil: only new files are delegated, until their close.
-	Delegations Delegations
-	// Labels knows the files of lost delegations. nil: late bytes of removed files are dropped.
-	Labels Labels
-	// Rescued is called when a copy has the late bytes of a file. partial says that it may lack others. nil: no calls.
-	Rescued func(copy meta.Ino, partial bool)
-	// Dropped is called when accepted bytes of a file are lost. name is one that it once had, or "". nil: no calls.
-	Dropped func(ino meta.Ino, name, why string)
-	// DiskAway reports whether a peer of a location is without one of its disks. nil: none is.
-	DiskAway func(placement.Location) bool
-	// Room lets writes fail on a full drive. nil: only flushes do.
-	Room Room
-	// SetNoWriters logs the promise of FS.PromiseNoWriters, or its end.
-	SetNoWriters func(ctx context.Context, on bool) error
-	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
-	// request.
-	Pusher coherence.Pusher
-	// Distance returns the round trip to a peer, or 0 if it is unknown. nil: all peers are near.
-	Distance func(cluster.PeerID) time.Duration
-	// Cached reports whether Blocks can read a span from a cache on this machine. nil: never.
-	Cached func(blockstore.Span) bool
-	// Journal has the bytes of closed files that are not flushed yet. nil: every close flushes.
-	Journal *journal.Journal
-	// Ledger records the handles for the next daemon, and has those of the last one. nil: they end with this FS.
-	Ledger *ledger.Ledger
-	// Recall asks the mount with the given session to flush ino and to give up its delegation. That mount calls
-	// AnswerRecall. nil: there is no other mount.
-	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
-	// FinishCloses makes that mount call FS.FinishCloses, and waits until the state here has its unlocks. May be nil.
-	FinishCloses func(ctx context.Context, session uint64, ino meta.Ino) error
-	// CutOff returns an error while this peer cannot reach a majority. Requests for changes then fail with that error,
-	// and nothing is flushed in the background. If the error is fault.ReadOnly, reads are still answered, from a state
-	// that may be old. nil: this mount is never cut off.
-	CutOff func() error
-	// CatchUp returns when this peer has every change that was committed before the call. nil: it always has.
-	CatchUp func(ctx context.Context) error
-	// Leaving returns an error while this peer is leaving the cluster. Writes then fail with that error, but earlier
-	// changes are still flushed, and reads continue. (The store refuses changes of names by itself.) nil: this peer
-	// never leaves.
-	Leaving func() error
-	// Fragmented asks for defragmentation. It is called when this mount has committed more than FragmentsMax extents to
-	// the window of 4 MiB at off. It must not block or call the FS. nil: no calls.
-	Fragmented   func(ino meta.Ino, off int64)
-	FragmentsMax int // default 1024
-
-	WithoutTrash func(placement.Layout) placement.Space // is Space with the trash as free; nil: Space
-	// ShownSpace is for Statfs. It also counts files as free that were just deleted, and may take milliseconds. nil:
-	// WithoutTrash.
-	ShownSpace func(context.Context, placement.Layout) placement.Space
-
-	// LayoutSet is called after a program has tried to set the layout of a directory; err is nil if it succeeded. It
-	// must not block. nil: no calls.
-	LayoutSet func(c Caller, ino meta.Ino, text string, err error)
-
-	// Committing is called before a flush proposes op. nil: no calls.
-	Committing func(op meta.Commit)
-
-	// Origins reports whether removals may have a meta.Origin. nil: never.
-	Origins func() bool
-	// Versions reports whether truncations may have meta.KeepOld now. nil: never.
-	Versions func() bool
-	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents. nil: never.
-	Inline func() bool
-	// Carrier lets small synced writes travel in the log. nil: they are stored at peers first, like all others.
-	Carrier Carrier
-	// SecureNames returns when the log up to index is on as many peers as an fsync needs for a layout. nil: a commit is
-	// enough. It needs Applied.
-	SecureNames func(ctx context.Context, index uint64, w placement.Layout) error
-
-	// Past lets the mount regain its locks after an absence. nil: they end with their session.
-	Past Past
-	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
-	Processes Processes
-	// FenceRefused is called at the first refusal of a fence, unless AnnounceFenced has listed p. nil: no calls.
-	FenceRefused func(p origin.Process, locked meta.Ino)
-	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
-	MayReserve func() bool
-	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
-	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
-	// Barrier returns when the newest state has all ops that any mount has seen applied. nil: it always has them.
-	Barrier func(context.Context) error
-	// Applied returns the log index of the newest state. nil: each write reads the quotas of its file again.
-	Applied func() uint64
-
-	// Space returns the space of the drive under a layout. nil: 1 TiB, all free.
-	Space func(placement.Layout) placement.Space
-}
-
-func (o *Options) setDefaults() {
-	set := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	size := func(n *int64, v int64) {
-		if *n == 0 {
-			*n = v
-		}
-	}
-	if o.Space == nil {
-		o.Space = func(placement.Layout) placement.Space {
-			return placement.Space{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 40}
-		}
-	}
-	if o.WithoutTrash == nil {
-		o.WithoutTrash = o.Space
-	}
-	if o.ShownSpace == nil {
-		o.ShownSpace = func(_ context.Context, w placement.Layout) placement.Space { return o.WithoutTrash(w) }
-	}
-	size(&o.DirtyBytes, 64<<20)
-	size(&o.FileBytes, o.DirtyBytes/2)
-	size(&o.AheadBytes, 64<<20)
-	size(&o.CloneMin, 1<<20)
-	set(&o.Idle, time.Second)
-	set(&o.FlushTimeout, time.Minute)
-	set(&o.RecallWait, o.FlushTimeout)
-	if o.Stretch == nil {
-		o.Stretch = latency.Unstretched
-	}
-	if o.PageBytes == 0 {
-		o.PageBytes = os.Getpagesize()
-	}
-	o.FragmentsMax = cmp.Or(o.FragmentsMax, 1024)
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.Now == nil {
-		o.Now = time.Now
-	}
-	if o.Boot == nil {
-		o.Boot = clock.Boot
-	}
-	if o.CutOff == nil {
-		o.CutOff = func() error { return nil }
-	}
-	if o.MayReserve == nil {
-		o.MayReserve = func() bool { return false }
-	}
-	if o.Leaving == nil {
-		o.Leaving = func() error { return nil }
-	}
-}
-
 // FS is the file system of one mount. All methods are safe for concurrent use. A method returns the errors of the ops
 // that it proposes. In addition, fault.Stale means that the inode is gone, and fault.Invalid that the handle is
 // unknown.
 type FS struct {
-	store       meta.Store
+	store       Store
 	proposer    Proposer
-	delegations Delegations // may be nil; see Options.Delegations
+	delegations Delegations // nil in a visit; see Options
 	blocks      Blocks
 	losses      *loss.Book
 	noWriters   noWriters
@@ -432,11 +248,12 @@ type FS struct {
 }
 
 // New returns a file system on metadata m and blocks b. c decides which state of the metadata may answer a request.
-func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
-	o.setDefaults()
-	if o.Proposer == nil {
-		o.Proposer = waitingProposer{m}
+// It panics if o lacks a required part.
+func New(m Store, b Blocks, c Coherence, o Options) *FS {
+	if names := o.missing(); len(names) > 0 {
+		panic("vfs: the options lack " + strings.Join(names, ", "))
 	}
+	o.setDefaults()
 	f := &FS{
 		store: m, proposer: o.Proposer, delegations: o.Delegations, blocks: b, coh: c, o: o,
 		origins: origin.New(time.Now, origin.Describe),

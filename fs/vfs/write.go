@@ -152,10 +152,7 @@ func (f *FS) put(ctx context.Context, h *handle, off int64, p []byte, mapped boo
 // buffer is put without the checks for room.
 func (f *FS) buffer(ctx context.Context, h *handle, off int64, p []byte) error {
 	n := h.n
-	var applied uint64
-	if f.o.Applied != nil {
-		applied = f.o.Applied()
-	}
+	applied := f.o.Applied()
 	return f.change(ctx, h, func(at writeback.EventContext) (done bool) {
 		place := off
 		if off == AtEnd {

@@ -70,8 +70,7 @@ func (f *FS) pathOf(ctx context.Context, ino meta.Ino) ([]byte, error) {
 }
 
 func (f *FS) hasIdentities() bool {
-	cluster, ok := f.store.(level.Source)
-	return ok && cluster.Level() >= level.Programs
+	return f.store.Level() >= level.Programs
 }
 
 // identityOf returns the value of meta.IdentityXattr.
@@ -108,9 +107,7 @@ func (f *FS) Setxattr(ctx context.Context, c Caller, ino meta.Ino, op meta.SetXa
 	if op.Name == Layout {
 		text := strings.TrimSpace(string(op.Value))
 		err := f.setLayout(ctx, c, ino, text)
-		if f.o.LayoutSet != nil {
-			f.o.LayoutSet(c, ino, text, err)
-		}
+		f.o.LayoutSet(c, ino, text, err)
 		return err
 	}
 	op.Ino, op.Time = ino, f.now()

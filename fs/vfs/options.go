@@ -1,0 +1,191 @@
+package vfs
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"slices"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/fs/coherence"
+	"dfs/fs/delegate/journal"
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/trash/origin"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+)
+
+// Options are the parts and settings of an FS. Package drive builds two kinds of FS: that of a mount, and that of a
+// visit, which transfers files without a kernel or a lease. Tests get theirs from package fstest.
+type Options struct {
+	Session uint64         // this daemon's first session; FS.Renew sets a later one
+	Self    cluster.PeerID // extents with a replica on this peer are not read ahead
+
+	// The following parts are required.
+
+	Log *slog.Logger
+	// Stretch lengthens time limits on slow machines and links.
+	Stretch func(time.Duration) time.Duration
+	// Proposer changes the metadata without waiting for the release.
+	Proposer Proposer
+	// Carrier lets small synced writes travel in the log.
+	Carrier Carrier
+	// Applied returns the log index of the newest state.
+	Applied func() uint64
+	// Barrier returns when the newest state has all ops that any mount has seen applied.
+	Barrier func(context.Context) error
+	// CatchUp returns when this peer has every change that was committed before the call.
+	CatchUp func(context.Context) error
+	// SecureNames returns when the log up to index is on as many peers as an fsync needs for a layout.
+	SecureNames func(ctx context.Context, index uint64, w placement.Layout) error
+	// Recall asks the mount with the given session to flush ino and to give up its delegation. That mount calls
+	// AnswerRecall.
+	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
+	// CutOff returns an error while this peer cannot reach a majority. Requests for changes then fail with that error,
+	// and nothing is flushed in the background. If the error is fault.ReadOnly, reads are still answered, from a state
+	// that may be old.
+	CutOff func() error
+	// Leaving returns an error while this peer is leaving the cluster. Writes then fail with that error, but earlier
+	// changes are still flushed, and reads continue. (The store refuses changes of names by itself.)
+	Leaving func() error
+	// Distance returns the round trip to a peer, or 0 if it is unknown.
+	Distance func(cluster.PeerID) time.Duration
+	// DiskAway reports whether a peer of a location is without one of its disks.
+	DiskAway func(placement.Location) bool
+	// Room lets writes fail on a full drive.
+	Room Room
+	// Space returns the space of the drive under a layout.
+	Space func(placement.Layout) placement.Space
+	// WithoutTrash is like Space, but counts the trash as free.
+	WithoutTrash func(placement.Layout) placement.Space
+	// ShownSpace is for Statfs. It also counts files as free that were just deleted, and may take milliseconds.
+	ShownSpace func(context.Context, placement.Layout) placement.Space
+	// Origins reports whether removals may have a meta.Origin.
+	Origins func() bool
+	// Versions reports whether truncations may have meta.KeepOld now.
+	Versions func() bool
+	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents.
+	Inline func() bool
+	// Fragmented asks for defragmentation. It is called when this mount has committed more than FragmentsMax extents to
+	// the window of 4 MiB at off. It must not block or call the FS.
+	Fragmented func(ino meta.Ino, off int64)
+	// LayoutSet is called after a program has tried to set the layout of a directory; err is nil if it succeeded. It
+	// must not block.
+	LayoutSet func(c Caller, ino meta.Ino, text string, err error)
+
+	// The following parts are nil in a visit. A mount has them all, but a Ledger only if it can outlive its daemon.
+
+	// Delegations are this mount's delegated directories. nil: only new files are delegated, until their close.
+	Delegations Delegations
+	// Labels knows the files of lost delegations. nil: late bytes of removed files are dropped.
+	Labels Labels
+	// Journal has the bytes of closed files that are not flushed yet. nil: every close flushes.
+	Journal *journal.Journal
+	// Ledger records the handles for the next daemon, and has those of the last one. nil: they end with this FS.
+	Ledger *ledger.Ledger
+	// Rescued is called when a copy has the late bytes of a file. partial says that it may lack others. nil: no calls.
+	Rescued func(copy meta.Ino, partial bool)
+	// Dropped is called when accepted bytes of a file are lost. name is one that it once had, or "". nil: no calls.
+	Dropped func(ino meta.Ino, name, why string)
+	// SetNoWriters logs the promise of FS.PromiseNoWriters, or its end.
+	SetNoWriters func(ctx context.Context, on bool) error
+	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
+	// request.
+	Pusher coherence.Pusher
+	// Cached reports whether Blocks can read a span from a cache on this machine. nil: never.
+	Cached func(blockstore.Span) bool
+	// FinishCloses makes that mount call FS.FinishCloses, and waits until the state here has its unlocks. May be nil.
+	FinishCloses func(ctx context.Context, session uint64, ino meta.Ino) error
+	// Past lets the mount regain its locks after an absence. nil: they end with their session.
+	Past Past
+	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
+	Processes Processes
+	// FenceRefused is called at the first refusal of a fence, unless AnnounceFenced has listed p. nil: no calls.
+	FenceRefused func(p origin.Process, locked meta.Ino)
+	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
+	MayReserve func() bool
+	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
+	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
+
+	// The following settings are optional.
+
+	Now  func() time.Time     // wall clock of timestamps; default time.Now
+	Boot func() time.Duration // clock of leases; default CLOCK_BOOTTIME
+
+	DirtyBytes int64 // limit on the buffers of all files; default 64 MiB
+	FileBytes  int64 // limit on the buffer of one file; default half of DirtyBytes
+	AheadBytes int64 // read-ahead cache; default 64 MiB
+	PageBytes  int   // page size of this machine's kernel, a power of two; default os.Getpagesize
+	CloneMin   int64 // a copy of this size or more shares the source's blocks; default 1 MiB
+
+	Idle         time.Duration // a buffer is flushed after this time without writes; default 1 s
+	FlushTimeout time.Duration // time limit of a step of a flush (see FS.do); default 60 s
+	RecallWait   time.Duration // limit on the wait until another mount gives up a file; default FlushTimeout
+
+	FragmentsMax int // see Fragmented; default 1024
+
+	// Committing is called before a flush proposes op. nil: no calls.
+	Committing func(op meta.Commit)
+}
+
+// missing returns the names of the required parts that o lacks. Some parts are used only after a rare failure, which
+// would be a bad time to find out.
+func (o *Options) missing() (names []string) {
+	present := map[string]bool{
+		"Log":          o.Log != nil,
+		"Stretch":      o.Stretch != nil,
+		"Proposer":     o.Proposer != nil,
+		"Carrier":      o.Carrier != nil,
+		"Applied":      o.Applied != nil,
+		"Barrier":      o.Barrier != nil,
+		"CatchUp":      o.CatchUp != nil,
+		"SecureNames":  o.SecureNames != nil,
+		"Recall":       o.Recall != nil,
+		"CutOff":       o.CutOff != nil,
+		"Leaving":      o.Leaving != nil,
+		"Distance":     o.Distance != nil,
+		"DiskAway":     o.DiskAway != nil,
+		"Room":         o.Room != nil,
+		"Space":        o.Space != nil,
+		"WithoutTrash": o.WithoutTrash != nil,
+		"ShownSpace":   o.ShownSpace != nil,
+		"Origins":      o.Origins != nil,
+		"Versions":     o.Versions != nil,
+		"Inline":       o.Inline != nil,
+		"Fragmented":   o.Fragmented != nil,
+		"LayoutSet":    o.LayoutSet != nil,
+	}
+	for name, ok := range present {
+		if !ok {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (o *Options) setDefaults() {
+	o.DirtyBytes = cmp.Or(o.DirtyBytes, 64<<20)
+	o.FileBytes = cmp.Or(o.FileBytes, o.DirtyBytes/2)
+	o.AheadBytes = cmp.Or(o.AheadBytes, 64<<20)
+	o.PageBytes = cmp.Or(o.PageBytes, os.Getpagesize())
+	o.CloneMin = cmp.Or(o.CloneMin, 1<<20)
+	o.Idle = cmp.Or(o.Idle, time.Second)
+	o.FlushTimeout = cmp.Or(o.FlushTimeout, time.Minute)
+	o.RecallWait = cmp.Or(o.RecallWait, o.FlushTimeout)
+	o.FragmentsMax = cmp.Or(o.FragmentsMax, 1024)
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Boot == nil {
+		o.Boot = clock.Boot
+	}
+	if o.MayReserve == nil {
+		o.MayReserve = func() bool { return false }
+	}
+}
