@@ -45,7 +45,8 @@
 // not know of.
 //
 // Linux 6.16 can expire all names of a mount without a lock (FUSE_NOTIFY_INC_EPOCH). But it then drops each name at its
-// next use instead of checking it, and getcwd fails for all programs below. So no conflict is resolved that way.
+// next use instead of checking it, and getcwd fails for all programs below. So that is only the last resort for
+// the long names of old files, which cannot be left to time out (marks.go).
 //
 // The reply to an op that failed or changed nothing can reveal earlier changes. For example, EEXIST reveals that a name
 // exists. The caller must not learn of a change while another mount still shows the old state. So such an op is
@@ -63,8 +64,8 @@ package coherence
 import "time"
 
 const (
-	// NameValidity limits the validity of names. A validity is the time for which the kernel may cache an answer. A
-	// conflict waits for it, so it must be well below lease.Budget.
+	// NameValidity limits the validity of all but long names. A validity is the time for which the kernel may cache an
+	// answer. A conflict waits for it, so it must be well below lease.Budget.
 	NameValidity = 250 * time.Millisecond
 	// DeliverySlack is the longest time a reply may need to reach the kernel. A validity begins only when the reply
 	// arrives.

@@ -2,6 +2,7 @@ package coherence
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"dfs/cluster/lease"
@@ -19,6 +20,8 @@ const (
 	// Moved never reaches the kernel. It tells package fs/mount/fuse that another mount has renamed an inode. It never
 	// waits.
 	Moved
+	// Evict drops the long name of a file without the lock of its directory (driver_long.go).
+	Evict
 )
 
 // locks reports whether a notify of this kind needs the kernel's lock of the directory. Such a notify waits for the
@@ -33,6 +36,9 @@ type Notify struct {
 	Ino  meta.Ino // for InvalEntry, the directory
 	Own  bool     // for InvalEntry: this mount has made the change
 	Name string
+
+	child    meta.Ino // for InvalEntry: the file whose long name this may be; 0: none
+	replaces uint64   // for Evict: the ID of the blocked InvalEntry
 }
 
 // Decision says how to answer about one object now.
@@ -66,6 +72,10 @@ type Core struct {
 	dirs        map[meta.Ino]*dir
 	lastID      uint64
 	out         []Notify
+
+	marks       *Marks
+	requested   map[meta.Ino][]meta.Entry // by directory, see Request
+	nameChanges atomic.Uint64
 }
 
 // op is a log entry whose changes are not released yet, or not acknowledged yet.
@@ -108,7 +118,7 @@ type dir struct {
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
 // the mount's own changes.
 func NewCore(session, applied uint64) *Core {
-	m := &Core{session: session, cacheEmpty: true}
+	m := &Core{session: session, cacheEmpty: true, marks: new(Marks), requested: map[meta.Ino][]meta.Entry{}}
 	m.Reset(applied)
 	return m
 }
@@ -221,7 +231,11 @@ func (m *Core) add(o *op, c meta.Change) {
 	if own && (c.Local || c.Batched) {
 		o.shown = append(o.shown, c.Attrs...)
 	}
-	if c.Local && !m.beingAcquired(c.Attrs) {
+	if len(c.Names) > 0 {
+		m.nameChanges.Add(1)
+	}
+	long := m.outdatesLongName(c)
+	if c.Local && !long && !m.beingAcquired(c.Attrs) {
 		if own {
 			m.addLocal(o, c)
 		}
@@ -250,10 +264,14 @@ func (m *Core) add(o *op, c meta.Change) {
 	}
 	for _, n := range c.Names {
 		o.objects = append(o.objects, Entry(n.Dir, n.Name), List(n.Dir))
-		if own && m.dirOf(n.Dir).held > 0 {
+		if own && !long && m.dirOf(n.Dir).held > 0 {
 			continue // this mount made the change, and the kernel learns of it from the reply
 		}
-		m.notify(o, Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name, Own: own})
+		drop := Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name, Own: own}
+		if long {
+			drop.child = n.Child
+		}
+		m.notify(o, drop)
 	}
 	// Two names mean a rename. If it is an exchange, two inodes have moved.
 	if n := c.Names; !own && len(n) == 2 {

@@ -11,6 +11,9 @@ import "dfs/fs/meta"
 //
 // Then it waits until the names time out. This step is skipped if no name of the directory was answered recently, which
 // is the usual case.
+//
+// Long names stay. The kernel asks for the directory's attributes before it uses one, and that recalls the delegation.
+// The holder's changes of these names do cause notifies (outdatesLongName), for which the recall waits.
 
 // names is the object that stands for all names of a directory. It changes when another mount acquires the directory.
 // Only Clean uses it.

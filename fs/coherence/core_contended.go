@@ -57,7 +57,7 @@ func (m *Core) skipUncached() (skipped bool) {
 		}
 	}
 	for _, n := range inOrder(needless) {
-		m.complete(n)
+		m.giveUp(n)
 	}
 	return len(needless) > 0
 }

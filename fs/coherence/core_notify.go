@@ -137,7 +137,7 @@ func (m *Core) Tick(now time.Duration) {
 		d := m.dirOf(n.Ino)
 		d.conflict = true
 		d.closeGate()
-		m.complete(n)
+		m.giveUp(n)
 	}
 }
 

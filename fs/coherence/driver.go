@@ -94,10 +94,12 @@ type Driver struct {
 	reported   lease.Seen // last value passed to Acked; guarded by reporting
 	reportedID uint64     // last value passed to AckedPrepared; guarded by reporting
 
-	leases atomic.Uint64 // number of leases lost; changed under mu
+	leases     atomic.Uint64 // number of leases lost; changed under mu
+	shortening atomic.Bool   // a round of shortenNames runs
 
 	mu           sync.Mutex
 	kernel       Kernel // nil: there is no cache to invalidate
+	pruner       Pruner // the kernel, if it can have long names
 	canExpire    bool   // the kernel can expire all names without a lock
 	guard        Guard  // nil: the mount has no guard process
 	guarded      bool   // the guard was working when Run last checked
@@ -159,6 +161,10 @@ func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if pruner, ok := k.(Pruner); ok {
+		d.pruner = pruner
+		d.core.UseMarks(pruner.UseLongNames(d))
+	}
 	d.kernel, d.canExpire, d.guard, d.guarded = k, canExpire, g, g != nil && g.Working()
 	d.updateGuard()
 }

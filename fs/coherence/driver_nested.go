@@ -11,7 +11,7 @@ import (
 //
 // The names that were cached before may outlast the lease. But the kernel checks the mode of a directory before it uses
 // a name in it. So once the attributes last no longer than the lease, these names are out of reach without a lease. If
-// the lease is lost, the mount takes no new one until they have timed out.
+// the lease is lost, the mount takes no new one until they have timed out, and shortenNames has ended the long ones.
 
 // Nester is a Kernel on whose names other file systems can depend.
 type Nester interface {
@@ -71,13 +71,14 @@ func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
 	})
 }
 
-// awaitsNames reports whether a new lease must wait for names to time out. The mount is not cut off meanwhile.
+// awaitsNames reports whether a new lease must wait for names to time out. The mount is not cut off meanwhile,
+// unless it waits for long names: the requests that fail then may have locked their directories.
 func (d *Driver) awaitsNames() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.o.Now()
 	if now >= d.namesUntil {
-		return false
+		return d.core.marks.Any()
 	}
 	d.lostAt = max(d.lostAt, now)
 	return true

@@ -161,14 +161,14 @@ func (d *Driver) mayRest(now time.Duration) bool {
 	return true
 }
 
-// empty makes the kernel drop all attributes and pages; the names have timed out by now. It stops at the first request,
-// and reports whether it has finished.
+// empty makes the kernel drop all attributes, pages and long names; the other names have timed out by now. It stops at
+// the first request, and reports whether it has finished.
 func (d *Driver) empty(ctx context.Context, k Kernel) (done bool) {
 	for _, ino := range k.Remembered() {
 		d.mu.Lock()
 		used := d.rest.used
 		d.mu.Unlock()
-		if used || ctx.Err() != nil || d.forgetBytes(k, ino) != nil {
+		if used || ctx.Err() != nil || d.forgetBytes(k, ino) != nil || !d.prune(ino) {
 			return false
 		}
 	}

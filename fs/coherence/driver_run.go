@@ -52,6 +52,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.checkGuard()
 			d.revokeLong(&senders)
 			d.dropAgain()
+			d.shortenNames(ctx, &senders)
 			d.watchUse(ctx, &senders)
 			tick.Rest(!worked && d.idle())
 			worked = false
@@ -142,6 +143,8 @@ func (d *Driver) notify(k Kernel, n Notify) error {
 		return k.InvalInode(n.Ino, -1, 0)
 	case InvalBytes:
 		return d.forgetBytes(k, n.Ino)
+	case Evict:
+		return d.evict(k, n)
 	case InvalEntry:
 		if nester, ok := k.(Nester); ok && n.Own {
 			return nester.InvalOwnEntry(n.Ino, n.Name)

@@ -18,7 +18,8 @@ import (
 // are therefore never cached beyond the lease (Gates). For open files, and for files that are mounted somewhere
 // else, the daemon itself drops the attributes just before the lease ends. A frozen daemon cannot do that, so
 // their attributes can then be stale (docs/limits.md). The guard drops the attributes of the open directories that use
-// a cached listing (Listings), so a new listing waits for the daemon.
+// a cached listing (Listings), so a new listing waits for the daemon. It also drops those of marked files, which would
+// last for minutes.
 
 const (
 	// GuardedValidity is how long a kernel may cache the attributes of files under a guard. Up to release 0.4.0 it also
@@ -61,6 +62,12 @@ func GuardDue(now, leaseEnd time.Duration) (expire bool, wait time.Duration) {
 	default:
 		return true, guardRepeat
 	}
+}
+
+// MarksDue reports whether the guard must drop the attributes of the marked files, unless it has done so for this
+// lease. There may be many, so it does that once, when no reply is on its way any more.
+func MarksDue(now, leaseEnd time.Duration) bool {
+	return leaseEnd != 0 && now > leaseEnd+deliveredAfter
 }
 
 // Validity returns how long a kernel may cache an answer about obj that is given now, under a lease that ends at

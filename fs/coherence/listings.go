@@ -22,10 +22,14 @@ import (
 //     reply that ends its listing.
 //
 // A listing from the pages brings no attributes, so `ls -l` would need a look-up for each name that has timed out. That
-// costs far more than a new listing. So an open keeps the pages only while the names that came with them are young.
+// costs far more than a new listing. So an open keeps the pages only while the names that came with them are young,
+// or while all files in them have long names.
 
 // keptFor is that time. The rest of the names' validity is left for the program's calls of stat.
 const keptFor = NameValidity / 2
+
+// keptMax limits the listings that are kept for their long names.
+const keptMax = 1 << 15
 
 // DirState identifies the listing of a directory. Unlike meta.Inode.Changed, it stays the same when a listing updates
 // the access time.
@@ -42,6 +46,7 @@ type Listings struct {
 	open        map[meta.Ino]*Listing
 	now, before map[meta.Ino]filling // begun in the current and in the previous period
 	rotated     time.Duration
+	kept        map[meta.Ino]filling // see Listing.Keep
 }
 
 // filling describes the pages of a directory.
@@ -54,8 +59,9 @@ type filling struct {
 type Listing struct {
 	all     *Listings
 	dir     meta.Ino
-	whole   bool // the kernel may answer from the pages
-	spoiled bool // a notify has come since Claim
+	state   DirState // at Open
+	whole   bool     // the kernel may answer from the pages
+	spoiled bool     // a notify has come since Claim
 }
 
 // Claim returns the Listing for a new handle of dir, or nil if another handle has it. Call it before the directory's
@@ -98,7 +104,12 @@ func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool
 	if !there {
 		f = l.before[h.dir]
 	}
+	if kept, there := l.kept[h.dir]; there {
+		f = kept
+	}
+	h.state = state
 	if h.whole = f.state == state && now < f.until; !h.whole {
+		delete(l.kept, h.dir)
 		l.now[h.dir] = filling{state, min(until, now+keptFor)}
 	}
 	return true, h.whole
@@ -110,6 +121,18 @@ func (h *Listing) End() (drop bool) {
 	defer h.all.mu.Unlock()
 	h.whole = h.whole || !h.spoiled
 	return h.spoiled
+}
+
+// Keep lets opens keep the pages until the given time, before which no name of a file in them times out. It may follow
+// an End that has returned false.
+func (h *Listing) Keep(until time.Duration) {
+	l := h.all
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.kept == nil || len(l.kept) >= keptMax {
+		l.kept = map[meta.Ino]filling{}
+	}
+	l.kept[h.dir] = filling{h.state, until}
 }
 
 // Close lets another handle use the pages.

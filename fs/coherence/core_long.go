@@ -1,0 +1,63 @@
+package coherence
+
+import (
+	"slices"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// UseMarks makes Core keep its marks in a table that the kernel's side shares. Call it before Lengthen.
+func (m *Core) UseMarks(marks *Marks) { m.marks = marks }
+
+// NameChanges returns a number that grows with each change of any name. Unlike the other methods, it may be called
+// concurrently.
+func (m *Core) NameChanges() uint64 { return m.nameChanges.Load() }
+
+// Lengthen marks a file, and reports whether the kernel may get a long name of it. The name must have a short validity.
+// changes is the result of NameChanges from before the name was read.
+//
+// Lengthen refuses if any name has changed since. So each change of a long name finds the mark when Core records it.
+func (m *Core) Lengthen(ino meta.Ino, name meta.Entry, changes uint64, now time.Duration) bool {
+	return changes == m.NameChanges() && m.requested[name.Dir] == nil && m.marks.set(ino, name, now)
+}
+
+// Request notes that the kernel has asked to link, remove or rename a file. The names are in the order of
+// meta.Change.Names. The kernel locks their directories, so each directory has one such request at most.
+func (m *Core) Request(names ...meta.Entry) {
+	for _, name := range names {
+		m.requested[name.Dir] = names
+	}
+}
+
+// Replied undoes Request. It counts as a change, because under a delegation the log has the change only later.
+func (m *Core) Replied(names ...meta.Entry) {
+	m.nameChanges.Add(1)
+	for _, name := range names {
+		delete(m.requested, name.Dir)
+	}
+}
+
+// outdatesLongName reports whether the kernel may keep a wrong long name unless it is notified of c. That also holds
+// for a change of this mount that has not come through the kernel, such as a restore.
+func (m *Core) outdatesLongName(c meta.Change) bool {
+	if !slices.ContainsFunc(c.Names, func(n meta.Name) bool { return m.marks.Has(n.Child) }) {
+		return false
+	}
+	requested := slices.EqualFunc(c.Names, m.requested[c.Names[0].Dir], func(n meta.Name, e meta.Entry) bool {
+		return n.Dir == e.Dir && n.Name == e.Name
+	})
+	return c.Session != m.session || !(c.Batched || requested)
+}
+
+// giveUp stops waiting for a blocked notify, because the short names of its directory have timed out. If the name may
+// be a long one, the change waits for an Evict instead.
+func (m *Core) giveUp(n *notify) {
+	if m.marks.Has(n.child) {
+		m.notify(n.op, Notify{Kind: Evict, Ino: n.child, replaces: n.ID})
+	}
+	m.complete(n)
+}
+
+// Blocked reports whether the notify that an Evict replaces has still not returned. Otherwise the name is gone.
+func (m *Core) Blocked(evict Notify) bool { return m.waiting[evict.replaces] != nil }

@@ -1,0 +1,157 @@
+package coherence
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// Pruner is a Kernel that can have long names. Attach calls UseLongNames.
+type Pruner interface {
+	// UseLongNames returns the table of marks, to which the Pruner reports renames and forgotten files.
+	UseLongNames(LongNames) *Marks
+	// Prune drops the names of a file that no program uses. It locks no directory. Only Marks.Forget proves success.
+	Prune(ino meta.Ino)
+	// Shorten ends the validity of a name and of its file's attributes, also if the file is in use. It waits for the
+	// lock of the directory.
+	Shorten(name meta.Name) (done bool)
+}
+
+// LongNames is the driver, as far as a Pruner uses it.
+type LongNames interface {
+	// NameChanges, Lengthen, Request and Replied are like the methods of Core. Lengthen also needs MayLengthen.
+	NameChanges() uint64
+	Lengthen(ino meta.Ino, name meta.Entry, changes uint64) bool
+	Request(names ...meta.Entry)
+	Replied(names ...meta.Entry)
+	// MayLengthen reports whether a guard would end a long validity that is given now, when the lease ends.
+	MayLengthen() bool
+}
+
+// EvictWithin is how long the kernel may take to forget a pruned file. After that the file counts as in use.
+const EvictWithin = 60 * time.Millisecond
+
+// NameChanges implements LongNames.
+func (d *Driver) NameChanges() uint64 { return d.core.NameChanges() }
+
+// Lengthen implements LongNames.
+func (d *Driver) Lengthen(ino meta.Ino, name meta.Entry, changes uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.use()
+	now := d.o.Now()
+	return d.mayLengthen(now) && d.core.Lengthen(ino, name, changes, now)
+}
+
+// MayLengthen implements LongNames.
+func (d *Driver) MayLengthen() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mayLengthen(d.o.Now())
+}
+
+func (d *Driver) mayLengthen(now time.Duration) bool {
+	return d.guarded && d.canExpire && d.held && d.until-now > GuardMargin
+}
+
+// Request implements LongNames.
+func (d *Driver) Request(names ...meta.Entry) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.core.Request(names...)
+}
+
+// Replied implements LongNames.
+func (d *Driver) Replied(names ...meta.Entry) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.core.Replied(names...)
+}
+
+// prune makes the kernel forget a file if it is marked, and reports whether the mark is gone. It tries several times,
+// because a running call uses the file for a moment.
+func (d *Driver) prune(ino meta.Ino) (gone bool) {
+	pause := 50 * time.Microsecond
+	for waited := time.Duration(0); d.core.marks.Has(ino); waited += pause {
+		if waited >= EvictWithin {
+			return false
+		}
+		d.pruner.Prune(ino)
+		pause = min(2*pause, EvictWithin/8)
+		time.Sleep(pause)
+	}
+	return true
+}
+
+// evict carries out a notify of the kind Evict.
+func (d *Driver) evict(k Kernel, n Notify) error {
+	if d.prune(n.Ino) {
+		return nil
+	}
+	mayExpire := d.mayExpire()
+	d.mu.Lock()
+	blocked := d.core.Blocked(n)
+	d.mu.Unlock()
+	switch {
+	case !blocked:
+		return nil
+	case !mayExpire:
+		return fault.New("drop a name", fault.Busy, "its file is in use, and a file system is mounted inside the drive")
+	}
+	d.o.Log.Info("all names expire, because the name of a file in use has changed in a busy directory", "ino", n.Ino)
+	return k.ExpireNames()
+}
+
+// shortenNames starts to end the long names of open files, which cannot be pruned. While names may not be expired, it
+// ends all long names. One such round runs at a time.
+func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
+	d.mu.Lock()
+	marks, all := d.core.marks, !d.canExpire
+	d.mu.Unlock()
+	if !marks.Any() || d.shortening.Swap(true) {
+		return
+	}
+	senders.Go(func() {
+		defer d.shortening.Store(false)
+		marks.sweep(d.o.Now())
+		var inos []meta.Ino
+		if all {
+			inos = marks.All()
+		} else if d.o.Open != nil {
+			inos = d.o.Open()
+		}
+		names := marks.beginEnds(inos)
+		if all { // without a lease a directory may stay locked, so do as much as possible without its lock
+			for _, ino := range inos {
+				d.pruner.Prune(ino)
+			}
+		}
+		// A reply that is on its way would make its name long again. A freeze could use up a single wait.
+		for range 2 {
+			if !clock.Sleep(ctx, deliveredAfter/2) {
+				return
+			}
+		}
+		d.shortenEach(names)
+	})
+}
+
+// shortenEach ends long names. They wait together for the locks of their directories.
+func (d *Driver) shortenEach(names []meta.Name) {
+	for some := range slices.Chunk(names, notifyMax) {
+		var ending sync.WaitGroup
+		for _, name := range some {
+			ending.Go(func() {
+				if d.core.marks.Has(name.Child) && d.pruner.Shorten(name) {
+					d.core.marks.ended(name.Child)
+				}
+			})
+		}
+		ending.Wait()
+	}
+}

@@ -1,0 +1,186 @@
+package coherence
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+var nameA, nameB = meta.Entry{Dir: dirD, Name: "a"}, meta.Entry{Dir: dirD, Name: "b"}
+
+// removal is the change that removes nameA of fileF.
+func removal(session uint64) meta.Change {
+	c := create(5, session, nameA.Name)
+	c.Names[0].Child = fileF
+	return c
+}
+
+func TestNameThatMayHaveChangedStaysShort(t *testing.T) {
+	for what, meanwhile := range map[string]func(*Core){
+		"a change":          func(m *Core) { m.Apply(removal(other)) },
+		"a running request": func(m *Core) { m.Request(nameA) },
+		"a request under a delegation": func(m *Core) {
+			m.Request(nameA)
+			m.Replied(nameA)
+		},
+	} {
+		m := leased(me, 4)
+		changes := m.NameChanges()
+		meanwhile(m)
+		if m.Lengthen(fileF, nameA, changes, 0) || m.marks.Any() {
+			t.Errorf("the name became long after %s", what)
+		}
+	}
+}
+
+func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
+	for _, c := range []struct {
+		what           string
+		session        uint64
+		local, batched bool
+		requested      meta.Entry
+		notified       bool
+	}{
+		{"another holder's change", other, true, true, nameA, true},
+		{"this holder's change", me, true, true, nameB, false},
+		{"the change that the kernel has asked for", me, false, false, nameA, false},
+		{"an own change beside a request", me, false, false, nameB, true},
+		{"the same under a delegation", me, true, false, nameB, true},
+	} {
+		m := leased(me, 4)
+		m.Lengthen(fileF, nameA, 0, 0)
+		m.Hold(dirD)
+		m.Named(dirD, NameValidity)
+		m.Request(c.requested)
+		change := removal(c.session)
+		change.Local, change.Batched = c.local, c.batched
+		m.Apply(change)
+		if blocked := finish(m, dirD); (len(blocked) > 0) != c.notified || m.Acked().Has(5) == c.notified {
+			t.Errorf("%s: notifies %v, acknowledged %v", c.what, blocked, m.Acked())
+		}
+	}
+}
+
+// pruner is a fake Pruner whose files are all in use.
+type pruner struct {
+	*kernel
+	marks  Marks
+	locked atomic.Bool // Shorten fails
+}
+
+func (p *pruner) UseLongNames(LongNames) *Marks { return &p.marks }
+func (p *pruner) Prune(meta.Ino)                {}
+func (p *pruner) Shorten(meta.Name) bool        { return !p.locked.Load() }
+
+// withLongName runs test with a guarded driver whose kernel has the long name nameA of fileF.
+func withLongName(t *testing.T, test func(*bench, *pruner, *guard)) {
+	drive(t, Options{}, true, func(b *bench) {
+		p, g := &pruner{kernel: b.k}, &guard{}
+		g.working.Store(true)
+		b.Attach(p, true, g)
+		b.lease(24 * time.Hour)
+		if !b.Lengthen(fileF, nameA, b.NameChanges()) {
+			t.Fatal("the name stays short")
+		}
+		test(b, p, g)
+	})
+}
+
+func idleFor(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func TestLongNamesNeedAGuardThatCanExpireThem(t *testing.T) {
+	for what, spoil := range map[string]func(*bench, *guard){
+		"without a guard":       func(_ *bench, g *guard) { g.working.Store(false) },
+		"with an inner mount":   func(b *bench, _ *guard) { b.CanExpire(false) },
+		"at the end of a lease": func(b *bench, _ *guard) { b.lease(time.Second + GuardMargin) },
+	} {
+		withLongName(t, func(b *bench, _ *pruner, g *guard) {
+			spoil(b, g)
+			idleFor(time.Second)
+			if b.Lengthen(fileF, nameA, b.NameChanges()) {
+				t.Errorf("a name became long %s", what)
+			}
+		})
+	}
+}
+
+func TestExpiryIsTheLastResortOfAConflict(t *testing.T) {
+	for _, c := range []struct{ returns, nested, expires, acked bool }{
+		{expires: true, acked: true},
+		{returns: true, acked: true},
+		{nested: true},
+	} {
+		withLongName(t, func(b *bench, p *pruner, _ *guard) {
+			lock := make(chan struct{})
+			defer close(lock)
+			b.k.stuck["name 10 a"] = lock
+			p.locked.Store(true)
+			b.CanExpire(!c.nested)
+			b.Hold(true, dirD)
+			b.Applied(removal(other))
+			idleFor(EvictWithin / 2)
+			if c.returns {
+				lock <- struct{}{}
+			}
+			idleFor(time.Second)
+			if told := b.k.heard(); slices.Contains(told, "expire") != c.expires || b.Acked().Has(5) != c.acked {
+				t.Errorf("%+v: notifies %q, acknowledged %v", c, told, b.Acked())
+			}
+		})
+	}
+}
+
+func TestNewLeaseWaitsForLongNamesThatCannotBeExpired(t *testing.T) {
+	withLongName(t, func(b *bench, p *pruner, _ *guard) {
+		p.locked.Store(true)
+		b.CanExpire(false)
+		b.Leased(0)
+		idleFor(time.Minute)
+		if b.rejoins != 0 {
+			t.Fatal("the mount asks for a lease although its kernel has a long name")
+		}
+		p.locked.Store(false)
+		idleFor(3 * time.Second)
+		if b.rejoins != 1 {
+			t.Error("the long name was not ended")
+		}
+	})
+}
+
+func TestMarkOutlastsItsNameAndASuspension(t *testing.T) {
+	withLongName(t, func(b *bench, p *pruner, _ *guard) {
+		b.away.Add(int64(time.Hour))
+		idleFor(LongValidity + RestSoon)
+		if !p.marks.Has(fileF) {
+			t.Error("the mark has ended before its name")
+		}
+		idleFor(LongValidity)
+		if p.marks.Any() || len(p.marks.names) > 0 {
+			t.Error("the mark has not ended")
+		}
+	})
+}
+
+func TestMarkStaysIfItsNameEscapesTheExpiry(t *testing.T) {
+	for what, escape := range map[string]func(*Marks){
+		"a rename":    func(m *Marks) { m.Renamed(nameA, nameB, false) },
+		"an exchange": func(m *Marks) { m.Renamed(nameB, nameA, true) },
+		"a new grant": func(m *Marks) { m.set(fileF, nameB, 0) },
+	} {
+		var m Marks
+		m.set(fileF, nameA, 0)
+		m.beginEnds(m.All())
+		escape(&m)
+		m.ended(fileF)
+		if left := m.beginEnds(m.All()); len(left) != 1 || left[0].Name != nameB.Name {
+			t.Errorf("after %s the long names are %v", what, left)
+		}
+	}
+}

@@ -1,0 +1,201 @@
+package coherence
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// A long name is a name that the kernel may cache for minutes, together with the attributes of its file. No change can
+// wait until such a name has timed out. So its file has a mark, and whoever relies on the timeout of names must also
+// deal with the marks. DESIGN.md has all rules.
+
+const (
+	// LongValidity is the validity of a long name.
+	LongValidity = 4 * time.Minute
+	// MarkLasts is the life of a mark. It is longer, because a validity begins only when its reply arrives, and a lease
+	// may survive a freeze of the daemon before that reply.
+	MarkLasts = LongValidity + 30*time.Second
+
+	marksSweep = 10 * time.Second // between two searches for marks that have timed out
+)
+
+// Marks has the files of which the kernel may have a long name. The zero value works. It is safe for concurrent use.
+// Its lock comes after all others, except those of Record.
+type Marks struct {
+	// Record notes a new mark for other processes, and returns the function that erases the note. If it returns nil,
+	// there is no room for the mark. Record may be nil.
+	Record func(meta.Ino) (erase func())
+
+	mu      sync.Mutex
+	files   map[meta.Ino]*mark
+	names   map[meta.Ino]map[string]meta.Ino // the marked files by directory and name
+	revoked map[meta.Ino]bool                // see Revoke
+	swept   time.Duration
+}
+
+// mark describes the long name of one file.
+type mark struct {
+	name    meta.Entry
+	granted time.Duration
+	sweeps int // since then
+	ending  bool // the name is about to be expired; a new grant or a rename calls that off
+	erase   func()
+}
+
+// set marks a file, and reports whether there was room.
+func (m *Marks) set(ino meta.Ino, name meta.Entry, now time.Duration) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.files == nil {
+		m.files, m.names, m.revoked = map[meta.Ino]*mark{}, map[meta.Ino]map[string]meta.Ino{}, map[meta.Ino]bool{}
+	}
+	if m.files[ino] == nil {
+		erase := func() {}
+		if m.Record != nil {
+			erase = m.Record(ino)
+		}
+		if erase == nil {
+			return false
+		}
+		m.files[ino] = &mark{erase: erase}
+	}
+	m.files[ino].granted, m.files[ino].sweeps = now, 0
+	m.place(ino, name)
+	return true
+}
+
+// place sets the name of a marked file. The caller holds mu.
+func (m *Marks) place(ino meta.Ino, name meta.Entry) {
+	m.unplace(ino)
+	m.files[ino].name, m.files[ino].ending = name, false
+	if m.names[name.Dir] == nil {
+		m.names[name.Dir] = map[string]meta.Ino{}
+	}
+	m.names[name.Dir][name.Name] = ino
+}
+
+// unplace removes a marked file from m.names, unless another file has taken its place. The caller holds mu.
+func (m *Marks) unplace(ino meta.Ino) {
+	name := m.files[ino].name
+	in := m.names[name.Dir]
+	if in[name.Name] == ino {
+		delete(in, name.Name)
+	}
+	if len(in) == 0 {
+		delete(m.names, name.Dir)
+	}
+}
+
+// remove removes the mark of a file, if it has one. The caller holds mu.
+func (m *Marks) remove(ino meta.Ino) {
+	if k := m.files[ino]; k != nil {
+		m.unplace(ino)
+		k.erase()
+		delete(m.files, ino)
+		delete(m.revoked, ino)
+	}
+}
+
+// Forget reports that the kernel has no name of a file any more, and that no reply with one is on its way.
+func (m *Marks) Forget(ino meta.Ino) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.remove(ino)
+}
+
+// Renamed must precede the reply to a successful rename, after which the kernel moves a name with its validity.
+func (m *Marks) Renamed(from, to meta.Entry, exchange bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	source, target := m.names[from.Dir][from.Name], m.names[to.Dir][to.Name]
+	if source != 0 {
+		m.place(source, to)
+	}
+	if target != 0 && exchange {
+		m.place(target, from)
+	}
+}
+
+// Has reports whether a file is marked.
+func (m *Marks) Has(ino meta.Ino) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.files[ino] != nil
+}
+
+// Any reports whether any file is marked.
+func (m *Marks) Any() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.files) > 0
+}
+
+// All returns the marked files.
+func (m *Marks) All() []meta.Ino {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Keys(m.files))
+}
+
+// Until returns the end of the validity of a file's long name. It returns 0 if there is none, or if it is ending.
+func (m *Marks) Until(ino meta.Ino) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if k := m.files[ino]; k != nil && !k.ending {
+		return k.granted + LongValidity
+	}
+	return 0
+}
+
+// Revoke makes the driver end the long names in a directory, as it ends those of open files. It returns their files.
+func (m *Marks) Revoke(dir meta.Ino) (files []meta.Ino) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, ino := range m.names[dir] {
+		m.revoked[ino] = true
+		files = append(files, ino)
+	}
+	return files
+}
+
+// beginEnds returns the long names of the given files and of the revoked ones, and notes that they are ending.
+func (m *Marks) beginEnds(inos []meta.Ino) (names []meta.Name) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, ino := range slices.AppendSeq(slices.Clip(inos), maps.Keys(m.revoked)) {
+		if k := m.files[ino]; k != nil {
+			k.ending = true
+			names = append(names, meta.Name{Dir: k.name.Dir, Name: k.name.Name, Child: ino})
+		}
+	}
+	return names
+}
+
+// ended reports that the kernel has expired a name that the last call of beginEnds has returned.
+func (m *Marks) ended(ino meta.Ino) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if k := m.files[ino]; k != nil && k.ending {
+		m.remove(ino)
+	}
+}
+
+// sweep removes the marks that have timed out. It counts its own runs, because the kernel's validities stand still
+// while the machine is suspended.
+func (m *Marks) sweep(now time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now-m.swept < marksSweep {
+		return
+	}
+	m.swept = now
+	for ino, k := range m.files {
+		if k.sweeps++; k.sweeps > int(MarkLasts/marksSweep) {
+			m.remove(ino)
+		}
+	}
+}
