@@ -317,6 +317,9 @@ func (k *kernel) move(from, to place, d *dentry, did *applied) {
 	}
 	d.version = did.did.Index
 	if did.ino != d.ino {
+		if k.isLong(d) {
+			k.floors.fail("mount %d: a rename has moved a wrong long name to %v", k.p.n, to)
+		}
 		d.until = 0 // the daemon has moved another file, so the kernel's entry is wrong
 		delete(k.names, to)
 		return

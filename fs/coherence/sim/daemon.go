@@ -109,7 +109,7 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 		if !may && p.s.o.Break != CacheContended {
 			return 0, true
 		}
-		if !p.s.o.LongNames {
+		if !p.s.o.SlowNames {
 			until = min(until, now+coherence.NameValidity)
 		}
 		if may {
@@ -161,7 +161,7 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 	p.mount.BeginLookup(dir)
 	defer p.mount.EndLookup(dir, p.clock)
 	var v version
-	lease := p.leases
+	lease, changes := p.leases, p.mount.NameChanges()
 	until := p.see(coherence.Entry(dir, name), func(at uint64) { v = p.s.world.at(coherence.Entry(dir, name), at) })
 	r.ino, r.version = v.ino, v.index
 	r.valid = p.left(until)
@@ -192,6 +192,7 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 		r.ino, r.valid = p.lastFake, 0
 		p.count[r.ino]++
 	}
+	p.lengthen(&r, place{dir, name}, changes)
 	return r
 }
 
@@ -235,9 +236,9 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 			}
 		}
 	})
-	// Of a changing name the kernel gets only the name.
+	// Of a changing or long name the kernel gets only the name.
 	r.entries = slices.DeleteFunc(r.entries, func(e listEntry) bool {
-		return !p.mount.Clean(coherence.List(dir)) || !p.mount.Clean(coherence.Entry(dir, e.name))
+		return p.marks.Has(e.ino) || !p.mount.Clean(coherence.List(dir)) || !p.mount.Clean(coherence.Entry(dir, e.name))
 	})
 	for i := range r.entries {
 		p.count[r.entries[i].ino]++
@@ -357,6 +358,8 @@ func (p *peer) alter(c *change) (r nameReply) {
 		held = []meta.Ino{c.ino}
 	}
 	defer p.hold(held...)()
+	p.mount.Request(c.requested()...)
+	defer p.mount.Replied(c.requested()...)
 	if here := coherence.Entry(c.dir, c.name); c.kind == opRename && p.s.o.Break == LookAhead {
 		if v := p.s.world.at(here, p.applied); v.ino == 0 {
 			return nameReply{failed: true, did: &applied{change: c, failed: true, seen: []sight{{here, v.index, nil}}}}

@@ -238,6 +238,7 @@ func (k *kernel) forget(ino meta.Ino, n int) {
 		k.p.pass()
 		if k.p.count[ino] -= n; k.p.count[ino] == 0 {
 			delete(k.p.count, ino)
+			k.p.marks.Forget(ino)
 		}
 	})
 }

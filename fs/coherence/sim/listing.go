@@ -123,7 +123,14 @@ func (p *peer) readdir(h *openDir, part int) (version uint64) {
 		obj = coherence.Rest(h.dir, h.seen)
 	}
 	p.see(obj, func(at uint64) { h.seen, version = at, p.s.world.at(coherence.List(h.dir), at).index })
-	if part == listParts && h.claim != nil && h.claim.End() && p.s.o.Break != KeepSpoiled {
+	if part != listParts || h.claim == nil {
+		return version
+	}
+	drop := h.claim.End()
+	if !drop && p.s.o.OldFiles {
+		h.claim.Keep(p.clock() + coherence.LongValidity)
+	}
+	if drop && p.s.o.Break != KeepSpoiled {
 		p.s.travel()
 		p.kernel.inodes[h.dir].list.pages = [listParts]*uint64{}
 		p.kernel.invalInode(h.dir, false)

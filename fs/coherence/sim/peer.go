@@ -48,6 +48,7 @@ type peer struct {
 	until    time.Duration
 	watched  time.Duration    // newest end of a lease that the guard knows
 	count    map[meta.Ino]int // look-ups that were answered or are being answered
+	marks    coherence.Marks
 	files    map[meta.Ino]*file
 	calls    map[uint64]*outcome // current proposals with their outcome; nil if it is unknown
 	seq      uint64
@@ -73,6 +74,7 @@ func newPeer(s *sim, n int, mounted bool) *peer {
 	}
 	if mounted {
 		p.mount = coherence.NewCore(p.session, 0)
+		p.mount.UseMarks(&p.marks)
 		p.kernel = newKernel(p)
 	}
 	return p
@@ -392,6 +394,10 @@ func (p *peer) notify(n coherence.Notify) {
 }
 
 func (p *peer) tell(n coherence.Notify) {
+	if n.Kind == coherence.Evict {
+		p.evict(n)
+		return
+	}
 	for {
 		p.s.travel()
 		known := p.kernel.tell(n)

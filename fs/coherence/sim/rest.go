@@ -125,6 +125,9 @@ func (p *peer) beginRest() {
 	for _, ino := range slices.Compact(inos) {
 		p.rest(p.s.between(0, 10*time.Millisecond))
 		p.kernel.invalInode(ino, broken != RestWithPages)
+		if broken != RestWithNames && !p.prune(ino) {
+			return
+		}
 	}
 	p.step()
 	if r.used && broken != RestDespiteUse || !p.held || p.clock() >= p.until {

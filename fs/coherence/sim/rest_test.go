@@ -16,6 +16,7 @@ func TestSimWithRests(t *testing.T) {
 		"CalmExplicit":          {Explicit: true},
 		"CalmGuardedEarly":      {Guard: true, Prepare: true, Listings: true},
 		"RoughGuardedEarly":     {Guard: true, Prepare: true, Rough: true, Listings: true},
+		"RoughOldFilesMachine":  {OldFiles: true, Guard: true, Machine: true, Rough: true},
 		"RoughLongOldKernel":    {Long: true, OldKernel: true, Rough: true},
 		"RoughMachineAndAppend": {Machine: true, Appends: true, Rough: true},
 	} {

@@ -20,13 +20,16 @@ var scripts = []struct {
 	{NameOpenFiles, Options{}, scene.listingBehindPage},
 	{NameOpenFiles, Options{OldKernel: true}, scene.lookupBehindPage},
 	{NoQuorumRound, Options{}, scene.statAtOldLeader},
-	{NoGuard, Options{Guard: true, LongNames: true}, scene.statWhileFrozen},
+	{NoGuard, Options{Guard: true, SlowNames: true}, scene.statWhileFrozen},
 	{TrustMtime, Options{}, scene.readAfterSnapshot},
 	{DropAtOnce, Options{OldKernel: true}, scene.statAfterSnapshot},
 	{NoRetry, Options{}, scene.notifyBeforeReply},
 	{NoEvictions, Options{}, scene.evictionBeforeReply},
 	{AlwaysFresh, Options{}, scene.knownBeforeCreated},
 	{ValidTooEarly, Options{OldKernel: true}, scene.lookupAcrossLeases},
+	{NoEvict, Options{Guard: true, OldFiles: true}, scene.removalBehindLock},
+	{KeepUsedNames, Options{Guard: true, OldFiles: true}, scene.removalOfOpenFile},
+	{RestWithNames, Options{Guard: true, OldFiles: true, Rests: true}, scene.removalDuringRest},
 }
 
 func TestScriptedRaces(t *testing.T) {
@@ -223,4 +226,27 @@ func (c scene) lookupAcrossLeases() {
 	c.await(func() bool { return c.p.mount.Read(coherence.Attr(ino)).At != applied })
 	c.here.stat(c.second)
 	c.here.stat(c.second)
+}
+
+// The other mount removes a long name, whose notify cannot get the lock of the directory.
+func (c scene) removalBehindLock() {
+	c.here.stat(c.first)
+	lock := c.dirs[c.first.dir]
+	c.lock(lock, true)
+	c.other.unlink(c.first)
+	c.after(time.Second, func() { c.unlock(lock, true) })
+	c.here.stat(c.first)
+}
+
+func (c scene) removalOfOpenFile() {
+	c.here.stat(c.first)
+	defer c.inodes[c.names[c.first].ino].open()()
+	c.removalBehindLock()
+}
+
+func (c scene) removalDuringRest() {
+	c.here.stat(c.first)
+	c.await(func() bool { return !c.p.held })
+	c.other.unlink(c.first)
+	c.here.stat(c.first)
 }

@@ -86,6 +86,9 @@ const (
 	ClaimLate         Break = "a directory counts as open after its attributes were read"
 	NoGate            Break = "programs may use the names of a listing that has waited for a look-up"
 	NameOpenFiles     Break = "names are cached although their reply may wait for a page"
+	NoEvict           Break = "a conflict leaves long names alone"
+	KeepUsedNames     Break = "a conflict leaves the long name of a file in use alone"
+	RestWithNames     Break = "a resting mount keeps its long names"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
@@ -94,10 +97,11 @@ type Options struct {
 	Mounts    int           // 0: random, 2 or 3; there are always three peers
 	Crowd     int           // further peers, with mounts that no program uses
 	Rough     bool          // with faults
-	LongNames bool          // names last as long as attributes, which shows rare faults; conflicts then cost leases
+	SlowNames bool          // names last as long as attributes, which shows rare faults; conflicts then cost leases
 	Straddle  bool          // with Rough: snapshots end leases between the names and the attributes of listings
 	OldKernel bool          // names cannot be expired without a lock
 	Guard     bool          // validities outlast leases, and a guard ends them
+	OldFiles  bool          // with Guard: look-ups give long names
 	Explicit  bool          // the kernel has no AUTO_INVAL_DATA
 	Machine   bool          // the mounts follow the real machine, which also recognises repeats
 	Appends   bool          // all mounts append to one file
@@ -120,6 +124,7 @@ type Report struct {
 	Calls   int
 	Shown   int           // number of checked versions
 	Cached  int           // parts of listings that came from a kernel's cache
+	Long    int           // long names given
 	Commits int           // length of the log
 	Losses  int           // leases lost
 	Rests   int           // leases given up
@@ -155,6 +160,7 @@ type sim struct {
 	busy      int // number of current calls
 	calls     int
 	fromCache int
+	longNames int
 	orders    uint64
 	longest   time.Duration
 }
@@ -232,7 +238,7 @@ func Run(o Options) Report {
 	s.end()
 	r := Report{
 		Faults: s.floors.faults, Hash: s.hash, Calls: s.calls, Shown: s.floors.shown,
-		Commits: len(s.world.log), Terms: s.term, Longest: s.longest, Cached: s.fromCache,
+		Commits: len(s.world.log), Terms: s.term, Longest: s.longest, Cached: s.fromCache, Long: s.longNames,
 	}
 	for _, p := range s.peers {
 		r.Losses += p.losses

@@ -32,12 +32,14 @@ var weathers = []struct {
 	{"CalmEarlyOldKernel", Options{Prepare: true, OldKernel: true}},
 	{"RoughEarlyMachine", Options{Prepare: true, Machine: true, Rough: true}},
 	{"CalmGuarded", Options{Guard: true, Listings: true}},
-	{"RoughGuarded", Options{Guard: true, Rough: true, LongNames: true}},
+	{"RoughGuarded", Options{Guard: true, Rough: true, SlowNames: true}},
 	{"RoughStraddling", Options{Rough: true, Straddle: true}},
 	{"RoughGuardedEarlyMachine", Options{Guard: true, Prepare: true, Machine: true, Rough: true}},
 	{"RoughLongGuardedEarly", Options{Long: true, Guard: true, Prepare: true, Rough: true, Listings: true}},
 	{"RoughLongOldKernel", Options{Long: true, OldKernel: true, Rough: true, Listings: true}},
 	{"RoughOldKernel", Options{Rough: true, OldKernel: true}},
+	{"CalmOldFiles", Options{OldFiles: true, Guard: true, Listings: true}},
+	{"RoughOldFiles", Options{OldFiles: true, Guard: true, Prepare: true, Rough: true, Listings: true}},
 }
 
 // TestSim runs histories and expects that no promise is broken.
@@ -49,7 +51,7 @@ func TestSim(t *testing.T) {
 	for _, w := range weathers {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
-			calls, shown, losses, cached, failed := 0, 0, 0, 0, 0
+			calls, shown, losses, cached, long, failed := 0, 0, 0, 0, 0, 0
 			for i := range n {
 				o := w.o
 				o.Seed = *seed + uint64(i)
@@ -59,6 +61,7 @@ func TestSim(t *testing.T) {
 				r := Run(o)
 				calls, shown, losses = calls+r.Calls, shown+r.Shown, losses+r.Losses
 				cached += r.Cached
+				long += r.Long
 				if len(r.Faults) > 0 {
 					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run Sim$/%s$ -sim.seed=%d -sim.runs=1 -v",
 						o.Seed, r.Faults[0], w.name, o.Seed)
@@ -74,6 +77,9 @@ func TestSim(t *testing.T) {
 			}
 			if w.o.Listings && cached == 0 {
 				t.Error("no listing came from a cache")
+			}
+			if w.o.OldFiles && long == 0 {
+				t.Error("no name was long")
 			}
 			t.Logf("%d histories: %d calls, %d versions judged, %d leases lost", n, calls, shown, losses)
 		})

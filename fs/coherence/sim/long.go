@@ -1,0 +1,62 @@
+package sim
+
+import (
+	"time"
+
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+)
+
+// With Options.OldFiles every file counts as old, so look-ups give long names. Open files keep theirs, which is the
+// harder case.
+
+// lengthen gives a long name in the reply to a look-up. changes is Core.NameChanges from before the name was read.
+func (p *peer) lengthen(r *nameReply, at place, changes uint64) {
+	if !p.s.o.OldFiles || r.ino == 0 || r.valid == 0 || p.until-p.clock() <= coherence.GuardMargin {
+		return
+	}
+	if !p.mount.Lengthen(r.ino, meta.Entry{Dir: at.dir, Name: at.name}, changes, p.clock()) {
+		return
+	}
+	p.s.longNames++
+	r.valid = coherence.LongValidity
+	if r.attr.valid > 0 {
+		r.attr.valid = coherence.LongValidity
+	}
+}
+
+// requested returns the names of a change, as Core.Request wants them.
+func (c *change) requested() []meta.Entry {
+	switch c.kind {
+	case opLink, opUnlink:
+		return []meta.Entry{{Dir: c.dir, Name: c.name}}
+	case opRename:
+		return []meta.Entry{{Dir: c.dir, Name: c.name}, {Dir: c.dir2, Name: c.name2}}
+	}
+	return nil
+}
+
+// prune is Driver.prune.
+func (p *peer) prune(ino meta.Ino) (gone bool) {
+	for end := p.clock() + coherence.EvictWithin; p.marks.Has(ino) && p.clock() < end; {
+		p.s.travel()
+		p.kernel.evict(ino)
+		p.rest(2 * time.Millisecond)
+	}
+	return !p.marks.Has(ino)
+}
+
+// evict is Driver.evict.
+func (p *peer) evict(n coherence.Notify) {
+	if p.s.o.Break == NoEvict || p.prune(n.Ino) {
+		return
+	}
+	if p.mount.Blocked(n) && p.s.o.Break != KeepUsedNames {
+		p.kernel.epoch++
+	}
+}
+
+// isLong reports whether a cached name is a long one, and may still be used.
+func (k *kernel) isLong(d *dentry) bool {
+	return d.epoch == k.epoch && d.until-k.p.clock() > coherence.LongValidity/2
+}
