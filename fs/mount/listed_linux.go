@@ -17,9 +17,12 @@ const (
 )
 
 // Add adds a directory and returns its element, or nil if there is no room. Storing 0 in the element removes it.
-func (l *Listed) Add(ino uint64) *atomic.Uint64 {
+func (l *Listed) Add(ino uint64) *atomic.Uint64 { return addInode(l[:], ino, ino) }
+
+// addInode stores ino in a free element at or soon after the index first.
+func addInode(set []atomic.Uint64, first, ino uint64) *atomic.Uint64 {
 	for i := range uint64(listedProbes) {
-		if e := &l[(ino+i)%ListedMax]; e.CompareAndSwap(0, ino) {
+		if e := &set[(first+i)%uint64(len(set))]; e.CompareAndSwap(0, ino) {
 			return e
 		}
 	}
@@ -28,9 +31,11 @@ func (l *Listed) Add(ino uint64) *atomic.Uint64 {
 
 // ExpireListings makes the kernel drop the attributes of the directories in l (FUSE_NOTIFY_INVAL_INODE). The kernel
 // needs them at the start of each listing, so it asks the daemon first. No pages are dropped, so this does not wait.
-func (d Device) ExpireListings(l *Listed) error {
-	for i := range l {
-		ino := l[i].Load()
+func (d Device) ExpireListings(l *Listed) error { return d.dropAttributes(l[:]) }
+
+func (d Device) dropAttributes(set []atomic.Uint64) error {
+	for i := range set {
+		ino := set[i].Load()
 		if ino == 0 {
 			continue
 		}

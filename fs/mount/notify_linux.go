@@ -13,6 +13,7 @@ const (
 	notifyStore      = 4
 	notifyResend     = 7
 	notifyIncEpoch   = 8
+	notifyPrune      = 9
 )
 
 // notifyHeader is the size of a notify's header: length, code, and no request number.
@@ -55,6 +56,21 @@ func (d Device) InvalEntry(dir uint64, name string, expireOnly bool) error {
 		native.PutUint32(msg[28:], 1)
 	}
 	return d.notify(notifyInvalEntry, msg, nil)
+}
+
+// Prune drops those names of an inode that no program uses. It locks no directory. If no name is left, the kernel
+// forgets the inode with its pages.
+func (d Device) Prune(ino uint64) error {
+	var msg [notifyHeader + 24]byte
+	native.PutUint32(msg[16:], 1) // the number of inodes
+	native.PutUint64(msg[32:], ino)
+	return d.notify(notifyPrune, msg[:], nil)
+}
+
+// CanPrune reports whether the kernel has Prune (Linux 6.18). It tries that notify with no inodes, so INIT must have
+// been answered.
+func (d Device) CanPrune() bool {
+	return d.notify(notifyPrune, make([]byte, notifyHeader+16), nil) == nil
 }
 
 // Store puts bytes into the cached pages of a file.

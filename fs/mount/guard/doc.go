@@ -11,7 +11,7 @@
 // system is mounted inside it.
 //
 // The page also has the open directories that the kernel may list from its cache. The guard expires their listings
-// together with the names.
+// together with the names. And the page has the files with long names, whose attributes the guard drops a second later.
 //
 // A killed daemon may be unable to end. One of its threads waits in the kernel to invalidate a name, which needs the
 // directory's lock, and the holder of that lock waits for a reply of the daemon. After two seconds the guard expires
@@ -21,5 +21,6 @@
 // The process is not a child of the daemon, and has called setsid(2). Its command line does not contain the data
 // directory. So commands that stop a peer's processes do not stop the guard. Without a guard, the daemon lets the
 // kernel cache names and attributes only for the length of a lease. If the guard is stopped, and the daemon freezes or
-// is killed at the same moment, the kernel may answer from its cache for up to coherence.GuardedValidity.
+// is killed at the same moment, the kernel may answer from its cache for up to coherence.GuardedValidity, and
+// for files with long names up to coherence.LongValidity.
 package guard

@@ -47,6 +47,7 @@ type Guard struct {
 	shared  *os.File                // the memory behind the page; each process gets it
 	lease   *atomic.Int64           // in the page: the end of the lease, by CLOCK_BOOTTIME
 	listed  *mount.Listed           // in the page
+	marked  *mount.Marked           // in the page
 	pid     atomic.Uint32           // of the working process; 0 if there is none
 	life    atomic.Pointer[os.File] // of the newest process, also while it starts
 	process *process                // the newest one; nil if there is none
@@ -80,7 +81,8 @@ func New(m Mount, log *slog.Logger, program ...string) (*Guard, error) {
 	}
 	copy(page[wardAt:listedAt], about)
 	return &Guard{
-		mount: m, program: program, log: log, shared: shared, lease: leaseIn(page), listed: listedIn(page),
+		mount: m, program: program, log: log, shared: shared,
+		lease: leaseIn(page), listed: listedIn(page), marked: markedIn(page),
 	}, nil
 }
 
@@ -98,6 +100,11 @@ func leaseIn(page []byte) *atomic.Int64 {
 }
 
 func listedIn(page []byte) *mount.Listed { return (*mount.Listed)(unsafe.Pointer(&page[listedAt])) }
+
+func markedIn(page []byte) *mount.Marked { return (*mount.Marked)(unsafe.Pointer(&page[markedAt])) }
+
+// Marked returns the set of files whose attributes the guard drops.
+func (g *Guard) Marked() *mount.Marked { return g.marked }
 
 // Listed returns the set of open directories whose listings the guard expires.
 func (g *Guard) Listed() *mount.Listed { return g.listed }

@@ -32,7 +32,8 @@ const (
 const (
 	wardAt     = 8    // offset of the ward in the page: JSON, followed by zeros
 	listedAt   = 8192 // offset of the mount.Listed; the ward's path has at most 4096 bytes
-	pageBytes  = listedAt + 8*mount.ListedMax
+	markedAt   = listedAt + 8*mount.ListedMax
+	pageBytes  = markedAt + 8*mount.MarkedMax
 	detached   = "--detached"           // argument of the second of the two processes that a start needs
 	name       = "dfs-guard"            // shown by ps
 	checkEvery = 500 * time.Millisecond // longest time between two checks of the daemon
@@ -50,6 +51,7 @@ type ward struct {
 // connection is the mount's FUSE connection.
 type connection interface {
 	ExpireNames() error // mount.ErrEnded if the connection has ended
+	ExpireMarked()
 	Abort() error
 	Nested(within time.Duration) bool // another file system builds on the drive
 }
@@ -59,6 +61,7 @@ type device struct {
 	mount.Device
 	Mount
 	listed *mount.Listed
+	marked *mount.Marked
 }
 
 // ExpireNames also expires the names in the cached listings of open directories.
@@ -68,6 +71,9 @@ func (d device) ExpireNames() error {
 	}
 	return d.Device.ExpireListings(d.listed)
 }
+
+// ExpireMarked drops the attributes of the files with long names. That fails only if the connection has ended.
+func (d device) ExpireMarked() { _ = d.Device.ExpireMarked(d.marked) }
 
 func (d device) Abort() error { return mount.Abort(d.Point, d.Number) }
 
@@ -119,7 +125,7 @@ func guard() error {
 	if _, err := unix.Write(lifeFD, binary.NativeEndian.AppendUint32(nil, uint32(os.Getpid()))); err != nil {
 		return fmt.Errorf("report to the daemon: %w", err)
 	}
-	return watch(leaseIn(page), w, lifeFD, device{deviceFD, w.Mount, listedIn(page)})
+	return watch(leaseIn(page), w, lifeFD, device{deviceFD, w.Mount, listedIn(page), markedIn(page)})
 }
 
 // watch expires the mount's names whenever a lease is about to end, until the daemon or the connection has ended. It
@@ -130,6 +136,7 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 	// machine, so a first one begins when a renewal is overdue.
 	var first, last, nested time.Duration // the leases for which the two searches ran, and for which one found a mount
 	var killed time.Duration              // when the daemon was first seen dying
+	var marked time.Duration              // the last lease after which ExpireMarked ran
 	for resting := false; ; {
 		now, err := boottime()
 		if err != nil {
@@ -171,6 +178,10 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 				return fmt.Errorf("expire names: %w", err)
 			}
 		}
+		if end := time.Duration(lease.Load()); marked != end && (stuck || coherence.MarksDue(now, end)) {
+			marked = end
+			c.ExpireMarked()
+		}
 		if stuck {
 			_ = c.Abort() // if this is not permitted, the users of the mount must end the connection
 		}
@@ -183,6 +194,7 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 			if w.Names && (!w.Held || lease.Load() != 0 && !c.Nested(coherence.GuardMargin)) {
 				_ = c.ExpireNames() // nobody is left to get an error
 			}
+			c.ExpireMarked()
 			return nil
 		}
 	}

@@ -29,6 +29,8 @@ func (s *strict) ExpireNames() error {
 	return nil
 }
 
+func (*strict) ExpireMarked() {}
+
 func (*strict) Nested(time.Duration) bool { return false }
 
 func (s *strict) Abort() error {
