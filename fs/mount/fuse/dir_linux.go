@@ -52,9 +52,9 @@ func (r *raw) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntry
 		if x == nil {
 			return false
 		}
-		// A listing must not count as a look-up of a name that waits for an event.
+		// A listing must not count as a look-up of a name that waits for an event. It would also shorten a long name.
 		waits, _ := r.events.Has(meta.Entry{Dir: ctx.node, Name: l.Name})
-		if l.Full && (waits || r.mayWaitForPages(l.Inode.Ino)) {
+		if l.Full && (waits || r.mayWaitForPages(l.Inode.Ino) || r.longLeft(l.Inode.Ino) > 0) {
 			r.refs.Drop(l.Inode.Ino)
 		} else if l.Full { // otherwise the entry has inode 0, and the kernel looks the name up later
 			r.fillEntry(ctx.requester, x, &l.Entry)
@@ -75,6 +75,9 @@ func (r *raw) list(
 	sent := func(e fuse.DirEntry, fits bool) bool {
 		if fits {
 			l.sent(e)
+			if e.Mode != formats[meta.Dir] {
+				l.sentFile(r.longUntil(meta.Ino(e.Ino)))
+			}
 		}
 		return fits
 	}

@@ -65,6 +65,9 @@ func (s *Server) quiesce(ctx context.Context, h *halt, within time.Duration, set
 		return err
 	}
 	s.dropAttributes() // the kernel now answers nothing by itself, so it needs no notifies
+	if err := s.endLongNames(); err != nil {
+		return err
+	}
 	if !soon(func() bool { return s.notifier.stop(s.raw.fs.GrantNoMore) }) {
 		return fault.New("mount", fault.Busy, "the kernel is still dropping its caches")
 	}

@@ -146,11 +146,16 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 	s.raw.refs.inherit()
 	s.raw.overlays.inherit(&s.raw.refs)
 	s.Moved(0)
-	if s.canExpire && clock.Boot() < l.NamesUntil() && !s.Nested() && s.ExpireNames() == nil {
-		s.namesExpired = true
+	if clock.Boot() < l.NamesUntil() || l.Any(ledger.Mark) {
+		s.expireInherited()
 	}
 	s.dropAttributes()
 	return nil
+}
+
+// expireInherited expires the names that the last daemon has let the kernel cache, if that is possible and harmless.
+func (s *Server) expireInherited() {
+	s.namesExpired = s.canExpire && !s.Nested() && s.ExpireNames() == nil
 }
 
 // dropAttributes makes the kernel ask before it uses any inode, and so before it uses any name.
@@ -198,6 +203,7 @@ func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 	if !s.namesExpired {
 		clock.Sleep(ctx, min(r.ledger.NamesUntil()-clock.Boot(), coherence.GuardedValidity)+coherence.DeliverySlack)
 	}
+	s.awaitLongNames(ctx)
 }
 
 func (s *Server) dropPages(ctx context.Context, inos []meta.Ino, workers int) {

@@ -27,6 +27,9 @@ type listing struct {
 	next   uint64         // offset after the last entry that was sent
 	bytes  int            // size of the cache up to there; negative if the handle has sought
 	record *ledger.Record
+
+	hasFiles  bool
+	longUntil time.Duration // all files that were sent have long names until then
 }
 
 // dropsAtOpen reports whether a kernel with this minor protocol version drops a cached listing when an open tells it
@@ -100,7 +103,7 @@ func (r *raw) listingOf(in *fuse.ReadIn) *listing {
 	switch {
 	case l == nil:
 	case in.Offset == 0:
-		l.next, l.bytes = 0, 0
+		l.next, l.bytes, l.hasFiles = 0, 0, false
 	case in.Offset != l.next:
 		l.next, l.bytes = in.Offset, -1
 	}
@@ -119,11 +122,21 @@ func (l *listing) sent(e fuse.DirEntry) {
 	l.bytes += size
 }
 
+// sentFile notes an entry that is no directory, with the end of its long name, or 0.
+func (l *listing) sentFile(longUntil time.Duration) {
+	if !l.hasFiles || longUntil < l.longUntil {
+		l.hasFiles, l.longUntil = true, longUntil
+	}
+}
+
 // endListing must precede an empty reply, after which the kernel uses its cache. Only this handle locks the cached
 // pages, so the notify cannot block.
 func (r *raw) endListing(l *listing, dir meta.Ino) error {
 	if l.End() || l.bytes < 0 || l.bytes%os.Getpagesize() == 0 {
 		return r.forgetPages(dir)
+	}
+	if l.hasFiles && r.remaining(l.longUntil) > 0 {
+		l.Keep(l.longUntil)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ type Options struct {
 	Readahead  int      // bytes that the kernel reads ahead, if this process is root; default readaheadBytes
 	Background int      // maximum asynchronous requests at once; default 64
 	NoExpiry   bool     // behave as on a kernel before 6.16
+	OldFiles   bool     // every file counts as old enough for a long name (tests)
 	Guard      []string // command of the mount's guard (fs/mount/guard); empty: the mount has no guard
 	Echo       []string // command of dfs-echo (fs/mount/echo); Repeat needs it
 	Debug      bool     // log every request

@@ -45,6 +45,10 @@ type raw struct {
 	ending             atomic.Bool   // the mount is ending, so no reply may be cached
 	disconnected       chan struct{} // closed when the connection has ended
 
+	long     coherence.LongNames // nil: the mount has no long names
+	oldFiles bool                // Options.OldFiles
+	squashes func() bool         // Options.Squash
+
 	ledger    *ledger.Ledger
 	inherited map[meta.Ino][]uint64 // the handles of earlier daemons; it does not change
 
@@ -109,18 +113,28 @@ func (r *raw) nameChangeStatus(err error, names ...entry) fuse.Status {
 // Lookup answers LOOKUP. A name that does not exist is answered with inode 0 and not with an error, so that the kernel
 // can cache its absence.
 func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
+	return r.lookup(h, name, out, nil)
+}
+
+// lookup is Lookup. user is nil unless this machine's root is squashed.
+func (r *raw) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *request) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
 	dir := meta.Ino(h.NodeId)
 	if name == "." || name == ".." {
 		return r.lookupDot(ctx, dir, name, out)
 	}
-	e, err := r.lookupName(ctx, meta.Entry{Dir: dir, Name: name})
+	at, changes := meta.Entry{Dir: dir, Name: name}, r.nameChanges()
+	e, err := r.lookupName(ctx, at)
 	if err != nil {
 		return r.lookupStatus(name, err)
 	}
 	faked := r.fakeInode(&e, h.Pid, ctx.began)
+	long := r.lengthen(at, &e, changes, user)
 	r.fillEntry(ctx.requester, out, &e)
+	if long && out.EntryTimeout() > 0 {
+		out.SetEntryTimeout(r.longLeft(e.Inode.Ino))
+	}
 	if faked {
 		// This look-up is part of a rename that races with a rename on another mount, so the reply has a fake inode
 		// number (moves_linux.go explains why). No such inode exists. A long validity keeps the kernel from asking for
@@ -244,6 +258,7 @@ func (r *raw) Readlink(_ <-chan struct{}, h *fuse.InHeader) ([]byte, fuse.Status
 func (r *raw) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+	defer r.changing(meta.Entry{Dir: ctx.node, Name: name})()
 	e, err := r.fs.Link(ctx, meta.Ino(in.Oldnodeid), meta.Ino(in.NodeId), name, &r.refs)
 	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
 }
@@ -251,6 +266,7 @@ func (r *raw) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.En
 func (r *raw) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
+	defer r.changing(meta.Entry{Dir: ctx.node, Name: name})()
 	return r.nameChangeStatus(r.fs.Unlink(ctx, meta.Ino(h.NodeId), name), entry{h.NodeId, name})
 }
 
@@ -263,6 +279,8 @@ func (r *raw) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Statu
 func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+	from, to := meta.Entry{Dir: ctx.node, Name: oldName}, meta.Entry{Dir: meta.Ino(in.Newdir), Name: newName}
+	defer r.changing(from, to)()
 	var err error
 	switch {
 	case in.Flags&^uint32(meta.RenameNoReplace|meta.RenameExchange|meta.RenameWhiteout) != 0:
@@ -270,8 +288,10 @@ func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName stri
 	case in.Flags&meta.RenameWhiteout != 0:
 		err = r.renameWhiteout(ctx, in, oldName, newName)
 	default:
-		err = r.fs.RenameAs(ctx, r.callerOf(&in.InHeader), meta.Ino(in.NodeId), oldName, meta.Ino(in.Newdir), newName,
-			in.Flags)
+		err = r.fs.RenameAs(ctx, r.callerOf(&in.InHeader), from.Dir, oldName, to.Dir, newName, in.Flags)
+	}
+	if err == nil {
+		r.refs.marks.Renamed(from, to, in.Flags&meta.RenameExchange != 0)
 	}
 	return r.nameChangeStatus(err, entry{in.NodeId, oldName}, entry{in.Newdir, newName})
 }

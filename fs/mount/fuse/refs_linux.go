@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
@@ -15,6 +16,7 @@ const refShards = 16 // number of tables, so that look-ups do not share one lock
 // refs counts the kernel's references to inodes.
 type refs struct {
 	ledger *ledger.Ledger
+	marks  coherence.Marks
 	shards [refShards]struct {
 		mu     sync.Mutex
 		counts map[meta.Ino]ref
@@ -72,6 +74,7 @@ func (r *refs) forget(ino meta.Ino, n uint64) {
 	if c.n <= n {
 		delete(s.counts, ino)
 		r.ledger.Remove(c.record)
+		r.marks.Forget(ino)
 		return
 	}
 	if c.n -= n; c.n < c.surplus { // its FORGET was only late

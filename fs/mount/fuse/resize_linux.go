@@ -105,6 +105,7 @@ func (r *refs) settle(ino meta.Ino) { r.resized(ino, func(z *resize) { z.phase =
 func (r *raw) attrsLeft(to requester, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.remaining(until)
 	if st.Type == meta.Dir {
+		r.hideLongNames(st)
 		if r.gates != nil {
 			left = min(left, r.remaining(r.gates.DirsUntil()))
 		}
@@ -117,6 +118,7 @@ func (r *raw) attrsLeft(to requester, st *meta.Inode, until time.Duration) time.
 	if left == 0 { // the size may be about to change
 		return 0
 	}
+	left = r.lengthenAttrs(st, left)
 	r.refs.resized(st.Ino, func(z *resize) {
 		if st.Type != meta.File {
 			z.phase = settled

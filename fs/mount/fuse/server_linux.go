@@ -122,7 +122,7 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
 	s := &Server{point: point, o: o, raw: newRaw(fs), dup: device, file: os.NewFile(uintptr(device), "/dev/fuse")}
 	s.notifier.device, _ = s.file.SyscallConn() // fails only for a nil file
-	s.raw.ids = o.IDs
+	s.raw.ids, s.raw.oldFiles, s.raw.squashes = o.IDs, o.OldFiles, o.Squash
 	s.caller.Point, s.caller.Program, s.caller.Threads.Disconnected = point, o.Echo, s.ended
 	s.raw.notifier, s.raw.forgetName = &s.notifier, s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
@@ -405,8 +405,12 @@ func (s *Server) prepareEnd() {
 	s.forgetNames()
 }
 
-// forgetNames expires the kernel's listings at the end of a mount, and its names if the kernel supports that.
+// forgetNames expires the kernel's listings and the attributes of marked files at the end of a mount. It also expires
+// the names if the kernel supports that.
 func (s *Server) forgetNames() {
+	for _, ino := range s.raw.refs.marks.All() {
+		s.drop(ino, -1)
+	}
 	err := s.expireListings()
 	if s.canExpire {
 		err = errors.Join(err, s.ExpireNames())

@@ -160,7 +160,11 @@ func (r *request) private(dir uint64) bool {
 		return false
 	}
 	i, _, st := r.on(dir)
-	return !st.Ok() || i.Mode&0o111 != 0o111 || i.Special&meta.HasAccessACL != 0
+	return !st.Ok() || isPrivate(&i)
+}
+
+func isPrivate(dir *meta.Inode) bool {
+	return dir.Mode&0o111 != 0o111 || dir.Special&meta.HasAccessACL != 0
 }
 
 // hide makes the kernel look a name up again next time if its directory is private.
@@ -171,7 +175,7 @@ func (r *request) hide(dir uint64, out *fuse.EntryOut, st fuse.Status) fuse.Stat
 	return st
 }
 
-func (s *squash) Lookup(c <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
+func (s *squash) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	r := s.check(h)
 	defer r.end()
 	if r != nil && (name == "." || name == "..") {
@@ -180,7 +184,7 @@ func (s *squash) Lookup(c <-chan struct{}, h *fuse.InHeader, name string, out *f
 	if st := r.may(h.NodeId, mayExecute); !st.Ok() {
 		return st
 	}
-	return r.hide(h.NodeId, out, s.raw.Lookup(c, h, name, out))
+	return r.hide(h.NodeId, out, s.lookup(h, name, out, r))
 }
 
 func (s *squash) Open(c <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {

@@ -22,7 +22,8 @@ mount -t tmpfs none /sys/fs/fuse/connections
 mount -t "$1" none /sys/fs/fuse/connections
 exec setpriv --reuid 65534 --regid 65534 --clear-groups env TMPDIR=/tmp /tmp/test -test.v -test.run "$2"`
 
-// A user's mount ends in other ways than root's. So root repeats the tests of these ends as a user.
+// A user's mount ends in other ways than root's. So root repeats the tests of these ends as a user, and some of
+// the ends of long names.
 func TestEndsAsUser(t *testing.T) {
 	needsFuse(t)
 	if _, err := exec.LookPath("fusermount3"); err != nil || os.Geteuid() != 0 {
@@ -30,7 +31,8 @@ func TestEndsAsUser(t *testing.T) {
 	}
 	for control, tests := range map[string][]string{
 		"fusectl": {"TestDeadMount", "TestBusyUnmount", "TestMountEndsWhileALockIsAwaited", "TestNamesExpireAtTheEnd",
-			"TestListingsExpireAtTheEnd", "TestDisconnectedMountStaysInPlace", "TestKilledDaemonEnds"},
+			"TestListingsExpireAtTheEnd", "TestDisconnectedMountStaysInPlace", "TestKilledDaemonEnds",
+			"TestConflictPrunesALongName", "TestConflictExpiresALongNameInUse", "TestOpenFileLosesItsLongName"},
 		"tmpfs": {"TestBusyUnmount", "TestListingsExpireAtTheEnd"}, // no connection can be aborted
 	} {
 		t.Run(control, func(t *testing.T) {

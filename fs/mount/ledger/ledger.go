@@ -50,6 +50,7 @@ const (
 	_                        // likewise
 	_                        // likewise
 	Echo                     // thread PID, started at Count, only repeats calls; see RequireEchoes
+	Mark                     // the kernel may have a long name of Ino
 )
 
 // Kinds that keep programs from doing harm after a failure.

@@ -1,0 +1,168 @@
+package fuse
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+	"dfs/fs/mount"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// This file gives long names to old files. DESIGN.md of fs/coherence has the rules.
+
+// oldAfter is how long a file must be unchanged to get a long name. A younger one is likely to change again.
+const oldAfter = time.Minute
+
+var _ coherence.Pruner = (*Server)(nil)
+
+// UseLongNames implements coherence.Pruner. Call it after UseEvents and before Run.
+func (s *Server) UseLongNames(names coherence.LongNames) *coherence.Marks {
+	r := s.raw
+	if s.Guard() != nil && r.events == nil && mount.Device(s.dup).CanPrune() {
+		r.long, r.refs.marks.Record = names, s.recordMark
+	}
+	return &r.refs.marks
+}
+
+// recordMark notes a mark for the guard and for the next daemon.
+func (s *Server) recordMark(ino meta.Ino) (erase func()) {
+	element := s.guard.Marked().Add(uint64(ino))
+	if element == nil {
+		return nil
+	}
+	record := s.raw.ledger.Add(ledger.Entry{Kind: ledger.Mark, Ino: uint64(ino)})
+	return func() {
+		element.Store(0)
+		s.raw.ledger.Remove(record)
+	}
+}
+
+// isQuiet reports whether st is a regular file that has one name, is old, and is not in use.
+func (r *raw) isQuiet(st *meta.Inode) bool {
+	if st.Type != meta.File || st.Nlink != 1 || st.Ino.InSnapshot() {
+		return false
+	}
+	old := r.oldFiles || time.Since(time.Unix(0, int64(st.Ctime))) >= oldAfter
+	return old && !r.fs.InUse(st.Ino)
+}
+
+// nameChanges must precede the look-up of a name that may become long.
+func (r *raw) nameChanges() uint64 {
+	if r.long == nil {
+		return 0
+	}
+	return r.long.NameChanges()
+}
+
+// lengthen reports whether the result of a look-up gets a long name, and then marks its file.
+func (r *raw) lengthen(name meta.Entry, e *vfs.Entry, changes uint64, user *request) bool {
+	if r.long == nil || !r.isQuiet(&e.Inode) || user.private(uint64(name.Dir)) {
+		return false
+	}
+	return r.remaining(e.EntryUntil) > 0 && r.long.Lengthen(e.Inode.Ino, name, changes)
+}
+
+// longUntil returns the end of the validity of a file's long name, or 0.
+func (r *raw) longUntil(ino meta.Ino) time.Duration {
+	if r.long == nil {
+		return 0
+	}
+	return r.refs.marks.Until(ino)
+}
+
+// longLeft returns how long a file's long name is still valid.
+func (r *raw) longLeft(ino meta.Ino) time.Duration { return r.remaining(r.longUntil(ino)) }
+
+// lengthenAttrs lets attributes that may be cached for the time left last as long as their file's long name.
+func (r *raw) lengthenAttrs(st *meta.Inode, left time.Duration) time.Duration {
+	if long := r.longLeft(st.Ino); long > left && r.isQuiet(st) && r.long.MayLengthen() {
+		return long
+	}
+	return left
+}
+
+// changing tells the driver that the kernel learns of a change of these names from a reply. Call end before the reply.
+func (r *raw) changing(names ...meta.Entry) (end func()) {
+	if r.long == nil {
+		return func() {}
+	}
+	r.long.Request(names...)
+	return func() { r.long.Replied(names...) }
+}
+
+// hideLongNames ends the long names in a directory that a squashed root may no longer enter. It must precede each reply
+// with the attributes of dir, which the kernel needs before it uses a name there.
+func (r *raw) hideLongNames(dir *meta.Inode) {
+	if r.long == nil || !isPrivate(dir) || r.squashes == nil || !r.squashes() {
+		return
+	}
+	for _, ino := range r.refs.marks.Revoke(dir.Ino) {
+		r.notifier.prune(ino)
+	}
+}
+
+// prune ignores errors, because no result of this notify says whether the names are gone.
+func (n *notifier) prune(ino meta.Ino) {
+	_ = n.send(func(d mount.Device) error { return d.Prune(uint64(ino)) })
+}
+
+// Prune implements coherence.Pruner.
+func (s *Server) Prune(ino meta.Ino) { s.notifier.prune(ino) }
+
+// Shorten implements coherence.Pruner. It fails while a request about the file is stuck. The reply with the long name
+// may then wait for a page (mayWaitForPages), and would make the name long again.
+func (s *Server) Shorten(name meta.Name) (done bool) {
+	stuck := func(c *call) bool { return c.node == name.Child && time.Since(c.began) > settleTime/2 }
+	if slices.ContainsFunc(s.raw.calls.all(), stuck) {
+		return false
+	}
+	return s.invalEntry(name.Dir, name.Name, true) == nil && s.InvalInode(name.Child, -1, 0) == nil
+}
+
+// endLongNames leaves no long name to the next daemon, which may be of a version without them. No request may run, and
+// the kernel must have dropped all attributes.
+func (s *Server) endLongNames() error {
+	marks := &s.raw.refs.marks
+	if !marks.Any() {
+		return nil
+	}
+	if s.Nested() { // the driver ends them one by one
+		return fault.New("mount", fault.Busy, "a file system has just been mounted inside the drive")
+	}
+	if err := s.ExpireNames(); err != nil {
+		return err
+	}
+	for _, ino := range marks.All() {
+		marks.Forget(ino)
+	}
+	return nil
+}
+
+// awaitLongNames returns when the kernel has no long name of the last daemon. If the names could not be expired, it
+// prunes their files. The ledger has no names, so for a file in use it can only wait.
+func (s *Server) awaitLongNames(ctx context.Context) {
+	l, end := s.raw.ledger, time.Now().Add(coherence.MarkLasts)
+	for record, e := range l.All(ledger.Mark) {
+		for !s.namesExpired && !s.forgets(meta.Ino(e.Ino)) && time.Now().Before(end) {
+			if !clock.Sleep(ctx, dropWait) {
+				return
+			}
+			s.expireInherited()
+		}
+		l.Remove(record)
+	}
+}
+
+// forgets prunes a file, and reports whether the kernel has forgotten it. No reply may be on its way.
+func (s *Server) forgets(ino meta.Ino) bool {
+	s.Prune(ino)
+	return s.notifier.inode(ino, -1, 0) == unix.ENOENT
+}
