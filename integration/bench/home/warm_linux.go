@@ -30,13 +30,16 @@ func secondRuns(t *trial) {
 	t.shell(other.mount, "cp -a "+source+" tree")
 	tree := filepath.Join(m.mount, "tree")
 	t.shell(tree, "git status && ls -lR") // renews git's index, and ends the delegations
+	time.Sleep(time.Minute)               // only older files get long names
 
 	imports := fmt.Sprintf(`python3 -Bc 'for i in range(%d): __import__(f"d{i//20}.m{i%%20}")'`, 2*dirs)
 	for _, p := range []struct{ name, script string }{
-		{"git status", `changes=$(git status --porcelain) && test -z "$changes"`},
 		{"rsync", "rsync -a --exclude .git . " + source},
 		{"ls -lR", "ls -lR"},
 		{"Python's imports", imports},
+		// These come last, because they leave long names of all files, which would time out amid other rows.
+		{"git status", `changes=$(git status --porcelain) && test -z "$changes"`},
+		{"stat of each file", "git ls-files -z | xargs -0 stat -c %s"},
 	} {
 		t.shell(tree, p.script)
 		for _, pause := range []time.Duration{time.Second, *window} {
