@@ -44,7 +44,13 @@ const openStale = 10 * time.Second
 // programs that use paths do at once.
 func TestFrozenMountExpiresOpenFiles(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{})
+	t.Run("young files", func(t *testing.T) { freezeWithOpenFiles(t, harness.Options{}) })
+	t.Run("old files", func(t *testing.T) { freezeWithOpenFiles(t, harness.Options{Env: oldFiles}) })
+}
+
+func freezeWithOpenFiles(t *testing.T, o harness.Options) {
+	harness.Together(t)
+	c := harness.Start(t, 3, o)
 	frozen, writer := c.Peer(1), c.Peer(2)
 	if err := errors.Join(os.Mkdir(writer.Path("dir"), 0o755), put(writer.Path("file"), []byte("old"))); err != nil {
 		t.Fatal(err)

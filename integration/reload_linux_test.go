@@ -74,14 +74,14 @@ func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
 	}
 }
 
-// kernelResends reports whether this is Linux 6.9 or later.
-func kernelResends(t *testing.T) bool {
+// linuxFrom reports whether the kernel has at least this version.
+func linuxFrom(t *testing.T, leastMajor, leastMinor int) bool {
 	var u unix.Utsname
 	must(t, unix.Uname(&u))
 	var major, minor int
 	_, err := fmt.Sscanf(unix.ByteSliceToString(u.Release[:]), "%d.%d", &major, &minor)
 	must(t, err)
-	return major > 6 || major == 6 && minor >= 9
+	return major > leastMajor || (major == leastMajor && minor >= leastMinor)
 }
 
 func TestWaitsForLocksOutlastAReload(t *testing.T) {
@@ -108,7 +108,7 @@ func TestWaitsForLocksOutlastAReload(t *testing.T) {
 	if got := <-there; got != want {
 		t.Errorf("the other machine: %q", got)
 	}
-	if !kernelResends(t) {
+	if !linuxFrom(t, 6, 9) { // it cannot resend requests
 		want = " ECONNABORTED\n"
 	}
 	if got := <-here; got != want {

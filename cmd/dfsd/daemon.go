@@ -105,6 +105,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		KeepMount:     cfg.KeepMount,
 		Holder:        cfg.Holder,
 		OldKernel:     cfg.OldKernel,
+		OldFiles:      cfg.OldFiles,
 		Guard:         companion(guardName),
 		Echo:          companion(echoName),
 		Inotify:       cfg.Inotify,

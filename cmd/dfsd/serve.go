@@ -54,6 +54,7 @@ func serveCommand() *cobra.Command {
 		boundHeap(ctx, os.LookupEnv)
 		cfg.Version, cfg.KeepMount, cfg.Holder = cli.Version, *supervised, link
 		cfg.OldKernel = os.Getenv("DFS_FORCE_OLD_KERNEL") == "1"
+		cfg.OldFiles = os.Getenv("DFS_FORCE_OLD_FILES") == "1"
 		if err := readTuning(&cfg, os.LookupEnv); err != nil {
 			return err
 		}

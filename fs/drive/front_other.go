@@ -21,7 +21,7 @@ func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 	}
 	s, err := fuse.Mount(ctx, c.Mount, nil, fuse.Options{
 		Source: c.Data, AllowOther: c.AllowOther, NoExpiry: c.OldKernel, Guard: c.Guard, Echo: c.Echo,
-		Patience: patience, Log: log, IDs: c.IDs, Holder: c.Holder, Identity: c.Identity,
+		Patience: patience, Log: log, IDs: c.IDs, Holder: c.Holder, Identity: c.Identity, OldFiles: c.OldFiles,
 		MayHide: datadir.HasMounted(c.Data, c.Mount),
 		Squash:  func() bool { return members.Role() != cluster.Admin },
 	})

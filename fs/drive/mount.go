@@ -101,6 +101,7 @@ type Config struct {
 	Echo       []string      // command of dfs-echo; likewise
 	Inotify    string        // echo.Watched or echo.All; anything else is off
 	OldKernel  bool          // behave as on kernels before 6.16 (tests)
+	OldFiles   bool          // see fuse.Options
 	Kernel     Kernel        // nil: that of the operating system
 }
 

@@ -38,6 +38,7 @@ func TestMount(t *testing.T) {
 		const test = "./integration.test -test.v -test.short -test.run "
 		run("freshness", test+"'^TestFreshness$/this_kernel'")
 		run("one directory", test+"'^TestTwoMountsChangeOneDirectory$/this_kernel'")
+		run("short names", test+"'^TestNamesStayShortOnOldKernels$'")
 		run("locks", test+"'^TestLocksAcrossMounts$/(counter|size|deadlock|listed|killed)'")
 		run("overlay", test+"'^TestDriveUnderAnOverlay$'")
 		run("inotify", test+"'^TestEveryKindOfEventArrives$'")

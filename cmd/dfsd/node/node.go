@@ -99,6 +99,7 @@ type Config struct {
 	Echo      []string      // command of dfs-echo; likewise
 	Inotify   string        // see drive.Config
 	OldKernel bool          // behave as on kernels before 6.16 (tests)
+	OldFiles  bool          // every file counts as old enough for a long name (tests)
 	Grace     absence.Grace // time after which the copies of an absent member are made elsewhere; zero: the default
 	// Everything must have been well for this time before surplus copies are deleted; default 1 h.
 	SurplusAfter  time.Duration
@@ -203,7 +204,7 @@ func (c *Config) mount() drive.Config {
 	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
 		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
 		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs, Holder: c.Holder,
-		Echo: c.Echo, Inotify: c.Inotify, MountAs: c.MountAs}
+		Echo: c.Echo, Inotify: c.Inotify, MountAs: c.MountAs, OldFiles: c.OldFiles}
 }
 
 // restAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.

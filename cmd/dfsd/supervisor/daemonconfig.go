@@ -16,6 +16,7 @@ type DaemonConfig struct {
 	Existing  bool     // this peer has served before: do not create a new one if the directory lacks its identity
 	KeepMount bool     // after a failure the mount stays in place for the next daemon
 	OldKernel bool     // behave as on kernels before 6.16
+	OldFiles  bool     // every file counts as old enough for a long name
 	Version   string
 	Pin       disk.Pin     // of the data directory's mount, held by the supervisor
 	Holder    *holder.Link `json:"-"`

@@ -1,0 +1,277 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/coherence"
+	"dfs/integration/harness"
+)
+
+// oldFiles lets every file get a long name, however young it is.
+var oldFiles = []string{"DFS_FORCE_OLD_FILES=1"}
+
+// shortNamesEnd is the time after which the kernel looks up a short name again.
+const shortNamesEnd = coherence.NameValidity + coherence.DeliverySlack
+
+func needLongNames(t *testing.T) {
+	if !linuxFrom(t, 6, 18) {
+		t.Skip("needs Linux 6.18")
+	}
+}
+
+// cachedFolder is a folder of files that a reader has cached and that a writer changes.
+type cachedFolder struct {
+	t              *testing.T
+	reader, writer *harness.Peer
+	dir            string
+}
+
+const cachedFiles = 30
+
+func newCachedFolder(t *testing.T, reader, writer *harness.Peer, dir string) cachedFolder {
+	f := cachedFolder{t, reader, writer, dir}
+	must(t, os.Mkdir(reader.Path(dir), 0o755))
+	for i := range cachedFiles {
+		must(t, put(f.path(reader, i), []byte("old")))
+	}
+	f.statAll(writer) // ends the delegations
+	f.statAll(reader)
+	return f
+}
+
+func (f cachedFolder) path(p *harness.Peer, i int) string { return p.Path(f.dir, fmt.Sprint(i)) }
+
+func (f cachedFolder) statAll(p *harness.Peer) {
+	for i := range cachedFiles {
+		_, err := os.Stat(f.path(p, i))
+		must(f.t, err)
+	}
+}
+
+// requests returns the reader's requests for a stat of each file after a pause.
+func (f cachedFolder) requests(pause time.Duration) int {
+	after(pause)
+	const metric = "dfs_mount_request_seconds_count"
+	before := f.reader.Metric(metric)
+	f.statAll(f.reader)
+	return int(f.reader.Metric(metric) - before)
+}
+
+// lengthen returns when the reader has long names of the files, and their listing.
+func (f cachedFolder) lengthen() {
+	until(f.t, "the names are long", func() bool { return f.requests(shortNamesEnd) < cachedFiles/4 })
+	f.listing(f.reader)
+}
+
+func (f cachedFolder) listing(p *harness.Peer) string {
+	entries, err := os.ReadDir(p.Path(f.dir))
+	must(f.t, err)
+	return fmt.Sprint(entries)
+}
+
+// change removes, renames or replaces a file.
+func (f cachedFolder) change(i int) {
+	path := f.path(f.writer, i)
+	switch i % 3 {
+	case 0:
+		must(f.t, os.Remove(path))
+	case 1:
+		must(f.t, os.Rename(path, path+".moved"))
+	case 2:
+		must(f.t, errors.Join(put(path+".new", []byte("newer")), os.Rename(path+".new", path)))
+	}
+}
+
+func (f cachedFolder) changeAll() {
+	for i := range cachedFiles {
+		f.change(i)
+	}
+}
+
+// check compares what both mounts show of a file.
+func (f cachedFolder) check(i int) {
+	look := func(p *harness.Peer) string {
+		var st unix.Stat_t
+		err := unix.Stat(f.path(p, i), &st)
+		return fmt.Sprintf("inode %d with %d bytes (%v)", st.Ino, st.Size, err)
+	}
+	if got, want := look(f.reader), look(f.writer); got != want {
+		f.t.Errorf("file %d is %s instead of %s", i, got, want)
+	}
+}
+
+func (f cachedFolder) checkAll() {
+	for i := range cachedFiles {
+		f.check(cachedFiles - 1 - i) // the newest change first
+	}
+	if got, want := f.listing(f.reader), f.listing(f.writer); got != want {
+		f.t.Errorf("the listing is %s instead of %s", got, want)
+	}
+}
+
+// keepBusy lets the reader change the folder, and so lock it, until stop is called.
+func (f cachedFolder) keepBusy() (stop func()) {
+	var stopped atomic.Bool
+	var busy sync.WaitGroup
+	busy.Go(func() {
+		for path := f.reader.Path(f.dir, "busy"); !stopped.Load(); {
+			if err := errors.Join(os.Symlink("x", path), os.Remove(path)); err != nil {
+				f.t.Error(err)
+				return
+			}
+		}
+	})
+	return func() {
+		stopped.Store(true)
+		busy.Wait()
+	}
+}
+
+func (f cachedFolder) conflict() {
+	for i := 0; i < cachedFiles; i += 10 {
+		open, err := os.Open(f.path(f.reader, cachedFiles-1-i))
+		must(f.t, err)
+		defer open.Close()
+	}
+	defer f.keepBusy()()
+	for i := range cachedFiles {
+		f.change(i)
+		f.check(i)
+	}
+}
+
+func (f cachedFolder) freeze() {
+	f.reader.FreezeDaemon()
+	f.changeAll()
+	time.AfterFunc(shortNamesEnd, f.reader.Thaw)
+}
+
+// kill leaves the long names to the next daemon, because the guard gets no chance to expire them.
+func (f cachedFolder) kill() {
+	guard := f.reader.Guard()
+	if guard == 0 {
+		f.t.Fatal("the mount has no guard")
+	}
+	must(f.t, unix.Kill(guard, unix.SIGSTOP))
+	restart := f.reader.CrashAndWait()
+	defer restart()
+	must(f.t, unix.Kill(guard, unix.SIGKILL))
+	f.changeAll()
+}
+
+// killWithInnerMount kills a daemon that has had no time to end its long names after a mount inside the drive.
+func (f cachedFolder) killWithInnerMount() {
+	write := nestVolumes(f.t, f.reader.Path("app"))
+	await(f.t, "written", write)
+	f.kill()
+	f.reader.WaitReady()
+	await(f.t, "written again", write)
+}
+
+// reload ends with a delegation, whose changes cause notifies only for the long names that the new daemon knows.
+func (f cachedFolder) reload() {
+	f.reader.Reload()
+	f.reader.WaitReady()
+	f.delegate()
+}
+
+// delegate lets the writer acquire the folder with its files before it changes them.
+func (f cachedFolder) delegate() {
+	path := f.writer.Path(f.dir, "busy")
+	for end := time.Now().Add(time.Second); time.Now().Before(end); after(10 * time.Millisecond) {
+		must(f.t, errors.Join(os.Symlink("x", path), os.Remove(path)))
+	}
+	f.changeAll()
+}
+
+// restore lets the reader's own daemon replace the files, which its kernel does not see.
+func (f cachedFolder) restore() {
+	then := time.Now()
+	for i := range cachedFiles {
+		path := f.path(f.writer, i)
+		must(f.t, errors.Join(put(path+".new", []byte("newer")), os.Rename(path+".new", path)))
+	}
+	f.lengthen()
+	defer f.keepBusy()()
+	mustCtl(f.t, f.reader, "restore", f.reader.Path(f.dir), "--at", then.Format(time.RFC3339Nano), "--yes")
+	mustRead(f.t, f.path(f.reader, 0), []byte("old"))
+}
+
+func TestLongNamesStayFresh(t *testing.T) {
+	needLongNames(t)
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Env: oldFiles, Args: patientCalls})
+	for _, event := range []struct {
+		name string
+		run  func(cachedFolder)
+	}{
+		{"delegation", cachedFolder.delegate},
+		{"conflict", cachedFolder.conflict},
+		{"restore", cachedFolder.restore},
+		{"freeze", cachedFolder.freeze},
+		{"kill", cachedFolder.kill},
+		{"reload", cachedFolder.reload},
+		{"inner mount", cachedFolder.killWithInnerMount},
+	} {
+		t.Run(event.name, func(t *testing.T) {
+			f := newCachedFolder(t, c.Peer(2), c.Peer(1), event.name)
+			f.lengthen()
+			event.run(f)
+			f.checkAll()
+			f.reader.WaitReady()
+		})
+	}
+}
+
+func TestLongNamesEndBeforeARest(t *testing.T) {
+	needLongNames(t)
+	harness.Together(t)
+	c := startResting(t, 2, harness.Options{Env: oldFiles})
+	f := newCachedFolder(t, c.Peer(2), c.Peer(1), "dir")
+	f.lengthen()
+	awaitRest(t, c, f.reader)
+	f.changeAll()
+	f.checkAll()
+}
+
+// The attributes of a file last as long as its long name.
+func TestLongNamesSaveRequests(t *testing.T) {
+	needLongNames(t)
+	harness.Together(t)
+	p := harness.Start(t, 1, harness.Options{Env: oldFiles}).Peer(1)
+	f := newCachedFolder(t, p, p, "dir")
+	for range 5 { // a late lease ends all long names
+		f.lengthen()
+		if f.requests(coherence.GuardedValidity+time.Second) < cachedFiles/4 {
+			return
+		}
+	}
+	t.Error("the kernel asks about each file again")
+}
+
+// On old kernels each stat after 250 ms costs one request, also for old files. Only the directories cost some more.
+func TestNamesStayShortOnOldKernels(t *testing.T) {
+	harness.Together(t)
+	o := harness.Options{Env: oldFiles}
+	if linuxFrom(t, 6, 16) {
+		o.Env = append(o.Env, oldKernel...)
+	}
+	p := harness.Start(t, 1, o).Peer(1)
+	f := newCachedFolder(t, p, p, "dir")
+	fewest := f.requests(shortNamesEnd)
+	for range 9 {
+		fewest = min(fewest, f.requests(shortNamesEnd))
+	}
+	t.Logf("%d requests for %d files", fewest, cachedFiles)
+	if fewest < cachedFiles || fewest > cachedFiles+cachedFiles/4 {
+		t.Error("that is not one request for each file")
+	}
+}
