@@ -393,6 +393,8 @@ func (r *request) named(ino uint64, name string, write bool) fuse.Status {
 		return r.owns(ino)
 	case write:
 		return fuse.EPERM
+	case strings.HasPrefix(name, spellingXattr):
+		return r.may(ino, mayRead)
 	case strings.HasPrefix(name, "trusted."):
 		return fuse.Status(unix.ENODATA)
 	}
