@@ -83,8 +83,9 @@ func startAudience(t *testing.T, p *harness.Peer) audience {
 	if code != 0 {
 		t.Fatal(share)
 	}
-	configureSamba(t, a.home, share)
-	a.start("smbd", `smbd --foreground --no-process-group --configfile "$PWD/smb.conf" --log-basename "$PWD"`)
+	harness.ConfigureSamba(t, a.home, "nobody", share)
+	a.start("smbd", isolatedSmbd(t)+
+		` --foreground --no-process-group --configfile "$PWD/smb.conf" --log-basename "$PWD"`)
 	a.start("Xvfb", "Xvfb $DISPLAY -screen 0 640x480x24 -nolock -noreset -nolisten tcp -nolisten unix")
 	a.start("inotifywait", `inotifywait -mr -e create,delete,move,attrib,modify,close_write --format '%e %w%f' "$0"`)
 	a.start("gio", `gio monitor --dir "$0"`)

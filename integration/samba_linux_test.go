@@ -14,20 +14,17 @@ import (
 	"dfs/integration/harness"
 )
 
-// configureSamba writes dir/smb.conf, which ends with the given lines, and gives the user nobody a password.
-func configureSamba(t *testing.T, dir, lines string) string {
-	config := filepath.Join(dir, "smb.conf")
-	global := "[global]\nlog file = " + dir + "/log\nload printers = no\ndisable spoolss = yes\n" +
-		"interfaces = 127.0.0.1\nbind interfaces only = yes\n"
-	for _, kind := range []string{"private dir", "lock directory", "state directory", "cache directory",
-		"pid directory", "ncalrpc dir"} {
-		place := filepath.Join(dir, strings.Fields(kind)[0])
-		must(t, os.Mkdir(place, 0o755))
-		global += kind + " = " + place + "\n"
-	}
-	must(t, os.WriteFile(config, []byte(global+lines), 0o644))
-	harness.Shell(t, dir, `printf 'secret\nsecret\n' | smbpasswd -c "$0" -s -a nobody`, config)
-	return config
+// isolatedSmbd returns a script that runs smbd without the mounts of other tests. The module glusterfs_fuse calls stat
+// on every mount, so it would wait for their frozen mounts, and wake their resting ones.
+func isolatedSmbd(t *testing.T) string {
+	const lines = `#!/usr/bin/env -S unshare --mount sh
+		findmnt -rno TARGET | grep '^%[1]s/' | grep -v '^%[1]s/%[2]s' | xargs -r umount --lazy --no-canonicalize
+		exec '%[3]s' "$@"`
+	smbd, script := harness.Need(t, "smbd", "samba samba-vfs-modules"), filepath.Join(t.TempDir(), "smbd")
+	test, _, _ := strings.Cut(t.Name(), "/")
+	text := fmt.Sprintf(lines, filepath.Clean(os.TempDir()), test, smbd)
+	harness.Shell(t, "", `printf '%s\n' "$1" > "$0"; chmod +x "$0"`, script, text) // os.WriteFile would risk ETXTBSY
+	return script
 }
 
 // startSamba serves shares to the user nobody, and returns a function that runs commands of smbclient in dir.
@@ -43,9 +40,9 @@ func startSamba(t *testing.T, dir, shares string) func(share, commands string) (
 // smbd, so that the kernel can choose the port. Notifications are off, because a new smbd refuses connections to shares
 // until its notify daemon has registered.
 func serveSamba(t *testing.T, dir, shares string) (client func(share string, args ...string) *exec.Cmd) {
-	smbd := harness.Need(t, "smbd", "samba samba-vfs-modules")
+	smbd := isolatedSmbd(t)
 	smbclient := harness.Need(t, "smbclient", "smbclient")
-	config := configureSamba(t, dir, "change notify = no\n"+shares)
+	config := harness.ConfigureSamba(t, dir, "nobody", "change notify = no\n"+shares)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	var all sync.WaitGroup
@@ -146,6 +143,7 @@ func TestSambaShare(t *testing.T) {
 	works("photos", `mkdir mac; put note mac\._x; del mac\*; rmdir mac`)
 	works("mapped", "put note 10\uf02215") // as a Mac sends a colon
 	has(other.Path(odd, "10:15"), "a stream")
+	works("mapped", "put note a\uf022b; get A\uf022B -")
 	if out := works("mapped", "ls"); !strings.Contains(out, "10\uf02215") {
 		t.Errorf("a name with a colon:\n%s", out)
 	}
