@@ -89,6 +89,17 @@ func TestSharesStayText(t *testing.T) {
 	}
 }
 
+func TestShareNamesOnlyInstalledModules(t *testing.T) {
+	b, samba := serve(t), t.TempDir()
+	t.Setenv("PATH", samba+":"+os.Getenv("PATH"))
+	succeed(t, os.Mkdir(filepath.Join(samba, "vfs"), 0o755),
+		os.WriteFile(filepath.Join(samba, "smbd"), []byte("#!/bin/sh\necho '   MODULESDIR: "+samba+"'\n"), 0o755))
+	b.expect(t, cli.OK, " shadow_copy2\n", "serve", "samba", b.mnt, "--print")
+	succeed(t, os.WriteFile(filepath.Join(samba, "vfs", "glusterfs_fuse.so"), nil, 0o644))
+	b.expect(t, cli.OK, " shadow_copy2 glusterfs_fuse\n", "serve", "samba", b.mnt, "--print")
+	b.expect(t, cli.OK, " shadow_copy2\n", "serve", "samba", b.mnt, "--print", "--map-names")
+}
+
 func TestWebDAVService(t *testing.T) {
 	b, tools := serve(t), t.TempDir()
 	units, machine := filepath.Join(tools, "systemd", "user"), systemd.MachineUnits

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"os/user"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,7 +46,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 			return err
 		}
 		s := share{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
-			top: dir.inside == "/", mapNames: *mapNames}
+			top: dir.inside == "/", mapNames: *mapNames, canAsk: sambaHas(askingModule)}
 		if len(s.users) == 0 {
 			s.users = []string{ownName()}
 		}
@@ -54,6 +56,10 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		}
 		if closedToOthers(dir.point) {
 			fmt.Fprintln(c.ErrOrStderr(), "note: Samba cannot enter this mount until its peer runs with --allow-other")
+		}
+		if !s.canAsk && !s.mapNames {
+			fmt.Fprintln(c.ErrOrStderr(), "note: large folders will be slow without Samba's module "+askingModule+
+				"; install it (Debian 13: samba-vfs-glusterfs), and print the share again")
 		}
 		if open := firewall.Command("445/tcp"); open != "" {
 			fmt.Fprintln(c.ErrOrStderr(), "note: if the firewall is on:", open)
@@ -86,12 +92,33 @@ func closedToOthers(point string) bool {
 	return false
 }
 
+// askingModule makes Samba ask the mount for the spelling of a name. Without it, Samba lists the whole directory for
+// each name that does not exist. fs/mount/DESIGN.md describes its price.
+const askingModule = "glusterfs_fuse"
+
+// sambaHas reports whether the Samba of this machine has a module. It would refuse a share that names a missing one.
+func sambaHas(module string) bool {
+	smbd, err := exec.LookPath("smbd")
+	if err != nil {
+		smbd = "/usr/sbin/smbd" // Debian leaves this directory out of a user's PATH
+	}
+	options, _ := exec.Command(smbd, "--build-options").Output() // without Samba there are none
+	for line := range strings.Lines(string(options)) {
+		if dir, ok := strings.CutPrefix(strings.TrimSpace(line), "MODULESDIR: "); ok {
+			_, err := os.Stat(filepath.Join(dir, "vfs", module+".so"))
+			return err == nil
+		}
+	}
+	return false
+}
+
 // share is a section of smb.conf.
 type share struct {
 	name, path    string
 	users         []string
 	readOnly, top bool // top: path is the mount point
 	mapNames      bool
+	canAsk        bool // Samba has askingModule
 }
 
 // plainValue reports whether Samba reads text as it is. smb.conf has no escapes: it replaces what follows a percent
@@ -140,7 +167,7 @@ const shareText = `
    level2 oplocks = no
    strict sync = yes
    # Macs and iPhones need streams. Snapshots with default names are Previous Versions.
-   vfs objects = fruit streams_xattr shadow_copy2
+   %s
    fruit:veto_appledouble = no
    shadow:snapdir = .snapshots
    shadow:snapdirseverywhere = yes
@@ -151,6 +178,24 @@ const onlyMounted = `   # Without the drive, clients would write into the local 
    preexec = mountpoint -q '%s'
    preexec close = yes
 `
+
+// modules returns the lines that choose Samba's modules.
+func (s share) modules() []string {
+	const always = "fruit streams_xattr shadow_copy2"
+	switch {
+	case s.mapNames:
+		// This is no default, because it would hide the names that Macs have stored without it. It excludes
+		// askingModule, whose questions catia does not translate.
+		return []string{"fruit:encoding = native", "vfs objects = catia " + always}
+	case s.canAsk:
+		return []string{
+			"# The last module makes large folders fast. From Debian 13 on, it needs the package samba-vfs-glusterfs.",
+			"# Remove it if names exceed 227 bytes, or if a share without it serves the same files.",
+			"vfs objects = " + always + " " + askingModule, // last, because it passes no question on
+		}
+	}
+	return []string{"vfs objects = " + always}
+}
 
 func (s share) text() (string, error) {
 	if err := s.check(); err != nil {
@@ -164,10 +209,8 @@ func (s share) text() (string, error) {
 	if len(s.users) > 1 || strings.HasPrefix(strings.Join(s.users, ""), "@") { // several people work on the files
 		files, dirs = "0664", "0775"
 	}
-	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs)
-	if s.mapNames { // no default, because it would hide the names that Macs have stored without it
-		text = strings.Replace(text, "\n   vfs objects = ", "\n   fruit:encoding = native\n   vfs objects = catia ", 1)
-	}
+	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs,
+		strings.Join(s.modules(), "\n   "))
 	if s.top {
 		text += fmt.Sprintf(onlyMounted, strings.ReplaceAll(s.path, "'", `'\''`))
 	}
