@@ -24,6 +24,7 @@ type DiskModel struct {
 var (
 	HardDisk = DiskModel{Seek: 8300 * time.Microsecond, Flush: 8300 * time.Microsecond, Rate: 150e6}
 	SDCard   = DiskModel{Seek: 2 * time.Millisecond, Flush: 2 * time.Millisecond, Rate: 12e6}
+	SSD      = DiskModel{Seek: 50 * time.Microsecond, Flush: time.Millisecond, Rate: 500e6}
 )
 
 // DiskWork counts the requests of a ModelDisk.

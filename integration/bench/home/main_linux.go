@@ -7,7 +7,7 @@
 // that they move.
 //
 // It needs root, 4 GiB of memory, /dev/fuse, loop devices, iproute2, nftables, e2fsprogs, inotify-tools, sqlite3,
-// git, rsync and python3.
+// git, rsync, python3, samba and smbclient.
 package main
 
 import (
@@ -54,10 +54,10 @@ type row struct {
 	measure     func(*trial)
 }
 
-var rows = slices.Concat(hardwareRows, costRows, paceRows, syncRows)
+var rows = slices.Concat(hardwareRows, folderRows, costRows, paceRows, syncRows)
 
 // groups are names for several rows.
-var groups = map[string][]row{"cost": costRows, "pace": paceRows, "sync": syncRows}
+var groups = map[string][]row{"old": folderRows, "cost": costRows, "pace": paceRows, "sync": syncRows}
 
 var hardwareRows = []row{
 	{"write", "a laptop writes photos to two servers", []string{"tcp", "moosefs"}, laptopWrites},
@@ -76,6 +76,7 @@ var hardwareRows = []row{
 	{"start", "a start after a power cut at rest", nil, startAfterCut},
 	{"scrub", "a requested scrub of a hard disk", nil, scrub},
 	{"warm", "a second run on 4,000 cached files", []string{"ext4", "moosefs"}, secondRuns},
+	{"samba", "Samba adds photos to a folder of 10,000", []string{"ext4"}, photosBySamba},
 }
 
 var mounted, allOthers = []string{"sshfs", "moosefs"}, []string{"sshfs", "moosefs", "syncthing"}

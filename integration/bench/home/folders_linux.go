@@ -1,0 +1,56 @@
+package main
+
+import (
+	"time"
+
+	"dfs/integration/harness"
+)
+
+var folderRows = []row{
+	{"old-hdd", "a laptop fills an old and a new folder on hard disks", nil, foldersOn(harness.HardDisk)},
+	{"old-mixed", "the same with the data directories on SSDs, and all files on hard disks", nil, foldersOnBoth},
+	{"old-ssd", "the same on SSDs alone", nil, foldersOn(harness.SSD)},
+}
+
+func foldersOn(model harness.DiskModel) func(*trial) {
+	return func(t *trial) {
+		server, desktop := t.withDisk(model), t.withDisk(model)
+		fillFolders(t, server, desktop, server.disk, desktop.disk)
+	}
+}
+
+func foldersOnBoth(t *trial) {
+	server, desktop := t.withDisk(harness.SSD), t.withDisk(harness.SSD)
+	var disks []*harness.ModelDisk
+	for _, m := range []*machine{server, desktop} {
+		further := t.withDisk(harness.HardDisk).disk
+		m.flags = []string{"--capacity", "1M", "--disk", further.Dir}
+		disks = append(disks, further, m.disk)
+	}
+	fillFolders(t, server, desktop, disks...)
+}
+
+// fillFolders lets a laptop write small files into a folder that another machine has made, and into its own new one.
+// It counts the work of the first disk.
+func fillFolders(t *trial, server, desktop *machine, disks ...*harness.ModelDisk) {
+	laptop := &machine{}
+	d := t.startHome(server, desktop, laptop)
+	d.storeOld(files{dir: "old"})
+	for _, disk := range disks {
+		t.syncDisk(disk)
+		disk.Pace(true)
+	}
+	sets := []files{{"old", scaled(500), 175_000}, {"new", scaled(500), 175_000}}
+	for _, s := range sets {
+		time.Sleep(settleTime)
+		work := t.count(disks[0], func() {
+			began := time.Now()
+			t.check(s.write(laptop.mount))
+			d.durable(laptop, s)
+			t.headline(s.dir+" folder, seconds", time.Since(began).Seconds())
+		})
+		t.report(s.dir+" folder, ms of disk time for each file", work.Time.Seconds()*1000/float64(s.count))
+		t.report(s.dir+" folder, flushes for each file", float64(work.Flushes)/float64(s.count))
+	}
+	d.verify(server, 2, sets...)
+}
