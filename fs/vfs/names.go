@@ -303,6 +303,8 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 	defer f.coh.Hold(true, dir)()
 	o, done := f.removing(ctx, origin.Name{Dir: dir, Ino: func() meta.Ino { return f.inoOf(dir, name) }})
 	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o}
+	f.removals.Add(1)
+	defer f.removals.Add(-1)
 	var res meta.Result
 	if database := f.locks.databaseOf(ctx, dir, name); database != nil {
 		res, err = f.locks.applyUnder(ctx, op, database)
@@ -387,6 +389,8 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		}
 	}
 	op.Time = f.now()
+	f.removals.Add(1)
+	defer f.removals.Add(-1)
 	_, err := f.fences.apply(ctx, op)
 	if err == nil && target.Nlink == 1 && target.Ino != source.Ino && op.Flags&meta.RenameExchange == 0 {
 		f.removedHere(target.Ino)

@@ -112,8 +112,9 @@ func (f *FS) discard(n *node) bool {
 	n.mu.Lock()
 	failing, stuck, confirmed := n.file.Failing(), n.file.Stuck(), n.file.Recorded()
 	n.mu.Unlock()
-	unseen := failing && n.known.Load() != nil // another mount has removed the file
-	if (unseen && (confirmed || !stuck)) || (st.InTrash() && !stuck) {
+	mayBeOwn := f.removals.Load() > 0          // must be read before n.known
+	unseen := failing && n.known.Load() != nil // another mount has removed the file, or a call that is still running
+	if (unseen && (mayBeOwn || confirmed || !stuck)) || (st.InTrash() && !stuck) {
 		return false
 	}
 	if !f.dropIfClosed(n) {

@@ -234,6 +234,7 @@ type FS struct {
 	bursts     bursts
 	shortage   shortage
 	unlinks    unlinks
+	removals   atomic.Int32 // running calls that may still reach removedHere
 	charges    charges
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters
