@@ -104,7 +104,7 @@ func (c *Client) Audit(ctx context.Context) (Audit, error) {
 }
 
 var enteredVerb = describe(spec[none]{
-	name: "entered", whenRemoved: true,
+	name: "entered", whenRemoved: always,
 	act: func(q question) (act, bool) { return act{what: "dashboard login", on: q.Text, own: true}, true },
 	answer: func(r request) (none, error) {
 		if !r.Yes {

@@ -163,6 +163,8 @@ func backupMetrics(all []BackupStatus) (ms []Metric) {
 var backupVerb = describe(spec[any]{
 	name: "backup", passive: always,
 	act: func(q question) (act, bool) { return q.Backup.act() },
+	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
+	whenRemoved: func(q question) bool { return q.Backup.Set == nil },
 	answer: func(r request) (any, error) {
 		switch ask := r.Backup; {
 		case ask == nil:

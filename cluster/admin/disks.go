@@ -101,7 +101,7 @@ func withDiskAsk(method func(Node, context.Context, DiskAsk) (Disk, error)) func
 }
 
 var addDiskVerb = describe(spec[Disk]{
-	name: "disk-add", whenRemoved: true,
+	name: "disk-add", whenRemoved: always,
 	act:    func(q question) (act, bool) { return act{what: "disk add", on: q.Disk.Path, own: true}, true },
 	answer: withDiskAsk(Node.AddDisk),
 })
@@ -111,7 +111,7 @@ func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
 }
 
 var removeDiskVerb = describe(spec[Disk]{
-	name: "disk-remove", whenRemoved: true,
+	name: "disk-remove", whenRemoved: always,
 	act: func(q question) (act, bool) {
 		return act{what: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"), on: q.Disk.Path, own: true}, true
 	},

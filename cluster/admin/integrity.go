@@ -106,7 +106,7 @@ type Event struct {
 }
 
 var scrubVerb = describe(spec[Scrub]{
-	name: "scrub", whenRemoved: true,
+	name: "scrub", whenRemoved: always,
 	act: func(q question) (act, bool) {
 		return act{what: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
 	},

@@ -65,7 +65,7 @@ func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
 }
 
 var removePeerVerb = describe(spec[Removal]{
-	name: "remove", whenRemoved: true,
+	name: "remove", whenRemoved: always,
 	act: func(q question) (act, bool) {
 		if q.Remove == nil || q.Remove.DryRun {
 			return act{}, false
@@ -86,7 +86,7 @@ func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error)
 }
 
 var leaveVerb = describe(spec[none]{
-	name: "leave", whenRemoved: true,
+	name: "leave", whenRemoved: always,
 	act:    func(question) (act, bool) { return act{what: "leave", own: true, last: true}, true },
 	answer: func(r request) (none, error) { return nil, r.node.Leave(r.ctx) },
 })

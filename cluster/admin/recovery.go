@@ -86,7 +86,7 @@ func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r
 func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
 var recoverVerb = describe(spec[Recovery]{
-	name: "recover", whenRemoved: true,
+	name: "recover", whenRemoved: always,
 	act: func(q question) (act, bool) {
 		return act{what: "cluster recover", own: true, last: true}, q.Yes // all admins may be lost
 	},
@@ -98,7 +98,7 @@ func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
 }
 
 var rejoinVerb = describe(spec[Rejoin]{
-	name: "rejoin", whenRemoved: true,
+	name: "rejoin", whenRemoved: always,
 	act: func(q question) (act, bool) {
 		return act{what: "cluster rejoin", on: q.Text, own: true, last: true}, q.Yes
 	},

@@ -14,22 +14,21 @@ type spec[D any] struct {
 	access access
 	newer  bool // if the daemon or its cluster is too old for the verb, the client advises an update
 
-	// A peer that was removed from the drive refuses all acts, unless their verbs set whenRemoved. Such a verb concerns
-	// only that machine, or can end the removal.
-	whenRemoved bool
-
 	// passive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
 	// without the cluster. Before the others, the peer brings its state up to date.
 	passive func(question) bool
 	// act returns the administrative act of a question, or false if the question only looks. An act needs the right
 	// role, and goes into the audit. A verb that changes nothing, or only this machine, needs none.
 	act func(question) (act, bool)
+	// whenRemoved selects the acts that a peer still allows after its removal from the drive. They concern only that
+	// machine, or can end the removal.
+	whenRemoved func(question) bool
 	// created returns act.on if only the answer has it.
 	created func(D) string
 	// answer checks a question, and passes it to the node.
 	answer func(request) (D, error)
 
-	// serve replaces the four functions above for a verb that needs the HTTP request itself, such as a stream.
+	// serve replaces the functions above for a verb that needs the HTTP request itself, such as a stream.
 	serve handler
 }
 
@@ -123,7 +122,7 @@ func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err err
 		c.record(r, a, nil) // afterwards nothing can be recorded here
 	}
 	err = c.permits(ctx, a, q)
-	if err == nil && !s.whenRemoved {
+	if err == nil && (s.whenRemoved == nil || !s.whenRemoved(q)) {
 		err = c.node.RemovedErr()
 	}
 	if err == nil {

@@ -180,6 +180,8 @@ func TestRemovedPeerKeepsItsWaysOut(t *testing.T) {
 		`trash-empty {"trash":{"path":"/d"}}`:            false,
 		`remove {"remove":{"peer":"b"}}`:                 false,
 		`disk-add {"disk":{"path":"/mnt/b"}}`:            false,
+		`backup {"backup":{"set":{"path":"/d"}}}`:        true,
+		`backup {"backup":{"remove":"1f"}}`:              false,
 		`recover {"yes":true}`:                           false,
 		`rejoin {"yes":true}`:                            false,
 		`leave {}`:                                       false,
