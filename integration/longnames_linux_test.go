@@ -154,8 +154,8 @@ func (f cachedFolder) freeze() {
 	time.AfterFunc(shortNamesEnd, f.reader.Thaw)
 }
 
-// kill leaves the long names to the next daemon, because the guard gets no chance to expire them.
-func (f cachedFolder) kill() {
+// betweenDaemons kills the daemon, and calls fn before the next one starts. The guard gets no chance to expire names.
+func (f cachedFolder) betweenDaemons(fn func()) {
 	guard := f.reader.Guard()
 	if guard == 0 {
 		f.t.Fatal("the mount has no guard")
@@ -164,16 +164,40 @@ func (f cachedFolder) kill() {
 	restart := f.reader.CrashAndWait()
 	defer restart()
 	must(f.t, unix.Kill(guard, unix.SIGKILL))
-	f.changeAll()
+	fn()
 }
 
-// killWithInnerMount kills a daemon that has had no time to end its long names after a mount inside the drive.
+func (f cachedFolder) kill() { f.betweenDaemons(f.changeAll) }
+
+// killWithInnerMount mounts a file system inside the drive between two daemons, so the second may not expire the names.
 func (f cachedFolder) killWithInnerMount() {
-	write := nestVolumes(f.t, f.reader.Path("app"))
-	await(f.t, "written", write)
-	f.kill()
-	f.reader.WaitReady()
-	await(f.t, "written again", write)
+	needMounting(f.t)
+	point := f.reader.Path("inner")
+	must(f.t, os.Mkdir(point, 0o755))
+	fd, err := unix.Open(point, unix.O_PATH|unix.O_CLOEXEC, 0)
+	must(f.t, err)
+	defer unix.Close(fd)
+	defer unix.Unmount(point, unix.MNT_DETACH)
+	f.betweenDaemons(func() {
+		must(f.t, unix.Mount("tmpfs", fmt.Sprint("/proc/self/fd/", fd), "tmpfs", 0, ""))
+		f.changeAll()
+	})
+	f.checkAll()
+	var inner unix.Statfs_t
+	if err := unix.Statfs(point, &inner); err != nil || inner.Type != unix.TMPFS_MAGIC {
+		f.t.Errorf("the inner mount is gone: %v", err)
+	}
+}
+
+// changeHere makes the changes through the reader's kernel, which uses each file meanwhile. That is no conflict.
+func (f cachedFolder) changeHere() {
+	const expiry = "all names expire"
+	before := f.reader.Logged(expiry)
+	f.writer = f.reader
+	f.changeAll()
+	if f.reader.Logged(expiry) > before {
+		f.t.Error("the mount's own changes have expired all names")
+	}
 }
 
 // reload ends with a delegation, whose changes cause notifies only for the long names that the new daemon knows.
@@ -213,6 +237,7 @@ func TestLongNamesStayFresh(t *testing.T) {
 		name string
 		run  func(cachedFolder)
 	}{
+		{"own changes", cachedFolder.changeHere},
 		{"delegation", cachedFolder.delegate},
 		{"conflict", cachedFolder.conflict},
 		{"restore", cachedFolder.restore},
