@@ -41,7 +41,7 @@ type Marks struct {
 type mark struct {
 	name    meta.Entry
 	granted time.Duration
-	sweeps int // since then
+	sweeps  int  // since then
 	ending  bool // the name is about to be expired; a new grant or a rename calls that off
 	erase   func()
 }

@@ -117,10 +117,12 @@ func (n *notifier) prune(ino meta.Ino) {
 // Prune implements coherence.Pruner.
 func (s *Server) Prune(ino meta.Ino) { s.notifier.prune(ino) }
 
-// Shorten implements coherence.Pruner. It fails while a request about the file is stuck. The reply with the long name
-// may then wait for a page (mayWaitForPages), and would make the name long again.
+// Shorten implements coherence.Pruner. It fails while a read or write of the file is stuck. The reply with the long
+// name may then wait for a page (mayWaitForPages), and would make the name long again.
 func (s *Server) Shorten(name meta.Name) (done bool) {
-	stuck := func(c *call) bool { return c.node == name.Child && time.Since(c.began) > settleTime/2 }
+	stuck := func(c *call) bool {
+		return c.node == name.Child && (c.kind == opRead || c.kind == opWrite) && time.Since(c.began) > settleTime/2
+	}
 	if slices.ContainsFunc(s.raw.calls.all(), stuck) {
 		return false
 	}

@@ -285,6 +285,21 @@ func TestStuckReadKeepsTheMark(t *testing.T) {
 	}
 }
 
+func TestWaitForALockDoesNotKeepTheMark(t *testing.T) {
+	needsAbort(t)
+	m := mountLong(t, Options{})
+	m.lengthen()
+	holder, waiter := m.open("a", 0), m.open("a", 0)
+	defer unix.Close(waiter)
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	defer unix.Close(holder)
+	defer m.s.Unmount() // ends the wait, because this mount hears of no unlock
+	m.must(unix.Flock(holder, unix.LOCK_EX))
+	waiting.Go(func() { _ = unix.Flock(waiter, unix.LOCK_EX) })
+	until(t, "the end of the mark", func() bool { return !m.marked() })
+}
+
 func TestSquashedRootLosesTheLongNamesOfAClosedDirectory(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
