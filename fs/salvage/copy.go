@@ -73,6 +73,10 @@ func (c *copier) subdirectory(ctx context.Context, a attributes, from string, at
 	}
 	c.noteName(from, at, to)
 	c.report.Directories++
+	if cause := c.drive.doubtful[a.Ino]; cause != "" {
+		c.report.Missing = append(c.report.Missing,
+			Loss{Path: c.shown(from), Cause: "the owner and rights of this directory may be wrong, because " + cause})
+	}
 	if err := c.directory(ctx, a.Ino, from, to); err != nil {
 		return err
 	}
@@ -143,6 +147,9 @@ func (c *copier) stage(ctx context.Context, a attributes) (s *staged, err error)
 		err = os.Symlink(a.Target, s.path)
 	default:
 		err = makeNode(s.path, a.Inode)
+	}
+	if s.loss.Cause == "" {
+		s.loss.Cause = c.drive.doubtful[a.Ino]
 	}
 	if err == nil && (len(s.loss.Ranges) == 0 || c.report.Bytes > before) {
 		return s, c.to.set(object{path: s.path}, a)

@@ -156,7 +156,7 @@ func (d *drive) doubt(st meta.Inode) string {
 			return "it has no bytes yet; if it had any, they are in a log or journal that is missing or damaged"
 		}
 	}
-	return d.doubtful[st.Ino]
+	return ""
 }
 
 // attributes is everything about a file except its names and bytes.

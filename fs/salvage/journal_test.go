@@ -32,6 +32,7 @@ type crashed struct {
 	data    string
 	ops     uint64
 	now     time.Time
+	inGap   []meta.Ino // inodes whose newest versions a damaged state may lack
 }
 
 func newCrashed(t *testing.T) *crashed {
@@ -90,6 +91,9 @@ func (c *crashed) expect(want map[string]string) Report {
 	d, err := r.applyJournals(c.Context(),
 		&metadata{machine: c.log.Machine(), sources: []*source{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(c.T, err)
+	for _, ino := range c.inGap {
+		d.doubtful[ino] = inGap
+	}
 	cp := &copier{run: r, drive: d, blocks: &blocks{buffer: make([]byte, 512)}}
 	must(c.T, cp.directory(c.Context(), meta.Root, "", "."))
 	if entries, _ := os.ReadDir(r.to.path); len(entries) != len(want)+1 {
