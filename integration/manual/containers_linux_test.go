@@ -134,7 +134,7 @@ func checkAppsWithoutUnits(m machine) {
 	m.run("! mkdir /srv/dfs/drive/early", "...Operation not permitted")
 	m.run(`chattr -i /srv/dfs/drive; mkdir -p /srv/dfs/drive/early/data; cd /srv/dfs/drive/early/data
 		systemctl start dfs-ready; dfsctl wait healthy --timeout 2m; touch late; dfsctl status || :`,
-		"...", `...below the mount..."early"...`, "...")
+		"...", "the files that the drive hides include:", `..."early"`, "...")
 	m.run("! dfsd doctor", "...", "PROBLEM mounts the volume /photos of process ...", "...")
 	m.run("podman restart viewer; dfsd doctor || :", "...", "ok mounts ...", "...")
 }
