@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
@@ -23,6 +25,9 @@ type Resolver func(ctx context.Context, path string, fn func(*meta.Image, meta.I
 // DurableAt is Durable for a path, after the reachable mounts have sent their changes. It returns fault.Busy with the
 // reason if one of them cannot do that yet, or if the whole drive waits for a scrub.
 func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at Resolver) (ok bool, err error) {
+	if err := c.checkReports(ctx, f); err != nil {
+		return false, err
+	}
 	if scrub := UnverifiedDisk(c.Roster.View(), c.Roster.AllHints()); path == "/" && scrub != "" {
 		return false, fault.Advise(fault.New("the whole drive", fault.Busy, "%s", scrub),
 			"wait for the scrub with --timeout 0; or name a folder, whose copies are then read at once")
@@ -60,6 +65,24 @@ func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at 
 		err = f.CheckAbsent(failed)
 	}
 	return ok && err == nil, err
+}
+
+// checkReports returns fault.Busy while a member has an unverified disk that its hints do not show yet. It asks the
+// members whose disks may just have come back. For one that does not answer, the hints hold.
+func (c Drive) checkReports(ctx context.Context, f *drive.Flushes) error {
+	var doubtful []cluster.PeerID
+	hints := c.Roster.AllHints()
+	for _, p := range c.Roster.View().Peers {
+		if h := hints[p.ID]; p.Seen != cluster.Dead && !h.Unverified && (h.DiskTrouble != "" || h.Surveying) {
+			doubtful = append(doubtful, p.ID)
+		}
+	}
+	return cmp.Or(f.Each(ctx, doubtful, func(ctx context.Context, id cluster.PeerID) error {
+		if now, err := c.Upkeep.Standing(ctx, id); err == nil && now.Unverified {
+			return fault.New("durable", fault.Busy, "%s has yet to report a returned disk", c.Roster.NameOf(id))
+		}
+		return nil
+	})...)
 }
 
 func (c Drive) ours(i meta.Inode) bool { return i.DelegatedTo == c.Store.Session.ID.Load() }

@@ -290,6 +290,29 @@ func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
 	})
 }
 
+// A peer's report tells of its returned disk only a moment later.
+func TestWaitDurableKnowsOfADiskThatHasJustReturned(t *testing.T) {
+	runDiskCase(t, false, func(c diskCase) {
+		c.scrubNAS("pause")
+		c.unplug()()
+		unverified := func(_ context.Context, n *node.Node) (bool, error) {
+			return n.Inspector.Upkeep.Unverified(), nil
+		}
+		for end := time.Now().Add(time.Minute); !ask(c.nas, unverified) && time.Now().Before(end); {
+			time.Sleep(time.Millisecond)
+		}
+		for _, m := range []*Machine{c.nas, c.other} {
+			err := m.Ctl(func(ctx context.Context, n *node.Node) error {
+				_, err := n.Durable(ctx, "/")
+				return err
+			})
+			if !errors.Is(err, fault.Busy) || !strings.Contains(err.Error(), "returned disk") {
+				t.Errorf("wait durable on the whole drive: %v", err)
+			}
+		}
+	})
+}
+
 // The maps never stop naming shards, so nothing but the opening of the disk can ask for the scrub.
 func TestDiskThatIsAddedAgainIsScrubbed(t *testing.T) {
 	testenv.NeedAll(t, "it converts a file to stripes")
