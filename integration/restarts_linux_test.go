@@ -17,9 +17,17 @@ import (
 
 // The programs of TestKillsAndReloadsUnderLoad. step stores a word, and returns when fsync or close has confirmed it.
 const (
+	// In WAL mode SQLite takes any error of a lock for "busy", also that of an ended mount. statvfs tells them apart.
 	databaseSteps = `
-db = sqlite3.connect(file, timeout=600, isolation_level=None)
-def step(word, n): db.execute("insert into t values (?)", (word,))`
+db = sqlite3.connect(file, timeout=10, isolation_level=None)
+def step(word, n, tries=60):
+    try:
+        db.execute("insert into t values (?)", (word,))
+    except sqlite3.OperationalError as e:
+        if str(e) != "database is locked" or tries == 1:
+            raise
+        os.statvfs(".")
+        step(word, n, tries - 1)`
 	appendSteps = `
 f = os.open(file, os.O_WRONLY|os.O_APPEND)
 def step(word, n):
