@@ -59,6 +59,7 @@ func TestInstallationInTheHome(t *testing.T) {
 		t.Errorf("the installer made %q", got)
 	}
 	harness.Shell(t, home, "cd .local/share/doc/dfs && test -s README.md && test -s docs/guide.md")
+	harness.Shell(t, home, `cd .local/share/doc/dfs/docs && grep -oh '\.\./[a-z/]*DESIGN.md' *.md | xargs ls`)
 	firstUp(t, filepath.Join(home, ".local/bin/dfsd"), home)
 	harness.Shell(t, "..", makeInHome, home, programs, "uninstall", os.Getenv("HOME"))
 	const rest = "test -d .local/share/dfs/identity && find .local ! -type d ! -path '*/share/dfs/*'"
