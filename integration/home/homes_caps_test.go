@@ -49,7 +49,7 @@ func TestHomesCrossEachCap(t *testing.T) {
 }
 
 var crowding = []event{
-	{"a full disk goes and returns", always, fullDiskReturns}, // first, while new copies surely go to that disk
+	{"a full disk goes and returns", always, fullDiskReturns}, // first, while new copies mostly go to that disk
 	{"the drive fills over a large trash", always, fillOverTrash},
 	{"many files expire", always, manyFilesExpire},
 	{"many clones move", always, manyClonesMove},
@@ -90,10 +90,30 @@ func fillOverTrash(s *story) {
 	s.discard(dir)
 }
 
+// saveOnFurtherDisk saves a file in many pieces, and returns its new directory. The pieces share one extent, whose
+// random ID chooses the disk. So it tries again until the first member has them on its further disk.
+func (s *story) saveOnFurtherDisk(data []byte) (dir string) {
+	stored := func() int64 {
+		status, err := s.members[0].Status()
+		s.Must(err)
+		return status.Self.Disks[1].StoredBytes
+	}
+	for range 20 {
+		before := stored()
+		dir, _ = s.saveMany("unit=512", 1, data)
+		if stored()-before >= int64(len(data)) {
+			return dir
+		}
+		s.discard(dir)
+	}
+	s.Failf("no file goes to the further disk")
+	return ""
+}
+
 func fullDiskReturns(s *story) {
 	data := s.dice.bytes(40 * kiB)
-	kept, _ := s.saveMany("unit=512", 1, data)
-	removed, _ := s.saveMany("unit=512", 1, data)
+	kept := s.saveOnFurtherDisk(data)
+	removed := s.saveOnFurtherDisk(data)
 	s.weather.trouble()
 	s.members[1].Stop()
 	plugIn := s.members[0].UnplugDisk()
