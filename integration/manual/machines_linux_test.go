@@ -72,7 +72,8 @@ func bootWith(t *testing.T, host harness.Host, packages []string, names ...strin
 	}
 	made, scripts := t.TempDir(), filepath.Join(root(t), "integration", "testdata")
 	harness.Shell(t, root(t), `umask 022; chmod 755 "$0"; ln -s "$2"/dfs* "$1"; ln -s dfsd "$1/mount.dfs"
-		make -o build install BIN="$1" DESTDIR="$0"; mkdir "$0/src"; cp -r .package docs "$0/src"`,
+		make -o build install BIN="$1" DESTDIR="$0"; mkdir "$0/src"
+		cp -r --parents .package $(.package/pages) "$0/src"`,
 		made, t.TempDir(), harness.Program(""))
 	cmd := exec.Command("unshare", append([]string{"--mount", "--pid", "--kill-child", "--mount-proc", "bash", "-euc",
 		bootScript, "boot", made + ":" + debian, t.TempDir(), scripts}, names...)...)
