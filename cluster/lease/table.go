@@ -111,7 +111,11 @@ func (t *Table) Committed(now time.Duration, index, termIndex uint64) {
 // renewal for the next quorum round.
 func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 	defer t.advance(now)
-	delete(t.unreported, from)
+	// A report has no term. If this peer also led the last one, a grant from then may have crossed the report. So a
+	// mount that neither holds a lease nor asks for one may have one by now, and the hold-off awaits its next report.
+	if r.Lease == 0 || r.Holding || r.Seq != 0 {
+		delete(t.unreported, from)
+	}
 	h := t.holders[from]
 	if r.Lease == 0 { // the peer has no mount: it has given up any lease
 		t.drop(from)
