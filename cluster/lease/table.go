@@ -13,14 +13,15 @@ import (
 // a release waits for each of them.
 //
 // The Table is not stored. So a new leader does not know which mounts have leases from earlier leaders, and at first it
-// releases no change. This period is the hold-off. It ends when every member has reported, or when all leases of
-// earlier terms have run out. The limit in the log says how long that takes (Limited).
+// releases no change. This period is the hold-off. It ends when every member has reported that it holds a lease, asks
+// for one or needs none. It also ends when all leases of earlier terms have run out. The limit in the log says how long
+// that takes (Limited).
 //
 // Not safe for concurrent use.
 type Table struct {
 	lengths
 	holdOff     time.Duration           // end of the hold-off
-	unreported  map[cluster.PeerID]bool // members that have not reported in this term
+	unreported  map[cluster.PeerID]bool // members for whose reports the hold-off waits
 	ready       bool                    // the hold-off is over
 	termIndex   uint64                  // a committed index of this term; 0: none yet
 	commit      uint64
