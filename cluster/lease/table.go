@@ -13,9 +13,13 @@ import (
 // a release waits for each of them.
 //
 // The Table is not stored. So a new leader does not know which mounts have leases from earlier leaders, and at first it
-// releases no change. This period is the hold-off. It ends when every member has reported that it holds a lease, asks
-// for one or needs none. It also ends when all leases of earlier terms have run out. The limit in the log says how long
-// that takes (Limited).
+// releases no change. This period is the hold-off. It ends when every member has entered the wait set, or has reported
+// that it needs no lease. It also ends when all leases of earlier terms have run out. The limit in the log says how
+// long that takes (Limited).
+//
+// It is not enough that a mount reports having no lease yet. A report has no term, so if this peer also led an earlier
+// term, a grant from then may have crossed the report. A member that needs no lease accepts no such grant, and its next
+// request cannot overtake its report (net/peer).
 //
 // Not safe for concurrent use.
 type Table struct {
@@ -112,13 +116,9 @@ func (t *Table) Committed(now time.Duration, index, termIndex uint64) {
 // renewal for the next quorum round.
 func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 	defer t.advance(now)
-	// A report has no term. If this peer also led the last one, a grant from then may have crossed the report. So a
-	// mount that neither holds a lease nor asks for one may have one by now, and the hold-off awaits its next report.
-	if r.Lease == 0 || r.Holding || r.Seq != 0 {
-		delete(t.unreported, from)
-	}
 	h := t.holders[from]
 	if r.Lease == 0 { // the peer has no mount: it has given up any lease
+		delete(t.unreported, from)
 		t.drop(from)
 		return
 	}
@@ -142,6 +142,7 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 		}
 		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.shortcut}
 		t.holders[from] = h
+		delete(t.unreported, from)
 		delete(t.stuck, from)
 	}
 	if r.Lease < h.lease {
