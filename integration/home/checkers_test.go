@@ -99,19 +99,31 @@ func (s *story) checkLocksExclude() {
 	}))
 }
 
-// checkTrashLasts: removed files are listed until they expire. People restore some, which checks their bytes.
+// checkTrashLasts: removed files are found by their paths until they expire. People restore some, which checks their
+// bytes. The list of the whole drive may show a file that was moved aside as a version of its successor.
 func (s *story) checkTrashLasts() {
-	list := ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
-		return n.ListTrash(ctx, admin.TrashAsk{Path: "/"})
-	})
+	all := s.trashAt("/")
 	for _, f := range s.folders() {
 		f.expireTrash()
 		for _, t := range f.trash {
-			if !slices.ContainsFunc(list.Entries, func(e admin.TrashEntry) bool { return e.Path == f.at(t.name) }) {
-				s.Failf("the trash has lost %s, although there was room", f.at(t.name))
+			path := f.at(t.name)
+			found := s.trashAt(path)
+			i := slices.IndexFunc(found, func(e admin.TrashEntry) bool { return e.Path == path })
+			if i < 0 {
+				s.Failf("the trash has lost %s, although there was room", path)
+			}
+			same := func(e admin.TrashEntry) bool { return e.ID == found[i].ID && (e.Path == path || e.Replaced) }
+			if !slices.ContainsFunc(all, same) {
+				s.Failf("the list of the whole trash lacks %+v", found[i])
 			}
 		}
 	}
+}
+
+func (s *story) trashAt(path string) []admin.TrashEntry {
+	return ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
+		return n.ListTrash(ctx, admin.TrashAsk{Path: admin.Path(path)})
+	}).Entries
 }
 
 // checkSnapshotsLast: snapshots keep their contents, and scheduled ones stay.
