@@ -37,8 +37,8 @@ type Notify struct {
 	Own  bool     // for InvalEntry: this mount has made the change
 	Name string
 
-	child    meta.Ino // for InvalEntry: the file whose long name this may be; 0: none
-	replaces uint64   // for Evict: the ID of the blocked InvalEntry
+	files    [2]meta.Ino // for InvalEntry: the files whose long name this may be; 0: none
+	replaces uint64      // for Evict: the ID of the blocked InvalEntry
 }
 
 // Decision says how to answer about one object now.
@@ -74,7 +74,7 @@ type Core struct {
 	out         []Notify
 
 	marks       *Marks
-	requested   map[meta.Ino][]meta.Entry // by directory, see Request
+	requested   map[meta.Ino][]meta.Name // by directory, with the marked file of each name; see Request
 	nameChanges atomic.Uint64
 }
 
@@ -118,7 +118,7 @@ type dir struct {
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
 // the mount's own changes.
 func NewCore(session, applied uint64) *Core {
-	m := &Core{session: session, cacheEmpty: true, marks: new(Marks), requested: map[meta.Ino][]meta.Entry{}}
+	m := &Core{session: session, cacheEmpty: true, marks: new(Marks), requested: map[meta.Ino][]meta.Name{}}
 	m.Reset(applied)
 	return m
 }
@@ -269,7 +269,7 @@ func (m *Core) add(o *op, c meta.Change) {
 		}
 		drop := Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name, Own: own}
 		if long {
-			drop.child = n.Child
+			drop.files = [2]meta.Ino{n.Child, m.beforeRequest(n)}
 		}
 		m.notify(o, drop)
 	}

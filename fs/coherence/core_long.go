@@ -25,10 +25,25 @@ func (m *Core) Lengthen(ino meta.Ino, name meta.Entry, changes uint64, now time.
 // Request notes that the kernel has asked to link, remove or rename a file. The names are in the order of
 // meta.Change.Names. The kernel locks their directories, so each directory has one such request at most.
 func (m *Core) Request(names ...meta.Entry) {
-	for _, name := range names {
-		m.requested[name.Dir] = names
+	request := make([]meta.Name, len(names))
+	for i, name := range names {
+		request[i] = meta.Name{Dir: name.Dir, Name: name.Name, Child: m.marks.at(name)}
+		m.requested[name.Dir] = request
 	}
 }
+
+// beforeRequest returns the marked file that had a name when the running request about it began, or 0. The kernel keeps
+// that name until the reply, even if the log already has the request's change and later ones.
+func (m *Core) beforeRequest(name meta.Name) meta.Ino {
+	for _, requested := range m.requested[name.Dir] {
+		if sameName(requested, name) {
+			return requested.Child
+		}
+	}
+	return 0
+}
+
+func sameName(a, b meta.Name) bool { return a.Dir == b.Dir && a.Name == b.Name }
 
 // Replied undoes Request. It counts as a change, because under a delegation the log has the change only later.
 func (m *Core) Replied(names ...meta.Entry) {
@@ -41,20 +56,21 @@ func (m *Core) Replied(names ...meta.Entry) {
 // outdatesLongName reports whether the kernel may keep a wrong long name unless it is notified of c. That also holds
 // for a change of this mount that has not come through the kernel, such as a restore.
 func (m *Core) outdatesLongName(c meta.Change) bool {
-	if !slices.ContainsFunc(c.Names, func(n meta.Name) bool { return m.marks.Has(n.Child) }) {
+	long := func(n meta.Name) bool { return m.marks.Has(n.Child) || m.beforeRequest(n) != 0 }
+	if !slices.ContainsFunc(c.Names, long) {
 		return false
 	}
-	requested := slices.EqualFunc(c.Names, m.requested[c.Names[0].Dir], func(n meta.Name, e meta.Entry) bool {
-		return n.Dir == e.Dir && n.Name == e.Name
-	})
+	requested := slices.EqualFunc(c.Names, m.requested[c.Names[0].Dir], sameName)
 	return c.Session != m.session || !(c.Batched || requested)
 }
 
 // giveUp stops waiting for a blocked notify, because the short names of its directory have timed out. If the name may
 // be a long one, the change waits for an Evict instead.
 func (m *Core) giveUp(n *notify) {
-	if m.marks.Has(n.child) {
-		m.notify(n.op, Notify{Kind: Evict, Ino: n.child, replaces: n.ID})
+	for _, ino := range slices.Compact(n.files[:]) {
+		if m.marks.Has(ino) {
+			m.notify(n.op, Notify{Kind: Evict, Ino: ino, replaces: n.ID})
+		}
 	}
 	m.complete(n)
 }

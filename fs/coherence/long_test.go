@@ -65,6 +65,35 @@ func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
 	}
 }
 
+// This mount has removed a long name, but its kernel does not have the reply yet. Another mount creates that name.
+func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
+	for _, delegated := range []bool{false, true} {
+		m := leased(me, 4)
+		m.Lengthen(fileF, nameA, 0, 0)
+		m.Request(nameA)
+		m.Hold(dirD)
+		m.Apply(removal(me))
+		later := create(6, other, nameA.Name)
+		later.Local = delegated
+		m.Apply(later)
+		var evicts []Notify
+		for _, n := range m.Notifies() {
+			if n.Kind == Evict {
+				evicts = append(evicts, n)
+			} else if !n.Kind.locks() {
+				m.Done(n.ID)
+			}
+		}
+		if len(evicts) != 1 || evicts[0].Ino != fileF || m.Acked().Has(6) {
+			t.Fatalf("delegated %v: evicts %v, acknowledged %v", delegated, evicts, m.Acked())
+		}
+		m.Done(evicts[0].ID)
+		if !m.Acked().Has(6) {
+			t.Errorf("delegated %v: acknowledged only %v after the eviction", delegated, m.Acked())
+		}
+	}
+}
+
 // pruner is a fake Pruner whose files are all in use.
 type pruner struct {
 	*kernel

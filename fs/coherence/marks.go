@@ -127,6 +127,13 @@ func (m *Marks) Has(ino meta.Ino) bool {
 	return m.files[ino] != nil
 }
 
+// at returns the marked file that has a name, or 0.
+func (m *Marks) at(name meta.Entry) meta.Ino {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.names[name.Dir][name.Name]
+}
+
 // Any reports whether any file is marked.
 func (m *Marks) Any() bool {
 	m.mu.Lock()

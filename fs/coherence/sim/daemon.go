@@ -370,6 +370,9 @@ func (p *peer) alter(c *change) (r nameReply) {
 	if r.failed = a.failed; r.failed {
 		return r
 	}
+	if names := c.requested(); c.kind == opRename {
+		p.marks.Renamed(names[0], names[1], false)
+	}
 	var until time.Duration
 	if c.kind == opCreate || c.kind == opLink {
 		here := coherence.Entry(c.dir, c.name)
