@@ -80,13 +80,26 @@ func (s *story) checkMany(dir string, files int, data []byte) {
 	}
 }
 
-// fillOverTrash makes the trash give way in many batches, while earlier deletions are still under way.
+// fillOverTrash makes the trash give way in many batches, while earlier deletions are still under way. Whether
+// two batches overlap depends on the disks that random IDs choose, so it may take several tries.
 func fillOverTrash(s *story) {
+	for range 5 {
+		fillOverTrashOnce(s)
+		if caps.Reached()["unconfirmed deletions in memory"] {
+			return
+		}
+		s.settle()
+	}
+}
+
+func fillOverTrashOnce(s *story) {
 	dir := s.newName("/removed")
 	s.weather.trouble()
 	s.saveUntilFull(dir, s.dice.bytes(miB))
 	s.Must(s.fastest().Use(func(d Mount) error { return removeBelow(d, dir) }))
+	endSlowness := s.members[1].FurtherDisk().Slow(3 * time.Second) // longer than the pause between two batches
 	fill(s)
+	endSlowness()
 	s.discard(dir)
 }
 
