@@ -28,6 +28,9 @@ func TestFileSetAsideReturnsFromTrash(t *testing.T) {
 		aside := f.files.names()[0] // "before-restore" sorts first
 		s.Must(p.session(m, f, true, func(e editor) error { return e.remove(aside) }))
 		s.checkTrashLasts()
+		if versions := s.trashAt(f.at("letter")); len(versions) != 1 || !versions[0].Replaced {
+			s.Failf("the letter has the versions %+v, want the removed file", versions)
+		}
 		s.Must(p.restoreFromTrash(m, f))
 		if _, back := f.files[aside]; !back {
 			s.Failf("nobody has tried to restore %s", aside)

@@ -112,7 +112,10 @@ func (s *story) checkTrashLasts() {
 			if i < 0 {
 				s.Failf("the trash has lost %s, although there was room", path)
 			}
-			same := func(e admin.TrashEntry) bool { return e.ID == found[i].ID && (e.Path == path || e.Replaced) }
+			_, moved := s.movedTo.Load(path)
+			same := func(e admin.TrashEntry) bool {
+				return e.ID == found[i].ID && (e.Path == path || moved && e.Replaced)
+			}
 			if !slices.ContainsFunc(all, same) {
 				s.Failf("the list of the whole trash lacks %+v", found[i])
 			}

@@ -129,6 +129,7 @@ func (e editor) rename(name string) error {
 		to = e.newName("f")
 	}
 	e.log("rename %s to %s", e.at(name), to)
+	e.movedTo.Store(e.at(to), true)
 	e.next()[to] = f
 	delete(e.files, name)
 	return e.drive.Rename(e.at(name), e.at(to), 0)

@@ -65,6 +65,7 @@ func (e editor) moveIn(made, name string, f file) error {
 		return e.drive.Rename(made, e.at(name), meta.RenameNoReplace)
 	}
 	aside := e.newName("before-restore")
+	e.movedTo.Store(e.at(aside), true)
 	e.next()[aside] = f
 	if err := e.drive.Rename(made, e.at(aside), meta.RenameNoReplace); err != nil {
 		return err

@@ -31,6 +31,7 @@ type story struct {
 	striped   bool         // a folder has a layout with parity
 	names     atomic.Int64 // given out so far
 	written   atomic.Int64 // bytes
+	movedTo   sync.Map     // has the paths to which people have moved files
 
 	editing chan *Machine // gets the machine on which changes begin, if somebody waits for that
 	weather weather
