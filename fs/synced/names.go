@@ -19,6 +19,7 @@ import (
 //
 //	ID                     the marker in the drive's folder
 //	ID NONCE               a draft, which has never had a user's name
+//	ID NONCE.conflict-N    also a draft, which the mount has rescued after a lost connection
 //	ID NONCE TAG TAG.NAME  a staged file, which is about to become NAME, or was NAME. The tags begin both hashes
 const StateDir = ".dfs-sync"
 
@@ -32,6 +33,7 @@ const (
 var (
 	validID      = regexp.MustCompile(`^[0-9a-f]{8}$`)
 	leftoverName = regexp.MustCompile(`(?s)^\.dfs-sync-[0-9a-f]{16}(?:([0-9a-f]{12})([0-9a-f]{12})\.(.+))?$`)
+	rescuedDraft = regexp.MustCompile(`^\.dfs-sync-[0-9a-f]{16}\.conflict-[0-9]+$`)
 	conflictName = regexp.MustCompile(`\.conflict-[0-9]+(\.[^.]*)?$`)
 )
 
@@ -56,7 +58,7 @@ func (p *Pair) stagedPath(of string, old, next digest) string {
 
 // owns reports whether a name is a draft or a staged file of this pair.
 func (p *Pair) owns(name string) bool {
-	return strings.HasPrefix(name, p.marker()) && leftoverName.MatchString(name)
+	return strings.HasPrefix(name, p.marker()) && (leftoverName.MatchString(name) || rescuedDraft.MatchString(name))
 }
 
 // parseStaged undoes stagedPath. A draft has no tags.

@@ -101,6 +101,14 @@ func TestDetachLeavesTheFiles(t *testing.T) {
 	w.require(w.drive.find(w.a.pair.marker()) == nil && len(w.a.find(StateDir).kids) == 0, "its own files are left")
 }
 
+// A mount that was cut off saves its late bytes in conflict copies, also those of a draft.
+func TestConflictCopyOfADraftIsRemoved(t *testing.T) {
+	w := worldWith(t, "d/f", "1")
+	w.drive.write(w.a.pair.draftPath("d/g")+".conflict-1", "half")
+	w.settle()
+	w.drive.has("d/f", "1")
+}
+
 func TestRenamedFolderMovesNoBytes(t *testing.T) {
 	w := worldWith(t, append(manyFiles("d/e", 30), "d/f", "1")...)
 	w.a.make("new", Dir)

@@ -104,6 +104,9 @@ func (p *Pair) Hint(name string) bool {
 	if database, suffix := cutSidecar(path.Base(name)); suffix != "" && p.Ignores(name) {
 		name = join(path.Dir(name), database)
 	}
+	if rescuedDraft.MatchString(path.Base(name)) { // it may appear after the scan that follows a lost connection
+		name = path.Dir(name)
+	}
 	if p.Ignores(name) {
 		if name = path.Dir(name); !errors.Is(p.problems[name].err, errNotEmpty) {
 			return false
