@@ -22,6 +22,10 @@ func shows(t *testing.T, dir, text string) (found bool) {
 			return err
 		}
 		b, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) { // a compaction has moved its contents to a file that the walk may miss
+			found = found || shows(t, dir, text)
+			return fs.SkipAll
+		}
 		found = found || bytes.Contains(b, []byte(text))
 		return err
 	})
