@@ -127,7 +127,7 @@ func (m *Marks) Has(ino meta.Ino) bool {
 	return m.files[ino] != nil
 }
 
-// at returns the marked file that has a name, or 0.
+// at returns the marked file that last had this long name, or 0. The kernel may have dropped the name since.
 func (m *Marks) at(name meta.Entry) meta.Ino {
 	m.mu.Lock()
 	defer m.mu.Unlock()
