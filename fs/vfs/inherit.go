@@ -129,7 +129,7 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 	f.losses.Open(&h.loss, r, e)
 	h.overwrites.Store(h.mode.Write)
 	if h.mode.Write {
-		h.n.writers++
+		h.n.countWriters(1)
 	}
 }
 

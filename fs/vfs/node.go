@@ -12,6 +12,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/loss"
+	"dfs/fs/vfs/refill"
 	"dfs/fs/writeback"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -43,6 +44,7 @@ type node struct {
 	tickets   []ticket     // the file's journal records that are still needed, in order
 	read      meta.Time    // when uncommitted bytes were last read
 	writers   int          // handles open for writing
+	refills   *refill.File // nil without writers
 	fragments map[int64]int
 	pushed    pushState
 	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
@@ -57,6 +59,16 @@ func newNode(ino meta.Ino) *node {
 	n := &node{ino: ino, turn: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
 	n.fsyncs.turn = make(chan struct{}, 1)
 	return n
+}
+
+// countWriters changes the number of handles that can write. The caller holds n.mu.
+func (n *node) countWriters(more int) {
+	n.writers += more
+	if n.writers == 0 {
+		n.refills = nil
+	} else if n.refills == nil {
+		n.refills = new(refill.File)
+	}
 }
 
 // usage has the parts of one file in the counters of FS with these names.

@@ -167,7 +167,7 @@ func (f *FS) opened(n *node, m Mode) Opened {
 	n.mu.Lock()
 	h := &handle{n: n, mode: m}
 	if m.Write {
-		n.writers++
+		n.countWriters(1)
 	}
 	n.mu.Unlock()
 	return Opened{Handle: f.files.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.neverRangeLocked(n.ino)}
@@ -278,7 +278,7 @@ func (f *FS) Release(id Handle) {
 	f.locks.closeLocks(id, h)
 	if h.mode.Write {
 		n.mu.Lock()
-		n.writers--
+		n.countWriters(-1)
 		n.mu.Unlock()
 		if f.delayed.add(n) {
 			return

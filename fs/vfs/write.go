@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"dfs/fs/meta"
+	"dfs/fs/vfs/refill"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
@@ -58,6 +59,13 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 		f.lose(h.n.ino)
 	}
 	return n, err
+}
+
+// Refills returns the record to which Linux's reads and writes of a file must be reported. It is nil if no program here
+// can write to the file.
+func (f *FS) Refills(ino meta.Ino) (record *refill.File) {
+	f.files.withNode(ino, func(n *node) { record = n.refills })
+	return record
 }
 
 func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, killPriv, mapped bool) (int, error) {

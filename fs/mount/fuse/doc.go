@@ -24,6 +24,8 @@
 // package skips invalidations of the file's attributes until the kernel has accepted a reply with the new size
 // (resize_linux.go).
 //
+// A read can also overtake a write on this mount, and leave old bytes in the cache. fs/vfs/refill prevents that.
+//
 // The kernel checks access, including ACLs (FUSE_POSIX_ACL). fs/meta computes the modes, ACLs and privileges of new and
 // changed files. The kernel caches an ACL together with the inode's attributes, and drops it whenever it drops or
 // refreshes them. FUSE has no validity for a reply with an ACL. So if the ACL must not be cached, this package

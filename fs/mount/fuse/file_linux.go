@@ -8,6 +8,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/refill"
 )
 
 func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
@@ -81,6 +82,9 @@ func (r *raw) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadRes
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	l := &loan{off: int64(in.Offset)}
+	if in.ReadFlags&fuse.READ_LOCKOWNER == 0 { // it fills cached pages
+		defer r.fs.Refills(ctx.node).Reading(in.Pid, l.off, int(in.Size))()
+	}
 	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), l.off, buf[:min(len(buf), int(in.Size))], &l.Loan)
 	if !l.Empty() {
 		loans.Store(&buf[0], l)
@@ -105,35 +109,43 @@ func (r *raw) pastEnd(in *fuse.ReadIn) bool {
 	return !direct && r.refs.refuse(meta.Ino(in.NodeId), int64(in.Offset))
 }
 
-// Writev answers WRITE. The request's bytes may arrive in several slices. If a slice fails after some bytes were
-// written, the reply is a short write.
-func (r *raw) Writev(_ <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
+// Write answers WRITE. If it fails after some bytes were written, the reply is a short write.
+func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (uint32, fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	// Bytes written through a memory map keep their offset, even if the file was opened with O_APPEND.
-	mapped := in.WriteFlags&fuse.WRITE_CACHE != 0
-	write := r.fs.Write
-	if mapped {
+	off, write := int64(in.Offset), r.fs.Write
+	appends := in.Flags&syscall.O_APPEND != 0
+	direct := in.WriteFlags&fuse.WRITE_LOCKOWNER != 0 // the kernel names no owner for a transfer of cached pages
+	switch {
+	case in.WriteFlags&fuse.WRITE_CACHE != 0:
 		write, ctx.mapped = r.fs.WriteMapped, true
+		appends = false // mapped bytes keep their offset
+		defer r.fs.Refills(ctx.node).WritingMapped(off, p)()
+	case !direct || in.Flags&syscall.O_DIRECT == 0: // after O_DIRECT the kernel itself drops the pages
+		w := refill.Write{Thread: in.Pid, Off: off, Data: p, Direct: direct}
+		defer r.fs.Refills(ctx.node).Writing(ctx, w, ctx.dropRange)()
 	}
-	append := in.Flags&syscall.O_APPEND != 0 && !mapped
-	var n uint32
-	for _, p := range data {
-		off := int64(in.Offset) + int64(n)
-		if append {
-			off = vfs.AtEnd
-		}
-		k, err := write(ctx, vfs.Handle(in.Fh), off, p, in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0)
-		n += uint32(k)
-		if err != nil && n == 0 {
-			return 0, r.status(err)
-		}
-		if err != nil {
-			break
-		}
+	if appends {
+		off = vfs.AtEnd
 	}
-	r.meter.Wrote(int(n))
-	return n, fuse.OK
+	n, err := write(ctx, vfs.Handle(in.Fh), off, p, in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0)
+	if err != nil && n == 0 {
+		return 0, r.status(err)
+	}
+	r.meter.Wrote(n)
+	return uint32(n), fuse.OK
+}
+
+// dropRange is a refill.Drop for the request's file.
+func (c *call) dropRange(off, bytes int64) <-chan struct{} {
+	begun, done := make(chan struct{}), make(chan struct{})
+	c.raw.forgetting.Go(func() {
+		defer close(done)
+		close(begun)
+		_ = c.raw.notifier.inode(c.node, off, bytes) // fails if the mount has ended
+	})
+	<-begun // on a busy machine that takes time, which must not count as a wait for a lock
+	return done
 }
 
 // Flush answers FLUSH, which the kernel sends at each close(2) of a descriptor. It flushes the file, and then ends the

@@ -40,6 +40,9 @@ func fill(dest, data []byte) (uint32, fuse.Status) {
 func (r *raw) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
 	ctx := r.call(h)
 	defer ctx.end()
+	if name == meta.Capability {
+		defer r.fs.Refills(ctx.node).AboutToWrite(ctx.thread)
+	}
 	if asked, ok := strings.CutPrefix(name, spellingXattr); ok {
 		return r.spelling(ctx, meta.Ino(h.NodeId), asked, dest)
 	}

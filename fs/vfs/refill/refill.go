@@ -1,0 +1,206 @@
+// Package refill keeps old bytes from returning to the kernel's cache during a write.
+//
+// Linux copies written bytes into its cached page, unlocks the page, and only then sends the WRITE. From then on a
+// notify, an open, or a stat that shows a new mtime can drop the page. If another thread reads it before the daemon has
+// taken the WRITE, the page is refilled with the old bytes. The kernel does not notice, and memory maps keep showing
+// them.
+//
+// The daemon does not know when the kernel has copied the bytes. But the kernel sends the writes of one file one at a
+// time. So a write drops each of its pages that another thread has read since the previous write.
+//
+// There is one obstacle. If a write ends in a page that is not cached, and does not fill it, the kernel keeps that page
+// locked until the reply. Such a page cannot have old bytes, but a drop waits for it, and the WRITE does not tell of
+// the lock. So the reply waits only briefly for the drop of a page that may be locked.
+package refill
+
+import (
+	"context"
+	"math"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs/coherence"
+)
+
+const (
+	// readsMax limits the remembered reads of a file. After more reads, all pages count as read.
+	readsMax = 1024
+	// briefWait limits the wait for the drop of a page that the write itself may have locked.
+	briefWait = coherence.DeliverySlack
+	// longWait limits other waits. They can last as long as a read, and a limit rules out deadlocks in the kernel.
+	longWait = time.Minute
+)
+
+var pageBytes = int64(os.Getpagesize())
+
+// span is the bytes from one offset up to another.
+type span struct{ from, end int64 }
+
+func spanOf(off int64, bytes int) span { return span{off, off + int64(bytes)} }
+
+// within returns the part of s that lies in other.
+func (s span) within(other span) span { return span{max(s.from, other.from), min(s.end, other.end)} }
+
+func (s span) empty() bool { return s.from >= s.end }
+
+// read is a READ that fills cached pages. It has their locks until it is answered.
+type read struct {
+	span
+	precedes uint32 // a thread whose next write begins after the read has begun; 0: none is known
+	earlier  bool   // it has ended before the daemon got the next write
+}
+
+// Write is a WRITE that does not come from a memory map.
+type Write struct {
+	Thread uint32 // 0: unknown
+	Off    int64
+	Data   []byte
+	Direct bool // it bypasses the cache, and so locks no page
+}
+
+// File follows the requests for one file that is open for writing. The zero value is ready for use. The methods of a
+// nil File only carry out the requests.
+type File struct {
+	mu     sync.Mutex
+	reads  []*read                // since the previous write
+	write  *Write                 // in progress, or nil
+	mapped map[chan struct{}]span // the mapped writes in progress; each closes its channel when it ends
+}
+
+// Reading must be called before the bytes for cached pages are read, and its result afterwards.
+func (f *File) Reading(thread uint32, off int64, bytes int) (end func()) {
+	if f == nil {
+		return func() {}
+	}
+	r := &read{span: spanOf(off, bytes), precedes: thread}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.reads) >= readsMax {
+		f.reads = []*read{{span: span{0, math.MaxInt64}, earlier: true}}
+	}
+	f.reads = append(f.reads, r)
+	return func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		r.earlier = f.write == nil
+	}
+}
+
+// AboutToWrite reports a request of a thread that has not yet copied any bytes, so the reads up to now cannot harm its
+// next write. That avoids most needless drops and waits: whenever the kernel has got new attributes, and so may have
+// dropped pages, it asks for security.capability before a write.
+func (f *File) AboutToWrite(thread uint32) {
+	if f == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, r := range f.reads {
+		r.precedes = thread
+	}
+}
+
+// Drop begins to drop the cached pages of a range. The channel is closed when they are gone.
+type Drop func(off, bytes int64) <-chan struct{}
+
+// Writing must be called before w is carried out, and its result afterwards, before the reply.
+func (f *File) Writing(ctx context.Context, w Write, drop Drop) (end func()) {
+	if f == nil {
+		return func() {}
+	}
+	for _, ended := range f.begin(&w) {
+		await(ctx, ended, longWait)
+	}
+	return func() {
+		for _, part := range f.toDrop(&w) {
+			await(ctx, drop(part.from, part.end-part.from), part.wait)
+		}
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.reads, f.write = nil, nil
+	}
+}
+
+// begin returns the mapped writes that must end before w, because they may have the old bytes.
+func (f *File) begin(w *Write) (first []chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.write = w
+	for ended, s := range f.mapped {
+		if f.refilled(w, s) {
+			first = append(first, ended)
+		}
+	}
+	return first
+}
+
+// refilled reports whether the cache may lack some of w's bytes in s. The caller holds mu.
+func (f *File) refilled(w *Write, s span) bool {
+	s = s.within(spanOf(w.Off, len(w.Data)))
+	return slices.ContainsFunc(f.reads, func(r *read) bool {
+		harmless := r.earlier && r.precedes == w.Thread && w.Thread != 0
+		return !harmless && !r.within(s).empty()
+	})
+}
+
+// part is a range to drop, with the longest wait for that.
+type part struct {
+	span
+	wait time.Duration
+}
+
+func (f *File) toDrop(w *Write) (parts []part) {
+	all := spanOf(w.Off, len(w.Data))
+	lastPage := (all.end - 1) / pageBytes * pageBytes
+	front, last := span{all.from, lastPage}, span{max(all.from, lastPage), all.end}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.refilled(w, front) {
+		parts = append(parts, part{front, longWait})
+	}
+	if !f.refilled(w, last) {
+		return parts
+	}
+	// If a read has had the page's lock during the write, the write does not have it.
+	readMeanwhile := slices.ContainsFunc(f.reads, func(r *read) bool { return !r.earlier && !r.within(last).empty() })
+	if w.Direct || last.end-last.from == pageBytes || readMeanwhile {
+		return append(parts, part{last, longWait})
+	}
+	return append(parts, part{last, briefWait})
+}
+
+// WritingMapped must be called before mapped pages are written, and its result afterwards. A program may have changed
+// a refilled page, whose other bytes would then undo the write in progress. So WritingMapped puts that write's bytes
+// into p.
+func (f *File) WritingMapped(off int64, p []byte) (end func()) {
+	if f == nil {
+		return func() {}
+	}
+	s, ended := spanOf(off, len(p)), make(chan struct{})
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if w := f.write; w != nil && !w.Direct && f.refilled(w, s) {
+		from := max(off, w.Off)
+		copy(p[from-off:], w.Data[from-w.Off:])
+	}
+	if f.mapped == nil {
+		f.mapped = map[chan struct{}]span{}
+	}
+	f.mapped[ended] = s
+	return func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.mapped, ended)
+		close(ended)
+	}
+}
+
+func await(ctx context.Context, done <-chan struct{}, limit time.Duration) {
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-time.After(limit):
+	}
+}

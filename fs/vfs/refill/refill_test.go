@@ -1,0 +1,112 @@
+package refill
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const writer, other = 7, 8
+
+// No drop ever ends here, so the time of a write shows which waits it has chosen.
+func TestWhatAWriteDrops(t *testing.T) {
+	page := int(pageBytes)
+	readBy := func(thread uint32) func(*File) {
+		return func(f *File) { f.Reading(thread, 0, 2*page)() }
+	}
+	askBy := func(thread uint32) func(*File) {
+		return func(f *File) { f.AboutToWrite(thread) }
+	}
+	readElsewhere := func(f *File) { f.Reading(other, pageBytes, page)() }
+	slowRead := func(f *File) { f.Reading(other, 0, page) }
+	type steps []func(*File)
+	small, itsBytes := Write{Thread: writer, Off: 16, Data: make([]byte, 8)}, []span{{16, 24}}
+	for name, c := range map[string]struct {
+		before, during steps
+		write          Write
+		drops          []span
+		waits          time.Duration
+	}{
+		"no read":              {write: small},
+		"its own read":         {before: steps{readBy(writer)}, write: small},
+		"another page":         {during: steps{readElsewhere}, write: small},
+		"read before it asked": {before: steps{readBy(other), askBy(writer)}, write: small},
+		"read after it asked": {
+			before: steps{askBy(writer), readBy(other)}, write: small, drops: itsBytes, waits: briefWait,
+		},
+		"another thread has asked": {
+			before: steps{readBy(other), askBy(other)}, write: small, drops: itsBytes, waits: briefWait,
+		},
+		"unknown threads": {
+			before: steps{readBy(0)}, write: Write{Off: 16, Data: small.Data}, drops: itsBytes, waits: briefWait,
+		},
+		"a forgotten read": {
+			before: append(steps{readBy(other)}, slices.Repeat(steps{readElsewhere}, readsMax)...),
+			write:  small, drops: itsBytes, waits: briefWait,
+		},
+		"read meanwhile":  {during: steps{readBy(other)}, write: small, drops: itsBytes, waits: longWait},
+		"unanswered read": {before: steps{slowRead}, write: small, drops: itsBytes, waits: longWait},
+		"direct": {
+			before: steps{readBy(other)}, write: Write{Thread: writer, Off: 16, Data: small.Data, Direct: true},
+			drops: itsBytes, waits: longWait,
+		},
+		"a whole page": {
+			before: steps{readBy(other)}, write: Write{Thread: writer, Data: make([]byte, page)},
+			drops: []span{{0, pageBytes}}, waits: longWait,
+		},
+		"parts of two pages": {
+			before: steps{readBy(other)}, write: Write{Thread: writer, Off: 16, Data: make([]byte, page)},
+			drops: []span{{16, pageBytes}, {pageBytes, pageBytes + 16}}, waits: longWait + briefWait,
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var f File
+			var drops []span
+			drop := func(off, bytes int64) <-chan struct{} {
+				drops = append(drops, span{off, off + bytes})
+				return nil
+			}
+			began := time.Now()
+			for _, step := range c.before {
+				step(&f)
+			}
+			end := f.Writing(t.Context(), c.write, drop)
+			for _, step := range c.during {
+				step(&f)
+			}
+			end()
+			f.Writing(t.Context(), c.write, drop)() // a second write has nothing to drop
+			if waits := time.Since(began); !slices.Equal(drops, c.drops) || waits != c.waits {
+				t.Errorf("%s: dropped %v in %v, want %v in %v", name, drops, waits, c.drops, c.waits)
+			}
+		})
+	}
+}
+
+func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f File
+		f.Reading(other, 0, 8)()
+		began := time.Now()
+		time.AfterFunc(time.Second, f.WritingMapped(0, []byte("oooooooo")))
+		f.Writing(t.Context(), Write{Thread: writer, Off: 2, Data: []byte("new")}, nil)
+		if waited := time.Since(began); waited != time.Second {
+			t.Errorf("the write has begun after %v", waited)
+		}
+	})
+}
+
+func TestOnlyRefilledPagesGetTheWrittenBytes(t *testing.T) {
+	var f File
+	f.Writing(t.Context(), Write{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
+	f.Reading(other, 0, 4)()
+	f.Reading(other, 8, 8)()
+	for off, want := range map[int64]string{0: "ooab", 4: "oooo", 8: "ghoo", 12: "oooo"} {
+		p := []byte("oooo")
+		f.WritingMapped(off, p)()
+		if string(p) != want {
+			t.Errorf("at %d: %q, want %q", off, p, want)
+		}
+	}
+}
