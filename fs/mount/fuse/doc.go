@@ -24,7 +24,7 @@
 // package skips invalidations of the file's attributes until the kernel has accepted a reply with the new size
 // (resize_linux.go).
 //
-// A read can also overtake a write on this mount, and leave old bytes in the cache. fs/vfs/refill prevents that.
+// A read can also overtake a write on this mount, and leave old bytes in the cache. fs/vfs/refill drops them.
 //
 // The kernel checks access, including ACLs (FUSE_POSIX_ACL). fs/meta computes the modes, ACLs and privileges of new and
 // changed files. The kernel caches an ACL together with the inode's attributes, and drops it whenever it drops or

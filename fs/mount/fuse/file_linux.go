@@ -110,7 +110,7 @@ func (r *raw) pastEnd(in *fuse.ReadIn) bool {
 }
 
 // Write answers WRITE. If it fails after some bytes were written, the reply is a short write.
-func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (uint32, fuse.Status) {
+func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint32, _ fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	off, write := int64(in.Offset), r.fs.Write
@@ -121,9 +121,10 @@ func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (uint32, fuse
 		write, ctx.mapped = r.fs.WriteMapped, true
 		appends = false // mapped bytes keep their offset
 		defer r.fs.Refills(ctx.node).WritingMapped(off, p)()
-	case !direct || in.Flags&syscall.O_DIRECT == 0: // after O_DIRECT the kernel itself drops the pages
+	case !direct || appends || in.Flags&syscall.O_DIRECT == 0: // otherwise the kernel itself drops the pages
 		w := refill.Write{Thread: in.Pid, Off: off, Data: p, Direct: direct}
-		defer r.fs.Refills(ctx.node).Writing(ctx, w, ctx.dropRange)()
+		end := r.fs.Refills(ctx.node).Writing(ctx, w, ctx.dropRange)
+		defer func() { end(int(written)) }()
 	}
 	if appends {
 		off = vfs.AtEnd
@@ -159,6 +160,7 @@ func (r *raw) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 func (r *raw) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+	r.fs.Refills(ctx.node).AwaitDrops(ctx)
 	return r.status(r.fs.Fsync(ctx, vfs.Handle(in.Fh)))
 }
 

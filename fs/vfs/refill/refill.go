@@ -10,7 +10,7 @@
 //
 // There is one obstacle. If a write ends in a page that is not cached, and does not fill it, the kernel keeps that page
 // locked until the reply. Such a page cannot have old bytes, but a drop waits for it, and the WRITE does not tell of
-// the lock. So the reply waits only briefly for the drop of a page that may be locked.
+// the lock. So the reply waits only briefly for the drop of a page that may be locked. An fsync waits for the rest.
 package refill
 
 import (
@@ -20,15 +20,14 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"dfs/fs/coherence"
 )
 
 const (
 	// readsMax limits the remembered reads of a file. After more reads, all pages count as read.
 	readsMax = 1024
 	// briefWait limits the wait for the drop of a page that the write itself may have locked.
-	briefWait = coherence.DeliverySlack
+	// Without that lock, the drop takes microseconds.
+	briefWait = 50 * time.Millisecond
 	// longWait limits other waits. They can last as long as a read, and a limit rules out deadlocks in the kernel.
 	longWait = time.Minute
 )
@@ -48,8 +47,8 @@ func (s span) empty() bool { return s.from >= s.end }
 // read is a READ that fills cached pages. It has their locks until it is answered.
 type read struct {
 	span
-	precedes uint32 // a thread whose next write begins after the read has begun; 0: none is known
-	earlier  bool   // it has ended before the daemon got the next write
+	safeFor    uint32 // a thread whose next write begins after the read has begun; 0: none is known
+	endedFirst bool   // it has ended before the daemon got the next write
 }
 
 // Write is a WRITE that does not come from a memory map.
@@ -60,32 +59,44 @@ type Write struct {
 	Direct bool // it bypasses the cache, and so locks no page
 }
 
+func (w *Write) span() span { return spanOf(w.Off, len(w.Data)) }
+
 // File follows the requests for one file that is open for writing. The zero value is ready for use. The methods of a
-// nil File only carry out the requests.
+// nil File do nothing.
 type File struct {
 	mu     sync.Mutex
 	reads  []*read                // since the previous write
 	write  *Write                 // in progress, or nil
 	mapped map[chan struct{}]span // the mapped writes in progress; each closes its channel when it ends
+	late   []<-chan struct{}      // drops that have outlasted the wait of their write
 }
 
-// Reading must be called before the bytes for cached pages are read, and its result afterwards.
+// Reading must be called before the bytes for cached pages are read. Call end afterwards.
 func (f *File) Reading(thread uint32, off int64, bytes int) (end func()) {
 	if f == nil {
 		return func() {}
 	}
-	r := &read{span: spanOf(off, bytes), precedes: thread}
+	r := &read{span: spanOf(off, bytes), safeFor: thread}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.reads) >= readsMax {
-		f.reads = []*read{{span: span{0, math.MaxInt64}, earlier: true}}
+		f.shorten()
 	}
 	f.reads = append(f.reads, r)
 	return func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		r.earlier = f.write == nil
+		r.endedFirst = f.write == nil
 	}
+}
+
+// shorten replaces most reads by one of the whole file. It prefers to keep those that show that a write has no lock.
+func (f *File) shorten() {
+	kept := slices.DeleteFunc(f.reads, func(r *read) bool {
+		return r.endedFirst || f.write != nil && r.within(f.write.span()).empty()
+	})
+	kept = kept[:min(len(kept), readsMax/2)]
+	f.reads = append(kept, &read{span: span{0, math.MaxInt64}, endedFirst: true})
 }
 
 // AboutToWrite reports a request of a thread that has not yet copied any bytes, so the reads up to now cannot harm its
@@ -98,28 +109,58 @@ func (f *File) AboutToWrite(thread uint32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, r := range f.reads {
-		r.precedes = thread
+		r.safeFor = thread
 	}
 }
 
 // Drop begins to drop the cached pages of a range. The channel is closed when they are gone.
 type Drop func(off, bytes int64) <-chan struct{}
 
-// Writing must be called before w is carried out, and its result afterwards, before the reply.
-func (f *File) Writing(ctx context.Context, w Write, drop Drop) (end func()) {
+// Writing must be called before w is carried out. Call end before the reply.
+func (f *File) Writing(ctx context.Context, w Write, drop Drop) (end func(written int)) {
 	if f == nil {
-		return func() {}
+		return func(int) {}
 	}
 	for _, ended := range f.begin(&w) {
 		await(ctx, ended, longWait)
 	}
-	return func() {
-		for _, part := range f.toDrop(&w) {
-			await(ctx, drop(part.from, part.end-part.from), part.wait)
+	return func(written int) { f.finish(ctx, &w, written, drop) }
+}
+
+// finish drops the refilled pages of w, also after an error: a write with O_SYNC can fail after it has taken its bytes.
+func (f *File) finish(ctx context.Context, w *Write, written int, drop Drop) {
+	f.mu.Lock()
+	parts := f.toDrop(w)
+	w.Data = w.Data[:written] // WritingMapped must not store refused bytes
+	f.mu.Unlock()
+
+	var drops []<-chan struct{}
+	for _, part := range parts {
+		if written == 0 {
+			part.wait = briefWait
 		}
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.reads, f.write = nil, nil
+		done := drop(part.from, part.end-part.from)
+		await(ctx, done, part.wait)
+		drops = append(drops, done)
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.reads, f.write = nil, nil
+	f.late = slices.DeleteFunc(append(f.late, drops...), closed)
+}
+
+// AwaitDrops waits for the drops of answered writes. Call it in an fsync, which also follows each write with O_DSYNC.
+// So a commit does not depend on briefWait.
+func (f *File) AwaitDrops(ctx context.Context) {
+	if f == nil {
+		return
+	}
+	f.mu.Lock()
+	late := slices.Clone(f.late)
+	f.mu.Unlock()
+	for _, done := range late {
+		await(ctx, done, longWait)
 	}
 }
 
@@ -138,9 +179,9 @@ func (f *File) begin(w *Write) (first []chan struct{}) {
 
 // refilled reports whether the cache may lack some of w's bytes in s. The caller holds mu.
 func (f *File) refilled(w *Write, s span) bool {
-	s = s.within(spanOf(w.Off, len(w.Data)))
+	s = s.within(w.span())
 	return slices.ContainsFunc(f.reads, func(r *read) bool {
-		harmless := r.earlier && r.precedes == w.Thread && w.Thread != 0
+		harmless := r.endedFirst && r.safeFor == w.Thread && w.Thread != 0
 		return !harmless && !r.within(s).empty()
 	})
 }
@@ -151,12 +192,11 @@ type part struct {
 	wait time.Duration
 }
 
+// toDrop returns the parts of w that may be refilled. The caller holds mu.
 func (f *File) toDrop(w *Write) (parts []part) {
-	all := spanOf(w.Off, len(w.Data))
+	all := w.span()
 	lastPage := (all.end - 1) / pageBytes * pageBytes
 	front, last := span{all.from, lastPage}, span{max(all.from, lastPage), all.end}
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	if f.refilled(w, front) {
 		parts = append(parts, part{front, longWait})
 	}
@@ -164,14 +204,16 @@ func (f *File) toDrop(w *Write) (parts []part) {
 		return parts
 	}
 	// If a read has had the page's lock during the write, the write does not have it.
-	readMeanwhile := slices.ContainsFunc(f.reads, func(r *read) bool { return !r.earlier && !r.within(last).empty() })
+	readMeanwhile := slices.ContainsFunc(f.reads, func(r *read) bool {
+		return !r.endedFirst && !r.within(last).empty()
+	})
 	if w.Direct || last.end-last.from == pageBytes || readMeanwhile {
 		return append(parts, part{last, longWait})
 	}
 	return append(parts, part{last, briefWait})
 }
 
-// WritingMapped must be called before mapped pages are written, and its result afterwards. A program may have changed
+// WritingMapped must be called before mapped pages are written. Call end afterwards. A program may have changed
 // a refilled page, whose other bytes would then undo the write in progress. So WritingMapped puts that write's bytes
 // into p.
 func (f *File) WritingMapped(off int64, p []byte) (end func()) {
@@ -194,6 +236,15 @@ func (f *File) WritingMapped(off int64, p []byte) (end func()) {
 		defer f.mu.Unlock()
 		delete(f.mapped, ended)
 		close(ended)
+	}
+}
+
+func closed(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 const writer, other = 7, 8
 
 // No drop ever ends here, so the time of a write shows which waits it has chosen.
-func TestWhatAWriteDrops(t *testing.T) {
+func TestWriteDropsRefilledPages(t *testing.T) {
 	page := int(pageBytes)
 	readBy := func(thread uint32) func(*File) {
 		return func(f *File) { f.Reading(thread, 0, 2*page)() }
@@ -47,6 +47,10 @@ func TestWhatAWriteDrops(t *testing.T) {
 		},
 		"read meanwhile":  {during: steps{readBy(other)}, write: small, drops: itsBytes, waits: longWait},
 		"unanswered read": {before: steps{slowRead}, write: small, drops: itsBytes, waits: longWait},
+		"unanswered among many": {
+			before: append(steps{slowRead}, slices.Repeat(steps{readElsewhere}, readsMax)...),
+			write:  small, drops: itsBytes, waits: longWait,
+		},
 		"direct": {
 			before: steps{readBy(other)}, write: Write{Thread: writer, Off: 16, Data: small.Data, Direct: true},
 			drops: itsBytes, waits: longWait,
@@ -75,8 +79,8 @@ func TestWhatAWriteDrops(t *testing.T) {
 			for _, step := range c.during {
 				step(&f)
 			}
-			end()
-			f.Writing(t.Context(), c.write, drop)() // a second write has nothing to drop
+			end(len(c.write.Data))
+			f.Writing(t.Context(), c.write, drop)(len(c.write.Data)) // a second write has nothing to drop
 			if waits := time.Since(began); !slices.Equal(drops, c.drops) || waits != c.waits {
 				t.Errorf("%s: dropped %v in %v, want %v in %v", name, drops, waits, c.drops, c.waits)
 			}
@@ -95,6 +99,39 @@ func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 			t.Errorf("the write has begun after %v", waited)
 		}
 	})
+}
+
+func TestFsyncAwaitsALateDrop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f File
+		f.Reading(other, 0, 8)()
+		began, done := time.Now(), make(chan struct{})
+		time.AfterFunc(time.Second, func() { close(done) })
+		drop := func(_, _ int64) <-chan struct{} { return done }
+		f.Writing(t.Context(), Write{Thread: writer, Data: []byte("new")}, drop)(3)
+		f.AwaitDrops(t.Context())
+		if waited := time.Since(began); waited != time.Second {
+			t.Errorf("the fsync has gone on after %v", waited)
+		}
+	})
+}
+
+func TestDropStoresNoRefusedBytes(t *testing.T) {
+	for written, want := range []string{"ooo", "noo", "neo", "new"} {
+		synctest.Test(t, func(t *testing.T) {
+			var f File
+			f.Reading(other, 0, 8)()
+			page := []byte("ooo")
+			drop := func(_, _ int64) <-chan struct{} {
+				f.WritingMapped(0, page)()
+				return nil
+			}
+			f.Writing(t.Context(), Write{Thread: writer, Data: []byte("new")}, drop)(written)
+			if string(page) != want {
+				t.Errorf("after a write of %d bytes: %q, want %q", written, page, want)
+			}
+		})
+	}
 }
 
 func TestOnlyRefilledPagesGetTheWrittenBytes(t *testing.T) {
