@@ -64,6 +64,22 @@ func (f *FS) lostLastName(ino meta.Ino) (nameless bool) {
 	return nameless
 }
 
+// namelessInLog reports whether the log has a file, but without a name. The newest view hides that while a commit of
+// the file is queued.
+func (f *FS) namelessInLog(ino meta.Ino) (nameless bool) {
+	_ = f.newest(func(withQueue meta.View) error { // after an error the file counts as named
+		v, err := f.store.At(withQueue.Index())
+		if err != nil {
+			return err
+		}
+		defer v.Close()
+		st, err := v.Stat(ino)
+		nameless = err == nil && st.Nlink == 0
+		return err
+	})
+	return nameless
+}
+
 // copyUnclosed is copyIfRemoved for the bytes that no close has confirmed. deleted says that the file's other bytes are
 // gone, or soon will be.
 func (f *FS) copyUnclosed(ctx context.Context, t *flushRun, deleted bool) (*conflict, error) {

@@ -180,7 +180,8 @@ func (fc *fences) stopWriters(raised []*fence) {
 			if !fc.covers(x, cmp.Or(h.writer.Load(), h.mode.PID)) {
 				continue
 			}
-			if h.n.known.Load() != nil && f.dirOf(h.n.ino) == 0 { // others have removed it, so nobody would read them
+			removed := f.namelessInLog(h.n.ino) || f.dirOf(h.n.ino) == 0
+			if removed && h.n.known.Load() != nil { // nobody would read the bytes
 				f.losses.Record(h.n.ino, loss.ForGood, nil)
 			} else if j, err := fc.judge(x, edit{ino: h.n.ino}); err != nil || j.refused {
 				f.files.withNode(h.n.ino, divertUnclosed)

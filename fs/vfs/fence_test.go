@@ -14,6 +14,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
 	"dfs/fs/vfs"
@@ -42,6 +43,33 @@ type fenced struct {
 	logged  map[meta.Ino][]lock.Lock // at the next reload
 	ended   uint64                   // the index at which the session of a has ended
 	named   []origin.Process
+	queued  meta.Inode // the newest view of a shows this, as if it had a queued commit
+}
+
+// queueStore lays one inode over the newest state.
+type queueStore struct {
+	*metatest.Local
+	queued *meta.Inode
+}
+
+func (s queueStore) At(index uint64) (meta.View, error) {
+	v, err := s.Local.At(index)
+	if err != nil || index != 0 {
+		return v, err
+	}
+	return queueView{v, *s.queued}, nil
+}
+
+type queueView struct {
+	meta.View
+	queued meta.Inode
+}
+
+func (v queueView) Stat(ino meta.Ino) (meta.Inode, error) {
+	if ino == v.queued.Ino {
+		return v.queued, nil
+	}
+	return v.View.Stat(ino)
 }
 
 func (m *fenced) HasOpen(uint32, uint64) (open, known bool) { return false, false }
@@ -87,7 +115,7 @@ func newFenced(t *testing.T, exclusive bool) *fenced {
 
 func (m *fenced) reload() {
 	m.memory = slices.Clone(m.memory)
-	m.a = fstest.NewFS(m.am.Machine(), m.am, m.blocks, coherencetest.SingleMount{Store: m.am},
+	m.a = fstest.NewFS(m.am.Machine(), queueStore{m.am, &m.queued}, m.blocks, coherencetest.SingleMount{Store: m.am},
 		vfs.Options{Session: m.am.Session(), Ledger: ledger.Open(m.memory), Processes: m, Proposer: m, Past: m,
 			FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) }})
 	m.a.OpenPagesDropped()
@@ -254,6 +282,19 @@ func TestFenceStopsBufferedWrites(t *testing.T) {
 	if must(t, err); e.Inode.Ino == 0 || content(t, m.b, e.Inode.Ino) != "late" {
 		t.Error("no conflict copy has the bytes")
 	}
+}
+
+func TestFenceSeesARemovalBehindAQueuedCommit(t *testing.T) {
+	m := newFenced(t, true)
+	ino, log := m.open(m.db, "log")
+	before, err := m.a.Getattr(bg, ino)
+	must(t, err)
+	must(t, m.b.Unlink(bg, m.db, "log"))
+	m.queued = before.Inode
+	m.a.LoseLocks()
+	m.queued = meta.Inode{}
+	isKind(t, m.a.Fsync(sleeper, log), fault.Ended)
+	isKind(t, errorOf(m.a.Write(sleeper, log, 0, []byte("more"), false)), fault.Ended)
 }
 
 func TestFenceNamesItsProcessOnce(t *testing.T) {
