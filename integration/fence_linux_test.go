@@ -57,6 +57,60 @@ db = connect(); fill(b"b", 20); db.close()`)
 	rival.Want(t, `db = connect(); count()`, "26")
 }
 
+// The link goes while a call waits for the queued commit of a record. The lock's next holder does not see that record,
+// so the call must not confirm it when the link is back.
+func TestWaitingCallConfirmsNothingWithoutItsLock(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{Net: true, Args: patientCalls})
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	cases := []struct{ dir, locked, call, rival string }{
+		{"closed", "lock", "close", "cp log ../seen"},        // first, because an fsync bypasses an empty queue
+		{"old", "lock", "fsync", "cp log ../seen && rm log"}, // as LevelDB does
+		{"old-closed", "lock", "close", "cp log ../seen"},
+		{"read", "lock", "fsync", "cp log ../seen"},
+		{"itself", "log", "fsync", "cp log ../seen"},
+		{"undisturbed", "lock", "fsync", ""},
+	}
+	harness.Shell(t, server.Mount, "mkdir old old-closed")
+	jobs := map[string]*harness.Python{}
+	for _, x := range cases {
+		jobs[x.dir] = jobIn(t, laptop.Mount)
+		jobs[x.dir].Must(t, "from concurrent.futures import ThreadPoolExecutor")
+	}
+	for _, x := range cases {
+		jobs[x.dir].Must(t, fmt.Sprintf(`os.makedirs(%[1]q, exist_ok=True); os.chdir(%[1]q); lock(%[2]q)
+for i in range(40): open(str(i), "w").close() # an old directory becomes delegated
+f = os.open("log", os.O_RDWR|os.O_CREAT); put(f)`, x.dir, x.locked))
+	}
+	for _, job := range jobs {
+		job.Must(t, `os.pwrite(f, b"record", 4)`)
+	}
+	c.Cut(1, 2)
+	for _, x := range cases {
+		jobs[x.dir].Must(t, fmt.Sprintf("call = ThreadPoolExecutor().submit(os.%s, f)", x.call))
+	}
+	wants := map[string]string{}
+	for _, x := range cases {
+		if x.rival == "" {
+			wants[x.dir] = "0"
+			continue
+		}
+		harness.Shell(t, server.Path(x.dir), `flock "$0" sh -c "$1"`, x.locked, x.rival)
+		seen, err := os.ReadFile(server.Path("seen"))
+		must(t, err)
+		if string(seen) != "minerecord" { // on a slow machine, a background flush can come before the cut
+			wants[x.dir] = "5" // EIO
+		}
+	}
+	c.Heal()
+	t.Logf("%d of %d cases are judged", len(wants), len(cases))
+	for dir, want := range wants {
+		if got := jobs[dir].Must(t, `getattr(call.exception(), "errno", 0)`); got != want {
+			t.Errorf("%s: the call ends with errno %s, want %s", dir, got, want)
+		}
+	}
+}
+
 // lockThroughSamba makes an smbd lock a file in the root of p. finish runs commands in the same connection.
 func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(commands string) string) {
 	dir := t.TempDir()

@@ -17,11 +17,15 @@ import (
 
 // edit describes a change.
 type edit struct {
-	ino       meta.Ino     // it changes this inode, or gives it a name; may be 0
-	names     []meta.Entry // it adds, removes or replaces these
-	exclusive bool         // it creates a file with O_EXCL, or without a name
-	opens     bool         // it only opens ino for writing
+	ino          meta.Ino     // it changes this inode, or gives it a name; may be 0
+	names        []meta.Entry // it adds, removes or replaces these
+	exclusive    bool         // it creates a file with O_EXCL, or without a name
+	opens        bool         // it only opens ino for writing
+	acknowledges bool         // it only reports success for earlier writes to ino
 }
+
+// changes reports whether e itself changes anything.
+func (e edit) changes() bool { return !e.opens && !e.acknowledges }
 
 func editOf(op meta.Op) edit {
 	switch op := op.(type) {
@@ -164,7 +168,7 @@ func (fc *fences) check(ctx context.Context, thread uint32, e edit) (p permit, e
 		switch {
 		case err == nil && !j.refused && !e.exclusive && len(j.below) == 0:
 		case !fc.covers(x, thread):
-			if !e.opens {
+			if e.changes() {
 				fc.forgetChanged(x, j.below)
 			}
 		case err != nil:
@@ -215,7 +219,7 @@ func (fc *fences) admitFor(ctx context.Context, thread uint32, e edit) error {
 		return err
 	}
 	p, err := fc.check(ctx, thread, e)
-	if !e.opens {
+	if e.changes() {
 		fc.done(p, e, 0)
 	}
 	return err

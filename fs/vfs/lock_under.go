@@ -58,6 +58,21 @@ func (lk *locker) applyEdit(ctx context.Context, op meta.Op, e edit, through []*
 	return res, err
 }
 
+// mayAcknowledge returns nil if a call that has waited for the log may report success for the bytes of h's file. A
+// queued commit also reaches the log after the end of its session, when the lock's next holder has gone on without it.
+func (lk *locker) mayAcknowledge(ctx context.Context, h *handle) error {
+	wrote := h.wrote.Load()
+	if wrote && lk.protects(h.n.ino) {
+		if err := lk.awaitConfirmed(ctx); err != nil {
+			return err
+		}
+	}
+	if wrote && h.loss.Failed() {
+		return lockLost(h.n.ino)
+	}
+	return lk.fs.fences.admit(ctx, edit{ino: h.n.ino, acknowledges: true})
+}
+
 func lockLost(ino meta.Ino) error {
 	return fault.New("vfs lock", fault.Ended, "locks or written bytes of inode %d were lost", ino)
 }

@@ -192,7 +192,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
 	}
 	if h.mode.Write && f.changedBesideLock(n) {
-		return report(f.flushToLog(ctx, n))
+		return report(f.flushToLog(ctx, h))
 	}
 	if h.mode.Write && f.delayed.add(n) {
 		return report(f.delayed.awaitBacklog(ctx, n))
@@ -209,27 +209,39 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if f.inOldDir(n) {
 		// Keep the delegation. The commit of a delegated file needs no release. flushNode learns that from the result
 		// of the op, and does not wait.
-		return report(f.flushNode(ctx, n, flushOptions{}))
+		if err = f.flushNode(ctx, n, flushOptions{}); err == nil && !clean && h.mode.Write {
+			err = f.locks.mayAcknowledge(ctx, h)
+		}
+		return report(err)
 	}
 	if clean {
 		f.queueEnd(n)
 	}
 	err = f.flushNode(ctx, n, flushOptions{endDelegation: true})
 	if err == nil && f.delegations != nil && n.edited() && f.delegations.Delegated(n.ino) {
-		err = f.delegations.WaitLogged(ctx) // a background flush has taken the last bytes, and only queued its commit
+		err = f.awaitLogged(ctx, h) // a background flush has taken the last bytes, and only queued its commit
 	}
 	return report(err)
 }
 
 // flushToLog flushes a file of a new directory, and waits until the log has its commit.
-func (f *FS) flushToLog(ctx context.Context, n *node) error {
-	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
+func (f *FS) flushToLog(ctx context.Context, h *handle) error {
+	if err := f.flushNode(ctx, h.n, flushOptions{skipRelease: true}); err != nil {
 		return err
 	}
-	return f.delegations.WaitLogged(ctx)
+	return f.awaitLogged(ctx, h)
 }
 
-// Fsync flushes the file now and syncs its bytes on their peers, including bytes that other mounts have written.
+// awaitLogged waits until the log has all queued commits. It fails if the bytes of h have lost their lock.
+func (f *FS) awaitLogged(ctx context.Context, h *handle) error {
+	if err := f.delegations.WaitLogged(ctx); err != nil {
+		return err
+	}
+	return f.locks.mayAcknowledge(ctx, h)
+}
+
+// Fsync flushes the file now and syncs its bytes on their peers, including bytes that other mounts have written. It
+// fails if the caller has lost a lock that protected the file.
 func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	h, err := f.files.handle(id)
 	if err != nil || h.n == nil {
@@ -248,6 +260,9 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	}
 	if err == nil {
 		err = f.secureNames(ctx, h.n.ino)
+	}
+	if err == nil {
+		err = f.locks.mayAcknowledge(ctx, h)
 	}
 	return f.losses.Report(loss.Sync, h.n.ino, &h.loss, err)
 }

@@ -182,7 +182,7 @@ func (b *Book) Owes(ino meta.Ino) bool {
 // StalePages reports whether any loss had the effect Pages.
 func (b *Book) StalePages() bool { return b.pages.Load() }
 
-// Fail makes one open handle fail, for example because its locks have ended. Its close and fsync still work.
+// Fail makes one open handle fail, for example because its locks have ended. Report gives no error for it.
 func (h *Handle) Fail() { h.mark(failed) }
 
 func (h *Handle) mark(f ledger.Flags) {
