@@ -148,7 +148,10 @@ const (
 	//     marks of saves, and a document that was just saved stays for the trash's full time.
 	NoSurprises uint32 = 22
 
-	Newest = NoSurprises // the highest level that this program understands
+	// Everyday adds rules for ordinary days, on which drives fill up and machines differ.
+	Everyday uint32 = 23
+
+	Newest = Everyday // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a
