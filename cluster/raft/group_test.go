@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/disk/disktest"
@@ -278,20 +279,15 @@ func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
 		if err := f.stop(); err != nil {
 			t.Fatal(err)
 		}
-		prepared := make(chan struct{}, 1)
-		f.o.OnPrepared = func(uint64) {
-			c.net.Isolate(f.id)
-			select {
-			case prepared <- struct{}{}:
-			default:
-			}
-		}
+		f.o.OnPrepared = func(uint64) {}
 		f.o.OnUnprepared = func() {}
 		f.start()
-		ctx, cancel := context.WithCancel(context.Background())
-		defer cancel()
-		go c.leader().Propose(ctx, []byte("half"))
-		<-prepared
+		l.mustPropose("whole")
+		c.agree() // a follower prepares an entry only if it knows that the one before is committed
+		synctest.Wait()
+		c.net.Cut(f.id, l.id)
+		go l.Propose(t.Context(), []byte("half"))
+		synctest.Wait()
 		if f.machine.prepared() == 0 {
 			t.Fatal("nothing is prepared")
 		}
@@ -299,7 +295,7 @@ func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := f.machine.prepared(); n != 0 {
-			t.Errorf("entry %d is", n)
+			t.Errorf("entry %d is still prepared", n)
 		}
 	})
 }
