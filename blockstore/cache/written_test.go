@@ -3,14 +3,14 @@ package cache
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
+	"dfs/net/clock/clocktest"
 )
 
 func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 3*pageBytes)
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -45,7 +45,7 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 }
 
 func TestStalledDiskDelaysOneWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, began, data := newRig(t, 1<<30), time.Now(), make([]byte, blockstore.Size)
 		for i := range cap(r.queue) + 5 {
 			s := blockstore.Span{Extent: blockstore.ID{byte(i), byte(i >> 8)}, Count: 1}

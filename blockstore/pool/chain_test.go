@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/remote"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/peer"
@@ -145,7 +146,7 @@ func TestChain(t *testing.T) {
 			}
 		}, all, 2},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			m := newMesh(4)
 			c.change(m)
 			if got := m.photo(t, 3); !slices.Equal(got, c.holders) || m.sent[0].Load()>>20 != c.sent {
@@ -164,7 +165,7 @@ func TestChain(t *testing.T) {
 }
 
 func TestFullHolderStillForwards(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m := newMesh(4)
 		m.peers[3].Stored = 1 << 29
 		m.stores[1].set(fails("put", fault.NoSpace))
@@ -175,7 +176,7 @@ func TestFullHolderStillForwards(t *testing.T) {
 }
 
 func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m := newMesh(3)
 		before := m.Moment()
 		m.photo(t, 2)
@@ -188,7 +189,7 @@ func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
 }
 
 func TestLateRouteRests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m := newMesh(3)
 		m.disturb(1, 2, takes("call", 50*time.Millisecond))
 		for range 2 * lateInARow {
@@ -213,7 +214,7 @@ func TestSlowLinkIsUsedWhenNeeded(t *testing.T) {
 		"most of the room": {func(m *mesh) { m.peers[1].Capacity *= 2 }, true},
 		"fast again":       {func(m *mesh) { m.onWay = nil; time.Sleep(2 * probeLife) }, true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			m := newMesh(4)
 			m.peers[2].Stored, m.peers[3].Stored = 400<<20, 400<<20
 			m.disturb(0, 1, crawls(3*time.Second))

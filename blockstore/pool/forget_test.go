@@ -6,17 +6,17 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
 // A wasted extent is deleted within two minutes, with one lookup in the maps for all. One that a map names stays.
 func TestWastedExtentsAreDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var kept blockstore.ID
 		asked := 0
 		r := newRig(1, 1, func(o *Options) {
@@ -51,7 +51,7 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 // A write fails at one peer and is committed on another. Repair then puts the same extent at that first peer. The
 // pool must not delete it there, because it is a replica now. Once no map names the extent, the pool deletes it.
 func TestStrayThatBecameReplicaIsKept(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var mu sync.Mutex
 		named, asked, fail := true, 0, error(nil)
 		r := newRig(2, 1, func(o *Options) {

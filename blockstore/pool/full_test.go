@@ -5,11 +5,11 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -40,7 +40,7 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 		{"rrX", placement.Layout{Zones: 2}, 0},
 		{"rrA", placement.Layout{Zones: 2}, 2},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(len(c.peers), 1)
 			for i, letter := range c.peers {
 				p := &r.peers[i]
@@ -83,7 +83,7 @@ func TestBytesCountedTwiceRefuseNoWrite(t *testing.T) {
 }
 
 func TestStrictWriteWaitsForCompaction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(2, 1)
 		compacted := time.Now().Add(3 * time.Second)
 		r.stores[1].set(func(context.Context, string) error {
@@ -103,7 +103,7 @@ func TestStrictWriteWaitsForCompaction(t *testing.T) {
 // any two looks at the peers.
 func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
 	for before := range int32(12) {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(2, 1)
 			var looks atomic.Int32
 			reported := r.o.View

@@ -2,10 +2,10 @@ package pool
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
@@ -20,7 +20,7 @@ func TestNoHedgeOnFullLink(t *testing.T) {
 		"only others answer":     {0, 100, 2},
 		"only this get is stuck": {100, 100, 2},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			began := time.Now()
 			r := newRig(3, 1, func(o *Options) {
 				o.Fetched = func(cluster.PeerID) (own, all uint64) {

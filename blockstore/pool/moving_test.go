@@ -5,11 +5,11 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/progress"
@@ -28,7 +28,7 @@ func crawls(d time.Duration) func(context.Context, string) error {
 
 // The writer's own link is thin, so all peers are slow. No request is given up or repeated.
 func TestMovingRequestsHaveNoTimeLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(4, 1, func(o *Options) { o.Answers = func(cluster.PeerID) bool { return true } })
 		r.peers[0].NoStore = true
 		for _, s := range r.stores[1:] {
@@ -60,7 +60,7 @@ func TestMuchSlowerPeerIsBypassed(t *testing.T) {
 		"the spare shares a host":  {func(r *rig) { r.peers[3].Host = r.peers[2].Host }, false},
 		"the spare stores nothing": {func(r *rig) { r.peers[3].NoStore = true }, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(4, 1)
 			r.peers[0].NoStore, r.peers[3].Stored = true, 1<<29
 			r.stores[1].set(crawls(time.Minute))
@@ -82,7 +82,7 @@ func TestMuchSlowerPeerIsBypassed(t *testing.T) {
 // Large puts to the only peers with room succeed however thin the link is, also behind each other. If nothing moves,
 // they end.
 func TestPutsOverThinLink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1)
 		r.stores[0].set(fails("put", fault.NoSpace))
 		const each = 40 * time.Second // 4 MiB at 100 KiB/s

@@ -13,6 +13,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -102,7 +103,7 @@ func TestReadVerdict(t *testing.T) {
 // TestHedge: a replica that does not answer delays a read by 50 ms, not by its deadline, and is asked last from then
 // on.
 func TestHedge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1)
 		x, data := kept(t, r, 1, 2)
 		r.stores[1].set(hangs("get"))
@@ -124,7 +125,7 @@ func TestHedge(t *testing.T) {
 // TestSlowIsNotDead: where answers usually take long, no second request is sent. Of two slow answers the first is
 // used.
 func TestSlowIsNotDead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1)
 		x, data := kept(t, r, 1, 2)
 		r.stores[1].set(takes("get", 40*time.Millisecond))
@@ -145,7 +146,7 @@ func TestSlowIsNotDead(t *testing.T) {
 }
 
 func TestAllHang(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1)
 		x, _ := kept(t, r, 1, 2)
 		r.stores[1].set(hangs("get"))
@@ -225,7 +226,7 @@ func TestTheReceiverPullsALargeCopy(t *testing.T) {
 // TestSyncIsShared: callers that arrive during a sync share the next one. A sync that began before a call never
 // serves it.
 func TestSyncIsShared(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(2, 1)
 		var mu sync.Mutex
 		var began []time.Time
@@ -262,7 +263,7 @@ func TestSyncIsShared(t *testing.T) {
 }
 
 func TestSyncSurvivesCanceledCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(1, 1)
 		r.stores[0].set(takes("sync", 100*time.Millisecond))
 		var wg sync.WaitGroup

@@ -3,11 +3,11 @@ package pool
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -30,7 +30,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 		{3, 2, []int{0, 2}, false},
 		{2, 2, []int{0}, true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(c.peers, 1)
 			for i := 2; i < c.peers; i++ {
 				r.peers[i].Stored = 1 << 29 // makes peer 1 the better choice
@@ -63,7 +63,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 // The silence of a peer behind a full link costs no copy. A spare takes over at once, or else the write waits.
 func TestSilenceOfAFullLinkCostsNoCopy(t *testing.T) {
 	for peers, want := range map[int]time.Duration{2: 3 * time.Second, 3: silentFirst} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(peers, 1, func(o *Options) { o.Loaded = func(cluster.PeerID) bool { return true } })
 			r.peers[peers-1].Stored = 1 << 29
 			r.stores[1].set(takes("put", 3*time.Second))
@@ -80,7 +80,7 @@ func TestSilenceOfAFullLinkCostsNoCopy(t *testing.T) {
 
 // A write waits even for a silent peer if no other can take the bytes, because the peer may answer again.
 func TestWriteWaitsForLastPeer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(2, 1)
 		r.stores[0].set(fails("put", fault.NoSpace))
 		r.stores[1].set(takes("put", 700*time.Millisecond))
@@ -93,7 +93,7 @@ func TestWriteWaitsForLastPeer(t *testing.T) {
 }
 
 func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(2, 1)
 		hush(r, "sync", 300*time.Millisecond)
 		start := time.Now()
@@ -141,7 +141,7 @@ func TestSilentPeersAreAskedLast(t *testing.T) {
 
 // The spare was away itself a moment ago.
 func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1, func(o *Options) { o.Loaded = func(cluster.PeerID) bool { return true } })
 		r.gaugeLocked(r.ids[2]).bypassed = r.o.Now()
 		r.stores[1].set(takes("put", 3*time.Second))
@@ -155,7 +155,7 @@ func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 
 func TestSyncAnsweringWaitsOnlyForALastHolder(t *testing.T) {
 	for first, missed := range []int{1, 0} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(2, 1, func(o *Options) { o.Loaded = func(cluster.PeerID) bool { return true } })
 			r.stores[1].set(takes("sync", 3*time.Second))
 			r.silent.Store(true)

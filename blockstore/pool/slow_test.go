@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/latency"
@@ -20,7 +20,7 @@ func TestReadWaitsForASlowPeer(t *testing.T) {
 		"answers": func(o *Options) { o.Answers = func(cluster.PeerID) bool { return true } },
 		"slow":    func(o *Options) { o.Delay = func(cluster.PeerID) time.Duration { return 2 * latency.Usual } },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(3, 1)
 			change(&r.o)
 			x, _ := kept(t, r, 1)
@@ -40,7 +40,7 @@ func TestReadWaitsForASlowPeer(t *testing.T) {
 
 // Slow peers get all their replicas, and sync them.
 func TestWriteWaitsForSlowPeers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1)
 		r.o.Delay = func(cluster.PeerID) time.Duration { return time.Second }
 		for _, s := range r.stores[1:] {
@@ -64,7 +64,7 @@ func TestWriteWaitsForSlowPeers(t *testing.T) {
 // A get that hangs may last for minutes while its peer answers pings. So if the read has no room for a second buffer
 // at first, it must ask the next replica as soon as there is room.
 func TestHedgeWaitsForRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1)
 		r.o.Answers = func(cluster.PeerID) bool { return true }
 		x, _ := kept(t, r, 1, 2)

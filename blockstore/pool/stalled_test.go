@@ -3,16 +3,16 @@ package pool
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
 // The disk of peer 1 stalls for three seconds. A sync waits for it only if no other peer has the bytes.
 func TestSyncWaitsForAStalledDiskOnlyIfItMust(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const stall = 3 * time.Second
 		r := newRig(2, 1)
 		r.stores[1].set(takes("sync", stall))

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -96,7 +96,7 @@ func TestLostStripe(t *testing.T) {
 
 // A peer that hangs delays a read for a moment. One that is known to be silent does not delay it.
 func TestStripeDoesNotWaitForSilentPeer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(4, 3)
 		s, l, data := r.stripeOf(t, twoAndOne, 4)
 		i := slices.IndexFunc(s.Peers, func(p cluster.PeerID) bool { return p != r.ids[0] })

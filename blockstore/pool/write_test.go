@@ -8,11 +8,11 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/testenv"
@@ -199,7 +199,7 @@ func TestWriteRetriesFailedPeer(t *testing.T) {
 // TestStraggler: a peer that does not answer in time is replaced and not listed. If it has stored the extent after
 // all, the pool deletes it there.
 func TestStraggler(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1)
 		var late sync.WaitGroup
 		r.stores[1].set(func(ctx context.Context, op string) error {
@@ -248,7 +248,7 @@ func TestStraggler(t *testing.T) {
 }
 
 func TestForgottenExtentsAreDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(2, 1, func(o *Options) { o.Tries = 1 })
 		r.peers[1].State = cluster.Draining
 		n := 0
@@ -276,7 +276,7 @@ func TestForgottenExtentsAreDeleted(t *testing.T) {
 }
 
 func TestCanceledWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(2, 1)
 		r.stores[0].set(hangs("put"))
 		r.stores[1].set(hangs("put"))
@@ -294,7 +294,7 @@ func TestCanceledWrite(t *testing.T) {
 
 // TestBytesAreBounded: writes beyond the limit wait for earlier ones.
 func TestBytesAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(1, 1, func(o *Options) { o.Bytes = 10 * blockstore.Size })
 		r.stores[0].set(takes("put", 100*time.Millisecond))
 		start := time.Now()
@@ -318,7 +318,7 @@ func TestBytesAreBounded(t *testing.T) {
 
 // TestWritersAtOnceUseAllPeers: 40 writers use all peers evenly, though no report arrives meanwhile.
 func TestWritersAtOnceUseAllPeers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(4, 1)
 		for _, s := range r.stores {
 			s.set(takes("put", 10*time.Millisecond))
@@ -343,7 +343,7 @@ func TestWritersAtOnceUseAllPeers(t *testing.T) {
 }
 
 func TestInFlightUntilReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(1, 1)
 		inFlight := func() int64 { return r.Stats(r.ids[0]).InFlight }
 		r.Reported(r.ids[0], 1000)

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/mem"
 	"dfs/blockstore/storetest"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/peer"
@@ -23,7 +23,7 @@ func chainTo(h peer.Handler, writer byte) *Chain {
 }
 
 func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		h := Chained(Handler(mem.New()), nil, nil)
 		for i := range arrivalsMax + 1 {
 			if err := chainTo(h, 1).Feed(t.Context(), 0); errors.Is(err, fault.Busy) != (i == arrivalsMax) {
@@ -41,7 +41,7 @@ func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
 }
 
 func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		c := chainTo(Chained(Handler(mem.New()), nil, nil), 3)
 		if err := errors.Join(c.Feed(t.Context(), 0), c.Put(t.Context(), 0, false)); !errors.Is(err, fault.Timeout) {
 			t.Error(err)

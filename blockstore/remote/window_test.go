@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/storetest"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
@@ -18,7 +18,7 @@ func TestPartsFillLinkButNotItsQueue(t *testing.T) {
 	for _, c := range []struct{ mbit, trip time.Duration }{
 		{10, time.Millisecond}, {100, time.Millisecond}, {100, 40 * time.Millisecond}, {1000, 2 * time.Millisecond},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			var mu sync.Mutex
 			var free time.Time // the link is busy until then
 			var gaps int

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -19,6 +18,7 @@ import (
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 )
@@ -343,7 +343,7 @@ func TestRun(t *testing.T) {
 
 // A quarter of the bytes is dead, as after a conversion to stripes. Only a store at rest frees them.
 func TestStoreAtRestIsCompacted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 20})
 		run, cancel := context.WithCancel(ctx)
 		done := make(chan error)

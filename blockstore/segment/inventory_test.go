@@ -8,13 +8,13 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
+	"dfs/net/clock/clocktest"
 )
 
 // A person puts segment files back after the store has run without them. They may be the only copy of their extents.
@@ -89,7 +89,7 @@ func TestARemovedSegmentStopsTheStore(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("Windows lets nobody remove a segment that the store has open")
 	}
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
 		s := open(t, "", Options{Disk: disk.Dir(dir), KV: mem.New(), SegmentBytes: 1 << 16})
 		run, cancel := context.WithCancel(ctx)

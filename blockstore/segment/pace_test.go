@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -15,6 +14,7 @@ import (
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -93,7 +93,7 @@ func putWindows(t *testing.T, s *Store) float64 {
 
 func TestBulkPutsKeepTheQueueShortAndTheDiskBusy(t *testing.T) {
 	for _, rate := range []time.Duration{12e6, 150e6} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			d := &queueDisk{rate: rate}
 			s := openQueued(t, d, Options{})
 			putWindows(t, s)
@@ -106,7 +106,7 @@ func TestBulkPutsKeepTheQueueShortAndTheDiskBusy(t *testing.T) {
 }
 
 func TestSlicesGrowBehindOtherPrograms(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		s := openQueued(t, &queueDisk{rate: 150e6, behind: 200 * time.Millisecond}, Options{})
 		putWindows(t, s)
 		if got := putWindows(t, s); s.pace.slice < 2*sliceFirst {
@@ -116,7 +116,7 @@ func TestSlicesGrowBehindOtherPrograms(t *testing.T) {
 }
 
 func TestErrorOfAnAwaitedWriteStopsTheStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		s := openQueued(t, &queueDisk{rate: 150e6, err: syscall.EIO}, Options{})
 		put := s.Put(ctx, storetest.Extent(1, blockstore.MaxBlocks))
 		if synced := s.Sync(ctx); fault.KindOf(put) != fault.ReadOnly || fault.KindOf(synced) != fault.ReadOnly {
@@ -128,7 +128,7 @@ func TestErrorOfAnAwaitedWriteStopsTheStore(t *testing.T) {
 // Background work adds no syncs to a stream, and still every record is synced after about a second.
 func TestStreamSharesItsSyncs(t *testing.T) {
 	for segment, most := range map[int64]int32{2 << 20: 7, 64 << 20: 6} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			d := &queueDisk{rate: 150e6}
 			s := openQueued(t, d, Options{SegmentBytes: segment})
 			d.syncCount.Store(0)
@@ -160,7 +160,7 @@ func TestStreamSharesItsSyncs(t *testing.T) {
 
 // The sync at the end of a segment answers fsyncs. So its extents are safe even if the next segment never begins.
 func TestEndOfSegmentMakesItSafe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := &queueDisk{rate: 150e6}
 		s := openQueued(t, d, Options{SegmentBytes: 1 << 20})
 		first := storetest.Extent(1, 2048)

@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -15,6 +14,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/storetest"
+	"dfs/net/clock/clocktest"
 )
 
 func TestExamineReadsEachByteOnce(t *testing.T) {
@@ -48,7 +48,7 @@ func TestExamineReadsEachByteOnce(t *testing.T) {
 }
 
 func TestStartAfterAPowerCutAtRestReadsNoRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const extents = 600
 		dir, afterCut, platter := t.TempDir(), t.TempDir(), disktest.NewMemory()
 		s := open(t, dir, Options{Disk: platter})

@@ -15,6 +15,7 @@ import (
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
+	"dfs/net/clock/clocktest"
 )
 
 const perSegment = 31 // extents of fillSegments
@@ -92,7 +93,7 @@ func setContent(t *testing.T, d disk.Disk, name string, b []byte) {
 }
 
 func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := disktest.Faulty(disktest.NewMemory(), func(op disktest.Op, name string) error {
 			if op == disktest.Sync && strings.HasSuffix(name, listSuffix) {
 				t.Errorf("%s is synced", name)
@@ -178,7 +179,7 @@ func TestListOutlivesUnreadableHeader(t *testing.T) {
 // Random histories, partly without lists, lose their index. The power then fails again and again during the rebuild.
 func TestPowerCutsDuringRebuild(t *testing.T) {
 	rng := storetest.Rand(t)
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		for range *rounds {
 			d, o := newFaults(rng.Uint64()), newOracle()
 			for turn := range 3 {
@@ -225,7 +226,7 @@ func (f *flushed) Flush(context.Context) error { f.version = f.Newest(); return 
 func (f *flushed) Size() int64                 { return 0 }
 
 func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d, index := newFaults(1), &flushed{allVersions: allVersions{mem.New()}}
 		fillSegments(t, withoutLists(d), 1, 10*perSegment+1)
 		var last Progress
@@ -250,7 +251,7 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 }
 
 func TestResumedRebuildKeepsItsFindings(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := &scratched{Disk: withoutLists(disktest.NewMemory())}
 		fillSegments(t, d, 1, 8*perSegment)
 		stopHalfway := func(o Options) Options {

@@ -2,8 +2,9 @@ package gossip
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 // Small changes of load and free space wait some rounds. All other changes count at once.
@@ -25,7 +26,7 @@ func TestDriftWaits(t *testing.T) {
 		"memory": {func(r *Report) { r.Work.Memory = 990e6 }, false},
 		"stored": {func(r *Report) { r.Stored++ }, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			g, next := &Gossip{o: Options{Refresh: time.Second}}, first
 			c.change(&next)
 			g.SetReport(first)

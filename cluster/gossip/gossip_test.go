@@ -6,9 +6,9 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/memnet"
@@ -35,7 +35,7 @@ var key = bytes.Repeat([]byte{7}, 32)
 
 // inCluster runs a test on a fake clock, with a cluster that has no peers yet.
 func inCluster(t *testing.T, test func(*testing.T, *testCluster)) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Hour) }) // the last goroutines of memberlist end by timers
 		test(t, &testCluster{
 			t: t, host: new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}),

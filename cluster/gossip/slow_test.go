@@ -4,9 +4,9 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
@@ -26,7 +26,7 @@ func TestSlowPeerStaysAlive(t *testing.T) {
 }
 
 func TestAnAcceptedStreamWaitsForASlowPeer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		for _, slow := range []bool{false, true} {
 			g := &Gossip{o: Options{Slow: func(cluster.PeerID) bool { return slow }},
 				transport: newTransport(cluster.PeerID{}, nil, nil, nil)}

@@ -2,8 +2,9 @@ package job
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 func TestWorkYieldsToBusyProgramsAndNeverStarves(t *testing.T) {
@@ -16,7 +17,7 @@ func TestWorkYieldsToBusyProgramsAndNeverStarves(t *testing.T) {
 		"a burst":      {2000, 5 * time.Second, 14 * time.Second, 16 * time.Second},
 		"endless load": {2000, time.Hour, 190 * time.Second, 200 * time.Second},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			start := time.Now()
 			y := Courtesy{Requests: func() uint64 { return uint64(c.rate * min(time.Since(start), c.lasts).Seconds()) }}
 			for range 100 {

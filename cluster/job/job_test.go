@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 // peer is a runner whose surroundings a test sets.
@@ -49,7 +51,7 @@ func pass() {
 }
 
 func TestWhenStepsRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		jobs := []Job{{Name: "plain"}, {Name: "early", Early: true}, {Name: "level", Level: 2},
 			{Name: "change", OnChange: true}, {Name: "peer", EveryPeer: true}}
 		ran := make([]atomic.Bool, len(jobs))
@@ -89,7 +91,7 @@ func TestWhenStepsRun(t *testing.T) {
 }
 
 func TestAStepEndsWithItsTerm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var begun, running atomic.Int32
 		p := start(t, Job{Every: time.Second, Begin: func() { begun.Add(1) },
 			Step: func(ctx context.Context) (Result, error) {
@@ -114,7 +116,7 @@ func TestAStepEndsWithItsTerm(t *testing.T) {
 }
 
 func TestResultsSetThePauses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		results := []Result{Retry, Retry, Retry, Retry, More, Retry, Fruitless, Done}
 		want := []int{2, 4, 8, 10, 2, 2, 9}
 		var pauses []int

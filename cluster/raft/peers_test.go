@@ -13,11 +13,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/disk/disktest"
 	"dfs/cluster/raft"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/simnet"
@@ -436,5 +436,5 @@ func (c *peers) agree() []string {
 // inBubble runs fn in virtual time.
 func inBubble(t *testing.T, fn func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, fn)
+	clocktest.Run(t, fn)
 }

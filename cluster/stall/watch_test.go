@@ -5,10 +5,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/cluster/level"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
@@ -121,7 +121,7 @@ func (c *peers) verdicts(peer int, length time.Duration) (list []Verdict, at []t
 
 // A probe waits for two minutes. The disk works for others during the first, and then hangs.
 func TestBusyDiskIsWellUntilItStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		c := start(t, 3, level.Safety)
 		d, w := c.logs[0], c.watches[0]
 		d.change(func() { d.works = time.Now().Add(time.Minute) })
@@ -182,7 +182,7 @@ func TestVerdicts(t *testing.T) {
 		{"beside older versions", 3, level.Packs, first, Late, 6 * s},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				p := start(t, c.peers, c.level)
 				c.fault(p)
 				got, at := p.verdicts(0, 15*s)
@@ -199,7 +199,7 @@ func TestVerdicts(t *testing.T) {
 
 // A disk that answers now and then stays avoided.
 func TestStutteringDiskDoesNotFlap(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		c := start(t, 3, level.Safety)
 		changes := 0
 		for range 10 {
@@ -215,7 +215,7 @@ func TestStutteringDiskDoesNotFlap(t *testing.T) {
 
 // The mount needs only the log. It keeps its lease if the blocks are on a disk of their own.
 func TestOnlyTheLogCostsTheLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		c := start(t, 5, level.Safety)
 		c.logs[0].hang(3 * time.Second)
 		c.blocks[1].hang(3 * time.Second)
@@ -228,7 +228,7 @@ func TestOnlyTheLogCostsTheLease(t *testing.T) {
 }
 
 func TestIdleDisksStayAsleep(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		c := start(t, 3, level.Safety)
 		time.Sleep(time.Minute)
 		if n := c.logs[0].probes.Load() + c.blocks[0].probes.Load(); n > 0 {
@@ -239,7 +239,7 @@ func TestIdleDisksStayAsleep(t *testing.T) {
 
 // A stall is shared only while the other disks hang too.
 func TestShared(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		c := start(t, 3, level.Safety)
 		c.logs[0].hang(4 * time.Second)
 		c.logs[1].hang(2 * time.Second)

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"dfs/cluster/lease"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
 func TestTheGateOpensForWhatIsReleased(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		g := &Releases{}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -5,12 +5,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/fs/upkeep"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
@@ -42,7 +42,7 @@ func (s *threeDisks) DisksOf(_ context.Context, _ cluster.PeerID, ids []blocksto
 func (s *threeDisks) ReportBad(context.Context, cluster.PeerID, blockstore.ID) { s.reported.Add(1) }
 
 func TestEachDiskReadsOneStream(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		s, began := &threeDisks{}, time.Now()
 		a := asker{stores: s}
 		span := func(i byte) blockstore.Span { return blockstore.Span{Extent: blockstore.ID{i / 2}, Count: 1} }

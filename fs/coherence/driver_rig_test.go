@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/lease"
 	"dfs/fs/meta"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -90,7 +91,7 @@ type bench struct {
 
 // drive runs test with a driver at index 4 that has no lease yet.
 func drive(t *testing.T, o Options, epoch bool, test func(*bench)) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		b := &bench{t: t, start: time.Now(), k: &kernel{stuck: map[string]chan struct{}{}, fails: map[string]bool{}}}
 		o.Session = me
 		o.Views = func(index uint64) (meta.View, error) {

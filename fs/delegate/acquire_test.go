@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 )
@@ -60,7 +60,7 @@ func old(t *testing.T, l interface {
 // A mount that removes files from an old directory acquires it. Then removals need no round of the log. Other changes
 // are in the log when they return.
 func TestOldDirectoriesAreAcquired(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		w := newTown(t, 1, 2)
 		w.begin()
 		a, b := w.mounts[0], w.mounts[1]
@@ -114,7 +114,7 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 // A mount acquires a directory while another one has a file in it open, which has a second name elsewhere. The other
 // mount sees the removal at once, keeps its bytes, and can write.
 func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		w := newTown(t, 2, 2)
 		w.begin()
 		a, b := w.mounts[0], w.mounts[1]
@@ -167,7 +167,7 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 
 // Removals that the log did not have are made by the next daemon.
 func TestRemovalsSurviveACrash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
 		r := newRig(t, dir)
 		must(t, r.m.Begin(t.Context(), r.log.Session()))
@@ -195,7 +195,7 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 // all of them agree with the log, and nothing waits.
 func TestAcquiredDirectoriesAndLostLeases(t *testing.T) {
 	for seed := range testenv.Seeds(t, seeds()) {
-		synctest.Test(t, func(t *testing.T) { playStorm(t, seed) })
+		clocktest.Run(t, func(t *testing.T) { playStorm(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
@@ -256,7 +256,7 @@ func playStorm(t *testing.T, seed uint64) {
 
 // Two mounts change names in one directory in turns. They soon stop acquiring it from each other.
 func TestAlternatingMountsLeaveADirectory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		w := newTown(t, 2, 2)
 		w.begin()
 		old(t, w.mounts[0].log, 30)

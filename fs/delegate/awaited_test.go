@@ -15,6 +15,7 @@ import (
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -91,7 +92,7 @@ func TestFailedRemovalKeepsClosedBytes(t *testing.T) {
 
 func TestLaterCallsAwaitTheVerdict(t *testing.T) {
 	for ended, size := range map[bool]int64{false: 0, true: 5} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(t, "")
 			tree := r.begun(t)
 			_, doc := makeDoc(t, tree)
@@ -125,7 +126,7 @@ func TestLaterCallsAwaitTheVerdict(t *testing.T) {
 }
 
 func TestReadOnlyMountShowsNoFailedCall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, "")
 		tree := r.begun(t)
 		_, doc := makeDoc(t, tree)
@@ -141,7 +142,7 @@ func TestReadOnlyMountShowsNoFailedCall(t *testing.T) {
 
 // The overlay still has the creation of a file when the state gets its awaited rename.
 func TestAcceptedOpIsSeenWhole(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, "")
 		tree := r.begun(t)
 		dir := inoOf(t, tree, "")
@@ -170,7 +171,7 @@ func (l endingLease) LeaseUntil() (time.Duration, bool) {
 }
 
 func TestLeaseEndsWhileTheJournalIsWritten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var over atomic.Pointer[func() bool]
 		coherence := func(l leased) delegate.Coherence { return endingLease{l, &over} }
 		l, m, fs, j, tree := built(t, coherence, delegate.Options{}, 0)
@@ -194,7 +195,7 @@ func TestLeaseEndsWhileTheJournalIsWritten(t *testing.T) {
 
 // Older peers could not read the conditions of an op.
 func TestOpsHaveNoConditionsBelowTheirLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRigAt(t, "", level.NoSurprises-1)
 		r.log.refuse = func(op meta.Op) bool {
 			_, tried := op.(meta.Tried)
@@ -212,7 +213,7 @@ func TestOpsHaveNoConditionsBelowTheirLevel(t *testing.T) {
 func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 	for name, change := range changesOfDoc {
 		for _, state := range []string{"exclusive", "shared", "released", "elsewhere"} {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				ctx, r := t.Context(), newRig(t, "")
 				tree := r.begun(t)
 				dir, doc := makeDoc(t, tree)
@@ -244,7 +245,7 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 // As in `flock lock sh -c 'echo 42 > counter'`, just before the link goes.
 func TestCloseBesideALockReachesTheLog(t *testing.T) {
 	for locked, waits := range map[string]bool{"lock": true, "counter": true, "other/lock": false} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			ctx, r := t.Context(), newRig(t, t.TempDir())
 			tree := r.begun(t)
 			mkdir(t, tree, "other")

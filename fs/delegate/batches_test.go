@@ -3,7 +3,6 @@ package delegate_test
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/kv/mem"
@@ -11,11 +10,12 @@ import (
 	"dfs/fs/delegate"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
+	"dfs/net/clock/clocktest"
 )
 
 // A program that never pauses always has ops in the queue. They still gather, unless somebody waits for them.
 func TestSteadyOpsShareBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const round = 3 * time.Millisecond
 		local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // sleeper is a mount that loses its delegations while the log lacks some of its changes.
@@ -25,7 +26,7 @@ type sleeper struct {
 func eachSleeper(t *testing.T, name string, test func(*testing.T, sleeper)) {
 	for _, crash := range []bool{false, true} {
 		t.Run(fmt.Sprint(name, ", crash ", crash), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				dir := t.TempDir()
 				r := newRig(t, dir)
 				synctest.Wait() // until its goroutines run

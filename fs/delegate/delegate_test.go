@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -67,7 +67,7 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 
 // A crash of the daemon loses no op that was not sent. The next daemon finds them in the journal.
 func TestCrashOfTheDaemonLosesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
 		r := newRig(t, dir)
 		tree := r.own()

@@ -12,12 +12,13 @@ import (
 
 	"dfs/fs/delegate"
 	"dfs/fs/meta"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
 // A delegation does not end because nobody uses it.
 func TestIdleDelegationsStay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, "")
 		defer r.stop()
 		tree := r.own()
@@ -75,7 +76,7 @@ func look(t *testing.T, r *rig, dir meta.Ino) (recalls int) {
 
 // Another mount lists a tree that was copied a moment ago. Its recalls are for hundreds of inodes each.
 func TestRecallEndsTheTreeBelow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, "")
 		defer r.stop()
 		tree := r.own()
@@ -104,7 +105,7 @@ func TestRecallEndsTheTreeBelow(t *testing.T) {
 
 // The end of a delegation takes so long that the other mount asks again. That adds no work.
 func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, "")
 		defer r.stop()
 		tree := r.own()
@@ -141,7 +142,7 @@ func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
 
 // Another mount looks at a directory while a program here works in one below. The program does not slow down.
 func TestRecallLeavesBusyDirectories(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, "")
 		defer r.stop()
 		tree := r.own()
@@ -160,7 +161,7 @@ func TestRecallLeavesBusyDirectories(t *testing.T) {
 
 // Before there are too many delegations, those end that were not touched for longest.
 func TestDelegationsMakeRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		_, m, _, _, tree := built(t, plainly, delegate.Options{DelegatedMax: 64}, 0)
 		for i := range 200 {
 			must(t, tree.Symlink("x", fmt.Sprint(i)))

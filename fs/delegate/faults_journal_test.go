@@ -5,13 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/clock/clocktest"
 )
 
 // If the log accepts no more ops, because its disk failed or the process ends, nothing is lost: the journal has them.
@@ -64,7 +64,7 @@ func TestEndWaitsForTheJournal(t *testing.T) {
 
 // A daemon ends in time even if the log accepts nothing. Its ops stay in the journal.
 func TestRunEndsWithoutTheLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, t.TempDir())
 		tree := r.begun(t)
 		r.log.hold(true)

@@ -20,6 +20,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -123,7 +124,7 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 		r.fs.FlushAll(expired(t)) // the commit is queued
 		return r, tree
 	}
-	synctest.Test(t, func(t *testing.T) { // the machine is suspended again
+	clocktest.Run(t, func(t *testing.T) { // the machine is suspended again
 		r, tree := begin(t, "")
 		defer r.stop()
 		r.log.hold(false)
@@ -135,7 +136,7 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 			t.Errorf("f is %q", got)
 		}
 	})
-	synctest.Test(t, func(t *testing.T) { // the daemon dies
+	clocktest.Run(t, func(t *testing.T) { // the daemon dies
 		dir := t.TempDir()
 		r, tree := begin(t, dir)
 		defer r.stop()
@@ -458,7 +459,7 @@ func TestEachRefusalIsReported(t *testing.T) {
 
 // A successfully closed file is not dropped when the drive is full for long afterwards.
 func TestClosedFileOutlastsAFullDrive(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, t.TempDir())
 		tree := r.own()
 		full := r.full()

@@ -6,16 +6,16 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
 // Small files that were closed one after the other share their puts.
 func TestClosedFilesAreStoredTogether(t *testing.T) {
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, dir)
 		tree := r.own()
 		before, _ := r.blocks.Counts()
@@ -46,7 +46,7 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 // A caller that waits for the log speeds up only the files that were closed before. Later ones share their puts again.
 func TestHasteEndsWithTheWait(t *testing.T) {
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, dir)
 		tree := r.own()
 		r.blocks.OnWrite = func([]byte) error {
@@ -77,7 +77,7 @@ func TestHasteEndsWithTheWait(t *testing.T) {
 // If one file cannot be stored, the others that were to share its put are.
 func TestOneOfManyClosedFilesIsNotStored(t *testing.T) {
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, dir)
 		tree := r.own()
 		var mended atomic.Bool

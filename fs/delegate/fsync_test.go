@@ -2,16 +2,16 @@ package delegate_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // If no op is queued, fsync sends the file's commit to the log without a batch. Otherwise the commit follows all
 // earlier ops.
-func TestFsyncKeepsTheOrder(t *testing.T) { synctest.Test(t, fsyncKeepsTheOrder) }
+func TestFsyncKeepsTheOrder(t *testing.T) { clocktest.Run(t, fsyncKeepsTheOrder) }
 
 func fsyncKeepsTheOrder(t *testing.T) {
 	r := newRig(t, t.TempDir())
@@ -67,7 +67,7 @@ func fsyncKeepsTheOrder(t *testing.T) {
 
 // Ops that wait for others also wait for the commit of an fsync that stores its bytes on distant peers. So all are in
 // the log after one round trip.
-func TestOpsWaitForTheCommitOfAnFsync(t *testing.T) { synctest.Test(t, opsWaitForTheCommit) }
+func TestOpsWaitForTheCommitOfAnFsync(t *testing.T) { clocktest.Run(t, opsWaitForTheCommit) }
 
 func opsWaitForTheCommit(t *testing.T) {
 	r := newRig(t, t.TempDir())

@@ -3,18 +3,18 @@ package delegate_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // The close of a tiny file flushes it in the caller's goroutine. If the log stands still and the program is killed, the
 // close must end, and the bytes must follow later.
 func TestInterruptedCloseOfATinyFileKeepsItsBytes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		check := func(err error) {
 			t.Helper()
 			if err != nil {

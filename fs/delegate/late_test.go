@@ -10,6 +10,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -146,7 +147,7 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 
 // Only an op outside a batch waits for its release. Without that, a stat after EEXIST could miss the name.
 func TestAwaitedRefusalIsReleased(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		ctx, r := t.Context(), newRig(t, "")
 		create := meta.Create{Dir: old(t, r.log, 4), Name: "f", Type: meta.File, Mode: 0o644}
 		for _, name := range []string{"0", "1", "2", "3"} {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/disk"
@@ -21,6 +20,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -160,7 +160,7 @@ func (b between) LeaseUntil() (time.Duration, bool) { return time.Hour, !b.gone.
 
 // Bytes appended while the lease is lost appear once, however long their outcome is unknown.
 func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var gone atomic.Bool
 		l, m, fs, _, tree := built(t, func(c leased) delegate.Coherence { return between{c, &gone} },
 			delegate.Options{}, 0)
@@ -192,7 +192,7 @@ func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 
 // If others have appended meanwhile, an append goes after their bytes. That is no failure, and none is reported.
 func TestMovedAppendIsNoFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var gone atomic.Bool
 		var fs *vfs.FS
 		refused := func(ino meta.Ino, err error) { fs.Refused(ino, err) }

@@ -13,13 +13,14 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
 // The peer with the bytes of a refused commit is away. They reach exactly one copy, whatever happens meanwhile.
 func TestConflictCopyOutlastsItsObstacle(t *testing.T) {
 	for _, event := range []string{"stop", "long wait, then crash"} {
-		t.Run(event, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { copyDespite(t, event) }) })
+		t.Run(event, func(t *testing.T) { clocktest.Run(t, func(t *testing.T) { copyDespite(t, event) }) })
 	}
 }
 
@@ -109,7 +110,7 @@ func TestRemovedFileGetsNoConflictCopy(t *testing.T) {
 
 // In an old directory a create waits for the log. Nobody was told of its success, so a crash leaves no copy.
 func TestAwaitedCreateGetsNoConflictCopy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		ctx, dir := t.Context(), t.TempDir()
 		r := newRig(t, dir)
 		r.begun(t)

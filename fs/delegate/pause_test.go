@@ -5,13 +5,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 // On a slow log, photos share few batches. Each is still in the log within a second, and at once if a caller waits.
 func TestPhotosShareBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, t.TempDir())
 		defer r.stop()
 		tree := r.begun(t)

@@ -12,6 +12,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -75,7 +76,7 @@ func overQuota(t *testing.T, what string, err error) {
 }
 
 func TestQueuedCreatesKeepTheLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, t.TempDir())
 		own := r.own()
 		write(t, own, "queued", "before the quota")
@@ -98,7 +99,7 @@ func TestQueuedCreatesKeepTheLimit(t *testing.T) {
 
 func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
 	for _, pieces := range []int{1, 1000} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(t, t.TempDir())
 			own := r.own()
 			write(t, own, "queued", "")
@@ -134,7 +135,7 @@ func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
 // A mount whose batches do not reach the log sees the same usage all the time, and other mounts may use up the same
 // room. So it must stop after 64 MiB, however much room it sees. Without the limit it would go on for a second.
 func TestUncountedBytesOfAMountAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, "")
 		own := r.own()
 		write(t, own, "first", "")

@@ -16,13 +16,14 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/fs/writeback"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
 // A file that cannot be flushed does not stop the redo of other changes. Its bytes stay in the journal, from daemon to
 // daemon, until there is room.
 func TestRedoContinuesAfterAFailedFlush(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
 		r := newRig(t, dir)
 		tree := r.begun(t)
@@ -117,7 +118,7 @@ func TestRedoLeavesOutInvalidOps(t *testing.T) {
 
 // A daemon may end in the middle of a redo. The next one continues, and does not take the first one's writes for those
 // of another mount.
-func TestRedoContinuesAfterAnInterruptedOne(t *testing.T) { synctest.Test(t, interruptRedo) }
+func TestRedoContinuesAfterAnInterruptedOne(t *testing.T) { clocktest.Run(t, interruptRedo) }
 
 // interruptRedo needs a fake clock, so that no timer flushes g before the first daemon ends.
 func interruptRedo(t *testing.T) {

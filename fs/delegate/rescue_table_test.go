@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -31,7 +32,7 @@ func TestConfirmedBytesEndInOneCopy(t *testing.T) {
 				m := mishap{cause, queued, refusal, 2 * time.Second}
 				t.Run(fmt.Sprintf("%s, queued %v, %v", cause, queued, refusal), func(t *testing.T) {
 					for step, crashed := 1, true; crashed && !t.Failed(); step++ {
-						synctest.Test(t, func(t *testing.T) { crashed = m.play(t, step) })
+						clocktest.Run(t, func(t *testing.T) { crashed = m.play(t, step) })
 					}
 				})
 			}
@@ -40,7 +41,7 @@ func TestConfirmedBytesEndInOneCopy(t *testing.T) {
 }
 
 func TestNoCountOfTriesEndsARescue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { mishap{"overwritten", true, fault.Other, 15 * time.Minute}.play(t, 0) })
+	clocktest.Run(t, func(t *testing.T) { mishap{"overwritten", true, fault.Other, 15 * time.Minute}.play(t, 0) })
 }
 
 var confirmed = strings.Repeat("late", 4000)

@@ -10,6 +10,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // rival ends the delegations of r, and returns another mount.
@@ -27,7 +28,7 @@ func TestCrashAfterARefusalKeepsTheBytes(t *testing.T) {
 	for deed, entries := range deeds {
 		for n := 1; n <= entries; n++ {
 			t.Run(fmt.Sprint(deed, ", entry ", n), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { crashInRescue(t, deed, n) })
+				clocktest.Run(t, func(t *testing.T) { crashInRescue(t, deed, n) })
 			})
 		}
 	}
@@ -105,7 +106,7 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 
 // The daemon that replays a closed file has no room for its conflict copy, and dies too.
 func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		ctx, dir := t.Context(), t.TempDir()
 		r := newRig(t, dir)
 		synctest.Wait()

@@ -5,18 +5,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/net/clock/clocktest"
 	"dfs/net/testenv"
 )
 
 // This machine is lost for good after any batch. Where the log has a name that was made after the close of a file, it
 // has the bytes of the file.
 func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, t.TempDir())
 		defer r.stop()
 		tree := r.begun(t)
@@ -70,7 +70,7 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 
 // The daemon crashes while some slots are filled and others are not. The next one finds every file whole.
 func TestPlacesSurviveACrash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
 		r := newRig(t, dir)
 		tree := r.begun(t)
@@ -97,7 +97,7 @@ func TestPlacesSurviveACrash(t *testing.T) {
 // every closed file whole.
 func TestRecallsBesidePlaces(t *testing.T) {
 	for seed := range testenv.Seeds(t, seeds()) {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			w := newTown(t, seed, 2)
 			w.begin()
 			old(t, w.mounts[0].log, 0) // mounts answer after the first release

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/meta"
+	"dfs/net/clock/clocktest"
 	"dfs/net/testenv"
 )
 
@@ -147,7 +147,7 @@ func seeds() int { return testenv.ByTier(4, 8, 500) }
 func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {
 	acquires := 0
 	for seed := range testenv.Seeds(t, seeds()) {
-		synctest.Test(t, func(t *testing.T) { acquires += playTown(t, seed) })
+		clocktest.Run(t, func(t *testing.T) { acquires += playTown(t, seed) })
 	}
 	if acquires < 2*seeds() {
 		t.Errorf("only %d acquisitions", acquires)

@@ -2,12 +2,12 @@ package drive
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/drive/message"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
@@ -28,7 +28,7 @@ func TestRemovedFilesDoNotWaitForAnAbsentPeerThatStoresNothing(t *testing.T) {
 
 // A restarted daemon's session can reach the log, and take a lock, before its first report reaches the leader.
 func TestSilenceOfANewSessionDoesNotCountFromTheElection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var l Leader
 		l.NewTerm()
 		const session = 7

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/raft"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/latency"
@@ -47,7 +47,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 		"the voter has died": {perEntry: never, term: 2, leaderless: true, cutOff: time.Minute, want: time.Minute,
 			err: fault.CutOff},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			began := time.Now()
 			after := func(d time.Duration) bool { return d > 0 && time.Since(began) >= d }
 			s := raft.Status{Self: laptop, Term: 2, Voters: []cluster.PeerID{voter}}
@@ -82,7 +82,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 
 // One late answer, long after a wait that was interrupted, does not let an fsync do without the second log.
 func TestInterruptedWaitIsNoStall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		l, id := &LogCopies{Stretch: latency.Unstretched}, cluster.PeerID{2}
 		l.stuck(id, 9)
 		for i, c := range []struct {

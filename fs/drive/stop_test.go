@@ -3,19 +3,19 @@ package drive
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // The stop makes no progress, as when its flushes wait for the network.
 func TestTimerSealsJournalOfStuckStop(t *testing.T) {
 	const untilUnmount, untilKill = 2 * time.Second, 5 * time.Second
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		j, _, err := journal.Open(t.TempDir(), 1, journal.Options{})
 		if err != nil {
 			t.Fatal(err)

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
 	"dfs/cluster/balance"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
@@ -56,7 +56,7 @@ func (r *rig) spread() (all []int64) {
 }
 
 // Placement follows measured times. With a fake clock, only the seed decides where the replicas begin.
-func TestANewPeerGetsItsShare(t *testing.T) { synctest.Test(t, testANewPeerGetsItsShare) }
+func TestANewPeerGetsItsShare(t *testing.T) { clocktest.Run(t, testANewPeerGetsItsShare) }
 
 func testANewPeerGetsItsShare(t *testing.T) {
 	r := newRig(t, 3)

@@ -4,17 +4,17 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
 func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const files, each, changed = 10, 100, 130
 		var pieces []meta.MapEntry
 		for i := range int64(files * each) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/placement"
@@ -14,6 +13,7 @@ import (
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 	"dfs/net/caps"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
@@ -30,7 +30,7 @@ func TestLargeLossPassesTheGate(t *testing.T) {
 	}
 	g := r.gate()
 	g.Confirm = time.Minute
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		for pass := range 8 {
 			left = slices.DeleteFunc(left, func(x *repair.Release) bool { g.Check(ctx, x); return x.Err == nil })
 			if pass == 0 && len(left) != 12 {
@@ -100,7 +100,7 @@ func TestConversionReachesAllClones(t *testing.T) {
 	}
 }
 
-func TestOneRunBalancesManyClones(t *testing.T) { synctest.Test(t, testOneRunBalancesManyClones) }
+func TestOneRunBalancesManyClones(t *testing.T) { clocktest.Run(t, testOneRunBalancesManyClones) }
 
 func testOneRunBalancesManyClones(t *testing.T) {
 	r := newRig(t, 3)

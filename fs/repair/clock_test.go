@@ -2,7 +2,6 @@ package repair_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/placement"
@@ -10,6 +9,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/clock/clocktest"
 )
 
 const wrongBy = 30 * 24 * time.Hour
@@ -30,7 +30,7 @@ func TestDataFromTheFutureIsConverted(t *testing.T) {
 }
 
 func TestScrubAfterAPassInTheFuture(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		r.mustWrite(r.file("f", placement.Layout{Copies: 1}), 0, blocks(8, 1))
 		x := newScrubbed(r, repair.ScrubState{Passes: 1, Began: time.Now().Add(wrongBy)})

@@ -3,20 +3,20 @@ package repair_test
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
 // Files that share blocks are raised together. The second file names the new replicas of the first, and no bytes are
 // copied for it.
 func TestRaisingSharedExtents(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		a, b := r.file("a", placement.Layout{}), r.file("b", placement.Layout{})
 		data := blocks(16, 3)
@@ -40,7 +40,7 @@ func TestRaisingSharedExtents(t *testing.T) {
 
 // A part of a shared extent must not be copied as if it were the whole extent. It is written as a new one.
 func TestRaisingPartOfASharedExtent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		a, b := r.file("a", placement.Layout{}), r.file("b", placement.Layout{})
 		data := blocks(16, 3)
@@ -64,7 +64,7 @@ func TestRaisingPartOfASharedExtent(t *testing.T) {
 
 // The sweep spares an extent whose file is gone if another file shares it.
 func TestSharedExtentsAreNoOrphans(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 2)
 		a, b := r.file("a", placement.Layout{}), r.file("b", placement.Layout{})
 		data := blocks(16, 5)

@@ -2,14 +2,14 @@ package repair_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock/clocktest"
 )
 
-func TestRepairRestsUntilThereIsRoom(t *testing.T) { synctest.Test(t, testRepairRestsUntilThereIsRoom) }
+func TestRepairRestsUntilThereIsRoom(t *testing.T) { clocktest.Run(t, testRepairRestsUntilThereIsRoom) }
 
 func testRepairRestsUntilThereIsRoom(t *testing.T) {
 	r := newRig(t, 1)

@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -56,7 +57,7 @@ func TestRaiseLiftsOneCopyToTwo(t *testing.T) {
 // they fit into memory.
 func TestSmallExtentsAreRaisedTogether(t *testing.T) {
 	for _, c := range []struct{ extents, blocks, together int }{{100, 1, 64}, {6, blockstore.MaxBlocks, 4}} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(t, 2)
 			ino := r.file("f", two)
 			r.setAway(true, r.ids[1])
@@ -245,7 +246,7 @@ func TestTailIsKept(t *testing.T) {
 // If a write comes between the copy and the commit, it wins. The useless copy is deleted.
 func TestConflictWhileRaisingLeavesNoCopies(t *testing.T) {
 	for _, pieces := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r, ino, data := lonely(t, 8)
 			if pieces {
 				r.mustWrite(ino, 512, data[512:1024])
@@ -279,7 +280,7 @@ func TestConflictWhileRaisingLeavesNoCopies(t *testing.T) {
 
 // If a rewrite finds no further peer, its new extent is deleted again.
 func TestUselessRewriteIsDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, ino, data := lonely(t, 8)
 		stop := r.run()
 		defer stop()

@@ -15,6 +15,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/clock/clocktest"
 	"dfs/net/testenv"
 )
 
@@ -155,7 +156,7 @@ func (p *slowReads) Read(ctx context.Context, s blockstore.Span, l placement.Loc
 // The leader's walk and a mount's queue find the same window.
 func TestRivalRewritesWasteFewReads(t *testing.T) {
 	for _, onePeer := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r, ino, data := scattered(t, two, 300, 200)
 			o, most := r.Options(), int64(len(r.extents(ino)))
 			reads := &slowReads{Pool: o.Pool}

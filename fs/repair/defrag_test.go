@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -15,6 +14,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -190,7 +190,7 @@ func TestHolesAndTailsAreKept(t *testing.T) {
 
 // If a write comes between the read and the commit, it wins. Only the part that it touches is not rewritten.
 func TestWriteWinsOverDefragmentation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, ino, data := scattered(t, two, 2000, 900)
 		stop := r.run()
 		defer stop()
@@ -256,7 +256,7 @@ func TestDegradedPieceCostsTheOthersNoCopies(t *testing.T) {
 
 // Failed rewrites count for the rate, too.
 func TestDefragmentationKeepsToItsRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, _, data := scattered(t, two, 300, 200)
 		for i := range r.faults {
 			r.faults[i].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
@@ -285,7 +285,7 @@ func TestRewriteInANewSessionIsNotSwept(t *testing.T) {
 
 // After a long absence of this peer, its rewritten extents may be swept already. So no map may name them.
 func TestRewriteOfAnEndedSessionIsNotCommitted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, ino, data := scattered(t, two, 300, 200)
 		defer r.run()()
 		r.quiet()
@@ -314,7 +314,7 @@ func (p afterSync) SyncEach(ctx context.Context, peers []cluster.PeerID) []error
 
 // The leader's term ends between the sync and the commit. Its session goes on, so no sweep would delete the extents.
 func TestARewriteAtTheEndOfATermLeavesNoExtents(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, ino, data := scattered(t, two, 300, 200)
 		defer r.run()()
 		r.quiet()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -17,6 +16,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -194,7 +194,7 @@ func TestCleanCheckForgetsADoubt(t *testing.T) {
 	e, g := r.extents(ino)[0], r.gate()
 	r.stores[0].Rot(e.Span.Extent, 2)
 	r.stores[1].Rot(e.Span.Extent, 2)
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		g.Confirm = time.Minute
 		for i, stay := range []int{0, 2, 0} {
 			release := &repair.Release{Extent: e, Going: r.ids[1:2], Stay: r.ids[stay : stay+1]}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -14,6 +13,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock/clocktest"
 )
 
 // removedFiles is a drive whose files are all removed. Only the trash or a snapshot holds their bytes.
@@ -40,7 +40,7 @@ func (x *removedFiles) all(what string, fn func(meta.Inode, extent.Extent) bool)
 func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 	for _, holder := range []string{"trash", "snapshot"} {
 		t.Run(holder, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				x := &removedFiles{}
 				x.ring = crypt.NewRing(func() (map[uint32]crypt.Key, error) {
 					return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[x.sealed.Load()], nil

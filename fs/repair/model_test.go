@@ -6,13 +6,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/net/clock/clocktest"
 	"dfs/net/testenv"
 )
 
@@ -28,7 +28,7 @@ func TestHistories(t *testing.T) {
 	}
 	for s := first; s < first+n; s++ {
 		ok := t.Run(fmt.Sprint("seed=", s), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { play(t, s) })
+			clocktest.Run(t, func(t *testing.T) { play(t, s) })
 		})
 		if !ok {
 			return

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -17,6 +16,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 )
@@ -98,7 +98,7 @@ func (s *small) check() {
 }
 
 func withPool(t *testing.T, peers int, fn func(*rig)) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, peers)
 		defer r.run()()
 		fn(r)
@@ -157,7 +157,7 @@ func TestSmallFilesArePacked(t *testing.T) {
 }
 
 func TestSparsePacksAreRewritten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		keys := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 		s := withSmall(newRigWith(t, 2, keys), 32, two)
 		s.walk()

@@ -3,17 +3,17 @@ package repair_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock/clocktest"
 )
 
 func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 16})
 		r.mustWrite(ino, 0, blocks(48, 1))

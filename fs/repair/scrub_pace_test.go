@@ -3,7 +3,6 @@ package repair_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -13,6 +12,7 @@ import (
 	"dfs/fs/repair"
 	"dfs/fs/upkeep"
 	"dfs/net/clock"
+	"dfs/net/clock/clocktest"
 )
 
 const fullExtent = blockstore.MaxBlocks * blockstore.Size
@@ -32,7 +32,7 @@ func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.Condition
 // The default hours verify 8 TB in two weeks, although the machine is off for two days. The store and the hours have a
 // 60th of their size here, so the rates are the real ones.
 func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const scale = 60
 		const extents = int(int64(8e12) / scale / fullExtent)
 		x, disk, hours := scrubOf(t, &heads{}, 1, extents), &hardDisk{}, upkeep.DefaultHours
@@ -67,7 +67,7 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 }
 
 func TestScrubReadsClonesOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, w := newRig(t, 1), placement.Layout{Copies: 1, UnitBlocks: 1}
 		first, between, clone := r.file("a", w), r.file("b", w), r.file("c", w)
 		r.mustWrite(first, 0, blocks(8, 1))

@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -30,7 +30,7 @@ func (f *failsOnce) Examine(ctx context.Context, id blockstore.ID) (blockstore.C
 
 // The first piece of the clone needs no read. Its last piece does, after the read that fails.
 func TestInterruptedScrubAwaitsNoLaterRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, w := newRig(t, 1), placement.Layout{Copies: 1}
 		first, between, clone := r.file("a", w), r.file("b", placement.Layout{Copies: 1, UnitBlocks: 1}), r.file("c", w)
 		r.mustWrite(first, 0, blocks(64, 1))
@@ -48,7 +48,7 @@ func TestInterruptedScrubAwaitsNoLaterRead(t *testing.T) {
 }
 
 func TestInterruptedScrubReadsAllOfAFarCopy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, inos, _ := stripes(t, 6)
 		far, second := r.join(), placement.ShardOf(r.extents(inos[0])[0].Span.Extent, 1)
 		r.do(meta.AddFarShards{Stripe: placement.ShardOf(second, 0), Peer: far})

@@ -14,6 +14,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/net/clock"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -62,7 +63,7 @@ func (x *scrubbed) run(fn func()) {
 
 // A requested pass finds every rotten and missing replica, and reports no others.
 func TestScrubFindsAllThatIsBad(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 2)
 		ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: 4})
 		r.mustWrite(ino, 0, blocks(400, 1))
@@ -106,7 +107,7 @@ func TestScrubFindsAllThatIsBad(t *testing.T) {
 // A normal pass begins every two weeks and reads at least 1 MiB a second. It can be paused, and continues at its
 // position after a restart.
 func TestScrubByItself(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 64})
 		const blocksInAll = 20 << 11 // 20 MiB
@@ -146,7 +147,7 @@ func TestScrubByItself(t *testing.T) {
 
 // A pass that finds the peer's own maps rotten ends, because it cannot trust them.
 func TestScrubStopsAtRottenMaps(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		r.mustWrite(r.file("f", placement.Layout{Copies: 1}), 0, blocks(4, 1))
 		x := newScrubbed(r, repair.ScrubState{})
@@ -171,7 +172,7 @@ func (c counted) Examine(ctx context.Context, id blockstore.ID) (blockstore.Cond
 
 // An extent that a fragmented map names many times is read once.
 func TestScrubReadsAFragmentedExtentOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		ino := r.file("f", placement.Layout{Copies: 1})
 		r.mustWrite(ino, 0, blocks(128, 1))

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -15,6 +14,7 @@ import (
 	"dfs/fs/repair"
 	"dfs/fs/upkeep"
 	"dfs/net/clock"
+	"dfs/net/clock/clocktest"
 	"dfs/net/testenv"
 )
 
@@ -79,7 +79,7 @@ func TestScrubGivesWayToPhotos(t *testing.T) {
 	dice := rand.New(rand.NewPCG(uint64(testenv.Seed(t)), 0))
 	for _, stored := range []int64{8e12, 20e12} {
 		for _, pause := range []time.Duration{1, 400 * time.Millisecond} {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				const photos, requests, request = 200, 3, 13 * time.Millisecond
 				h := &heads{extent: extentTime, inUse: true}
 				x := scrubOf(t, h, 1, 2000)
@@ -110,7 +110,7 @@ func TestScrubGivesWayToPhotos(t *testing.T) {
 func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 	const extents = 12_000
 	for _, all := range []time.Duration{12 * time.Hour, 72 * time.Hour, 200 * time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			h := &heads{extent: all / extents, inUse: true}
 			x := scrubOf(t, h, 1, extents)
 			time.Sleep(time.Until(x.Burst.Next()))
@@ -123,7 +123,7 @@ func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 }
 
 func TestScrubReadsDisksAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const extents = 2000
 		h := &heads{extent: extentTime}
 		x := scrubOf(t, h, 4, extents)

@@ -3,10 +3,10 @@ package snapshot
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
+	"dfs/net/clock/clocktest"
 )
 
 // withHistory returns a drive with a snapshot of so many files, and a function that overwrites one of them.
@@ -58,7 +58,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 }
 
 func TestCounterReadsOnlyChangedShadows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const files = 1000
 		r, h, overwrite := withHistory(t, files)
 		var reads int

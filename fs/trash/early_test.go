@@ -3,7 +3,6 @@ package trash
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -11,6 +10,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/fs/meta"
 	"dfs/net/caps"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
@@ -294,7 +294,7 @@ func TestTrashGivesWayToMetadata(t *testing.T) {
 }
 
 func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r, refusal := withFive(t), &Refusal{}
 		waits := func(bytes int) bool {
 			began, w := time.Now(), Waiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}

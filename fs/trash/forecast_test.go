@@ -2,10 +2,10 @@ package trash
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/meta"
+	"dfs/net/clock/clocktest"
 )
 
 // foreseen is a drive without a trash, whose first peer reports only when the test says so.
@@ -15,7 +15,7 @@ type foreseen struct {
 }
 
 func runForecast(t *testing.T, play func(*foreseen)) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := &foreseen{kept: newKept(t)}
 		r.Machine().Subscribe(&r.forecast)
 		r.do(meta.SetTrash{Dir: meta.Root})

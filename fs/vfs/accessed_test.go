@@ -3,12 +3,12 @@ package vfs_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // The first read after each change updates the atime and nothing else, here at once and on other mounts a moment later.
@@ -67,7 +67,7 @@ func TestReadsMarkAccess(t *testing.T) {
 
 // An atime that was set before a read does not replace the read's, although it is committed later.
 func TestReadOutlastsAnUnflushedAtime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		ctx := t.Context()
 		d := fstest.NewDrive(t, vfs.Options{})
 		go d.FS.Run(ctx)

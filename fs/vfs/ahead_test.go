@@ -6,11 +6,11 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
@@ -152,7 +152,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 
 // A program that reads a film's first MiB and its end causes little more than the kernel's requests. One that goes on
 // gets the whole read-ahead.
-func TestHeaderOfAFilmCostsLittle(t *testing.T) { synctest.Test(t, testHeaderOfAFilm) }
+func TestHeaderOfAFilmCostsLittle(t *testing.T) { clocktest.Run(t, testHeaderOfAFilm) }
 
 func testHeaderOfAFilm(t *testing.T) {
 	for name, requests := range map[string][]int{ // in KiB, as Linux sends them

@@ -7,12 +7,13 @@ import (
 
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // A log that gets a line every half second is committed every few seconds, not line by line.
 func TestAFileThatIsNeverLeftAloneIsFlushed(t *testing.T) {
 	for _, m := range []vfs.Mode{{Write: true}, {Write: true, Append: true}} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			running(t, d.FS)
 			ino, h := create(t, d.FS, "log")

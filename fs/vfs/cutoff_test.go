@@ -11,6 +11,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -51,7 +52,7 @@ func TestCutOffRefusesChanges(t *testing.T) {
 
 // A mount whose peer is leaving refuses changes, but it flushes earlier writes and answers all reads.
 func TestAMountThatLeavesFlushes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var leaves atomic.Pointer[fault.Error]
 		d := fstest.NewDrive(t, vfs.Options{Leaving: func() error {
 			if err := leaves.Load(); err != nil {
@@ -111,7 +112,7 @@ func TestCutOffShowsFilesOfOthers(t *testing.T) {
 
 // If the caller of a flush gives up, the flush continues.
 func TestAFlushGoesOnWithoutItsCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ctx, stop := context.WithCancel(bg)
 		ended := make(chan error, 1)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/cluster/level"
@@ -15,6 +14,7 @@ import (
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -166,7 +166,7 @@ func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
 // The drive is full. The bytes of a closed file wait until the peer stops.
 func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
 	for _, runs := range []time.Duration{time.Second, 10 * time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			d, dir := fstest.NewDrive(t, vfs.Options{}), t.TempDir()
 			start := func() *vfs.FS {
 				j, _, err := journal.Open(dir, d.Meta.Session(), journal.Options{})

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/kv/mem"
@@ -14,6 +13,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -47,7 +47,7 @@ func TestNothingIsLostWhileTheStateIsFetched(t *testing.T) {
 			return errors.Join(err, fs.Flush(bg, h))
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			fs, s := newFetching(t, vfs.Options{})
 			ino, h := create(t, fs, "f")
 			put(t, fs, h, 0, "bytes")
@@ -71,7 +71,7 @@ func TestNothingIsLostWhileTheStateIsFetched(t *testing.T) {
 
 // If the peer is cut off, calls that wait for the state return, and the written bytes stay in the buffer.
 func TestCutOffWhileTheStateIsFetched(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var cut atomic.Bool
 		fs, s := newFetching(t, vfs.Options{CutOff: func() error {
 			if cut.Load() {

@@ -15,6 +15,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/fs/writeback"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -316,7 +317,7 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 
 // A reader that waits for the outcome of a flush's op is answered as soon as the op is refused.
 func TestARefusedOpLetsReadersGoOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m := newMates(t)
 		ino, h := create(t, m.b, "f")
 		put(t, m.b, h, 0, strings.Repeat("0", 1024))
@@ -359,7 +360,7 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 
 // The commit of a full window with new bytes removes the setuid bit.
 func TestAWindowRemovesSetuid(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m := newMates(t)
 		running(t, m.a)
 		ino, h := create(t, m.a, "su")

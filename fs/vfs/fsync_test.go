@@ -15,6 +15,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -102,7 +103,7 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 
 // All fsyncs that arrive during another one share the next, and each covers its own bytes.
 func TestConcurrentFsyncsShareOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ino, h := create(t, d.FS, "f")
 		goOn := make(chan struct{})

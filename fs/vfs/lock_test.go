@@ -16,6 +16,7 @@ import (
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 )
@@ -223,7 +224,7 @@ func TestOpensThatEndLate(t *testing.T) {
 // No program waits for the end of an open, and the kernel may soon reuse the owner's number. Locks that the new owner
 // takes meanwhile stay.
 func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m := newMates(t)
 		ino, _, b := m.shared(t, "f")
 		next, err := m.b.Open(bg, ino, update)
@@ -250,7 +251,7 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 // An unlock with an unknown outcome is repeated as soon as possible. It does not end locks that its program has taken
 // since.
 func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m := newMates(t)
 		ino, _, b := m.shared(t, "f")
 		must(t, m.b.Lock(bg, b, excl(1), false, nil))

@@ -17,13 +17,14 @@ import (
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 )
 
 // withTies runs a test on a fake clock, with two mounts that may tie reservations.
 func withTies(t *testing.T, test func(*testing.T, *mates)) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m := newMates(t)
 		_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
 		must(t, err)

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 )
@@ -115,7 +115,7 @@ func TestWaitsForLocksGrantedHere(t *testing.T) {
 
 // A mount that was cut off has lost its delegations, and not its locks.
 func TestLocksGrantedHereOutlastTheDelegation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m, l := loneMates(t)
 		ino, h := create(t, m.b, "f")
 		must(t, m.b.Lock(bg, h, part(1, 0, 10), false, nil))
@@ -149,7 +149,7 @@ func TestLocksGrantedHereEndWithTheSession(t *testing.T) {
 
 // Nothing stays in the log for a file that nobody locks any more.
 func TestReservationsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		m, _ := loneMates(t)
 		running(t, m.b)
 		ino, h := create(t, m.b, "f")

@@ -17,6 +17,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -263,7 +264,7 @@ func TestRefusedSizeChangesNothing(t *testing.T) {
 
 // A caller that waits until no flush is in progress does not wait for one that has failed already.
 func TestAWaitForFlushesIsOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ino, h := create(t, d.FS, "f")
 		put(t, d.FS, h, 0, "committed")
@@ -352,7 +353,7 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 		"several windows": {size: 3 * blockstore.MaxBlocks * blockstore.Size},
 		"several ops":     {size: 1 << 20, unit: 1},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			running(t, d.FS)
 			synctest.Wait() // Run has begun: from now on work is done in the background
@@ -390,7 +391,7 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 // The same holds for appends whose flush fails, before or after the lease is lost.
 func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 	for name, during := range map[string]bool{"during the flush": true, "after it": false} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			running(t, d.FS)
 			synctest.Wait()
@@ -511,7 +512,7 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 
 // A file that was removed while the drive was full is dropped with its unflushed bytes.
 func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 		running(t, d.FS)

@@ -12,6 +12,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // streamed is a file on this peer's own disk, and a mount whose kernel accepts pushed pages.
@@ -39,7 +40,7 @@ func (k *lateTaker) Push(ino meta.Ino, read func() (int64, []byte, error)) error
 
 func stream(t *testing.T, name string, test func(*streamed)) {
 	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &streamed{t: t, writer: d.FS, data: make([]byte, 15<<19+1000)}
 			rand.NewChaCha8([32]byte{3}).Read(s.data)

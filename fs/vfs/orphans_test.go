@@ -5,13 +5,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -91,7 +91,7 @@ func TestADelegationDoesNotHoldARemovedFile(t *testing.T) {
 
 // The mount looks at each tracked file several times a second, and a recall of their directory skips them.
 func TestClosedFilesInAnAcquiredDirectoryAreForgotten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{Delegations: acquired{}})
 		go d.FS.Run(t.Context())
 		open, _ := create(t, d.FS, "open")

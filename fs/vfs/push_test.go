@@ -16,6 +16,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // taker is a mount whose kernel accepts pushed pages.
@@ -92,7 +93,7 @@ func TestPiecesThatAreReadHereAndThereAreGivenToTheKernel(t *testing.T) {
 }
 
 func testGiven(t *testing.T, page int) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, data := scatter(t, page)
 		o, err := fs.Open(bg, ino, vfs.Mode{Read: true})
 		must(t, err)
@@ -119,7 +120,7 @@ func testGiven(t *testing.T, page int) {
 
 // Pages of files that programs here may write are not pushed, because they could replace newly written bytes.
 func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, _ := scatter(t, 4096)
 		r, err := fs.Open(bg, ino, vfs.Mode{Read: true})
 		must(t, err)
@@ -160,7 +161,7 @@ func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
 }
 
 func TestReadsThatTheKernelDoesNotKeepAreNoReasonToGiveItAny(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, _ := scatter(t, 4096)
 		o, err := fs.Open(bg, ino, vfs.Mode{Read: true, Uncached: true})
 		must(t, err)
@@ -174,7 +175,7 @@ func TestReadsThatTheKernelDoesNotKeepAreNoReasonToGiveItAny(t *testing.T) {
 
 // A push continues after the reader that caused it has closed the file.
 func TestAPushOutlastsItsReader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, _ := scatter(t, 4096)
 		r, err := fs.Open(bg, ino, vfs.Mode{Read: true})
 		must(t, err)
@@ -201,7 +202,7 @@ func TestAPushOutlastsItsReader(t *testing.T) {
 
 // A request that must wait for pushes stops those that are still reading, perhaps from a peer that does not answer.
 func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d, k, ino, _ := scattered(t)
 		fs := d.Remount(d.Meta, hanging{d.Blocks}, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k})
 		running(t, fs)

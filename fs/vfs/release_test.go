@@ -15,6 +15,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -334,7 +335,7 @@ func (s *slowly) Released(_ context.Context, index uint64) error {
 
 // A write that needs room does not wait for the release of another file's truncation.
 func TestAWriteDoesNotWaitForTheReleaseOfATruncation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &slowly{Local: d.Meta, free: make(chan struct{})}
 		fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},

@@ -17,6 +17,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -236,7 +237,7 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 
 // A file stays truncated if the session ends while its truncation waits for the log.
 func TestTruncationWhenTheSessionEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &turning{Store: d.Meta, next: 4711}
 		s.fs = d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})

@@ -11,11 +11,12 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 // The windows of a stream share their commits. No call waits for that, and a pause commits them.
 func TestStreamSharesCommits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		var commits atomic.Int64
 		s := newSlow(d.Meta)

@@ -16,6 +16,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
@@ -41,7 +42,7 @@ func (c countedViews) At(index uint64) (meta.View, error) {
 }
 
 func withArchive(t *testing.T, o vfs.Options, test func(*testing.T, *archive)) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		a := &archive{Drive: fstest.NewDrive(t, vfs.Options{}), t: t, texts: map[meta.Ino]string{}}
 		a.Blocks.OnRead = func(blockstore.Span) error {
 			a.fetches.Add(1)

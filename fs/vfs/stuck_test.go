@@ -14,6 +14,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -27,7 +28,7 @@ type tight struct {
 const plenty = 1 << 40
 
 func runTight(t *testing.T, test func(*testing.T, *tight)) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := &tight{dropped: make(chan string, 10)}
 		d.takes.Store(plenty)
 		d.reports.Store(plenty)

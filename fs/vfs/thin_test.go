@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -13,6 +12,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -40,7 +40,7 @@ func (s *thin) Write(
 
 // A large file is stored over any slow link; its writer only has to wait.
 func TestLargeFileOverThinLink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &thin{Blocks: d.Blocks, turn: make(chan struct{}, 1), rate: 100 << 10}
 		fs := d.Remount(d.Meta, s, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})

@@ -14,6 +14,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -142,7 +143,7 @@ func (s *committing) Apply(ctx context.Context, op meta.Op) (meta.Result, error)
 // The same holds for a new link, whose reply waits until the file's attributes are known.
 func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 	for _, lost := range []uint64{0, 1} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 			s := &committing{Local: d.Meta}

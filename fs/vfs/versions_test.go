@@ -2,16 +2,16 @@ package vfs_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 )
 
 func TestATightLoopOfSavesIsNotFlushedEachTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		_, err := d.Meta.Apply(bg, meta.SetTrash{Dir: meta.Root, Keep: 3600})
 		must(t, err)

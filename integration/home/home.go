@@ -16,12 +16,12 @@ import (
 	"runtime"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/dfsd/node"
+	"dfs/net/clock/clocktest"
 	"dfs/net/memnet"
 )
 
@@ -41,7 +41,7 @@ type Home struct {
 func Run(t *testing.T, play func(*Home)) {
 	h := &Home{dir: scratch(t)}
 	defer h.watchClock(t.Name())()
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		h.t = t
 		defer h.end()
 		var director sync.WaitGroup // a goroutine of its own, which Failf can end

@@ -6,12 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 // watch returns the output of a run in which one test hangs for the given time, one waits for its turn, and one fails.
 func watch(t *testing.T, terminal bool, hangs time.Duration) string {
 	var out strings.Builder
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		p := newProgress(&out, terminal)
 		ctx, stop := context.WithCancel(t.Context())
 		go p.run(ctx)

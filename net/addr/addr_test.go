@@ -7,8 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 func ips(text string) (all []netip.Addr) {
@@ -51,7 +52,7 @@ func TestAListenerOnAllAddressesHasThemAll(t *testing.T) {
 }
 
 func TestAnAddressThatDoesNotAnswerCostsLittle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		refused := errors.New("refused")
 		var dropped []string
 		try := func(ctx context.Context, addr string) (string, error) {

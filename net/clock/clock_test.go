@@ -3,12 +3,13 @@ package clock
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 func TestSleep(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		began := time.Now()
@@ -53,7 +54,7 @@ func TestBootGoesOn(t *testing.T) {
 
 // Tickers that begin at different moments tick together, and stop.
 func TestTickersTickTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const every = 50 * time.Millisecond
 		a := NewTicker(t.Context(), every)
 		defer a.Stop()
@@ -77,7 +78,7 @@ func TestTickersTickTogether(t *testing.T) {
 }
 
 func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const every = 50 * time.Millisecond
 		start, tick := time.Now(), NewTicker(t.Context(), every)
 		defer tick.Stop()
@@ -97,7 +98,7 @@ func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 }
 
 func TestStandbySlowsTickers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var s Standby
 		tick := NewTicker(WithStandby(t.Context(), &s), 100*time.Millisecond)
 		defer tick.Stop()

@@ -3,8 +3,9 @@ package clock
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 func TestFreezerHoldsOnlyItsOwnWaits(t *testing.T) {
@@ -13,7 +14,7 @@ func TestFreezerHoldsOnlyItsOwnWaits(t *testing.T) {
 		"tick":  func(ctx context.Context) { Ticks(ctx, time.Second)(func() bool { return false }) },
 	}
 	for name, wait := range waits {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			var f Freezer
 			began, own := time.Now(), f.Context(t.Context())
 			endsAt := func(ctx context.Context, want time.Duration) {

@@ -9,10 +9,11 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/nettest"
+
+	"dfs/net/clock/clocktest"
 )
 
 func must(t *testing.T, err error) {
@@ -43,7 +44,7 @@ func TestContractOfConnections(t *testing.T) {
 }
 
 func TestStreamsShareTheSlowerLink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var n Network
 		slow, began := n.Add(Link{Rate: 8e6}), time.Now()
 		var all sync.WaitGroup
@@ -62,7 +63,7 @@ func TestStreamsShareTheSlowerLink(t *testing.T) {
 }
 
 func TestCutDelaysStreamsAndLosesPackets(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var n Network
 		a, b := n.Add(Link{}), n.Add(Link{})
 		near, far := connect(t, a, b)

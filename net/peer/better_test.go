@@ -5,9 +5,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
@@ -26,7 +26,7 @@ func TestLinksGetBetter(t *testing.T) {
 		{"long overlapping transfers", &blockRequest{}, 3 * bulkConns, 12 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { improveDuringCalls(t, c.req, c.callers, c.takes) })
+			clocktest.Run(t, func(t *testing.T) { improveDuringCalls(t, c.req, c.callers, c.takes) })
 		})
 	}
 }

@@ -2,9 +2,9 @@ package peer
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/memnet"
 	"dfs/net/wire"
 )
@@ -30,7 +30,7 @@ func TestDistanceIgnoresLoadAndFollowsAMove(t *testing.T) {
 }
 
 func TestNewConnectionMeasuresTheDistanceAnew(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var network memnet.Network
 		nets := newGroup(t, 2, func(_ int, o *Options) {
 			o.Network = network.Add(memnet.Link{Delay: 10 * time.Millisecond})

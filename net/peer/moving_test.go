@@ -6,9 +6,9 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/memnet"
@@ -27,7 +27,7 @@ func (b *brake) Write(p []byte) (int, error) {
 }
 
 func TestCallsLastWhileBytesMove(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const limit = 2 * time.Second
 		large := blob{make([]byte, 1<<20)} // takes twice the limit
 		var network memnet.Network

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/memnet"
@@ -106,7 +107,7 @@ func (r *twoRelays) settled() (all []*conn) {
 // A bulk connection takes the relay of the control connection, also if another one is faster, and follows it. The old
 // connection finishes its calls.
 func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newTwoRelays(t)
 		first := r.slowDown()
 		old := r.settled()
@@ -135,7 +136,7 @@ func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 
 // If the relay of the control connection takes no new connection, the bulk connection keeps the one that it got.
 func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newTwoRelays(t)
 		pinged := r.pinged()
 		relay := slices.IndexFunc(r.all, func(n *Net) bool { return n.self == pinged })
@@ -157,7 +158,7 @@ func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
 }
 
 func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		r := newTwoRelays(t)
 		old := r.settled()[0]
 		r.changeRelay()
@@ -180,7 +181,7 @@ func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
 func TestReplacedBulkConnectionEndsWithSilence(t *testing.T) {
 	for _, who := range []string{"relay", "peer"} {
 		t.Run(who, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				r := newTwoRelays(t)
 				ids := map[string]cluster.PeerID{"relay": r.settled()[0].by, "peer": r.to.self}
 				r.held <- make(chan struct{})

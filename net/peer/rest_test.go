@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
@@ -55,7 +55,7 @@ func TestRestingLinksShareTheirPings(t *testing.T) {
 func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 	for _, event := range []string{"call", "bulk call", "notice", "doubt"} {
 		t.Run(event, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				var doubted atomic.Bool
 				nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
 					o.Ping, o.Quiet, o.Idle = 10*time.Millisecond, 200*time.Millisecond, time.Hour

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/memnet"
@@ -69,7 +69,7 @@ func (r *relay) copy(ctx context.Context, to, from net.Conn) {
 }
 
 func TestFrozenPeerIsDetected(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(i int, o *Options) {
 			if i == 0 {
 				o.Ping, o.Silence = 10*time.Millisecond, 600*time.Millisecond
@@ -113,7 +113,7 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 
 // A peer whose handlers are all busy reads no frames, but must not count as dead.
 func TestBusyPeerIsNotDead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var network memnet.Network
 		nets := newGroup(t, 2, func(i int, o *Options) {
 			o.Network, o.Handlers = network.Add(memnet.Link{}), 2
@@ -187,7 +187,7 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 // A bulk dial tries no worse way than that of its control link. When that link falls silent, the dial must end, too.
 // Otherwise calls would wait for it although a relay could serve them.
 func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
 			o.Ping, o.Silence, o.Handshake = 10*time.Millisecond, 600*time.Millisecond, time.Hour
 		})
@@ -207,7 +207,7 @@ func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 
 // A peer whose machine does not answer a dial counts as silent long before the dial is given up.
 func TestHangingDialCountsAsSilence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(i int, o *Options) {
 			o.Handshake, o.Quiet = time.Minute, 50*time.Millisecond
 		})

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -170,7 +170,7 @@ func TestGarbageEndsOnlyItsConnection(t *testing.T) {
 func TestSlowSendersTimeOut(t *testing.T) {
 	try := func(name string, send func(t *testing.T, from, to *Net) net.Conn) {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
 					o.Ping, o.FrameTime = 5*time.Millisecond, 100*time.Millisecond
 					o.Idle, o.Handshake = 500*time.Millisecond, 300*time.Millisecond
@@ -206,7 +206,7 @@ func TestSlowSendersTimeOut(t *testing.T) {
 
 // A frame may take long as long as its bytes move.
 func TestFrameOverThinLink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
 			o.Ping, o.FrameTime = 5*time.Millisecond, 200*time.Millisecond
 		})

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
@@ -143,7 +143,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 
 // The pings of a relayed control connection say nothing about a direct one. So its bulk connections are relayed, too.
 func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var all []*Net
 		var opened atomic.Bool
 		closed := closedOff(&all, func(from, to int) bool { return to == 0 || from == 2 && to == 1 && opened.Load() })
@@ -166,7 +166,7 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 
 // When a relay dies, another one takes its place.
 func TestAnotherRelayTakesOver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var all []*Net
 		all = newGroupInMemory(t, 4, closedOff(&all, func(_, to int) bool { return to < 2 }))
 		all[3].Serve(wire.KindAdmin, wire.KindAdmin, empty)

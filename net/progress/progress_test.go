@@ -3,12 +3,13 @@ package progress
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 func TestPatienceEndsOnlyAStandstill(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		outer, cancel := WithPatience(t.Context(), time.Second)
 		defer cancel()
 		inner, cancel := WithPatience(outer, time.Minute)
@@ -30,7 +31,7 @@ func TestPatienceEndsOnlyAStandstill(t *testing.T) {
 }
 
 func TestProgressDoesNotExtendADeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		fixed, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		ctx, cancel := WithPatience(fixed, time.Second)

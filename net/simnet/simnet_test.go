@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/peer"
@@ -33,7 +34,7 @@ var a, b, c = cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 // inLoop runs fn with running ports, in a bubble of virtual time.
 func inLoop(t *testing.T, serve func(p *simnet.Port, id cluster.PeerID),
 	fn func(l *simnet.Loop, ports map[cluster.PeerID]*simnet.Port)) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		loop := simnet.NewLoop(1)
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -34,7 +34,7 @@ func TestSlowSendersAreDisconnected(t *testing.T) {
 		{"a part of a TLS hello", []byte{tlsHello, 3, 1, 1, 0}, greetWithin},
 	} {
 		t.Run(x.what, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				here, there := net.Pipe()
 				go d.talk(t.Context(), here, func() { t.Error("it was admitted") })
 				began := time.Now()
@@ -61,7 +61,7 @@ func TestSlowSendersAreDisconnected(t *testing.T) {
 
 // A large message may take as long as a slow line needs. If no more of it arrives, it is given up after a minute.
 func TestLargeMessagesOnSlowLines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const rate = 100 << 10 // bytes a second
 		text := `{"data": "` + strings.Repeat("x", 3*partBytes) + `"}`
 		here, there := net.Pipe()

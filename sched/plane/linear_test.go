@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -16,6 +15,7 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/simnet"
@@ -229,7 +229,7 @@ func testLinearizable(t *testing.T, kind linear.Kind) {
 	for range rounds() {
 		seed := testenv.Seed(t)
 		var ops []porcupine.Operation
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			c := newPeers(t)
 			ctx, cancel := context.WithTimeout(context.Background(), *linearTime)
 			defer cancel()

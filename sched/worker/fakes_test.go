@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
 )
@@ -278,7 +278,7 @@ func (l *lab) wait(id uint64) plane.Task {
 func sleep(d time.Duration) plane.Spec { return plane.Spec{Estimate: int64(d)} }
 
 // virtual runs a test in virtual time.
-func virtual(t *testing.T, fn func(t *testing.T)) { synctest.Test(t, fn) }
+func virtual(t *testing.T, fn func(t *testing.T)) { clocktest.Run(t, fn) }
 
 func (l *lab) anyEnded(first, n uint64) bool {
 	for i := range n {

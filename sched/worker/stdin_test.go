@@ -5,15 +5,15 @@ import (
 	"context"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
 // A part that is sent again because its answer was lost is read once. A slow reader makes its sender wait.
 func TestFeedIsReadOnceAndWhole(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		f := newFeed(func() { t.Error("it was given up") })
 		sent := bytes.Repeat([]byte("0123456789"), feedRoom/5)
 		go func() {
@@ -45,7 +45,7 @@ func TestFeedIsReadOnceAndWhole(t *testing.T) {
 
 // A task ends if its submitter is not heard any more.
 func TestFeedEndsWithoutItsSubmitter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		f := newFeed(end)
 		for range 5 {

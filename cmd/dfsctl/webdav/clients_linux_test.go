@@ -12,9 +12,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 	"unicode/utf16"
+
+	"dfs/net/clock/clocktest"
 )
 
 func TestAnswersForAMac(t *testing.T) {
@@ -81,7 +82,7 @@ func (l pipeListener) Accept() (net.Conn, error) {
 }
 
 func TestFirstRequestsOnThePortForTLS(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		f, l, file := newFixture(t), make(pipeListener), filepath.Join(t.TempDir(), "private.pem")
 		own := &Certificate{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string { return []string{"nas"} }}
 		_, err := own.Load()

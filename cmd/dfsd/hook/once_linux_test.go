@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/peerconf"
+	"dfs/net/clock/clocktest"
 )
 
 // countingCurl sends nothing. It notes each message, and refuses as many as $REFUSED says.
@@ -40,7 +40,7 @@ func TestOneAddressGetsEachEventOnce(t *testing.T) {
 		}
 		t.Setenv("PATH", filepath.Dir(curl)+":"+os.Getenv("PATH"))
 		t.Setenv("REFUSED", c.refused)
-		synctest.Test(t, func(t *testing.T) { passOneEvent(t, c.targets) })
+		clocktest.Run(t, func(t *testing.T) { passOneEvent(t, c.targets) })
 		if got, _ := os.ReadFile(curl + ".got"); strings.Count(string(got), "arrived") != c.want {
 			t.Errorf("%s: %q, want %d messages", name, got, c.want)
 		}

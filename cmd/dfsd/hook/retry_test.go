@@ -9,18 +9,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/peerconf"
+	"dfs/net/clock/clocktest"
 )
 
 func TestAlertsWaitForTheInternet(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the command is one of a Unix shell")
 	}
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		data := t.TempDir()
 		out := filepath.Join(data, "out")
 		var events []admin.Event

@@ -10,17 +10,17 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/net/clock/clocktest"
 )
 
 func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the command is one of a Unix shell")
 	}
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "out")
 		var doc atomic.Pointer[admin.Events] // nil: the daemon hangs
 		h := &Hook{target: `echo "$DFS_EVENT_TEXT" >> ` + out, data: t.TempDir(), log: slog.New(slog.DiscardHandler),

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/suspend"
+	"dfs/net/clock/clocktest"
 	"dfs/net/memnet"
 	"dfs/net/porttest"
 	"dfs/sched/plane/link"
@@ -24,7 +25,7 @@ var sockets sync.Map
 // onFakeClock runs a test beside others. Its peers share one machine in memory, and their timers take no real time.
 func onFakeClock(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		hosts.Store(t, new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}))
 		t.Cleanup(func() {
 			hosts.Delete(t)

@@ -19,10 +19,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/cmd/internal/filepage"
+	"dfs/net/clock/clocktest"
 )
 
 // echo is a command that says what it was asked.
@@ -365,7 +365,7 @@ func TestDocumentsOfAPart(t *testing.T) {
 
 // The page shows no old document for long: not while the daemon hangs, and not after it has answered slowly once.
 func TestASlowDaemon(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var takes time.Duration
 		var health string
 		s := New(Options{Command: func(ctx context.Context, _ []string, _ io.Reader, out, _ io.Writer) int {

@@ -2,11 +2,11 @@ package winfsp
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -28,7 +28,7 @@ func TestInterruptedSaveSparesAnotherSpelling(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				f := newForest(t, true)
 				f.plant("/doc", meta.File, owned(ann, ann, 0o600))
 				f.plant("/Doc", meta.File, owned(bob, bob, 0o666))
@@ -57,7 +57,7 @@ func TestTwinsKeepTheirOwnRights(t *testing.T) {
 }
 
 func TestSlowSaveKeepsRights(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		f := newForest(t, true)
 		f.plant("/doc", meta.File, owned(ann, ann, 0o600))
 		f.move("/doc", "/doc~")

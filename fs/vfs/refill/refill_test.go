@@ -3,8 +3,9 @@ package refill
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 const writer, other = 7, 8
@@ -64,7 +65,7 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 			drops: []span{{16, pageBytes}, {pageBytes, pageBytes + 16}}, waits: longWait + briefWait,
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			var f File
 			var drops []span
 			drop := func(off, bytes int64) <-chan struct{} {
@@ -89,7 +90,7 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 }
 
 func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var f File
 		f.Reading(other, 0, 8)()
 		began := time.Now()
@@ -102,7 +103,7 @@ func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 }
 
 func TestFsyncAwaitsALateDrop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var f File
 		f.Reading(other, 0, 8)()
 		began, done := time.Now(), make(chan struct{})
@@ -118,7 +119,7 @@ func TestFsyncAwaitsALateDrop(t *testing.T) {
 
 func TestDropStoresNoRefusedBytes(t *testing.T) {
 	for written, want := range []string{"ooo", "noo", "neo", "new"} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			var f File
 			f.Reading(other, 0, 8)()
 			page := []byte("ooo")

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
@@ -54,7 +55,7 @@ func job(name string) *plane.Submit {
 func TestCombineOps(t *testing.T) {
 	for name, old := range map[string]bool{"of this level": false, "of an earlier level": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
 				s := &slow{Daemon: linktest.New(t).Peer("host-a"), old: old}
 				log := link.CombineOps(s)
 				const n = 20
@@ -127,7 +128,7 @@ func TestCombineOps(t *testing.T) {
 
 // Nothing is proposed for those who have given up while they waited for others.
 func TestCombineOpsWithAProposerThatGivesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		s := &slow{Daemon: linktest.New(t).Peer("host-a")}
 		log := link.CombineOps(s)
 		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)

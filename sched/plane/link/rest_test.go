@@ -4,13 +4,14 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"dfs/net/clock/clocktest"
 	"dfs/sched/plane"
 )
 
 // The report of a resting sidecar does not expire, and follows the machine. A change of tasks ends that, even if the
 // sidecar hangs.
 func TestAReportLastsUntilTasksChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		var l LastReport
 		var hub Hub
 		age := func() {
