@@ -149,6 +149,7 @@ const (
 	NoSurprises uint32 = 22
 
 	// Everyday adds rules for ordinary days, on which drives fill up and machines differ.
+	//   - The old contents of a file outlast shortages during its save: meta.Fallback, Saving and the op EndSaves.
 	Everyday uint32 = 23
 
 	Newest = Everyday // the highest level that this program understands

@@ -142,7 +142,7 @@ func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
 	o.Leaving, o.Stretch, o.Distance = d.leavingErr, d.Net.Stretch, d.distance
 	o.Room, o.DiskAway = d.Blocks.Blocks, d.Blocks.Blocks.diskAway
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
-	o.Versions = func() bool { return d.Store.Machine.Level() >= level.NoSurprises && !d.Store.Cramped.Load() }
+	o.Cramped = d.Store.Cramped.Load
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
 	o.WithoutTrash = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }
 	o.ShownSpace = func(ctx context.Context, w placement.Layout) placement.Space {

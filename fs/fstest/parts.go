@@ -23,7 +23,9 @@ import (
 func NewFS(m *state.Machine, s meta.Store, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
 	o.Applied = m.Applied
 	o.Origins = func() bool { return m.Level() >= level.Homes }
-	o.Versions = func() bool { return m.Level() >= level.NoSurprises }
+	if o.Cramped == nil {
+		o.Cramped = func() bool { return false }
+	}
 	addLog(&o, s)
 	addPeers(&o)
 	addSpace(&o)

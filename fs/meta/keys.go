@@ -25,6 +25,7 @@ import (
 //	'o' ino                      orphan: log index at which it became one; after the trash, also NamelessSince
 //	'T' keep index op            entry of the trash: a removed name
 //	'V' keep index op            the inode of such an entry, if it has the contents of an overwritten file
+//	'O' ino                      the entry that has a file's contents from before an incomplete save
 //	'Z' dir                      how many names of its last removals the trash has dropped
 //	'R' dir                      how long the trash keeps names that are removed below a directory
 //	'z'                          size and history of the trash, and the rule of the root

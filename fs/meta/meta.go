@@ -194,9 +194,11 @@ type View interface {
 	MappedData(ino Ino, written bool) ([]Ino, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
-	KeepOf(file Inode) (Keep, error)      // see Image.KeepOf
-	Paths(inos ...Ino) ([]string, error)  // see Image.Paths
-	Names(ino Ino) ([]Entry, bool, error) // see Image.Names
+	FallbackOf(file Ino) (*Fallback, error) // see Image.FallbackOf
+	EachFallback(func(*Fallback)) error     // see Image.EachFallback
+	KeepOf(file Inode) (Keep, error)        // see Image.KeepOf
+	Paths(inos ...Ino) ([]string, error)    // see Image.Paths
+	Names(ino Ino) ([]Entry, bool, error)   // see Image.Names
 	Usage() (Usage, error)
 	Close()
 }
@@ -392,6 +394,9 @@ const (
 	SetBtime
 	KillPriv
 	KeepOld // since level.NoSurprises: with the size 0, the trash keeps the contents if it can (trash_version.go)
+
+	Saving      // since level.Everyday: with the size 0, the file has a Fallback until EndSaves
+	SavingAgain // with Saving: the sender's last save of the file has failed, so its Fallback stays
 )
 
 // SetAttr changes attributes. A new Size truncates or extends the file (with a hole). Truncation raises TruncGen. One

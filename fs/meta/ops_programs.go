@@ -175,6 +175,9 @@ func setAttrFields(f *wire.Fields, o *SetAttr) {
 
 // levelOfAttrs knows that layouts with parity were added together with stripes.
 func levelOfAttrs(o SetAttr) uint32 {
+	if o.Mask&(Saving|SavingAgain) != 0 {
+		return level.Everyday
+	}
 	if o.Mask&KeepOld != 0 {
 		return level.NoSurprises
 	}

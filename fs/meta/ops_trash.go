@@ -343,6 +343,15 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 		if bytes > endBytes {
 			return Result{More: true}, lost.write(a)
 		}
+		stays, cost, err := a.sparesFallback(e, op.Cause)
+		if err != nil {
+			return Result{}, err
+		}
+		bytes += cost
+		if stays {
+			bytes -= n.storedBytes() // skipped entries must not keep a repeated op from its end
+			continue
+		}
 		more, err := lost.add(a, e)
 		if bytes += more; err != nil {
 			return Result{}, err

@@ -202,7 +202,7 @@ func onlyRights(op Op, written bool) (_ Op, has bool) {
 }
 
 // ofWrites has the attributes that follow from a write or a truncation.
-const ofWrites = SetSize | KillPriv | KeepOld
+const ofWrites = SetSize | KillPriv | KeepOld | Saving | SavingAgain
 
 // withoutAttrs returns an op that writes or truncates without the further attributes that it sets.
 func withoutAttrs(op Op) Op {

@@ -139,7 +139,7 @@ func (a *apply) maySet(ino Ino, s SetAttr) (bool, error) {
 	if s.Mask&SetUID != 0 && s.UID != n.UID || s.Mask&SetGID != 0 && s.GID != n.GID && s.GID == 0 {
 		return false, nil
 	}
-	if s.Mask&^(SetSize|SetAtime|SetMtime|SetCtime|KillPriv|KeepOld) != 0 {
+	if s.Mask&^(ofWrites|SetAtime|SetMtime|SetCtime) != 0 {
 		return n.UID != 0, nil
 	}
 	return a.open(ino, acl.MayWrite)

@@ -284,9 +284,6 @@ func (a *apply) keepIn(dir *Inode, fleeting bool) (Keep, error) {
 // addEntry stores an entry for n. It fills in the fields of e that follow from n, dir and the op.
 func (a *apply) addEntry(n *node, dir *Inode, e Trashed, keep Keep) error {
 	t, err := a.trashState()
-	if err == nil && dir.trash.longest < keep {
-		err = a.amend(dir.Ino, func(d *Inode) { d.trash.longest = keep })
-	}
 	if err != nil {
 		return err
 	}
@@ -296,8 +293,18 @@ func (a *apply) addEntry(n *node, dir *Inode, e Trashed, keep Keep) error {
 	e.Ino, e.Type = n.Ino, n.Type
 	e.DirUID, e.DirGID, e.DirMode = dir.UID, dir.GID, dir.Mode
 	e.inherited = n.Layout.Redundancy() == dir.Layout.Redundancy()
+	return a.storeEntry(dir, e)
+}
+
+// storeEntry writes the keys of an entry of dir.
+func (a *apply) storeEntry(dir *Inode, e Trashed) error {
+	if dir.trash.longest < e.Key.Keep {
+		if err := a.amend(dir.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep }); err != nil {
+			return err
+		}
+	}
 	if e.overwritten() {
-		if err := a.tx.Set(overwrittenKey(e.Key), be(nil, uint64(n.Ino))); err != nil {
+		if err := a.tx.Set(overwrittenKey(e.Key), be(nil, uint64(e.Ino))); err != nil {
 			return err
 		}
 	}
@@ -313,6 +320,18 @@ func (a *apply) takeFromTrash(n *node, e Trashed) error {
 	t.Entries--
 	n.trash.entries--
 	n.dirty = true
+	return a.deleteEntry(e)
+}
+
+// deleteEntry deletes the keys of an entry.
+func (a *apply) deleteEntry(e Trashed) error {
+	f, err := a.asFallback(e)
+	if f != nil {
+		err = a.tx.Delete(fallbackKey(f.File))
+	}
+	if err != nil {
+		return err
+	}
 	if e.overwritten() {
 		if err := a.tx.Delete(overwrittenKey(e.Key)); err != nil {
 			return err

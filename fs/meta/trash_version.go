@@ -33,39 +33,50 @@ func (v *Image) EachOverwritten(fn func(TrashKey, Ino) (more bool, err error)) e
 	})
 }
 
-// keepOverwritten keeps the contents of n, which is about to be emptied.
-func (a *apply) keepOverwritten(n *node, at Time) error {
+// beforeEmptying keeps the contents of n as op asks.
+func (a *apply) beforeEmptying(n *node, op SetAttr) (err error) {
+	var version TrashKey
+	if op.Mask&KeepOld != 0 {
+		if version, err = a.keepOverwritten(n, op.Time); err != nil {
+			return err
+		}
+	}
+	return a.beginSave(n, op, version)
+}
+
+// keepOverwritten keeps the contents of n, which is about to be emptied. It returns their entry, if they get one.
+func (a *apply) keepOverwritten(n *node, at Time) (TrashKey, error) {
 	if n.Size == 0 {
 		n.saves.emptied = at
-		return nil
+		return TrashKey{}, nil
 	}
 	began := n.ContentsBegan()
 	young := briefly(began, at)
 	fleeting := young && !n.saves.rested
 	n.saves.emptied, n.saves.rested = at, !young
 	if a.tried {
-		return nil
+		return TrashKey{}, nil
 	}
 	name, err := firstName(a.tx, &n.Inode)
 	if err != nil || name.Dir == 0 {
-		return err
+		return TrashKey{}, err
 	}
 	dir, err := a.peek(name.Dir)
 	if err != nil {
-		return err
+		return TrashKey{}, err
 	}
 	keep, err := a.keepIn(&dir, fleeting)
 	if err != nil || keep == 0 {
-		return err
+		return TrashKey{}, err
 	}
 	old, err := a.cloneWhole(n)
 	if err != nil || old == nil {
-		return err
+		return TrashKey{}, err
 	}
 	old.saves.emptied = began
 	e := Trashed{Entry: name, Time: at, Origin: Origin{Kind: Overwritten},
 		Save: Save{Successor: n.Ino, Document: n.Document()}}
-	return a.addEntry(old, &dir, e, keep)
+	return TrashKey{keep, a.c.Index, a.c.Op}, a.addEntry(old, &dir, e, keep)
 }
 
 // cloneWhole returns a new inode with the bytes, the times and the rights of n, or nil if it cannot be cloned. The

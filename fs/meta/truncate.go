@@ -16,8 +16,8 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 	case op.Size > SizeMax:
 		return fault.New("set size", fault.TooBig, "%d", op.Size)
 	}
-	if op.Mask&KeepOld != 0 && op.Size == 0 {
-		if err := a.keepOverwritten(n, op.Time); err != nil {
+	if op.Size == 0 {
+		if err := a.beforeEmptying(n, op); err != nil {
 			return err
 		}
 	}

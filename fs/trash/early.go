@@ -40,7 +40,10 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 		return false, err
 	}
 	c, cause, vain := choice{}, meta.GaveWay, false
-	if t, err = o.v.Trash(); err == nil && t.Entries > most {
+	if t, err = o.v.Trash(); err == nil {
+		err = o.findFallbacks(now)
+	}
+	if err == nil && t.Entries > most {
 		cause = meta.OverLimit
 		excess := min(t.Entries-most+most/entriesSlack, 8*uint64(stepMax.Max()))
 		c.entries, err = o.take(ctx, int(t.Entries-most), int(excess), pg.late.protected())

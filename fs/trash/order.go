@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/fs/meta"
@@ -18,11 +19,27 @@ type entry struct {
 }
 
 // order is the order in which entries go early: the contents of overwritten files, then files that were written after
-// their removal, then those beyond a quota, then the oldest.
+// their removal, then those beyond a quota, then the oldest. A fallback counts as a removed file, and is left out
+// while its save runs.
 type order struct {
 	v     *meta.Image
 	first []entry
 	early map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
+
+	fallbacks map[meta.TrashKey]bool // true: it must stay
+}
+
+// failedFor is the time for which a fallback stays after its save has failed. It would otherwise give way to the very
+// write that was refused.
+const failedFor = wantedFor + wantEvery
+
+// findFallbacks fills o.fallbacks.
+func (o *order) findFallbacks(now time.Time) error {
+	o.fallbacks = map[meta.TrashKey]bool{}
+	return o.v.EachFallback(func(f *meta.Fallback) {
+		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < failedFor
+		o.fallbacks[f.Key] = f.State == meta.SaveRuns || (f.State == meta.SaveFailed && recent)
+	})
 }
 
 // findFirst completes o.first, unless that was done.
@@ -42,7 +59,9 @@ func (o *order) findFirst(ctx context.Context) error {
 func (o *order) each(ctx context.Context, depth int, fn func(entry) (more bool, err error)) (further int, err error) {
 	more := true
 	err = o.v.EachOverwritten(func(key meta.TrashKey, ino meta.Ino) (_ bool, err error) {
-		more, err = fn(entry{key, ino})
+		if _, fallback := o.fallbacks[key]; !fallback {
+			more, err = fn(entry{key, ino})
+		}
 		return more, cmp.Or(err, ctx.Err())
 	})
 	if err != nil || !more || depth == 0 {
@@ -67,7 +86,8 @@ func (o *order) eachRemoved(ctx context.Context, fn func(entry) (more bool, err 
 		}
 	}
 	return oldestFirst(ctx, o.v, 0, func(e meta.Trashed) (bool, error) {
-		if o.early[e.Key] || e.Origin.Kind == meta.Overwritten {
+		stays, fallback := o.fallbacks[e.Key]
+		if stays || o.early[e.Key] || (e.Origin.Kind == meta.Overwritten && !fallback) {
 			return true, nil
 		}
 		return fn(entry{e.Key, e.Ino})

@@ -253,9 +253,10 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 		return 0, err
 	}
 	defer n.endTurn()
-	if s.Size == 0 && f.keepsVersion(n, h) {
-		s.Mask |= meta.KeepOld
-		f.flushLastSave(ctx, n)
+	if s.Size == 0 {
+		n.emptying.Add(1)
+		defer n.emptying.Add(-1)
+		s.Mask |= f.beginSave(ctx, n, h)
 	}
 	for {
 		at := f.lockNode(n)
@@ -263,7 +264,7 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 		if fl == nil {
 			if n.file.Truncate(at, s.Size) {
 				f.unlockNode(n)
-				s.Mask &^= meta.SetSize | meta.KeepOld
+				s.Mask &^= meta.SetSize | meta.KeepOld | meta.Saving | meta.SavingAgain
 				return 0, nil
 			}
 			// The journal may have a record with bytes of this file. After a crash, its replay would bring back bytes

@@ -149,6 +149,10 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 // Resume finishes the work of the last daemon. Call it after the replay of the journal, and before the mount is served.
 // If changes turn out to be lost, the ledger becomes void.
 func (f *FS) Resume(ctx context.Context) error {
+	if f.inherited.fresh != nil {
+		_ = f.inheritLoggedSaves() // Run looks again
+	}
+	f.saves.inherits.Store(f.delegations != nil)
 	f.repeatSpools(ctx)
 	f.endOrphans(ownerless)
 	// The shared locks of an ended mount must be gone. SQLite would take them as proof that its index is valid.

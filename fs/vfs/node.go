@@ -33,6 +33,8 @@ type node struct {
 	fsyncs fsyncs
 	opens  atomic.Int32 // number of handles
 
+	emptying atomic.Int32 // calls that begin a save, which may have no handle yet
+
 	retried  time.Time   // when FS.Run last repeated a failed flush; only its goroutine uses this
 	nameless atomic.Bool // it was seen without a name while the log had all locks of this mount
 

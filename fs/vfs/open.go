@@ -53,6 +53,7 @@ type handle struct {
 	mode   Mode
 	seq    sequence
 	loss   loss.Handle
+	save   atomic.Pointer[save] // that it has begun; see joinSave
 
 	wrote      atomic.Bool
 	overwrites atomic.Bool   // it has written at an offset, and not only appended
@@ -97,6 +98,8 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		return Opened{}, err
 	}
 	if m.Trunc && !f.fences.skipsTruncation(ctx, a.Inode) {
+		n.emptying.Add(1)
+		defer n.emptying.Add(-1)
 		s := meta.SetAttr{Mask: meta.SetSize, Time: f.now()}
 		if m.KillPriv {
 			s.Mask |= meta.KillPriv
@@ -170,6 +173,9 @@ func (f *FS) opened(n *node, m Mode) Opened {
 		n.countWriters(1)
 	}
 	n.mu.Unlock()
+	if m.Trunc && m.Write {
+		h.joinSave(f.saves.of(n.ino))
+	}
 	return Opened{Handle: f.files.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.neverRangeLocked(n.ino)}
 }
 
@@ -295,6 +301,7 @@ func (f *FS) Release(id Handle) {
 		n.mu.Lock()
 		n.countWriters(-1)
 		n.mu.Unlock()
+		h.joinSave(nil)
 		if f.delayed.add(n) {
 			return
 		}

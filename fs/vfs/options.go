@@ -67,8 +67,8 @@ type Options struct {
 	ShownSpace func(context.Context, placement.Layout) placement.Space
 	// Origins reports whether removals may have a meta.Origin.
 	Origins func() bool
-	// Versions reports whether truncations may have meta.KeepOld now.
-	Versions func() bool
+	// Cramped reports whether the disks of the metadata are nearly full.
+	Cramped func() bool
 	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents.
 	Inline func() bool
 	// Fragmented asks for defragmentation. It is called when this mount has committed more than FragmentsMax extents to
@@ -155,7 +155,7 @@ func (o *Options) missing() (names []string) {
 		"WithoutTrash": o.WithoutTrash != nil,
 		"ShownSpace":   o.ShownSpace != nil,
 		"Origins":      o.Origins != nil,
-		"Versions":     o.Versions != nil,
+		"Cramped":      o.Cramped != nil,
 		"Inline":       o.Inline != nil,
 		"Fragmented":   o.Fragmented != nil,
 		"LayoutSet":    o.LayoutSet != nil,

@@ -48,6 +48,9 @@ func (f *FS) Run(ctx context.Context) error {
 			if slices.ContainsFunc(f.inherited.liveOrphans(), ownerless) && f.o.CutOff() == nil {
 				f.tasks.run(func() { f.endOrphans(ownerless) })
 			}
+			if f.saves.any() {
+				f.tasks.run(f.endSaves)
+			}
 			if f.accessed.some.Load() {
 				f.tasks.run(f.accessed.send)
 			}
@@ -55,6 +58,7 @@ func (f *FS) Run(ctx context.Context) error {
 			late := time.AfterFunc(f.o.Stretch(choresWaitMax), f.endChores)
 			f.FlushAll(context.WithoutCancel(ctx))
 			f.tasks.end()
+			f.endSaves()
 			late.Stop()
 			f.dropAtEnd()
 			return nil

@@ -6,18 +6,17 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
 )
 
-// keepsVersion reports whether the trash shall keep the contents that a truncation of n to size 0 removes. A program
-// that empties a file through a handle with which it has written is reusing a journal or a scratch file. And if the
-// drive has no room for such contents a second time, the save would only have to wait until they are dropped.
-func (f *FS) keepsVersion(n *node, h *handle) bool {
-	if (h != nil && h.wrote.Load()) || !f.o.Versions() {
+// keepsVersion reports whether the trash shall keep the contents that a truncation of n to size 0 removes.
+func (f *FS) keepsVersion(n *node) bool {
+	if f.store.Level() < level.NoSurprises {
 		return false
 	}
-	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.o.Now()) {
+	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.o.Now()) && !f.nearlyFull(n.ino) {
 		return false
 	}
 	var st meta.Inode
@@ -31,7 +30,16 @@ func (f *FS) keepsVersion(n *node, h *handle) bool {
 	if err != nil || keep == 0 {
 		return false
 	}
-	return !f.o.Room.Scarce(st.Layout, roomFor(int64(st.Blocks)*blockstore.Size))
+	scarce := func() bool { return f.o.Room.Scarce(st.Layout, roomFor(int64(st.Blocks)*blockstore.Size)) }
+	if st.Size > meta.FallbackMax { // without room for both texts, the save would only wait until the old one goes
+		return !f.o.Cramped() && !scarce()
+	}
+	if !f.o.Cramped() {
+		return true
+	}
+	// Only saves that may fail are worth the last room for metadata. Nothing would stop a loop of tiny ones.
+	busy := time.Duration(f.now()-st.ContentsBegan()).Abs() < time.Minute
+	return scarce() && !(busy && f.inlines(st.Size, st.Layout))
 }
 
 // In a new directory a save needs no round trip, so a loop can make thousands in a second. A version of each would

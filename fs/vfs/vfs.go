@@ -232,6 +232,7 @@ type FS struct {
 	endings    endings
 	delayed    delayedFlushes
 	bursts     bursts
+	saves      saves
 	shortage   shortage
 	unlinks    unlinks
 	removals   atomic.Int32 // running calls that may still reach removedHere
@@ -271,6 +272,7 @@ func New(m Store, b Blocks, c Coherence, o Options) *FS {
 	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons
 	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)
 	f.siblings.fs, f.siblings.cache = f, newAhead(b, siblingsBytes, &f.tasks)
+	f.saves.files = map[meta.Ino]*save{}
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.noWriters.turn = make(chan struct{}, 1)
 	f.losses = openLosses(&f.o)

@@ -73,6 +73,14 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 	if err != nil {
 		return 0, err
 	}
+	written, err := f.writeTo(ctx, id, h, off, p, killPriv, mapped)
+	h.save.Load().wrote(err)
+	return written, err
+}
+
+func (f *FS) writeTo(
+	ctx context.Context, id Handle, h *handle, off int64, p []byte, killPriv, mapped bool,
+) (int, error) {
 	n := h.n
 	if n == nil || !h.mode.Write {
 		return 0, fault.New("vfs write", fault.Invalid, "handle %d is not open for writing", id)

@@ -348,6 +348,9 @@ func (f *File) Truncate(at EventContext, size int64) bool {
 	return true
 }
 
+// MustLogEmptying makes Truncate refuse the size 0, even if the log has no bytes of the file.
+func (f *File) MustLogEmptying() { f.maxLogSize = max(f.maxLogSize, 1) }
+
 // Truncated records that op has changed the file's size. cutTail is the number of appended bytes
 // without an offset that op has made obsolete, as TailCutBy returned it before op. Bytes that were appended during op
 // stay.

@@ -1,0 +1,212 @@
+package meta
+
+import (
+	"dfs/cluster/level"
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+// Between the truncation of a file and the commit of its new contents, a version has the only whole text. Since
+// level.Everyday the state marks that version as the file's fallback, until the mount reports a complete save.
+
+// FallbackMax is the size of the largest file that gets a fallback. It is part of the format.
+const FallbackMax = 16 << 20
+
+// SaveState says how far a save has got. The numbers are stored.
+type SaveState uint8
+
+const (
+	SaveRuns     SaveState = iota
+	SaveClosed             // the file is closed, and all its bytes are committed
+	SaveDoubtful           // likewise, but the new contents may be incomplete
+	SaveFailed             // its last write was refused
+)
+
+// Fallback is the version that a file had before a save that is not known to be complete.
+type Fallback struct {
+	File  Ino
+	Key   TrashKey
+	Bytes int64 // the size of the version
+	Peer  cluster.PeerID
+	State SaveState // never SaveClosed
+	Index uint64    // of the log entry that set State
+	Time  Time      // of that op
+}
+
+// Outlasts reports whether f also serves the next save of its file, whose present contents are not worth a fallback.
+func (f *Fallback) Outlasts(file *Inode) bool {
+	return file.Size == 0 || (f.State == SaveFailed && file.DataGen <= f.Index)
+}
+
+func fallbackKey(file Ino) []byte { return be(prefix('O'), uint64(file)) }
+
+func (f *Fallback) fields(w *wire.Fields) {
+	trashKeyFields(w, &f.Key)
+	wire.Ints(w, &f.Bytes)
+	for i := range f.Peer {
+		wire.Byte(w, &f.Peer[i])
+	}
+	wire.Byte(w, &f.State)
+	wire.Uints(w, &f.Index)
+	wire.Ints(w, &f.Time)
+}
+
+func decodeFallback(file Ino, b []byte) (*Fallback, error) {
+	f, d := &Fallback{File: file}, wire.NewReader(b)
+	f.fields(d.Fields())
+	return f, corrupt("fallback", d.Done())
+}
+
+func getFallback(r reader, file Ino) (*Fallback, error) {
+	b, there, err := r.Get(fallbackKey(file))
+	if err != nil || !there {
+		return nil, err
+	}
+	return decodeFallback(file, b)
+}
+
+func (a *apply) putFallback(f *Fallback) error {
+	return a.tx.Set(fallbackKey(f.File), wire.AppendFields(nil, f.fields))
+}
+
+// FallbackOf returns the fallback of a file, or nil.
+func (v *Image) FallbackOf(file Ino) (*Fallback, error) { return getFallback(v.r, file) }
+
+// EachFallback calls fn for the fallbacks of all files.
+func (v *Image) EachFallback(fn func(*Fallback)) error {
+	return scan(v.r, prefix('O'), nil, func(k, b []byte) (bool, error) {
+		f, err := decodeFallback(Ino(number(k, 2)), b)
+		if err == nil {
+			fn(f)
+		}
+		return true, err
+	})
+}
+
+// beginSave gives n, which is about to be emptied, a fallback. version is zero if its contents are not kept.
+func (a *apply) beginSave(n *node, op SetAttr, version TrashKey) error {
+	if op.Mask&Saving == 0 || a.tried {
+		return nil
+	}
+	f, err := getFallback(a.tx, n.Ino)
+	if err != nil {
+		return err
+	}
+	retry := f != nil && (f.Outlasts(&n.Inode) || (op.Mask&SavingAgain != 0 && f.Peer == a.c.Peer))
+	if !retry {
+		if version == (TrashKey{}) || n.Size > FallbackMax {
+			return nil
+		}
+		f = &Fallback{File: n.Ino, Key: version, Bytes: n.Size}
+	}
+	f.Peer, f.State, f.Index, f.Time = a.c.Peer, SaveRuns, a.c.Index, op.Time
+	return a.putFallback(f)
+}
+
+// EndSaves reports how saves have ended. It skips those of other peers, and those that began after the log index Seen.
+// A closed file that is shorter than before stays doubtful, because a killed program closes its files too.
+type EndSaves struct {
+	Saves []EndedSave // at most EndSavesMax
+	Seen  uint64
+	Time  Time
+}
+
+// EndedSave is a part of EndSaves.
+type EndedSave struct {
+	File  Ino
+	State SaveState
+}
+
+// fallbackBytes is the share of an op's bytes that a fallback takes in a DropTrash, for the further keys that change.
+const fallbackBytes = 4 * inodeBytes
+
+// EndSavesMax is part of the format.
+const EndSavesMax = 256
+
+func (EndSaves) kind() *kind { return endSavesOp }
+
+var endSavesOp = describe(spec[EndSaves]{
+	number: 160, name: "end saves", level: level.Everyday, Traits: upkeep,
+	sender: users,
+	fields: func(f *wire.Fields, o *EndSaves) {
+		wire.List(f, &o.Saves, EndSavesMax, func(s *EndedSave) {
+			wire.Uints(f, &s.File)
+			wire.Byte(f, &s.State)
+		})
+		wire.Uints(f, &o.Seen)
+		wire.Ints(f, &o.Time)
+	},
+	apply: plain(func(a *apply, o EndSaves) error {
+		for _, s := range o.Saves {
+			if err := a.settleFallback(s, o); err != nil {
+				return err
+			}
+		}
+		return nil
+	}),
+})
+
+func (a *apply) settleFallback(s EndedSave, op EndSaves) error {
+	f, err := getFallback(a.tx, s.File)
+	if err != nil || f == nil || f.State != SaveRuns || f.Peer != a.c.Peer || f.Index > op.Seen {
+		return err
+	}
+	file, err := a.peek(s.File)
+	if err != nil {
+		return err
+	}
+	if s.State == SaveClosed && file.Size >= f.Bytes {
+		return a.tx.Delete(fallbackKey(s.File))
+	}
+	f.State, f.Index, f.Time = SaveDoubtful, a.c.Index, op.Time
+	if s.State == SaveFailed {
+		f.State = SaveFailed
+	}
+	return a.putFallback(f)
+}
+
+// asFallback returns the fallback that an entry is, or nil.
+func (a *apply) asFallback(e Trashed) (*Fallback, error) {
+	if !e.overwritten() {
+		return nil, nil
+	}
+	f, err := getFallback(a.tx, e.Successor)
+	if err != nil || f == nil || f.Key != e.Key {
+		return nil, err
+	}
+	return f, nil
+}
+
+// sparesFallback reports whether a DropTrash leaves e in the trash, and the bytes that a fallback adds to that op.
+func (a *apply) sparesFallback(e Trashed, cause DropCause) (stays bool, bytes int, err error) {
+	f, err := a.asFallback(e)
+	switch {
+	case f == nil:
+		return false, 0, err
+	case cause == Expired:
+		stays, err = a.prolong(e, f)
+	case cause != Emptied && f.State == SaveRuns: // the save has begun since the leader's choice
+		return true, 0, nil
+	}
+	return stays, fallbackBytes, err
+}
+
+// prolong gives an expired fallback the time of a removed file, and reports whether that is longer.
+func (a *apply) prolong(e Trashed, f *Fallback) (bool, error) {
+	dir, err := a.peek(e.Dir)
+	if err != nil || dir.Nlink == 0 { // no entry may outlive its directory
+		return false, err
+	}
+	keep, err := a.keepIn(&dir, false)
+	if err != nil || keep <= e.Key.Keep {
+		return false, err
+	}
+	if err := a.deleteEntry(e); err != nil {
+		return false, err
+	}
+	e.Key.Keep, f.Key.Keep = keep, keep
+	if err := a.storeEntry(&dir, e); err != nil {
+		return false, err
+	}
+	return true, a.putFallback(f)
+}

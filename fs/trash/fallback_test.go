@@ -1,0 +1,82 @@
+package trash
+
+import (
+	"testing"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+func (r *rig) beginSave(p string) {
+	r.do(meta.SetAttr{Ino: r.stat(p).Ino, Mask: meta.SetSize | meta.KeepOld | meta.Saving, Time: r.time()})
+}
+
+// endSave ends a save after which the file has so many bytes.
+func (r *rig) endSave(p string, size int64, state meta.SaveState) {
+	ino := r.stat(p).Ino
+	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size, Time: r.time()})
+	r.do(meta.EndSaves{Saves: []meta.EndedSave{{File: ino, State: state}}, Seen: r.Index(), Time: r.time()})
+}
+
+func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
+	r := newKept(t)
+	r.fill("/doc", 8)
+	before := r.Index()
+	r.beginSave("/doc")
+	r.do(meta.EndSaves{Saves: []meta.EndedSave{{File: r.stat("/doc").Ino, State: meta.SaveClosed}}, Seen: before})
+	r.discard(8, "/photo")
+	r.lack(4)
+	r.leaves("/doc")
+	r.must(Propose(r.Apply).Drop(t.Context(), []meta.Trashed{r.itemsAt("/doc")[0].Trashed}, meta.GaveWay, r.time()))
+	r.lists(root, "/", "/doc")
+	r.emptyAs(0, "/doc")
+	r.lists(root, "/", "")
+	r.must(r.view().EachFallback(func(f *meta.Fallback) { t.Errorf("%+v has no entry", f) }))
+}
+
+func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
+	for name, c := range map[string]struct {
+		size  int64
+		state meta.SaveState
+		left  string
+	}{
+		"complete": {8 * mib, meta.SaveClosed, "/photo"},
+		"shorter":  {mib, meta.SaveClosed, "/doc"},
+		"doubtful": {9 * mib, meta.SaveDoubtful, "/doc"},
+		"failed":   {9 * mib, meta.SaveFailed, "/doc"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newKept(t)
+			r.discard(8, "/photo")
+			r.fill("/doc", 8)
+			r.beginSave("/doc")
+			r.endSave("/doc", c.size, c.state)
+			r.after(failedFor, "/doc /photo")
+			r.lack(4)
+			r.leaves(c.left)
+		})
+	}
+}
+
+func TestAFallbackDoesNotGiveWayToItsRefusedWrite(t *testing.T) {
+	r := newKept(t)
+	r.fill("/doc", 8)
+	r.beginSave("/doc")
+	r.lack(4)
+	r.endSave("/doc", 0, meta.SaveFailed)
+	r.leaves("/doc")
+	r.leaves("/doc")
+	r.lack(4)
+	r.leaves("")
+}
+
+func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
+	r := newKept(t)
+	for p, state := range map[string]meta.SaveState{"/failed": meta.SaveFailed, "/saved": meta.SaveClosed} {
+		r.fill(p, 1)
+		r.beginSave(p)
+		r.endSave(p, mib, state)
+	}
+	r.after(time.Hour, "/failed")
+	r.after(Default.Duration(), "")
+}

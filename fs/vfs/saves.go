@@ -1,0 +1,236 @@
+package vfs
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+// save lasts from the truncation of a file to size 0 until the handle that has emptied it is released, and its bytes
+// are committed. Meanwhile the trash keeps the old contents through any shortage (meta.Fallback).
+type save struct {
+	oldSize int64
+	logged  bool // the log may have a fallback for it
+
+	handles  atomic.Int32
+	doubtful atomic.Bool // bytes may be missing
+	failed   atomic.Bool // its last write was refused
+}
+
+// wrote notes the result of a write. s may be nil.
+func (s *save) wrote(err error) {
+	if s == nil {
+		return
+	}
+	s.failed.Store(err != nil)
+	if err != nil {
+		s.doubtful.Store(true)
+	}
+}
+
+func (s *save) outcome() meta.SaveState {
+	switch {
+	case s.failed.Load():
+		return meta.SaveFailed
+	case s.doubtful.Load():
+		return meta.SaveDoubtful
+	}
+	return meta.SaveClosed
+}
+
+// joinSave lets s last as long as h, in place of the handle's earlier save. s may be nil.
+func (h *handle) joinSave(s *save) {
+	if s != nil {
+		s.handles.Add(1)
+	}
+	if old := h.save.Swap(s); old != nil {
+		if h.loss.Failed() {
+			old.doubtful.Store(true)
+		}
+		old.handles.Add(-1)
+	}
+}
+
+// saves has the newest save of each file, until the log knows its end.
+type saves struct {
+	inherits atomic.Bool // the log may have saves of the last daemon
+	ending   atomic.Bool // endSaves is running
+
+	mu    sync.Mutex
+	files map[meta.Ino]*save
+}
+
+func (ss *saves) of(ino meta.Ino) *save {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return ss.files[ino]
+}
+
+func (ss *saves) all() map[meta.Ino]*save {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return maps.Clone(ss.files)
+}
+
+func (ss *saves) any() bool {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return len(ss.files) > 0 || ss.inherits.Load()
+}
+
+func (ss *saves) set(ino meta.Ino, s *save) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	ss.files[ino] = s
+}
+
+// replace sets the save of a file if it is still old, and reports whether it did. nil stands for none.
+func (ss *saves) replace(ino meta.Ino, old, s *save) bool {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.files[ino] != old {
+		return false
+	}
+	if s == nil {
+		delete(ss.files, ino)
+	} else {
+		ss.files[ino] = s
+	}
+	return true
+}
+
+// beginSave prepares a truncation of n to size 0, and returns further bits for its mask. h may be nil. The caller holds
+// node.turn, and has raised node.emptying.
+func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32) {
+	if h != nil && h.wrote.Load() { // the program is reusing a journal or a scratch file
+		return 0
+	}
+	if f.keepsVersion(n) {
+		mask = meta.KeepOld
+		f.flushLastSave(ctx, n)
+	}
+	if f.store.Level() < level.Everyday || f.delegations == nil { // a visit would end before its report
+		return mask
+	}
+	last := f.saves.of(n.ino)
+	st, fallback, err := f.fallbackOf(n.ino)
+	s := &save{oldSize: st.Size}
+	switch {
+	case last != nil && (st.Size == 0 || last.failed.Load() || n.isStuck()):
+		s.oldSize = last.oldSize
+		if last.logged {
+			mask |= meta.Saving | meta.SavingAgain
+		}
+	case fallback != nil && fallback.Outlasts(&st):
+		s.oldSize = fallback.Bytes
+		mask |= meta.Saving
+	case err != nil || st.Size == 0 || st.Size > meta.FallbackMax:
+		return mask
+	case mask != 0:
+		mask |= meta.Saving
+	}
+	if mask&meta.Saving != 0 {
+		n.mu.Lock()
+		n.file.MustLogEmptying()
+		n.mu.Unlock()
+	}
+	s.logged = mask&meta.Saving != 0 || (last != nil && last.logged)
+	f.saves.set(n.ino, s)
+	if h != nil {
+		h.joinSave(s)
+	}
+	return mask
+}
+
+func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.Fallback, err error) {
+	err = f.newest(func(v meta.View) (err error) {
+		if st, err = v.Stat(ino); err == nil {
+			fallback, err = v.FallbackOf(ino)
+		}
+		return err
+	})
+	return st, fallback, err
+}
+
+// saveIsOver reports whether s is closed and committed. It does not wait for the bytes of another program that keeps
+// the file open, because an emptied log must give room.
+func (f *FS) saveIsOver(ino meta.Ino, s *save) bool {
+	over := true
+	f.files.withNode(ino, func(n *node) {
+		ofOthers := n.writers > 0 && !n.file.Failing() && !n.file.Recorded()
+		over = n.emptying.Load() == 0 && s.handles.Load() == 0 && (!n.file.Unflushed() || ofOthers)
+	})
+	return over
+}
+
+// endSaves tells the log of the saves that are over. No close waits for that, and Run repeats it after an error.
+func (f *FS) endSaves() {
+	if f.o.CutOff() != nil || !f.saves.ending.CompareAndSwap(false, true) {
+		return
+	}
+	defer f.saves.ending.Store(false)
+	if f.saves.inherits.Load() && f.inheritSaves() == nil {
+		f.saves.inherits.Store(false)
+	}
+	var ended []meta.EndedSave
+	all := f.saves.all()
+	for ino, s := range all {
+		switch {
+		case !f.saveIsOver(ino, s):
+		case s.logged:
+			ended = append(ended, meta.EndedSave{File: ino, State: s.outcome()})
+		default:
+			f.saves.replace(ino, s, nil)
+		}
+	}
+	if len(ended) == 0 || f.delegations.WaitLogged(f.chores) != nil {
+		return
+	}
+	seen := f.o.Applied() // first, so that a save which the next line misses has a later index
+	ended = slices.DeleteFunc(ended, func(e meta.EndedSave) bool { return f.saves.of(e.File) != all[e.File] })
+	for part := range slices.Chunk(ended, meta.EndSavesMax) {
+		op := meta.EndSaves{Saves: part, Seen: seen, Time: f.now()}
+		if _, err := f.proposer.ApplyUnreleased(f.chores, op); err != nil {
+			f.o.Log.Debug("cannot report the end of saves", "err", err)
+			return
+		}
+		for _, e := range part {
+			f.saves.replace(e.File, all[e.File], nil)
+		}
+	}
+}
+
+// inheritSaves continues the saves of the last daemon. They last as long as any handle that can write their files.
+func (f *FS) inheritSaves() error {
+	if err := f.delegations.WaitLogged(f.chores); err != nil { // the journal may have had truncations
+		return err
+	}
+	return f.inheritLoggedSaves()
+}
+
+func (f *FS) inheritLoggedSaves() error {
+	return f.newest(func(v meta.View) error { return v.EachFallback(f.inheritSave) })
+}
+
+func (f *FS) inheritSave(old *meta.Fallback) {
+	if old.State != meta.SaveRuns || old.Peer != f.o.Self {
+		return
+	}
+	s := &save{oldSize: old.Bytes, logged: true}
+	s.doubtful.Store(true)
+	if !f.saves.replace(old.File, nil, s) {
+		return
+	}
+	f.files.mu.Lock()
+	defer f.files.mu.Unlock()
+	for _, h := range f.files.handles {
+		if h.mode.Write && h.n != nil && h.n.ino == old.File && h.save.Load() == nil {
+			h.joinSave(s)
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package vfs_test
+
+import (
+	"testing"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+// document makes a file with the essay.
+func (d *tight) document(t *testing.T, dir meta.Ino) meta.Ino {
+	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.Mode{Write: true}, nil)
+	must(t, err)
+	put(t, d.FS, o.Handle, 0, essay)
+	d.close(t, o.Handle)
+	time.Sleep(time.Second)
+	return e.Inode.Ino
+}
+
+func (d *tight) empty(t *testing.T, ino meta.Ino) vfs.Handle {
+	o, err := d.FS.Open(bg, ino, vfs.Mode{Write: true, Trunc: true})
+	must(t, err)
+	return o.Handle
+}
+
+func (d *tight) close(t *testing.T, h vfs.Handle) {
+	t.Helper()
+	must(t, d.FS.Flush(bg, h))
+	d.FS.Release(h)
+}
+
+// saveIs checks the state of a file's save a second later. Unless the save is complete, the essay must be its fallback.
+func (d *tight) saveIs(t *testing.T, ino meta.Ino, want meta.SaveState) {
+	t.Helper()
+	time.Sleep(time.Second)
+	v, err := d.Meta.At(0)
+	must(t, err)
+	defer v.Close()
+	f, err := v.FallbackOf(ino)
+	must(t, err)
+	if f == nil && want == meta.SaveClosed {
+		return
+	}
+	if f == nil || f.State != want || f.Bytes != int64(len(essay)) {
+		t.Fatalf("the fallback is %+v, want the essay in the state %d", f, want)
+	}
+}
+
+func TestASaveLastsUntilItIsClosedAndCommitted(t *testing.T) {
+	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		ino := d.document(t, dir)
+		h := d.empty(t, ino)
+		put(t, d.FS, h, 0, essay)
+		must(t, d.FS.Flush(bg, h)) // a shell closes a duplicate
+		d.saveIs(t, ino, meta.SaveRuns)
+		d.takes.Store(0)
+		put(t, d.FS, h, 0, essay)
+		d.FS.Release(h)
+		d.saveIs(t, ino, meta.SaveRuns)
+		d.leave(plenty)
+		time.Sleep(time.Minute)
+		d.saveIs(t, ino, meta.SaveClosed)
+	})
+}
+
+func TestRepeatedFailedSavesKeepTheFirstText(t *testing.T) {
+	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		ino := d.document(t, dir)
+		d.leave(0)
+		for i, start := range []string{"", "", "a", "b", "c", "d"} {
+			h := d.empty(t, ino)
+			d.saveIs(t, ino, meta.SaveRuns)
+			put(t, d.FS, h, 0, start)
+			_, err := d.FS.Write(bg, h, 1, []byte(essay), false)
+			isKind(t, err, fault.NoSpace)
+			d.close(t, h)
+			if i%2 == 0 { // otherwise the next try begins before the log knows of the failure
+				d.saveIs(t, ino, meta.SaveFailed)
+			}
+		}
+	})
+}
+
+func TestEmptyingALogDoesNotWaitForItsWriter(t *testing.T) {
+	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		ino := d.document(t, dir)
+		put(t, d.FS, d.empty(t, ino), 0, essay)
+		time.Sleep(time.Minute)
+		d.close(t, d.empty(t, ino))
+		d.saveIs(t, ino, meta.SaveDoubtful)
+	})
+}
