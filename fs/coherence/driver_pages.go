@@ -16,7 +16,10 @@ import (
 // and each read asks for the attributes first. If the file was open already, that request waits.
 
 // oldPages has the inodes whose pages must still be dropped after one lost lease. The value is true for open files.
-type oldPages struct{ left map[meta.Ino]bool }
+type oldPages struct {
+	left map[meta.Ino]bool
+	open int // true values in left
+}
 
 // dropPages starts to drop the pages of inos. Open files do not wait for one another.
 func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
@@ -28,6 +31,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 	for _, ino := range open {
 		old.left[ino] = true
 	}
+	old.open = len(old.left)
 	for _, ino := range inos {
 		if !old.left[ino] {
 			old.left[ino], others = false, append(others, ino)
@@ -42,6 +46,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if old.left[ino] {
+			old.open--
 			d.recheck()
 		}
 		delete(old.left, ino)
@@ -84,6 +89,26 @@ func (d *Driver) awaitCache(ctx context.Context, obj Object) error {
 	for {
 		d.mu.Lock()
 		if !d.core.Closed(obj) && !slices.ContainsFunc(d.oldPages, func(o *oldPages) bool { return o.left[obj.ino] }) {
+			d.mu.Unlock()
+			return nil
+		}
+		changed := d.changed.C()
+		d.mu.Unlock()
+		if err := await(ctx, changed, poll); err != nil {
+			return err
+		}
+	}
+}
+
+// AwaitFresh waits until the mount has a lease, and no open file has pages from before that lease. From then on even a
+// memory map shows all released changes. The caller's request must have locked no page. The errors are those of Ready.
+func (d *Driver) AwaitFresh(ctx context.Context) error {
+	for {
+		if err := d.Ready(ctx); err != nil {
+			return err
+		}
+		d.mu.Lock()
+		if d.held && !slices.ContainsFunc(d.oldPages, func(o *oldPages) bool { return o.open > 0 }) {
 			d.mu.Unlock()
 			return nil
 		}

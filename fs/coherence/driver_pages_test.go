@@ -50,3 +50,32 @@ func TestPagesOfALostLeaseAreNotRead(t *testing.T) {
 		expectCached(closed, true)
 	})
 }
+
+func TestAwaitFreshNeedsALeaseAndTheDropOfOpenFiles(t *testing.T) {
+	const open, closed = fileF, fileF + 1
+	drive(t, Options{Open: func() []meta.Ino { return []meta.Ino{open} }}, true, func(b *bench) {
+		dropClosed, dropOpen := make(chan struct{}), make(chan struct{})
+		defer close(dropClosed)
+		b.k.knows = []meta.Ino{closed, open}
+		b.k.stuck[fmt.Sprintf("bytes %d", closed)], b.k.stuck[fmt.Sprintf("bytes %d", open)] = dropClosed, dropOpen
+		b.lease(time.Second)
+		time.Sleep(time.Second)
+
+		fresh := make(chan error, 1)
+		go func() { fresh <- b.AwaitFresh(b.t.Context()) }()
+		time.Sleep(time.Second)
+		if len(fresh) > 0 {
+			b.t.Error("fresh without a lease")
+		}
+		b.lease(time.Minute)
+		time.Sleep(time.Second)
+		if len(fresh) > 0 {
+			b.t.Error("fresh with old pages of an open file")
+		}
+		close(dropOpen)
+		synctest.Wait()
+		if len(fresh) == 0 || <-fresh != nil {
+			b.t.Error("not fresh after the drop")
+		}
+	})
+}

@@ -104,6 +104,7 @@ type Coherence interface {
 	LeaseUntil() (until time.Duration, ok bool)
 	Lease() uint64
 	Wake(ctx context.Context)
+	AwaitFresh(ctx context.Context) error
 	// InvalidateAttrs makes the kernel drop an inode's attributes, including those in replies that are on their way.
 	InvalidateAttrs(ino meta.Ino)
 	// ForgetAll makes the kernel drop all names and attributes.

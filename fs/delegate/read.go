@@ -95,6 +95,9 @@ func (m *Manager) Lease() uint64 { return m.coh.Lease() }
 // Wake implements vfs.Coherence.
 func (m *Manager) Wake(ctx context.Context) { m.coh.Wake(ctx) }
 
+// AwaitFresh implements vfs.Coherence.
+func (m *Manager) AwaitFresh(ctx context.Context) error { return m.coh.AwaitFresh(ctx) }
+
 // InvalidateAttrs implements the method of coherence.Driver.
 func (m *Manager) InvalidateAttrs(ino meta.Ino) { m.coh.InvalidateAttrs(ino) }
 

@@ -175,6 +175,7 @@ func (leased) ReadDelegated(_ context.Context, _ coherence.Object, fn func() err
 	return time.Second, fn()
 }
 func (leased) Ready(context.Context) error       { return nil }
+func (leased) AwaitFresh(context.Context) error  { return nil }
 func (leased) Wake(context.Context)              {}
 func (leased) LeaseUntil() (time.Duration, bool) { return time.Hour, true }
 func (leased) InvalidateAttrs(meta.Ino)          {}

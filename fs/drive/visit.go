@@ -94,6 +94,7 @@ func (*visit) Hold(bool, ...meta.Ino) (end func()) { return func() {} }
 func (*visit) Clean(coherence.Object) bool         { return true }
 func (*visit) InvalidateAttrs(meta.Ino)            {}
 func (*visit) Lease() uint64                       { return 0 }
+func (*visit) AwaitFresh(context.Context) error    { return nil }
 func (*visit) Wake(context.Context)                {}
 
 // Level implements level.Source.

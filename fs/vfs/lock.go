@@ -20,8 +20,8 @@ import (
 // ends as soon as the op that grants it is applied here.
 //
 // Whoever gets a lock sees what others wrote while they held it. Before this mount gives up a lock, or turns an
-// exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. Before a lock is
-// granted here, this mount's kernel drops everything older than the grant.
+// exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. A lock is granted
+// only under a lease, and after this mount's kernel has dropped everything older than the grant.
 //
 // A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
 // delegation first.
@@ -344,13 +344,26 @@ func (lk *locker) await(ctx context.Context, a *lockRequest, interrupt <-chan st
 }
 
 // caughtUp returns when this mount's kernel has dropped everything about the file that is older than the state at
-// index.
+// index, and everything that released changes of other files have outdated. A release does not wait for a mount without
+// a lease, so it proves nothing by itself. With index 0, no release is awaited.
 func (lk *locker) caughtUp(ctx context.Context, ino meta.Ino, index uint64) error {
-	if lk.fs.delegations != nil && lk.fs.delegations.Delegated(ino) ||
-		lk.fs.coh.Clean(coherence.Attr(ino)) && lk.fs.coh.Clean(coherence.Bytes(ino)) {
-		return nil
+	if index != 0 && lk.mayAwaitRelease(ino) {
+		if err := lk.fs.proposer.Released(ctx, index); err != nil {
+			return err
+		}
 	}
-	return lk.fs.proposer.Released(ctx, index)
+	if err := lk.fs.coh.AwaitFresh(ctx); err != nil {
+		return cmp.Or(lk.fs.o.CutOff(), err) // which tells whether the mount is read-only
+	}
+	return nil
+}
+
+// mayAwaitRelease reports whether a change of the file may still be unreleased.
+func (lk *locker) mayAwaitRelease(ino meta.Ino) bool {
+	if lk.fs.delegations != nil && lk.fs.delegations.Delegated(ino) {
+		return false
+	}
+	return !lk.fs.coh.Clean(coherence.Attr(ino)) || !lk.fs.coh.Clean(coherence.Bytes(ino))
 }
 
 // table returns the locks on a file in the newest applied state.

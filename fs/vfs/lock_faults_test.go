@@ -179,3 +179,16 @@ func TestWaitersLookAfterASnapshot(t *testing.T) {
 	m.b.Reset()
 	must(t, <-got)
 }
+
+func TestNoLockWithoutALease(t *testing.T) {
+	for _, reserved := range []bool{false, true} {
+		m := newMates(t)
+		m.tying.Store(reserved)
+		_, _, b := m.shared(t, "f")
+		must(t, m.b.Lock(bg, b, shar(2), false, nil))
+		m.leaseless.Store(true)
+		isKind(t, m.b.Lock(bg, b, excl(2), false, nil), fault.CutOff)
+		m.leaseless.Store(false)
+		must(t, m.b.Lock(bg, b, excl(2), false, nil))
+	}
+}

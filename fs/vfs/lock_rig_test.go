@@ -30,7 +30,8 @@ type mates struct {
 	hold   func(meta.Op)                // of b's store: comes before each op
 	refuse atomic.Pointer[func() error] // its ops happen, and this is what is heard of them
 
-	skipped atomic.Int64 // a's clock is so many nanoseconds ahead
+	leaseless atomic.Bool  // b gets no lease
+	skipped   atomic.Int64 // a's clock is so many nanoseconds ahead
 }
 
 const mateSession = 77
@@ -59,8 +60,21 @@ func newMatesWith(t *testing.T, alone func(*mates) vfs.Delegations) *mates {
 	if alone != nil {
 		o.Delegations = alone(m)
 	}
-	m.b = fstest.NewFS(m.bm.Machine(), mate{m.bm, m}, blocks, coherencetest.SingleMount{Store: m.bm}, o)
+	m.b = fstest.NewFS(m.bm.Machine(), mate{m.bm, m}, blocks, mateLease{coherencetest.SingleMount{Store: m.bm}, m}, o)
 	return m
+}
+
+// mateLease is b's coherence.
+type mateLease struct {
+	coherencetest.SingleMount
+	m *mates
+}
+
+func (c mateLease) AwaitFresh(context.Context) error {
+	if c.m.leaseless.Load() {
+		return fault.CutOff
+	}
+	return nil
 }
 
 // mate is b's store.

@@ -240,10 +240,8 @@ func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (de
 			return false, nil
 		}
 	}
-	if x.index != 0 {
-		if err := rs.fs.locks.caughtUp(ctx, a.ino, x.index); err != nil {
-			return true, err
-		}
+	if err := rs.fs.locks.caughtUp(ctx, a.ino, x.index); err != nil {
+		return true, err
 	}
 	l, granted := a.lock, false
 	l.Owner.Session = 0

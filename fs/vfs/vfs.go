@@ -135,6 +135,8 @@ type Coherence interface {
 	Lease() uint64
 	// Wake ends a rest of the mount. Requests through a handle call it, unless they begin with Read.
 	Wake(ctx context.Context)
+	// AwaitFresh waits until this mount has a lease, and its kernel shows nothing that it has cached before that lease.
+	AwaitFresh(ctx context.Context) error
 }
 
 // Proposer changes the metadata without waiting for the release. A background flush must not wait for the release,

@@ -37,3 +37,6 @@ func (SingleMount) Lease() uint64 { return 0 }
 
 // Wake does nothing: the mount never rests.
 func (SingleMount) Wake(context.Context) {}
+
+// AwaitFresh returns nil: the kernel caches nothing.
+func (SingleMount) AwaitFresh(context.Context) error { return nil }
