@@ -20,8 +20,9 @@ import (
 // ends as soon as the op that grants it is applied here.
 //
 // Whoever gets a lock sees what others wrote while they held it. Before this mount gives up a lock, or turns an
-// exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. A lock is granted
-// only under a lease, and after this mount's kernel has dropped everything older than the grant.
+// exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. An exclusive lock
+// also covers other files (lock_section.go). A lock is granted only under a lease, and after this mount's kernel has
+// dropped everything older than the grant.
 //
 // A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
 // delegation first.
@@ -74,6 +75,9 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 	}
 	if o := (ownerOf{l.Owner.ID, l.Whole}); !l.Write && f.locks.has(h.n.ino, o) { // it becomes shared: others may read
 		if err := f.locks.publishFor(ctx, h.n, o, l.End); err != nil {
+			return err
+		}
+		if err := f.locks.leaveSection(ctx, h.n.ino, o, l.From, l.End); err != nil {
 			return err
 		}
 	}

@@ -94,7 +94,7 @@ func (lk *locker) publishFor(ctx context.Context, n *node, o ownerOf, end uint64
 	if n.waitsForRoom() && lk.staysPresent(n.ino, o, end) {
 		return nil
 	}
-	err := lk.publish(ctx, n)
+	err := lk.fs.publish(ctx, n)
 	if errors.Is(err, fault.NoSpace) && lk.staysPresent(n.ino, o, end) {
 		return nil
 	}

@@ -106,8 +106,8 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 	}
 	ino, a, b := m.shared(t, "f")
 	must(t, m.a.Lock(bg, a, excl(1), false, nil))
-	must(t, m.a.Lock(bg, other, excl(1), false, nil))
 	put(t, m.a, a, 0, "last words")
+	must(t, m.a.Lock(bg, other, excl(1), false, nil)) // it does not protect those bytes
 	placing, placed := make(chan struct{}), make(chan struct{})
 	place := sync.OnceFunc(func() { close(placed) })
 	t.Cleanup(place)

@@ -41,19 +41,6 @@ func (f *FS) Closed(ctx context.Context, id Handle, owner uint64) error {
 	return f.locks.unlock(ctx, h.n, ownerOf{id: owner}, 0, lock.EndOfAll)
 }
 
-// publish flushes the file and returns when every mount sees the bytes. It does nothing for a delegated file,
-// unless a flush has failed: a recall on a full drive would not wait for those bytes.
-func (lk *locker) publish(ctx context.Context, n *node) error {
-	n.mu.Lock()
-	_, unreleased := n.file.Unreleased()
-	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated() && !n.file.Failing()
-	n.mu.Unlock()
-	if !uncommitted || delegated && (lk.fs.delegations == nil || lk.fs.delegations.Delegated(n.ino)) {
-		return nil
-	}
-	return lk.fs.flushNode(ctx, n, flushOptions{})
-}
-
 // unlock gives up the locks that an owner has on the bytes [from, end) of n.
 func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint64) error {
 	seen, has := lk.state(n.ino, o)
@@ -62,7 +49,8 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 	}
 	data, flushErr := lk.flushMappedData(ctx, n.ino, o, from, end)
 	flushErr = cmp.Or(flushErr, lk.publishFor(ctx, n, o, end))
-	if flushErr != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flush has ended
+	unfinished := cmp.Or(lk.leaveSection(ctx, n.ino, o, from, end), flushErr)
+	if unfinished != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flushes have ended
 		lk.beginUnlock(holder{n.ino, o})
 		lk.fs.background(n, func(ctx context.Context) {
 			defer lk.endUnlock(holder{n.ino, o})

@@ -21,6 +21,7 @@ type locks struct {
 	sending     chan struct{}               // a lock: its holder sends the queued unlocks
 	unconfirmed atomic.Pointer[unconfirmed] // nil while the log has all locks; changed under mu
 	queued      atomic.Int32                // see FS.LockWaits
+	sections    atomic.Uint64               // number of the newest section
 	retired     atomic.Bool                 // see FS.GrantNoMore
 	metRival    sync.Map                    // has handles as keys; see locker.checkRivals
 	brokenMaps  sync.Map                    // has inodes as keys; see locks.brokenMap
@@ -47,6 +48,7 @@ type ownerOf struct {
 // lockOwner is an owner that may have locks on a file.
 type lockOwner struct {
 	granted  uint64                    // number of locks granted so far
+	section  uint64                    // number of the section of its exclusive locks
 	holds    bool                      // it was granted locks, and has not given up all
 	requests int                       // in progress
 	through  map[Handle]*ledger.Record // open handles through which it has asked for locks
@@ -191,6 +193,9 @@ func (k *locks) end(a *lockRequest, granted bool) bool {
 	x := k.files[a.ino][o]
 	x.requests--
 	if granted {
+		if a.lock.Write && !slices.ContainsFunc(x.table.Held, isExclusive) {
+			x.section = k.sections.Add(1)
+		}
 		x.take(a.lock)
 		x.writable, x.converting = x.writable || !a.offline, false
 		k.record(a.ino, x)

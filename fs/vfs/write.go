@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -193,6 +194,7 @@ func (f *FS) change(ctx context.Context, h *handle, fn func(writeback.EventConte
 			f.unlockNode(n)
 			return lockLost(n.ino)
 		}
+		f.locks.noteAuthor(n, cmp.Or(threadOf(ctx), h.mode.PID)) // the kernel names no thread for mapped pages
 		done := fn(at)
 		f.unlockNode(n)
 		if done {

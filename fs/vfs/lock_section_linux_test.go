@@ -1,0 +1,94 @@
+package vfs_test
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+func TestEndOfALockPublishesOtherFiles(t *testing.T) {
+	for name, end := range map[string]func(*vfs.FS, meta.Ino, vfs.Handle) error{
+		"unlock":    func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Unlock(bg, h, excl(1)) },
+		"close":     func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Closed(bg, h, 1) },
+		"release":   func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { f.Release(h); return nil },
+		"downgrade": downgradeAndRecall,
+	} {
+		for _, reserved := range []bool{false, true} {
+			m := newMates(t)
+			m.tying.Store(reserved)
+			locked, lockFile, _ := m.shared(t, "lock")
+			earlier, e, _ := m.shared(t, "earlier")
+			counter, c, _ := m.shared(t, "counter")
+			put(t, m.a, e, 0, "unprotected")
+			must(t, m.a.Lock(bg, lockFile, shar(1), false, nil))
+			must(t, m.a.Lock(bg, lockFile, excl(1), false, nil))
+			put(t, m.a, c, 0, "1")
+			must(t, end(m.a, locked, lockFile))
+			if got := content(t, m.b, counter); got != "1" {
+				t.Errorf("%s, reserved: %v: the next holder reads %q", name, reserved, got)
+			}
+			if !m.a.Unflushed(earlier) {
+				t.Errorf("%s, reserved: %v: it has waited for bytes from before the lock", name, reserved)
+			}
+		}
+	}
+}
+
+func downgradeAndRecall(f *vfs.FS, ino meta.Ino, h vfs.Handle) error {
+	if err := f.Lock(bg, h, shar(1), false, nil); err != nil {
+		return err
+	}
+	return f.AnswerRecall(bg, ino)
+}
+
+func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
+	m := newMates(t)
+	_, a, b := m.shared(t, "lock")
+	data, d, _ := m.shared(t, "data")
+	tries := 0
+	m.blocks.OnWrite = func([]byte) error {
+		tries++
+		return fault.NoSpace
+	}
+	text := strings.Repeat("x", 5000)
+	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	put(t, m.a, d, 0, text)
+	must(t, m.a.Unlock(bg, a, excl(1)))
+	must(t, m.b.Lock(bg, b, excl(2), false, nil))
+	if tries != 1 {
+		t.Errorf("%d tries", tries)
+	}
+	m.blocks.OnWrite = nil
+	m.a.FlushAll(bg)
+	if content(t, m.b, data) != text {
+		t.Error("the bytes are lost")
+	}
+}
+
+func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
+	m := newFenced(t, false)
+	first, second, hidden := m.child(), m.child(), callOf{bg, 0}
+	for _, tc := range []struct {
+		name           string
+		holder, writer callOf
+		bytes          int
+		flushed        bool
+	}{
+		{"a large copy", first, second, 1 << 20, false},
+		{"a small write", first, second, 1 << 10, true},
+		{"the holder writes", first, first, 1 << 20, true},
+		{"its child writes", sleeper, second, 1 << 20, true},
+		{"a hidden writer", first, hidden, 1 << 20, true},
+		{"a hidden holder", hidden, second, 1 << 20, true},
+	} {
+		data, locked := m.openAs(tc.writer, m.db, tc.name), m.lockAs(tc.holder, m.db, "lock")
+		must(t, errorOf(m.a.Write(tc.writer, data.h, 0, make([]byte, tc.bytes), false)))
+		m.a.Release(locked.h)
+		if flushed := !m.a.Unflushed(data.ino); flushed != tc.flushed {
+			t.Errorf("%s: flushed: %v", tc.name, flushed)
+		}
+	}
+}

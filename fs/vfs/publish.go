@@ -1,0 +1,24 @@
+package vfs
+
+import "context"
+
+// publish flushes the file and returns when every mount sees the bytes. It does nothing for a delegated file,
+// unless a flush has failed: a recall on a full drive would not wait for those bytes.
+func (f *FS) publish(ctx context.Context, n *node) error {
+	n.mu.Lock()
+	_, unreleased := n.file.Unreleased()
+	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated() && !n.file.Failing()
+	n.mu.Unlock()
+	if !uncommitted || delegated && (f.delegations == nil || f.delegations.Delegated(n.ino)) {
+		return nil
+	}
+	return f.flushNode(ctx, n, flushOptions{})
+}
+
+// tryPublish is publish for a call that may hand the file over to another machine, but must not fail because of its
+// bytes. Their writer gets the error. Stuck bytes are not tried again, because that can take long.
+func (f *FS) tryPublish(ctx context.Context, n *node) {
+	if !n.isStuck() && !f.inNewDir(n) {
+		_ = f.publish(ctx, n)
+	}
+}
