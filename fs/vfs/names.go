@@ -279,6 +279,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 	if err := f.charges.flushBeforeCrossing(ctx, ino, dir); err != nil {
 		return Entry{}, err
 	}
+	f.beforeNewName(ctx, ino)
 	add(refs, ino)
 	res, err := f.fences.apply(ctx, meta.Link{Ino: ino, Dir: dir, Name: name, Time: f.now()})
 	if err != nil {
@@ -336,7 +337,7 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 }
 
 // Rename moves a name, with the rules and flags of meta.Rename. If the rename replaces a file, Rename first flushes the
-// moved file. So after a power cut the name has either the old or the new content.
+// moved file. So after a power cut the name has either the old or the new content. Otherwise it only tries that.
 func (f *FS) Rename(
 	ctx context.Context, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
 ) error {
@@ -379,7 +380,9 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 			return err
 		}
 	}
-	if target.Ino != 0 {
+	if target.Ino == 0 {
+		f.beforeNewName(ctx, source.Ino)
+	} else {
 		err := f.checkWhole(ctx, source)
 		if err == nil && op.Flags&meta.RenameExchange != 0 {
 			err = f.checkWhole(ctx, target)

@@ -1,6 +1,10 @@
 package vfs
 
-import "context"
+import (
+	"context"
+
+	"dfs/fs/meta"
+)
 
 // publish flushes the file and returns when every mount sees the bytes. It does nothing for a delegated file,
 // unless a flush has failed: a recall on a full drive would not wait for those bytes.
@@ -20,5 +24,14 @@ func (f *FS) publish(ctx context.Context, n *node) error {
 func (f *FS) tryPublish(ctx context.Context, n *node) {
 	if !n.isStuck() && !f.inNewDir(n) {
 		_ = f.publish(ctx, n)
+	}
+}
+
+// beforeNewName is tryPublish before a file gets a name that was free. Programs announce a finished file in that way. A
+// linker writes through a memory map after its close, so nothing else has flushed its bytes yet.
+func (f *FS) beforeNewName(ctx context.Context, ino meta.Ino) {
+	if n := f.files.pinExisting(ino); n != nil {
+		defer f.files.unpin(n)
+		f.tryPublish(ctx, n)
 	}
 }

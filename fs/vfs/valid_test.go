@@ -129,10 +129,14 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 // committing is a store that calls during when a commit is applied, before its answer.
 type committing struct {
 	*metatest.Local
-	during func()
+	during  func()
+	linking func() // called before a link is applied
 }
 
 func (s *committing) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	if _, ok := op.(meta.Link); ok {
+		s.linking()
+	}
 	res, err := s.Local.Apply(ctx, op)
 	if _, ok := op.(meta.Commit); ok {
 		s.during()
@@ -149,11 +153,14 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 			s := &committing{Local: d.Meta}
 			fs := d.Remount(s, d.Blocks, c, vfs.Options{Boot: func() time.Duration { return c.now }})
 			ino, h := create(t, fs, "f")
-			put(t, fs, h, 0, "bytes")
 			var e vfs.Entry
-			var linked <-chan error
+			applied := make(chan struct{})
+			s.linking = func() { <-applied }
+			linked := begin(func() (err error) { e, err = fs.Link(bg, ino, meta.Root, "g", nil); return err })
+			synctest.Wait()
+			put(t, fs, h, 0, "bytes") // too late for the flush with which Link begins
 			s.during = func() {
-				linked = begin(func() (err error) { e, err = fs.Link(bg, ino, meta.Root, "g", nil); return err })
+				close(applied)
 				synctest.Wait()
 				c.lease += lost
 			}

@@ -1,0 +1,33 @@
+package vfs_test
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+func TestNewNameTriesToPublishItsFile(t *testing.T) {
+	text := strings.Repeat("x", 5000)
+	for call, name := range map[string]func(*vfs.FS, meta.Ino) error{
+		"rename": func(f *vfs.FS, _ meta.Ino) error { return f.Rename(bg, meta.Root, "tmp", meta.Root, "done", 0) },
+		"link":   func(f *vfs.FS, ino meta.Ino) error { return errorOf(f.Link(bg, ino, meta.Root, "done", nil)) },
+	} {
+		for _, failure := range []error{nil, fault.NoSpace} {
+			m := newMates(t)
+			ino, h, _ := m.shared(t, "tmp")
+			m.blocks.OnWrite = func([]byte) error { return failure }
+			put(t, m.a, h, 0, text)
+			must(t, name(m.a, ino))
+			if failure != nil {
+				m.blocks.OnWrite = nil
+				m.a.FlushAll(bg)
+			}
+			if got := content(t, m.b, ino); got != text {
+				t.Errorf("%s, flush: %v: the other mount reads %d bytes", call, failure, len(got))
+			}
+		}
+	}
+}
