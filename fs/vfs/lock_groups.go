@@ -17,7 +17,7 @@ type fileUse struct {
 	dirs    []meta.Ino // in which the file was locked
 	threads []uint32   // that have opened, locked or written it
 	locks   bool
-	over    bool // its handles have ended, so its processes may have, too
+	over    bool // its handles have ended, or it has no lock and its processes have ended; so none is hidden
 }
 
 // member is an inode or a process.
@@ -71,7 +71,9 @@ func (lk *locker) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.F
 func (lk *locker) uses(c *attempt) (all []fileUse) {
 	for id, h := range c.writers {
 		_, err := lk.fs.files.handle(id)
-		all = append(all, fileUse{ino: h.n.ino, threads: []uint32{h.mode.PID, h.writer.Load()}, over: err != nil})
+		opener, writer := h.mode.PID, h.writer.Load()
+		left := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
+		all = append(all, fileUse{ino: h.n.ino, threads: []uint32{opener, writer}, over: err != nil || left})
 	}
 	for _, owner := range c.owners {
 		u := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, over: true}
@@ -88,8 +90,8 @@ func (lk *locker) uses(c *attempt) (all []fileUse) {
 	return all
 }
 
-// joinByProcess joins each file with the holders of locks among its users and their ancestors. It returns false if it
-// can see no user of an open file.
+// joinByProcess joins each file with the holders of locks among its users and their ancestors. It returns false if
+// all users of an open file may be hidden.
 func (p partition) joinByProcess(uses []fileUse) bool {
 	lines, holders := map[uint32][]uint32{}, map[uint32]bool{}
 	for _, u := range uses {

@@ -82,7 +82,9 @@ func TestLocksReturnInGroups(t *testing.T) {
 			must(t, errorOf(m.b.Link(bg, m.openAs(loser, m.db, "f").ino, m.sub, "f", nil)))
 		}},
 		{"a holder outside the namespace", true, func() { m.lockAs(callOf{bg, 0}, meta.Root, "f") }},
-		{"a hidden writer", true, func() { m.openAs(bystander, meta.Root, "f") }},
+		{"a hidden writer", true, func() { m.openAs(callOf{bg, 0}, meta.Root, "f") }},
+		{"a log whose opener has ended", false, func() { m.openAs(bystander, meta.Root, "f") }},
+		{"a holder that has ended", true, func() { m.lockAs(bystander, meta.Root, "f") }},
 	} {
 		m = newFenced(t, false)
 		m.a.Release(m.lock)

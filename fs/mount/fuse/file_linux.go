@@ -32,6 +32,7 @@ func (r *raw) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut)
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	m := modeOf(in.Flags)
+	m.PID = in.Pid
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, o, err := r.fs.Tmpfile(ctx, caller, meta.Ino(in.NodeId), in.Mode&07777, m, &r.refs)
 	if err != nil {
