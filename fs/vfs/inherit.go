@@ -125,12 +125,9 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 		return
 	}
 	h.n = f.files.pin(meta.Ino(e.Ino))
-	h.n.opens.Add(1)
+	h.n.addHandle(h.mode)
 	f.losses.Open(&h.loss, r, e)
 	h.overwrites.Store(h.mode.Write)
-	if h.mode.Write {
-		h.n.countWriters(1)
-	}
 }
 
 func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {

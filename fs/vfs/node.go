@@ -48,6 +48,7 @@ type node struct {
 	read      meta.Time    // when uncommitted bytes were last read
 	writers   int          // handles open for writing
 	refills   *refill.File // nil without writers
+	maps      mappable
 	fragments map[int64]int
 	pushed    pushState
 	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
@@ -62,6 +63,17 @@ func newNode(ino meta.Ino) *node {
 	n := &node{ino: ino, turn: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
 	n.fsyncs.turn = make(chan struct{}, 1)
 	return n
+}
+
+// addHandle counts a new handle. The caller holds n.mu.
+func (n *node) addHandle(m Mode) {
+	n.opens.Add(1)
+	if m.Write {
+		n.countWriters(1)
+	}
+	if m.mappable() {
+		n.maps.handles++
+	}
 }
 
 // countWriters changes the number of handles that can write. The caller holds n.mu.

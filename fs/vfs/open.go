@@ -138,6 +138,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
 	o.KeepCache = o.KeepCache && (a.Inode.Atime >= a.Inode.Btime || ino.InSnapshot())
+	if m.mappable() && !m.Trunc && !n.adoptPages(a.Inode) {
+		o.KeepCache = false
+	}
 	return o, nil
 }
 
@@ -166,12 +169,9 @@ func (f *FS) opened(n *node, m Mode) Opened {
 	if m.Write && m.PID != 0 { // the thread may end long before the handle
 		m.PID = cmp.Or(f.origins.ProcessOf(m.PID), m.PID)
 	}
-	n.opens.Add(1)
-	n.mu.Lock()
 	h := &handle{n: n, mode: m}
-	if m.Write {
-		n.countWriters(1)
-	}
+	n.mu.Lock()
+	n.addHandle(m)
 	n.mu.Unlock()
 	if m.Trunc && m.Write {
 		h.joinSave(f.saves.of(n.ino))
@@ -295,6 +295,9 @@ func (f *FS) Release(id Handle) {
 	n.opens.Add(-1)
 	if h.sibling.Load() {
 		f.siblings.cache.forget(n.ino)
+	}
+	if h.mode.mappable() {
+		f.releaseMappable(n)
 	}
 	f.locks.closeLocks(id, h)
 	if h.mode.Write {

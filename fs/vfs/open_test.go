@@ -45,3 +45,36 @@ func TestPagesOutlastAChangeOfAttributes(t *testing.T) {
 	must(t, err)
 	keeps("with unflushed bytes", false)
 }
+
+// A map could change a cached page of a hole without any request.
+func TestFirstMappableOpenDropsThePagesOfASparseFile(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{})
+	ino, h := create(t, d.FS, "f")
+	put(t, d.FS, h, 1<<20, "end")
+	d.FS.FlushAll(bg)
+	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}, others: time.Hour}
+	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
+	open := func(m vfs.Mode, keeps bool) vfs.Handle {
+		t.Helper()
+		o, err := fs.Open(bg, ino, m)
+		if err != nil || o.KeepCache != keeps {
+			t.Fatalf("%+v, %v", o, err)
+		}
+		return o.Handle
+	}
+	reader := open(vfs.Mode{Read: true}, true)
+	expectDataAt := func(want int64) {
+		t.Helper()
+		if at, err := fs.Seek(bg, reader, 0, false); err != nil || at != want {
+			t.Errorf("data begins at %d, %v; want %d", at, err, want)
+		}
+	}
+	fs.PagesFilled(ino, 0, 1)
+	first, second := open(update, false), open(update, true)
+	expectDataAt(1 << 20)
+	fs.PagesFilled(ino, 0, 1)
+	fs.Release(first)
+	expectDataAt(0)
+	fs.Release(second)
+	expectDataAt(1 << 20)
+}

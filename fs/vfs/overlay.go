@@ -41,7 +41,7 @@ func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.Overlay
 func (f *FS) overlay(ctx context.Context, a Attr, viewIndex uint64) (Attr, error) {
 	if n := f.files.pinExisting(a.Inode.Ino); n != nil {
 		defer f.files.unpin(n)
-		if err := n.waitUntil(ctx, func() bool { return n.addChanges(&a, viewIndex) }); err != nil {
+		if err := n.waitUntil(ctx, func() bool { return f.addChanges(n, &a, viewIndex) }); err != nil {
 			return a, err
 		}
 	}
@@ -55,7 +55,7 @@ func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
 		defer f.files.unpin(n)
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !n.addChanges(&a, at) {
+		if !f.addChanges(n, &a, at) {
 			return a, false
 		}
 	}
@@ -65,12 +65,13 @@ func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
 
 // addChanges adds the file's uncommitted changes to the attributes. It returns false if a commit is in flight, and it
 // is not known yet whether the view that supplied the attributes contains that commit.
-func (n *node) addChanges(a *Attr, at uint64) bool {
+func (f *FS) addChanges(n *node, a *Attr, at uint64) bool {
 	if !n.file.Unambiguous(a.Inode.Changed) {
 		return false
 	}
 	if n.file.Stat(at, &a.Inode) {
 		a.Until = 0
 	}
+	f.countDirtyPages(n, a)
 	return true
 }

@@ -1,17 +1,21 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/pageset"
+	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
 
 // Seek returns the first offset from off on that has data, or with hole the first one in a hole. The end of the file
 // counts as a hole. It returns fault.NotExist if there is none, and for a negative offset, like local file systems. It
-// first flushes the file and waits for the release: then the map has all bytes.
+// first flushes the file and waits for the release: then the map has all bytes, except for dirty pages (mappable.go).
 func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, error) {
 	h, err := f.files.handle(id)
 	if err != nil {
@@ -23,6 +27,9 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 	if off < 0 {
 		return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
 	}
+	h.n.mu.Lock()
+	dirty := f.mayBeDirty(h.n) // before the flush, which then has the pages that have left this set
+	h.n.mu.Unlock()
 	if err := f.flushNode(ctx, h.n, flushOptions{}); err != nil {
 		return 0, err
 	}
@@ -46,7 +53,7 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 			}
 			return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
 		}
-		if found, ok := find(m, at, end, hole); ok {
+		if found, ok := find(dataOf(m, dirty, at, end), at, end, hole); ok {
 			return found, nil
 		}
 		at = end
@@ -65,10 +72,23 @@ func mapFrom(v meta.View, ino meta.Ino, off, size int64) (m extent.Map, end int6
 	return m, min(size, m[len(m)-1].End()), nil
 }
 
-// find returns the first data or hole of [off, end).
-func find(m extent.Map, off, end int64, hole bool) (int64, bool) {
+// dataOf returns the ranges of m, and those of dirty in [off, end), sorted by their starts. They may overlap.
+func dataOf(m extent.Map, dirty pageset.Set, off, end int64) []writeback.Range {
+	data := make([]writeback.Range, 0, len(m))
 	for _, e := range m {
-		if e.End() <= off {
+		data = append(data, writeback.Range{Off: e.Off, End: e.End()})
+	}
+	for from, to := range dirty.Within(off, end) {
+		data = append(data, writeback.Range{Off: from, End: to})
+	}
+	slices.SortFunc(data, func(a, b writeback.Range) int { return cmp.Compare(a.Off, b.Off) })
+	return data
+}
+
+// find returns the first data or hole of [off, end).
+func find(data []writeback.Range, off, end int64, hole bool) (int64, bool) {
+	for _, e := range data {
+		if e.End <= off {
 			continue
 		}
 		if !hole {
@@ -77,7 +97,7 @@ func find(m extent.Map, off, end int64, hole bool) (int64, bool) {
 		if e.Off > off {
 			return off, true
 		}
-		off = e.End()
+		off = e.End
 	}
 	return off, hole && off < end
 }

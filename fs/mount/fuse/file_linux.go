@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"math"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -84,6 +85,7 @@ func (r *raw) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadRes
 	defer ctx.end()
 	l := &loan{off: int64(in.Offset)}
 	if in.ReadFlags&fuse.READ_LOCKOWNER == 0 { // it fills cached pages
+		r.fs.PagesFilled(ctx.node, l.off, l.off+min(int64(in.Size), math.MaxInt64-l.off))
 		defer r.fs.Refills(ctx.node).Reading(in.Pid, l.off, int(in.Size))()
 	}
 	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), l.off, buf[:min(len(buf), int(in.Size))], &l.Loan)

@@ -209,6 +209,9 @@ func (r *raw) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) 
 	if err != nil {
 		return r.status(err)
 	}
+	if s.Mask&meta.SetSize != 0 {
+		r.fs.PagesDiscarded(ctx.node, a.Inode.Size, meta.SizeMax)
+	}
 	a.Until = 0
 	r.fillAttrOut(ctx.requester, out, &a)
 	return fuse.OK

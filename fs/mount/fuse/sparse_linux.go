@@ -1,6 +1,8 @@
 package fuse
 
 import (
+	"os"
+
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
@@ -24,8 +26,29 @@ func (r *raw) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	case in.Offset > 1<<63-1 || in.Length > 1<<63-1:
 		return fuse.Status(unix.EFBIG)
 	}
-	err := r.fs.Fallocate(ctx, vfs.Handle(in.Fh), what, int64(in.Offset), int64(in.Length), keep, in.Uid != 0)
+	off, bytes := int64(in.Offset), int64(in.Length)
+	if what != vfs.Allocate {
+		ctx.dropSplitPages(off, off+bytes)
+	}
+	err := r.fs.Fallocate(ctx, vfs.Handle(in.Fh), what, off, bytes, keep, in.Uid != 0)
+	if err == nil && what != vfs.Allocate {
+		r.fs.PagesDiscarded(ctx.node, off, off+bytes)
+	}
 	return r.status(err)
+}
+
+// dropSplitPages drops the pages that a new hole with these edges covers only partly. The kernel would keep them, and a
+// memory map could then fill the hole without any request.
+func (c *call) dropSplitPages(edges ...int64) {
+	for _, off := range edges {
+		if off%int64(os.Getpagesize()) == 0 {
+			continue
+		}
+		select {
+		case <-c.dropRange(off, 1):
+		case <-c.Done():
+		}
+	}
 }
 
 // CopyFileRange copies within the drive. The kernel has checked the ranges, and drops its pages of the target range

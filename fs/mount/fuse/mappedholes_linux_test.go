@@ -1,0 +1,69 @@
+package fuse
+
+import (
+	"bytes"
+	"cmp"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// The byte that a program changes through its map is in a hole. The cases differ in how its page got into the cache.
+func TestDirtyPageIsNoHole(t *testing.T) {
+	const changed, size = 3000, 1 << 30
+	s, _ := mounted(t, Options{})
+	write := func(f *os.File, off int64, length int) error {
+		_, err := f.WriteAt(bytes.Repeat([]byte{1}, length), off)
+		return err
+	}
+	grow := func(f *os.File) error { return write(f, size-1, 1) }
+	for _, tc := range []struct {
+		name    string
+		prepare func(*os.File) error
+	}{
+		{"by the map", func(f *os.File) error { return f.Truncate(size) }},
+		{"as the last page", func(f *os.File) error {
+			err := write(f, 0, 300)
+			_, readErr := f.ReadAt(make([]byte, 1), 0)
+			return cmp.Or(err, readErr, grow(f))
+		}},
+		{"before a punch", func(f *os.File) error {
+			return cmp.Or(grow(f), write(f, 0, os.Getpagesize()),
+				unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 2048, 1024))
+		}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			f, err := os.Create(filepath.Join(s.Point(), tc.name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer f.Close()
+			if err := tc.prepare(f); err != nil {
+				t.Fatal(err)
+			}
+			fd := int(f.Fd())
+			page, err := unix.Mmap(fd, 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer unix.Munmap(page)
+			// A page fault in Go code would hold up the collector, and so the server in this process.
+			if _, err := unix.Getrandom(page[changed:changed+8], 0); err != nil {
+				t.Fatal(err)
+			}
+
+			if at, err := unix.Seek(fd, changed, unix.SEEK_DATA); err != nil || at != changed {
+				t.Errorf("data begins at %d, %v", at, err)
+			}
+			if at, err := unix.Seek(fd, changed, unix.SEEK_HOLE); err != nil || at <= changed || at > size/2 {
+				t.Errorf("the hole begins at %d, %v", at, err)
+			}
+			var st unix.Stat_t
+			if err := unix.Fstat(fd, &st); err != nil || st.Blocks == 0 || st.Blocks*512 > size/2 {
+				t.Errorf("%d blocks, %v", st.Blocks, err)
+			}
+		})
+	}
+}
