@@ -123,3 +123,23 @@ func TestUnreadableFileIsReplaced(t *testing.T) {
 	}
 	wantMode(t, root, 0o200)
 }
+
+func TestDefaultACLLimitsANewFile(t *testing.T) {
+	root := withOldFile(t)
+	const noID = "\xff\xff\xff\xff"
+	const list = "\x02\x00\x00\x00" + // the version
+		"\x01\x00\x07\x00" + noID + // user::rwx
+		"\x04\x00\x05\x00" + noID + // group::r-x
+		"\x20\x00\x00\x00" + noID // other::---
+	err := unix.Setxattr(root.Name(), "system.posix_acl_default", []byte(list), 0)
+	if errors.Is(err, errors.ErrUnsupported) {
+		t.Skip("the temporary directory has no ACLs")
+	}
+	if err := errors.Join(err, root.Remove("f")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), Options{Mode: 0o666}); err != nil {
+		t.Fatal(err)
+	}
+	wantMode(t, root, 0o640)
+}

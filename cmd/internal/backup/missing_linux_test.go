@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"dfs/cluster/admin"
@@ -40,4 +42,30 @@ func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
 		t.Fatalf("%d batches, %v", batches, err)
 	}
 	shell(`cd new/$dir; getfacl . "${odd[@]}" | diff - ../../rights; chmod 750 .; rm "${odd[@]}"; rmdir "$PWD"`)
+}
+
+// A file with lost bytes still has the size and the times that the backup knows.
+func TestUnreadableFilesCountAsMissing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	c := comparison{damage: damage{paths: map[string]bool{"/lost": true, "/linked": true}, inodes: map[uint64]bool{}}}
+	err := errors.Join(os.WriteFile("sound", nil, 0o600), os.WriteFile("lost", nil, 0o600),
+		os.WriteFile("linked", nil, 0o600), os.Link("linked", "second"), c.enter("/", "."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"linked", "lost", "second", "sound"} {
+		info, err := os.Lstat(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if name == "linked" {
+			c.damage.inodes[linkedInode(info)] = true
+		}
+		if err := c.visit(entry{Type: "file", Path: "/" + name, Mtime: info.ModTime()}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := []string{"/linked", "/lost", "/second"}; !slices.Equal(c.paths, want) {
+		t.Errorf("%q are missing, want %q", c.paths, want)
+	}
 }

@@ -1,0 +1,32 @@
+package recovery
+
+import (
+	"crypto/ed25519"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/identity"
+	"dfs/net/peer"
+)
+
+func TestASurvivorWithWorkOfItsOwnWaitsForAPerson(t *testing.T) {
+	id, _, err := identity.Create(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := &Epochs{Parts: Parts{Local: Local{ID: id, Net: &peer.Net{}}}}
+	const lesser = "a doubt" // the last obstacle that needs no running log
+	for want, rejoins := range map[string][]admin.Rejoin{
+		"has not sent":          {{UnsentFiles: 1}, {UnsentChanges: 1}, {UnsentUnknown: true}},
+		"recovered drive lacks": {{Entries: 1}, {More: true}, {Missed: true}},
+		lesser:                  {{}},
+	} {
+		for _, r := range rejoins {
+			r.Doubt = lesser
+			if got := e.obstacle(r, ""); !strings.Contains(got, want) {
+				t.Errorf("%+v: the obstacle is %q, want %q", r, got, want)
+			}
+		}
+	}
+}
