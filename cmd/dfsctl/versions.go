@@ -40,6 +40,7 @@ func fileVersionsText(w io.Writer, p drivePath, doc admin.FileVersions) {
 	if doc.Total == 0 {
 		fmt.Fprintf(w, "%s has no earlier versions that you may read\n", p.shown(doc.Path))
 		fmt.Fprintln(w, "note: appends and writes in place leave none, and neither does a folder whose trash is off")
+		fmt.Fprintln(w, "note: to read other people's versions, you must be able to change their folder")
 		return
 	}
 	fmt.Fprintf(w, "%s has %s\n", p.shown(doc.Path), cli.Count(doc.Total, "earlier version"))

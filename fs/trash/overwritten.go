@@ -57,13 +57,17 @@ func (b *Bin) FileOf(ctx context.Context, it Item) (meta.Inode, error) {
 	return orNone(b.v.Stat(b.latest[it.Document]))
 }
 
-// MayRead reports whether the user may see an entry, read its contents, and read its file if that still exists. If the
-// file has no name, the one that has the entry's name now counts too.
+// MayRead reports whether the user may have the contents of an entry. The user must see it, own it or be able to take
+// it, and have the right to read both it and its file, if that still exists. If the file has no name, the one that has
+// the entry's name now counts too.
 func (b *Bin) MayRead(ctx context.Context, it Item) (bool, error) {
 	if b.who.UID == 0 {
 		return true, nil
 	}
 	if ok, err := b.maySee(it); err != nil || !ok {
+		return false, err
+	}
+	if ok, err := b.ownsOrMayTake(it); err != nil || !ok {
 		return false, err
 	}
 	version, err := b.v.Stat(it.Ino)
@@ -85,6 +89,14 @@ func (b *Bin) MayRead(ctx context.Context, it Item) (bool, error) {
 		return false, err
 	}
 	return b.mayReadAll(version, file, namesake)
+}
+
+// ownsOrMayTake keeps mere readers out: an entry may be from a time when they could not reach its directory.
+func (b *Bin) ownsOrMayTake(it Item) (bool, error) {
+	if ok, err := b.mayTake(it); err != nil || ok {
+		return ok, err
+	}
+	return b.owns(it)
 }
 
 // mayReadAll reports whether the user may read those of the inodes that are files.

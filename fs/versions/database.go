@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -69,7 +68,11 @@ func (h *History) beginsWith(ctx context.Context, magic string, files ...Version
 		if file.Type != meta.File || file.Size < 512 { // the smallest page
 			continue
 		}
-		if h.need(file.Inode, acl.MayRead, "") != nil {
+		readable, err := h.mayRead(ctx, place{}, file)
+		if err != nil {
+			return false, err
+		}
+		if !readable {
 			continue
 		}
 		head, err := h.Read(ctx, file.Inode, 0, int64(len(magic)))

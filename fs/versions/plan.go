@@ -103,7 +103,7 @@ func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
 	if err := p.needFile(); err != nil {
 		return nil, err
 	}
-	v, err := h.choose(p, ask.At)
+	v, err := h.chooseReadable(ctx, p, ask.At)
 	if err != nil {
 		return &pl.plan, pl.skip(p.path, err)
 	}
@@ -132,7 +132,7 @@ func (pl *planner) single(ctx context.Context, p place, v Version) error {
 	if err := pl.checkNoJournal(ctx, to, v); err != nil {
 		return err
 	}
-	if stays, err := pl.stays(p, v); stays || err != nil {
+	if stays, err := pl.stays(ctx, p, v); stays || err != nil {
 		return err
 	}
 	err = pl.step(ctx, p, v)
@@ -170,11 +170,14 @@ func (pl *planner) target(p place) (place, error) {
 }
 
 // stays counts a file that has the contents of v already.
-func (pl *planner) stays(p place, v Version) (bool, error) {
+func (pl *planner) stays(ctx context.Context, p place, v Version) (bool, error) {
 	if pl.To != "" {
 		return false, nil
 	}
 	same, err := pl.same(p.now, v)
+	if same && v.Entry != nil { // the answer would confirm a guess of the contents
+		same, err = pl.mayRead(ctx, p, v)
+	}
 	if same {
 		pl.plan.Unchanged++
 	}
@@ -294,7 +297,7 @@ func (pl *planner) movedAway(p place) bool {
 
 // file plans a file of a folder.
 func (pl *planner) file(ctx context.Context, dir, p place) error {
-	v, err := pl.choose(p, pl.At)
+	v, err := pl.chooseReadable(ctx, p, pl.At)
 	switch {
 	case v.Type == meta.Dir:
 		return nil
@@ -310,7 +313,7 @@ func (pl *planner) file(ctx context.Context, dir, p place) error {
 		}
 		return nil
 	}
-	if stays, err := pl.stays(p, v); stays || err != nil {
+	if stays, err := pl.stays(ctx, p, v); stays || err != nil {
 		return err
 	}
 	if p.now.Ino == 0 && v.Entry != nil && v.Entry.Origin.Temporary() {

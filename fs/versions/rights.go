@@ -51,6 +51,27 @@ func (h *History) mayRead(ctx context.Context, p place, v Version) (bool, error)
 	return h.may(p.now.Inode, acl.MayRead) // the trash does not know the documents of all backups
 }
 
+// chooseReadable is choose. For an entry of the trash that is closed to the user, it returns the same contents in a
+// snapshot, if the user may read them there.
+func (h *History) chooseReadable(ctx context.Context, p place, at meta.Time) (Version, error) {
+	v, err := h.choose(p, at)
+	if err != nil || v.Entry == nil || v.Type != meta.File {
+		return v, err
+	}
+	if ok, err := h.mayRead(ctx, p, v); err != nil || ok {
+		return v, err
+	}
+	for _, twin := range p.snapshots {
+		if twin.Type != meta.File || saveOf(twin) != saveOf(v) {
+			continue
+		}
+		if ok, err := h.mayRead(ctx, p, twin); err != nil || ok {
+			return twin, err
+		}
+	}
+	return v, nil
+}
+
 // attributes are those that a restore gives to a new inode.
 type attributes struct {
 	acl.File

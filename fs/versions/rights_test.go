@@ -1,0 +1,192 @@
+package versions
+
+import (
+	"context"
+	"errors"
+	"path"
+	"testing"
+	"time"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/acl"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+	"dfs/fs/trash"
+	"dfs/net/fault"
+)
+
+const teacher, pupil = 1, 2
+
+// school is a drive whose files are the teacher's. Everybody may write to /out. Each change takes a minute.
+type school struct {
+	*metatest.Local
+	t   *testing.T
+	now meta.Time
+}
+
+func newSchool(t *testing.T) *school {
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
+	s := &school{Local: local, t: t}
+	s.must(err)
+	_, err = s.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	s.must(err)
+	s.do(meta.SetTrash{Dir: meta.Root, Keep: trash.Default})
+	s.create("/out", meta.Dir, 0o777)
+	return s
+}
+
+func (s *school) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *school) do(op meta.Op) {
+	s.t.Helper()
+	_, err := s.Apply(s.t.Context(), op)
+	s.must(err)
+}
+
+func (s *school) tick() meta.Time {
+	s.now += meta.Time(time.Minute)
+	return s.now
+}
+
+func (s *school) as(uid uint32) *History {
+	h := &History{View: meta.NewView(s.Machine().At(0)), GID: uid, Within: "/",
+		Who: acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid }}}
+	s.t.Cleanup(h.View.Close)
+	all, err := h.View.Snapshots()
+	s.must(err)
+	for _, taken := range all {
+		h.Snapshots = append(h.Snapshots, Snapshot{Snapshot: taken, Top: "/"})
+	}
+	return h
+}
+
+func (s *school) stat(at string) meta.Inode {
+	p, err := s.as(0).placeOf(at)
+	s.must(err)
+	return p.now.Inode
+}
+
+func (s *school) create(at string, typ meta.Type, mode uint32) {
+	s.do(meta.Create{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Type: typ, Mode: mode, UID: teacher,
+		GID: teacher, Time: s.tick()})
+}
+
+// save is the shell's >.
+func (s *school) save(at, text string) {
+	if s.stat(at).Ino == 0 {
+		s.create(at, meta.File, 0o644)
+	}
+	s.do(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
+	file, size := s.stat(at), int64(len(text))
+	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: size, Mtime: s.now, Time: s.now,
+		Extents: []extent.Extent{extent.InInode(1, text)}})
+}
+
+func (s *school) chmod(at string, mode uint32) {
+	s.do(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetMode, Mode: mode, Time: s.tick()})
+}
+
+func (s *school) remove(at string) {
+	s.do(meta.Unlink{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Time: s.tick()})
+}
+
+func (s *school) snapshot() {
+	s.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/", Time: s.tick()})
+}
+
+// gets checks on each route whether a user gets the only earlier version of a file, which is that of a time.
+func (s *school) gets(uid uint32, file string, at meta.Time, want bool) {
+	s.t.Helper()
+	ctx := s.t.Context()
+	_, all, err := s.as(0).List(ctx, file)
+	if err != nil || len(all) != 1 {
+		s.t.Fatalf("root has %d versions: %v", len(all), err)
+	}
+	check := func(route any, got bool, err error) {
+		s.t.Helper()
+		if got != want || (err != nil && !errors.Is(err, fault.Permission)) {
+			s.t.Errorf("user %d gets %s by %+v: %v, %v", uid, file, route, got, err)
+		}
+	}
+	_, own, err := s.as(uid).List(ctx, file)
+	check("List", len(own) > 0, err)
+	id := append(own, all...)[0].ID()
+	_, err = s.as(uid).Find(ctx, file, id)
+	check("Find", err == nil, err)
+	for _, ask := range []Ask{{Path: file, ID: id}, {Path: file, At: at}, {Path: path.Dir(file), At: at}} {
+		ask.To = "/out/copy"
+		plan, err := s.as(uid).Plan(ctx, ask)
+		check(ask, err == nil && len(plan.Steps) > 0, err)
+	}
+}
+
+// afterSaveAndRemoval plays with both ways in which contents get into the trash.
+func afterSaveAndRemoval(t *testing.T, play func(s *school, discard func(string))) {
+	t.Run("save", func(t *testing.T) {
+		s := newSchool(t)
+		play(s, func(at string) { s.save(at, "questions") })
+	})
+	t.Run("removal", func(t *testing.T) {
+		s := newSchool(t)
+		play(s, s.remove)
+	})
+}
+
+func TestAPublishedFolderKeepsItsPastPrivate(t *testing.T) {
+	afterSaveAndRemoval(t, func(s *school, discard func(string)) {
+		s.create("/home", meta.Dir, 0o700)
+		s.create("/home/exam", meta.Dir, 0o755)
+		s.save("/home/exam/f", "answers")
+		s.snapshot()
+		then := s.tick()
+		discard("/home/exam/f")
+		s.do(meta.Rename{OldDir: s.stat("/home").Ino, OldName: "exam", NewDir: meta.Root, NewName: "exam",
+			Time: s.tick()})
+		s.gets(teacher, "/exam/f", then, true)
+		s.gets(pupil, "/exam/f", then, false)
+	})
+}
+
+func TestAFileInASnapshotNeedsTheRightToRead(t *testing.T) {
+	for mode, want := range map[uint32]bool{0o644: true, 0o640: false} {
+		for _, keep := range []bool{true, false} {
+			afterSaveAndRemoval(t, func(s *school, discard func(string)) {
+				if !keep {
+					s.do(meta.SetTrash{Dir: meta.Root})
+				}
+				s.save("/f", "answers")
+				s.chmod("/f", mode)
+				s.snapshot()
+				then := s.tick()
+				discard("/f")
+				s.gets(teacher, "/f", then, true)
+				s.gets(pupil, "/f", then, want)
+			})
+		}
+	}
+}
+
+func TestAPlanTellsNothingAboutClosedContents(t *testing.T) {
+	s := newSchool(t)
+	s.save("/guessed", "42")
+	s.create("/pages", meta.File, 0o644)
+	s.do(meta.SetAttr{Ino: s.stat("/pages").Ino, Mask: meta.SetSize, Size: 4096, Time: s.tick()})
+	then := s.tick()
+	s.save("/guessed", "42")
+	s.remove("/pages")
+	h := s.as(pupil)
+	h.Read = func(context.Context, meta.Inode, int64, int64) ([]byte, error) { return []byte(sqliteMagic), nil }
+	plan, err := h.Plan(t.Context(), Ask{Path: "/", At: then})
+	s.must(err)
+	if len(plan.Skips) != 2 || plan.Skips[0].Cause != Denied || plan.Skips[1].Cause != Denied {
+		t.Errorf("want two denied files: %+v", plan)
+	}
+}

@@ -1,0 +1,58 @@
+package integration
+
+import (
+	"net/url"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// A teacher prepares an exam in her private home, takes the answers out, and publishes the folder. Her colleague may
+// change it, and the pupil may only read it.
+func TestPupilsGetNoRemovedAnswers(t *testing.T) {
+	harness.Together(t)
+	programs := programsForAll(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	teacher := person{t: t, programs: programs, at: p, id: 3000}
+	colleague := person{t: t, programs: programs, at: p, id: 3001, groups: []uint32{3000}}
+	pupil := person{t: t, programs: programs, at: p, id: 3002}
+	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 class
+		install -d -m 700 -o 3000 teacher; install -d -m 700 -o 3001 colleague; install -d -m 700 -o 3002 pupil`)
+	teacher.types(`umask 002; mkdir -p teacher/exam/key; cd teacher/exam; echo questions >sheet
+		echo ANSWERS | tee removed overwritten replaced key/f; sync * key/f`, 0, "")
+	takeSnapshot(t, p, "", "nightly")
+	then := " --at " + time.Now().Format(time.RFC3339Nano)
+	teacher.types(`cd teacher/exam; rm -r removed key; echo blank >overwritten; sed -i s/ANSWERS/blank/ replaced
+		cd ../..; mv teacher/exam class`, 0, "")
+
+	h := household{peer: p, state: t.TempDir()}
+	h.davServer = startWebDAV(t, p.Mount, h.state)
+	teachers := h.serve(t, "user add teacher class --account 3000:3000")
+	pupils := h.serve(t, "user add pupil class --account 3002:3002")
+	guests := []*davServer{h.serve(t, "user add guest class --account 3000:3000 --read-only"),
+		h.serve(t, "link add class")}
+	for _, name := range []string{"exam/removed", "exam/overwritten", "exam/replaced", "exam/key/f"} {
+		file := "class/" + name
+		id := savesOf(t, p, p.Path(file), 1)[0].ID
+		pupil.types("dfsctl versions "+file, 0, "no earlier versions")
+		pupil.types("dfsctl restore --to pupil "+file+then, 4, "ask its owner")
+		pupil.types("dfsctl restore --to pupil "+file+" --id "+id, 4, "ask its owner")
+		pupil.types("dfsctl trash restore --to pupil "+file, 4, "ask its owner")
+
+		version := name + "?id=" + url.QueryEscape(id)
+		h.try(pupils, 200, "GET @saves/"+name, `"id"`)
+		for _, s := range append(guests, pupils) {
+			h.try(s, 403, "GET @save/"+version, "ANSWERS")
+			h.try(s, 403, "POST @trash/"+version)
+		}
+		if got := h.try(teachers, 200, "GET @save/"+version); got != "ANSWERS\n" {
+			t.Errorf("the teacher's download of %s has %q", name, got)
+		}
+	}
+	restore := "dfsctl restore class/exam --yes" + then + " --to "
+	pupil.types(restore+"pupil/mine", 6, "permission denied")
+	pupil.types("cat pupil/mine/sheet; grep -r ANSWERS pupil class", 1, "questions")
+	colleague.types(restore+"colleague/mine; test $(grep -r ANSWERS colleague | wc -l) = 4", 0, "")
+	teacher.types(restore+"teacher/mine; test $(grep -r ANSWERS teacher | wc -l) = 4", 0, "")
+}
