@@ -54,11 +54,14 @@ const (
 )
 
 // recaller recalls inodes for one request.
-type recaller struct{ tries int }
+type recaller struct {
+	tries   int
+	denials coherence.Denials
+}
 
 // recall asks the holder once to give up an inode. A nil result does not mean that the delegation has ended, so the
 // caller must check again. The leader ends the delegations of a mount that stays without a lease, so a dead holder
-// does not block for long. If ctx has ended, the error is fault.Timeout.
+// does not block for long. If ctx has ended, the error is fault.Timeout. Other errors come from coherence.Denials.
 func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino meta.Ino) error {
 	if ctx.Err() == nil {
 		one, cancel := context.WithTimeout(ctx, recallTry)
@@ -68,7 +71,14 @@ func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino m
 		case err != nil:
 			clock.Sleep(ctx, recallPoll)
 		case a.tries > 0:
-			clock.Sleep(ctx, min(recallPoll, time.Millisecond<<min(a.tries-1, 5)))
+			pause := min(recallPoll, time.Millisecond<<min(a.tries-1, 5))
+			if !m.leased() {
+				a.denials = coherence.Denials{}
+			} else if err := a.denials.Add(ino, pause, m.o.Stretch); err != nil {
+				m.o.Log.Error("cannot recall a delegation", "err", err)
+				return err
+			}
+			clock.Sleep(ctx, pause)
 		}
 		a.tries++
 	}

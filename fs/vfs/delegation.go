@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -80,11 +81,14 @@ type recaller struct {
 	limit time.Duration // replaces Options.RecallWait unless it is 0
 	tries int
 	since time.Duration
+
+	denials coherence.Denials
 }
 
 // recall asks the mount to which st is delegated, the holder, to flush the file and end the delegation. A nil result
 // does not prove that the delegation has ended: the caller must read the state again, and repeat the call if necessary.
 // recall returns fault.CutOff after Options.RecallWait without progress of the holder, and fault.Timeout when ctx ends.
+// It also returns the error of coherence.Denials.
 func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	now := f.o.Boot()
 	if r.tries++; r.tries == 1 {
@@ -107,6 +111,10 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	pause := recallPoll // after an error: the holder may not know of the delegation yet, or may be dead
 	if err == nil {     // the delegation has ended, but this peer has not applied that yet
 		pause = min(pause, time.Millisecond<<min(r.tries-2, recallLog))
+		if err := r.denials.Add(st.Ino, pause, f.o.Stretch); err != nil {
+			f.o.Log.Error("cannot recall a delegation", "err", err)
+			return err
+		}
 	}
 	if err != nil && r.tries == recallLog {
 		f.o.Log.Info("recall of a file is slow; repeating it", "ino", st.Ino, "err", err)

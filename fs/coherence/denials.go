@@ -1,0 +1,33 @@
+package coherence
+
+import (
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// denialsWait is the time within which a successful recall shows in the state. A mount that lags further behind the log
+// has no lease.
+const denialsWait = 10 * time.Second
+
+// Denials ends a recall that can never succeed: this peer's state has a delegation, and the holder's state does not.
+// The zero value is ready for use.
+type Denials struct {
+	ino    meta.Ino
+	paused time.Duration // not read from a clock, because the holder may be slow, or this machine asleep
+}
+
+// Add notes a holder's answer that ino is not delegated, and the pause before the next recall. Call it only if this
+// mount has seen the delegation under a lease. It returns an error once the pauses add up to the stretched denialsWait.
+func (d *Denials) Add(ino meta.Ino, pause time.Duration, stretch func(time.Duration) time.Duration) error {
+	if ino != d.ino {
+		*d = Denials{ino: ino}
+	}
+	d.paused += pause
+	if d.paused < stretch(denialsWait) {
+		return nil
+	}
+	return fault.New("recall", fault.Other,
+		"the metadata of two peers differs: inode %d is delegated to a mount that denies it", ino)
+}
