@@ -23,6 +23,12 @@ jobs:
         with:
           fetch-depth: 0 # the tests of updates build each release
           persist-credentials: false
+      # The night uses the newest Go, which must give the same formats as the oldest.
+      - if: github.event_name == 'schedule'
+        uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
       - run: git config --system --add safe.directory '*'
       # Ubuntu denies ordinary users the namespaces that tasks need. A privileged container may change that.
       - run: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
@@ -42,7 +48,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: '1.26'
+          go-version: ${{ github.event_name == 'schedule' && 'stable' || '1.26' }}
       - run: choco install winfsp --yes --no-progress
       - run: go build -o "$env:ProgramFiles/dfs/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl
       - name: Check the drive of two peers
