@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
+
+	"dfs/net/frozen"
 )
 
 const (
@@ -56,7 +57,7 @@ func (l Logins) Checked() Logins {
 // plainName reports whether a shell and Parse take a name as it is.
 func plainName(name string) bool {
 	return name != "" && len(name) <= nameMax && name[0] != '-' && !strings.ContainsFunc(name, func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-@", r)
+		return !frozen.IsLetterOrDigit(r) && !strings.ContainsRune("._-@", r)
 	})
 }
 

@@ -2,9 +2,12 @@ package state
 
 import (
 	"errors"
+	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"dfs/net/fault"
+	"dfs/net/frozen"
 	"dfs/net/wire"
 )
 
@@ -29,7 +32,22 @@ func EncodeResult(payload []byte, err error) []byte {
 	}
 	b := []byte{1, byte(fault.KindOf(err))}
 	b = wire.AppendString(b, clip(op))
-	return wire.AppendString(b, clip(detail))
+	return wire.AppendString(b, clip(freezeQuotes(detail)))
+}
+
+// freezeQuotes escapes the runes that %q escapes in Go 1.26. Later compilers know more runes, and print them.
+func freezeQuotes(text string) string {
+	var b strings.Builder
+	quoted, done := false, 0
+	for i, r := range text {
+		quoted = quoted || r == '"' // up to the end, because a bare name may contain a single quotation mark
+		if quoted && !frozen.IsAssigned(r) {
+			b.WriteString(text[done:i])
+			b.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+			done = i + utf8.RuneLen(r)
+		}
+	}
+	return b.String() + text[done:]
 }
 
 // DecodeResult returns the payload of a result, or its error with the original kind.

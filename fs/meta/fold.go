@@ -2,15 +2,18 @@ package meta
 
 import (
 	"strings"
-	"unicode"
 	"unicode/utf8"
+
+	"dfs/net/frozen"
 )
 
 // Fold returns name without case: names that differ only in case have the same fold. It uses simple case folding, rune
 // by rune, like Windows. Invalid UTF-8 does not change. A name of lower-case letters is its own fold.
 //
 // Folds are part of the format, because the keys of dentries contain them. A test fixes them.
-func Fold(name string) string {
+func Fold(name string) string { return foldBy(frozen.Fold, name) }
+
+func foldBy(foldRune func(rune) rune, name string) string {
 	if !strings.ContainsFunc(name, func(r rune) bool { return r >= utf8.RuneSelf || 'A' <= r && r <= 'Z' }) {
 		return name
 	}
@@ -25,20 +28,4 @@ func Fold(name string) string {
 		i += n
 	}
 	return string(b)
-}
-
-// foldRune returns the first of the runes that differ from r only in case; for ASCII letters that is the lower-case
-// one.
-func foldRune(r rune) rune {
-	if r >= utf8.RuneSelf {
-		for next := unicode.SimpleFold(r); next != r; next = unicode.SimpleFold(next) {
-			if next < r {
-				return foldRune(next)
-			}
-		}
-	}
-	if 'A' <= r && r <= 'Z' {
-		return r + ('a' - 'A')
-	}
-	return r
 }

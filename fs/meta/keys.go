@@ -137,12 +137,14 @@ func sharesOf(id blockstore.ID) []byte { return append(prefix('s'), id[:]...) }
 func shareKey(id blockstore.ID, p cluster.PeerID) []byte { return append(sharesOf(id), p[:]...) }
 
 // firstCursor returns the first cursor that name may have in a directory. folded says how the directory makes its keys.
-func firstCursor(folded bool, name string) Cursor { return Cursor(hashName(folded, name)>>10+1) << 8 }
+func firstCursor(folded bool, name string) Cursor { return cursorOf(hashName(folded, name)) }
 
-// variants returns the range of cursors of all names that differ from name only in case.
-func variants(name string) (from, to Cursor) {
+func cursorOf(hash uint64) Cursor { return Cursor(hash>>10+1) << 8 }
+
+// variants returns the range of cursors of all names with the given fold.
+func variants(fold string) (from, to Cursor) {
 	const step = 1 << (64 - foldBits - 10)
-	first := hashName(false, Fold(name)) >> 10 &^ (step - 1)
+	first := hashName(false, fold) >> 10 &^ (step - 1)
 	return Cursor(first+1) << 8, Cursor(first+step+1) << 8
 }
 
@@ -155,7 +157,11 @@ var hashName = func(folded bool, name string) uint64 {
 		sum := sha256.Sum256([]byte(name))
 		return binary.BigEndian.Uint64(sum[:])
 	}
-	sum := sha256.Sum256([]byte(Fold(name)))
+	return hashFolded(Fold(name), name)
+}
+
+func hashFolded(fold, name string) uint64 {
+	sum := sha256.Sum256([]byte(fold))
 	own := uint64(14695981039346656037) // FNV-1a
 	for i := range len(name) {
 		own = (own ^ uint64(name[i])) * 1099511628211

@@ -162,6 +162,7 @@ type View interface {
 	LookupFold(dir Ino, name string) (Inode, string, error)
 	List(dir Ino, after Cursor, max int) ([]Dentry, error) // fewer than max entries mean the end; without "." and ".."
 	// ListBare is List, but of each inode it may return no more than Inode.Bare. That saves a read for each entry.
+	// It lists a name only once, even if an earlier release has stored it twice (fold_stray.go).
 	ListBare(dir Ino, after Cursor, max int) ([]Dentry, error)
 	StatEach(inos []Ino, fn func(i int, n Inode)) error // see Image.StatEach
 	// Extents returns the pieces of the file's map that overlap [off, off+n), without clipping them to that range. If a

@@ -119,7 +119,7 @@ var kinds [256]*kind
 // describe registers a type of op.
 func describe[T Op](s spec[T]) *kind {
 	if other := kinds[s.number]; other != nil {
-		panic(fmt.Sprintf("meta: the ops %q and %q both have the number %d", other.name, s.name, s.number))
+		panic(fmt.Sprintf("meta: the ops %+q and %+q both have the number %d", other.name, s.name, s.number))
 	}
 	k := &kind{Traits: s.Traits, number: s.number, name: s.name, sender: s.sender, spec: s}
 	k.level = func(op Op) uint32 {

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"dfs/net/fault"
+	"dfs/net/frozen"
 	"dfs/net/wire"
 )
 
@@ -76,9 +77,17 @@ func decodeDent(at Cursor, b []byte) (dent, error) {
 // findDent returns the entry of a directory with a name. If there is none, it returns the place for a new one, which
 // may be after the last one.
 func findDent(r reader, dir *Inode, name string) (e dent, ok bool, err error) {
+	if e, ok, err = findStray(r, dir, name); ok || err != nil {
+		return e, ok, err
+	}
+	return probe(r, dir.Ino, firstCursor(dir.folded, name), name)
+}
+
+// probe is findDent among the entries with one hash, which begin at first.
+func probe(r reader, dir Ino, first Cursor, name string) (e dent, ok bool, err error) {
 	free := Cursor(0)
-	for at := firstCursor(dir.folded, name); ; at++ {
-		b, there, err := r.Get(dentKey(dir.Ino, at))
+	for at := first; ; at++ {
+		b, there, err := r.Get(dentKey(dir, at))
 		if err != nil {
 			return dent{}, false, err
 		}
@@ -113,7 +122,17 @@ func findFolded(r reader, dir *Inode, name string) (e dent, ok bool, err error) 
 		return e, ok, err
 	}
 	fold := Fold(name)
-	from, to := variants(name)
+	if frozen.FoldsDiffer(name) {
+		if e, ok, err = findVariant(r, dir, strayFold(name), fold); ok || err != nil {
+			return e, ok, err
+		}
+	}
+	return findVariant(r, dir, fold, fold)
+}
+
+// findVariant returns the first entry whose name has the given fold, among those whose keys were made from keyFold.
+func findVariant(r reader, dir *Inode, keyFold, fold string) (e dent, ok bool, err error) {
+	from, to := variants(keyFold)
 	if !dir.folded { // older than folds: the names may be anywhere
 		from, to = 0, Cursor(1)<<62
 	}

@@ -101,23 +101,31 @@ func (v *Image) List(dir Ino, after Cursor, limit int) ([]Dentry, error) {
 		return nil, err
 	}
 	list, err := v.Entries(dir, after, limit)
+	if err != nil {
+		return nil, err
+	}
+	return v.withInodes(list)
+}
+
+func (v *Image) withInodes(list []Dentry) (_ []Dentry, err error) {
 	for i := range list {
-		if err != nil {
+		if list[i].Inode, err = v.Stat(list[i].Inode.Ino); err != nil {
 			return nil, err
 		}
-		list[i].Inode, err = v.Stat(list[i].Inode.Ino)
 	}
-	return list, err
+	return list, nil
 }
 
 func (v *Image) ListBare(dir Ino, after Cursor, limit int) ([]Dentry, error) {
-	if dir.InSnapshot() { // Inode.Shown needs the inodes
-		return v.List(dir, after, limit)
-	}
-	if _, err := v.directory(dir); err != nil {
+	d, err := v.directory(dir)
+	if err != nil {
 		return nil, err
 	}
-	return v.Entries(dir, after, limit)
+	list, err := v.reachableEntries(&d, after, limit)
+	if err != nil || !dir.InSnapshot() {
+		return list, err
+	}
+	return v.withInodes(list) // Inode.Shown needs them
 }
 
 // Entries is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.

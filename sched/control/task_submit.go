@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"dfs/cluster/people"
 	"dfs/net/fault"
+	"dfs/net/frozen"
 	"dfs/sched/plane"
 	"dfs/sched/worker"
 )
@@ -145,10 +145,10 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (pl
 // printable replaces unprintable characters in name by U+FFFD. If name is too long, printable keeps its end.
 func printable(name string) string {
 	name = strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
+		if frozen.IsPrint(r) {
 			return r
 		}
-		return unicode.ReplacementChar
+		return utf8.RuneError
 	}, name)
 	for len(name) > plane.NameMax {
 		_, size := utf8.DecodeRuneInString(name)

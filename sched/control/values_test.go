@@ -62,7 +62,7 @@ func TestValuesOfEarlierVersions(t *testing.T) {
 		set := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Value: []byte(b)}}}
 		must[plane.Result](t)(s.log.propose(t.Context(), &plane.Commit{Txn: set}))
 		answer := must[map[string]any](t)(g.answer(t.Context(), heardBy(g, `{"type": "GET_MEM", "key": "k"}`)))
-		if got := string(compact(answer["value"])); got != want {
+		if got := compact(answer["value"]); !same1(got, json.RawMessage(want)) { // compilers differ in their escapes
 			t.Errorf("%q is %s, want %s", b, got, want)
 		}
 	}

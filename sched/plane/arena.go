@@ -1,6 +1,7 @@
 package plane
 
 import (
+	"cmp"
 	"slices"
 
 	"dfs/net/fault"
@@ -89,7 +90,7 @@ func (o *CreateArena) apply(m *machine) (Result, error) {
 type DeleteArena struct{ Name string }
 
 func (o *DeleteArena) fields(f *wire.Fields) { wire.String(f, &o.Name, NameMax) }
-func (o *DeleteArena) check() error          { return checkName("memory", o.Name) }
+func (o *DeleteArena) check() error          { return checkReference("memory", o.Name) }
 
 func (o *DeleteArena) apply(m *machine) (Result, error) {
 	if _, err := m.arena(o.Name); err != nil {
@@ -114,7 +115,7 @@ func (o *Allocate) fields(f *wire.Fields) {
 }
 
 func (o *Allocate) check() error {
-	if err := checkName("memory", o.Arena); err != nil {
+	if err := checkReference("memory", o.Arena); err != nil {
 		return err
 	}
 	return checkName("memory", o.Name)
@@ -139,7 +140,9 @@ func (o *Free) fields(f *wire.Fields) {
 	wire.String(f, &o.Name, NameMax+1)
 }
 
-func (o *Free) check() error { return (&Allocate{Arena: o.Arena, Name: o.Name}).check() }
+func (o *Free) check() error {
+	return cmp.Or(checkReference("memory", o.Arena), checkReference("memory", o.Name))
+}
 
 func (o *Free) apply(m *machine) (Result, error) {
 	a, err := m.arena(o.Arena)
@@ -162,7 +165,7 @@ func (o *Free) apply(m *machine) (Result, error) {
 type Compact struct{ Arena string }
 
 func (o *Compact) fields(f *wire.Fields) { wire.String(f, &o.Arena, NameMax) }
-func (o *Compact) check() error          { return checkName("memory", o.Arena) }
+func (o *Compact) check() error          { return checkReference("memory", o.Arena) }
 
 func (o *Compact) apply(m *machine) (Result, error) {
 	a, err := m.arena(o.Arena)

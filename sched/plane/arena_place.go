@@ -97,7 +97,7 @@ func (o *Vacate) fields(f *wire.Fields) {
 }
 
 func (*Vacate) level() uint32  { return level.Callers }
-func (o *Vacate) check() error { return (&Allocate{Arena: o.Arena, Name: o.Process}).check() }
+func (o *Vacate) check() error { return (&Free{Arena: o.Arena, Name: o.Process}).check() }
 
 func (o *Vacate) apply(m *machine) (res Result, err error) {
 	a, err := m.arena(o.Arena)

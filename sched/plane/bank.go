@@ -1,6 +1,7 @@
 package plane
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -109,13 +110,16 @@ func (o *SetResource) check() error {
 	if o.Total < 0 || o.Total > banker.MaxUnits {
 		return fault.New("bank", fault.Invalid, "0 to %d units", int64(banker.MaxUnits))
 	}
-	return checkName("bank", o.Name)
+	return checkReference("bank", o.Name)
 }
 
 func (o *SetResource) apply(m *machine) (Result, error) {
 	b := m.bank()
 	i := slices.Index(b.Types, o.Name)
 	if i < 0 {
+		if err := checkName("bank", o.Name); err != nil {
+			return Result{}, err
+		}
 		if len(b.Types) >= ResourcesMax {
 			return Result{}, overLimit("bank", ResourcesMax, "resources")
 		}
@@ -155,7 +159,9 @@ func (o *Register) fields(f *wire.Fields) {
 	amountList(f, &o.Claim)
 }
 
-func (o *Register) check() error { return checkBank(o.Name, o.Claim) }
+func (o *Register) check() error {
+	return cmp.Or(checkBank(o.Name, o.Claim), checkName("bank", o.Name))
+}
 
 func checkBank(name string, as []Amount) error {
 	for _, a := range as {
@@ -166,7 +172,7 @@ func checkBank(name string, as []Amount) error {
 	if len(as) > ResourcesMax {
 		return overLimit("bank", ResourcesMax, "resources")
 	}
-	return checkName("bank", name)
+	return checkReference("bank", name)
 }
 
 func (o *Register) apply(m *machine) (Result, error) {
@@ -282,7 +288,7 @@ func (o *ReleaseUnits) apply(m *machine) (Result, error) {
 type CancelRequest struct{ Name string }
 
 func (o *CancelRequest) fields(f *wire.Fields) { wire.String(f, &o.Name, NameMax+1) }
-func (o *CancelRequest) check() error          { return checkName("bank", o.Name) }
+func (o *CancelRequest) check() error          { return checkReference("bank", o.Name) }
 
 func (o *CancelRequest) apply(m *machine) (Result, error) {
 	b := m.bank()

@@ -2,10 +2,10 @@ package plane
 
 import (
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"dfs/net/fault"
+	"dfs/net/frozen"
 	"dfs/osmodel/kv"
 )
 
@@ -83,12 +83,20 @@ const (
 )
 
 // checkName returns the error of an invalid name.
-func checkName(what, name string) error {
+func checkName(what, name string) error { return checkRunes(what, name, frozen.IsPrint) }
+
+// checkReference is checkName for a name that the op only looks up. Releases up to 0.7.0 have stored all names that
+// their compiler could print.
+func checkReference(what, name string) error {
+	return checkRunes(what, name, func(r rune) bool { return frozen.IsPrint(r) || !frozen.IsAssigned(r) })
+}
+
+func checkRunes(what, name string, allowed func(rune) bool) error {
 	if name == "" || len(name) > NameMax || !utf8.ValidString(name) {
 		return fault.New(what, fault.Invalid, "a name has 1 to %d bytes of UTF-8", NameMax)
 	}
 	for _, r := range name {
-		if !unicode.IsPrint(r) {
+		if !allowed(r) {
 			return fault.New(what, fault.Invalid, "a name has only what can be printed")
 		}
 	}

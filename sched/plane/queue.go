@@ -158,7 +158,7 @@ func (o *DeleteQueue) fields(f *wire.Fields) {
 	wire.Bools(f, &o.Force)
 }
 
-func (o *DeleteQueue) check() error { return checkName("queue", o.Name) }
+func (o *DeleteQueue) check() error { return checkReference("queue", o.Name) }
 
 func (o *DeleteQueue) apply(m *machine) (Result, error) {
 	q, err := m.queue(o.Name)

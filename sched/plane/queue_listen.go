@@ -60,7 +60,7 @@ func (o *Listen) check() error {
 			return err
 		}
 	}
-	return checkName("queue", o.Name)
+	return checkReference("queue", o.Name)
 }
 
 func (o *Listen) apply(m *machine) (Result, error) {

@@ -32,7 +32,7 @@ func (o *Receive) check() error {
 			return err
 		}
 	}
-	return checkName("queue", o.Name)
+	return checkReference("queue", o.Name)
 }
 
 func (o *Receive) apply(m *machine) (Result, error) {

@@ -31,7 +31,7 @@ func (o *Send) check() error {
 			return err
 		}
 	}
-	return checkName("queue", o.Name)
+	return checkReference("queue", o.Name)
 }
 
 func (o *Send) apply(m *machine) (Result, error) {
@@ -131,7 +131,7 @@ func (o *Subscribe) fields(f *wire.Fields) {
 	wire.Uints(f, &o.Session)
 }
 
-func (o *Subscribe) check() error { return checkName("queue", o.Name) }
+func (o *Subscribe) check() error { return checkReference("queue", o.Name) }
 
 func (o *Subscribe) apply(m *machine) (Result, error) {
 	q, err := m.queue(o.Name)

@@ -102,7 +102,7 @@ func (o *DeleteSemaphore) fields(f *wire.Fields) {
 	wire.Bools(f, &o.Force)
 }
 
-func (o *DeleteSemaphore) check() error { return checkName("semaphore", o.Name) }
+func (o *DeleteSemaphore) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *DeleteSemaphore) apply(m *machine) (Result, error) {
 	s, err := m.semaphore(o.Name)
@@ -146,7 +146,7 @@ func (o *Wait) check() error {
 	if o.Permits == 0 || o.Permits > PermitsMax {
 		return fault.New("semaphore", fault.Invalid, "1 to %d permits", PermitsMax)
 	}
-	return checkName("semaphore", o.Name)
+	return checkReference("semaphore", o.Name)
 }
 
 func (o *Wait) apply(m *machine) (Result, error) {
@@ -209,7 +209,7 @@ func (o *CancelWait) fields(f *wire.Fields) {
 	wire.Uints(f, &o.Ask)
 }
 
-func (o *CancelWait) check() error { return checkName("semaphore", o.Name) }
+func (o *CancelWait) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *CancelWait) apply(m *machine) (Result, error) {
 	s, err := m.semaphore(o.Name)
@@ -245,7 +245,7 @@ func (o *Signal) check() error {
 	if o.Permits > PermitsMax {
 		return fault.New("semaphore", fault.Invalid, "at most %d permits", PermitsMax)
 	}
-	return checkName("semaphore", o.Name)
+	return checkReference("semaphore", o.Name)
 }
 
 func (o *Signal) apply(m *machine) (Result, error) {
@@ -285,7 +285,7 @@ func (o *UseUp) fields(f *wire.Fields) {
 }
 
 func (*UseUp) level() uint32  { return level.Callers }
-func (o *UseUp) check() error { return checkName("semaphore", o.Name) }
+func (o *UseUp) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *UseUp) apply(m *machine) (Result, error) {
 	s, err := m.semaphore(o.Name)

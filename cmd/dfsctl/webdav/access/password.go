@@ -11,6 +11,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"dfs/net/fault"
+	"dfs/net/frozen"
 )
 
 // The Hash of a link with a password has the form "ADDRESS:SALT:KEY". Older versions compare all of it with the hash of
@@ -34,11 +35,15 @@ func CheckPassword(password string) error {
 	return nil
 }
 
+// normalized returns the spelling of a password that is hashed. Phones add spaces after words, and differ in how they
+// encode accents.
+func normalized(password string) string {
+	return frozen.Normalize(norm.NFC.String, strings.TrimSpace(password))
+}
+
 // hashWithPassword is slow. It depends on the link's secret, so the table alone does not allow any guessing.
-// Phones add spaces after words, and differ in how they encode accents.
 func hashWithPassword(secret, salt, password string) (string, error) {
-	key, err := pbkdf2.Key(sha256.New, norm.NFC.String(strings.TrimSpace(password)), []byte(salt+secret), rounds,
-		sha256.Size)
+	key, err := pbkdf2.Key(sha256.New, password, []byte(salt+secret), rounds, sha256.Size)
 	return hash(secret) + ":" + salt + ":" + hex.EncodeToString(key), err
 }
 
@@ -50,7 +55,7 @@ func linkHash(secret, password string) (string, error) {
 	if err := CheckPassword(password); err != nil {
 		return "", err
 	}
-	return hashWithPassword(secret, randomText(26), password)
+	return hashWithPassword(secret, randomText(26), normalized(password))
 }
 
 // Protected reports whether r is a link with a password.
@@ -58,8 +63,13 @@ func (r Row) Protected() bool { return strings.Contains(r.Hash, ":") }
 
 // OpensWith checks the password of a protected link. It is slow.
 func (r Row) OpensWith(secret, password string) bool {
-	sum, err := hashWithPassword(secret, strings.Split(r.Hash, ":")[1], password)
-	return err == nil && hmac.Equal([]byte(sum), []byte(r.Hash))
+	matches := func(spelling string) bool {
+		sum, err := hashWithPassword(secret, strings.Split(r.Hash, ":")[1], spelling)
+		return err == nil && hmac.Equal([]byte(sum), []byte(r.Hash))
+	}
+	password = normalized(password)
+	earlier := norm.NFC.String(password) // releases up to 0.7.0 used the compiler's table
+	return matches(password) || (earlier != password && matches(earlier))
 }
 
 // Ticket returns the proof that a visitor has given the password of a protected link. Visitors do not know the salt, so

@@ -1,0 +1,36 @@
+package meta
+
+import "dfs/net/frozen"
+
+// Releases up to 0.7.0 took their folds from the compiler. Built with Go 1.27, they stored a few names under other
+// keys. Such an entry is a stray. It stays in its place, to which backlinks and snapshots lead, until its name is
+// removed. DESIGN.md has the reasons.
+
+// findStray returns the stray with a name, if there is one. For most names it reads nothing.
+func findStray(r reader, dir *Inode, name string) (e dent, ok bool, err error) {
+	if !dir.folded || !frozen.FoldsDiffer(name) {
+		return dent{}, false, nil
+	}
+	return probe(r, dir.Ino, cursorOf(hashFolded(strayFold(name), name)), name)
+}
+
+func strayFold(name string) string { return foldBy(frozen.Fold17, name) }
+
+// reachableEntries is Entries without those that no look-up reaches, because a stray has the same name.
+func (v *Image) reachableEntries(dir *Inode, after Cursor, limit int) ([]Dentry, error) {
+	list, err := v.Entries(dir.Ino, after, limit)
+	if err != nil {
+		return nil, err
+	}
+	for i := range list {
+		stray, ok, err := findStray(v.r, dir, list[i].Name)
+		if err != nil {
+			return nil, err
+		}
+		if ok && stray.at != list[i].Cursor {
+			rest, err := v.reachableEntries(dir, list[i].Cursor, limit-i)
+			return append(list[:i], rest...), err
+		}
+	}
+	return list, nil
+}

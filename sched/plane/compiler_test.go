@@ -1,0 +1,56 @@
+package plane
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/cluster/state"
+	"dfs/net/fault"
+)
+
+const laterName = "tired \U0001fae9" // printable since Go 1.27
+
+func TestNewNamesFollowTheFrozenTable(t *testing.T) {
+	w := newWorld(t)
+	for _, op := range []Op{
+		&CreateQueue{Name: laterName}, &CreateSemaphore{Name: laterName}, &SetResource{Name: laterName, Total: 1},
+		&Register{Name: laterName}, &Allocate{Arena: "a", Name: laterName},
+	} {
+		w.fails(fault.Invalid, op)
+	}
+}
+
+func TestNamesOfALaterCompilerStayReachable(t *testing.T) {
+	tx := newWorld(t).kv.Begin(1 << 20)
+	defer tx.Close()
+	m := &machine{tx: tx}
+	for _, op := range []Op{&CreateQueue{Name: laterName}, &CreateSemaphore{Name: laterName}} {
+		if _, err := op.apply(m); err != nil { // without the check of the name
+			t.Fatal(err)
+		}
+	}
+	m.finish()
+	for _, op := range []Op{
+		&Send{Name: laterName}, &Receive{Name: laterName}, &DeleteQueue{Name: laterName, Force: true},
+		&Signal{Name: laterName, Permits: 1}, &DeleteSemaphore{Name: laterName},
+	} {
+		if _, _, err := (Part{}).Apply(tx, state.Context{}, Encode(op)[1:]); err != nil {
+			t.Errorf("%T: %v", op, err)
+		}
+	}
+}
+
+// The compiler's JSON parser judges the arguments of tasks on every peer.
+func TestValidArgumentsNeverChange(t *testing.T) {
+	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
+	for args, want := range map[string]bool{
+		`null`: true, " [] \n": true, "[\"\xff\"]": true, `["\ud800"]`: true, `[{"a":1,"a":2}]`: true, `[1e999]`: true,
+		`{}`: false, `""`: false, `[1,]`: false, `[01]`: false, `[][]`: false, "\ufeff[]": false, "[\"\t\"]": false,
+		nested(10_001): false,
+	} {
+		s := Spec{Name: "n", Home: "h", Runtime: Runtimes[0], Args: []byte(args)}
+		if err := s.check(); (err == nil) != want {
+			t.Errorf("%.20q: %v", args, err)
+		}
+	}
+}
