@@ -55,8 +55,9 @@ run: build ## a cluster of PEERS=3 real peers in RUN=run; Ctrl-C ends it
 docs: ## docs/commands.md anew, from the programs
 	$(GO) test -count=1 -run TestCommandsPage ./integration/manual -update
 
+QUICK = $(TALLY) $(if $(STUCK),-stuck $(STUCK))
 test: tally ## a few minutes: every package with few seeds, and ten tests with real daemons and mounts
-	@$(TALLY) ./...
+	@$(QUICK) ./...
 
 test-core: tally ## check, and the slow tests of data safety, rights, freshness, the last update and the manual
 	@DFS_ALL=1 DFS_RELEASES=newest $(TALLY) -slow 30s -check -list integration/tally/core.txt
@@ -68,7 +69,7 @@ test-all: tally ## check, all tests, every fuzz target for FUZZ=3s; RESUME=1 con
 check: tally ## gofmt, vet for Linux and Windows, types for macOS and the BSDs, staticcheck, the rules of the tree
 	@DFS_ALL=1 $(TALLY) -check ./integration/rules/...
 
-.PHONY: lint vulncheck stress
+.PHONY: lint vulncheck stress repeat
 lint: ## ESLint and types, ShellCheck and flake8 on new scripts, and actionlint
 	@GO="$(GO)" .ci/lint
 
@@ -76,7 +77,10 @@ vulncheck: ## known vulnerabilities in the code that the programs call; needs th
 	@GO="$(GO)" .ci/vulncheck
 
 stress: tally ## make test ROUNDS=10 times, under load and with pauses; IN=./fs/... ONLY=regexp
-	@$(TALLY) -stress $(or $(ROUNDS),10) $(if $(ONLY),-run '$(ONLY)') $(IN)
+	@$(QUICK) -stress $(or $(ROUNDS),10) $(if $(ONLY),-run '$(ONLY)') $(IN)
+
+repeat: tally ## the quick tests on fake clocks, for CPU=1h of processor time; IN=./fs/... ONLY=regexp
+	@$(QUICK) -repeat $(or $(CPU),1h) $(if $(ONLY),-run '$(ONLY)') $(IN)
 
 .PHONY: syncs
 syncs: ## remove each sync of the storage packages in turn, and name a test that fails; ONLY=regexp

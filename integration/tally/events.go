@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -36,17 +37,19 @@ func (k key) String() string {
 // collector counts the results in a stream of events. It counts only leaves: a test with subtests does not count
 // itself, unless it failed although none of them did.
 type collector struct {
-	t      *totals
-	output map[key]*bytes.Buffer
-	parent map[key]bool // has subtests
-	broken map[key]bool // one of its subtests failed
-	gaps   map[key]bool // one of its subtests was skipped
-	builds map[string]*bytes.Buffer
+	mu         sync.Mutex // the watchdog runs beside the events
+	t          *totals
+	unfinished unfinished
+	output     map[key]*bytes.Buffer
+	parent     map[key]bool // has subtests
+	broken     map[key]bool // one of its subtests failed
+	gaps       map[key]bool // one of its subtests was skipped
+	builds     map[string]*bytes.Buffer
 }
 
 func newCollector(t *totals) *collector {
 	return &collector{t: t, output: map[key]*bytes.Buffer{}, parent: map[key]bool{}, broken: map[key]bool{},
-		gaps: map[key]bool{}, builds: map[string]*bytes.Buffer{}}
+		gaps: map[key]bool{}, builds: map[string]*bytes.Buffer{}, unfinished: unfinished{}}
 }
 
 func (c *collector) read(r io.Reader) error {
@@ -71,6 +74,9 @@ func (c *collector) read(r io.Reader) error {
 }
 
 func (c *collector) take(e event) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unfinished.see(e)
 	c.t.progress.see(e)
 	k := key{e.Package, e.Test}
 	switch e.Action {
@@ -129,21 +135,21 @@ func (c *collector) end(k key, e event) {
 // endPackage counts a package that failed without a failed test: it did not build, it panicked, or it ran out of time.
 // It prints the output of tests that had not ended.
 func (c *collector) endPackage(k key, e event, out string) {
-	if e.Action == "fail" && !c.broken[k] {
-		if b := c.builds[e.FailedBuild]; b != nil {
-			out = b.String() + out
-		}
-		for other, b := range c.output {
-			if other.pkg == k.pkg {
-				out += b.String()
-			}
-		}
-		c.t.fail(k.String(), out)
+	if b := c.builds[e.FailedBuild]; b != nil {
+		out = b.String() + out
 	}
-	for other := range c.output {
+	for other, b := range c.output {
 		if other.pkg == k.pkg {
+			out += b.String()
 			delete(c.output, other)
 		}
+	}
+	switch {
+	case e.Action != "fail":
+	case !c.broken[k]:
+		c.t.fail(k.String(), out)
+	case strings.Contains(out, "\ngoroutine "): // it panicked or was stuck, besides
+		fmt.Fprint(c.t.out, out)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"dfs/net/testenv"
@@ -94,6 +95,8 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	if o.run != "" {
 		args = append(args, "-run", o.run)
 	}
+	ctx, abort := context.WithCancel(ctx)
+	defer abort()
 	cmd := command(ctx, "go", append(args, packages...)...)
 	cmd.Stderr = t.out
 	cmd.Env = append(os.Environ(), env...)
@@ -107,8 +110,13 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	}
 	c := newCollector(t)
 	failed := t.failed
+	quit := func(pkg string) { quitTests(ctx, cmd.Process.Pid, pkg) }
+	var watching sync.WaitGroup
+	watching.Go(func() { watchdog{o.stuck, quit, abort}.run(ctx, c) })
 	readErr := c.read(out)
 	err = cmd.Wait()
+	abort()
+	watching.Wait()
 	stage := "tests of packages"
 	if slices.Contains(packages, heavy) {
 		stage = "tests of whole clusters"

@@ -36,9 +36,11 @@ type options struct {
 	listed    []key    // tests that must run
 	fuzz      time.Duration
 	timeout   time.Duration
+	stuck     time.Duration
 	slow      time.Duration
 	parallel  int
-	stress    int // rounds
+	stress    int           // rounds
+	repeat    time.Duration // processor time
 	ci        bool
 	packages  []string
 }
@@ -53,10 +55,12 @@ func main() {
 		"test one package at a time; with -resume, its results hold while its own sources are unchanged")
 	flag.DurationVar(&o.fuzz, "fuzz", 0, "also run every fuzz target for this long")
 	flag.DurationVar(&o.timeout, "timeout", 45*time.Minute, "after which the tests of one package count as hung")
+	flag.DurationVar(&o.stuck, "stuck", testenv.ByTier(stuckQuick, 0, 0), "after which one test fails; 0: no limit")
 	flag.DurationVar(&o.slow, "slow", 0, "print at once which tests passed after more than this")
 	flag.IntVar(&o.parallel, "parallel", 0,
 		"how many tests of one package that allow it run at once; 0: two for each processor")
 	flag.IntVar(&o.stress, "stress", 0, "run the tests so many times, under load and with pauses")
+	flag.DurationVar(&o.repeat, "repeat", 0, "repeat the tests on fake clocks for so much processor time")
 	list := flag.String("list", "", "run the tests that this file lists, instead of packages")
 	flag.Parse()
 	o.ci = os.Getenv("CI") == "true"
@@ -69,6 +73,9 @@ func main() {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(2)
 		}
+	}
+	if o.run != "" && o.stuck == stuckQuick { // -run selects slow tests, too
+		o.stuck = 0
 	}
 	buildAlike(o)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -83,9 +90,12 @@ func run(ctx context.Context, o options) int {
 	var showing sync.WaitGroup
 	during, stop := context.WithCancel(ctx)
 	showing.Go(func() { p.run(during) })
-	if o.stress > 0 {
+	switch {
+	case o.stress > 0:
 		runStressed(ctx, t, o)
-	} else {
+	case o.repeat > 0:
+		repeat(ctx, t, o)
+	default:
 		runAll(ctx, t, o)
 	}
 	stop()
@@ -232,8 +242,8 @@ func (t *totals) fail(name, output string) {
 	fmt.Fprintf(t.out, "FAIL %s\n%s", name, output)
 }
 
-// message matches the first line of a test's message.
-var message = regexp.MustCompile(`(?m)^ +\w+\.go:\d+: .*$`)
+// message matches the first line of a test's message, of a panic, or of the watchdog's verdict.
+var message = regexp.MustCompile(`(?m)^( +\w+\.go:\d+|panic|stuck): .*$`)
 
 // cause returns the last messages in the output of a failed test. The end of a run repeats them, because CI services
 // often show only that.

@@ -37,7 +37,7 @@ func (m module) write(name, text string) {
 	}
 }
 
-func (m module) run(when string, passed, failed int) {
+func (m module) run(when string, passed, failed int) (printed string) {
 	m.Helper()
 	var out strings.Builder
 	n := newTotals(&out, m.options.ci)
@@ -45,6 +45,7 @@ func (m module) run(when string, passed, failed int) {
 	if n.passed != passed || n.failed != failed {
 		m.Fatalf("%s: %d tests passed and %d failed\n%s", when, n.passed, n.failed, &out)
 	}
+	return out.String()
 }
 
 func TestResumeRunsWhatFailedOrChanged(t *testing.T) {
