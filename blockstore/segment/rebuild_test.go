@@ -179,7 +179,7 @@ func TestListOutlivesUnreadableHeader(t *testing.T) {
 // Random histories, partly without lists, lose their index. The power then fails again and again during the rebuild.
 func TestPowerCutsDuringRebuild(t *testing.T) {
 	rng := storetest.Rand(t)
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, time.Duration(*rounds)*clocktest.Limit, func(t *testing.T) {
 		for range *rounds {
 			d, o := newFaults(rng.Uint64()), newOracle()
 			for turn := range 3 {

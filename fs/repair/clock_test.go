@@ -9,6 +9,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/clock"
 	"dfs/net/clock/clocktest"
 )
 
@@ -30,7 +31,7 @@ func TestDataFromTheFutureIsConverted(t *testing.T) {
 }
 
 func TestScrubAfterAPassInTheFuture(t *testing.T) {
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		r := newRig(t, 1)
 		r.mustWrite(r.file("f", placement.Layout{Copies: 1}), 0, blocks(8, 1))
 		x := newScrubbed(r, repair.ScrubState{Passes: 1, Began: time.Now().Add(wrongBy)})

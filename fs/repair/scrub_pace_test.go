@@ -32,7 +32,7 @@ func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.Condition
 // The default hours verify 8 TB in two weeks, although the machine is off for two days. The store and the hours have a
 // 60th of their size here, so the rates are the real ones.
 func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		const scale = 60
 		const extents = int(int64(8e12) / scale / fullExtent)
 		x, disk, hours := scrubOf(t, &heads{}, 1, extents), &hardDisk{}, upkeep.DefaultHours

@@ -107,7 +107,7 @@ func TestScrubFindsAllThatIsBad(t *testing.T) {
 // A normal pass begins every two weeks and reads at least 1 MiB a second. It can be paused, and continues at its
 // position after a restart.
 func TestScrubByItself(t *testing.T) {
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		r := newRig(t, 1)
 		ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 64})
 		const blocksInAll = 20 << 11 // 20 MiB

@@ -110,7 +110,7 @@ func TestScrubGivesWayToPhotos(t *testing.T) {
 func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 	const extents = 12_000
 	for _, all := range []time.Duration{12 * time.Hour, 72 * time.Hour, 200 * time.Hour} {
-		clocktest.Run(t, func(t *testing.T) {
+		clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 			h := &heads{extent: all / extents, inUse: true}
 			x := scrubOf(t, h, 1, extents)
 			time.Sleep(time.Until(x.Burst.Next()))

@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"dfs/cluster/job"
+	"dfs/net/clock"
 	"dfs/net/clock/clocktest"
 )
 
 // The removal of a few files can leave a pack sparse. The daily walk must find it, also if nothing else happens.
 func TestOneChangeIsFollowedByOneWholeWalk(t *testing.T) {
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
 		var c Changes
 		walk := func(when string, want bool) {
 			t.Helper()

@@ -6,12 +6,13 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 )
 
 func TestAlarmComesEarlyAndSeldom(t *testing.T) {
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
 		r, events := newRig(t), 0
 		p := cluster.Peer{Member: cluster.Member{ID: r.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
 			Seen: cluster.Alive}

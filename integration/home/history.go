@@ -84,12 +84,14 @@ const stuckAfter = 4 * time.Minute
 func (h *Home) watchClock(test string) (stop func()) {
 	done := make(chan struct{})
 	go func() {
-		for seen := -1; seen < h.length(); {
-			seen = h.length()
+		for seen, grew := 0, time.Now(); time.Since(grew) < stuckAfter; {
 			select {
 			case <-done:
 				return
-			case <-time.After(stuckAfter):
+			case <-time.After(time.Second):
+			}
+			if n := h.length(); n > seen {
+				seen, grew = n, time.Now()
 			}
 		}
 		h.print(os.Stderr)

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/dfsd/node"
+	"dfs/net/clock"
 	"dfs/net/clock/clocktest"
 	"dfs/net/memnet"
 )
@@ -41,7 +42,7 @@ type Home struct {
 func Run(t *testing.T, play func(*Home)) {
 	h := &Home{dir: scratch(t)}
 	defer h.watchClock(t.Name())()
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, 2*365*clock.Day, func(t *testing.T) {
 		h.t = t
 		defer h.end()
 		var director sync.WaitGroup // a goroutine of its own, which Failf can end

@@ -13,6 +13,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/peerconf"
+	"dfs/net/clock"
 	"dfs/net/clock/clocktest"
 )
 
@@ -20,7 +21,7 @@ func TestAlertsWaitForTheInternet(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the command is one of a Unix shell")
 	}
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, 2*clock.Day, func(t *testing.T) {
 		data := t.TempDir()
 		out := filepath.Join(data, "out")
 		var events []admin.Event

@@ -57,7 +57,7 @@ func watchDisk(t *testing.T, dir string) func() string {
 // hour takes a minute, and the server's clock skips the rest of the day.
 func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	onFakeClock(t, func(t *testing.T) {
+	onFakeClockFor(t, 20*clock.Day, func(t *testing.T) {
 		hour, awake := testenv.ByTier(time.Minute, time.Minute, time.Hour), testenv.ByTier(9, 9, 24)
 		dir, disk, hours := t.TempDir(), t.TempDir(), upkeep.DefaultHours
 		hours.Length /= time.Hour / hour

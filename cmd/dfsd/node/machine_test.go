@@ -23,9 +23,11 @@ var hosts sync.Map
 var sockets sync.Map
 
 // onFakeClock runs a test beside others. Its peers share one machine in memory, and their timers take no real time.
-func onFakeClock(t *testing.T, test func(*testing.T)) {
+func onFakeClock(t *testing.T, test func(*testing.T)) { onFakeClockFor(t, clocktest.Limit, test) }
+
+func onFakeClockFor(t *testing.T, limit time.Duration, test func(*testing.T)) {
 	t.Parallel()
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, limit, func(t *testing.T) {
 		hosts.Store(t, new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}))
 		t.Cleanup(func() {
 			hosts.Delete(t)

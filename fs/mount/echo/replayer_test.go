@@ -17,6 +17,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
@@ -41,7 +42,7 @@ type rig struct {
 }
 
 func replaying(t *testing.T, test func(*rig)) {
-	clocktest.Run(t, func(t *testing.T) {
+	clocktest.RunFor(t, 2*clock.Day, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		if _, err := d.Meta.Propose(state.Encode(state.SetLevel{Level: level.Newest})); err != nil {
 			t.Fatal(err)
