@@ -351,19 +351,19 @@ func (lk *locker) await(ctx context.Context, a *lockRequest, interrupt <-chan st
 // index, and everything that released changes of other files have outdated. A release does not wait for a mount without
 // a lease, so it proves nothing by itself. With index 0, no release is awaited.
 func (lk *locker) caughtUp(ctx context.Context, ino meta.Ino, index uint64) error {
-	if index != 0 && lk.mayAwaitRelease(ino) {
+	if index != 0 && lk.mayBeUnreleased(ino) {
 		if err := lk.fs.proposer.Released(ctx, index); err != nil {
 			return err
 		}
 	}
 	if err := lk.fs.coh.AwaitFresh(ctx); err != nil {
-		return cmp.Or(lk.fs.o.CutOff(), err) // which tells whether the mount is read-only
+		return cmp.Or(lk.fs.o.CutOff(), err) // only the first error tells whether the mount is read-only
 	}
 	return nil
 }
 
-// mayAwaitRelease reports whether a change of the file may still be unreleased.
-func (lk *locker) mayAwaitRelease(ino meta.Ino) bool {
+// mayBeUnreleased reports whether a change of the file may still be unreleased.
+func (lk *locker) mayBeUnreleased(ino meta.Ino) bool {
 	if lk.fs.delegations != nil && lk.fs.delegations.Delegated(ino) {
 		return false
 	}

@@ -1,45 +1,55 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/net/fault"
 )
 
 // A program may lock one file to protect others. So before another mount can get an exclusive lock's range, this mount
-// tries once to flush all files that were changed while the lock was held. Under a reservation that can wait until the
-// reservation ends. The mount cannot know which files a lock protects, so a failed flush drops nothing and keeps no
-// lock.
+// tries once to flush the files that were changed while the lock was held. Under a reservation that can wait until the
+// reservation ends. The mount cannot know which files a lock protects, so a failed flush drops nothing, and the lock
+// ends all the same.
 
 const (
 	// bulkBytes is the buffer size above which only the files of holders and their descendants are flushed.
 	bulkBytes      = 256 << 10
-	threadsMax     = 32 // in a set of threads
+	processesMax   = 64 // in a processSet
 	sectionFlushes = 16 // at a time
 )
 
-// threads is a small set of threads or processes. The member 0 stands for unknown ones.
-type threads []uint32
+// processSet is a small set of processes. The member 0 stands for unknown ones.
+type processSet []uint32
 
-func (t *threads) add(thread uint32) {
-	if slices.Contains(*t, thread) {
+func (p *processSet) add(process uint32) {
+	if slices.Contains(*p, process) {
 		return
 	}
-	if len(*t) == threadsMax {
-		(*t)[0] = 0
+	if len(*p) == processesMax {
+		(*p)[0] = 0
 		return
 	}
-	*t = append(*t, thread)
+	*p = append(*p, process)
+}
+
+// callerOf returns the process that has made a request. If the kernel names no thread, as for mapped pages, it returns
+// the process "likely".
+func (f *FS) callerOf(ctx context.Context, likely uint32) uint32 {
+	thread := threadOf(ctx)
+	if thread == 0 || thread == likely {
+		return likely
+	}
+	return cmp.Or(f.origins.ProcessOf(thread), thread)
 }
 
 // section is a critical section: the time since an owner has got an exclusive lock. The zero value is none.
 type section struct {
-	number  uint64  // see locks.sections; 0: it began under an earlier daemon
-	holders threads // that have opened, locked or unlocked the file
+	number  uint64     // see locks.sections; 0: it began under an earlier daemon
+	holders processSet // that have opened, locked or unlocked the file
 }
 
 func (s *section) none() bool { return len(s.holders) == 0 }
@@ -49,39 +59,32 @@ func (s *section) include(other section) {
 	if s.none() || other.number < s.number {
 		s.number = other.number
 	}
-	for _, thread := range other.holders {
-		s.holders.add(thread)
+	for _, process := range other.holders {
+		s.holders.add(process)
 	}
 }
 
-// mayHaveWritten reports whether one of the writers may be a holder or its descendant.
-func (s *section) mayHaveWritten(writers threads) bool {
-	if slices.Contains(s.holders, 0) {
-		return true
-	}
-	holders := map[uint32]bool{}
-	for _, thread := range s.holders {
-		holders[processOf(thread)] = true
-	}
-	return slices.ContainsFunc(writers, func(thread uint32) bool {
-		line := slices.Collect(lineage(thread))
-		return len(line) == 0 || slices.ContainsFunc(line, func(process uint32) bool { return holders[process] })
-	})
+func (s *section) heldBy(process uint32) bool { return slices.Contains(s.holders, process) }
+
+// mayInvolve reports whether a process may be a holder or its descendant.
+func (s *section) mayInvolve(process uint32) bool {
+	line := slices.Collect(lineage(process))
+	return s.heldBy(0) || len(line) == 0 || slices.ContainsFunc(line, s.heldBy)
 }
 
 // authors says when and by whom the unflushed changes of a file were made.
 type authors struct {
-	section uint64 // locks.sections at the last change
-	threads threads
+	section   uint64 // locks.sections at the last change
+	processes processSet
 }
 
-// noteAuthor is called before a thread changes n. The caller holds n.mu.
-func (lk *locker) noteAuthor(n *node, thread uint32) {
+// noteAuthor is called before a process changes n. The caller holds n.mu.
+func (lk *locker) noteAuthor(n *node, process uint32) {
 	if n.file.Idle() {
-		n.authors.threads = n.authors.threads[:0]
+		n.authors.processes = n.authors.processes[:0]
 	}
 	n.authors.section = lk.sections.Load()
-	n.authors.threads.add(thread)
+	n.authors.processes.add(process)
 }
 
 // sectionOf returns the section of an owner that has an exclusive lock in [from, end), and none otherwise.
@@ -96,7 +99,7 @@ func (lk *locker) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s sectio
 	if i < 0 {
 		return s
 	}
-	s = section{x.section, threads{x.table.Held[i].PID}}
+	s = section{x.section, processSet{x.table.Held[i].PID}}
 	for id := range x.through {
 		if opener := lk.fs.fences.stakeOf(id).opener; opener != 0 {
 			s.holders.add(opener)
@@ -112,49 +115,77 @@ func (lk *locker) leaveSection(ctx context.Context, ino meta.Ino, o ownerOf, fro
 	if s.none() {
 		return nil
 	}
-	if thread := threadOf(ctx); thread != 0 {
-		s.holders.add(thread)
-	}
+	s.holders.add(lk.fs.callerOf(ctx, s.holders[0]))
 	if lk.fs.reserved.change(lockKind{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
 		return nil
 	}
-	return lk.flushSection(ctx, ino, s)
-}
-
-// flushSection publishes the files that were changed in s, except for the locked one. It fails only if ctx ends.
-func (lk *locker) flushSection(ctx context.Context, locked meta.Ino, s section) error {
-	if s.none() || lk.fs.o.CutOff() != nil {
-		return nil
-	}
-	var flushes sync.WaitGroup
-	slots := make(chan struct{}, sectionFlushes)
-	for _, n := range lk.fs.files.pinAll() {
-		if n.ino == locked || !lk.changedIn(n, s) {
-			lk.fs.files.unpin(n)
-			continue
-		}
-		slots <- struct{}{}
-		flushes.Go(func() {
-			lk.fs.tryPublish(ctx, n)
-			lk.fs.files.unpin(n)
-			<-slots
-		})
-	}
-	flushes.Wait()
-	if ctx.Err() != nil {
-		return fault.Because("vfs unlock", fault.EndOf(ctx), ctx.Err())
+	if flushed := lk.flushSection(ino, s); flushed != nil {
+		return await(ctx, flushed)
 	}
 	return nil
+}
+
+// flushReserved is called before each try to replace a reservation. All tries wait for the same flushes. It fails only
+// if ctx ends.
+func (lk *locker) flushReserved(ctx context.Context, ino meta.Ino, x *reservation) error {
+	if lk.unconfirmed.Load() != nil { // commits wait until the locks are regained, which needs this replacement
+		return nil
+	}
+	if !x.unflushed.none() {
+		x.flushed, x.unflushed = lk.flushSection(ino, x.unflushed), section{}
+	}
+	if x.flushed == nil {
+		return nil
+	}
+	return await(ctx, x.flushed)
+}
+
+// flushSection begins to publish the files that were changed in s, except for the locked one. The channel is closed
+// when each has had its try. It is nil if there is nothing to wait for.
+func (lk *locker) flushSection(locked meta.Ino, s section) <-chan struct{} {
+	if lk.fs.o.CutOff() != nil {
+		return nil
+	}
+	var changed []*node
+	for _, n := range lk.fs.files.pinAll() {
+		if n.ino != locked && lk.changedIn(n, s) {
+			changed = append(changed, n)
+		} else {
+			lk.fs.files.unpin(n)
+		}
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	done := make(chan struct{})
+	lk.fs.tasks.run(func() {
+		defer close(done)
+		var flushes sync.WaitGroup
+		slots := make(chan struct{}, sectionFlushes)
+		for _, n := range changed {
+			slots <- struct{}{}
+			flushes.Go(func() {
+				lk.fs.tryPublish(context.Background(), n)
+				lk.fs.files.unpin(n)
+				<-slots
+			})
+		}
+		flushes.Wait()
+	})
+	return done
 }
 
 // changedIn reports whether n has unpublished changes that the lock of s may protect.
 func (lk *locker) changedIn(n *node, s section) bool {
 	n.mu.Lock()
 	changed := !n.file.Idle() && n.authors.section >= s.number
-	var bulkWriters threads
+	var bulkWriters processSet
 	if changed && n.file.Cost() > bulkBytes {
-		bulkWriters = slices.Clone(n.authors.threads)
+		bulkWriters = slices.Clone(n.authors.processes)
 	}
 	n.mu.Unlock()
-	return changed && (len(bulkWriters) == 0 || s.mayHaveWritten(bulkWriters))
+	if !changed || lk.fs.inNewDir(n) {
+		return false
+	}
+	return len(bulkWriters) == 0 || slices.ContainsFunc(bulkWriters, s.mayInvolve)
 }

@@ -1,11 +1,17 @@
 package vfs_test
 
 import (
+	"cmp"
+	"context"
 	"strings"
 	"testing"
+	"time"
 
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -91,4 +97,53 @@ func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
 			t.Errorf("%s: flushed: %v", tc.name, flushed)
 		}
 	}
+}
+
+// Each flush takes longer than a recall waits, and the file gets new bytes all the time.
+func TestRepeatedRecallsShareOneFlush(t *testing.T) {
+	withTies(t, func(t *testing.T, m *mates) {
+		locked, h, _ := m.shared(t, "lock")
+		_, log, _ := m.shared(t, "log")
+		m.blocks.OnWrite = func([]byte) error {
+			time.Sleep(250 * time.Millisecond)
+			return nil
+		}
+		must(t, cmp.Or(m.a.Lock(bg, h, shar(1), false, nil), m.a.Lock(bg, h, excl(1), false, nil),
+			m.a.Lock(bg, h, shar(1), false, nil)))
+		for try := range 3 {
+			put(t, m.a, log, 0, strings.Repeat("x", 5000))
+			ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
+			err := m.a.AnswerRecall(ctx, locked)
+			cancel()
+			if m.isReserved(t, locked) != (try < 2) {
+				t.Fatalf("try %d: %v", try, err)
+			}
+		}
+	})
+}
+
+// A database is queried while its mount is cut off and its log has unflushed bytes. The session survives.
+func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		m := newFenced(t, false)
+		var cutOff error
+		m.a = fstest.NewFS(m.am.Machine(), m.am, m.blocks, coherencetest.SingleMount{Store: m.am}, vfs.Options{
+			Session: m.am.Session(), Proposer: m, Past: m,
+			CutOff: func() error { return cutOff }, MayReserve: func() bool { return true },
+		})
+		_, h, _ := m.shared(t, "lock")
+		_, log, _ := m.shared(t, "log")
+		must(t, cmp.Or(m.a.Lock(bg, h, shar(1), false, nil), m.a.Lock(bg, h, excl(1), false, nil)))
+		put(t, m.a, log, 0, "record")
+		must(t, m.a.Lock(bg, h, shar(1), false, nil))
+		cutOff = fault.ReadOnly
+		must(t, m.a.Lock(bg, h, shar(2), false, nil))
+		cutOff = nil
+		began := time.Now()
+		must(t, m.a.RegainLocks(bg).Why)
+		must(t, m.a.Fsync(bg, log))
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("the locks have returned only after %v", waited)
+		}
+	})
 }

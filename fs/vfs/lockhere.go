@@ -46,7 +46,9 @@ type reservation struct {
 	used       time.Time     // last request
 	changing   chan struct{} // it is being made or replaced; closed when that is over
 	leaving    bool          // it was not replaced completely: no more locks are granted here
-	unflushed  section       // covers the exclusive locks that have ended here
+
+	unflushed section         // covers the exclusive locks that have ended here
+	flushed   <-chan struct{} // see flushReserved
 
 	tied     bool      // it depends on locks, not on a delegation
 	presence lock.Lock // to which it is tied, if that is valid
@@ -334,7 +336,7 @@ func (rs *reservations) handOver(ctx context.Context, k lockKind) error {
 // reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
 // are in the log. This mount then treats its locks as lost. A tied reservation always uses meta.Regain.
 func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation) error {
-	if err := rs.fs.locks.flushSection(ctx, k.ino, x.unflushed); err != nil {
+	if err := rs.fs.locks.flushReserved(ctx, k.ino, x); err != nil {
 		return err
 	}
 	session, held := x.session, x.Held

@@ -337,7 +337,8 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 }
 
 // Rename moves a name, with the rules and flags of meta.Rename. If the rename replaces a file, Rename first flushes the
-// moved file. So after a power cut the name has either the old or the new content. Otherwise it only tries that.
+// moved file. So after a power cut the name has either the old or the new content. For a free name, see
+// beforeNewName.
 func (f *FS) Rename(
 	ctx context.Context, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
 ) error {

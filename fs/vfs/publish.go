@@ -13,7 +13,7 @@ func (f *FS) publish(ctx context.Context, n *node) error {
 	_, unreleased := n.file.Unreleased()
 	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated() && !n.file.Failing()
 	n.mu.Unlock()
-	if !uncommitted || delegated && (f.delegations == nil || f.delegations.Delegated(n.ino)) {
+	if !uncommitted || (delegated && (f.delegations == nil || f.delegations.Delegated(n.ino))) {
 		return nil
 	}
 	return f.flushNode(ctx, n, flushOptions{})

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -188,13 +187,14 @@ func (f *FS) buffer(ctx context.Context, h *handle, off int64, p []byte) error {
 // change calls fn with the node of h locked. fn changes the file, or returns false if earlier changes must be flushed
 // first. In that case the file is flushed, and fn is called again.
 func (f *FS) change(ctx context.Context, h *handle, fn func(writeback.EventContext) bool) error {
+	author := f.callerOf(ctx, h.mode.PID)
 	for n := h.n; ; {
 		at := f.lockNode(n)
 		if h.loss.Failed() { // the call may have waited for the very flush that failed the handle
 			f.unlockNode(n)
 			return lockLost(n.ino)
 		}
-		f.locks.noteAuthor(n, cmp.Or(threadOf(ctx), h.mode.PID)) // the kernel names no thread for mapped pages
+		f.locks.noteAuthor(n, author)
 		done := fn(at)
 		f.unlockNode(n)
 		if done {
