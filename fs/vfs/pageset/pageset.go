@@ -54,7 +54,12 @@ func (s Set) unitOf(off uint64) uint32 { return uint32(min(off/s.unitBytes(), ma
 func (s Set) coarser() Set {
 	out := Set{shift: s.shift + 1}
 	for _, r := range s.units {
-		out.units = out.units.Add(blockset.Run{First: r.First / 2, End: (r.End-1)/2 + 1})
+		half := blockset.Run{First: r.First / 2, End: (r.End-1)/2 + 1}
+		if last := len(out.units) - 1; last >= 0 && out.units[last].End >= half.First {
+			out.units[last].End = half.End
+		} else {
+			out.units = append(out.units, half)
+		}
 	}
 	return out
 }
