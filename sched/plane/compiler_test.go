@@ -14,7 +14,7 @@ func TestNewNamesFollowTheFrozenTable(t *testing.T) {
 	w := newWorld(t)
 	for _, op := range []Op{
 		&CreateQueue{Name: laterName}, &CreateSemaphore{Name: laterName}, &SetResource{Name: laterName, Total: 1},
-		&Register{Name: laterName}, &Allocate{Arena: "a", Name: laterName},
+		&Register{Name: laterName}, &Allocate{Arena: "a", Name: laterName}, &Listen{Name: laterName, Stop: true},
 	} {
 		w.fails(fault.Invalid, op)
 	}

@@ -65,6 +65,11 @@ func (o *Listen) check() error {
 
 func (o *Listen) apply(m *machine) (Result, error) {
 	if o.Stop {
+		if invalid := checkName("queue", o.Name); invalid != nil {
+			if _, err := m.queue(o.Name); err != nil {
+				return Result{}, invalid // earlier releases refuse the op, so it must change nothing
+			}
+		}
 		m.recordCancelledWait(o.Session, o.Ask)
 		var l Listener
 		if m.load(key(keyListener, o.Name, end, o.Session), &l) && l.Ask == o.Ask {
