@@ -31,6 +31,7 @@ func withTies(t *testing.T, test func(*testing.T, *mates)) {
 		m.tying.Store(true)
 		running(t, m.a)
 		running(t, m.b)
+		synctest.Wait() // until Run has begun, callers do the background work themselves
 		test(t, m)
 	})
 }
