@@ -111,6 +111,7 @@ type Core struct {
 
 	change         *change
 	bid            bid // this peer's last request for pre-votes
+	wonTie         bid // the last one that has won a tie
 	takeOver       bid // see retryTakeOver
 	balance        balance
 	active         map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
@@ -401,7 +402,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	if leads(m) && !c.mayLead(from) {
 		return fault.New("raft message", fault.Permission, "%s may not lead", from.Short())
 	}
-	if c.winsTie(m) || m.GetTerm() <= c.term && c.shuns(from) {
+	if c.winTie(m) || m.GetTerm() <= c.term && c.shuns(from) {
 		return nil
 	}
 	c.learn(from)

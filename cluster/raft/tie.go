@@ -9,6 +9,10 @@ import (
 // All peers tick at the same moments (clock.Ticker), so two voters often begin an election together. Each would grant
 // the other's pre-vote, both would become candidates, and nobody would lead for another timeout. So of two equal
 // pre-candidates, the one with the higher id does not answer the other, and wins.
+//
+// But it may be unable to win, if it reaches too few voters or has missed the commit of a change of voters. The library
+// draws no new timeout after a failed pre-vote, so the same tie would repeat without end. Therefore only one bid for
+// each term wins ties.
 
 // tieWithin is far shorter than an election timeout, so that a voter that cannot win holds up nobody for long.
 const tieWithin = 4 * Tick
@@ -19,8 +23,18 @@ type bid struct {
 	at time.Duration
 }
 
-// winsTie reports whether m asks for a pre-vote at the same time as this peer, and has no better claim.
-func (c *Core) winsTie(m *pb.Message) bool {
+// winTie reports whether this peer ignores m in favour of its own bid, and remembers that.
+func (c *Core) winTie(m *pb.Message) bool {
+	wonInVain := c.wonTie.m.GetTerm() == m.GetTerm() && c.wonTie.at != c.bid.at
+	if wonInVain || !c.isTie(m) {
+		return false
+	}
+	c.wonTie = c.bid
+	return true
+}
+
+// isTie reports whether m asks for a pre-vote at the same time as this peer, and has no better claim.
+func (c *Core) isTie(m *pb.Message) bool {
 	own := c.bid.m
 	return m.GetType() == pb.MsgPreVote && own != nil && c.now-c.bid.at < c.stretch(tieWithin) && m.GetFrom() < c.id &&
 		m.GetTerm() == own.GetTerm() && m.GetLogTerm() == own.GetLogTerm() && m.GetIndex() == own.GetIndex()

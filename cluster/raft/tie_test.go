@@ -20,17 +20,26 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 		from     cluster.PeerID
 		index    uint64
 		after    time.Duration
+		again    bool // the same tie has happened one timeout before
 		answered bool
 	}{
-		{"a lower id", lower, 0, 0, false},
-		{"a higher id", higher, 0, 0, true},
-		{"a longer log", lower, 1, 0, true},
-		{"later", lower, 0, tieWithin, true},
+		{"a lower id", lower, 0, 0, false, false},
+		{"a higher id", higher, 0, 0, false, true},
+		{"a longer log", lower, 1, 0, false, true},
+		{"later", lower, 0, tieWithin, false, true},
+		{"a second tie", lower, 0, 0, true, true},
 	} {
 		c := newLoneCore(t)
 		c.learn(test.from)
+		if test.again {
+			c.send(preVote(c.id, test.from.Raft(), 0))
+			if err := c.step(test.from, preVote(test.from.Raft(), c.id, 0)); err != nil {
+				t.Fatal(err)
+			}
+			c.now += electionTicks * Tick
+		}
 		c.send(preVote(c.id, test.from.Raft(), 0))
-		c.now, c.out = test.after, Effects{}
+		c.now, c.out = c.now+test.after, Effects{}
 		if err := c.step(test.from, preVote(test.from.Raft(), c.id, test.index)); err != nil {
 			t.Fatal(err)
 		}
