@@ -30,7 +30,14 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 	h.n.mu.Lock()
 	dirty := f.mayBeDirty(h.n) // before the flush, which then has the pages that have left this set
 	h.n.mu.Unlock()
-	if err := f.flushNode(ctx, h.n, flushOptions{}); err != nil {
+	stuck := h.n.isStuck()
+	if !stuck {
+		err = f.flushNode(ctx, h.n, flushOptions{})
+	}
+	if stuck || (err != nil && h.n.isStuck()) {
+		return f.seekWithoutHoles(ctx, h.n.ino, off, hole)
+	}
+	if err != nil {
 		return 0, err
 	}
 	for at := off; ; {
@@ -58,6 +65,21 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 		}
 		at = end
 	}
+}
+
+// seekWithoutHoles is Seek for a file with stuck bytes, which its map lacks. Programs must be able to copy it to
+// another disk.
+func (f *FS) seekWithoutHoles(ctx context.Context, ino meta.Ino, off int64, hole bool) (int64, error) {
+	a, err := f.Getattr(ctx, ino)
+	switch {
+	case err != nil:
+		return 0, err
+	case off >= a.Inode.Size:
+		return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
+	case hole:
+		return a.Inode.Size, nil
+	}
+	return off, nil
 }
 
 // mapStep is the number of extents that are read from a file's map at a time.

@@ -42,3 +42,16 @@ func TestAFileThatIsNearlyAllHole(t *testing.T) {
 		t.Errorf("%d blocks, %v", a.Inode.Blocks, err)
 	}
 }
+
+func TestSeekFindsStuckBytes(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{})
+	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	_, h := create(t, d.FS, "f")
+	put(t, d.FS, h, 5000, "stuck")
+	for hole, want := range map[bool]int64{false: 5000, true: 5005} {
+		if at, err := d.FS.Seek(bg, h, 5000, hole); err != nil || at != want {
+			t.Errorf("a hole: %v: %d, %v, want %d", hole, at, err, want)
+		}
+	}
+	isKind(t, errorOf(d.FS.Seek(bg, h, 5005, false)), fault.NotExist)
+}
