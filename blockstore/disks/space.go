@@ -16,6 +16,8 @@ type space struct {
 	live     int64 // of blocks
 	excess   int64 // of live: it must be freed before there is room
 	left     int64 // of its file system, for all stores on it
+
+	lendable int64 // the rest of its allowance for saves
 }
 
 // DefaultOffer returns the capacity of a disk that was given none, from the free bytes of its file system and the
@@ -54,9 +56,10 @@ func (s *Store) measure(d *opened) {
 	} else if free, err := s.o.Free(d.dir); err == nil {
 		d.SetCapacity(DefaultOffer(free, d.Usage().Disk))
 	}
-	u := d.Usage()
+	u, allowance := d.Usage(), d.Allowance()
 	now := space{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
 	if left, err := d.Left(); err == nil {
+		left -= allowance
 		now.left = min(max(0, left), 1<<61)
 		now.capacity = min(now.capacity, u.Disk+now.left)
 		now.excess = min(u.Live, max(now.excess, u.Live-u.Disk-min(0, left)))
@@ -64,6 +67,10 @@ func (s *Store) measure(d *opened) {
 	var err error
 	if now.room, err = d.Room(); err != nil || d.Failed() != nil {
 		now.capacity, now.room = u.Live, 0
+	} else {
+		now.excess = max(now.excess, min(u.Live, allowance-now.room)) // borrowed room is paid back first
+		now.lendable = min(now.room, allowance-now.excess)
+		now.room = max(0, now.room-allowance)
 	}
 	d.measured.Store(&now)
 }
@@ -93,6 +100,9 @@ func (s *Store) total(without *opened) (sum space) {
 		if len(shares) == 0 || one.excess < sum.excess {
 			sum.excess = one.excess
 		}
+		if len(shares) == 0 || one.lendable > sum.lendable {
+			sum.lendable = one.lendable
+		}
 		sh := shares[d.fileSystem]
 		shares[d.fileSystem] = share{sh.room + one.room, max(sh.most, one.room, one.left-one.left/64)}
 		sum.capacity += one.capacity
@@ -120,6 +130,12 @@ func (s *Store) Measure() (stored, capacity, reserve int64) {
 	sum := s.total(nil)
 	capacity = max(sum.capacity, sum.live, 1) // other peers take 0 for unknown
 	return sum.live, capacity, max(0, capacity-sum.live-sum.room) + sum.excess
+}
+
+// Allowance returns how much of the reserve of the last Measure saves may borrow, with the part that they have taken.
+func (s *Store) Allowance() int64 {
+	sum := s.total(nil)
+	return max(0, sum.lendable+sum.excess)
 }
 
 // Usage implements blockstore.Sizer for the usable disks.

@@ -28,10 +28,15 @@ func (p *Pool) WriteStrict(
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{strict: true}))
 }
 
+// viewFor is View with the room that the loan of ctx adds.
+func (p *Pool) viewFor(ctx context.Context) cluster.View {
+	return placement.Lending(p.View(), blockstore.LoanOf(ctx))
+}
+
 // awaitRoom waits a moment if a peer has refused drafts of so many bytes although it reports room for them, or if they
 // came before a peer's first report. It reports whether the drafts should be placed again.
 func (p *Pool) awaitRoom(ctx context.Context, drafts []*draft, bytes int64) bool {
-	v := p.View()
+	v := p.viewFor(ctx)
 	hasRoom := func(id cluster.PeerID) bool {
 		peer := v.Find(id)
 		return peer != nil && !placement.Lacks(peer, bytes)
@@ -66,8 +71,8 @@ func unreported(p *cluster.Peer) bool {
 
 // Full reports whether the peers' reports leave no room for the replicas of an extent of so many bytes. perhaps also
 // counts this pool's recent writes, which the reports may or may not include.
-func (p *Pool) Full(w placement.Layout, bytes int64) (certainly, perhaps bool) {
-	v := p.View()
+func (p *Pool) Full(ctx context.Context, w placement.Layout, bytes int64) (certainly, perhaps bool) {
+	v := p.viewFor(ctx)
 	lacks := func(p *cluster.Peer, bytes int64) bool { return placement.Lacks(p, bytes) && !unreported(p) }
 	return placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes) }),
 		placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes+p.InFlight) })

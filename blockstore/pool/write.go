@@ -29,6 +29,8 @@ type draft struct {
 	slow   []cluster.PeerID // peers that were bypassed; they may be asked again
 	next   []cluster.PeerID // peers chosen for this round
 	early  bool             // a peer's first report may yet show room for it
+
+	borrows bool // see blockstore.Borrows
 }
 
 // Write stores data as extents of at most w.Unit() blocks. The length of data must be a positive multiple of
@@ -135,6 +137,9 @@ func (p *Pool) write(
 			return nil, err
 		}
 	}
+	for _, d := range drafts {
+		d.borrows = blockstore.LoanOf(ctx) > 0
+	}
 	p.compareLinks(ctx, w, bytes)
 	want, err := p.place(ctx, drafts, w, m)
 	for left := roomWait; left > 0 && m.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
@@ -203,7 +208,7 @@ func (p *Pool) newID() (blockstore.ID, error) {
 func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m writeMode) (want int, err error) {
 	var causes []error
 	for try := 0; ; try++ {
-		v := p.View()
+		v := p.viewFor(ctx)
 		if m.strict {
 			markEarly(&v, drafts)
 			if err := checkRoom(&v, drafts, w); err != nil {
@@ -473,6 +478,9 @@ func extentsOf(ds []*draft) []blockstore.Extent {
 	extents := make([]blockstore.Extent, len(ds))
 	for i, d := range ds {
 		extents[i] = d.extent
+		if d.borrows {
+			extents[i].Note.Off |= blockstore.Borrows
+		}
 	}
 	return extents
 }

@@ -61,6 +61,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 	}
 	var records []record
 	var need int64
+	use := borrowing
 	mine := map[blockstore.ID][]blockstore.Sum{}
 	for _, b := range extents {
 		if sums, twice := mine[b.ID]; twice {
@@ -77,14 +78,21 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 		if known {
 			continue
 		}
+		if s.o.Lends && b.Note.Off&blockstore.Borrows != 0 {
+			b.Note.Off &^= blockstore.Borrows
+		} else {
+			use = ordinary
+		}
 		n := uint32(len(b.Sums))
 		r := record{header: header{kind: kindPut, extent: b.ID, note: b.Note, blocks: n, held: n, key: b.Key},
 			sums: b.Sums, data: b.Data, next: &entry{blocks: n, sealed: b.Key != 0}, hard: hard}
 		need += r.header.size()
 		records = append(records, r)
 	}
-	frees := len(extents) == 1 && s.o.Frees != nil && s.o.Frees(extents[0].Note)
-	if err := s.checkRoom(need, frees); err != nil {
+	if len(extents) == 1 && s.o.Frees != nil && s.o.Frees(extents[0].Note) {
+		use = freeing
+	}
+	if err := s.checkRoom(need, use); err != nil {
 		return err
 	}
 	return s.append(ctx, "segment put", records)

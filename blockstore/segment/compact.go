@@ -199,7 +199,7 @@ func (s *Store) retireActive() error {
 func (s *Store) withholdsRoomLocked(left int64) bool {
 	const largestExtent = blockstore.MaxBlocks * blockstore.Size
 	seg, full := s.active, s.segmentBytes.Load()
-	short := min(left, s.belowCapacityLocked()) < full-seg.size+largestExtent
+	short := min(left, s.belowCapacityLocked())-s.Allowance() < full-seg.size+largestExtent
 	return short && s.worthCompacting(seg.live+seg.tombstones, seg.size)
 }
 

@@ -122,7 +122,7 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *record) (bool,
 		return false, fault.New(op, fault.Exist, "extent %v has %d blocks, encrypted: %t, the patch says %d, %t",
 			rec.header.extent, e.blocks, e.sealed, rec.header.blocks, rec.next.sealed)
 	}
-	if err := s.checkRoom(rec.header.size(), false); err != nil {
+	if err := s.checkRoom(rec.header.size(), ordinary); err != nil {
 		return false, err
 	}
 	if err := s.append(ctx, op, []record{*rec}); err != nil {

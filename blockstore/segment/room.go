@@ -54,7 +54,7 @@ func (s *Store) Left() (int64, error) {
 }
 
 // Room returns how many more bytes of blocks the store takes in large extents. That includes the space which compaction
-// frees when it is needed. A put may be refused until then.
+// frees when it is needed. A put may be refused until then. It also includes the Allowance.
 func (s *Store) Room() (int64, error) {
 	room, err := s.Left()
 	if err != nil || room < -s.o.Reserve/2 { // there may be no room to compact
@@ -93,10 +93,32 @@ func (s *Store) belowCapacityLocked() int64 {
 	return s.o.Capacity - 2*s.segmentBytes.Load() - s.diskBytes
 }
 
+// allowanceBytes has room for the largest save that borrows, and for smaller ones beside it.
+const allowanceBytes = 32 << 20
+
+// Allowance returns the last part of the room, which ordinary puts leave free. A small store spares only one segment.
+// With large segments it grows, because borrowed bytes come back only once a tenth of a segment is dead.
+func (s *Store) Allowance() int64 {
+	if !s.o.Lends {
+		return 0
+	}
+	segment := s.segmentBytes.Load()
+	return min(segment, max(allowanceBytes, segment/4))
+}
+
+// roomUse says how much of a store's last room a put may use.
+type roomUse uint8
+
+const (
+	ordinary  roomUse = iota
+	borrowing         // the allowance too
+	freeing           // also a part of the room that is kept for compaction; see Options.Frees
+)
+
 // checkRoom returns fault.NoSpace if a put of need bytes exceeds the capacity, or would use space that is reserved on
 // the disk for other purposes. Compaction then hurries. A put that frees others may use more, but compaction keeps room
 // for one segment.
-func (s *Store) checkRoom(need int64, frees bool) error {
+func (s *Store) checkRoom(need int64, use roomUse) error {
 	if need == 0 {
 		return nil
 	}
@@ -107,7 +129,10 @@ func (s *Store) checkRoom(need int64, frees bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var ofCapacity, ofDisk int64
-	if frees {
+	switch use {
+	case ordinary:
+		need += s.Allowance()
+	case freeing:
 		ofCapacity, ofDisk = s.segmentBytes.Load(), s.o.Reserve/8*3
 	}
 	switch {

@@ -82,3 +82,27 @@ func TestTombstonesDoNotEndTheLastSegment(t *testing.T) {
 		t.Errorf("compacted: %v, %v", did, err)
 	}
 }
+
+func TestSavesBorrowTheAllowanceButNotTheRoomOfCompaction(t *testing.T) {
+	const blocks, capacity = 20, 4 << 20
+	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: capacity, Lends: true})
+	var n uint64
+	fill := func(flag, leaves int64) {
+		t.Helper()
+		for ; ; n++ {
+			x := storetest.Extent(n, blocks)
+			x.Note.Off = flag
+			if s.Put(ctx, x) != nil {
+				break
+			}
+		}
+		if free := capacity - s.Usage().Disk; free < leaves || free > leaves+2*blocks*blockstore.Size {
+			t.Errorf("puts with the flag %d leave %d bytes, want %d", flag, free, leaves)
+		}
+	}
+	fill(0, 3*capacity/16)
+	fill(blockstore.Borrows, 2*capacity/16)
+	if note, _, err := s.NoteOf(ctx, storetest.Extent(n-1, blocks).ID); err != nil || note.Off != 0 {
+		t.Errorf("the stored note is %+v (%v)", note, err)
+	}
+}

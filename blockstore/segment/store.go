@@ -154,6 +154,8 @@ type Options struct {
 	// Frees reports whether an extent is written in order to free others. It may then use a part of the room that is
 	// kept for compaction. Frees may be nil.
 	Frees func(blockstore.Note) bool
+	// Lends keeps an allowance free for puts with the flag blockstore.Borrows.
+	Lends bool
 }
 
 func (o Options) filled() Options {

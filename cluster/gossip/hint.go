@@ -48,21 +48,25 @@ type Report struct {
 
 	Unverified bool // its scrub has yet to read the copies on a returned disk
 	ScrubLeft  cluster.ScrubLeft
+
+	Allowance int64 // the part of Reserve that saves may borrow
 }
 
 // alike reports whether two reports differ only in load and free space.
 func (r Report) alike(old Report) bool {
 	r.Free, r.Capacity, r.Reserve, r.Load = old.Free, old.Capacity, old.Reserve, old.Load
+	r.Allowance = old.Allowance
 	r.Work.Busy, r.Work.Memory = old.Work.Busy, old.Work.Memory
 	return r == old
 }
 
 // near reports whether two reports differ only in load and free space, and by little.
 func (r Report) near(old Report) bool {
-	bytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= min(a, b)/200 }
+	bytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= max(0, min(a, b))/200 }
 	load := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
 	room := func(r Report) int64 { return r.Capacity - r.Reserve - r.Stored }
 	return r.alike(old) && bytes(r.Free, old.Free) && bytes(room(r), room(old)) &&
+		bytes(r.Allowance, old.Allowance) &&
 		bytes(int64(r.Work.Memory), int64(old.Work.Memory)) && load(r.Load, old.Load) &&
 		load(float64(r.Work.Busy)/1000, float64(old.Work.Busy)/1000)
 }
@@ -131,7 +135,7 @@ const (
 const reportFormat = 1
 
 // fieldsMax is an upper bound of the number of fields in a report.
-const fieldsMax = 32
+const fieldsMax = 40
 
 func (r Report) append(b []byte) []byte {
 	b = append(b, reportFormat)
@@ -163,7 +167,7 @@ func (r Report) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendBool(b, r.Surveying), r.Unreadable)
 	b = wire.AppendString(b, r.DiskTrouble[:min(len(r.DiskTrouble), max(0, troubleMax-len(r.Trouble)))])
 	b = wire.AppendBool(append(b, byte(r.Waits)), r.Unverified)
-	return wire.AppendInt(b, int64(r.ScrubLeft))
+	return wire.AppendInt(wire.AppendInt(b, int64(r.ScrubLeft)), r.Allowance)
 }
 
 // fit encodes the report in at most limit bytes. It leaves out further addresses that have no room.
@@ -204,12 +208,12 @@ func decodeReport(b []byte) (Report, error) {
 	v.Secrecy = cluster.Secrecy(r.Uint())
 	v.Stalled, v.Surveying, v.Unreadable = r.Bool(), r.Bool(), r.Uint()
 	v.DiskTrouble, v.Waits, v.Unverified = r.String(troubleMax), cluster.Waits(r.Byte()), r.Bool()
-	v.ScrubLeft = cluster.ScrubLeft(r.Int())
+	v.ScrubLeft, v.Allowance = cluster.ScrubLeft(r.Int()), r.Int()
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}
 	if format < reportFormat || v.Free < 0 || v.Stored < 0 || v.Capacity < 0 || v.Reserve < 0 ||
-		v.Latency < 0 || v.Errors > 1 {
+		v.Allowance < 0 || v.Latency < 0 || v.Errors > 1 {
 		return Report{}, fault.New("gossip report", fault.Invalid, "format %d: %+v", format, v)
 	}
 	return v, nil

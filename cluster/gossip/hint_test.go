@@ -21,7 +21,7 @@ func TestReportRoundTrip(t *testing.T) {
 			Work: Work{8, 16, 1500, 1 << 30, 5}, Level: 2,
 			Others:  [addr.Max - 1]netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::2")},
 			Secrecy: cluster.SecrecyReported | cluster.KeyLocked, Surveying: true, Unreadable: 5, Stalled: true,
-			Waits: cluster.DiskRemovalWaits, Unverified: true, ScrubLeft: cluster.ScrubPaused,
+			Waits: cluster.DiskRemovalWaits, Unverified: true, ScrubLeft: cluster.ScrubPaused, Allowance: 1 << 28,
 		},
 		{
 			Stored: math.MaxInt64, Capacity: math.MaxInt64, Reserve: math.MaxInt64, Latency: math.MaxInt64,

@@ -111,6 +111,7 @@ func (p *Presence) Report() roster.Hints {
 		Surveying:  own.Surveying,
 		Unverified: own.Unverified,
 		ScrubLeft:  own.ScrubLeft,
+		Allowance:  own.Allowance,
 		Unreadable: uint64(own.Unreadable),
 
 		DiskTrouble: own.DiskTrouble,
@@ -230,7 +231,7 @@ func (p *Presence) hint(own roster.Hints) {
 			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
 			Version: h.Report.Version, Waits: h.Report.Waits, Unverified: h.Report.Unverified,
 			Unreadable: int64(h.Report.Unreadable), DiskTrouble: h.Report.DiskTrouble,
-			Surveying: h.Report.Unchecked(), ScrubLeft: h.Report.ScrubLeft}
+			Surveying: h.Report.Unchecked(), ScrubLeft: h.Report.ScrubLeft, Allowance: h.Report.Allowance}
 	}
 	all[p.ID] = own
 	p.Roster.SetHints(all)

@@ -21,22 +21,23 @@ import (
 
 // Hints is a peer's last report, and whether the peer seems alive.
 type Hints struct {
-	Seen     cluster.State
-	Stored   int64
-	Capacity int64
-	Reserve  int64 // the part of its capacity that can hold no blocks
-	Load     float64
-	Bad      uint64 // bad replicas that wait for repair
-	Damaged  uint64 // those of them without a good replica anywhere
-	Free     int64  // free bytes on the disk of its log and state; 0: unknown
-	Trouble  string
-	Stalled  bool   // its disk does not answer, while others do
-	NoLeader bool   // it cannot reach the leader
-	Misses   uint64 // number of members that others hear and it cannot reach
-	Work     gossip.Work
-	Level    uint32 // highest format level it supports; 0: not heard
-	Version  string // of its program; "": not heard
-	Secrecy  cluster.Secrecy
+	Seen      cluster.State
+	Stored    int64
+	Capacity  int64
+	Reserve   int64 // the part of its capacity that can hold no blocks
+	Allowance int64 // the part of Reserve that saves may borrow
+	Load      float64
+	Bad       uint64 // bad replicas that wait for repair
+	Damaged   uint64 // those of them without a good replica anywhere
+	Free      int64  // free bytes on the disk of its log and state; 0: unknown
+	Trouble   string
+	Stalled   bool   // its disk does not answer, while others do
+	NoLeader  bool   // it cannot reach the leader
+	Misses    uint64 // number of members that others hear and it cannot reach
+	Work      gossip.Work
+	Level     uint32 // highest format level it supports; 0: not heard
+	Version   string // of its program; "": not heard
+	Secrecy   cluster.Secrecy
 
 	Surveying  bool  // its store may lack replicas that it has not missed yet
 	Unverified bool  // its scrub has yet to read the copies on a returned disk
@@ -296,9 +297,9 @@ func (r *Roster) View() cluster.View {
 		case !known:
 			p.Seen = cluster.Suspect
 		}
-		p.Reserve = max(h.Reserve, p.Capacity/100)
+		p.Reserve, p.Allowance = max(h.Reserve, p.Capacity/100), h.Allowance
 		if m.NoStore {
-			p.Capacity, p.Reserve = 0, 0
+			p.Capacity, p.Reserve, p.Allowance = 0, 0, 0
 		}
 		peers = append(peers, p)
 	}

@@ -34,15 +34,15 @@ const (
 )
 
 // Scarce implements vfs.Room.
-func (d Blocks) Scarce(w placement.Layout, bytes int64) bool {
-	_, perhaps := d.Full(w, bytes)
+func (d Blocks) Scarce(ctx context.Context, w placement.Layout, bytes int64) bool {
+	_, perhaps := d.Full(ctx, w, bytes)
 	return perhaps
 }
 
 // AwaitReports implements vfs.Room.
 func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int64) {
 	for range reportedWithin / reportPoll {
-		if certainly, perhaps := d.Full(w, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
+		if certainly, perhaps := d.Full(ctx, w, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
 			return
 		}
 	}
@@ -51,10 +51,10 @@ func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int6
 // AwaitRoom implements vfs.Room.
 func (d Blocks) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
 	bytes = min(bytes, blockstore.MaxBlocks*blockstore.Size)
-	full, _ := d.Full(w, bytes)
-	room := d.waiter(w, int(bytes))
+	full, _ := d.Full(ctx, w, bytes)
+	room := d.waiter(ctx, w, int(bytes))
 	for full && room.Await(ctx) {
-		full, _ = d.Full(w, bytes)
+		full, _ = d.Full(ctx, w, bytes)
 	}
 	switch {
 	case !full:
@@ -72,10 +72,11 @@ func (d Blocks) diskAway(l placement.Location) bool {
 	})
 }
 
-func (d Blocks) waiter(w placement.Layout, bytes int) *trash.Waiter {
-	coming := func() bool { return d.Store.roomIsComing(d.View(), w, int64(bytes)) }
+func (d Blocks) waiter(ctx context.Context, w placement.Layout, bytes int) *trash.Waiter {
+	loan := blockstore.LoanOf(ctx)
+	coming := func() bool { return d.Store.roomIsComing(placement.Lending(d.View(), loan), w, int64(bytes)) }
 	return &trash.Waiter{View: d.Store.NewestImage, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
-		Layout: w, Bytes: bytes, Coming: coming}
+		Layout: w, Bytes: bytes, Loan: loan, Coming: coming}
 }
 
 // Write implements vfs.Blocks. If the drive is full, it waits while the trash gives way.
@@ -85,9 +86,18 @@ func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placem
 	if hard {
 		write = d.Pool.WriteSynced
 	}
-	pieces, err := write(ctx, p, n, w)
+	first := ctx
+	if blockstore.LoanOf(ctx) > 0 { // a full peer must not lend while others have room
+		if plain := blockstore.WithLoan(ctx, 0); !d.Scarce(plain, w, int64(len(p))) {
+			first = plain
+		}
+	}
+	pieces, err := write(first, p, n, w)
+	if first != ctx && errors.Is(err, fault.NoSpace) {
+		pieces, err = write(ctx, p, n, w)
+	}
 	if errors.Is(err, fault.NoSpace) {
-		room := d.waiter(w, len(p))
+		room := d.waiter(ctx, w, len(p))
 		room.OnlyAsks = vfs.IsProbe(ctx)
 		for errors.Is(err, fault.NoSpace) && room.Await(ctx) {
 			pieces, err = write(ctx, p, n, w)

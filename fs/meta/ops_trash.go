@@ -67,6 +67,7 @@ const (
 type WantRoom struct {
 	Layout placement.Layout
 	Time   Time
+	Loan   int64 // since level.Everyday: see placement.Lending
 }
 
 func (SetTrash) kind() *kind { return setTrashOp }
@@ -137,17 +138,27 @@ func levelOfDropTrash(o DropTrash) uint32 {
 func (WantRoom) kind() *kind { return wantRoomOp }
 
 var wantRoomOp = describe(spec[WantRoom]{
-	number: 63, name: "ask for room", level: level.Safety, Traits: upkeep, sender: users,
+	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfWantRoom, Traits: upkeep, sender: users,
 	fields: func(f *wire.Fields, o *WantRoom) {
 		wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &o.Time)
+		if f.More(o.Loan != 0) {
+			wire.Ints(f, &o.Loan)
+		}
 	},
 	apply: plain(func(a *apply, o WantRoom) error {
 		t, err := a.trashState()
-		t.Wanted, t.WantedAt = o.Layout, o.Time
+		t.Wanted, t.WantedAt, t.WantedLoan = o.Layout, o.Time, o.Loan
 		return err
 	}),
 })
+
+func levelOfWantRoom(o WantRoom) uint32 {
+	if o.Loan != 0 {
+		return level.Everyday
+	}
+	return level.Safety
+}
 
 func trashKeyFields(f *wire.Fields, k *TrashKey) {
 	wire.Uint32s(f, (*uint32)(&k.Keep), &k.Op)

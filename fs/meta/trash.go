@@ -161,8 +161,9 @@ type Trash struct {
 	OverLimitAt Time // when entries last went early because the trash was too large
 	GaveWayAt   Time // when entries last went early because space was short
 
-	Wanted   placement.Layout // the layout of the last WantRoom
-	WantedAt Time
+	Wanted     placement.Layout // the layout of the last WantRoom
+	WantedAt   Time
+	WantedLoan int64
 
 	root  rule   // the rule of the root is here, so that most removals read no other
 	rules uint64 // of other directories
@@ -185,7 +186,11 @@ func (t *Trash) encode() []byte {
 	for _, at := range [...]Time{t.DroppedAt, t.OverLimitAt, t.GaveWayAt, t.WantedAt} {
 		b = wire.AppendInt(b, int64(at))
 	}
-	return t.Wanted.Append(wire.AppendInt(b, int64(t.Uptime)))
+	b = t.Wanted.Append(wire.AppendInt(b, int64(t.Uptime)))
+	if t.WantedLoan != 0 { // since level.Everyday
+		b = wire.AppendInt(b, t.WantedLoan)
+	}
+	return b
 }
 
 func readTrash(r reader) (t Trash, err error) {
@@ -198,6 +203,9 @@ func readTrash(r reader) (t Trash, err error) {
 		DroppedAt: Time(d.Int()), OverLimitAt: Time(d.Int()), GaveWayAt: Time(d.Int()), WantedAt: Time(d.Int()),
 		Uptime: time.Duration(d.Int())}
 	t.Wanted, err = placement.ReadLayout(d)
+	if d.Len() > 0 {
+		t.WantedLoan = d.Int()
+	}
 	return t, corrupt("trash", cmp.Or(err, d.Done()))
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 )
 
@@ -79,4 +80,18 @@ func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
 	}
 	r.after(time.Hour, "/failed")
 	r.after(Default.Duration(), "")
+}
+
+func TestVersionsGiveWayToASaveThatFindsTheAllowanceUsed(t *testing.T) {
+	r := newKept(t)
+	r.fill("/doc", 8)
+	r.truncate("/doc")
+	for i := range 3 {
+		r.peer(i).Allowance = 32 * mib
+	}
+	r.leaveRoom(-32, -32, -32)
+	r.waits(2, 4)
+	r.leaves("/doc")
+	r.do(meta.WantRoom{Layout: placement.Layout{Copies: 2}, Time: r.time(), Loan: placement.WholeAllowance})
+	r.leaves("")
 }

@@ -66,6 +66,12 @@ type need struct {
 	metadata bool
 }
 
+// want is a write that has asked for room.
+type want struct {
+	layout placement.Layout
+	loan   int64
+}
+
 // needs returns all that waits for room, the most urgent first. A full peer alone is no need.
 func (pg *Purger) needs(members cluster.View) (list []need) {
 	refused := func(p cluster.Peer) bool { return p.Available() && p.Waits&cluster.MetadataWaits != 0 }
@@ -77,9 +83,11 @@ func (pg *Purger) needs(members cluster.View) (list []need) {
 	if pg.running-pg.batchAt > streakFor {
 		pg.streak = 0
 	}
-	smallFirst := func(a, b placement.Layout) int { return cmp.Compare(a.Unit(), b.Unit()) }
+	smallFirst := func(a, b want) int {
+		return cmp.Or(cmp.Compare(b.loan, a.loan), cmp.Compare(a.layout.Unit(), b.layout.Unit()))
+	}
 	for _, w := range slices.SortedFunc(maps.Keys(pg.wanted), smallFirst) {
-		if n := needOfWrite(members, w, pg.streak); n.goal(outcome{}) {
+		if n := needOfWrite(placement.Lending(members, w.loan), w.layout, pg.streak); n.goal(outcome{}) {
 			delete(pg.wanted, w) // if another write takes the room, it asks again
 		} else {
 			list = append(list, n)
@@ -179,11 +187,11 @@ func (pg *Purger) noteWants(t meta.Trash, now time.Time) {
 	// A new leader cannot tell a recent op from an old one, except by the proposer's clock.
 	recent := pg.wanted != nil || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax
 	if pg.wanted == nil {
-		pg.wanted = map[placement.Layout]time.Duration{}
+		pg.wanted = map[want]time.Duration{}
 	}
 	if t.WantedAt != pg.wantedAt && recent {
-		pg.wanted[t.Wanted] = pg.running
+		pg.wanted[want{t.Wanted, t.WantedLoan}] = pg.running
 	}
 	pg.wantedAt = t.WantedAt
-	maps.DeleteFunc(pg.wanted, func(_ placement.Layout, at time.Duration) bool { return pg.running-at >= wantedFor })
+	maps.DeleteFunc(pg.wanted, func(_ want, at time.Duration) bool { return pg.running-at >= wantedFor })
 }

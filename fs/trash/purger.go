@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/net/caps"
 	"dfs/net/clock"
@@ -55,7 +54,7 @@ type memory struct {
 	lows      lows
 
 	// by the clock Running
-	wanted                                     map[placement.Layout]time.Duration // when writes have asked for room
+	wanted                                     map[want]time.Duration // when writes have asked for room
 	nextLook, restUntil, crampedUntil, batchAt time.Duration
 }
 

@@ -29,6 +29,7 @@ type Waiter struct {
 	Refusal *Refusal // of the mount
 	Layout  placement.Layout
 	Bytes   int
+	Loan    int64       // see placement.Lending
 	Coming  func() bool // reports whether deleted files are about to give the room; may be nil
 
 	OnlyAsks bool // Await asks for the room, but returns false at once
@@ -53,7 +54,8 @@ type Refusal struct{ last atomic.Pointer[Waiter] }
 
 func (r *Refusal) covers(w *Waiter, s supply, now time.Time) bool {
 	o := r.last.Load()
-	return o != nil && o.last == s && o.Layout == w.Layout && o.Bytes <= w.Bytes && now.Sub(o.asked) < refusedFor
+	return o != nil && o.last == s && o.Layout == w.Layout && o.Bytes <= w.Bytes && o.Loan >= w.Loan &&
+		now.Sub(o.asked) < refusedFor
 }
 
 func (w *Waiter) read() (t meta.Trash, s supply, err error) {
@@ -120,8 +122,9 @@ func (w *Waiter) awaitSupply(ctx context.Context) bool {
 		w.asked = now
 		want := w.Layout // its unit tells the size of the write; 0 is the largest
 		want.UnitBlocks = uint32(min((w.Bytes-1)/blockstore.Size+1, blockstore.MaxBlocks) % blockstore.MaxBlocks)
-		if t.Wanted != want || time.Duration(at-t.WantedAt).Abs() >= wantEvery { // or another write has asked
-			if _, err := w.Propose(ctx, meta.WantRoom{Layout: want, Time: at}); err != nil {
+		asked := t.Wanted == want && t.WantedLoan == w.Loan // perhaps by another write
+		if !asked || time.Duration(at-t.WantedAt).Abs() >= wantEvery {
+			if _, err := w.Propose(ctx, meta.WantRoom{Layout: want, Time: at, Loan: w.Loan}); err != nil {
 				return false
 			}
 		}

@@ -54,7 +54,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 		if _, err := f.charges.checkQuotas(ctx, n, off, size, false); err != nil {
 			return err
 		}
-		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil {
+		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil && !h.save.Load().covers(off+size) {
 			return err
 		}
 	}

@@ -2,16 +2,21 @@ package vfs
 
 import (
 	"context"
+	"sync/atomic"
 
+	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Many programs ignore the result of close. So a write fails if the drive is known to have no room for it.
 
 // Room tells from the peers' reports whether they can store bytes. Peers that are away never make the drive full.
+// The room includes the loan of the context (blockstore.WithLoan).
 type Room interface {
 	// Scarce reports whether the peers may be too full for so many more bytes. It does not wait.
-	Scarce(w placement.Layout, bytes int64) bool
+	Scarce(ctx context.Context, w placement.Layout, bytes int64) bool
 	// AwaitReports waits a moment if recent writes, which the reports may still lack, decide whether they are.
 	AwaitReports(ctx context.Context, w placement.Layout, bytes int64)
 	// AwaitRoom returns fault.NoSpace if they are too full, and the trash does not give way.
@@ -21,40 +26,129 @@ type Room interface {
 // roomFor returns the room that a write needs, with the blocks that it fills in part and the record of its extent. All
 // small writes need the same, so that they get the same answer.
 func roomFor(size int64) int64 {
-	const grain, overhead = 4 << 10, 8 << 10
-	return (size+grain-1)/grain*grain + overhead
+	const overhead = 8 << 10
+	return inGrains(size) + overhead
 }
 
-// needRoom returns fault.NoSpace if the drive has no room for a write to n. off may be AtEnd.
-func (f *FS) needRoom(ctx context.Context, n *node, off, size int64) error {
-	n.mu.Lock()
-	earlier, refused := n.file.Cost(), n.file.WaitsForRoom()
-	n.mu.Unlock()
+// inGrains rounds a size up to the blocks of a local disk.
+func inGrains(size int64) int64 {
+	const grain = 4 << 10
+	return (size + grain - 1) / grain * grain
+}
+
+// claims counts the room of writes to a nearly full drive that are in no buffer yet. A write adds its own claim before
+// it reads the others, so that no two writes count on the same room.
+type claims struct {
+	granted, waiting atomic.Int64
+	turns            atomic.Uint64 // counts the writes that got room after a wait
+}
+
+// accepted returns the room that this mount's accepted writes still need. Stuck bytes do not count, or one large file
+// would keep all small ones out.
+func (f *FS) accepted() int64 { return f.claims.granted.Load() + f.dirty.Load() - f.stuck.Load() }
+
+// needRoom returns fault.NoSpace if the drive has no room for a write through h. off may be AtEnd. The caller must take
+// the result off claims.granted once the bytes are in the buffer.
+func (f *FS) needRoom(ctx context.Context, h *handle, off, size int64) (claimed int64, err error) {
+	n := h.n
+	refused := n.waitsForRoom()
 	if !refused && !f.shortage.some.Load() {
-		return nil
+		return 0, nil
 	}
 	w, need := f.layoutOf(n.ino), roomFor(size)
-	if !refused && !f.o.Room.Scarce(w, earlier+need) {
-		return nil
+	ample := func(ctx context.Context) bool { return !f.o.Room.Scarce(ctx, w, f.claimed()) }
+	if !refused && f.claims.grantIf(need, func() bool { return ample(ctx) }) {
+		return need, nil
 	}
 	st, err := f.localAttrs(ctx, n)
 	if err != nil {
-		return asStale(err)
+		return 0, asStale(err)
 	}
 	if off == AtEnd {
 		off = st.Size
 	}
-	if !refused && (f.inlines(max(st.Size, off+size), w) || f.trashMakesRoom(ctx, w, earlier+need)) {
-		return nil
+	end := max(st.Size, off+size)
+	if !refused && f.inlines(end, w) {
+		return 0, nil
 	}
-	if earlier > 0 { // accepted bytes get the remaining room first
-		if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
-			return err
+	asking, s := ctx, h.save.Load()
+	if s != nil {
+		// Stores lend only after their other room, on which accepted bytes may count.
+		f.flushOthers(ctx, func(o *node) bool { return f.saves.of(o.ino) == nil })
+		asking = blockstore.WithLoan(ctx, s.loan(end))
+	}
+	fits := func() bool { return ample(asking) || f.trashMakesRoom(asking, w, f.claimed()) }
+	if refused || !f.claims.grantIf(need, fits) {
+		if err := f.awaitRoom(asking, n, w, need); err != nil {
+			return 0, err
 		}
 	}
-	f.awaitQueue(ctx)
-	f.o.Room.AwaitReports(ctx, w, need)
-	return f.o.Room.AwaitRoom(ctx, w, need)
+	if s != nil {
+		s.admitted.Store(max(end, s.admitted.Load()))
+	}
+	return need, nil
+}
+
+// claimed is accepted with the room of the writes that wait.
+func (f *FS) claimed() int64 { return f.claims.waiting.Load() + f.accepted() }
+
+// grantIf claims room, and gives it up again unless fits returns true.
+func (c *claims) grantIf(need int64, fits func() bool) bool {
+	c.granted.Add(need)
+	if fits() {
+		return true
+	}
+	c.granted.Add(-need)
+	return false
+}
+
+// awaitRoom stores the accepted bytes of all files, and then claims the room for a write to n if some is left. It
+// begins again only if another write has got room meanwhile.
+func (f *FS) awaitRoom(ctx context.Context, n *node, w placement.Layout, need int64) error {
+	c := &f.claims
+	c.waiting.Add(need)
+	defer c.waiting.Add(-need)
+	flushing := blockstore.WithLoan(ctx, 0) // each flush finds its own loan
+	for {
+		turn, unbuffered := c.turns.Load(), c.granted.Load()
+		if n.unflushed() {
+			if err := f.flushNode(flushing, n, flushOptions{skipRelease: true}); err != nil {
+				return err
+			}
+		}
+		f.flushOthers(flushing, func(o *node) bool { return o != n })
+		f.awaitQueue(ctx)
+		f.o.Room.AwaitReports(ctx, w, need+unbuffered)
+		if err := f.o.Room.AwaitRoom(ctx, w, need); err != nil {
+			return err
+		}
+		fits := func() bool {
+			if f.o.Room.Scarce(ctx, w, f.accepted()) {
+				return unbuffered == 0 && c.turns.CompareAndSwap(turn, turn+1)
+			}
+			c.turns.Add(1)
+			return true
+		}
+		if c.grantIf(need, fits) {
+			return nil
+		}
+		if !clock.Sleep(ctx, statePoll) {
+			return fault.Because("wait for room", fault.EndOf(ctx), ctx.Err())
+		}
+	}
+}
+
+// flushOthers flushes the chosen files, except those whose last flush failed.
+func (f *FS) flushOthers(ctx context.Context, chosen func(*node) bool) {
+	for _, n := range f.files.pinAll() {
+		n.mu.Lock()
+		due := n.file.Cost() > 0 && !n.file.Failing()
+		n.mu.Unlock()
+		if due && chosen(n) {
+			_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // the file's own programs get the error
+		}
+		f.files.unpin(n)
+	}
 }
 
 // The trash may give less room than its size, because stores keep scattered dead bytes. So no write counts on the last

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
 )
@@ -18,8 +20,9 @@ type save struct {
 	logged  bool // the log may have a fallback for it
 
 	handles  atomic.Int32
-	doubtful atomic.Bool // bytes may be missing
-	failed   atomic.Bool // its last write was refused
+	admitted atomic.Int64 // the end of the writes that were accepted with a loan
+	doubtful atomic.Bool  // bytes may be missing
+	failed   atomic.Bool  // its last write was refused
 }
 
 // wrote notes the result of a write. s may be nil.
@@ -31,6 +34,22 @@ func (s *save) wrote(err error) {
 	if err != nil {
 		s.doubtful.Store(true)
 	}
+}
+
+// covers reports whether the old contents reached up to end, in the blocks of a local disk. s may be nil.
+func (s *save) covers(end int64) bool { return s != nil && end <= inGrains(max(s.oldSize, 1)) }
+
+// loan returns the loan for a write that ends at end. A longer file must find room as if the old contents were gone.
+func (s *save) loan(end int64) int64 {
+	if s.covers(end) {
+		return placement.WholeAllowance
+	}
+	return s.oldSize
+}
+
+// mayBorrow reports whether a flush may store bytes up to end in the allowance. s may be nil.
+func (s *save) mayBorrow(end int64) bool {
+	return s != nil && (s.covers(end) || end <= inGrains(s.admitted.Load()))
 }
 
 func (s *save) outcome() meta.SaveState {
@@ -110,7 +129,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32) {
 	if h != nil && h.wrote.Load() { // the program is reusing a journal or a scratch file
 		return 0
 	}
-	if f.keepsVersion(n) {
+	if f.keepsVersion(ctx, n) {
 		mask = meta.KeepOld
 		f.flushLastSave(ctx, n)
 	}
@@ -119,7 +138,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32) {
 	}
 	last := f.saves.of(n.ino)
 	st, fallback, err := f.fallbackOf(n.ino)
-	s := &save{oldSize: st.Size}
+	s := &save{oldSize: min(st.Size, int64(st.Blocks)*blockstore.Size)}
 	switch {
 	case last != nil && (st.Size == 0 || last.failed.Load() || n.isStuck()):
 		s.oldSize = last.oldSize

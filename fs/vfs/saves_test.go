@@ -92,3 +92,19 @@ func TestEmptyingALogDoesNotWaitForItsWriter(t *testing.T) {
 		d.saveIs(t, ino, meta.SaveDoubtful)
 	})
 }
+
+func TestASaveBorrowsUpToItsOldSize(t *testing.T) {
+	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		ino := d.document(t, dir)
+		d.leave(0)
+		d.takes.Store(plenty)
+		d.allowance.Store(plenty)
+		h := d.empty(t, ino)
+		must(t, d.FS.Fallocate(bg, h, vfs.Allocate, 0, int64(len(essay)), true, false))
+		put(t, d.FS, h, 0, essay+"and a sentence")
+		_, err := d.FS.Write(bg, h, vfs.AtEnd, []byte(essay), false)
+		isKind(t, err, fault.NoSpace)
+		d.close(t, h)
+		put(t, d.FS, d.empty(t, ino), 0, essay)
+	})
+}

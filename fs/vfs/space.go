@@ -122,6 +122,9 @@ func (f *FS) write(
 	ctx context.Context, n *node, a writeback.Place, data []byte, note blockstore.Note,
 ) ([]extent.Extent, error) {
 	w := a.Layout
+	if f.saves.of(n.ino).mayBorrow(extent.Floor(note.Off) + int64(len(data))) {
+		ctx = blockstore.WithLoan(ctx, placement.WholeAllowance)
+	}
 	stored, full := f.blocks.Write(ctx, data, note, w, a.Hard)
 	err := full
 	for a.Promised && errors.Is(err, fault.NoSpace) && w.Replicas() != 1 {

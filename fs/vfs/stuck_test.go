@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -22,6 +23,7 @@ import (
 type tight struct {
 	*fstest.Drive
 	takes, reports atomic.Int64
+	allowance      atomic.Int64
 	dropped        chan string
 }
 
@@ -49,12 +51,14 @@ func runTight(t *testing.T, test func(*testing.T, *tight)) {
 	})
 }
 
-func (d *tight) Scarce(_ placement.Layout, bytes int64) bool { return bytes > d.reports.Load() }
+func (d *tight) Scarce(ctx context.Context, _ placement.Layout, bytes int64) bool {
+	return bytes > d.reports.Load()+min(blockstore.LoanOf(ctx), d.allowance.Load())
+}
 
 func (d *tight) AwaitReports(context.Context, placement.Layout, int64) {}
 
-func (d *tight) AwaitRoom(_ context.Context, w placement.Layout, bytes int64) error {
-	if d.Scarce(w, bytes) {
+func (d *tight) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
+	if d.Scarce(ctx, w, bytes) {
 		return fault.NoSpace
 	}
 	return nil
@@ -244,6 +248,31 @@ func TestConfirmedStuckBytesOutlastARemovalElsewhere(t *testing.T) {
 		must(t, err)
 		if content(t, other, meta.Ino(st.Ino)) != essay || d.FS.AnyStuck() {
 			t.Error("the copy lacks the bytes")
+		}
+	})
+}
+
+func TestFilesShareTheRoomThatIsLeft(t *testing.T) {
+	runTight(t, func(t *testing.T, d *tight) {
+		d.leave(100_000)
+		d.Blocks.OnWrite = func(p []byte) error {
+			if d.reports.Add(-int64(len(p))) < 0 {
+				t.Errorf("%d accepted bytes find no room", len(p))
+			}
+			return nil
+		}
+		var accepted atomic.Int32
+		for i := range 8 {
+			_, h := create(t, d.FS, fmt.Sprint(i))
+			go func() {
+				if _, err := d.FS.Write(bg, h, 0, make([]byte, 25_000), false); err == nil {
+					accepted.Add(1)
+				}
+			}()
+		}
+		time.Sleep(time.Minute)
+		if got := accepted.Load(); got != 3 {
+			t.Errorf("%d writes were accepted, want 3", got)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // keepsVersion reports whether the trash shall keep the contents that a truncation of n to size 0 removes.
-func (f *FS) keepsVersion(n *node) bool {
+func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	if f.store.Level() < level.NoSurprises {
 		return false
 	}
@@ -30,7 +30,7 @@ func (f *FS) keepsVersion(n *node) bool {
 	if err != nil || keep == 0 {
 		return false
 	}
-	scarce := func() bool { return f.o.Room.Scarce(st.Layout, roomFor(int64(st.Blocks)*blockstore.Size)) }
+	scarce := func() bool { return f.o.Room.Scarce(ctx, st.Layout, roomFor(int64(st.Blocks)*blockstore.Size)) }
 	if st.Size > meta.FallbackMax { // without room for both texts, the save would only wait until the old one goes
 		return !f.o.Cramped() && !scarce()
 	}

@@ -236,6 +236,7 @@ type FS struct {
 	bursts     bursts
 	saves      saves
 	shortage   shortage
+	claims     claims
 	unlinks    unlinks
 	removals   atomic.Int32 // running calls that may still reach removedHere
 	charges    charges

@@ -109,8 +109,12 @@ func (f *FS) writeTo(
 		return 0, err
 	}
 	if !mapped {
-		if err := f.needRoom(ctx, n, off, int64(len(p))); err != nil {
+		claimed, err := f.needRoom(ctx, h, off, int64(len(p)))
+		if err != nil {
 			return 0, err
+		}
+		if claimed > 0 {
+			defer f.claims.granted.Add(-claimed)
 		}
 	}
 	if killPriv || off == AtEnd {

@@ -136,20 +136,21 @@ func (m *Member) Drains() bool { return m.State == Draining || m.NoStore && m.St
 // Peer is a member as one peer sees it now: the facts and the latest hints.
 type Peer struct {
 	Member
-	Seen     State         // this peer's own judgement: Alive, Suspect or Dead
-	Voter    bool          // from the consensus configuration
-	Stored   int64         // bytes of extents, as the peer last reported
-	InFlight int64         // bytes sent to it that its report does not include yet
-	Reserve  int64         // bytes that the peer keeps free
-	Latency  time.Duration // moving average of acknowledged block writes, disk included; 0: unknown
-	Errors   float64       // moving average of the share of failed requests, 0..1
-	Load     float64       // runnable work per core, as the peer last reported
-	Trouble  string        // the peer's own report of a problem; "" if none
-	Level    uint32        // highest format level that the peer supports, see package level; 0: unknown
-	Secrecy  Secrecy       // how its disk is protected, as the peer last reported
-	Relayed  bool          // this peer reaches it by way of a third one
-	Slow     bool          // bytes from this peer reach it much more slowly than others; set only for new extents
-	Stalled  bool          // it reports that its disk does not answer, while others do; see package stall
+	Seen      State         // this peer's own judgement: Alive, Suspect or Dead
+	Voter     bool          // from the consensus configuration
+	Stored    int64         // bytes of extents, as the peer last reported
+	InFlight  int64         // bytes sent to it that its report does not include yet
+	Reserve   int64         // bytes that the peer keeps free
+	Allowance int64         // the part of Reserve that saves may borrow
+	Latency   time.Duration // moving average of acknowledged block writes, disk included; 0: unknown
+	Errors    float64       // moving average of the share of failed requests, 0..1
+	Load      float64       // runnable work per core, as the peer last reported
+	Trouble   string        // the peer's own report of a problem; "" if none
+	Level     uint32        // highest format level that the peer supports, see package level; 0: unknown
+	Secrecy   Secrecy       // how its disk is protected, as the peer last reported
+	Relayed   bool          // this peer reaches it by way of a third one
+	Slow      bool          // bytes from this peer reach it much more slowly than others; set only for new extents
+	Stalled   bool          // it reports that its disk does not answer, while others do; see package stall
 	// Its maintenance was announced and is not over. It works as usual, but may go at any moment, so it gets new
 	// extents only if they would otherwise be less safe.
 	InMaintenance bool

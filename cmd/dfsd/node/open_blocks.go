@@ -62,6 +62,7 @@ func (n *Node) diskOptions(ctx context.Context) disks.Options {
 		Reserve:  datadir.DiskReserve,
 		Spare:    datadir.StateReserve,
 		Frees:    rewrite.FreesRoom,
+		Lends:    true,
 		Log:      n.log,
 	}
 	o.First.OnReplay = func(p segment.Progress) bool {

@@ -33,7 +33,8 @@ func (n *Node) measure() roster.Hints {
 	return roster.Hints{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
 		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
 		Work: n.plane.Worker.Work(), Secrecy: n.secrecy(), DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), away),
-		Waits: n.waits(), Unverified: unverified, ScrubLeft: n.upkeep.ScrubLeft()}
+		Waits: n.waits(), Unverified: unverified, ScrubLeft: n.upkeep.ScrubLeft(),
+		Allowance: n.upkeep.Blocks.Allowance()}
 }
 
 // waits returns the things that wait for room on this peer.

@@ -1,0 +1,22 @@
+package blockstore
+
+import "context"
+
+// A full store keeps an allowance free, so that a file can be saved while its old contents still take their room.
+
+// Borrows is a flag in Note.Off, like Gathered. Such a put may use the allowance. The flag is not stored.
+const Borrows = 2
+
+type loanKey struct{}
+
+// WithLoan returns a context whose writes may use up to so many bytes of each peer's allowance. It needs
+// level.Everyday.
+func WithLoan(ctx context.Context, bytes int64) context.Context {
+	return context.WithValue(ctx, loanKey{}, bytes)
+}
+
+// LoanOf returns the bytes of WithLoan, or 0.
+func LoanOf(ctx context.Context) int64 {
+	bytes, _ := ctx.Value(loanKey{}).(int64)
+	return bytes
+}

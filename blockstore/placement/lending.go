@@ -1,0 +1,23 @@
+package placement
+
+import (
+	"math"
+	"slices"
+
+	"dfs/net/cluster"
+)
+
+// WholeAllowance is a loan that only the allowances of the peers limit.
+const WholeAllowance = math.MaxInt64
+
+// Lending returns v as a save sees it, for which each peer may go into debt by up to loan bytes of its allowance.
+func Lending(v cluster.View, loan int64) cluster.View {
+	if loan <= 0 {
+		return v
+	}
+	v.Peers = slices.Clone(v.Peers)
+	for i := range v.Peers {
+		v.Peers[i].Reserve -= min(loan, v.Peers[i].Allowance)
+	}
+	return v
+}
