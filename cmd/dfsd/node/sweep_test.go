@@ -41,7 +41,7 @@ func TestOnlyAFullPeerSweepsOutsideItsHours(t *testing.T) {
 					c.UpkeepHours = clock.Hours{From: 10 * time.Minute, Length: time.Second}
 				})
 				note := blockstore.Note{Ino: uint64(a.write("kept", content(3))), Session: 1 << 40}
-				_, err := a.pool.Write(t.Context(), content(13<<10), note, placement.Layout{UnitBlocks: 512})
+				_, err := a.pool.Write(t.Context(), content(12<<10), note, placement.Layout{UnitBlocks: 512})
 				must(t, err)
 				time.Sleep(time.Minute)
 				if used := a.upkeep.Blocks.Usage(); (used.Disk < 1<<20) != (name == "full") {
