@@ -48,7 +48,7 @@ func (f *FS) Run(ctx context.Context) error {
 			if slices.ContainsFunc(f.inherited.liveOrphans(), ownerless) && f.o.CutOff() == nil {
 				f.tasks.run(func() { f.endOrphans(ownerless) })
 			}
-			if f.saves.any() {
+			if f.saves.due(f.o.Now(), f.shortage.some.Load()) {
 				f.tasks.run(f.endSaves)
 			}
 			if f.accessed.some.Load() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
@@ -82,6 +83,7 @@ type saves struct {
 
 	mu    sync.Mutex
 	files map[meta.Ino]*save
+	last  time.Time // when due was last true
 }
 
 func (ss *saves) of(ino meta.Ino) *save {
@@ -96,10 +98,19 @@ func (ss *saves) all() map[meta.Ino]*save {
 	return maps.Clone(ss.files)
 }
 
-func (ss *saves) any() bool {
+// endSavesEvery is the pause between reports while there is room, because each costs a sync of the log.
+const endSavesEvery = 5 * time.Second
+
+// due reports whether endSaves shall run now.
+func (ss *saves) due(now time.Time, nearlyFull bool) bool {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	return len(ss.files) > 0 || ss.inherits.Load()
+	some := len(ss.files) > 0 || ss.inherits.Load()
+	if !some || (!nearlyFull && now.Sub(ss.last).Abs() < endSavesEvery) {
+		return false
+	}
+	ss.last = now
+	return true
 }
 
 func (ss *saves) set(ino meta.Ino, s *save) {

@@ -31,10 +31,10 @@ func (d *tight) close(t *testing.T, h vfs.Handle) {
 	d.FS.Release(h)
 }
 
-// saveIs checks the state of a file's save a second later. Unless the save is complete, the essay must be its fallback.
+// saveIs checks the state of a file's save after its report. Unless it is complete, the essay must be its fallback.
 func (d *tight) saveIs(t *testing.T, ino meta.Ino, want meta.SaveState) {
 	t.Helper()
-	time.Sleep(time.Second)
+	time.Sleep(6 * time.Second)
 	v, err := d.Meta.At(0)
 	must(t, err)
 	defer v.Close()
