@@ -58,7 +58,7 @@ func TestAnAgedImageIsReadLikeANewOne(t *testing.T) {
 func TestDefragmentationPushesNothingOut(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	Run(t, func(h *Home) {
-		a := h.Add(Hardware{Capacity: 40 * miB, Link: server.Link}, nil)
+		a := h.Add(Hardware{Capacity: 43 * miB, Link: server.Link}, nil)
 		c := &farCase{&story{Home: h, dice: newDice(1), members: []*Machine{a}}, a, map[string][]byte{}}
 		c.save(a, "/image", 4*miB)
 		c.age("monday", 40)

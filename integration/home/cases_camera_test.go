@@ -19,7 +19,7 @@ import (
 // recycles 10 %.
 func runCameraCase(t *testing.T, play func(*farCase)) {
 	runFarCase(t, 1, func(c *farCase) {
-		c.resize(c.a, 42*miB)
+		c.resize(c.a, 45*miB)
 		c.save(c.a, "/photos", 16*miB)
 		c.Must(c.a.Use(func(d Mount) error { return d.Mkdir("/camera") }))
 		ask(c.a, func(ctx context.Context, n *node.Node) (any, error) {

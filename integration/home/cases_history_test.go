@@ -27,7 +27,7 @@ func runAlbumCase(t *testing.T, servers int, keep string, play func(c *farCase, 
 			c.save(c.a, fmt.Sprint("/", i), miB)
 		}
 		for _, m := range c.members {
-			c.resize(m, 38*miB)
+			c.resize(m, 41*miB)
 		}
 		c.schedule("/", keep)
 		c.until("there is a snapshot", func() bool { return len(c.snapshots().Snapshots) == 1 })
@@ -180,7 +180,7 @@ func TestDrainWithoutRoomAlertsAndKeepsSnapshots(t *testing.T) {
 		c.Must(c.spoil(0, 8))
 		c.anHourLater()
 		small := server
-		small.Capacity = 28 * miB
+		small.Capacity = 30 * miB
 		c.join(small)
 		c.awaitHealth()
 		if c.alerts("no room")+c.alerts("drive nearly full") > 0 {
