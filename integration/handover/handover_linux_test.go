@@ -1,0 +1,45 @@
+package handover
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/fs/fstest"
+	"dfs/integration/harness"
+	"dfs/net/testenv"
+)
+
+func TestMain(m *testing.M) {
+	fstest.Apart()
+	harness.Main(m)
+}
+
+func TestEveryPair(t *testing.T) { newJudge(t).try(t, calm, everyPair(t)) }
+
+func TestNamedCases(t *testing.T) {
+	testenv.NeedAll(t, "it fills and stalls drives")
+	j := newJudge(t)
+	for _, c := range named {
+		t.Run(c.name, func(t *testing.T) { j.try(t, c.trouble, slices.Repeat(c.rows, c.times)) })
+	}
+}
+
+func TestEveryCombination(t *testing.T) {
+	testenv.NeedAll(t, "it has thousands of cases")
+	j := newJudge(t)
+	// Each handover gets its own drive, because an unlock also flushes the files of other cases.
+	for _, h := range handovers {
+		t.Run(h.name, func(t *testing.T) {
+			j.try(t, calm, slices.DeleteFunc(allRows(), func(r row) bool { return r.handover != h }))
+		})
+	}
+}
+
+func TestEveryPairInTrouble(t *testing.T) {
+	testenv.NeedAll(t, "it fills and stalls drives")
+	j := newJudge(t)
+	for _, tr := range []trouble{full, stalled} {
+		t.Run(tr.name, func(t *testing.T) { j.try(t, tr, everyPair(t)) })
+	}
+	t.Run(fullAndStalled.name, func(t *testing.T) { j.try(t, fullAndStalled, everyPair(t)[:batchMax]) })
+}

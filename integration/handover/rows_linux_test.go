@@ -1,0 +1,70 @@
+package handover
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/net/testenv"
+)
+
+func (r row) values() []string {
+	return []string{r.writing.name, "then " + r.handover.name, "seen by " + r.look.name, string(r.descriptor),
+		string(r.mount), string(r.folder)}
+}
+
+func (r row) String() string { return strings.Join(r.values(), ", ") }
+
+// allRows returns all meaningful rows.
+func allRows() []row {
+	rows := []row{{}}
+	rows = cross(rows, writings, func(r *row, v *writing) { r.writing = v })
+	rows = cross(rows, handovers, func(r *row, v *handover) { r.handover = v })
+	rows = cross(rows, looks, func(r *row, v *look) { r.look = v })
+	rows = cross(rows, []descriptor{oldDescriptor, newDescriptor}, func(r *row, v descriptor) { r.descriptor = v })
+	rows = cross(rows, []mount{sameMount, otherMount}, func(r *row, v mount) { r.mount = v })
+	rows = cross(rows, []folder{oldFolder, newFolder}, func(r *row, v folder) { r.folder = v })
+	return slices.DeleteFunc(rows, func(r row) bool { return !r.meaningful() })
+}
+
+func cross[V any](rows []row, values []V, set func(*row, V)) (crossed []row) {
+	for _, r := range rows {
+		for _, v := range values {
+			set(&r, v)
+			crossed = append(crossed, r)
+		}
+	}
+	return crossed
+}
+
+// everyPair returns few rows that have every meaningful pair of values. The test's seed chooses them.
+func everyPair(t *testing.T) (chosen []row) {
+	rows := allRows()
+	testenv.Rand(t).Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
+	covered := map[pair]bool{}
+	for gain := len(rows[0].pairs()); gain > 0; gain-- {
+		for _, r := range rows {
+			fresh := slices.DeleteFunc(r.pairs(), func(p pair) bool { return covered[p] })
+			if len(fresh) < gain {
+				continue
+			}
+			chosen = append(chosen, r)
+			for _, p := range fresh {
+				covered[p] = true
+			}
+		}
+	}
+	return chosen
+}
+
+type pair [2]string
+
+func (r row) pairs() (pairs []pair) {
+	values := r.values()
+	for i, a := range values {
+		for _, b := range values[:i] {
+			pairs = append(pairs, pair{a, b})
+		}
+	}
+	return pairs
+}

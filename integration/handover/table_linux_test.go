@@ -1,0 +1,188 @@
+package handover
+
+// The code in this table is Python, with the functions of testdata/program.py. It runs in the folder of its case, where
+// "file" has the 20,000 bytes of OLD. The variable f is the program's descriptor of that file.
+
+// writing is a way to change the file.
+type writing struct {
+	name    string
+	prepare string // runs while the drive has room
+	flags   string // of f, besides O_RDWR
+	code    string
+
+	mapped  bool // the bytes stay in the kernel
+	closes  bool // f is closed before the bytes are written
+	empties bool // the old contents go first
+	atOnce  bool // it changes an attribute, and so needs no handover
+}
+
+var (
+	write     = &writing{name: "write", code: `os.lseek(f, 9000, 0); write(f, NEW[9000:30000])`}
+	appending = &writing{name: "append", flags: "| os.O_APPEND", code: `write(f, NEW[20000:30000])`}
+	save      = &writing{name: "save", empties: true,
+		code: `f = open_file("file", os.O_WRONLY | os.O_TRUNC); write(f, NEW[:20000])`}
+	mapOpen = &writing{name: "map before close", mapped: true,
+		code: `os.ftruncate(f, 30000); map_file(f); store(NEW[:30000])`}
+	mapClosed = &writing{name: "map after close", mapped: true, closes: true, empties: true,
+		code: `os.ftruncate(f, 0); os.ftruncate(f, 30000); map_file(f); close(f); f = None; store(NEW[:30000])`}
+	direct = &writing{name: "O_DIRECT", flags: "| os.O_DIRECT",
+		code: `os.lseek(f, 8192, 0); write(f, aligned(NEW[8192:32768]))`}
+	copyIn = &writing{name: "copy_file_range", prepare: `create("source", NEW[:30000])`,
+		code: `copy(open_file("source", os.O_RDONLY), f)`}
+	clone    = &writing{name: "copy that shares blocks", prepare: `create("source", NEW[:1060000])`, code: copyIn.code}
+	shorten  = &writing{name: "truncation", atOnce: true, code: `os.ftruncate(f, 9000)`}
+	lengthen = &writing{name: "longer truncation", atOnce: true, code: `os.ftruncate(f, 30000)`}
+	punch    = &writing{name: "punched hole", code: `punch(f, 3000, 10000)`}
+
+	writings = []*writing{write, appending, save, mapOpen, mapClosed, direct, copyIn, clone, shorten, lengthen, punch}
+)
+
+// handover is a way to pass the file to the reader.
+type handover struct {
+	name string
+	code string // the writer's last step
+
+	locks   string // the file that the variable lock has open
+	acquire string // the writer's first step
+	receive string // the reader's first step
+}
+
+const flock, unflock = `fcntl.flock(lock, fcntl.LOCK_EX)`, `msync(); fcntl.flock(lock, fcntl.LOCK_UN)`
+
+var (
+	none      = &handover{name: "none"}
+	closing   = &handover{name: "close", code: `close(f)`}
+	fsync     = &handover{name: "fsync", code: `os.fsync(f or open_file("file", os.O_RDONLY))`}
+	msync     = &handover{name: "msync", code: `msync()`}
+	rename    = &handover{name: "rename", code: `unmap(); os.rename("file", "renamed")`}
+	exit      = &handover{name: "exit", code: `os._exit(0)`}
+	flockFile = &handover{name: "flock", locks: "file", acquire: flock, code: unflock, receive: flock}
+	fcntlFile = &handover{name: "fcntl", locks: "file", acquire: `fcntl.lockf(lock, fcntl.LOCK_EX)`,
+		code: `msync(); fcntl.lockf(lock, fcntl.LOCK_UN)`, receive: `fcntl.lockf(lock, fcntl.LOCK_SH)`}
+	flockOther = &handover{name: "flock on another file", locks: "lock", acquire: flock, code: unflock, receive: flock}
+
+	handovers = []*handover{none, closing, fsync, msync, rename, exit, flockFile, fcntlFile, flockOther}
+)
+
+// look is a way to find out the file's bytes or size. It is the reader's first use of the file after the handover.
+type look struct {
+	name    string
+	prepare string // runs before the handover
+	flags   string // of f, besides O_RDONLY
+	code    string // an expression of bytes
+
+	writes bool // it needs room
+	trusts bool // the kernel uses the size that it has, and does not ask the daemon
+}
+
+var (
+	read     = &look{name: "read", code: `by_read(f)`}
+	mapping  = &look{name: "map", trusts: true, code: `by_map(f)`}
+	stat     = &look{name: "stat", code: `by_stat(f)`}
+	seek     = &look{name: "SEEK_DATA", code: `by_seek(f)`}
+	sendfile = &look{name: "sendfile", trusts: true, code: `by_sendfile(f)`}
+	copyOut  = &look{name: "copy_file_range", trusts: true, writes: true, code: `by_copy(f, target)`,
+		prepare: `target = open_file(folder + ".copy", os.O_RDWR | os.O_CREAT)`}
+	execute = &look{name: "exec", code: `by_exec(name)`}
+	offset  = &look{name: "offset after append", trusts: true, writes: true, flags: "| os.O_RDWR | os.O_APPEND",
+		code: `by_append(f)`}
+
+	looks = []*look{read, mapping, stat, seek, sendfile, copyOut, execute, offset}
+)
+
+type (
+	descriptor string // of the reader
+	mount      string // of the writer, as the reader sees it
+	folder     string
+)
+
+const (
+	oldDescriptor descriptor = "old descriptor" // has read the old contents and size
+	newDescriptor descriptor = "new descriptor" // is opened after the handover
+
+	sameMount  mount = "same mount"
+	otherMount mount = "other mount"
+
+	oldFolder folder = "old folder" // both mounts have looked into it
+	newFolder folder = "new folder" // only the writer's mount has
+)
+
+// row is one case.
+type row struct {
+	writing    *writing
+	handover   *handover
+	look       *look
+	descriptor descriptor
+	mount      mount
+	folder     folder
+}
+
+// trouble is the state of the drive during a case.
+type trouble struct {
+	name    string
+	full    bool // from before the write
+	stalled bool // the reader's daemon, beyond its lease
+}
+
+var (
+	calm           = trouble{name: "calm"}
+	full           = trouble{name: "full", full: true}
+	stalled        = trouble{name: "stalled", stalled: true}
+	fullAndStalled = trouble{name: "full and stalled", full: true, stalled: true}
+)
+
+// meaningful reports whether the values of a row go together.
+func (r row) meaningful() bool {
+	switch {
+	case r.handover == msync && !r.writing.mapped:
+	case r.writing.closes && (r.handover == closing || r.handover == fcntlFile): // a close ends fcntl's locks
+	case r.look == execute && r.descriptor == oldDescriptor: // exec always opens the file
+	case r.look == offset && !r.promised(): // two unordered writers
+	case r.descriptor == oldDescriptor && r.unseen():
+	default:
+		return true
+	}
+	return false
+}
+
+// unseen reports whether the reader must keep out of the folder until the handover, so that it stays new.
+func (r row) unseen() bool { return r.mount == otherMount && r.folder == newFolder }
+
+// named lists cases that people meet. Those that are races run several times.
+var named = []struct {
+	name    string
+	trouble trouble
+	times   int
+	rows    []row
+}{
+	{"a document is saved on a full drive", full, 4, []row{
+		{save, closing, read, newDescriptor, sameMount, oldFolder},
+		{save, closing, read, newDescriptor, otherMount, oldFolder},
+	}},
+	{"a stalled machine gets a lock", stalled, 8, []row{
+		{save, flockFile, read, oldDescriptor, otherMount, oldFolder},
+		{save, flockFile, mapping, oldDescriptor, otherMount, oldFolder},
+		{appending, fcntlFile, stat, oldDescriptor, otherMount, oldFolder},
+	}},
+	{"cp and tar copy a mapped file", calm, 1, []row{
+		{mapOpen, none, seek, newDescriptor, sameMount, oldFolder},
+		{mapClosed, none, seek, oldDescriptor, sameMount, newFolder},
+		{mapClosed, none, stat, newDescriptor, sameMount, oldFolder},
+	}},
+	{"cp copies a mapped file off a full drive", full, 1, []row{
+		{mapOpen, msync, seek, newDescriptor, sameMount, oldFolder},
+	}},
+	{"two machines take turns under a lock file", calm, 1, []row{
+		{write, flockOther, read, oldDescriptor, otherMount, oldFolder},
+	}},
+	{"a linker renames its output", calm, 12, []row{
+		{mapClosed, rename, execute, newDescriptor, otherMount, oldFolder},
+		{mapOpen, rename, read, newDescriptor, otherMount, oldFolder},
+	}},
+	{"an open file grows on another machine", calm, 1, []row{
+		{appending, flockFile, sendfile, oldDescriptor, otherMount, oldFolder},
+		{appending, flockFile, copyOut, oldDescriptor, otherMount, oldFolder},
+		{appending, flockFile, offset, oldDescriptor, otherMount, oldFolder},
+		{appending, flockOther, mapping, oldDescriptor, otherMount, oldFolder},
+	}},
+}
