@@ -20,7 +20,8 @@ import (
 type Storer interface {
 	Kernel
 	// Store gives the kernel whole pages of a file, none beyond its end. It waits for pages that a read has locked. A
-	// file that the kernel does not know is no error.
+	// file that the kernel does not know is no error. If p is empty, the kernel learns that the file has at least off
+	// bytes.
 	Store(ino meta.Ino, off int64, p []byte) error
 }
 
@@ -90,6 +91,8 @@ func (d *Driver) stalePages(obj Object) bool {
 // Push was called, or the lease has ended, Push discards the bytes and returns nil. The caller must keep this mount's
 // own programs from writing to the file meanwhile. If the kernel accepts no bytes that it did not ask for, Push returns
 // fault.Unsupported.
+//
+// If read returns no bytes, off must be the size of the file. Programs may then write to it, but not shorten it.
 func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)) error {
 	d.mu.Lock()
 	k, ok := d.kernel.(Storer)
@@ -113,7 +116,7 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 		}
 	}()
 	off, bytes, err := read()
-	if err != nil || len(bytes) == 0 {
+	if err != nil {
 		return err
 	}
 	d.mu.Lock()

@@ -2,6 +2,7 @@ package mount
 
 import (
 	"encoding/binary"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -81,6 +82,26 @@ func (d Device) Store(ino uint64, off int64, p []byte) error {
 	native.PutUint32(msg[32:], uint32(len(p)))
 	return d.notify(notifyStore, msg[:], p)
 }
+
+// Extend raises the kernel's size of a file to at least size, and changes no cached byte. It waits while the last page
+// is locked.
+//
+// Only a Store of at least one byte sets a size, and that byte could replace one that a program has just written. But
+// the kernel sets the size before it copies (fuse_notify_store). So Extend offers a byte that cannot be read.
+func (d Device) Extend(ino uint64, size int64) error {
+	last, err := unreadableByte()
+	if err != nil || size == 0 {
+		return err
+	}
+	if err := d.Store(ino, size-1, last); err != unix.EFAULT {
+		return err
+	}
+	return nil
+}
+
+var unreadableByte = sync.OnceValues(func() ([]byte, error) {
+	return unix.Mmap(-1, 0, 1, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+})
 
 // Resend makes the kernel queue all unanswered requests again, and refuse the replies to the old ones (Linux 6.9).
 func (d Device) Resend() error { return d.notify(notifyResend, make([]byte, notifyHeader), nil) }

@@ -91,7 +91,7 @@ func (s *streamed) read(m vfs.Mode, n, stride, end int) (requests int, pushed ma
 // check compares pushed pages with the file.
 func (s *streamed) check(pushed map[int64][]byte) {
 	for off, p := range pushed {
-		if len(p) > 0 && (off%4096 != 0 || len(p)%4096 != 0 || !bytes.HasPrefix(s.data[off:], p)) {
+		if len(p) == 0 || off%4096 != 0 || len(p)%4096 != 0 || !bytes.HasPrefix(s.data[off:], p) {
 			s.t.Errorf("%d bytes that were pushed at %d are not whole pages of the file", len(p), off)
 		}
 	}
@@ -147,7 +147,7 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 			close(s.k.begin)
 			synctest.Wait()
 			pushed := s.k.taken()
-			if s.check(pushed); len(pushed) < 2 {
+			if s.check(pushed); len(pushed) == 0 {
 				s.t.Errorf("the unchanged step was not pushed: %v", slices.Sorted(maps.Keys(pushed)))
 			}
 		})

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"io"
 	"math"
 	"sync"
 
@@ -101,17 +102,57 @@ func (ps *pushing) push(s stretch) {
 func (ps *pushing) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error)) {
 	n := ps.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
 	defer ps.fs.files.unpin(n)
-	wanted, ok := n.beginPush()
+	wanted, ok := n.beginPush(true)
 	if !ok {
 		return
 	}
 	defer n.endPush()
 	ctx, cancel := progress.WithPatience(wanted, aheadWait)
 	defer cancel()
-	err := ps.fs.o.Pusher.Push(ino, func() (int64, []byte, error) { return read(ctx, n) })
+	err := ps.fs.o.Pusher.Push(ino, func() (int64, []byte, error) {
+		off, p, err := read(ctx, n)
+		if err == nil && len(p) == 0 { // an empty push would set the size
+			err = io.EOF
+		}
+		return off, p, err
+	})
 	if err != nil {
 		ps.fs.o.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
 	}
+}
+
+// PushSize tries to tell the kernel the size of a file, if a program here has it open. It reports whether one has.
+func (f *FS) PushSize(ctx context.Context, ino meta.Ino) (open bool) {
+	n := f.files.pinExisting(ino)
+	if n == nil {
+		return false
+	}
+	defer f.files.unpin(n)
+	if f.o.Pusher != nil {
+		if err := f.pushSize(ctx, n); err != nil {
+			f.o.Log.Debug("cannot push a size into the kernel's cache", "ino", ino, "err", err)
+		}
+	}
+	return true
+}
+
+func (f *FS) pushSize(ctx context.Context, n *node) error {
+	ctx, cancel := context.WithTimeout(ctx, aheadWait)
+	defer cancel()
+	// This waits for the release of the last change. Until then the push would be discarded.
+	if _, err := f.Getattr(ctx, n.ino); err != nil {
+		return err
+	}
+	wanted, ok := n.beginPush(false)
+	if !ok { // an open or a truncation is under way, for which the kernel gets the size anyway
+		return nil
+	}
+	defer n.endPush()
+	defer context.AfterFunc(wanted, cancel)()
+	return f.o.Pusher.Push(n.ino, func() (int64, []byte, error) {
+		a, err := f.Getattr(ctx, n.ino)
+		return a.Inode.Size, nil, err
+	})
 }
 
 // pushState has the pushes of one file. Guarded by node.mu.
@@ -123,13 +164,13 @@ type pushState struct {
 	blocked int                // requests that are about to change the file
 }
 
-// beginPush registers a push of n. It returns false if programs here may change the file or have uncommitted changes.
-// endPush must follow. When wanted ends, the push must stop reading.
-func (n *node) beginPush() (wanted context.Context, ok bool) {
+// beginPush registers a push of n. It returns false if pushes are blocked, and for pages also if programs here may
+// change the file or have uncommitted changes. endPush must follow. When wanted ends, the push must stop reading.
+func (n *node) beginPush(pages bool) (wanted context.Context, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p := &n.pushed
-	if n.writers > 0 || p.blocked > 0 || n.file.Unflushed() {
+	if p.blocked > 0 || (pages && (n.writers > 0 || n.file.Unflushed())) {
 		return nil, false
 	}
 	if p.active++; p.active == 1 {

@@ -221,6 +221,36 @@ func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
 	})
 }
 
+// A size that arrived after a truncation would undo it in the kernel.
+func TestTruncationWaitsForAPushedSize(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		fs, k, ino, data := scatter(t, 4096)
+		w, err := fs.Open(bg, ino, vfs.Mode{Write: true})
+		must(t, err)
+		defer fs.Release(w.Handle)
+		_, err = fs.Write(bg, w.Handle, vfs.AtEnd, []byte("x"), false)
+		must(t, err)
+
+		k.hold = make(chan struct{})
+		go fs.PushSize(bg, ino)
+		synctest.Wait()
+		truncated := make(chan error, 1)
+		go func() {
+			_, err := fs.Open(bg, ino, vfs.Mode{Write: true, Trunc: true})
+			truncated <- err
+		}()
+		time.Sleep(time.Second)
+		if a, _ := fs.Getattr(bg, ino); a.Inode.Size == 0 {
+			t.Error("the truncation has overtaken the push")
+		}
+		close(k.hold)
+		must(t, <-truncated)
+		if p, ok := k.taken()[int64(len(data))+1]; !ok || len(p) > 0 {
+			t.Error("the kernel has not got the size with the unflushed byte")
+		}
+	})
+}
+
 // hanging is a data plane that does not answer large reads.
 type hanging struct{ *fstest.Blocks }
 

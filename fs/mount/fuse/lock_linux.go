@@ -94,7 +94,9 @@ func (r *raw) setLock(ctx *call, in *fuse.LkIn, wait bool, interrupt <-chan stru
 		return r.status(r.fs.Unlock(ctx, vfs.Handle(in.Fh), l))
 	}
 	err := r.fs.Lock(ctx, vfs.Handle(in.Fh), l, wait, interrupt)
-	if err != nil && ctx.Err() != nil {
+	if err == nil {
+		r.pushSizes(ctx)
+	} else if ctx.Err() != nil {
 		// The kernel turns EINTR into ERESTARTSYS (fuse_setlk), which is only for programs that have got a signal.
 		return r.counted(fuse.Status(syscall.ENOLCK))
 	}

@@ -125,6 +125,11 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 
 // Store implements coherence.Storer.
 func (s *Server) Store(ino meta.Ino, off int64, p []byte) error {
+	if len(p) == 0 {
+		defer s.raw.refs.oldSizes.remove(ino)
+		err := s.notifier.send(func(d mount.Device) error { return d.Extend(uint64(ino), off) })
+		return s.notified("store a size", err)
+	}
 	err := s.notifier.send(func(d mount.Device) error { return d.Store(uint64(ino), off, p) })
 	return s.notified("store pages", err)
 }

@@ -15,9 +15,10 @@ const refShards = 16 // number of tables, so that look-ups do not share one lock
 
 // refs counts the kernel's references to inodes.
 type refs struct {
-	ledger *ledger.Ledger
-	marks  coherence.Marks
-	shards [refShards]struct {
+	ledger   *ledger.Ledger
+	marks    coherence.Marks
+	oldSizes oldSizes
+	shards   [refShards]struct {
 		mu     sync.Mutex
 		counts map[meta.Ino]ref
 	}
@@ -75,6 +76,7 @@ func (r *refs) forget(ino meta.Ino, n uint64) {
 		delete(s.counts, ino)
 		r.ledger.Remove(c.record)
 		r.marks.Forget(ino)
+		r.oldSizes.remove(ino)
 		return
 	}
 	if c.n -= n; c.n < c.surplus { // its FORGET was only late
@@ -91,6 +93,7 @@ func (r *refs) inherit() {
 	}
 	for record, e := range r.ledger.All(ledger.Inode) {
 		r.shards[e.Ino%refShards].counts[meta.Ino(e.Ino)] = ref{n: e.Count, record: record, inherited: true}
+		r.oldSizes.add(meta.Ino(e.Ino))
 	}
 }
 
@@ -148,6 +151,7 @@ func (r *refs) changed(ino meta.Ino) {
 	}
 	c.change.at, c.change.refused = time.Now(), 0
 	c.change.notifyBegins()
+	r.oldSizes.add(ino)
 }
 
 const (
