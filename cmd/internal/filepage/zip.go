@@ -14,6 +14,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"dfs/cmd/internal/cli"
@@ -218,5 +219,13 @@ func needsZip64(size int64) bool { return deflatedSize(size) >= math.MaxUint32 }
 // deflatedSize returns the size after flate.NoCompression, which gives each block a header, and ends with an empty one.
 func deflatedSize(size int64) int64 {
 	const block, header = math.MaxUint16, 5
-	return size + (size+block-1)/block*header + header
+	return size + (size+block-1)/block*header + lastBlockSize()
 }
+
+// lastBlockSize returns the size of that empty block, which depends on the version of Go.
+var lastBlockSize = sync.OnceValue(func() int64 {
+	var out strings.Builder
+	w, _ := flate.NewWriter(&out, flate.NoCompression)
+	w.Close()
+	return int64(out.Len())
+})
