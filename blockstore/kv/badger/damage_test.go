@@ -23,9 +23,14 @@ type image map[string][]byte
 
 func imageOf(t *testing.T, dir string) image {
 	t.Helper()
+	return imageOfSuffix(t, dir, "")
+}
+
+func imageOfSuffix(t *testing.T, dir, suffix string) image {
+	t.Helper()
 	files := image{}
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || name == "LOCK" {
+		if err != nil || d.IsDir() || name == "LOCK" || !strings.HasSuffix(name, suffix) {
 			return err
 		}
 		b, err := os.ReadFile(filepath.Join(dir, name))
@@ -74,12 +79,12 @@ func killedImage(t *testing.T, o Options) image {
 				t.Fatal(err)
 			}
 		}
+		if part == 1 {
+			files = imageOf(t, dir)
+		}
 		if part > 0 {
-			now := imageOf(t, dir)
+			now := imageOfSuffix(t, dir, ".mem") // a compaction may be removing the two tables of the last part
 			logs[fmt.Sprintf("000001/%05d.mem", part)] = now[now.named(".mem")[0]]
-			if files == nil {
-				files = now
-			}
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
