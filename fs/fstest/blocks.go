@@ -21,6 +21,7 @@ import (
 type Blocks struct {
 	Peer     cluster.PeerID
 	OnWrite  func(data []byte) error       // called before bytes are stored; an error fails the Write
+	Lends    func() bool                   // reports whether a Write with a loan skips OnWrite
 	OnRead   func(s blockstore.Span) error // called before bytes are read; an error fails the Read
 	OnSync   func(at []placement.Location) // called for every Sync
 	mu       sync.Mutex
@@ -41,12 +42,13 @@ func NewBlocks() *Blocks {
 
 // Write implements vfs.Blocks.
 func (b *Blocks) Write(
-	_ context.Context, data []byte, _ blockstore.Note, w placement.Layout, hard bool,
+	ctx context.Context, data []byte, _ blockstore.Note, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
 	if len(data) == 0 || len(data)%blockstore.Size != 0 {
 		return nil, fault.New("blocks write", fault.Invalid, "%d bytes", len(data))
 	}
-	if b.OnWrite != nil {
+	borrows := blockstore.LoanOf(ctx) > 0 && b.Lends != nil && b.Lends()
+	if b.OnWrite != nil && !borrows {
 		if err := b.OnWrite(data); err != nil {
 			return nil, err
 		}

@@ -256,7 +256,11 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 	if s.Size == 0 {
 		n.emptying.Add(1)
 		defer n.emptying.Add(-1)
-		s.Mask |= f.beginSave(ctx, n, h)
+		mask, err := f.beginSave(ctx, n, h)
+		if err != nil {
+			return 0, err
+		}
+		s.Mask |= mask
 	}
 	for {
 		at := f.lockNode(n)

@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
+	"dfs/fs/writeback"
 )
 
 // save lasts from the truncation of a file to size 0 until the handle that has emptied it is released, and its bytes
@@ -136,18 +137,23 @@ func (ss *saves) replace(ino meta.Ino, old, s *save) bool {
 
 // beginSave prepares a truncation of n to size 0, and returns further bits for its mask. h may be nil. The caller holds
 // node.turn, and has raised node.emptying.
-func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32) {
+func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, err error) {
 	if h != nil && h.wrote.Load() { // the program is reusing a journal or a scratch file
-		return 0
+		return 0, nil
 	}
 	if f.keepsVersion(ctx, n) {
 		mask = meta.KeepOld
 		f.flushLastSave(ctx, n)
 	}
 	if f.store.Level() < level.Everyday || f.delegations == nil { // a visit would end before its report
-		return mask
+		return mask, nil
 	}
 	last := f.saves.of(n.ino)
+	if mask != 0 && (last == nil || !last.failed.Load()) {
+		if err := f.storeStuckText(ctx, n); err != nil {
+			return 0, err
+		}
+	}
 	st, fallback, err := f.fallbackOf(n.ino)
 	s := &save{oldSize: min(st.Size, int64(st.Blocks)*blockstore.Size)}
 	switch {
@@ -160,7 +166,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32) {
 		s.oldSize = fallback.Bytes
 		mask |= meta.Saving
 	case err != nil || st.Size == 0 || st.Size > meta.FallbackMax:
-		return mask
+		return mask, nil
 	case mask != 0:
 		mask |= meta.Saving
 	}
@@ -174,7 +180,33 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32) {
 	if h != nil {
 		h.joinSave(s)
 	}
-	return mask
+	return mask, nil
+}
+
+// storeStuckText flushes into the allowance the bytes of n that wait for room although their close has succeeded. After
+// an error the file must not be emptied, because no version has its text. The caller holds node.turn.
+func (f *FS) storeStuckText(ctx context.Context, n *node) error {
+	if !n.waitsForRoom() {
+		return nil
+	}
+	if st, err := f.localAttrs(ctx, n); err != nil || st.Size > meta.FallbackMax {
+		return asStale(err)
+	}
+	ctx = blockstore.WithLoan(ctx, placement.WholeAllowance)
+	for {
+		var fl *writeback.Flush
+		f.lockNode(n)
+		if n.file.Recorded() {
+			fl = n.file.Take(writeback.How{})
+		}
+		f.unlockNode(n)
+		if fl == nil {
+			return nil
+		}
+		if err := f.runFlush(ctx, n, fl); err != nil {
+			return err
+		}
+	}
 }
 
 func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.Fallback, err error) {

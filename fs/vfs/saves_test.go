@@ -83,6 +83,30 @@ func TestRepeatedFailedSavesKeepTheFirstText(t *testing.T) {
 	})
 }
 
+func TestASaveKeepsAClosedTextThatWaitsForRoom(t *testing.T) {
+	for _, recalled := range []bool{false, true} {
+		runTight(t, func(t *testing.T, d *tight) {
+			dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
+			must(t, err)
+			ino := d.strand(t, dir.Inode.Ino, "doc", essay)
+			d.leave(0)
+			if recalled {
+				_, err = d.Join(vfs.Options{}).Getattr(bg, ino)
+				must(t, err)
+			}
+			_, err = d.FS.Open(bg, ino, vfs.Mode{Write: true, Trunc: true})
+			isKind(t, err, fault.NoSpace)
+
+			d.allowance.Store(plenty)
+			h := d.empty(t, ino)
+			_, err = d.FS.Write(bg, h, 0, []byte(essay+essay), false)
+			isKind(t, err, fault.NoSpace)
+			d.close(t, h)
+			d.saveIs(t, ino, meta.SaveFailed)
+		})
+	}
+}
+
 func TestEmptyingALogDoesNotWaitForItsWriter(t *testing.T) {
 	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
 		ino := d.document(t, dir)
@@ -97,7 +121,6 @@ func TestASaveBorrowsUpToItsOldSize(t *testing.T) {
 	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
 		ino := d.document(t, dir)
 		d.leave(0)
-		d.takes.Store(plenty)
 		d.allowance.Store(plenty)
 		h := d.empty(t, ino)
 		must(t, d.FS.Fallocate(bg, h, vfs.Allocate, 0, int64(len(essay)), true, false))

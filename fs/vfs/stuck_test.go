@@ -37,6 +37,7 @@ func runTight(t *testing.T, test func(*testing.T, *tight)) {
 		d.Drive = fstest.NewDrive(t, vfs.Options{Room: d, DirtyBytes: 1 << 20, Inline: func() bool { return true },
 			Space:   func(placement.Layout) placement.Space { return placement.Space{Writable: d.reports.Load()} },
 			Dropped: func(_ meta.Ino, name, _ string) { d.dropped <- name }})
+		d.Blocks.Lends = func() bool { return d.allowance.Load() > 0 }
 		d.Blocks.OnWrite = func(p []byte) error {
 			if int64(len(p)) > d.takes.Load() {
 				return fault.NoSpace
@@ -188,7 +189,10 @@ func TestStuckBytesBlockNoWriteThatHasRoom(t *testing.T) {
 }
 
 func TestRemovingOrEmptyingFreesStuckBytes(t *testing.T) {
-	truncate := func(d *tight, _, ino meta.Ino) error {
+	truncate := func(d *tight, dir, ino meta.Ino) error {
+		if dir != meta.Root { // the close has succeeded, so the text must become a version
+			d.allowance.Store(plenty)
+		}
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize})
 		return err
 	}
