@@ -100,7 +100,7 @@ func TestFullDrive(t *testing.T) {
 	harness.Together(t)
 	c := newCrowd(t, 3)
 	for i := range c.disks {
-		c.leaveFree(i+1, 256*mib+54*mib+40*mib) // for the log, for compaction, for data
+		c.leaveFree(i+1, 256*mib+54*mib+32*mib+40*mib) // for the log, for compaction, for saves, for data
 	}
 	before := c.daemons()
 	written := map[string][]byte{}
