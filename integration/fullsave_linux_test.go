@@ -121,6 +121,7 @@ func TestAFailedSaveKeepsTheOldText(t *testing.T) {
 	}
 	h.refuses("download", 8*mib) // the old book would make room for it
 	_, _ = writer.Run("import os; os.kill(os.getpid(), 9)")
+	h.refuses("book", 40*mib)
 	h.comesBack("book")
 
 	for _, name := range []string{"new/letter", "thesis"} {

@@ -31,12 +31,23 @@ type Fallback struct {
 	State SaveState // never SaveClosed
 	Index uint64    // of the log entry that set State
 	Time  Time      // of that op
+
+	// Earlier is the fallback before this one, if this one may be a fragment. The trash may no longer have it.
+	Earlier      TrashKey
+	EarlierBytes int64
 }
+
+// Doubts reports whether the present contents of f's file may be the fragment of a killed program, so that the next
+// save must keep both. A large fragment would leave that save too little to borrow.
+func (f *Fallback) Doubts(file *Inode) bool { return file.Size < f.Bytes && file.Size <= FallbackMax/2 }
 
 // Outlasts reports whether f also serves the next save of its file, whose present contents are not worth a fallback.
 func (f *Fallback) Outlasts(file *Inode) bool {
 	return file.Size == 0 || (f.State == SaveFailed && file.DataGen <= f.Index)
 }
+
+// OldSize returns the size of the longest text that f keeps.
+func (f *Fallback) OldSize() int64 { return max(f.Bytes, f.EarlierBytes) }
 
 func fallbackKey(file Ino) []byte { return be(prefix('O'), uint64(file)) }
 
@@ -49,6 +60,8 @@ func (f *Fallback) fields(w *wire.Fields) {
 	wire.Byte(w, &f.State)
 	wire.Uints(w, &f.Index)
 	wire.Ints(w, &f.Time)
+	trashKeyFields(w, &f.Earlier)
+	wire.Ints(w, &f.EarlierBytes)
 }
 
 func decodeFallback(file Ino, b []byte) (*Fallback, error) {
@@ -97,7 +110,11 @@ func (a *apply) beginSave(n *node, op SetAttr, version TrashKey) error {
 		if version == (TrashKey{}) || n.Size > FallbackMax {
 			return nil
 		}
+		last := f
 		f = &Fallback{File: n.Ino, Key: version, Bytes: n.Size}
+		if last != nil && last.Doubts(&n.Inode) {
+			f.Earlier, f.EarlierBytes = last.Key, last.Bytes
+		}
 	}
 	f.Peer, f.State, f.Index, f.Time = a.c.Peer, SaveRuns, a.c.Index, op.Time
 	return a.putFallback(f)

@@ -41,7 +41,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	}
 	c, cause, vain := choice{}, meta.GaveWay, false
 	if t, err = o.v.Trash(); err == nil {
-		err = o.findFallbacks(now)
+		err = o.findFallbacks(now, t.WantedAt)
 	}
 	if err == nil && t.Entries > most {
 		cause = meta.OverLimit

@@ -71,6 +71,31 @@ func TestAFallbackDoesNotGiveWayToItsRefusedWrite(t *testing.T) {
 	r.leaves("")
 }
 
+func TestTheFallbackOfAKilledSaveGivesWayOnlyToLaterWrites(t *testing.T) {
+	r := newKept(t)
+	r.fill("/doc", 8)
+	r.beginSave("/doc")
+	r.lack(4)
+	r.after(time.Millisecond, "/doc")
+	r.endSave("/doc", mib, meta.SaveClosed)
+	r.leaves("/doc")
+	r.lack(4)
+	r.leaves("")
+}
+
+func TestTheSaveAfterAKilledOneKeepsTheWholeText(t *testing.T) {
+	r := newKept(t)
+	r.fill("/doc", 8)
+	r.beginSave("/doc")
+	r.endSave("/doc", mib, meta.SaveClosed)
+	r.beginSave("/doc")
+	r.lack(4)
+	r.leaves("/doc /doc")
+	r.endSave("/doc", mib, meta.SaveClosed)
+	r.lack(4)
+	r.leaves("/doc")
+}
+
 func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
 	r := newKept(t)
 	for p, state := range map[string]meta.SaveState{"/failed": meta.SaveFailed, "/saved": meta.SaveClosed} {

@@ -33,12 +33,17 @@ type order struct {
 // write that was refused.
 const failedFor = wantedFor + wantEvery
 
-// findFallbacks fills o.fallbacks.
-func (o *order) findFallbacks(now time.Time) error {
+// findFallbacks fills o.fallbacks. wantedAt is the time at which a write last asked for room.
+func (o *order) findFallbacks(now time.Time, wantedAt meta.Time) error {
 	o.fallbacks = map[meta.TrashKey]bool{}
 	return o.v.EachFallback(func(f *meta.Fallback) {
 		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < failedFor
-		o.fallbacks[f.Key] = f.State == meta.SaveRuns || (f.State == meta.SaveFailed && recent)
+		unwanted := f.State == meta.SaveFailed || wantedAt < f.Time // earlier writes may have given up
+		stays := f.State == meta.SaveRuns || (unwanted && recent)
+		o.fallbacks[f.Key] = stays
+		if f.EarlierBytes > 0 {
+			o.fallbacks[f.Earlier] = stays
+		}
 	})
 }
 

@@ -163,12 +163,15 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, er
 			mask |= meta.Saving | meta.SavingAgain
 		}
 	case fallback != nil && fallback.Outlasts(&st):
-		s.oldSize = fallback.Bytes
+		s.oldSize = fallback.OldSize()
 		mask |= meta.Saving
 	case err != nil || st.Size == 0 || st.Size > meta.FallbackMax:
 		return mask, nil
 	case mask != 0:
 		mask |= meta.Saving
+		if fallback != nil && fallback.Doubts(&st) {
+			s.oldSize = fallback.Bytes
+		}
 	}
 	if mask&meta.Saving != 0 {
 		n.mu.Lock()
@@ -283,7 +286,7 @@ func (f *FS) inheritSave(old *meta.Fallback) {
 	if old.State != meta.SaveRuns || old.Peer != f.o.Self {
 		return
 	}
-	s := &save{oldSize: old.Bytes, logged: true}
+	s := &save{oldSize: old.OldSize(), logged: true}
 	s.doubtful.Store(true)
 	if !f.saves.replace(old.File, nil, s) {
 		return

@@ -107,6 +107,19 @@ func TestASaveKeepsAClosedTextThatWaitsForRoom(t *testing.T) {
 	}
 }
 
+func TestTheSaveAfterAKilledOneBorrowsForTheWholeText(t *testing.T) {
+	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		ino := d.document(t, dir)
+		d.leave(0)
+		d.allowance.Store(plenty)
+		h := d.empty(t, ino)
+		put(t, d.FS, h, 0, essay[:100])
+		d.close(t, h)
+		d.saveIs(t, ino, meta.SaveDoubtful)
+		put(t, d.FS, d.empty(t, ino), 0, essay)
+	})
+}
+
 func TestEmptyingALogDoesNotWaitForItsWriter(t *testing.T) {
 	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
 		ino := d.document(t, dir)
