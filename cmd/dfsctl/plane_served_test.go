@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"os/user"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -302,4 +303,23 @@ func TestMemories(t *testing.T) {
 	s.want(cli.Refused, "", "mem", "delete", "m")
 	s.want(0, "deleted m\n", "mem", "delete", "m", "--yes")
 	s.want(0, "", "plane", "resume")
+}
+
+func TestOneSignalLetsOneConsumerPass(t *testing.T) {
+	s := newSidecar(t)
+	if out := s.want(0, "", "sem", "create", "items", "--permits", "0"); !strings.Contains(out, "items --add") ||
+		!strings.Contains(out, "items --consume") {
+		t.Errorf("a semaphore at 0 does not name its commands: %s", out)
+	}
+	script := filepath.Join(t.TempDir(), "consumer.star")
+	if err := os.WriteFile(script, []byte(`sem.wait("items", consume=True)`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, consumer := range [][]string{{"sem", "wait", "items", "--consume"}, {"run", script}} {
+		s.want(0, "items has 1 of 1 permits free\n", "sem", "signal", "items", "--add")
+		s.want(0, "", consumer...)
+		s.want(0, "items has 0 of 0 permits free; 0 hold it, 0 wait\n", "sem", "info", "items")
+		s.want(cli.Refused, "", "sem", "wait", "items", "--consume", "--try")
+	}
+	s.want(cli.Usage, "", "sem", "wait", "items", "--consume", "--hold", "1s")
 }

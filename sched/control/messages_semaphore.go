@@ -35,8 +35,8 @@ func (s semaphoreMessages) create(ctx context.Context, f *fields) (map[string]an
 
 // wait waits for a permit. The grant is given back if the answer cannot be written.
 func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any, error) {
-	a := SemaphoreAsk{Name: f.text("name"), Timeout: f.seconds("timeout")}
-	undo, caller := f.yes("undo", true), f.caller()
+	a := SemaphoreAsk{Name: f.text("name"), Timeout: f.seconds("timeout"), Consume: !f.yes("undo", true)}
+	caller := f.caller()
 	var err error
 	if a.Hold, err = f.hold(ctx, caller); err != nil {
 		return nil, err
@@ -47,24 +47,16 @@ func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any,
 	if err != nil {
 		return nil, err
 	}
-	answer := map[string]any{"type": "WAIT_SEMAPHORE", "name": a.Name, "grant": grant.Token}
+	giveBack := &plane.Signal{Name: a.Name, Token: grant.Token}
+	if a.Consume {
+		giveBack = &plane.Signal{Name: a.Name, Permits: 1}
+	}
 	f.written = func(ok bool) {
 		if !ok {
-			s.log.cleanUp(&plane.Signal{Name: a.Name, Token: grant.Token})
+			s.log.cleanUp(giveBack)
 		}
 	}
-	if !undo {
-		if _, err := s.log.propose(ctx, &plane.UseUp{Name: a.Name, Token: grant.Token}); err != nil {
-			f.written(false)
-			return nil, err
-		}
-		f.written = func(ok bool) {
-			if !ok {
-				s.log.cleanUp(&plane.Signal{Name: a.Name, Permits: 1})
-			}
-		}
-	}
-	return answer, nil
+	return map[string]any{"type": "WAIT_SEMAPHORE", "name": a.Name, "grant": grant.Token}, nil
 }
 
 // signal gives back a grant, or else the newest grant of the caller. A caller that has none adds a permit.

@@ -23,6 +23,8 @@ type SemaphoreAsk struct {
 	Hold    Hold          `json:"hold"`
 	Token   uint64        `json:"token,omitempty"` // of signal
 	Add     bool          `json:"add,omitempty"`   // of signal: add a permit that nobody held
+
+	Consume bool `json:"consume,omitempty"` // of wait: use the permits up, so that they never return
 }
 
 // Grant is the result of a successful wait.
@@ -103,10 +105,35 @@ func (s *semaphores) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
 	if ctx.Err() != nil || err != nil && (pending || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled) {
 		g.Token, err = s.giveUp(ctx, op, err)
 	}
-	if err != nil && !renewed {
+	if err == nil && a.Consume {
+		err = s.consume(ctx, op, g.Token)
+	}
+	if (err != nil || a.Consume) && !renewed {
 		s.log.cleanUp(&plane.Close{Session: id})
 	}
 	return g, err
+}
+
+// consume uses up the permits of a grant. If the client has gone meanwhile, it adds them again for the next consumer.
+func (s *semaphores) consume(ctx context.Context, op *plane.Wait, token uint64) error {
+	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), opWithin)
+	defer cancel()
+	_, repeated, err := s.log.proposeRepeatedly(bound, &plane.UseUp{Name: op.Name, Token: token})
+	if repeated && fault.KindOf(err) == fault.Stale {
+		// The grant has ended with an earlier try whose answer was lost, unless it has ended with its session.
+		if _, ended := s.log.askFresh(bound, plane.Ask{What: plane.AskSession, Number: op.Session}); ended == nil {
+			err = nil
+		}
+	}
+	switch {
+	case err != nil:
+		s.log.cleanUp(&plane.Signal{Name: op.Name, Token: token})
+		return err
+	case ctx.Err() != nil:
+		s.log.cleanUp(&plane.Signal{Name: op.Name, Permits: op.Permits})
+		return waitError(ctx)
+	}
+	return nil
 }
 
 // grant returns the token once the wait is granted. Pending means that the op may still be carried out.

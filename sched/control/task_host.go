@@ -24,6 +24,7 @@ import (
 //	queue.receive(queue, timeout)    returns {"id", "message"}, null if no message came within timeout seconds
 //	queue.ack(queue, id)
 //	sem.wait(name, count, timeout)   returns the token of the grant, null if there was none within timeout seconds
+//	sem.wait(..., consume=True)      uses the permits up, and leaves no grant
 //	sem.signal(name, count)          gives back the newest grant; without one it adds count permits
 //	checkpoint(state)                stores the state that the next attempt gets if this one is lost
 //	spawn(program, function, args)   returns the id of a new task of the same owner; program null: the same program
@@ -64,6 +65,7 @@ type hostAsk struct {
 	Value, Old, New, Message, State, Args       json.RawMessage
 	ID, Count                                   uint64
 	Timeout                                     *float64 // seconds; nil: no limit
+	Consume                                     bool
 }
 
 // Call implements runner.Host. Calls must not run at the same time.
@@ -109,12 +111,12 @@ func (h *Host) call(ctx context.Context, name string, a hostAsk) (any, error) {
 		h.held = true
 		g, err := h.s.semaphores.wait(ctx, SemaphoreAsk{
 			Name: a.Name, Permits: a.Count, Hold: h.hold, Timeout: a.patience(),
-			Try: a.Timeout != nil && *a.Timeout <= 0,
+			Try: a.Timeout != nil && *a.Timeout <= 0, Consume: a.Consume,
 		})
 		if a.Timeout != nil && (fault.KindOf(err) == fault.Timeout || fault.KindOf(err) == fault.Refused) {
 			return nil, nil
 		}
-		if err == nil {
+		if err == nil && !a.Consume {
 			h.tokens[a.Name] = append(h.tokens[a.Name], g.Token)
 		}
 		return g.Token, err

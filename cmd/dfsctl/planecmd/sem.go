@@ -54,6 +54,11 @@ func semCreate() *cobra.Command {
 				return
 			}
 			fmt.Fprintf(w, "created %s with %d permits\n", args[0], *permits)
+			if *permits == 0 {
+				name := cli.Quoted(args[0])
+				fmt.Fprintf(w, "a producer adds one: dfsctl sem signal %s --add\n", name)
+				fmt.Fprintf(w, "a consumer uses one up: dfsctl sem wait %s --consume\n", name)
+			}
 		})
 	}
 	return c
@@ -111,14 +116,19 @@ passed. Exit code 4: it would have had to wait and --try was given, or waiting w
 deadlock and --refuse-deadlock was given.
 
 With a COMMAND, it runs COMMAND with the token in DFS_TOKEN, gives the permit back, and ends
-with the exit code of COMMAND. If COMMAND calls dfsctl, both are one process in "dfsctl deadlock".`,
+with the exit code of COMMAND. If COMMAND calls dfsctl, both are one process in "dfsctl deadlock".
+
+With --consume the permit never returns, as with P() of the textbooks, also if COMMAND fails.
+Only "sem signal --add" adds a new one. No grant is left, so there is no token.`,
 		Example: `  dfsctl sem wait printer -- lpr report.ps
-  token=$(dfsctl sem wait printer --pid $$); lpr report.ps; dfsctl sem signal printer --token $token`,
+  token=$(dfsctl sem wait printer --pid $$); lpr report.ps; dfsctl sem signal printer --token $token
+  dfsctl sem wait items --consume`,
 		Args: commandAfter(1), ValidArgsFunction: completeSem,
 	}
 	ask := control.SemaphoreAsk{}
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.Flags().Uint64Var(&ask.Permits, "permits", 1, "how many permits to take at once")
+	c.Flags().BoolVar(&ask.Consume, "consume", false, "use the permit up, as a consumer does")
 	c.Flags().BoolVar(&ask.Try, "try", false, "do not wait")
 	c.Flags().BoolVar(&ask.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")
 	h := addHolding(c)
@@ -129,6 +139,9 @@ with the exit code of COMMAND. If COMMAND calls dfsctl, both are one process in 
 		if ask.Hold, err = h.hold(len(command) > 0); err != nil {
 			return err
 		}
+		if ask.Consume && ask.Hold.TTL > 0 {
+			return fault.New("sem wait", fault.Invalid, "--consume and --hold exclude each other")
+		}
 		if ask.Timeout, err = duration(*timeout); err != nil {
 			return err
 		}
@@ -136,7 +149,12 @@ with the exit code of COMMAND. If COMMAND calls dfsctl, both are one process in 
 		if err != nil {
 			return noSem(err)
 		}
-		if len(command) == 0 {
+		switch {
+		case ask.Consume && len(command) == 0:
+			return cli.Answer(c, g, func(io.Writer) {})
+		case ask.Consume:
+			return runCommand(c, command, nil, processVariable+"="+g.Process)
+		case len(command) == 0:
 			return cli.Answer(c, g, func(w io.Writer) { fmt.Fprintln(w, g.Token) })
 		}
 		err = runCommand(c, command, nil, fmt.Sprintf("DFS_TOKEN=%d", g.Token),

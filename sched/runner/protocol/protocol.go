@@ -116,7 +116,7 @@ var Calls = map[string][]string{
 	"queue.send":    {"queue", "message"},
 	"queue.receive": {"queue", "timeout"},
 	"queue.ack":     {"queue", "id"},
-	"sem.wait":      {"name", "count", "timeout"},
+	"sem.wait":      {"name", "count", "timeout", "consume"},
 	"sem.signal":    {"name", "count"},
 	"checkpoint":    {"state"},
 	"spawn":         {"program", "function", "args"},
