@@ -201,8 +201,10 @@ func (m *machine) loseTask(id uint64) {
 		panic(fmt.Sprintf("task %d is held and does not run", id))
 	}
 	s := m.schedule()
+	if !m.excused(t.Session) {
+		t.Lost++
+	}
 	m.endAttempt(s, &t)
-	t.Lost++
 	if t.OnlyPeer == t.Peer {
 		t.OnlyPeer = "" // the task was bound to the lost peer; now any peer may run it
 	}

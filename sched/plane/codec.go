@@ -91,6 +91,7 @@ var verbs = []func() Op{
 	48: func() Op { return &Prolong{} },
 	49: func() Op { return &CancelAll{} },
 	50: func() Op { return &SetAbilities{} },
+	51: func() Op { return &Excuse{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

@@ -195,6 +195,9 @@ func (m *machine) endSession(id uint64) {
 			m.loseNode(name)
 		}
 	}
+	if m.excused(id) {
+		m.delete(key(keyExcused, id))
+	}
 	m.dropKeys(bound)
 	slices.Sort(m.ch.Topics)
 }

@@ -274,7 +274,7 @@ type Task struct {
 
 	Attempt    uint64 // number of attempts so far
 	Failures   uint64 // failed attempts since the Submit op or the last Retry op
-	Lost       uint64 // attempts whose peer was lost
+	Lost       uint64 // attempts whose peer was lost without an Excuse
 	Token      uint64 // fencing token of the running attempt
 	Session    uint64 // the session of the sidecar that runs the task
 	Peer       string // the peer that runs it, or ran it last

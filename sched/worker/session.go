@@ -11,9 +11,6 @@ import (
 	"dfs/sched/plane"
 )
 
-// home returns the value of plane.Session.Home that marks the sessions of a peer's worker.
-func home(peer string) string { return "tasks:" + peer }
-
 // closeOldSessions closes the sessions of earlier sidecars of this machine. It reports whether it succeeded.
 func (w *Worker) closeOldSessions(ctx context.Context) bool {
 	bound, cancel := context.WithTimeout(ctx, opWithin)
@@ -24,7 +21,7 @@ func (w *Worker) closeOldSessions(ctx context.Context) bool {
 	}
 	r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskSessions}, true)
 	for _, s := range r.Sessions {
-		if err == nil && s.Home == home(self) {
+		if err == nil && s.Home == plane.WorkerHome(self) {
 			_, err = w.o.Daemon.Propose(bound, &plane.Close{Session: s.ID})
 		}
 	}
@@ -43,8 +40,8 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	if !w.closeOldSessions(ctx) { // also closes a session that this worker has given up
 		return 0, fault.New("task take", fault.Unreachable, "the cluster does not answer")
 	}
-	began := w.clock()
-	res, err := w.o.Daemon.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: home(self), Home: home(self)})
+	began, home := w.clock(), plane.WorkerHome(self)
+	res, err := w.o.Daemon.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: home, Home: home})
 	if err != nil {
 		return 0, err
 	}
@@ -251,6 +248,21 @@ func (w *Worker) abandonAll() {
 	defer w.mu.Unlock()
 	for _, a := range w.attempts {
 		a.abandon()
+	}
+}
+
+// excuseSession tells the log that this worker ends on purpose.
+func (w *Worker) excuseSession(ctx context.Context) {
+	w.mu.Lock()
+	id, idle := w.session, len(w.attempts) == 0
+	w.mu.Unlock()
+	if id == 0 || idle {
+		return
+	}
+	bound, cancel := context.WithTimeout(ctx, closeWithin)
+	defer cancel()
+	if _, err := w.o.Daemon.Propose(bound, &plane.Excuse{Session: id}); err != nil {
+		w.o.Logger.Info("cannot announce the stop: the running attempts count as lost", "err", err)
 	}
 }
 

@@ -253,8 +253,35 @@ func TestAPeerThatEndsWaitsForItsPrograms(t *testing.T) {
 				t.Errorf("a program that does not end holds the worker for %v", took)
 			}
 		}
-		if x := l.wait(id); x.State != plane.TaskDone || x.Attempt != 2 || x.Lost != 1 {
+		if x := l.wait(id); x.State != plane.TaskDone || x.Attempt != 2 || x.Lost != 0 {
 			t.Errorf("%+v", x)
+		}
+	})
+}
+
+func TestOnlyCrashesCountAsLostAttempts(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		l := newLab(t, 1)
+		h, once := l.hosts[0], sleep(time.Hour)
+		once.Once = true
+		id := l.submit(sleep(time.Hour), once)
+		interrupt := func(end func()) plane.Task {
+			for range plane.LostMax {
+				time.Sleep(10 * time.Second)
+				end()
+				h.start()
+			}
+			time.Sleep(10 * time.Second)
+			return l.task(id)
+		}
+		if x := interrupt(func() { h.stop() }); x.State != plane.TaskRunning || x.Attempt != plane.LostMax+1 {
+			t.Errorf("after clean stops: %+v", x)
+		}
+		if x := l.task(id + 1); x.State != plane.TaskFailed || x.Attempt != 1 {
+			t.Errorf("a task that may run only once: %+v", x)
+		}
+		if x := interrupt(h.crash); x.State != plane.TaskFailed || x.Attempt != 2*plane.LostMax {
+			t.Errorf("after crashes: %+v", x)
 		}
 	})
 }

@@ -220,6 +220,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	all.Wait()
 	w.endAll()
 	late := time.AfterFunc(graceMax, w.abandonAll)
+	w.excuseSession(renewed)
 	w.ended.Wait()
 	late.Stop()
 	expire()

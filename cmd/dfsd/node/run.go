@@ -254,7 +254,7 @@ func (n *Node) spreadEnd(ctx context.Context) {
 func (n *Node) watchSleep(ctx context.Context) error {
 	mount := &drive.Sleeper{Mounted: n.mounted}
 	defer mount.Wake()
-	if err := n.cfg.Machine.WatchSleep(ctx, suspend.All{n.absences, mount}); err != nil {
+	if err := n.cfg.Machine.WatchSleep(ctx, suspend.All{n.absences, n.plane, mount}); err != nil {
 		n.log.Info("the others will not be told when this machine is suspended", "err", err)
 	}
 	return nil

@@ -1,0 +1,37 @@
+package planehost
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/suspend"
+	"dfs/sched/plane"
+)
+
+const excuseWithin = 2 * time.Second // the machine waits that long before it sleeps
+
+var _ suspend.Sleeper = (*Host)(nil)
+
+// Sleep implements suspend.Sleeper. It tells the log that this peer's attempts are not about to be lost by a crash.
+func (p *Host) Sleep(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, excuseWithin)
+	defer cancel()
+	if err := p.excuseWorker(ctx); err != nil {
+		p.Log.Info("cannot announce the suspension: the running attempts count as lost", "err", err)
+	}
+}
+
+// Wake implements suspend.Sleeper.
+func (*Host) Wake() {}
+
+func (p *Host) excuseWorker(ctx context.Context) error {
+	r, _ := p.State.Machine.At(0)
+	sessions, err := plane.NewView(r).Sessions()
+	r.Close()
+	for _, s := range sessions {
+		if err == nil && s.Home == plane.WorkerHome(p.Self()) {
+			_, err = p.Propose(ctx, &plane.Excuse{Session: s.ID})
+		}
+	}
+	return err
+}
