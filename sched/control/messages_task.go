@@ -79,7 +79,8 @@ func (t *taskMessages) submitTo(ctx context.Context, a TaskAsk, peer string) (Su
 		return Submitted{}, fault.New("task", fault.Refused, "a confidential task runs on %s, not on %s",
 			t.log.Self(), peer)
 	}
-	if err := t.log.checkMember(ctx, "task", peer); err != nil {
+	peer, err := t.log.findMember(ctx, "task", peer)
+	if err != nil {
 		return Submitted{}, err
 	}
 	languages := t.submitter.chooser()

@@ -59,19 +59,26 @@ func (l planeLog) askFresh(ctx context.Context, a plane.Ask) (plane.Reply, error
 	return r, err
 }
 
-// checkMember returns an error if no member has this name.
-func (l planeLog) checkMember(ctx context.Context, op, name string) error {
+// findMember returns the name of the member that is so called, if need be in another case.
+func (l planeLog) findMember(ctx context.Context, op, name string) (string, error) {
 	r, err := l.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil {
-		return err
+		return "", err
 	}
-	names := []string{}
+	var names, similar []string
 	for _, w := range r.Reports {
-		if names = append(names, w.Peer); w.Peer == name {
-			return nil
+		if w.Peer == name {
+			return name, nil
+		}
+		names = append(names, w.Peer)
+		if strings.EqualFold(w.Peer, name) {
+			similar = append(similar, w.Peer)
 		}
 	}
-	return fault.Advise(fault.New(op, fault.NotExist, "no member is called %q: there are %s", name,
+	if len(similar) == 1 {
+		return similar[0], nil
+	}
+	return "", fault.Advise(fault.New(op, fault.NotExist, "no member is called %q: there are %s", name,
 		strings.Join(names, ", ")), "dfsctl peer list")
 }
 

@@ -37,6 +37,7 @@ type TaskAsk struct {
 	Rows         uint16           `json:"rows,omitempty"`
 	Once         bool             `json:"at_most_once,omitempty"`
 	Confidential bool             `json:"confidential,omitempty"`
+	Peer         string           `json:"peer,omitempty"` // the only peer that may run it; the task waits for it
 	After        []string         `json:"after,omitempty"`
 	Claims       map[string]int64 `json:"claims,omitempty"` // of the bank's resources, while it runs
 	Array        *Array           `json:"array,omitempty"`

@@ -53,6 +53,9 @@ func cacheKey(a TaskAsk, user *plane.Identity, inputs []plane.Input) ([]byte, er
 		}
 		parts = append(parts, a.Inputs[i], fmt.Sprint(in.Ino, in.Written))
 	}
+	if a.Peer != "" {
+		parts = append(parts, "on "+a.Peer)
+	}
 	sum := digest(parts...)
 	return sum[:], nil
 }

@@ -29,9 +29,12 @@ type chooser struct {
 
 	members *plane.Reply      // the answer to plane.AskAbilities; nil until it is needed
 	names   map[string]string // results of starlarkName, by program
+	peers   map[string]string // names of members, by the spelling in the request
 }
 
-func (s *submitter) chooser() *chooser { return &chooser{submitter: s, names: map[string]string{}} }
+func (s *submitter) chooser() *chooser {
+	return &chooser{submitter: s, names: map[string]string{}, peers: map[string]string{}}
+}
 
 // choose returns the language of a task.
 func (c *chooser) choose(ctx context.Context, a TaskAsk) (language, error) {
@@ -141,7 +144,7 @@ func (c *chooser) askMembers(ctx context.Context) error {
 
 // someoneRuns reports whether some member, awake or not, could run a task with this runtime.
 func (c *chooser) someoneRuns(a TaskAsk, runtime string) bool {
-	only := c.onlyPeer
+	only := cmp.Or(c.onlyPeer, a.Peer)
 	if a.Confidential {
 		only = c.log.Self()
 	}

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/net/fault"
@@ -26,7 +27,15 @@ func (t *tasks) reasons(ctx context.Context, x plane.Task) ([]string, error) {
 	if len(reasons) > 0 {
 		able = "it could run it"
 	}
-	for _, p := range assign.Peers(r) {
+	peers := assign.Peers(r)
+	if x.ChosenPeer() != "" {
+		peers = slices.DeleteFunc(peers, func(p assign.Peer) bool { return p.Peer != x.OnlyPeer })
+		if len(peers) == 0 {
+			reasons = append(reasons, fmt.Sprintf("%s is no longer a member: dfsctl task move %d PEER", x.OnlyPeer,
+				x.ID))
+		}
+	}
+	for _, p := range peers {
 		if p.Available && x.OnDrive() && p.Runtimes&plane.Unmounted != 0 {
 			reasons = append(reasons, p.Peer+": it has not mounted the drive, on which the task works")
 		} else if !p.Refuses(x.Ready()) {

@@ -65,6 +65,9 @@ func (s *submitter) op(ctx context.Context, a TaskAsk, languages *chooser) (op *
 			return nil, err
 		}
 	}
+	if a.Peer, err = languages.chosenPeer(ctx, a); err != nil {
+		return nil, err
+	}
 	spec, err := s.spec(ctx, a, languages)
 	if err != nil {
 		return nil, err
@@ -102,6 +105,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (pl
 	options, a.Env = plane.SplitOptions(a.Env) // the client may set options, but never the user
 	options.As, options.Grace = identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive), a.Grace
 	a.Runtime, options.WhyStarlark = chosen.runtime, chosen.whyStarlark
+	options.Peer = a.Peer
 	x := plane.Spec{
 		Name: a.Name, Runtime: a.Runtime, Function: a.Function, Args: a.Args, Command: a.Command,
 		Dir: a.Dir, Mount: a.Mount, Out: a.Out,

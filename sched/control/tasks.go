@@ -243,12 +243,13 @@ func (t *tasks) retry(ctx context.Context, a TaskName) (Done, error) {
 }
 
 func (t *tasks) move(ctx context.Context, a TaskMove) (Done, error) {
-	if err := t.log.checkMember(ctx, "task move", a.Peer); err != nil {
+	peer, err := t.log.findMember(ctx, "task move", a.Peer)
+	if err != nil {
 		return Done{}, err
 	}
 	x, err := t.find(ctx, a.ID)
 	if err == nil {
-		_, err = t.log.propose(ctx, &plane.Move{ID: x.ID, Peer: a.Peer})
+		_, err = t.log.propose(ctx, &plane.Move{ID: x.ID, Peer: peer})
 		err = aboutTask(x.ID, err)
 	}
 	return Done{Schema: Schema, Name: taskID(x.ID)}, err

@@ -205,7 +205,7 @@ func (m *machine) loseTask(id uint64) {
 		t.Lost++
 	}
 	m.endAttempt(s, &t)
-	if t.OnlyPeer == t.Peer {
+	if t.OnlyPeer == t.Peer && !m.waitsForItsPeer(&t) {
 		t.OnlyPeer = "" // the task was bound to the lost peer; now any peer may run it
 	}
 	t.Ending = Ending{Cause: "lost", Error: t.Peer + " was gone before it had ended"}
@@ -339,7 +339,10 @@ func (o *Retry) apply(m *machine) (Result, error) {
 	s.Remembered--
 	s.Pending++
 	t.State, t.Cancelled, t.Moving, t.Failures, t.Lost, t.end = TaskPending, false, false, 0, 0, 0
-	t.Submitted, t.After, t.OnlyPeer = m.c.Time, nil, ""
+	t.Submitted, t.After = m.c.Time, nil
+	if !m.waitsForItsPeer(&t) {
+		t.OnlyPeer = ""
+	}
 	// When t ended, an alarm was set to cancel the tasks that wait for t (--after). Remove that alarm. Tasks that it
 	// has already cancelled stay cancelled, and the others now wait for the new attempt.
 	m.disarm(t.ID)

@@ -24,6 +24,7 @@ type RunOptions struct {
 	As    *Identity     // nil: the user of the daemon
 	Grace time.Duration // between TERM and KILL; 0: the usual time
 	Umask *uint32       // nil: that of the daemon
+	Peer  string        // the peer that the submitter has chosen, and for which the task waits; "": none
 	Batch BatchName
 	Notes bool // the runner may add notes for people to the standard error of the task
 
@@ -38,6 +39,7 @@ type BatchName struct {
 
 const (
 	optionAs    = "DFS_TASK_AS="
+	optionPeer  = "DFS_TASK_PEER="
 	optionGrace = "DFS_TASK_GRACE="
 	optionUmask = "DFS_TASK_UMASK="
 	optionBatch = "DFS_TASK_BATCH="
@@ -48,7 +50,7 @@ const (
 func isRunOption(v string) bool {
 	name := v[:strings.IndexByte(v, '=')+1]
 	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch ||
-		name == optionWhy || v == optionNotes
+		name == optionWhy || name == optionPeer || v == optionNotes
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -61,6 +63,9 @@ func (o RunOptions) Variables(env []string) []string {
 			numbers += ":" + strconv.FormatUint(uint64(g), 10)
 		}
 		env = append(env, optionAs+numbers)
+	}
+	if o.Peer != "" {
+		env = append(env, optionPeer+o.Peer)
 	}
 	if o.Grace != 0 {
 		env = append(env, optionGrace+o.Grace.String())
@@ -88,6 +93,8 @@ func SplitOptions(variables []string) (o RunOptions, env []string) {
 	for _, v := range variables {
 		if text, ok := strings.CutPrefix(v, optionAs); ok {
 			o.As = identity(text)
+		} else if text, ok := strings.CutPrefix(v, optionPeer); ok && len(text) <= OwnerMax {
+			o.Peer = text
 		} else if text, ok := strings.CutPrefix(v, optionGrace); ok {
 			o.Grace, _ = time.ParseDuration(text) // an error: the usual time
 		} else if text, ok := strings.CutPrefix(v, optionUmask); ok {

@@ -234,3 +234,9 @@ func (o *Ring) apply(m *machine) (Result, error) {
 	}
 	return Result{ID: a.ID}, nil
 }
+
+// reached reports whether the cluster has reached a format level.
+func (m *machine) reached(format uint32) bool {
+	now, _ := state.NewView(m.tx).Level() // an error of the store stops the replica anyway
+	return now >= format
+}

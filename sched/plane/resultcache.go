@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -97,8 +96,7 @@ func (m *machine) fresh(x cachedResult, s *Schedule) bool {
 	if !clock.Ahead(time.Unix(0, x.At), time.Unix(0, m.c.Time)) {
 		return m.c.Time-x.At < s.Fresh
 	}
-	now, _ := state.NewView(m.tx).Level() // an error of the store stops the replica anyway
-	return now < level.Safety
+	return !m.reached(level.Safety)
 }
 
 // SetResults sets how many results can be used again, and for how long. With 0 results every task runs.

@@ -30,6 +30,9 @@ func (o *Submit) fields(f *wire.Fields) {
 }
 
 func (o *Submit) level() uint32 {
+	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.ChosenPeer() != "" }) {
+		return level.Everyday
+	}
 	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.Runtime == Python }) {
 		return level.NoSurprises
 	}
@@ -88,6 +91,9 @@ func (o *Submit) apply(m *machine) (Result, error) {
 	var reused []Task
 	for i := range o.Tasks {
 		t := Task{ID: m.token(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.c.Time, OnlyPeer: o.onlyPeer}
+		if m.waitsForItsPeer(&t) {
+			t.OnlyPeer = t.ChosenPeer()
+		}
 		if b.First == 0 {
 			b.First = t.ID
 		}
@@ -146,6 +152,18 @@ func (o *SubmitTo) check() error {
 func (o *SubmitTo) apply(m *machine) (Result, error) {
 	o.onlyPeer = o.Peer
 	return o.Submit.apply(m)
+}
+
+// ChosenPeer returns RunOptions.Peer.
+func (s *Spec) ChosenPeer() string {
+	o, _ := s.RunOptions()
+	return o.Peer
+}
+
+// waitsForItsPeer reports whether t keeps its OnlyPeer after a lost attempt and a Retry. Below level.Everyday, the
+// option is an ordinary variable.
+func (m *machine) waitsForItsPeer(t *Task) bool {
+	return t.ChosenPeer() != "" && m.reached(level.Everyday)
 }
 
 // checkClaims returns an error if a task claims an unknown resource, or more than the total of a resource.

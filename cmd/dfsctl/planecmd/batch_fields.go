@@ -39,7 +39,7 @@ var batchFields = map[string]batchField{
 	"program": {read: source, want: "the text of a program, or base64"},
 	"file":    {want: wantText}, "name": {want: wantText},
 	"function": {want: wantText}, "runtime": {want: wantText}, "dir": {want: wantText}, "mount": {want: wantText},
-	"out": {want: wantText}, "key": {want: wantText}, "owner": {want: wantText},
+	"out": {want: wantText}, "key": {want: wantText}, "owner": {want: wantText}, "peer": {want: wantText},
 
 	"args":    {read: literal, want: "a JSON array, such as [5]"},
 	"command": {want: `an array of texts, such as ["echo", "hello"]`},

@@ -87,6 +87,7 @@ with --dry-run it has input, number, command and out.`,
 	})
 	f := &taskFlags{}
 	f.add(c)
+	_ = c.RegisterFlagCompletionFunc("peer", x.PeerNames) // fails only for an unknown flag
 	detach := c.Flags().Bool("detach", false, "print the task's id and end")
 	stdin := c.Flags().BoolP("stdin", "i", false, "send it standard input")
 	terminal := c.Flags().BoolP("terminal", "t", false,

@@ -66,6 +66,7 @@ func (f *taskFlags) add(c *cobra.Command) {
 	human.Timeout.Mark(s, "timeout", "cpu")
 	human.Size.Mark(s, "memory", "output")
 	s.BoolVar(&a.Network, "network", false, "let it use the network")
+	s.StringVar(&a.Peer, "peer", "", "run it on this peer, and wait while that is away (default: the least loaded)")
 	s.BoolVar(&a.Once, "at-most-once", false, "if its peer is lost, fail instead of running again")
 	s.BoolVar(&a.Confidential, "confidential", false,
 		"run it on this peer, and show no other peer its program and arguments")
