@@ -19,19 +19,40 @@ func IsMember(owner string) bool { return strings.HasPrefix(owner, memberMark) }
 // OwnerName returns an Owner as lists and quotas name it. For a member that is the number on the drive.
 func OwnerName(owner string) string { return strings.TrimPrefix(owner, memberMark) }
 
-// withNetwork ends Ready.Runtime if a member's task uses the network.
-const withNetwork = "+network"
+// Ends of Ready.Runtime.
+const (
+	withNetwork = "+network" // a member's task uses the network
+	withRoot    = "+root"    // root's task uses the drive
+)
 
 // needs returns Ready.Runtime. Each value has its own list of ready tasks, so tasks that no peer accepts hide no
 // others.
 func (t *Task) needs() string {
 	switch {
+	case t.needsRoot():
+		return t.Runtime + withRoot
 	case !IsMember(t.Owner):
 		return t.Runtime
 	case t.Network:
 		return t.Runtime + t.Owner + withNetwork
 	}
 	return t.Runtime + t.Owner
+}
+
+// needsRoot reports whether t must avoid the peers whose root has no rights on the drive. A person who names the peer
+// may run it there nevertheless.
+func (t *Task) needsRoot() bool {
+	if !t.OnDrive() || t.OnlyPeer != "" || IsMember(t.Owner) {
+		return false
+	}
+	o, _ := t.RunOptions()
+	return o.As != nil && o.As.UID == 0
+}
+
+// Member returns the OwnerName of the member whose task is ready, or "" if its owner is no member.
+func (r *Ready) Member() string {
+	_, member, _ := strings.Cut(r.Runtime, memberMark)
+	return strings.TrimSuffix(member, withNetwork)
 }
 
 // Bits of Report.Runtimes that concern members' tasks. Earlier versions set none, and so get no such tasks.
@@ -48,9 +69,12 @@ func RunBy(uid uint32) uint64 { return uint64(uid) << userShift }
 func (w *Report) Lacks(t Ready) string {
 	runtime, member, _ := strings.Cut(t.Runtime, memberMark)
 	member, network := strings.CutSuffix(member, withNetwork)
+	runtime, root := strings.CutSuffix(runtime, withRoot)
 	switch user := w.Runtimes >> userShift; {
 	case !w.Has(runtime):
 		return "it cannot run " + runtime + " programs"
+	case root && w.Runtimes&RootSquashed != 0:
+		return "its root has no rights on the drive: run the task as another user, or with --peer " + w.Peer
 	case member == "":
 	case w.Runtimes&WholeSandbox == 0:
 		return "tasks of a task-group need Linux with the whole sandbox: dfsd doctor, on that peer"

@@ -22,6 +22,10 @@ type Report struct {
 // Unmounted is a bit of Report.Runtimes: the peer has not mounted the drive. Earlier versions neither set nor read it.
 const Unmounted = 1 << 31
 
+// RootSquashed is a bit of Report.Runtimes: the peer is no admin, so its root has no rights on the drive. The bit does
+// not travel: each daemon sets it from the roles in the log.
+const RootSquashed = 1 << 24
+
 // Draining reports whether the peer is being drained, so that its tasks have to run elsewhere.
 func (w *Report) Draining() bool { return w.Slots > 0 && w.Capacity == 0 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 	"dfs/osmodel/cpu/discipline"
@@ -91,25 +92,44 @@ func (t *Task) Ready() Ready {
 		Claims: t.Claims, Input: t.Input, Near: t.Near, Terminal: t.HasTerminal()}
 }
 
-func (t *Task) readyKey() []byte {
-	kind := t.needs()
+// readyLists returns the name of the list in which t waits while it is ready, and that name below level.Everyday.
+func (t *Task) readyLists() (list, earlier string) {
+	needs := t.needs()
 	if only := t.onlyPeer(); only != "" {
-		kind = "@" + only
+		return "@" + only + " " + needs, "@" + only
 	}
-	return key(keyReady, t.order, kind, end, t.rank, t.ID)
+	if t.needsRoot() {
+		return needs, t.Runtime
+	}
+	return needs, needs
 }
+
+func (t *Task) readyKey(list string) []byte { return key(keyReady, t.order, list, end, t.rank, t.ID) }
 
 // makeReady makes t ready to be taken.
 func (m *machine) makeReady(s *Schedule, t *Task) {
 	t.Waits, t.Expected = ForPeer, m.expectedRunTime(t)
 	t.order, t.rank = s.order, s.rankOf(t)
 	r := t.Ready()
-	m.save(t.readyKey(), &r)
+	list, earlier := t.readyLists()
+	if list != earlier && !m.reached(level.Everyday) {
+		list = earlier
+		if t.needsRoot() {
+			r.Runtime = t.Runtime
+		}
+	}
+	m.save(t.readyKey(list), &r)
 	m.topic(TopicTasks)
 }
 
-// removeReady removes t from the index of ready tasks.
-func (m *machine) removeReady(t *Task) { m.delete(t.readyKey()) }
+// removeReady removes t from the index of ready tasks, which it may have entered at an earlier level.
+func (m *machine) removeReady(t *Task) {
+	list, earlier := t.readyLists()
+	m.delete(t.readyKey(earlier))
+	if list != earlier && m.reached(level.Everyday) {
+		m.delete(t.readyKey(list))
+	}
+}
 
 func (m *machine) schedule() *Schedule {
 	s := defaultSchedule()

@@ -26,8 +26,8 @@ import (
 //	03 'S'                          the discipline, and the counts of tasks
 //
 // In the key of a ready task, "rank" is the task's position under the scheduling discipline, and "order" is a number
-// that grows whenever the discipline is changed. "kind" is the task's runtime. For a task that only one peer may run,
-// "kind" is "@" followed by that peer's name.
+// that grows whenever the discipline is changed. "kind" names the task's needs, such as its runtime, and the only peer
+// that may run it: see readyLists.
 const (
 	keyTask       = 'T'
 	keyBatch      = 'G'
@@ -339,7 +339,7 @@ func (b *Batch) fields(f *wire.Fields) {
 // Ready has the fields of a ready task that sched/assign needs in order to choose a peer.
 type Ready struct {
 	ID       uint64
-	Runtime  string // for a member's task also its other needs: see Report.Lacks
+	Runtime  string // for the tasks of members and of root also their other needs: see Report.Lacks
 	Memory   int64
 	Estimate int64
 	OnlyPeer string // the only peer that may run the task, such as the submitter of a confidential task; "": any

@@ -43,3 +43,34 @@ func TestTaskWaitsForItsChosenPeer(t *testing.T) {
 		t.Errorf("a chosen peer is admitted at level %d, which ignores it", got)
 	}
 }
+
+func TestRootsTasksOnTheDriveAvoidSquashedPeers(t *testing.T) {
+	admin := Report{Runtimes: RuntimesOf("auto")}
+	squashed := Report{Runtimes: admin.Runtimes | RootSquashed}
+	for name, x := range map[string]struct {
+		format  uint32
+		options RunOptions
+		dir     string
+		avoids  bool
+	}{
+		"on the drive":     {level.Everyday, RunOptions{As: &Identity{}}, "/films", true},
+		"an earlier level": {level.NoSurprises, RunOptions{As: &Identity{}}, "/films", false},
+		"beside the drive": {level.Everyday, RunOptions{As: &Identity{}}, "", false},
+		"another user":     {level.Everyday, RunOptions{As: &Identity{UID: 1000}}, "/films", false},
+		"a chosen peer":    {level.Everyday, RunOptions{As: &Identity{}, Peer: "host-a"}, "/films", false},
+	} {
+		w := newWorld(t)
+		w.raiseLevel(x.format)
+		spec := programWith(x.options)
+		spec.Dir = x.dir
+		id := w.submit(spec)
+		ready, _, err := w.view().Work(false)
+		if err != nil || admin.Lacks(ready[0]) != "" || (squashed.Lacks(ready[0]) != "") != x.avoids {
+			t.Errorf("%s: %+v, %v", name, ready, err)
+		}
+		w.raiseLevel(level.Everyday)
+		if w.take(w.session("host-a"), id) == 0 || len(w.work()) > 0 {
+			t.Errorf("%s: the task is still ready after a Take", name)
+		}
+	}
+}

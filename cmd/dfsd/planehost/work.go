@@ -57,6 +57,9 @@ func (p *Host) workers() (all []plane.Report) {
 		if m.State == cluster.Draining {
 			w.Room = 0
 		}
+		if m.Role != cluster.Admin {
+			w.Runtimes |= plane.RootSquashed
+		}
 		all = append(all, plane.Report{Peer: m.Name, Available: m.Available() && m.State == cluster.Alive &&
 			w.Slots > 0 && m.Role <= cluster.User,
 			Slots: w.Slots, Capacity: w.Room, OtherLoad: w.Busy, Memory: w.Memory, Runtimes: w.Runtimes})
