@@ -16,6 +16,7 @@ import (
 	"hash/fnv"
 	"iter"
 	"math/rand/v2"
+	"slices"
 
 	"dfs/sched/plane"
 )
@@ -122,31 +123,32 @@ func UnmetClaims(t plane.Ready, free map[string]int64) (short []plane.Amount) {
 // the task claims more of a resource than freeResources has left. Plan changes its arguments, so that later choices
 // take earlier ones into account: it counts each assigned task as running in peers, and subtracts the task's claims
 // from freeResources.
-func Plan(tasks []plane.Ready, peers []Peer, freeResources map[string]int64) (plan []Choice) {
-	for _, t := range tasks {
-		if len(UnmetClaims(t, freeResources)) > 0 {
-			continue
-		}
+//
+// Among the members of a task group, the one with the fewest running tasks comes first. running has their tasks.
+func Plan(tasks []plane.Ready, peers []Peer, freeResources map[string]int64, running ...plane.Task) (plan []Choice) {
+	fits := func(t plane.Ready) bool {
+		return len(UnmetClaims(t, freeResources)) == 0 &&
+			slices.ContainsFunc(peers, func(p Peer) bool { return !p.Refuses(t) })
+	}
+	waiting := newQueues(tasks, running)
+	for t := waiting.next(fits); t != nil; t = waiting.next(fits) {
 		best := -1
 		able := 0
 		for i := range peers {
-			if peers[i].Refuses(t) {
+			if peers[i].Refuses(*t) {
 				continue
 			}
 			able++
-			if best < 0 || better(&peers[i], &peers[best], &t) {
+			if best < 0 || better(&peers[i], &peers[best], t) {
 				best = i
 			}
-		}
-		if best < 0 {
-			continue
 		}
 		for _, c := range t.Claims {
 			freeResources[c.Resource] -= c.N
 		}
 		p := &peers[best]
-		plan = append(plan, Choice{t.ID, p.Peer, why(p, &t, able)})
-		p.AddTask(t)
+		plan = append(plan, Choice{t.ID, p.Peer, why(p, t, able)})
+		p.AddTask(*t)
 	}
 	return plan
 }

@@ -1,6 +1,7 @@
 package plane
 
 import (
+	"slices"
 	"testing"
 
 	"dfs/cluster/level"
@@ -72,5 +73,21 @@ func TestRootsTasksOnTheDriveAvoidSquashedPeers(t *testing.T) {
 		if w.take(w.session("host-a"), id) == 0 || len(w.work()) > 0 {
 			t.Errorf("%s: the task is still ready after a Take", name)
 		}
+	}
+}
+
+func TestABatchForOnePeerHidesNoOtherMember(t *testing.T) {
+	w := newWorld(t)
+	w.raiseLevel(level.Everyday)
+	one := []Spec{programWith(RunOptions{Peer: "host-a"})}
+	batch := w.ok(&Submit{Owner: MemberOwner(1000), Program: []byte("x"), Tasks: slices.Repeat(one, 2*readyPerList)}).ID
+	single := w.ok(&Submit{Owner: MemberOwner(1001), Program: []byte("x"), Tasks: one}).ID
+	w.take(w.session("host-a"), batch)
+	if !slices.Contains(w.work(), single) {
+		t.Error("the single task is not offered")
+	}
+	r, err := w.view().Answer(Ask{What: AskWork})
+	if err != nil || len(r.Tasks) != 1 || r.Tasks[0].Owner != MemberOwner(1000) {
+		t.Errorf("the members' running tasks: %+v, %v", r.Tasks, err)
 	}
 }

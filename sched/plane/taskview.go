@@ -2,6 +2,7 @@ package plane
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -32,11 +33,38 @@ func (v View) answerTasks(a Ask) (r Reply, err error) {
 		if r.Work, r.More, err = v.Work(a.Variant); err == nil {
 			r.Attempts, err = v.Attempts()
 		}
+		if err == nil && membersCompete(r.Work) {
+			r.Tasks, err = v.slotHolders(r.Attempts)
+		}
 		if err == nil {
 			r.Bank, err = v.Bank()
 		}
 	}
 	return r, err
+}
+
+// membersCompete reports whether several members of a task group have ready tasks.
+func membersCompete(work []Ready) bool {
+	first := ""
+	return slices.ContainsFunc(work, func(t Ready) bool {
+		member := t.Member()
+		first = cmp.Or(first, member)
+		return member != "" && member != first
+	})
+}
+
+// slotHolders returns the ID and the Owner of each member's task that uses a CPU slot.
+func (v View) slotHolders(attempts []Attempt) (all []Task, err error) {
+	for _, a := range attempts {
+		t, err := v.Task(a.ID)
+		if err != nil {
+			return nil, err
+		}
+		if IsMember(t.Owner) && !a.Terminal {
+			all = append(all, Task{ID: t.ID, Owner: t.Owner})
+		}
+	}
+	return all, nil
 }
 
 func taskSize(t Task) int { return len(t.Args) + len(t.Result) + len(t.Error) + 200 }
@@ -93,8 +121,8 @@ func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error)
 func (t *Task) End() uint64 { return t.end }
 
 // Work returns ready tasks in the order of the discipline, and reports whether it has left out any. The index of ready
-// tasks has one list for each runtime, and one for each peer to which tasks are bound. Normally Work returns the first
-// readyPerList tasks of each list.
+// tasks has one list for each combination of runtime, member and peer to which tasks are bound. Normally Work returns
+// the first readyPerList tasks of each list.
 //
 // These first tasks may all be blocked by a lack of memory or of the bank's resources, while a later task could run. To
 // find such a task, set behind. Work then reads the whole lists, and returns from each list up to readyPerList tasks

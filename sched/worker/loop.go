@@ -230,7 +230,7 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, hasRoom
 		ready[t.ID] = t
 	}
 	peers := assign.Peers(r)
-	plan := assign.Plan(r.Work, peers, r.Bank.Free())
+	plan := assign.Plan(r.Work, peers, r.Bank.Free(), r.Tasks...)
 	me := slices.IndexFunc(peers, func(p assign.Peer) bool { return p.Peer == self })
 	if me < 0 {
 		return nil, false // this peer is not a member yet

@@ -1,0 +1,86 @@
+package assign
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/sched/plane"
+)
+
+// queue has the ready tasks of one member of a task group, or those of all other owners.
+type queue struct {
+	waiting []int // positions in the order of the discipline
+	running int   // tasks that use a CPU slot
+}
+
+// queues decides whose task gets the next slot. Of the members, only the one with the fewest running tasks may go next.
+// The discipline decides between that member and the other owners, and within each queue.
+type queues struct {
+	tasks   []plane.Ready
+	others  queue
+	members map[string]*queue
+}
+
+func newQueues(tasks []plane.Ready, running []plane.Task) *queues {
+	all := &queues{tasks: tasks, members: map[string]*queue{}}
+	for i := range tasks {
+		q := &all.others
+		if member := tasks[i].Member(); member != "" {
+			if all.members[member] == nil {
+				all.members[member] = &queue{}
+			}
+			q = all.members[member]
+		}
+		q.waiting = append(q.waiting, i)
+	}
+	for i := range running {
+		if q := all.members[plane.OwnerName(running[i].Owner)]; q != nil {
+			q.running++
+		}
+	}
+	return all
+}
+
+// next returns the next task that fits, and counts it as running. It returns nil if there is none. A task that does
+// not fit is dropped, because a plan only uses up room.
+func (all *queues) next(fits func(plane.Ready) bool) *plane.Ready {
+	var first *queue
+	for _, q := range all.members {
+		if all.advance(q, fits) && (first == nil || q.before(first)) {
+			first = q
+		}
+	}
+	if q := &all.others; all.advance(q, fits) && (first == nil || q.waiting[0] < first.waiting[0]) {
+		first = q
+	}
+	if first == nil {
+		return nil
+	}
+	t := &all.tasks[first.waiting[0]]
+	first.waiting = first.waiting[1:]
+	if !t.Terminal {
+		first.running++
+	}
+	return t
+}
+
+// advance drops the tasks before the first one that fits, and reports whether there is one.
+func (all *queues) advance(q *queue, fits func(plane.Ready) bool) bool {
+	at := slices.IndexFunc(q.waiting, func(i int) bool { return fits(all.tasks[i]) })
+	if at < 0 {
+		q.waiting = nil
+		return false
+	}
+	q.waiting = q.waiting[at:]
+	return true
+}
+
+// before orders two members. With more members than slots, several have no running task whenever a slot is free. The
+// shorter queue then goes first, or a single task would still wait for a whole batch.
+func (q *queue) before(other *queue) bool {
+	return cmp.Or(
+		cmp.Compare(q.running, other.running),
+		cmp.Compare(len(q.waiting), len(other.waiting)),
+		cmp.Compare(q.waiting[0], other.waiting[0]),
+	) < 0
+}

@@ -1,0 +1,57 @@
+package assign
+
+import (
+	"slices"
+	"testing"
+	"unicode"
+
+	"dfs/sched/plane"
+)
+
+// tasksOf returns a task for each letter, with ids from 1. The letter is the owner: r is root, and the others are
+// members. The task of a capital letter fits no peer.
+func tasksOf(owners string) (all []plane.Task) {
+	for i, letter := range owners {
+		t := plane.Task{ID: uint64(i + 1), Owner: "root", Spec: plane.Spec{Runtime: "native"}}
+		if letter != 'r' {
+			t.Owner = plane.MemberOwner(uint32(unicode.ToLower(letter)))
+		}
+		if unicode.IsUpper(letter) {
+			t.Memory = 1 << 60
+		}
+		all = append(all, t)
+	}
+	return all
+}
+
+func TestMembersShareTheSlots(t *testing.T) {
+	for name, x := range map[string]struct {
+		running, ready string
+		want           []uint64 // one for each free slot
+	}{
+		"a single task passes a batch":       {"a", "aaab", []uint64{4, 1}},
+		"also on the only slot":              {"", "aaab", []uint64{4}},
+		"two batches alternate":              {"", "aaabbb", []uint64{1, 4, 2, 5}},
+		"a member catches up":                {"aaa", "abbbb", []uint64{2, 3, 4, 1}},
+		"equals keep the discipline's order": {"", "cab", []uint64{1, 2, 3}},
+		"no member passes root":              {"aa", "arbb", []uint64{2, 3}},
+		"root passes no member in turn":      {"", "arbr", []uint64{1, 2, 3, 4}},
+		"tasks that cannot run do not count": {"a", "aBBb", []uint64{4, 1}},
+		"and hold nobody up":                 {"a", "arB", []uint64{1, 2}},
+	} {
+		var ready []plane.Ready
+		for _, task := range tasksOf(x.ready) {
+			ready = append(ready, task.Ready())
+		}
+		p := peer("host-a", 0, 0)
+		p.Runtimes |= plane.WholeSandbox
+		p.Capacity = uint64(len(x.want))
+		var got []uint64
+		for _, c := range Plan(ready, []Peer{p}, nil, tasksOf(x.running)...) {
+			got = append(got, c.Task)
+		}
+		if !slices.Equal(got, x.want) {
+			t.Errorf("%s: the slots go to %v, want %v", name, got, x.want)
+		}
+	}
+}
