@@ -1,0 +1,100 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/suspend/suspendtest"
+	"dfs/integration/harness"
+	"dfs/sched/control"
+	"dfs/sched/plane"
+)
+
+// awaitAttempt waits until an attempt of a task, or a later one, has printed "began". It returns the task.
+func awaitAttempt(t *testing.T, p *harness.Peer, id string, attempt uint64) (info control.TaskInfo) {
+	t.Helper()
+	until(t, fmt.Sprint("attempt ", attempt, " runs"), func() bool {
+		p.CtlJSON(&info, "task", "info", id)
+		if info.State == "failed" {
+			t.Fatalf("before attempt %d: %+v", attempt, info)
+		}
+		out, _ := p.Ctl("task", "logs", id)
+		return info.State == "running" && info.Attempt >= attempt && strings.Contains(out, "began")
+	})
+	return info
+}
+
+// A task loses four attempts by crashes, so any further loss that counted would fail it.
+//
+// The test runs alone, as TestLidEndsWaitingCalls does.
+func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
+	harness.NeedFUSE(t)
+	logind := suspendtest.Start(t)
+	env := []string{"DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + t.TempDir() + "/none"}
+	c := harness.Start(t, 1, harness.Options{Env: env})
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	name := laptop.Name()
+	if out, code := server.Ctl("run", "--peer", "nobody", "--", "true"); code != 125 || !strings.Contains(out, name) {
+		t.Errorf("an unknown peer: exit code %d: %s", code, out)
+	}
+	id := begin(server, "--peer", strings.ToUpper(name), "--", "sh", "-c", "echo began; sleep 3600")
+	attempt := uint64(0)
+	runsAgain := func() {
+		t.Helper()
+		info := awaitAttempt(t, server, id, attempt+1)
+		if attempt = info.Attempt; info.Peer != name {
+			t.Fatalf("attempt %d runs on %s", attempt, info.Peer)
+		}
+	}
+	for runsAgain(); attempt < plane.LostMax; runsAgain() {
+		laptop.Kill()
+		laptop.Restart()
+	}
+	laptop.Reload()
+	runsAgain()
+
+	waits := func() bool {
+		out, _ := server.Ctl("task", "why", id)
+		return strings.Contains(out, name+": it does not answer")
+	}
+	laptop.Terminate()
+	until(t, "the task waits for the stopped laptop", waits)
+	env[0] = "DBUS_SYSTEM_BUS_ADDRESS=" + logind.Address
+	laptop.Restart()
+	runsAgain()
+
+	delay := logind.NextLock()
+	logind.Announce(true)
+	if !delay.Released(time.Minute) {
+		t.Fatal("the laptop delays the suspension")
+	}
+	laptop.Freeze()
+	defer laptop.Thaw()
+	until(t, "the task waits for the sleeping laptop", waits)
+	laptop.Thaw()
+	logind.Announce(false)
+	runsAgain()
+}
+
+func TestRootsTasksWriteBesideAWorkstation(t *testing.T) {
+	c, root, _ := taskGroup(t)
+	workstation := root.at
+	root.id, root.at = 0, c.Peer(1)
+	ctlOK(t, root.at, "peer", "role", workstation.Name(), "user")
+	root.types(`mkdir roots; cd roots; dfsctl run --array 1-16 -- sh -c 'sleep 0.3; touch $DFS_INDEX'; ls | wc -l`,
+		0, "16\n")
+	root.types("cd roots; dfsctl run --peer "+workstation.Name()+" -- touch there", 1, "Permission denied")
+}
+
+// Ann's batch fills all slots, and only its first task can end before Bob's task has run.
+func TestASingleTaskPassesAnotherMembersBatch(t *testing.T) {
+	_, ann, bob := taskGroup(t)
+	ann.types(`cd ann; dfsctl run --detach --array 1-1000 -- \
+		sh -c 'touch began$DFS_INDEX; until test -e go$DFS_INDEX; do sleep 0.5; done'
+		until test -e began1; do sleep 0.1; done`, 0, "")
+	id := strings.TrimSpace(bob.types("dfsctl run --detach -- true 2>/dev/null", 0, ""))
+	ann.types("touch ann/go1", 0, "")
+	bob.types("dfsctl task wait --timeout 1m "+id, 0, "done")
+}
