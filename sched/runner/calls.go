@@ -26,6 +26,7 @@ func (p *Process) serveCalls(c *protocol.Conn) (protocol.Done, error) {
 			p.write(p.job.Stdout, m.Output.Bytes)
 		case m.Call != nil:
 			answer := p.answer(m.Call)
+			answer.ID = m.Call.ID
 			if err := c.Write(protocol.Message{Answer: &answer}); err != nil {
 				return protocol.Done{}, err
 			}
@@ -91,7 +92,7 @@ func (p *Process) outcome(d protocol.Done) Outcome {
 	}
 	if int64(len(d.Result)) > p.job.Limits.Output {
 		return Outcome{Cause: TooMuchOutput, ExitCode: 1,
-			Err: fmt.Sprintf("a result of more than %d bytes", p.job.Limits.Output)}
+			Err: fmt.Sprintf("a result of more than %d bytes: --output allows more", p.job.Limits.Output)}
 	}
 	return out
 }

@@ -38,7 +38,7 @@
 // layers marked * are optional. A bind is a directory of the machine that the program may see (type Bind).
 //
 //	                          worker                        sandbox
-//	memory                    RLIMIT_DATA                   cgroup v1 or v2 *; for python3 also RLIMIT_DATA
+//	memory                    RLIMIT_DATA                   cgroup v1 or v2 *, or else RLIMIT_DATA
 //	number of processes       cannot start processes        cgroup *
 //	CPU time                  runner measures, then kills   the same
 //	wall time                 runner measures, then kills   runner measures, sends SIGTERM, kills after Job.Grace

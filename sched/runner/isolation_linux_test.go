@@ -251,7 +251,7 @@ func TestEscapes(t *testing.T) {
 		t.Fatalf("%v %+v", err, out)
 	}
 	allowed := map[string][]string{
-		"fill /tmp": {"ENOSPC"}, "other processes": {"got []"}, "memory": {"MemoryError"}, "open files": {"EMFILE"},
+		"fill /tmp": {"ENOSPC"}, "other processes": {"got []"}, "open files": {"EMFILE"},
 		"the machine's pages": {"got b''", "EACCES", "ENOENT"},
 	}
 	for probe, result := range got {
@@ -263,7 +263,7 @@ func TestEscapes(t *testing.T) {
 			t.Errorf("%s: %s", probe, result)
 		}
 	}
-	if len(got) < 31 {
+	if len(got) < 30 {
 		t.Errorf("only %d probes", len(got))
 	}
 	victim.Process.Signal(unix.SIGTERM)

@@ -33,6 +33,7 @@ type Job struct {
 	User    string   // a worker is reused only for programs of the same User
 	Runtime string   // "" is Auto
 	Command []string // a command line; with a Program, its arguments
+	Path    string   // where a native Program sees the file from which it was read, maybe relative to Dir; "": nowhere
 	Code
 	// Env is added to a small default environment. Dir defaults to the first bind, else to /tmp. Starlark and wasm
 	// programs do not see Drive.
@@ -85,7 +86,7 @@ type Limits struct {
 
 // DefaultLimits are the limits of a zero Options.
 var DefaultLimits = Limits{
-	Time: time.Minute, CPU: time.Hour, Steps: 10_000_000_000, Memory: 512 << 20, Output: 64 << 20, Processes: 128,
+	Time: time.Minute, CPU: time.Hour, Steps: 10_000_000_000, Memory: 512 << 20, Output: 64 << 20, Processes: 4096,
 }
 
 // limitGrace is the time that a program has to end after TERM.

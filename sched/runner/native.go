@@ -62,17 +62,18 @@ func (r *Runner) native(p *Process) Outcome {
 	}
 	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=/tmp", "LANG=C.UTF-8", "TMPDIR=/tmp", "DFS_TASK=" + j.ID},
 		j.Env...)
+	spec.Name, spec.Program = fileName(j.Name), j.Program
+	copied := jail.ProgramPath(spec.Name)
 	switch {
 	case j.Program == nil:
 	case j.Runtime != Python && isExecutable(j.Program):
-		spec.Name, spec.Program = fileName(j.Name), j.Program
-		spec.Argv = append([]string{jail.ProgramPath(spec.Name)}, j.Command...)
+		argv, env := executableCommand(j.Program, copied, j.Path)
+		spec.Argv, spec.Env = append(argv, j.Command...), append(spec.Env, env...)
+	case r.python == "":
+		return refused(r.missing(Python))
 	default:
-		if r.python == "" {
-			return refused(r.missing(Python))
-		}
 		spec.Talk = true
-		spec.Argv = []string{r.python, "-E", "-s", "-S", "-B", "-c", prelude}
+		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copied, j.Path), j.Command...)
 	}
 	s := &stdio{p: p}
 	defer s.close()
@@ -100,6 +101,9 @@ func (r *Runner) native(p *Process) Outcome {
 	if end.OutOfMemory && out.Cause == Exited && out.Err == "" {
 		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %d MiB of memory; "+
 			"--memory gives them more", j.Limits.Memory>>20)
+	}
+	if out.ExitCode != 0 && out.Cause != Refused {
+		nameLimits(&out, &spec, end, string(p.lastOutput))
 	}
 	if end.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
 		j.noteLostFiles()
@@ -144,7 +148,7 @@ func sandboxOutcome(p *Process, end jail.End, done *protocol.Done) Outcome {
 // by os._exit.
 func (p *Process) python(conn *protocol.Conn) (*protocol.Done, error) {
 	order := p.job.runMessage()
-	order.Calls = protocol.Calls
+	order.Program, order.Calls = nil, protocol.Calls // the program is a file of the sandbox
 	if p.job.Reusable && p.job.Function != "" {
 		order.Checker = checker
 	}

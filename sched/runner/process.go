@@ -37,6 +37,8 @@ type Process struct {
 	since  time.Time     // when the attempt started or was last thawed
 	output int64         // bytes passed on
 	screen *os.File      // our end of its terminal, or nil
+
+	lastOutput []byte // at most lastOutputMax bytes; guarded by mu while the program runs
 }
 
 // body controls the processes of an attempt: a worker or a sandbox.
@@ -276,7 +278,7 @@ func (p *Process) watch(over <-chan struct{}) {
 				p.job.Grace)
 			return
 		case OutOfCPU:
-			p.end(cause, fmt.Sprintf("used %v of CPU time", p.job.Limits.CPU))
+			p.end(cause, fmt.Sprintf("used %v of CPU time: --cpu gives it more", p.job.Limits.CPU))
 			return
 		}
 		t := time.NewTimer(wait)
@@ -315,6 +317,8 @@ func (p *Process) write(w io.Writer, b []byte) {
 		room = int64(len(b))
 	}
 	p.output += room
+	p.lastOutput = append(p.lastOutput, b[max(0, len(b)-lastOutputMax):]...)
+	p.lastOutput = p.lastOutput[max(0, len(p.lastOutput)-lastOutputMax):]
 	p.mu.Unlock()
 	if w != nil && room > 0 {
 		w.Write(b[:room]) // errors of a reader that has gone do not matter

@@ -2,8 +2,10 @@ package jail
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,6 +86,22 @@ func writable(dir string) string {
 
 // bounds reports whether groups can limit memory and processes.
 func (h hierarchy) bounds() bool { return h.controllers || h.memory != "" && h.pids != "" }
+
+// processShare returns a quarter of the processes that the machine and the groups above ours allow, but at least 128.
+// The daemon is under the same limits, and dies if it gets no thread.
+func (h hierarchy) processShare() int {
+	files := []string{"/proc/sys/kernel/threads-max", "/proc/sys/kernel/pid_max"}
+	for dir := cmp.Or(h.pids, h.unified); len(dir) > 1; dir = filepath.Dir(dir) {
+		files = append(files, filepath.Join(dir, "pids.max"))
+	}
+	lowest := int64(math.MaxInt32)
+	for _, file := range files {
+		if limit := field(file, ""); limit > 0 {
+			lowest = min(lowest, limit)
+		}
+	}
+	return max(128, int(lowest/4))
+}
 
 const groupPrefix = "dfs-task."
 
@@ -243,6 +261,11 @@ func (g *group) outOfMemory() bool {
 		return field(filepath.Join(g.memory, "memory.oom_control"), "oom_kill") > 0
 	}
 	return field(filepath.Join(g.unified, "memory.events"), "oom_kill") > 0
+}
+
+// outOfProcesses reports whether the kernel has refused a process or a thread at the limit.
+func (g *group) outOfProcesses() bool {
+	return g.bounded && field(filepath.Join(cmp.Or(g.pids, g.unified), "pids.events"), "max") > 0
 }
 
 // field returns the number after name in a file of the kernel, or the only number in it; 0 if it is missing.

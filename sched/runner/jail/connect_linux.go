@@ -243,5 +243,9 @@ func (s *script) loopbackUp() {
 	copy(request[:], "lo")
 	binary.NativeEndian.PutUint16(request[unix.IFNAMSIZ:], unix.IFF_UP)
 	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFFLAGS, s.put(request[:]))
+	// With AI_ADDRCONFIG, the C library resolves a name for IPv4 only if there is another address than 127.0.0.1.
+	copy(request[:], "lo:task")
+	copy(request[unix.IFNAMSIZ:], bytesOf(unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: hostAddress.As4()}))
+	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFADDR, s.put(request[:])).tolerate()
 	s.call(unix.SYS_CLOSE, socket)
 }

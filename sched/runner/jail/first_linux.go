@@ -33,7 +33,7 @@ type report struct {
 	code  int32
 	start [256]byte // of a file that could not be executed; the kernel reads no more of it
 
-	leftFiles bool // see End
+	leftFiles, scratchFull bool // see End
 }
 
 // rights is a control message with descriptors.
@@ -313,6 +313,7 @@ func supervise() {
 				}
 				run(first.measure)
 				first.report.leftFiles = *valueOf(first.sizeAfter) > *valueOf(first.sizeBefore)
+				first.report.scratchFull = *valueOf(first.room) == 0
 				tell()
 				ended = true
 			}

@@ -1,6 +1,7 @@
 package jail
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,7 +21,8 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 	t.become(s.user())
 	t.doing("prepare process 1")
 	t.call(unix.SYS_SETPGID, 0, 0)
-	t.call(unix.SYS_SETHOSTNAME, "task", len("task")).tolerate()
+	hostname := cmp.Or(s.Hostname, "task")
+	t.call(unix.SYS_SETHOSTNAME, hostname, len(hostname)).tolerate()
 	t.signals = t.call(unix.SYS_SIGNALFD4, -1, t.put(bytesOf(uint64(1)<<(unix.SIGCHLD-1))), 8,
 		unix.SFD_CLOEXEC|unix.SFD_NONBLOCK).result()
 	if abi == 0 && !s.Weaker {
@@ -32,6 +34,7 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 		t.loopbackUp()
 		c.prepare(t)
 	}
+	t.offsetProcesses(s.Serial)
 	rules := t.newRuleset(abi)
 	t.buildRoot(s, trees, rules)
 	t.doing("its working directory", string(s.Dir))
@@ -57,7 +60,7 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 	}
 	t.call(stopStep)
 	t.measure = uint32(len(t.list))
-	t.sizeAfter = t.measureScratch(s)
+	t.sizeAfter, t.room = t.measureScratch(s), t.measureRoom()
 	t.call(stopStep)
 	return t
 }
@@ -73,6 +76,14 @@ func (s *script) measureScratch(p *Spec) cell {
 	return cell(at) + cell(unsafe.Offsetof(info.Size))
 }
 
+// measureRoom returns a cell for the number of free blocks in /tmp.
+func (s *script) measureRoom() cell {
+	info := unix.Statfs_t{Bfree: 1}
+	at := s.put(bytesOf(info))
+	s.call(unix.SYS_STATFS, "/", at).tolerate() // the same file system, and no bind can cover it
+	return cell(at) + cell(unsafe.Offsetof(info.Bfree))
+}
+
 // prepareProgram gives the program its limits, its descriptors and its session.
 func (s *script) prepareProgram(p *Spec) {
 	limit := func(resource int, soft, hard uint64) {
@@ -84,7 +95,7 @@ func (s *script) prepareProgram(p *Spec) {
 		limit(unix.RLIMIT_NPROC, uint64(p.Processes+ownThreads), uint64(p.Processes+ownThreads))
 	}
 	limit(unix.RLIMIT_CORE, 0, 0)
-	limit(unix.RLIMIT_NOFILE, 1024, 4096)
+	limit(unix.RLIMIT_NOFILE, OpenFiles, OpenFilesMax)
 	for fd := 0; fd < talkInFD || p.Talk && fd <= talkOutFD; fd++ {
 		s.call(unix.SYS_FCNTL, fd, unix.F_SETFD, 0)
 	}
@@ -154,7 +165,7 @@ func (s *script) execute(argv, env []string) {
 // end explains a report of process 1. reasons are those of its script.
 func (r *report) end(reasons []func(unix.Errno) error) End {
 	if r.errno == 0 {
-		return End{Code: int(r.code), LeftFiles: r.leftFiles}
+		return End{Code: int(r.code), LeftFiles: r.leftFiles, HadScratch: true, ScratchFull: r.scratchFull}
 	}
 	err := reasons[r.step](unix.Errno(r.errno))
 	if e := (*startError)(nil); errors.As(err, &e) {

@@ -17,7 +17,7 @@ var system = []string{"usr", "bin", "sbin", "lib", "lib32", "lib64", "libx32"}
 // are not among them.
 var settings = []string{
 	"alternatives", "ca-certificates", "ca-certificates.conf", "crypto-policies", "fonts", "gai.conf", "group",
-	"host.conf", "hosts",
+	"host.conf",
 	"inputrc", "java-17-openjdk", "java-21-openjdk", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "locale.alias",
 	"locale.conf",
 	"localtime", "magic", "mime.types", "networks", "nsswitch.conf", "os-release", "perl", "pki/ca-trust",
@@ -58,12 +58,13 @@ func (s *script) buildRoot(p *Spec, trees []int, rules ruleset) {
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
 	binds, further := s.openBinds(p, trees), s.openFurther(p)
+	hosts := hostsFile(p.Hostname) // a list that blocks advertisements has megabytes
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
 	s.doing("mount a scratch file system")
 	s.call(unix.SYS_MOUNT, "tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
-		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", p.Scratch, max(1024, p.Scratch>>12)))
+		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", p.Scratch+int64(len(hosts)), max(1024, p.Scratch>>12)))
 	s.call(unix.SYS_CHDIR, "/tmp")
-	s.showMachine(p.user())
+	s.showMachine(p.user(), hosts)
 	s.fillDev()
 	s.fillProc(p.user())
 	s.fillProgram(p)
@@ -95,7 +96,7 @@ func (s *script) setAttributes(dir any, name string, flags int, a unix.MountAttr
 
 // showMachine shows the system, the settings and the devices, all read-only. A device on a read-only mount can still be
 // written, but its owner cannot change its mode.
-func (s *script) showMachine(who Identity) {
+func (s *script) showMachine(who Identity, hosts []byte) {
 	s.doing("make /etc and /dev")
 	s.call(unix.SYS_MKDIRAT, cwd, "etc", 0o755)
 	s.call(unix.SYS_MKDIRAT, cwd, "dev", 0o755)
@@ -108,6 +109,12 @@ func (s *script) showMachine(who Identity) {
 		}
 	}
 	s.showAccounts(who)
+	if hosts == nil {
+		s.show("/etc/hosts")
+	} else {
+		s.doing("add the host name")
+		s.store("etc/hosts", hosts, 0o444)
+	}
 	// One call for all mounts is much cheaper than one for each. The new root itself is not complete yet.
 	s.doing("make the system read-only")
 	s.setAttributes(cwd, ".", unix.AT_RECURSIVE,

@@ -39,7 +39,13 @@ type View struct {
 	Drive *Bind          // one more directory, which is left out if the user may not look at it
 	As    *Identity      // nil: the user of this process. Only root can run programs as another user
 	Umask *uint32        // nil: that of this process
+
+	Hostname string // of a sandbox, in which it resolves; "": "task", which does not
+	Serial   uint64 // sandboxes whose serial numbers are close get process numbers that are far apart
 }
+
+// A program's limit of open files, and the value to which it may raise that limit.
+const OpenFiles, OpenFilesMax = 1024, 4096
 
 // Spec describes a sandbox.
 type Spec struct {
@@ -75,6 +81,12 @@ type End struct {
 	OutOfMemory bool   // the kernel killed a process at the limit
 	Peak        int64  // bytes of memory
 	LeftFiles   bool   // the program worked in its private /tmp, and left files there
+
+	HadScratch     bool // its /tmp was limited to Spec.Scratch
+	ScratchFull    bool // and was full at the end
+	Processes      int  // its limit: Spec.Processes, or less on a small machine
+	OutOfProcesses bool // the kernel refused a process or a thread at that limit
+	RlimitOnly     bool // see Spec
 }
 
 // programDir has Spec.Program, read-only.

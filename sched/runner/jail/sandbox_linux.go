@@ -32,6 +32,9 @@ var ours = sync.OnceValue(func() hierarchy {
 	return h
 })
 
+// processShare is the most processes that a sandbox gets on this machine.
+var processShare = sync.OnceValue(func() int { return ours().processShare() })
+
 // Sandbox is an isolated program with all processes that it starts. Safe for concurrent use.
 type Sandbox struct {
 	first  *os.Process // process 1
@@ -54,7 +57,7 @@ func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
 	if !h.bounds() && !s.Weaker {
 		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(here{}))
 	}
-	s.RlimitOnly = !h.bounds()
+	s.RlimitOnly, s.Processes = !h.bounds(), min(s.Processes, processShare())
 	b, err := begin(h, binary, s, p)
 	if passing(err) {
 		b, err = begin(h, binary, s, p)
@@ -111,7 +114,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		reasons, err = b.instruct(&s, p, trees, h.dynamic || connectorsEarly)
 	}
 	if err == nil || b.first != nil && errors.Is(err, unix.EPIPE) { // it may have been killed already
-		go b.wait(reasons) // it ends with the sandbox
+		go b.wait(&s, reasons) // it ends with the sandbox
 		return nil
 	}
 	if b.first != nil {
@@ -244,7 +247,7 @@ func (s *Spec) openTrees() (trees []int, err error) {
 	return trees, nil
 }
 
-func (b *Sandbox) wait(reasons []func(unix.Errno) error) {
+func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	state, err := b.first.Wait()
 	b.end.Code = -1 // without a report it was killed
 	r := []report{{}}
@@ -255,6 +258,7 @@ func (b *Sandbox) wait(reasons []func(unix.Errno) error) {
 		b.recordCPU(state.UserTime() + state.SystemTime())
 	}
 	b.end.Peak, b.end.OutOfMemory = b.group.memoryPeak(), b.group.outOfMemory()
+	b.end.Processes, b.end.OutOfProcesses, b.end.RlimitOnly = s.Processes, b.group.outOfProcesses(), s.RlimitOnly
 	b.close()
 	close(b.ended)
 }

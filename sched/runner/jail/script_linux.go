@@ -41,8 +41,9 @@ type head struct {
 	listener               int32  // descriptor that gets the program's connect calls; -1: there is none
 	connect                uint32 // first of the steps that start the connector; 0: it cannot be started late
 	abandon                uint32 // first of the steps that fail the calls of a connector that has ended
-	measure                uint32 // first of the steps that set sizeAfter
+	measure                uint32 // first of the steps that set sizeAfter and room
 	sizeBefore, sizeAfter  cell   // see measureScratch
+	room                   cell   // see measureRoom
 }
 
 // address is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.

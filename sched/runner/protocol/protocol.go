@@ -72,12 +72,14 @@ type Output struct {
 
 // Call is a call by name. Args is a JSON object.
 type Call struct {
+	ID   string          `json:"id,omitempty"` // for processes that share the pipes
 	Name string          `json:"name"`
 	Args json.RawMessage `json:"args,omitempty"`
 }
 
 // Answer is the result of a call, or its error.
 type Answer struct {
+	ID     string          `json:"id,omitempty"` // of the call; python3 expects it first
 	Result json.RawMessage `json:"result,omitempty"`
 	Err    string          `json:"err,omitempty"`
 }

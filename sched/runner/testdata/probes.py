@@ -82,7 +82,6 @@ def main():
         "setns": syscall("setns", 0, 0),
         "ptrace": syscall("ptrace", 16, 1, 0, 0),
         "become another user": lambda: os.setuid(12345),
-        "memory": lambda: len(bytearray(600 << 20)),
         "open files": many,
     }
     return {name: attempt(f) for name, f in probes.items()}

@@ -1,0 +1,85 @@
+package runner
+
+import (
+	"bytes"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A task runs a copy of its script, with the text that was submitted. The command lines in this file let that copy
+// believe that it is the original, Job.Path, so that it finds the files beside it.
+
+// startPrelude lets python3 end in its usual way, in which it calls __del__, and writes the files that are still open.
+const startPrelude = `import sys; names = {"PRELUDE": sys.argv[1]}; exec(sys.argv[1], names); ` +
+	`sys.exit(names["main"](*sys.argv[2:]))`
+
+// pythonCommand returns the command line for a Python script, without its arguments. original may be "".
+func pythonCommand(python []string, talks bool, copied, original string) []string {
+	return slices.Concat(python, []string{"-c", startPrelude, prelude, strconv.FormatBool(talks), copied, original})
+}
+
+// These commands get the original as $0, and the copy as $1. The text is no argument, because ps would show it to all.
+const (
+	startShell = `eval "shift; $(command -p cat "$1")"`
+
+	// bash lets a script set its call stack only if these variables came from the environment. Without the exit, the
+	// status of eval would spring the script's ERR trap.
+	startBash = `unset BASH_SOURCE BASH_LINENO FUNCNAME; BASH_SOURCE=("$0") BASH_LINENO=(0) FUNCNAME=(main); ` +
+		`eval "shift; $(<"$1")"$'\n\nexit'`
+
+	// Other interpreters cannot be told a name. They get the original if it is unchanged. $2 and $3 are the #! line.
+	startOther = `if [ ! -e "$2" ]; then
+	echo "$0 needs the interpreter \"$2\", and there is none that tasks can see:" \
+		"correct its first line, or install the interpreter below /usr" >&2
+	exit 127
+elif command -p cmp -s "$0" "$1"; then
+	_interpreter=$2 _option=$3; shift 3
+	exec "$_interpreter" ${_option:+"$_option"} "$0" "$@"
+fi
+echo "note: $0 has changed since it was submitted, so its earlier text runs as $1" >&2
+_copy=$1; shift 3
+exec "$_copy" "$@"`
+)
+
+// knownLine matches the #! lines of shells and of Python to which -c can be added. Its group is the interpreter.
+var knownLine = regexp.MustCompile(`^(?:\S*/env\s+(?:-S\s*(?:\w+=\S*\s+)*)?)?(?:\S*/)?` +
+	`(python(?:3[.\d]*t?)?|(?:a|ba|da|k|mk|z)?sh)(?:[ \t]+(?:-[abd-ln-zA-Z]+|--login|pipefail))*$`)
+
+// executableCommand returns the command line for a program that the kernel could start, without its arguments, and
+// the variables that this line needs. original may be "".
+func executableCommand(program []byte, copied, original string) (argv, env []string) {
+	first, _, _ := bytes.Cut(program, []byte("\n"))
+	line, isScript := strings.CutPrefix(string(first), "#!")
+	line = strings.Trim(line, " \t")
+	if !isScript || !strings.Contains(line, "/") || strings.ContainsAny(line, "\r\x00") {
+		return []string{copied}, nil
+	}
+	interpreter, option := line, "" // the kernel splits the line only once
+	if i := strings.IndexAny(line, " \t"); i >= 0 {
+		interpreter, option = line[:i], strings.TrimLeft(line[i:], " \t")
+	}
+	argv = []string{interpreter}
+	if option == "-" || option == "--" { // it would make -c a file
+		line = interpreter
+	} else if option != "" {
+		argv = append(argv, option)
+	}
+	if original == path.Base(original) {
+		original = "./" + original // as in a shell, so that the script can start itself
+	}
+	known := knownLine.FindStringSubmatch(line)
+	switch {
+	case known != nil && strings.HasPrefix(known[1], "python"):
+		return pythonCommand(argv, false, copied, original), nil
+	case original == "":
+		return []string{copied}, nil
+	case known == nil:
+		return []string{"/bin/sh", "-c", startOther, original, copied, interpreter, option}, nil
+	case known[1] == "bash":
+		return append(argv, "-c", startBash, original, copied), []string{"BASH_SOURCE=", "BASH_LINENO=", "FUNCNAME="}
+	}
+	return append(argv, "-c", startShell, original, copied), nil
+}

@@ -1,0 +1,46 @@
+package runner
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"dfs/sched/runner/jail"
+)
+
+// lastOutputMax is the number of bytes at the end of a program's output that are searched for signs of a limit.
+const lastOutputMax = 4 << 10
+
+// nameLimits adds the limits that a failed program has met to its error, each with its remedy. The kernel counts only
+// some refusals, and a failing program often removes its temporary files. So its last words count as a sign, too.
+func nameLimits(out *Outcome, spec *jail.Spec, end jail.End, lastOutput string) {
+	words := strings.ToLower(lastOutput + out.Err)
+	said := func(signs ...string) bool {
+		return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(words, sign) })
+	}
+	add := func(format string, args ...any) {
+		if out.Err != "" && !strings.HasSuffix(out.Err, "\n") {
+			out.Err += "\n"
+		}
+		out.Err += fmt.Sprintf(format, args...)
+	}
+	switch {
+	case end.RlimitOnly && said("memoryerror", "cannot allocate", "out of memory", "bad_alloc", "start new thread"):
+		add("without control groups, each process may reserve %s of memory, with the stacks of its threads: "+
+			"--memory gives it more", readable(spec.Memory))
+	case out.Cause == OutOfMemory && !end.OutOfMemory:
+		add("%s", outOfMemory(spec.Memory).Err)
+	}
+	if end.OutOfProcesses || (end.RlimitOnly && said("cannot fork", "fork: retry")) {
+		add("a task may have %d processes and threads at once: start fewer, as with --env OMP_NUM_THREADS=1, "+
+			"or divide the work among tasks", end.Processes)
+	}
+	if end.ScratchFull || (end.HadScratch && said("no space left on device")) {
+		add("a task's /tmp holds at most %s, half of its memory: --memory gives it more, "+
+			"and --env TMPDIR=DIR puts temporary files into a directory of the drive", readable(spec.Scratch))
+	}
+	if said("too many open files") {
+		add("a process of a task may have %d open files: ulimit -n %d in the task allows more",
+			jail.OpenFiles, jail.OpenFilesMax)
+	}
+}

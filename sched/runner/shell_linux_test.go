@@ -1,0 +1,125 @@
+package runner
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// printed runs a job, and returns both of its outputs.
+func printed(t *testing.T, r *Runner, j Job) (string, Outcome) {
+	t.Helper()
+	var text buffer
+	j.Stdout, j.Stderr = &text, &text
+	out := run(t, r, j)
+	return text.String(), out
+}
+
+func TestTheSubmittedTextRunsAsItsFile(t *testing.T) {
+	r := sandboxed(t)
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "src"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	const unchanged = "#!/usr/bin/perl -l\nprint qq($0 @ARGV)"
+	for name, text := range map[string]string{"src/x": unchanged, "src/both.py": "at = 'beside'",
+		"both.py": "at = 'wrong'", "here.py": "at = 'here'", "src/lib.sh": `echo "${BASH_SOURCE[@]}"`} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const python = `import both, here, multiprocessing, sys
+def show(): print(__file__, both.at, here.at, *sys.argv)
+if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=show).start()`
+	const ofPython = "/d/src/x beside here src/x a b\n"
+	for _, c := range [][2]string{
+		{python, ofPython},
+		{"#!/usr/bin/env -S A=b python3 -u\n" + python, ofPython},
+		{"#!/bin/sh -\necho $0 $# $1; head -c 15 $0", "src/x 1 a b\n#!/usr/bin/perl"},
+		{"#! /bin/bash -eu\n. src/lib.sh\necho $0 $BASH_SOURCE $LINENO $1; printenv BASH_SOURCE || :",
+			"src/lib.sh src/x\nsrc/x src/x 3 a b\n"},
+		{"#!/usr/bin/env bash\ntrap 'echo trapped' ERR\nfalse && true", ""},
+		{unchanged, "src/x a b\n"},
+		{unchanged + ", 1",
+			"note: src/x has changed since it was submitted, so its earlier text runs as /run/x\n/run/x a b1\n"},
+	} {
+		got, out := printed(t, r, Job{Runtime: Native, Code: Code{Name: "x", Program: []byte(c[0])}, Path: "src/x",
+			Command: []string{"a b"}, View: View{Binds: []Bind{{Host: dir, Inside: "/d"}}}})
+		if got != c[1] || out.Err != "" {
+			t.Errorf("%s\nprinted %q, want %q: %+v", c[0], got, c[1], out)
+		}
+	}
+}
+
+func TestNeighboursHaveTheirOwnNumbersAndNames(t *testing.T) {
+	r := sandboxed(t)
+	var pids []int
+	for i, user := range []*Identity{nil, nil, {UID: 1234, GID: 1234}, {UID: 1234, GID: 1234}} {
+		name := fmt.Sprint("peer-task-", i)
+		text, out := printed(t, r, Job{Command: []string{"sh", "-c", "sh -c 'echo $$'; getent ahostsv4 $(uname -n)"},
+			View: View{Hostname: name, Serial: uint64(i), As: user}})
+		var pid int
+		if _, err := fmt.Sscan(text, &pid); err != nil || !strings.Contains(text, name) {
+			t.Fatalf("%q %+v", text, out)
+		}
+		for _, other := range pids {
+			if max(pid-other, other-pid) < 2000 {
+				t.Errorf("process %d is close to one of %v", pid, pids)
+			}
+		}
+		pids = append(pids, pid)
+	}
+}
+
+func TestAFailureNamesItsLimit(t *testing.T) {
+	r := sandboxed(t)
+	if ungrouped(r) {
+		t.Skip("this user can make no groups with limits")
+	}
+	const threads = "import threading\n" +
+		"for _ in range(200): threading.Thread(target=time.sleep, args=[600], daemon=True).start()\n"
+	for _, c := range []struct {
+		program   string
+		processes int
+		want      string
+	}{
+		{threads + "import mmap; mmap.mmap(-1, 600 << 20, mmap.MAP_PRIVATE); exit(1)", 0, ""},
+		{threads, 20, "20 processes and threads"},
+		{"b'x' * (100 << 20)", 0, "64 MiB of memory: --memory"},
+		{"b'x' * (1 << 60)", 0, "64 MiB of memory: --memory"},
+		{"#!/bin/sh\ncat /dev/zero >/tmp/x 2>&-", 0, "/tmp holds at most 32 MiB"},
+		{"#!/bin/sh\ncat /dev/zero >/tmp/x; rm /tmp/x; false", 0, "/tmp holds at most 32 MiB"},
+		{"import os\nwhile True: os.dup(0)", 0, "ulimit -n 4096"},
+	} {
+		out := run(t, r, Job{Runtime: Native, Code: Code{Program: []byte(c.program)},
+			Limits: Limits{Memory: 64 << 20, Processes: c.processes}})
+		if out.ExitCode == 0 || !strings.Contains(out.Err, c.want) || (c.want == "") != (out.Err == "") {
+			t.Errorf("%s\n%+v", c.program, out)
+		}
+	}
+}
+
+// Each worker gets the answers to its own calls, and none leaves a file in /tmp.
+func TestWorkersOfPythonCallTheControlPlane(t *testing.T) {
+	const program = `import multiprocessing, os
+def echo(i):
+    kv.set(str(i), i)
+    return kv.get(str(i)) - i
+if __name__ == "__main__":
+    os.write(4, b'{"call":{"id":"of a killed worker","name":"kv.get","args":{"key":"none"}}}\n')
+    for how in "fork", "spawn", "forkserver":
+        with multiprocessing.get_context(how).Pool(2) as pool:
+            print(set(pool.map_async(echo, range(100)).get(50)))
+`
+	r := sandboxed(t)
+	for _, network := range []bool{false, true} {
+		text, out := printed(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)}, Network: network,
+			Notes: true, Host: &plane{values: map[string]json.RawMessage{}}, View: View{As: &Identity{UID: 1234}}})
+		if text != "{0}\n{0}\n{0}\n" {
+			t.Errorf("network %v: %s %+v", network, text, out)
+		}
+	}
+}
