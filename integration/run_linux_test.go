@@ -93,7 +93,7 @@ func testResultsOfFiles(t *testing.T, c *harness.Cluster) {
 		var of [2]string
 		for i := range of {
 			if out, code := by.Ctl("run", "--cached", "--input", by.Path("cached"), "--", "cat", "cached"); code != 0 ||
-				out != want {
+				!strings.HasPrefix(out, want) || strings.Contains(out, "only the --input files") != (i == 1) {
 				t.Fatalf("round %d: %d %q", round, code, out)
 			}
 			var x struct {

@@ -96,8 +96,16 @@ func TestNotesOfRun(t *testing.T) {
 	ann.types("A=1; dfsctl run --env A -- true", 0, "export the variable")
 	ann.types("dfsctl run -- cat {} ::: a", 1, "run --each")
 	ann.types(outside+"dfsctl run -- cat passwd", 1, "cannot see passwd")
-	ann.types("VIRTUAL_ENV=/home/ann/v dfsctl run -- false", 1, "cannot see the venv")
-	ann.types("VIRTUAL_ENV=$0/ann/v dfsctl run -- false", 1, "--env PATH")
+	ann.types("VIRTUAL_ENV=/home/ann/v dfsctl run -- python3 -V", 0, "cannot see the venv")
+	ann.types("VIRTUAL_ENV=$0/ann/v dfsctl run -- env python3 -c 'import absent'", 1, "--env PATH")
+	ann.types("cd ann; echo pass > x.py; CONDA_PREFIX=/opt/c dfsctl run x.py", 0, "the conda environment /opt/c")
+	ann.types("cd ann; dfsctl run x.py --input f", 0, "dfsctl run x.py -- --input")
+	ann.types("cd ann; dfsctl run --cached -- cat f", 1, "only with --input")
+	if blame := ann.types(`cd ann; dfsctl run --input x.py --memory 1G x.py -- --input f
+		dfsctl run -- cat absent /opt/absent
+		`+outside+"dfsctl run -- sh -c 'echo $0; false' passwd", 1, "passwd"); strings.Contains(blame, "note") {
+		t.Error(blame)
+	}
 	quiet := ann.types(`A='x y' VIRTUAL_ENV=/v dfsctl run -i --env A -- printenv A < ann/f; dfsctl run -- touch /tmp/f
 		`+outside+"dfsctl run -- sh -c 'touch f; rm f'", 0, "x y\n")
 	if strings.Contains(quiet, "note") {

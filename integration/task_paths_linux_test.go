@@ -22,7 +22,8 @@ func TestFurtherPathsOfTasks(t *testing.T) {
 chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")
 	run := "D=" + dir + "; dfsctl run --confidential -- " // on this peer
 	ann.types(run+"cat $D/conda/f", 1, "config set task-paths")
-	root.types("dfsctl run --network -- false", 1, "a unix socket because of --network")
+	root.types("dfsctl run --network -- python3 -c 'import socket; socket.socket(socket.AF_UNIX)'", 1,
+		"a unix socket because of --network")
 
 	for _, path := range []string{"/", "/etc", "/var/lib/", "/etc/dfs/x", "/proc/1", "/tmp", "opt", dir + "/data",
 		p.Data + "/tasks", filepath.Dir(p.Data), p.Path("ann")} {

@@ -58,10 +58,8 @@ func effectsOf(t *testing.T, dir string, command ...string) effects {
 	e := effects{output: out.String(), code: cmd.ProcessState.ExitCode()}
 	e.files = harness.Shell(t, dir, "{ grep -r '' || :; } | sort -s -t: -k1,1")
 	for line := range strings.Lines(harness.WithoutWaits(errs.String())) {
-		if !strings.HasPrefix(line, "note: if this works in a shell") {
-			// Before Python 3.12, the module traceback makes no suggestions.
-			e.lastError, _, _ = strings.Cut(strings.TrimSpace(line), ". Did you mean")
-		}
+		// Before Python 3.12, the module traceback makes no suggestions.
+		e.lastError, _, _ = strings.Cut(strings.TrimSpace(line), ". Did you mean")
 	}
 	return e
 }

@@ -28,9 +28,8 @@ func similarityHashes(a TaskAsk) []uint64 {
 // returns nil if the task must run.
 //
 // With --cached, the submitter promises that the result depends only on program, arguments and inputs. Without
-// --cached, a result is reused only if the runtime has verified that. a.Runtime is the chosen language, and user is
-// the user as whom the task runs.
-func cacheKey(a TaskAsk, user *plane.Identity, inputs []plane.Input) ([]byte, error) {
+// --cached, a result is reused only if the runtime has verified that. a.Runtime is the chosen language.
+func cacheKey(a TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]byte, error) {
 	verifies := a.Runtime != "native" && a.Runtime != "wasm"
 	observable := a.Function != "" && len(a.Inputs) == 0 && verifies
 	effects := a.Confidential || a.Network || a.Fed || a.Array != nil || a.Out != "" || len(a.After)+len(a.Claims) > 0
@@ -43,9 +42,12 @@ func cacheKey(a TaskAsk, user *plane.Identity, inputs []plane.Input) ([]byte, er
 	}
 	parts := []string{
 		string(a.Program), a.Function, string(a.Args), a.Runtime, fmt.Sprint(len(a.Command), len(a.Env)),
-		a.Owner, fmt.Sprint(user),
+		a.Owner, fmt.Sprint(options.As),
 	}
 	parts = append(append(parts, a.Command...), a.Env...)
+	if a.Cached != nil && a.Owner != protocolUser { // in the JSON protocol, the name is a task_id
+		parts = append(parts, a.Name, options.Script) // equal scripts have other modules beside them
+	}
 	for i, in := range inputs {
 		if in.Dir {
 			return nil, fault.New("task submit", fault.Invalid,

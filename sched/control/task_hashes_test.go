@@ -10,6 +10,7 @@ import (
 // Every change of something that a result depends on changes the digest. Tasks that may have other effects have none.
 func TestSameResultDigest(t *testing.T) {
 	yes, no := true, false
+	var none plane.RunOptions
 	file := []plane.Input{{Ino: 1, Written: 5}}
 	plain := TaskAsk{Program: []byte("def main(x): return x"), Function: "main", Args: []byte("[1]")}
 	with := func(change func(*TaskAsk)) TaskAsk {
@@ -17,7 +18,7 @@ func TestSameResultDigest(t *testing.T) {
 		change(&a)
 		return a
 	}
-	digests := [][]byte{must[[]byte](t)(cacheKey(plain, &plane.Identity{UID: 1000}, nil))}
+	digests := [][]byte{must[[]byte](t)(cacheKey(plain, plane.RunOptions{As: &plane.Identity{UID: 1000}}, nil))}
 	for _, x := range []struct {
 		ask    TaskAsk
 		inputs []plane.Input
@@ -34,8 +35,8 @@ func TestSameResultDigest(t *testing.T) {
 		{with(func(a *TaskAsk) { a.Cached, a.Inputs = &yes, []string{"/f"} }), []plane.Input{{Ino: 1, Written: 6}}},
 		{with(func(a *TaskAsk) { a.Cached, a.Inputs = &yes, []string{"/f"} }), []plane.Input{{Ino: 2, Written: 5}}},
 	} {
-		d, err := cacheKey(x.ask, nil, x.inputs)
-		if again, _ := cacheKey(x.ask, nil, x.inputs); err != nil || len(d) == 0 || !bytes.Equal(d, again) {
+		d, err := cacheKey(x.ask, none, x.inputs)
+		if again, _ := cacheKey(x.ask, none, x.inputs); err != nil || len(d) == 0 || !bytes.Equal(d, again) {
 			t.Errorf("%+v: %x %v", x.ask, d, err)
 		}
 		for i, other := range digests {
@@ -53,7 +54,7 @@ func TestSameResultDigest(t *testing.T) {
 		func(a *TaskAsk) { a.After = []string{"1"} }, func(a *TaskAsk) { a.Array = &Array{} },
 		func(a *TaskAsk) { a.Fed = true },
 	} {
-		if d, err := cacheKey(with(runs), nil, nil); d != nil || err != nil {
+		if d, err := cacheKey(with(runs), none, nil); d != nil || err != nil {
 			t.Errorf("%+v: %x %v", with(runs), d, err)
 		}
 	}
@@ -63,7 +64,7 @@ func TestSameResultDigest(t *testing.T) {
 	} {
 		a := with(refused)
 		a.Cached = &yes
-		if _, err := cacheKey(a, nil, []plane.Input{{Dir: true}}[:len(a.Inputs)]); err == nil {
+		if _, err := cacheKey(a, none, []plane.Input{{Dir: true}}[:len(a.Inputs)]); err == nil {
 			t.Errorf("%+v is not refused", a)
 		}
 	}

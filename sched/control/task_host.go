@@ -203,9 +203,9 @@ func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 	if a.Program == "" {
 		languages.inherited = &language{t.Runtime, orders.WhyStarlark}
 	} else {
-		ask.Program, ask.Name = []byte(a.Program), fmt.Sprintf("child of %d", t.ID)
+		ask.Program, ask.Name, orders.Script = []byte(a.Program), fmt.Sprintf("child of %d", t.ID), ""
 	}
-	ask.Grace, ask.Env = orders.Grace, plane.RunOptions{Umask: orders.Umask}.Variables(nil)
+	ask.Grace, ask.Env = orders.Grace, plane.RunOptions{Umask: orders.Umask, Script: orders.Script}.Variables(nil)
 	doc, err := h.s.submitter.submitWith(as(ctx, orders.As), ask, languages)
 	if err != nil {
 		return nil, err

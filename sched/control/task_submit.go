@@ -133,7 +133,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (pl
 	x.Mount = plane.SeenAs(x.Mount)
 	x.Near, x.Input = plane.Nearest(inputs)
 	x.Reads = readDirs(a, inputs)
-	if x.Same, err = cacheKey(a, options.As, inputs); err != nil {
+	if x.Same, err = cacheKey(a, options, inputs); err != nil {
 		return x, err
 	}
 	for _, id := range a.After {

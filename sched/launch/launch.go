@@ -6,9 +6,12 @@ package launch
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"path"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"dfs/net/bytetext"
@@ -69,6 +72,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		Stdout: j.Output.Writer(worker.Stdout), Stderr: j.Output.Writer(worker.Stderr),
 	}
 	job.Umask, job.Notes = options.Umask, options.Notes
+	job.Path = scriptPath(job.View, options.Script)
 	job.Reusable = len(t.Same) > 0
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
@@ -93,7 +97,8 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 // view returns the directories and environment variables that the job's program sees, and the user as whom it runs.
 func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 	t := j.Task
-	v := runner.View{Env: env, As: (*runner.Identity)(as)}
+	v := runner.View{Env: append([]string{"DFS_PEER=" + t.Peer}, env...), As: (*runner.Identity)(as),
+		Hostname: hostname(t.Peer, t.Token), Serial: t.Token}
 	// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the drive,
 	// the path is this peer's mount point.
 	root := cmp.Or(t.Mount, plane.SeenAs(j.Mount))
@@ -121,6 +126,31 @@ func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 		v.Env = append(slices.Clip(v.Env), "DFS_OUT="+path.Join(root, j.Out))
 	}
 	return v
+}
+
+// scriptPath returns RunOptions.Script as the program sees it, or "" if the program sees no drive.
+func scriptPath(v runner.View, script string) string {
+	drive := v.Drive
+	if len(v.Binds) > 0 {
+		drive = &v.Binds[0]
+	}
+	switch {
+	case drive == nil:
+		return ""
+	case path.IsAbs(script):
+		return path.Join(drive.Inside, script)
+	}
+	return script
+}
+
+var notInHostnames = regexp.MustCompile(`[^A-Za-z0-9-]+`)
+
+// hostname returns the host name of an attempt. Attempts cannot see each other's processes, so under a common name
+// they would take each other's lock files for stale.
+func hostname(peer string, token uint64) string {
+	const lengthMax = 63
+	name, suffix := notInHostnames.ReplaceAllString(peer, "-"), fmt.Sprint("-task-", token)
+	return strings.TrimLeft(name[:min(len(name), lengthMax-len(suffix))]+suffix, "-")
 }
 
 var (

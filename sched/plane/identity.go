@@ -29,6 +29,7 @@ type RunOptions struct {
 	Notes bool // the runner may add notes for people to the standard error of the task
 
 	WhyStarlark string // why a script runs as Starlark although its submitter has not asked for that
+	Script      string // the file of the program: a path on the drive, or relative to Spec.Dir; "": it is elsewhere
 }
 
 // BatchName is common to the tasks that one command has submitted, in however many ops. The zero value is none.
@@ -38,19 +39,20 @@ type BatchName struct {
 }
 
 const (
-	optionAs    = "DFS_TASK_AS="
-	optionPeer  = "DFS_TASK_PEER="
-	optionGrace = "DFS_TASK_GRACE="
-	optionUmask = "DFS_TASK_UMASK="
-	optionBatch = "DFS_TASK_BATCH="
-	optionNotes = "DFS_TASK_NOTES=1"
-	optionWhy   = "DFS_TASK_WHY_STARLARK="
+	optionAs     = "DFS_TASK_AS="
+	optionPeer   = "DFS_TASK_PEER="
+	optionGrace  = "DFS_TASK_GRACE="
+	optionUmask  = "DFS_TASK_UMASK="
+	optionBatch  = "DFS_TASK_BATCH="
+	optionNotes  = "DFS_TASK_NOTES=1"
+	optionWhy    = "DFS_TASK_WHY_STARLARK="
+	optionScript = "DFS_TASK_SCRIPT="
 )
 
 func isRunOption(v string) bool {
 	name := v[:strings.IndexByte(v, '=')+1]
 	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch ||
-		name == optionWhy || name == optionPeer || v == optionNotes
+		name == optionWhy || name == optionPeer || name == optionScript || v == optionNotes
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -79,6 +81,9 @@ func (o RunOptions) Variables(env []string) []string {
 	if o.WhyStarlark != "" {
 		env = append(env, optionWhy+o.WhyStarlark)
 	}
+	if o.Script != "" {
+		env = append(env, optionScript+o.Script)
+	}
 	if o.Notes {
 		env = append(env, optionNotes)
 	}
@@ -105,6 +110,8 @@ func SplitOptions(variables []string) (o RunOptions, env []string) {
 			_, _ = fmt.Sscanf(text, "%x/%d", &o.Batch.Random, &o.Batch.Size) // an error: no size, and so no batch
 		} else if text, ok := strings.CutPrefix(v, optionWhy); ok {
 			o.WhyStarlark = text
+		} else if text, ok := strings.CutPrefix(v, optionScript); ok {
+			o.Script = text
 		} else if v == optionNotes {
 			o.Notes = true
 		} else {

@@ -53,6 +53,7 @@ begins with / is a path on the drive.`,
 		}
 		x.chooseByFile(c, args[0])
 		setVariables(b.Tasks)
+		x.setScripts(c, b.Tasks)
 		return submitBatch(c, b, func(w io.Writer, d control.Submitted) {
 			for _, id := range d.IDs {
 				fmt.Fprintln(w, id)
@@ -83,6 +84,21 @@ func setVariables(tasks []control.BatchTask) {
 	batch := newBatch(size)
 	for i := range tasks {
 		tasks[i].Env = append(inherit(tasks[i].Env), batch...)
+	}
+}
+
+// setScripts tells the tasks where their programs lie. It looks up each file once.
+func (x *Commands) setScripts(c *cobra.Command, tasks []control.BatchTask) {
+	known := map[[2]string]control.TaskAsk{}
+	for i, t := range tasks {
+		key := [2]string{t.File, t.Dir}
+		placed, ok := known[key]
+		if !ok && t.File != "" {
+			placed.Dir = t.Dir
+			x.setScript(c, &placed, t.File)
+			known[key] = placed
+		}
+		tasks[i].Mount, tasks[i].Env = cmp.Or(t.Mount, placed.Mount), append(t.Env, placed.Env...)
 	}
 }
 

@@ -78,9 +78,7 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how ea
 	signalled, err := cancelUnwatched(c, b.openIDs, func(i *interrupt) error { return e.feed(b, i, int(how.jobs)) })
 	c.SetOut(out)
 	err = cmp.Or(err, b.summarize(c.ErrOrStderr(), 0))
-	if b.failure != nil {
-		x.explainFailure(c, &e.ask, *b.failure)
-	}
+	x.explain(c, &e.ask, b.output)
 	e.adviseRepeat(b.results)
 	if signalled || e.closed {
 		return exitWith(runCancelled, err)

@@ -137,7 +137,8 @@ with --dry-run it has input, number, command and out.`,
 		if ask.Fed {
 			return x.showWithInput(c, doc.IDs, &ask, termFD)
 		}
-		return x.showTasks(c, doc.IDs, &ask, (&viewer{explainAfter: explainWaitAfter}).stream)
+		v := &viewer{explainAfter: explainWaitAfter}
+		return x.showTasks(c, doc.IDs, &ask, v, v.stream)
 	}
 	return c
 }
@@ -167,13 +168,14 @@ func (x *Commands) showWithInput(c *cobra.Command, ids []string, ask *control.Ta
 	ctx, interrupt := context.WithCancel(c.Context())
 	defer interrupt()
 	c.SetContext(ctx)
-	return x.showTasks(c, ids, ask, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+	v := &viewer{explainAfter: explainWaitAfter}
+	return x.showTasks(c, ids, ask, v, func(c *cobra.Command, id string) (control.TaskInfo, error) {
 		a, err := sendInput(c, id, termFD, interrupt)
 		if err != nil {
 			return control.TaskInfo{}, err
 		}
 		defer a.stop()
-		return (&viewer{explainAfter: explainWaitAfter}).stream(c, id) // ids has one entry: -i and -t exclude --array
+		return v.stream(c, id) // ids has one entry: -i and -t exclude --array
 	})
 }
 

@@ -1,7 +1,9 @@
 package planecmd
 
 import (
+	"cmp"
 	"os"
+	"path"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -11,6 +13,7 @@ import (
 	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 	"dfs/sched/control"
+	"dfs/sched/plane"
 )
 
 // setWorkDir makes the current directory the task's working directory, if the directory is on the drive. With --cached
@@ -32,7 +35,7 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 		return err
 	}
 	inside, err := placeDrive(ask, mounts, m, below)
-	if ask.Cached == nil || !*ask.Cached {
+	if !trustsCache(ask) {
 		ask.Dir = inside
 	}
 	return err
@@ -72,6 +75,28 @@ func (x *Commands) chooseByFile(c *cobra.Command, name string) {
 	if m, ok := mounttab.Through(mounts, abs); ok {
 		peerconf.ChooseMount(c, m)
 	}
+}
+
+// setScript tells a task where its program lies, if that is on its drive. It comes after all that selects the peer.
+func (x *Commands) setScript(c *cobra.Command, ask *control.TaskAsk, file string) {
+	target, err := filepath.EvalSymlinks(file)
+	if err != nil || !x.onDrive(target) {
+		return
+	}
+	if !x.onDrive(file) { // a link into the drive
+		file = target
+	}
+	var placed control.TaskAsk
+	script, err := x.drivePath(c, &placed, file)
+	if err != nil {
+		return // it is on another drive
+	}
+	// The script keeps the name that was typed, unless that leads out of the mount and back.
+	if typed := filepath.ToSlash(file); ask.Dir != "" && path.Join(".", ask.Dir, typed) == path.Join(".", script) {
+		script = typed
+	}
+	ask.Mount = cmp.Or(ask.Mount, placed.Mount)
+	ask.Env = append(ask.Env, plane.RunOptions{Script: script}.Variables(nil)...)
 }
 
 // drivePath returns the path of a file relative to the root of the drive. It also stores this machine's mount point in

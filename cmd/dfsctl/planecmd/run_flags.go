@@ -144,6 +144,13 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 	}
 	err = f.setPaths(x, c, &ask)
 	x.chooseByFile(c, file)
+	if !command {
+		x.setScript(c, &ask, file)
+		note(c, takenFlag(c, os.Args[1:], file, &ask))
+	}
+	if startsPython(&ask) {
+		note(c, x.unusedEnvironment(&ask))
+	}
 	return ask, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -79,62 +80,88 @@ func unsetVariable(env []string) string {
 	return ""
 }
 
-// explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
-func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t control.TaskInfo) {
-	note(c, cmp.Or(x.unseenFile(ask, t.Command), sandboxNote(ask, t)))
-	note(c, x.unusedVenv(ask))
-	if slices.ContainsFunc(ask.Command, isSeparator) {
-		note(c, "the program got ::: as an argument; for a task for each input, use dfsctl run --each")
+// takenFlag returns a note if dfsctl has taken a flag that stands behind the script in words, its command line.
+func takenFlag(c *cobra.Command, words []string, script string, ask *control.TaskAsk) string {
+	end := slices.Index(words, "--")
+	if end < 0 {
+		end = len(words)
 	}
-	if os.Getuid() == 0 && strings.Contains(t.Error, "working directory") &&
-		strings.Contains(t.Error, "permission denied") {
-		note(c, "root's tasks cannot enter the private folders of others; "+
-			"dfsd config set task-group GROUP lets people run tasks as themselves, without sudo")
-	}
-}
-
-// sandboxNote returns a note if a native program may have failed because of its sandbox.
-func sandboxNote(ask *control.TaskAsk, t control.TaskInfo) string {
-	native := ask.Program == nil || ask.Runtime == "native" || bytes.HasPrefix(ask.Program, []byte("#!")) ||
-		bytes.HasPrefix(ask.Program, []byte("\x7fELF")) || strings.Contains(t.Error, "NotFoundError") // of python3
-	if !native || t.Cause != "exited" && exitCode(t) != 127 {
-		return ""
-	}
-	cause := "hide a file"
-	if ask.Network {
-		cause = "refuse a unix socket because of --network, or " + cause
-	}
-	return "if this works in a shell, the task's sandbox may " + cause + "; on " + cli.Printable(t.Peer) +
-		", dfsd config set task-paths /opt/NAME shows more, except to root's tasks"
-}
-
-// unseenFile returns a note if a word names a file of the current directory, and that is not on the drive.
-func (x *Commands) unseenFile(ask *control.TaskAsk, words []string) string {
-	if ask.Dir != "" || x.onDrive(".") {
-		return ""
-	}
-	for _, word := range words {
-		if _, err := os.Lstat(word); err == nil && !filepath.IsAbs(word) {
-			return "the task cannot see " + cli.Quoted(word) + ", because this directory is not on the drive; " +
-				"copy the files there, and start it from there"
+	behind := false
+	for i := 0; i < end; i++ {
+		name, _, hasValue := strings.Cut(words[i], "=")
+		if len(name) < 2 || name[0] != '-' {
+			behind = behind || words[i] == script
+			continue
+		}
+		flag := c.Flags().Lookup(name[2:])
+		if name[1] != '-' {
+			flag, hasValue = c.Flags().ShorthandLookup(name[1:2]), len(words[i]) > 2
+		}
+		if flag == nil {
+			continue
+		}
+		meant := ask.Function != "" || end < len(words) || c.InheritedFlags().Lookup(flag.Name) != nil
+		if behind && (!meant || bytes.Contains(ask.Program, []byte(name))) {
+			return "dfsctl took " + name + " for itself; write it before the script, or pass it on with: dfsctl run " +
+				cli.Quoted(script) + " -- " + name + " ..."
+		}
+		if !hasValue && flag.NoOptDefVal == "" {
+			i++
 		}
 	}
 	return ""
 }
 
-func (x *Commands) unusedVenv(ask *control.TaskAsk) string {
-	venv := os.Getenv("VIRTUAL_ENV")
+// explain prints the notes on the tasks that v has shown.
+func (x *Commands) explain(c *cobra.Command, ask *control.TaskAsk, v *viewer) {
+	if v.reused && trustsCache(ask) {
+		note(c, "--cached reused an earlier result; of the files that the program reads, "+
+			"only the --input files were checked")
+	}
+	if v.failure != nil {
+		x.explainFailure(c, ask, v.failure)
+	}
+}
+
+func trustsCache(ask *control.TaskAsk) bool { return ask.Cached != nil && *ask.Cached }
+
+var pythonByPath = regexp.MustCompile(`^#!.*/env\s.*python`)
+
+// startsPython reports whether a shell would take the task's Python from PATH.
+func startsPython(ask *control.TaskAsk) bool {
 	switch {
-	case venv == "":
+	case ask.Program == nil:
+		return len(ask.Command) > 0 && strings.HasPrefix(ask.Command[0], "python")
+	case bytes.HasPrefix(ask.Program, []byte("#!")):
+		return pythonByPath.Match(ask.Program)
+	}
+	return strings.HasSuffix(ask.Name, ".py") && ask.Runtime != "starlark"
+}
+
+// unusedEnvironment returns a note if the caller has activated a venv or a conda environment that the task lacks.
+func (x *Commands) unusedEnvironment(ask *control.TaskAsk) string {
+	venv := os.Getenv("VIRTUAL_ENV")
+	dir := cmp.Or(venv, os.Getenv("CONDA_PREFIX"))
+	passed := slices.ContainsFunc(ask.Env, func(v string) bool {
+		searched := ask.Program == nil || bytes.HasPrefix(ask.Program, []byte("#!"))
+		return strings.Contains(v, dir) && (searched || strings.HasPrefix(v, "PYTHONPATH="))
+	})
+	const use = "use dfsctl run --env PATH -- python"
+	switch {
+	case dir == "", len(ask.Command) > 0 && strings.Contains(ask.Command[0], filepath.Base(dir)+"/bin/"):
 		return ""
-	case !x.onDrive(venv):
+	case x.onDrive(dir) && passed:
+		return ""
+	case x.onDrive(dir):
+		return "tasks do not inherit the active environment " + cli.Quoted(dir) + "; " + use
+	case passed:
+		return "tasks find " + cli.Quoted(dir) + " only on peers whose task-paths have it, and root's tasks never do"
+	case venv != "":
 		return "tasks cannot see the venv " + cli.Quoted(venv) + "; create one on the drive with /usr/bin/python3, " +
 			"and use dfsctl run -- VENV/bin/python"
-	case strings.Contains(strings.Join(ask.Env, " "), venv),
-		len(ask.Command) > 0 && strings.Contains(ask.Command[0], filepath.Base(venv)+"/bin/"):
-		return ""
 	}
-	return "tasks do not inherit the active venv; use dfsctl run --env PATH -- python"
+	return "tasks do not inherit the conda environment " + cli.Quoted(dir) + "; create one on the drive, " +
+		"or show it with dfsd config set task-paths, and " + use
 }
 
 func (x *Commands) onDrive(name string) bool {

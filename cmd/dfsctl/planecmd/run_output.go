@@ -3,7 +3,6 @@ package planecmd
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -21,12 +20,12 @@ import (
 // showTasks prints the output of the tasks, one task after the other. It returns nil if all tasks succeed. Otherwise it
 // returns an error that carries the exit code for dfsctl, which comes from the first unsuccessful task in ids.
 //
-// printOutput must print the output of one task, and return when that task has ended. If the tasks call a function
-// (dfsctl run --function), showTasks also prints its return values.
+// printOutput must print the output of one task with v, and return when that task has ended. If the tasks call a
+// function (dfsctl run --function), showTasks also prints its return values.
 //
 // With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
 // ended tasks.
-func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAsk,
+func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAsk, v *viewer,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out, printResults := c.OutOrStdout(), ask.Function != ""
 	if cli.JSON(c) {
@@ -39,9 +38,7 @@ func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAs
 		c.SetOut(out)
 		err = cli.Answer(c, endedDoc(ended), nil)
 	}
-	if i := slices.IndexFunc(ended, func(t control.TaskInfo) bool { return t.State == "failed" }); i >= 0 {
-		x.explainFailure(c, ask, ended[i])
-	}
+	x.explain(c, ask, v)
 	return exitWith(code, err)
 }
 
@@ -102,6 +99,19 @@ type viewer struct {
 	explainAfter time.Duration
 	client       *control.Client           // nil until it is needed
 	askAgain     func(control.Output) bool // is called if output is missing; may be nil
+
+	failure *failure // the first task that has failed
+	reused  bool     // a task got the result of an earlier one
+}
+
+const lastOutputMax = 8 << 10 // bytes of a failure
+
+// ended remembers the facts about a task that deserve a note.
+func (v *viewer) ended(t control.TaskInfo, lastOutput []byte) {
+	v.reused = v.reused || t.Of != ""
+	if v.failure == nil && t.State == "failed" {
+		v.failure = &failure{t, string(lastOutput)}
+	}
 }
 
 const explainWaitAfter = 1500 * time.Millisecond // most tasks start sooner
@@ -119,6 +129,7 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 			return control.TaskInfo{}, err
 		}
 	}
+	var last []byte
 	for {
 		ctx, cancel := c.Context(), func() {}
 		if v.explainAfter > 0 {
@@ -144,6 +155,10 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 		if err := writePieces(c, doc.Pieces); err != nil {
 			return control.TaskInfo{}, err
 		}
+		for _, p := range doc.Pieces {
+			last = append(last, p.Data...)
+			last = last[max(0, len(last)-lastOutputMax):]
+		}
 		if doc.Task != nil {
 			if doc.Missing != "" && v.askAgain != nil && v.askAgain(doc) {
 				continue
@@ -152,6 +167,7 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: cannot show the output of the task: %s\n",
 					cli.PrintableText(doc.Missing))
 			}
+			v.ended(*doc.Task, last)
 			return *doc.Task, nil
 		}
 		ask.Attempt, ask.From = doc.Attempt, doc.Next

@@ -76,9 +76,6 @@ func (x *Commands) waitBatch(c *cobra.Command, all control.Siblings) error {
 		return err
 	}
 	if b.failure != nil {
-		if len(b.failure.Command) > 0 {
-			note(c, sandboxNote(&control.TaskAsk{}, *b.failure))
-		}
 		fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest: dfsctl task retry --batch", b.failure.ID)
 	}
 	if missing(all) > 0 { // they may have failed

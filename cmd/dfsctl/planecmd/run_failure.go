@@ -1,0 +1,107 @@
+package planecmd
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+// failure is a failed task with the end of its output.
+type failure struct {
+	control.TaskInfo
+	lastOutput string
+}
+
+// explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
+func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t *failure) {
+	words := t.lastOutput + "\n" + t.Error
+	note(c, cmp.Or(x.unseenFile(ask, t.Peer, words), refusedSocket(ask, words)))
+	if !startsPython(ask) && missingModule.MatchString(words) { // otherwise the note came before the start
+		note(c, x.unusedEnvironment(ask))
+	}
+	if slices.ContainsFunc(ask.Command, isSeparator) {
+		note(c, "the program got ::: as an argument; for a task for each input, use dfsctl run --each")
+	}
+	if os.Getuid() == 0 && strings.Contains(t.Error, "working directory") &&
+		strings.Contains(t.Error, "permission denied") {
+		note(c, "root's tasks cannot enter the private folders of others; "+
+			"dfsd config set task-group GROUP lets people run tasks as themselves, without sudo")
+	}
+}
+
+var (
+	complaint = regexp.MustCompile(
+		`(?i)no such file|not found|(cannot|can't) (open|find)|does not exist|that tasks can see`)
+	absolutePath   = regexp.MustCompile(`(?:^|\s)(/[^\s:,'"]+)`)
+	missingProgram = regexp.MustCompile(`(\S+): (?:command )?not found|there is no program (\S+)|env: ‘(.+)’`)
+	missingModule  = regexp.MustCompile(`No module named '(\w+)'`)
+	systemPath     = regexp.MustCompile(`^/(usr|s?bin|lib\w*|proc|dev)(/|$)`)
+)
+
+// missedFiles returns the names that a program's messages may call missing.
+func missedFiles(words string) (names []string) {
+	for line := range strings.Lines(words) {
+		if m := missingModule.FindStringSubmatch(line); m != nil {
+			names = append(names, m[1]+".py", m[1])
+		}
+		if !complaint.MatchString(line) {
+			continue
+		}
+		if m := missingProgram.FindStringSubmatch(line); m != nil {
+			if file, err := exec.LookPath(cmp.Or(m[1:]...)); err == nil {
+				names = append(names, file)
+			}
+		}
+		if strings.Count(line, ": ") > 1 { // it begins with the name of the program that complains
+			_, line, _ = strings.Cut(line, ": ")
+		}
+		for _, part := range strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(`:'"‘’`, r) }) {
+			names = append(names, strings.TrimPrefix(strings.TrimSpace(part), "cannot open "))
+		}
+		for _, m := range absolutePath.FindAllStringSubmatch(line, -1) {
+			names = append(names, m[1])
+		}
+	}
+	return names
+}
+
+// unseenFile returns a note if a task has missed a file that the caller has, and that the sandbox hides.
+func (x *Commands) unseenFile(ask *control.TaskAsk, peer, words string) string {
+	for _, name := range missedFiles(words) {
+		file, err := filepath.EvalSymlinks(name)
+		if err != nil || name == "" || name == "." || systemPath.MatchString(file) {
+			continue
+		}
+		unseen := "the task cannot see " + cli.Quoted(name)
+		switch onDrive := x.onDrive(file); {
+		case onDrive && trustsCache(ask) && len(ask.Inputs) == 0:
+			return unseen + ", because --cached shows the drive only with --input"
+		case onDrive:
+		case !filepath.IsAbs(name) && !x.onDrive("."):
+			return unseen + ", because this directory is not on the drive; " +
+				"copy the files there, and start it from there"
+		case strings.HasPrefix(file, "/tmp/"):
+			return unseen + ", because it has its own /tmp; copy it to the drive"
+		default:
+			return unseen + "; copy it to the drive, or on " + cli.Printable(peer) +
+				", dfsd config set task-paths DIR shows more, except to root's tasks"
+		}
+	}
+	return ""
+}
+
+func refusedSocket(ask *control.TaskAsk, words string) string {
+	if !ask.Network || !strings.Contains(words, "not permitted") || !strings.Contains(strings.ToLower(words), "socket") {
+		return ""
+	}
+	return "the sandbox refuses a unix socket because of --network; leave that flag out if the task can do without"
+}
