@@ -23,7 +23,7 @@ func pythonCommand(python []string, talks bool, copied, original string) []strin
 
 // These commands get the original as $0, and the copy as $1. The text is no argument, because ps would show it to all.
 const (
-	startShell = `eval "shift; $(command -p cat "$1")"`
+	startShell = `eval "shift; $(command -p cat "$1" || echo exit 126)"`
 
 	// bash lets a script set its call stack only if these variables came from the environment. Without the exit, the
 	// status of eval would spring the script's ERR trap.
@@ -76,7 +76,7 @@ func executableCommand(program []byte, copied, original string) (argv, env []str
 		return pythonCommand(argv, false, copied, original), nil
 	case original == "":
 		return []string{copied}, nil
-	case known == nil:
+	case known == nil || bytes.IndexByte(program, 0) >= 0: // eval cannot take an appended archive
 		return []string{"/bin/sh", "-c", startOther, original, copied, interpreter, option}, nil
 	case known[1] == "bash":
 		return append(argv, "-c", startBash, original, copied), []string{"BASH_SOURCE=", "BASH_LINENO=", "FUNCNAME="}

@@ -100,7 +100,8 @@ func (x *Commands) unseenFile(ask *control.TaskAsk, peer, words string) string {
 }
 
 func refusedSocket(ask *control.TaskAsk, words string) string {
-	if !ask.Network || !strings.Contains(words, "not permitted") || !strings.Contains(strings.ToLower(words), "socket") {
+	words = strings.ToLower(words)
+	if !ask.Network || !strings.Contains(words, "not permitted") || !strings.Contains(words, "socket") {
 		return ""
 	}
 	return "the sandbox refuses a unix socket because of --network; leave that flag out if the task can do without"
