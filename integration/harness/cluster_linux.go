@@ -142,6 +142,9 @@ func (c *Cluster) AddFrom(token, dir string) *Peer {
 	c.t.Helper()
 	p := c.begin(token, dir)
 	p.WaitReady()
+	if AllWatched() {
+		WatchTree(c.t, p.Mount)
+	}
 	return p
 }
 

@@ -62,7 +62,7 @@ func emptyHome(t *testing.T, seed uint64, variables string) *home {
 
 func newHome(t *testing.T, k kind, seed uint64, from string) *home {
 	h := emptyHome(t, seed, "FAULTS=%d CUTS=0 WITH="+k.second)
-	h.kind, h.watched = k, seed%2 == 1 && from == ""
+	h.kind, h.watched = k, (seed%2 == 1 || harness.AllWatched()) && from == ""
 	h.startMachines(from)
 	for _, p := range programs {
 		near := h.machines[h.rng.IntN(2)]
