@@ -95,7 +95,7 @@ const (
 	// Balanced prefers empty and fast peers. It puts one copy on the writing peer, until that peer is a tenth fuller
 	// than others.
 	Balanced      Name = "balanced"
-	LeastStored   Name = "least-stored"   // (stored + in flight) / capacity, as each peer reports it
+	LeastStored   Name = "least-stored"   // bytes stored and in flight, whatever the capacity
 	LowestLatency Name = "lowest-latency" // moving average of acknowledged block writes
 	LocalFirst    Name = "local-first"    // one copy on this peer, the others balanced
 )

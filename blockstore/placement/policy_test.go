@@ -229,26 +229,40 @@ func TestPickProperties(t *testing.T) {
 
 // TestSharesEvenOut places 1,000 extents of 4 MiB on 5 peers of unequal capacity.
 func TestSharesEvenOut(t *testing.T) {
-	for _, name := range []Name{LeastStored, Balanced} {
-		var peers []cluster.Peer
-		for i := range 5 {
-			p := healthy(i + 1)
-			p.Capacity = int64(i+1) * 2 * gib
-			peers = append(peers, p)
+	var peers []cluster.Peer
+	for i := range 5 {
+		p := healthy(i + 1)
+		p.Capacity = int64(i+1) * 2 * gib
+		peers = append(peers, p)
+	}
+	v, p := view(peers...), For(Balanced, rng(7))
+	for range 1000 {
+		for _, id := range pick(t, p, v, 2) {
+			v.Find(id).Stored += 4 << 20
 		}
-		v, p := view(peers...), For(name, rng(7))
-		for range 1000 {
-			for _, id := range pick(t, p, v, 2) {
-				v.Find(id).Stored += 4 << 20
-			}
+	}
+	low, high := 1.0, 0.0
+	for i := range v.Peers {
+		low, high = min(low, share(&v.Peers[i])), max(high, share(&v.Peers[i]))
+	}
+	if high-low > 0.10 {
+		t.Errorf("shares from %.2f to %.2f", low, high)
+	}
+}
+
+func TestLeastStoredCountsBytes(t *testing.T) {
+	a, b, large := healthy(1), healthy(2), healthy(3)
+	a.Capacity, b.Capacity, large.Capacity = 5*gib, 5*gib, 20*gib
+	a.Stored, b.Stored, large.Stored = gib, gib, 2*gib
+	p := For(LeastStored, rng(1))
+	for _, copies := range []int{1, 2} {
+		if got := pick(t, p, view(a, b, large), copies); slices.Contains(got, large.ID) {
+			t.Errorf("the peer with the most data got one of %d copies", copies)
 		}
-		low, high := 1.0, 0.0
-		for i := range v.Peers {
-			low, high = min(low, share(&v.Peers[i])), max(high, share(&v.Peers[i]))
-		}
-		if high-low > 0.10 {
-			t.Errorf("%s: shares from %.2f to %.2f", name, low, high)
-		}
+	}
+	a.Capacity = a.Stored
+	if got := pick(t, p, view(a, b, large), 2); !slices.Equal(got, []cluster.PeerID{b.ID, large.ID}) {
+		t.Errorf("beside a full peer: %v", got)
 	}
 }
 

@@ -28,7 +28,7 @@ func (p *policy) scorer(v *cluster.View) func(*cluster.Peer) float64 {
 	usual := usualLatency(v)
 	switch p.Name {
 	case LeastStored:
-		return share
+		return func(peer *cluster.Peer) float64 { return float64(peer.Stored + peer.InFlight) }
 	case LowestLatency:
 		return func(peer *cluster.Peer) float64 { return expected(peer, usual).Seconds() }
 	}

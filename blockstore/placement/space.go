@@ -124,7 +124,7 @@ func writable(v cluster.View, w Layout, copies int, grain int64) int64 {
 	}
 	rooms = roomsOf(&v, grain)
 	likely := fitting(rooms, copies)
-	if w.Policy == LowestLatency { // it may fill all other peers before it uses the largest ones
+	if w.Policy.ignoresCapacity() {
 		likely = min(likely, fitting(rooms[:len(rooms)-copies+1], 1)/int64(copies))
 	}
 	if grouped(&v) && (copies > 2 || w.Zones > 1 || w.Policy == LocalFirst) {

@@ -7,6 +7,9 @@ import (
 	"dfs/net/cluster"
 )
 
+// ignoresCapacity reports whether the policy may fill all other peers before it uses the largest ones.
+func (n Name) ignoresCapacity() bool { return n == LeastStored || n == LowestLatency }
+
 // largeRoom returns the room from which a peer must get one of the n replicas of a new extent, or 0 if no peer must.
 // Such a peer has more room than the others can match. So each extent without a replica on it would shrink the drive by
 // more than its own size. left has the indexes of the eligible peers.
@@ -17,7 +20,7 @@ func (p *policy) largeRoom(v *cluster.View, left []int, n int, blocks uint32) in
 		r := Room(&v.Peers[i]) - v.Peers[i].InFlight
 		sum, most = sum+r, max(most, r)
 	}
-	if p.Name == LowestLatency || n < 2 || n >= len(left) || most+bytes <= sum/int64(n) {
+	if p.Name.ignoresCapacity() || n < 2 || n >= len(left) || most+bytes <= sum/int64(n) {
 		return 0
 	}
 	rooms := make([]int64, len(left))
