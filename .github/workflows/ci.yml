@@ -3,6 +3,7 @@ name: CI
 on:
   push:
     branches: [main]
+    tags: ['v[0-9]*']
   pull_request:
   schedule:
     - cron: '17 2 * * *' # every night, with all tests
@@ -14,10 +15,11 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ github.event_name == 'schedule' && 240 || 90 }}
-    # The tests install Debian's packages, and need FUSE, namespaces and loop devices.
+    # The tests install Debian's packages, and need FUSE, namespaces and loop devices. The sandbox of tasks
+    # needs the host's control groups: the top of a private tree has processes, so it cannot hand down controllers.
     container:
       image: golang:1.26-bookworm
-      options: --privileged --init --shm-size 6g --volume /dev:/dev --volume /tmp
+      options: --privileged --cgroupns=host --init --shm-size 6g --volume /dev:/dev --volume /tmp
     steps:
       - uses: actions/checkout@v5
         with:
@@ -96,3 +98,53 @@ jobs:
           persist-credentials: false
       - run: git config --system --add safe.directory '*'
       - run: make vulncheck
+
+  package:
+    if: github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          ref: ${{ github.ref }} # otherwise the action replaces an annotated tag by a lightweight one
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: '1.26'
+          check-latest: true
+          cache: false
+      - run: make package
+      - name: Check that the programs have the tag's version
+        run: |
+          if [ "v$(bin/dfsd version | cut -d ' ' -f 2)" != "$GITHUB_REF_NAME" ]; then
+            echo "$(bin/dfsd version) is not $GITHUB_REF_NAME: make the tag with git tag -a" >&2
+            exit 1
+          fi
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: dist/
+          if-no-files-found: error
+
+  # Only this job may write to the repository, and it runs none of the tree's code.
+  publish:
+    needs: [test, package]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+      PRERELEASE: ${{ contains(github.ref_name, '-') }}
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: packages
+      - run: sha256sum --check SHA256SUMS
+      # GitHub replaces the ~ in the file names of a prerelease by a full stop.
+      - run: sed -i 's/~/./g' SHA256SUMS
+      - run: |
+          gh release create "$GITHUB_REF_NAME" ./* --verify-tag --prerelease="$PRERELEASE" \
+            --notes "Before an update, read $GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md"
