@@ -113,6 +113,13 @@ func TestSuggestions(t *testing.T) {
 		"start":   "dfsd up\n",
 		"nodes":   "dfsctl peer list\n",
 
+		"blocks":    "dfsctl where FILE",
+		"replicas":  "dfsctl where FILE",
+		"policy":    "dfsctl layout get DIR",
+		"scheduler": "dfsctl sched --help",
+		"memory":    "dfsctl mem --help",
+		"semaphore": "dfsctl sem --help",
+
 		"drain host-b":        "dfsctl peer drain host-b\n",
 		"restore":             "dfsctl restore PATH\n",
 		"signal":              "dfsctl proc signal, or dfsctl sem signal\n",
