@@ -20,16 +20,22 @@ func BootOf(dir string) Boot {
 	return bootOf(dir, trusted.Load(), unix.Statx)
 }
 
+// KernelRun returns the random id that the kernel drew at its start, or "" if it is unknown.
+func KernelRun() string {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return strings.TrimSpace(string(id))
+}
+
 func bootOf(dir string, pin *Pin, statx func(dirfd int, path string, flags, mask int, x *unix.Statx_t) error) Boot {
-	kernel, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
+	kernel := KernelRun()
+	if kernel == "" {
 		return UnknownBoot
 	}
 	var x unix.Statx_t
 	if err := statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE|unix.STATX_MNT_ID, &x); err != nil {
 		return UnknownBoot
 	}
-	boot := Boot(fmt.Sprintf("%s mount %d", strings.TrimSpace(string(kernel)), x.Mnt_id))
+	boot := Boot(fmt.Sprintf("%s mount %d", kernel, x.Mnt_id))
 	switch {
 	case x.Mask&unix.STATX_MNT_ID_UNIQUE != 0:
 		return boot

@@ -8,3 +8,6 @@ func BootOf(dir string) Boot { return bootByLock(dir, trusted.Load()) }
 
 // PinMount marks the mount that contains dir until release is called. It returns the zero Pin if it cannot write there.
 func PinMount(dir string) (p Pin, release func()) { return pinByLock(dir) }
+
+// KernelRun returns "": these systems have no id of the kernel's start.
+func KernelRun() string { return "" }

@@ -20,6 +20,9 @@ type space struct {
 	lendable int64 // the rest of its allowance for saves
 }
 
+// shareable returns the bytes of blocks that all stores on the disk's file system can take together.
+func (s space) shareable() int64 { return max(s.room, s.left-s.left/64) }
+
 // DefaultOffer returns the capacity of a disk that was given none, from the free bytes of its file system and the
 // bytes that its store takes.
 func DefaultOffer(free, held int64) int64 { return max(1, (free+held)/10*9) }
@@ -104,7 +107,7 @@ func (s *Store) total(without *opened) (sum space) {
 			sum.lendable = one.lendable
 		}
 		sh := shares[d.fileSystem]
-		shares[d.fileSystem] = share{sh.room + one.room, max(sh.most, one.room, one.left-one.left/64)}
+		shares[d.fileSystem] = share{sh.room + one.room, max(sh.most, one.shareable())}
 		sum.capacity += one.capacity
 	}
 	for _, sh := range shares {

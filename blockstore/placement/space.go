@@ -68,7 +68,7 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 }
 
 // SpaceOf returns the space of the peers in v under the layout w. Peers that are away, leaving or far take nothing.
-func SpaceOf(v cluster.View, w Layout) Space { return spaceOf(Near(v), w, largestExtent) }
+func SpaceOf(v cluster.View, w Layout) Space { return spaceOf(Near(Divided(v)), w, largestExtent) }
 
 // spaceOf is SpaceOf for extents of at most grain bytes.
 func spaceOf(v cluster.View, w Layout, grain int64) Space {

@@ -73,10 +73,17 @@ func unreported(p *cluster.Peer) bool {
 // counts this pool's recent writes, which the reports may or may not include.
 func (p *Pool) Full(ctx context.Context, w placement.Layout, bytes int64) (certainly, perhaps bool) {
 	v := p.viewFor(ctx)
-	lacks := func(p *cluster.Peer, bytes int64) bool { return placement.Lacks(p, bytes) && !unreported(p) }
 	return placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes) }),
 		placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes+p.InFlight) })
 }
+
+// Scarce reports whether so many bytes cannot be promised: the drive is perhaps Full, if shared disks count once.
+func (p *Pool) Scarce(ctx context.Context, w placement.Layout, bytes int64) bool {
+	v := placement.Divided(p.viewFor(ctx))
+	return placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes+p.InFlight) })
+}
+
+func lacks(p *cluster.Peer, bytes int64) bool { return placement.Lacks(p, bytes) && !unreported(p) }
 
 // checkRoom returns fault.NoSpace if full peers alone keep a draft from meeting the layout w.
 func checkRoom(v *cluster.View, drafts []*draft, w placement.Layout) error {

@@ -149,6 +149,9 @@ type PeerStatus struct {
 	Link  string `json:"link"`
 	Relay string `json:"relay,omitempty"` // the peer that relays
 
+	// in Status: the part of its room that a sum must leave out, because other peers offer it on the same disk
+	OverlapBytes int64 `json:"overlap_bytes,omitempty"`
+
 	DiskTrouble   string `json:"disk_trouble,omitempty"`   // for people: a disk that it goes on without
 	RepairProblem string `json:"repair_problem,omitempty"` // for people: it is away, and why copies will stay missing
 

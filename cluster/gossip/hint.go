@@ -50,12 +50,13 @@ type Report struct {
 	ScrubLeft  cluster.ScrubLeft
 
 	Allowance int64 // the part of Reserve that saves may borrow
+	Volumes   cluster.Volumes
 }
 
 // alike reports whether two reports differ only in load and free space.
 func (r Report) alike(old Report) bool {
 	r.Free, r.Capacity, r.Reserve, r.Load = old.Free, old.Capacity, old.Reserve, old.Load
-	r.Allowance = old.Allowance
+	r.Allowance, r.Volumes = old.Allowance, old.Volumes
 	r.Work.Busy, r.Work.Memory = old.Work.Busy, old.Work.Memory
 	return r == old
 }
@@ -65,8 +66,9 @@ func (r Report) near(old Report) bool {
 	bytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= max(0, min(a, b))/200 }
 	load := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
 	room := func(r Report) int64 { return r.Capacity - r.Reserve - r.Stored }
+	volume := func(a, b cluster.Volume) bool { return a.ID == b.ID && bytes(a.Room, b.Room) && bytes(a.Left, b.Left) }
 	return r.alike(old) && bytes(r.Free, old.Free) && bytes(room(r), room(old)) &&
-		bytes(r.Allowance, old.Allowance) &&
+		bytes(r.Allowance, old.Allowance) && slices.EqualFunc(r.Volumes[:], old.Volumes[:], volume) &&
 		bytes(int64(r.Work.Memory), int64(old.Work.Memory)) && load(r.Load, old.Load) &&
 		load(float64(r.Work.Busy)/1000, float64(old.Work.Busy)/1000)
 }
@@ -135,7 +137,7 @@ const (
 const reportFormat = 1
 
 // fieldsMax is an upper bound of the number of fields in a report.
-const fieldsMax = 40
+const fieldsMax = 60
 
 func (r Report) append(b []byte) []byte {
 	b = append(b, reportFormat)
@@ -167,11 +169,22 @@ func (r Report) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendBool(b, r.Surveying), r.Unreadable)
 	b = wire.AppendString(b, r.DiskTrouble[:min(len(r.DiskTrouble), max(0, troubleMax-len(r.Trouble)))])
 	b = wire.AppendBool(append(b, byte(r.Waits)), r.Unverified)
-	return wire.AppendInt(wire.AppendInt(b, int64(r.ScrubLeft)), r.Allowance)
+	b = wire.AppendInt(wire.AppendInt(b, int64(r.ScrubLeft)), r.Allowance)
+	for _, v := range r.Volumes {
+		if b = wire.AppendUint(b, v.ID); v.ID == 0 {
+			break
+		}
+		b = wire.AppendInt(wire.AppendInt(b, v.Room), v.Left)
+	}
+	return b
 }
 
-// fit encodes the report in at most limit bytes. It leaves out further addresses that have no room.
+// fit encodes the report in at most limit bytes. If need be, it leaves out the volumes, and then further addresses.
 func (r Report) fit(limit int) []byte {
+	if b := r.append(nil); len(b) <= limit {
+		return b
+	}
+	r.Volumes = cluster.Volumes{}
 	for i := len(r.Others) - 1; ; i-- {
 		b := r.append(nil)
 		if len(b) <= limit {
@@ -209,6 +222,13 @@ func decodeReport(b []byte) (Report, error) {
 	v.Stalled, v.Surveying, v.Unreadable = r.Bool(), r.Bool(), r.Uint()
 	v.DiskTrouble, v.Waits, v.Unverified = r.String(troubleMax), cluster.Waits(r.Byte()), r.Bool()
 	v.ScrubLeft, v.Allowance = cluster.ScrubLeft(r.Int()), r.Int()
+	for i := range v.Volumes {
+		id := r.Uint()
+		if id == 0 {
+			break
+		}
+		v.Volumes[i] = cluster.Volume{ID: id, Room: max(0, r.Int()), Left: max(0, r.Int())}
+	}
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}

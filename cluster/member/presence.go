@@ -116,6 +116,7 @@ func (p *Presence) Report() roster.Hints {
 
 		DiskTrouble: own.DiskTrouble,
 		Waits:       own.Waits,
+		Volumes:     own.Volumes,
 	}
 	report.SetAddrs(p.Location.Addrs())
 	p.Gossip.SetReport(report)
@@ -231,7 +232,8 @@ func (p *Presence) hint(own roster.Hints) {
 			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
 			Version: h.Report.Version, Waits: h.Report.Waits, Unverified: h.Report.Unverified,
 			Unreadable: int64(h.Report.Unreadable), DiskTrouble: h.Report.DiskTrouble,
-			Surveying: h.Report.Unchecked(), ScrubLeft: h.Report.ScrubLeft, Allowance: h.Report.Allowance}
+			Surveying: h.Report.Unchecked(), ScrubLeft: h.Report.ScrubLeft, Allowance: h.Report.Allowance,
+			Volumes: h.Report.Volumes}
 	}
 	all[p.ID] = own
 	p.Roster.SetHints(all)

@@ -47,6 +47,7 @@ type Hints struct {
 
 	Waits     cluster.Waits
 	ScrubLeft cluster.ScrubLeft // while it is Unverified
+	Volumes   cluster.Volumes
 }
 
 // Roster lists the members with the newest hints about each. The transport looks up addresses in it, and every
@@ -284,7 +285,8 @@ func (r *Roster) View() cluster.View {
 		h, known := r.hints[id]
 		p := cluster.Peer{Member: m, Voter: r.voters[id], Seen: h.Seen, Stored: h.Stored, Load: h.Load,
 			Trouble: h.Trouble, Level: h.Level, Secrecy: h.Secrecy, Stalled: h.Stalled,
-			DiskAway: h.DiskTrouble != "", Surveying: h.Surveying, StateFree: h.Free, Waits: h.Waits}
+			DiskAway: h.DiskTrouble != "", Surveying: h.Surveying, StateFree: h.Free, Waits: h.Waits,
+			Volumes: h.Volumes}
 		if until := r.absent[id].Until; until != 0 {
 			p.InMaintenance = until > time.Now().UnixNano()
 		}

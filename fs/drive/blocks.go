@@ -33,12 +33,6 @@ const (
 	reportPoll     = 100 * time.Millisecond
 )
 
-// Scarce implements vfs.Room.
-func (d Blocks) Scarce(ctx context.Context, w placement.Layout, bytes int64) bool {
-	_, perhaps := d.Full(ctx, w, bytes)
-	return perhaps
-}
-
 // AwaitReports implements vfs.Room.
 func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int64) {
 	for range reportedWithin / reportPoll {

@@ -159,6 +159,7 @@ type Peer struct {
 	Surveying bool  // it is checking which replicas it has, after a start or a change of its disks
 	StateFree int64 // free bytes on the disk of its log and state; 0: unknown
 	Waits     Waits
+	Volumes   Volumes
 }
 
 // Waits is the set of things that wait for room on a peer, as it last reported. Writes ask for room in the log.

@@ -10,6 +10,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/crypt"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
@@ -133,11 +134,13 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if !g.Leader.IsZero() {
 		s.Cluster.Leader = g.Leader.String()
 	}
-	for _, p := range v.Peers {
+	divided := placement.Divided(v)
+	for i, p := range v.Peers {
 		if p.ID == o.ID.ID() {
 			s.Self.Name = p.Name
 		}
 		one := o.peerStatus(p)
+		one.OverlapBytes = divided.Peers[i].Reserve - p.Reserve
 		one.RepairDone = p.State == cluster.Dead && !p.NoStore && one.Far == nil && safety.Below.Extents == 0
 		s.Peers = append(s.Peers, one)
 	}

@@ -34,7 +34,7 @@ func (n *Node) measure() roster.Hints {
 		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
 		Work: n.plane.Worker.Work(), Secrecy: n.secrecy(), DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), away),
 		Waits: n.waits(), Unverified: unverified, ScrubLeft: n.upkeep.ScrubLeft(),
-		Allowance: n.upkeep.Blocks.Allowance()}
+		Allowance: n.upkeep.Blocks.Allowance(), Volumes: n.upkeep.Blocks.Volumes(n.cfg.Machine.ID)}
 }
 
 // waits returns the things that wait for room on this peer.

@@ -69,7 +69,7 @@ function trashField(layout, top, redraw) {
 
 function form(layout, { dir, full, used, peers, then }, redraw) {
   const storing = peers.filter(stores)
-  const room = storing.reduce((n, p) => n + Math.max(0, p.capacity_bytes - p.stored_bytes), 0)
+  const room = storing.reduce((n, p) => n + Math.max(0, p.capacity_bytes - p.stored_bytes - (p.overlap_bytes ?? 0)), 0)
   const now = spreadOf(layout.text)
   const usual = ['copies=auto', 'copies=1', 'copies=2', 'copies=3', 'ec=2+1', 'ec=4+2']
   const choice = text => {

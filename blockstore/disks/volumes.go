@@ -1,0 +1,33 @@
+package disks
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+	"sync"
+
+	"dfs/blockstore/disk"
+	"dfs/net/cluster"
+)
+
+var kernelRun = sync.OnceValue(disk.KernelRun)
+
+// Volumes describes the file systems that take new data, as of the last Measure. Cloned machines have equal ids of
+// hosts, devices and file systems. So an ID also depends on the run of the kernel, and without that there is none.
+func (s *Store) Volumes(host string) (all cluster.Volumes) {
+	if kernelRun() == "" {
+		return all
+	}
+	for _, d := range s.now.Load().usable {
+		sum := sha256.Sum256([]byte(kernelRun() + "\x00" + host + "\x00" + d.fileSystem))
+		id := binary.BigEndian.Uint64(sum[:])
+		i := slices.IndexFunc(all[:], func(v cluster.Volume) bool { return v.ID == id || v.ID == 0 })
+		if i < 0 || s.removalOf(d) != nil {
+			continue
+		}
+		one := d.space()
+		left := max(all[i].Left, one.shareable())
+		all[i] = cluster.Volume{ID: id, Room: min(left, all[i].Room+one.room), Left: left}
+	}
+	return all
+}

@@ -1,0 +1,37 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/net/cluster"
+)
+
+// Divided returns v with the room of each file system divided among the peers that store on it, as evenly as their
+// limits allow. It is for sums and promises. Policies do not use it, because one peer may take all the room.
+func Divided(v cluster.View) cluster.View {
+	type claim struct {
+		cluster.Volume
+		peer *cluster.Peer
+	}
+	v.Peers = slices.Clone(v.Peers)
+	byVolume := map[uint64][]claim{}
+	for i := range v.Peers {
+		p := &v.Peers[i]
+		for _, volume := range p.Volumes {
+			if volume.ID != 0 && takes(p) {
+				byVolume[volume.ID] = append(byVolume[volume.ID], claim{volume, p})
+			}
+		}
+	}
+	for _, claims := range byVolume {
+		left := slices.MaxFunc(claims, func(a, b claim) int { return cmp.Compare(a.Left, b.Left) }).Left
+		slices.SortStableFunc(claims, func(a, b claim) int { return cmp.Compare(a.Room, b.Room) })
+		for i, c := range claims {
+			part := min(c.Room, left/int64(len(claims)-i))
+			c.peer.Reserve += c.Room - part
+			left -= part
+		}
+	}
+	return v
+}
