@@ -85,4 +85,11 @@ func theTableIsEdited(b *browser.Browser) {
 	chart("0|4|5|8|11|13")
 	b.Eval(`document.querySelector('[aria-label="delete row 1"]').click()`, nil)
 	chart("0|1|4|7")
+	enter("burst, row 1", "1.5")
+	chart("0|1.5|4.5|7.5")
+
+	openProblem(b, "mem?exercise=mem-holes&-holes=300K,500K")
+	slide(b, 2)
+	enter("size, row 1", "212K")
+	chart("0|212K|300K|800K")
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"dfs/osmodel/draw"
@@ -25,7 +26,7 @@ var form = trace.Form{
 			Also: []string{"command", "cmd", "call", "event", "request type", "type", "kind"}},
 		{Names: []string{"name", "process", "block", "id"},
 			Also: []string{"pid", "job", "process id", "process name", "block id", "block name", "job id", "task",
-				"proc", "object", "variable", "pointer", "label"}},
+				"proc", "object", "variable", "pointer", "label"}, Corner: true},
 		{Names: []string{"size", "units", "bytes"}, Optional: true,
 			Also: []string{"memory", "length", "process size", "request size", "job size", "memory size", "block size",
 				"memory required", "amount", "mem", "kb", "mb"}},
@@ -39,7 +40,8 @@ var form = trace.Form{
 //	free NAME
 //	compact
 //
-// SIZE may have a unit: see trace.PlainSize.
+// SIZE may have a unit: see trace.PlainSize. A trace may also be only lines of NAME SIZE, or a list of sizes, whose
+// blocks are named P1, P2 and so on.
 //
 // Below a header without a column for the verb, every row allocates. Mistakes in the trace are errors of type
 // *trace.Error. Requests that cannot be met are results instead.
@@ -49,11 +51,50 @@ func ReadTrace(r io.Reader) ([]Op, error) {
 		return nil, err
 	}
 	ops, err := readOps(text)
-	if err != nil && spacedUnit.MatchString(text) { // only now, because K may be the name in the next column
-		return readOps(spacedUnit.ReplaceAllString(text, "$1$2"))
+	if err == nil {
+		return ops, nil
 	}
-	return ops, err
+	text = spacedUnit.ReplaceAllString(text, "$1$2") // only now, because K may be the name in the next column
+	if lines := allocations(text); lines != nil {
+		return opsOf(trace.Table{Lines: lines})
+	}
+	return readOps(text)
 }
+
+var sizeList = trace.List{
+	Label: regexp.MustCompile(`(?i)^(sizes|\D*(process(es)?|requests?|jobs?)( of)?( sizes?)?)( \(in order\))?$`),
+	Item:  regexp.MustCompile(`(?i)^([1-9]\d*|\d+\.\d+)([kmgt](i?b)?|b|bytes)?$`),
+}
+
+// allocations returns the requests of a trace without verbs, or nil if text is none.
+func allocations(text string) (all []trace.Line) {
+	add := func(l trace.Line, name, size string) {
+		all = append(all, trace.Line{Number: l.Number, Words: []string{"allocate", name, size}})
+	}
+	lines := sizeList.Read(text)
+	if len(lines) == 1 || slices.ContainsFunc(lines, func(l trace.Line) bool { return len(l.Words) != 2 }) {
+		for _, l := range lines {
+			for _, size := range l.Words {
+				add(l, fmt.Sprintf("P%d", len(all)+1), size)
+			}
+		}
+		return all
+	}
+	lines, _ = trace.Lines(strings.NewReader(text))
+	for i, l := range lines {
+		name := strings.TrimSuffix(l.Words[0], ":")
+		if len(l.Words) != 2 || !sizeList.Item.MatchString(l.Words[1]) {
+			return nil
+		}
+		if !shortName.MatchString(name) && name != fmt.Sprint(i+1) { // it may be a verb, a size, or "Memory:"
+			return nil
+		}
+		add(l, name, l.Words[1])
+	}
+	return all
+}
+
+var shortName = regexp.MustCompile(`^(\pL|\pL+\pN+)$`)
 
 // spacedUnit matches a size such as "212 KB".
 var spacedUnit = regexp.MustCompile(`(?i)\b(\d+)\p{Zs}([kmgt](?:i?b)?|bytes)\b`)
@@ -63,6 +104,10 @@ func readOps(text string) ([]Op, error) {
 	if err != nil {
 		return nil, err
 	}
+	return opsOf(t)
+}
+
+func opsOf(t trace.Table) (_ []Op, err error) {
 	lines, headed := t.Lines, t.Header.Words != nil
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no request in it: a line is allocate NAME SIZE or free NAME")
@@ -104,6 +149,8 @@ var (
 
 // Replay carries out the requests of a trace on an allocator. It knows the blocks by their names.
 type Replay struct {
+	Unit Unit // of its drawings
+
 	a     Allocator
 	names map[string]held
 	owner map[int64]string // by address
@@ -229,7 +276,7 @@ func (r *Replay) WriteMap(w io.Writer, width int) error {
 			bars = append(bars, draw.Bar{Label: ".", Start: b.Start, End: b.End(), Fill: true})
 		}
 	}
-	return draw.Bars(w, bars, width)
+	return draw.BarsOnAxis(w, bars, width, r.AddressText)
 }
 
 // rowsMax is the number of rows in a picture.
@@ -258,8 +305,8 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 				}
 				p.Box(x, y+4, w, row-14, draw.Colour(colours[b.Name]), b.Name)
 			}
-			if x > last+float64(7*len(fmt.Sprint(b.Start))) {
-				p.Text(x, y+row-1, "start", 9, draw.Faint, fmt.Sprint(b.Start))
+			if x > last+float64(7*len(r.AddressText(b.Start))) {
+				p.Text(x, y+row-1, "start", 9, draw.Faint, r.AddressText(b.Start))
 				last = x
 			}
 		}
@@ -269,7 +316,7 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 		s := r.Do(op)
 		words, colour := strings.TrimSpace(op.Verb+" "+op.Name), draw.Ink
 		if op.Verb == "allocate" {
-			words += fmt.Sprintf(" %d", op.Size)
+			words += " " + r.Unit.Text(op.Size)
 		}
 		if s.Err != nil {
 			words, colour = words+": fails", draw.Alarm
@@ -278,8 +325,8 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 	}
 	s := r.Stats()
 	p.Text(left, p.Height-16, "start", 12, draw.Ink,
-		fmt.Sprintf("free %d, holes %d, largest %d; external fragmentation %.1f%%, internal %.1f%%",
-			s.Free, s.Holes, s.LargestHole, 100*s.External, 100*s.Internal))
+		fmt.Sprintf("free %s, holes %d, largest %s; external fragmentation %.1f%%, internal %.1f%%",
+			r.Unit.Text(s.Free), s.Holes, r.Unit.Text(s.LargestHole), 100*s.External, 100*s.Internal))
 	if shown < len(ops) {
 		p.Text(left+chart, 28, "end", 12, draw.Alarm, fmt.Sprintf("the first %d of %d steps", shown, len(ops)))
 	}

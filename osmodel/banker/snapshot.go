@@ -28,6 +28,10 @@ func ReadSnapshot(r io.Reader) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
+	return snapshotOf(lines)
+}
+
+func snapshotOf(lines []trace.Line) (Snapshot, error) {
 	var s Snapshot
 	for _, l := range lines { // all totals first, because the lines may have any order
 		if err := s.resource(l); err != nil {

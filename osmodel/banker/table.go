@@ -27,7 +27,7 @@ var form = trace.Form{
 	Columns: []trace.Column{
 		verbColumn: {Names: []string{"op", "operation", "action", "verb"}, Optional: true,
 			Also: []string{"command", "event"}},
-		idColumn: {Names: []string{"process", "id", "pid"},
+		idColumn: {Names: []string{"process", "id", "pid"}, Corner: true,
 			Also: []string{"name", "process id", "process name", "processes", "thread", "task", "job", "customer"}},
 		maxColumn: {Names: []string{"max", "maximum", "claim"}, Optional: true, Vector: true,
 			Also: []string{"max need", "maximum need", "maximum needs", "max claim", "max demand", "maximum demand"}},
@@ -35,7 +35,8 @@ var form = trace.Form{
 			Also: []string{"held", "has", "holds", "current allocation", "currently allocated"}},
 		needColumn: {Names: []string{"need", "needs"}, Optional: true, Vector: true,
 			Also: []string{"remaining need"}},
-		amountColumn:    {Names: []string{"amount", "request", "resources"}, Optional: true, Vector: true},
+		amountColumn: {Names: []string{"amount", "request", "resources"}, Optional: true, Vector: true,
+			Also: []string{"requests", "requested", "current request"}},
 		availableColumn: {Names: []string{"available", "avail", "free"}, Optional: true, Vector: true},
 		totalColumn:     {Names: []string{"total", "existing"}, Optional: true, Vector: true},
 	},
@@ -50,20 +51,48 @@ func verbOf(word string) string { return strings.TrimRight(strings.ToLower(word)
 
 // elements returns the numbers in a cell, such as "7 5 3" or "(7, 5, 3)".
 func elements(cell string) []string {
-	return strings.FieldsFunc(cell, func(r rune) bool { return strings.ContainsRune(" \t,()[]", r) })
+	return strings.FieldsFunc(cell, func(r rune) bool { return strings.ContainsRune(" \t,()[]<>=", r) })
 }
 
-// tableLines returns the lines of the trace that a table stands for, or nil if text has no header. Lines that begin
-// with a verb may stand above and below a table of processes.
-func tableLines(text string) ([]trace.Line, error) {
-	t, err := form.ReadTable(strings.NewReader(text))
-	var beside []trace.Line
-	if t.Header.Word(verbColumn) == "" {
-		if text, beside, err = separate(text); err != nil {
-			return nil, err
-		}
-		t, err = form.ReadTable(strings.NewReader(text))
+// table is a table of processes, and the lines with a verb above and below it.
+type table struct {
+	trace.Table
+	beside    []trace.Line
+	resources []string // the words in the second line of the header, if there is one
+}
+
+func readTable(text string) (t table, err error) {
+	t.Table, err = form.ReadTable(strings.NewReader(text))
+	if t.Header.Word(verbColumn) != "" {
+		return t, err
 	}
+	if text, t.beside, err = separate(text); err != nil {
+		return t, err
+	}
+	t.Table, err = form.ReadTable(strings.NewReader(text))
+	if t.Header.Words != nil && len(t.Lines) > 0 && namesResources(t.Lines[0]) {
+		line := strings.Split(text, "\n")[t.Lines[0].Number-1]
+		t.resources = slices.DeleteFunc(strings.FieldsFunc(line, notInName), heading.MatchString)
+		t.Lines = t.Lines[1:]
+	}
+	return t, err
+}
+
+func notInName(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) }
+
+// heading matches the first cell in the second line of a header.
+var heading = regexp.MustCompile(`(?i)^(-*|process(es)?|threads?|name|p?id|no|(resources? ?)?(types?)?)[.:]?$`)
+
+// namesResources reports whether a row is the second line of the header, and not a process without its numbers.
+// Between spaces, the first resource stands in the column of the processes.
+func namesResources(l trace.Line) bool {
+	id := l.Word(idColumn)
+	return !hasNumber(l) && (heading.MatchString(id) || slices.Contains(vectorWords(l), strings.Trim(id, "(,)")))
+}
+
+// tableLines returns the lines of the trace that a table stands for, or nil if text has no header.
+func tableLines(text string) ([]trace.Line, error) {
+	t, err := readTable(text)
 	switch h := t.Header; {
 	case err != nil || h.Words == nil:
 		return nil, err
@@ -72,27 +101,32 @@ func tableLines(text string) ([]trace.Line, error) {
 	case h.Word(maxColumn)+h.Word(needColumn) == "":
 		return nil, h.Missing(form.Columns[maxColumn])
 	}
-	rows := t.Lines
-	if len(rows) > 0 && t.Header.Word(verbColumn) == "" && !hasNumber(rows[0]) {
-		rows = rows[1:] // the second line of the header, with the names of the resources
-	}
-	var s sheet
-	for _, l := range rows {
+	return t.lines(claimOf)
+}
+
+// lines returns the trace that t stands for. claim returns the claim in a row.
+func (t table) lines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.Line, error) {
+	s := sheet{claim: claim}
+	for _, l := range t.Lines {
 		if err := s.row(l); err != nil {
 			return nil, err
 		}
 	}
 	s.lines = append(s.lines, s.requests...)
-	for _, l := range beside {
+	for _, l := range t.beside {
 		s.add(l, verbOf(l.Words[0]), strings.Join(l.Words[1:], " "))
 	}
 	total, err := s.totalLine(t.Header)
 	return append([]trace.Line{total}, s.lines...), err
 }
 
+// vectorWords returns the elements of all vectors in a row.
+func vectorWords(l trace.Line) []string {
+	return elements(strings.Join(l.Words[min(maxColumn, len(l.Words)):], " "))
+}
+
 func hasNumber(l trace.Line) bool {
-	return slices.ContainsFunc(elements(strings.Join(l.Words[min(maxColumn, len(l.Words)):], " ")),
-		func(w string) bool { return w[0] >= '0' && w[0] <= '9' })
+	return slices.ContainsFunc(vectorWords(l), func(w string) bool { return w[0] >= '0' && w[0] <= '9' })
 }
 
 // separate takes the lines that begin with a verb out of text. The other lines keep their numbers.
@@ -100,6 +134,10 @@ func separate(text string) (rest string, taken []trace.Line, err error) {
 	lines, err := trace.Lines(strings.NewReader(text))
 	texts := strings.Split(text, "\n")
 	for _, l := range lines {
+		l.Words = elements(strings.Join(l.Words, " "))
+		if len(l.Words) == 0 {
+			continue
+		}
 		// A header may begin with such a word too, but it ends with a name.
 		last := l.Words[len(l.Words)-1]
 		if verbOf(l.Words[0]) == "exit" || isVerb(l.Words[0]) && !strings.ContainsFunc(last, unicode.IsLetter) {
@@ -114,6 +152,8 @@ var packed = regexp.MustCompile(`^0\d+$`)
 
 // sheet collects the lines of a table.
 type sheet struct {
+	claim func(l trace.Line, allocated []int64) ([]int64, error)
+
 	lines, requests  []trace.Line
 	total, available trace.Line // with numbers only
 	allocated        []int64    // by all processes
@@ -149,14 +189,14 @@ func (s *sheet) row(l trace.Line) error {
 		s.lines = append(s.lines, trace.Line{Number: l.Number, Words: append([]string{verb, id}, amount...)})
 		return nil
 	}
-	if id+l.Word(maxColumn)+l.Word(allocatedColumn) == "" {
+	if id+l.Word(maxColumn)+l.Word(allocatedColumn)+l.Word(needColumn)+l.Word(amountColumn) == "" {
 		return nil // the row has only the total or what is available
 	}
 	allocated, err := cell(l, allocatedColumn, nil)
 	if err != nil {
 		return err
 	}
-	claim, err := claimOf(l, allocated)
+	claim, err := s.claim(l, allocated)
 	if err != nil {
 		return err
 	}

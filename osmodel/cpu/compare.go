@@ -106,7 +106,7 @@ func (c Comparison) SVG(title string) *draw.Picture {
 		}
 		p.Text(left+chart+10, y+18, "start", 12, draw.Ink, fmt.Sprintf("%.4g", e.Result.Mean.Waiting))
 	}
-	axis(p, []Span{{Start: start, End: end}}, x, bottom)
+	axis(p, []Span{{Start: start, End: end}}, c.Entries[0].Result.Decimals, x, bottom)
 	return p
 }
 

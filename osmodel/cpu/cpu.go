@@ -10,7 +10,7 @@
 //   - Turnaround is completion - arrival. Waiting is turnaround without CPU and I/O bursts. Response is first run -
 //     arrival.
 //
-// Time is in whole ticks.
+// Time is in whole ticks. A problem with fractions has Decimals.
 package cpu
 
 import (
@@ -35,6 +35,8 @@ type Options struct {
 	Predict    bool  // sjf and srtf: estimate the next burst by an exponential average of earlier ones
 	Trace      bool  // fill in Result.Steps
 	CPUs       int   // CPUs with one common queue, default 1; several exclude SwitchCost and Trace
+
+	Decimals Decimals // of the problem: means, throughput and drawings are in its unit
 }
 
 // Span is a time with one activity: [Start, End).
@@ -78,14 +80,15 @@ type Step struct {
 type Result struct {
 	Processes   []Times // in the order of the trace
 	Mean        Means
-	Gantt       []Span  // for each CPU without gaps from the first arrival to the last completion; neighbours differ
-	Away        []Span  // bursts of I/O in the order in which they began; their Kind is IO
-	Makespan    int64   // from the first arrival to the last completion
-	Busy        int64   // ticks spent running processes
-	Switches    int     // from one process to another
-	Throughput  float64 // processes per tick
-	Utilisation float64 // Busy / Makespan, over all CPUs
-	Steps       []Step  // only with Options.Trace
+	Gantt       []Span   // for each CPU without gaps from the first arrival to the last completion; neighbours differ
+	Away        []Span   // bursts of I/O in the order in which they began; their Kind is IO
+	Makespan    int64    // from the first arrival to the last completion
+	Busy        int64    // ticks spent running processes
+	Switches    int      // from one process to another
+	Throughput  float64  // processes per tick
+	Utilisation float64  // Busy / Makespan, over all CPUs
+	Steps       []Step   // only with Options.Trace
+	Decimals    Decimals // as in Options
 }
 
 // Limits of a simulation.

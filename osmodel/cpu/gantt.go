@@ -20,7 +20,7 @@ func (r Result) WriteGantt(w io.Writer, width int) error {
 	for i, s := range r.Gantt {
 		bars[i] = draw.Bar{Label: s.label(), Start: s.Start, End: s.End, Fill: s.Kind == Idle}
 	}
-	return draw.Bars(w, bars, width)
+	return draw.BarsOnAxis(w, bars, width, r.Decimals.Text)
 }
 
 func (s Span) label() string {
@@ -56,7 +56,7 @@ func (r Result) SVG(title string) *draw.Picture {
 	}
 	start, span := r.Gantt[0].Start, float64(max(r.Makespan, 1))
 	x := func(t int64) float64 { return left + float64(t-start)/span*chart }
-	axis(p, r.Gantt, x, bottom)
+	axis(p, r.Gantt, r.Decimals, x, bottom)
 	p.Text(left-8, top+18, "end", 12, draw.Faint, "CPU")
 	rows := map[string]int{}
 	for i, t := range r.Processes {
@@ -132,7 +132,7 @@ func (r Result) legend() string {
 }
 
 // axis draws the times at which slices meet, as many as are readable.
-func axis(p *draw.Picture, gantt []Span, x func(int64) float64, bottom float64) {
+func axis(p *draw.Picture, gantt []Span, d Decimals, x func(int64) float64, bottom float64) {
 	lastText, lastLine := -1e9, -1e9
 	at := func(t int64) {
 		if x(t)-lastLine < 2 {
@@ -140,7 +140,7 @@ func axis(p *draw.Picture, gantt []Span, x func(int64) float64, bottom float64) 
 		}
 		lastLine = x(t)
 		p.Line(x(t), top, x(t), bottom+4, "#dddddd", 1)
-		words := fmt.Sprint(t)
+		words := d.Text(t)
 		if need := float64(4*len(words)) + 6; x(t)-need > lastText {
 			lastText = x(t) + need - 4
 			p.Text(x(t), bottom+20, "middle", 11, draw.Ink, words)

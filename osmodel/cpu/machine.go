@@ -75,7 +75,7 @@ func newMachine(processes []Process, o Options, q *discipline.Queue) *machine {
 	m.all = make([]task, len(processes))
 	m.r.Processes = make([]Times, len(processes))
 	for i, p := range processes {
-		m.all[i] = task{Process: p, rest: p.Bursts[0], tau: firstGuess}
+		m.all[i] = task{Process: p, rest: p.Bursts[0], tau: firstGuess * o.Decimals.Unit()}
 		m.r.Processes[i].ID = p.ID
 		m.events = append(m.events, event{p.Arrival, i})
 	}
@@ -295,6 +295,7 @@ func (m *machine) record(event string, running int) {
 
 func (m *machine) result() Result {
 	r := m.r
+	r.Decimals = m.o.Decimals
 	if len(r.Processes) == 0 {
 		return r
 	}
@@ -305,12 +306,12 @@ func (m *machine) result() Result {
 		r.Mean.Turnaround += float64(p.Turnaround)
 		r.Mean.Response += float64(p.Response)
 	}
-	n := float64(len(r.Processes))
-	r.Mean.Waiting /= n
-	r.Mean.Turnaround /= n
-	r.Mean.Response /= n
+	n, unit := float64(len(r.Processes)), r.Decimals.Unit()
+	r.Mean.Waiting /= n * unit
+	r.Mean.Turnaround /= n * unit
+	r.Mean.Response /= n * unit
 	r.Makespan = m.now - first
-	r.Throughput = n / float64(r.Makespan)
+	r.Throughput = n * unit / float64(r.Makespan)
 	r.Utilisation = float64(r.Busy) / float64(r.Makespan*int64(len(m.cores)))
 	return r
 }

@@ -3,6 +3,8 @@ package cpu
 import (
 	"io"
 	"math"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"dfs/osmodel/trace"
@@ -13,7 +15,7 @@ var form = trace.Form{Columns: []trace.Column{
 	{Names: []string{"id", "pid", "process", "process id", "name", "job", "task"},
 		Also: []string{"process name", "job id", "job name", "task id", "task name", "proc", "processes", "jobs",
 			"tasks", "thread", "tid", "program", "prozess", "proceso", "processus", "processo", "p", "no", "s no",
-			"number"}},
+			"number"}, Corner: true},
 	{Names: []string{"arrival", "arrival time", "arrives", "at"}, Default: "0",
 		Also: []string{"arrive", "arrived", "arrivals", "arriving", "arr", "submit", "submitted", "submission",
 			"release", "ready", "entry", "ankunft", "ankunftszeit", "llegada", "arrivée", "chegada", "start"}},
@@ -41,27 +43,110 @@ func ReadTrace(r io.Reader) ([]Process, error) {
 
 // ReadTraceNotes is like ReadTrace, and also returns the guesses about a header that the user should know of.
 func ReadTraceNotes(r io.Reader) (processes []Process, notes []string, err error) {
-	t, err := form.ReadTable(r)
+	t, err := readTable(r)
 	if err != nil {
 		return nil, nil, err
 	}
+	processes, err = processesOf(t.Lines, 0)
+	return processes, t.Notes, err
+}
+
+// Problem is a trace whose times may have fractions.
+type Problem struct {
+	Processes []Process
+	Decimals  Decimals // for Options
+	Notes     []string // as from ReadTraceNotes
+}
+
+// ReadProblem is like ReadTrace. It also accepts times such as 0.4, and a unit behind the times if all have the same.
+// The problem has at least the given decimals, for the sake of options such as the quantum.
+func ReadProblem(r io.Reader, least Decimals) (Problem, error) {
+	text, err := trace.Text(r)
+	if err != nil {
+		return Problem{}, err
+	}
+	p, err := readProblem(text, least)
+	if err == nil {
+		return p, nil
+	}
+	times := timeWithUnit.FindAllStringSubmatch(text, -1)
+	for _, m := range times {
+		if m[2] != times[0][2] {
+			return p, trace.Errorf("%s and %s have different units: write all times in one", times[0][0], m[0])
+		}
+	}
+	return readProblem(timeWithUnit.ReplaceAllString(text, "$1"), least)
+}
+
+var (
+	timeWithUnit = regexp.MustCompile(`\b(\d+)\p{Zs}?([mnuµ]?s|m?secs?|(?:milli)?seconds|min|minutes)\b`)
+	fraction     = regexp.MustCompile(`^(\d*)[.,](\d{1,6})$`)
+	thousand     = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
+)
+
+func readProblem(text string, least Decimals) (Problem, error) {
+	t, err := readTable(strings.NewReader(text))
+	if err != nil {
+		return Problem{}, err
+	}
+	p := Problem{Decimals: min(least, MaxDecimals), Notes: t.Notes}
+	for _, l := range t.Lines {
+		for _, word := range append(strings.Split(l.Word(2), ","), l.Word(1)) {
+			_, places := cutFraction(word)
+			p.Decimals = max(p.Decimals, Decimals(len(places)))
+		}
+	}
+	p.Processes, err = processesOf(t.Lines, p.Decimals)
+	return p, err
+}
+
+// cutFraction returns the whole part of a number, and its decimal places without final zeros. It leaves other words
+// alone, and also 1.250, which has two meanings.
+func cutFraction(word string) (whole, places string) {
+	plain := word
+	if f, err := strconv.ParseFloat(word, 64); err == nil && strings.ContainsAny(word, "eE") { // from a spreadsheet
+		plain = strconv.FormatFloat(f, 'f', -1, 64)
+	}
+	m := fraction.FindStringSubmatch(plain)
+	if m == nil || thousand.MatchString(word) {
+		return word, ""
+	}
+	return "0" + m[1], strings.TrimRight(m[2], "0")
+}
+
+// ticks reads a time of at least low ticks.
+func (d Decimals) ticks(l trace.Line, word, what string, low int64) (int64, error) {
+	whole, places := cutFraction(word)
+	switch {
+	case thousand.MatchString(word):
+		return 0, l.Errorf("%s %q can be read in two ways: write it without separators, or as %[2]s0", what, word)
+	case len(places) > int(d):
+		return l.Number64(word, what, low)
+	case places != "":
+		return l.Number64(whole+places+strings.Repeat("0", int(d)-len(places)), what, low)
+	}
+	n, err := l.Number64(whole, what, low)
+	return n * int64(d.Unit()), err
+}
+
+func readTable(r io.Reader) (trace.Table, error) {
+	t, err := form.ReadTable(r)
 	for i, l := range t.Lines {
 		if t.Header.Words != nil && len(l.Words) < 3 { // the error then names the empty cell
 			t.Lines[i].Words = []string{l.Word(0), l.Word(1), ""}
 		}
 	}
-	processes, err = processesOf(t.Lines)
-	return processes, t.Notes, err
+	return t, err
 }
 
-func processesOf(lines []trace.Line) ([]Process, error) {
+func processesOf(lines []trace.Line, d Decimals) ([]Process, error) {
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no process in it: a line is ID ARRIVAL BURST [PRIORITY]")
 	}
 	processes := make([]Process, 0, len(lines))
 	seen := map[string]bool{}
 	for _, l := range lines {
-		p, err := process(l)
+		p, err := process(l, d)
 		if err != nil {
 			return nil, err
 		}
@@ -74,14 +159,14 @@ func processesOf(lines []trace.Line) ([]Process, error) {
 	return processes, nil
 }
 
-func process(l trace.Line) (p Process, err error) {
+func process(l trace.Line, d Decimals) (p Process, err error) {
 	if len(l.Words) < 3 || len(l.Words) > 4 {
 		return p, l.Errorf("%d words, want ID ARRIVAL BURST [PRIORITY]", len(l.Words))
 	}
 	if p.ID, err = l.Name(l.Words[0], "ID"); err != nil {
 		return p, err
 	}
-	if p.Arrival, err = l.Number64(l.Words[1], "ARRIVAL", 0); err != nil {
+	if p.Arrival, err = d.ticks(l, l.Words[1], "ARRIVAL", 0); err != nil {
 		return p, err
 	}
 	bursts := strings.Split(l.Words[2], ",")
@@ -92,14 +177,14 @@ func process(l trace.Line) (p Process, err error) {
 		bursts = []string{l.Words[2]}
 	}
 	for _, word := range bursts {
-		b, err := l.Number64(word, "BURST", 1)
+		b, err := d.ticks(l, word, "BURST", 1)
 		if err != nil {
 			return p, err
 		}
 		p.Bursts = append(p.Bursts, b)
 	}
 	if len(p.Bursts)%2 == 0 {
-		return p, l.Errorf("BURST %s ends with I/O: it goes CPU, I/O, CPU", l.Words[2])
+		return p, l.Errorf("BURST %s ends with I/O: it goes CPU, I/O, CPU, and a fraction has a point", l.Words[2])
 	}
 	if len(l.Words) == 4 {
 		n, err := l.Number64(l.Words[3], "PRIORITY", math.MinInt32)

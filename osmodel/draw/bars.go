@@ -22,6 +22,11 @@ type Bar struct {
 // The width of a bar follows its length, but a label always fits. Rows have at most width columns (at least 20), unless
 // a single bar needs more.
 func Bars(w io.Writer, bars []Bar, width int) error {
+	return BarsOnAxis(w, bars, width, func(at int64) string { return fmt.Sprint(at) })
+}
+
+// BarsOnAxis is like Bars. It writes the positions with place.
+func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) error {
 	if len(bars) == 0 {
 		return nil
 	}
@@ -29,14 +34,14 @@ func Bars(w io.Writer, bars []Bar, width int) error {
 	full := float64(width) / float64(max(1, bars[len(bars)-1].End-bars[0].Start))
 	scale := full
 	for try := 20; try >= 0; try-- { // shrink the bars if all of them then fit into one row
-		if s := full * float64(try) / 20; row(bars, s, 0, nil) <= width {
+		if s := full * float64(try) / 20; row(bars, s, 0, place, nil) <= width {
 			scale = s
 			break
 		}
 	}
 	var b strings.Builder
 	for rest := bars; len(rest) > 0; {
-		n := row(rest, scale, width, &b)
+		n := row(rest, scale, width, place, &b)
 		rest = rest[n:]
 	}
 	_, err := io.WriteString(w, b.String())
@@ -44,15 +49,15 @@ func Bars(w io.Writer, bars []Bar, width int) error {
 }
 
 // row draws bars up to width columns into b and returns their number. Without b it returns the columns of all bars.
-func row(bars []Bar, scale float64, width int, b *strings.Builder) int {
-	line, places := "|", fmt.Sprint(bars[0].Start)
+func row(bars []Bar, scale float64, width int, place func(int64) string, b *strings.Builder) int {
+	line, places := "|", place(bars[0].Start)
 	n := 0
 	for i, s := range bars {
 		if i > 0 && s.Start != bars[i-1].End { // there is a gap between the bars
 			line, places = line+" |", places+strings.Repeat(" ",
-				max(1, utf8.RuneCountInString(line)+1-len(places)))+fmt.Sprint(s.Start)
+				max(1, utf8.RuneCountInString(line)+1-len(places)))+place(s.Start)
 		}
-		label, end := s.Label, fmt.Sprint(s.End)
+		label, end := s.Label, place(s.End)
 		at := utf8.RuneCountInString(line)
 		cells := max(int(float64(s.End-s.Start)*scale)-1, utf8.RuneCountInString(label)+2, len(places)+1-at)
 		if b != nil && n > 0 && at+cells+1 > width {

@@ -13,7 +13,7 @@ import (
 func (r Result) WriteTable(w io.Writer, width int) error {
 	cell := 2
 	for _, s := range r.Steps {
-		cell = max(cell, len(fmt.Sprint(s.Page))+1)
+		cell = max(cell, len(r.Labels.Text(s.Page))+1)
 	}
 	label := len(fmt.Sprintf("frame %d", r.Frames-1))
 	perRow := max(1, (width-label)/cell)
@@ -30,10 +30,10 @@ func (r Result) WriteTable(w io.Writer, width int) error {
 		fmt.Fprintf(&lines[rows+1], "%-*s", label, "fault")
 		for _, s := range steps {
 			pages[s.Frame], ok[s.Frame] = s.Page, true
-			fmt.Fprintf(&lines[0], "%*d", cell, s.Page)
+			fmt.Fprintf(&lines[0], "%*s", cell, r.Labels.Text(s.Page))
 			for f := range rows {
 				if ok[f] {
-					fmt.Fprintf(&lines[f+1], "%*d", cell, pages[f])
+					fmt.Fprintf(&lines[f+1], "%*s", cell, r.Labels.Text(pages[f]))
 				} else {
 					fmt.Fprintf(&lines[f+1], "%*s", cell, "-")
 				}
@@ -65,7 +65,7 @@ const (
 func (r Result) SVG(title string) *draw.Picture {
 	cell := 24.0
 	for _, s := range r.Steps {
-		cell = max(cell, float64(8*len(fmt.Sprint(s.Page))+8))
+		cell = max(cell, float64(8*len(r.Labels.Text(s.Page))+8))
 	}
 	const left, top, height = 80, 60, 24
 	columns, rows := min(len(r.Steps), columnsMax), min(r.Frames, shownMax)
@@ -78,7 +78,7 @@ func (r Result) SVG(title string) *draw.Picture {
 	pages, ok := make([]int64, r.Frames), make([]bool, r.Frames)
 	for i, s := range r.Steps[:columns] {
 		x := left + cell*float64(i)
-		page := fmt.Sprint(s.Page)
+		page := r.Labels.Text(s.Page)
 		if s.Write {
 			page += "w"
 		}
@@ -87,7 +87,7 @@ func (r Result) SVG(title string) *draw.Picture {
 		for f := range rows {
 			fill, words := draw.Empty, ""
 			if ok[f] {
-				fill, words = "#ffffff", fmt.Sprint(pages[f])
+				fill, words = "#ffffff", r.Labels.Text(pages[f])
 			}
 			if f == s.Frame {
 				if fill = draw.Good; s.Fault {

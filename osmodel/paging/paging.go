@@ -13,11 +13,7 @@ package paging
 
 import (
 	"fmt"
-	"io"
-	"slices"
-	"strings"
-
-	"dfs/osmodel/trace"
+	"strconv"
 )
 
 // Ref is an access to a page.
@@ -72,6 +68,18 @@ type Result struct {
 	Frames                   int
 	Faults, Hits, WriteBacks int
 	Steps                    []Step
+	Labels                   Labels // for drawings; the caller may set them
+}
+
+// Labels has the names of pages, by their numbers. It is empty if pages have only numbers.
+type Labels []string
+
+// Text returns the name of a page, or else its number.
+func (l Labels) Text(page int64) string {
+	if 0 <= page && page < int64(len(l)) {
+		return l[page]
+	}
+	return strconv.FormatInt(page, 10)
 }
 
 // HitRatio returns the share of hits, 0 without references.
@@ -157,55 +165,4 @@ func FaultCurve(refs []Ref, frames int, n Name) ([]int, error) {
 		curve = append(curve, r.Faults)
 	}
 	return curve, nil
-}
-
-// form is the table that references are saved as. Either of its last two columns may mark the writes.
-var form = trace.Form{Columns: []trace.Column{
-	{Names: []string{"page", "pages", "page number", "reference", "references", "reference string", "address",
-		"addresses"},
-		Also: []string{"vpn", "ref", "refs", "page id", "page reference", "page references", "page reference string",
-			"ref string", "virtual page", "logical page", "page request", "virtual address", "logical address", "addr",
-			"va", "pg", "request"}},
-	{Names: []string{"access"}, Optional: true,
-		Also: []string{"r/w", "read/write", "op", "operation", "mode", "access type", "action", "type", "kind"}},
-	{Names: []string{"write"}, Optional: true, Also: []string{"is write", "writes", "w", "dirty", "modified"}},
-}}
-
-// reference returns a row of a table as the word of a list.
-func reference(l trace.Line) string {
-	among := func(word, list string) bool { return slices.Contains(strings.Fields(list), strings.ToLower(word)) }
-	if among(l.Word(1), "w write store") || among(l.Word(2), "w write 1 x y yes true") {
-		return strings.TrimRight(l.Words[0], "wW") + "w"
-	}
-	return l.Words[0]
-}
-
-// ReadTrace reads page numbers, separated by spaces, commas or line ends. A w after a number, as in 7w, makes the
-// access a write. So does a W in a column "access" of a table. Mistakes in the trace are errors of type *trace.Error.
-func ReadTrace(r io.Reader) ([]Ref, error) {
-	t, err := form.ReadTable(r)
-	if err != nil {
-		return nil, err
-	}
-	var refs []Ref
-	for _, l := range t.Lines {
-		if t.Header.Words != nil {
-			l.Words = []string{reference(l)}
-		}
-		for _, word := range l.Words {
-			number, write := strings.CutSuffix(strings.ToLower(word), "w")
-			page, err := l.Number64(number, "page", 0)
-			if err != nil {
-				return nil, err
-			}
-			if len(refs) == MaxRefs {
-				return nil, l.Errorf("more than %d references", MaxRefs)
-			}
-			refs = append(refs, Ref{page, write})
-		}
-	}
-	if len(refs) == 0 {
-		return nil, trace.Errorf("no page number in it")
-	}
-	return refs, nil
 }

@@ -33,6 +33,7 @@ type Column struct {
 	Also     []string // further names, the best first; they count if the header has none of Names
 	Default  string   // if not empty, a header may lack the column, and every row has this word then
 	Vector   bool     // the column may span several cells, as in "Max A, Max B"; spaces join them to one word
+	Corner   bool     // the column names the rows, so its own name may be missing in the corner of the table
 }
 
 // Table is a trace with its header.

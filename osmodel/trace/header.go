@@ -98,6 +98,7 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 			ways = [][]string{join(cells, func(name string) bool { return n.literal(name) >= 0 }), join(cells, n.known)}
 		}
 		for _, cells := range ways {
+			cells, indent := n.fillCorner(cells, top.indent, below, s)
 			h := n.locate(cells)
 			if h.named+h.ignored == 0 {
 				continue
@@ -109,7 +110,7 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 			if s == '\t' && slices.Contains(cells, "") && alignedByHand(h, below) {
 				continue
 			}
-			indent, width := top.indent, h.width
+			width := h.width
 			if s == '\t' && indent > 0 && width == indent+len(cells) { // the first columns have no name
 				h, indent = n.locate(append(make([]string, indent), cells...)), 0
 				h.width = width

@@ -28,7 +28,8 @@ for each type of resource, are
 
 A request beyond the claim is an error. A request for more than is available waits, and is
 checked again at every release. A request that would make the state unsafe is denied and changes
-nothing. A process whose claim exceeds the total is not admitted.`,
+nothing. A process whose claim exceeds the total is not admitted. If it belongs to the first
+state, there is no verdict.`,
 		flags: func(*pflag.FlagSet) {},
 		solve: solveBanker,
 	}
@@ -37,7 +38,7 @@ nothing. A process whose claim exceeds the total is not admitted.`,
 type bankerDoc struct {
 	Schema    int          `json:"schema"`
 	Steps     []bankerStep `json:"steps"`
-	Safe      bool         `json:"safe"`
+	Safe      *bool        `json:"safe"` // null: there is no verdict
 	Sequence  []string     `json:"safe_sequence"`
 	Available []int64      `json:"available"`
 	Waiting   []string     `json:"waiting"`
@@ -79,11 +80,17 @@ func present(v []string) []string {
 func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 	p, err := banker.ReadTrace(strings.NewReader(text))
 	if err != nil {
+		if facts, _ := banker.TableFacts(text); facts != nil {
+			err = fmt.Errorf("%w; for a table of Allocation and Request, use dfsctl sim deadlock", err)
+		}
 		return nil, err
 	}
 	b, err := banker.New(p.Total)
 	if err != nil {
 		return nil, err
+	}
+	if s := noVerdict(p, b.Clone()); s != nil {
+		return s, nil
 	}
 	doc := bankerDoc{Schema: 1, Steps: []bankerStep{}}
 	var outcomes []string
@@ -96,7 +103,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		outcomes = append(outcomes, newBankerStep(s).Outcome)
 	}
 	order, safe := b.Safe()
-	doc.Safe, doc.Sequence, doc.Available, doc.Waiting = safe, present(order), b.Available(), []string{}
+	doc.Safe, doc.Sequence, doc.Available, doc.Waiting = &safe, present(order), b.Available(), []string{}
 	for _, r := range b.Waiting() {
 		doc.Waiting = append(doc.Waiting, r.ID)
 	}
@@ -158,8 +165,8 @@ func bankerLine(w io.Writer, s bankerStep) {
 }
 
 func bankerText(w io.Writer, d bankerDoc) {
-	if d.Safe {
-		fmt.Fprintf(w, "safe: %s\n", cmp.Or(strings.Join(d.Sequence, ", "), "nobody is registered"))
+	if *d.Safe {
+		fmt.Fprintf(w, "safe%s: %s\n", d.without(), cmp.Or(strings.Join(d.Sequence, ", "), "nobody is registered"))
 	} else {
 		fmt.Fprintln(w, "unsafe: there is no order in which all can finish")
 	}
@@ -250,14 +257,14 @@ func bankerPicture(b *banker.Bank, d bankerDoc) *draw.Picture {
 	}
 	p.Height = y + 24
 	switch {
-	case !d.Safe:
+	case !*d.Safe:
 		p.Text(left, y, "start", 14, draw.Alarm, "unsafe: there is no order in which all can finish")
 		return p
 	case len(d.Sequence) == 0:
 		p.Text(left, y, "start", 12, draw.Ink, "nobody is registered")
 		return p
 	}
-	p.Text(left, y, "start", 12, draw.Ink, "safe sequence:")
+	p.Text(left, y, "start", 12, draw.Ink, "safe sequence"+d.without()+":")
 	y += 36
 	for i, id := range d.Sequence[:min(len(d.Sequence), 40)] {
 		x := left + 24 + 70*float64(i)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/human"
+	"dfs/osmodel/banker"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/trace"
 	"dfs/osmodel/waitfor"
@@ -30,7 +31,7 @@ being on a cycle is blocked behind it.
 
 A line "RESOURCE has N" gives a resource several instances. Then holds and wants may end with a
 number too, and the matrix method decides: a process that holds something and cannot finish is
-deadlocked.
+deadlocked. The trace may also be a table with the columns Allocation, Request and Available.
 
 --chase P lets P find out by edge chasing whether it is deadlocked. --prevent shows what a rule
 does with each request; a process is older than those that the trace names later.`,
@@ -103,6 +104,17 @@ func newDeadlockDoc(g *waitfor.Graph) deadlockDoc {
 }
 
 func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
+	facts, err := banker.TableFacts(text)
+	if err != nil {
+		return nil, err
+	}
+	if facts != nil {
+		var plain strings.Builder
+		for _, l := range facts {
+			fmt.Fprintln(&plain, l)
+		}
+		return solveInstances(f, plain.String())
+	}
 	lines, err := waitfor.Lines(strings.NewReader(text))
 	if err != nil {
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,7 +35,8 @@ order and one unit apart. Ties go to the lowest address. Next fit continues behi
 allocation. A freed block merges with its free neighbours. Buddy blocks are powers of two, at
 least 1. slab allocates objects of one size, --object, from slabs of --per-slab objects.
 
-Sizes may have a unit, as in 212K. K, KB and KiB all stand for 1024; M, G and T follow.`,
+Sizes may have a unit, as in 212K. K, KB and KiB all stand for 1024; M, G and T follow. The
+text then has that unit, and no room between holes. A plain list of sizes allocates P1, P2, ...`,
 		flags: func(f *pflag.FlagSet) {
 			human.Fit.Flag(f, "fit", "first", "first|best|worst|next|buddy|tlsf|slab")
 			f.Int64("size", 1024, "units of memory")
@@ -151,7 +151,7 @@ func regions(f *pflag.FlagSet, size int64) (regions []int64, o alloc.Options, er
 		return nil, o, fmt.Errorf("--size and --holes exclude each other")
 	}
 	list, _ := f.GetString("holes")
-	for word := range strings.SplitSeq(list, ",") {
+	for _, word := range holeSizes(list) {
 		n, err := strconv.ParseInt(trace.PlainSize(strings.TrimSpace(word)), 10, 64)
 		if err != nil {
 			return nil, o, fmt.Errorf("--holes %s: %q is not a whole number, or a size such as 212K", list, word)
@@ -170,18 +170,26 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
+	holes, _ := f.GetString("holes")
+	unit := unitOf(text + "\n" + holes)
+	replay := func(a alloc.Allocator) *alloc.Replay {
+		r := alloc.NewReplay(a)
+		r.Unit = unit
+		return r
+	}
 	memory := fresh()
-	r := alloc.NewReplay(memory)
+	r := replay(memory)
 	name, _ := f.GetString("fit")
 	doc := memDoc{Schema: 1, Fit: name}
-	var addresses []string
+	var addresses, inUnits []string
 	for _, op := range ops {
 		s := r.Do(op)
 		doc.Steps = append(doc.Steps, newMemStep(s))
 		if op.Verb == "allocate" && s.Err == nil {
 			addresses = append(addresses, strconv.FormatInt(s.Address, 10))
+			inUnits = append(inUnits, r.AddressText(s.Address))
 		} else if op.Verb == "allocate" {
-			addresses = append(addresses, "-")
+			addresses, inUnits = append(addresses, "-"), append(inUnits, "-")
 		}
 	}
 	st := r.Stats()
@@ -194,41 +202,33 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	doc.Failed, fragmented = r.Failed()
 	notes := lookalikes("blocks", ops, func(op alloc.Op) string { return op.Name })
 	return &solution{
-		notes:   append(notes, unitNotes(f, text)...),
+		notes:   append(notes, unitNotes(holes, text)...),
 		doc:     doc,
-		text:    func(w io.Writer) { memText(w, title, doc, fragmented) },
-		chart:   func(w io.Writer) { memChart(w, alloc.NewReplay(fresh()), ops) },
-		picture: func() *draw.Picture { return alloc.SVG(alloc.NewReplay(fresh()), ops, title) },
-		sheet:   func() *sheet { return memSheet(ops) },
-		scenes:  func(f *film) { memScenes(f, fresh(), ops, title) },
-		steps:   len(ops),
+		text:    func(w io.Writer) { memText(w, r, title, doc, fragmented) },
+		chart:   func(w io.Writer) { memChart(w, replay(fresh()), ops) },
+		picture: func() *draw.Picture { return alloc.SVG(replay(fresh()), ops, title) },
+		sheet:   func() *sheet { return memSheet(ops, unit) },
+		scenes: func(f *film) {
+			f.LargestHole = unit.Text(st.LargestHole)
+			memScenes(f, replay(fresh()), ops, title)
+		},
+		steps: len(ops),
 		step: func(w io.Writer, i int) {
-			r := alloc.NewReplay(fresh())
+			r := replay(fresh())
 			var last alloc.Step
 			for _, op := range ops[:i+1] {
 				last = r.Do(op)
 			}
-			memLine(w, newMemStep(last))
+			memLine(w, r, newMemStep(last))
 			_ = r.WriteMap(w, chartWidth)
-			st := r.Stats()
-			fmt.Fprintf(w, "free %d in %s, the largest %d\n", st.Free, cli.Count(st.Holes, "hole"), st.LargestHole)
+			fmt.Fprintln(w, freeText(r))
 		},
 		question: fmt.Sprintf("%s. At which address does each allocation begin, in order? - where it fails.\n"+
 			"Answer with numbers and -, separated by commas.", title),
 		expected: strings.Join(addresses, ","),
-		check:    same(addresses),
+		inUnits:  strings.Join(inUnits, ","),
+		check:    func(answer string) bool { return same(addresses)(answer) || sameSizes(answer, inUnits, unit) },
 	}, nil
-}
-
-var hasUnit = regexp.MustCompile(`(?im)^[^#\n]*\b\d+ ?[kmgt](i?b)?\b`)
-
-// unitNotes warns if only the holes, or only the requests, are written with a unit.
-func unitNotes(f *pflag.FlagSet, text string) []string {
-	holes, _ := f.GetString("holes")
-	if holes == "" || hasUnit.MatchString(holes) == hasUnit.MatchString(text) {
-		return nil
-	}
-	return []string{"only one of --holes and the trace has units; K stands for 1024, so write it in both or in neither"}
 }
 
 // memChart draws the memory after every step.
@@ -237,7 +237,7 @@ func memChart(w io.Writer, r *alloc.Replay, ops []alloc.Op) {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		memLine(w, newMemStep(r.Do(op)))
+		memLine(w, r, newMemStep(r.Do(op)))
 		_ = r.WriteMap(w, chartWidth)
 	}
 }
@@ -261,35 +261,41 @@ func newMemStep(s alloc.Step) memStep {
 	return m
 }
 
-func memLine(w io.Writer, s memStep) {
+func freeText(r *alloc.Replay) string {
+	st := r.Stats()
+	return fmt.Sprintf("free %s in %s, the largest %s", r.Unit.Text(st.Free), cli.Count(st.Holes, "hole"),
+		r.Unit.Text(st.LargestHole))
+}
+
+func memLine(w io.Writer, r *alloc.Replay, s memStep) {
 	fmt.Fprint(w, strings.TrimSpace(s.Op+" "+s.Name))
 	if s.Size != nil {
-		fmt.Fprintf(w, " %d", *s.Size)
+		fmt.Fprintf(w, " %s", r.Unit.Text(*s.Size))
 	}
 	switch {
 	case s.Error != nil:
 		fmt.Fprintf(w, "\tfails: %s\n", *s.Error)
 	case s.Hole != nil:
-		fmt.Fprintf(w, "\tat %d, from the hole of %d", *s.Address, *s.Hole)
+		fmt.Fprintf(w, "\tat %s, from the hole of %s", r.AddressText(*s.Address), r.Unit.Text(*s.Hole))
 		if *s.Block != *s.Size {
-			fmt.Fprintf(w, ", takes %d", *s.Block)
+			fmt.Fprintf(w, ", takes %s", r.Unit.Text(*s.Block))
 		}
 		fmt.Fprintln(w)
 	case s.Address != nil:
-		fmt.Fprintf(w, "\tfrom %d\n", *s.Address)
+		fmt.Fprintf(w, "\tfrom %s\n", r.AddressText(*s.Address))
 	default:
 		fmt.Fprintln(w)
 	}
 }
 
-func memText(w io.Writer, title string, d memDoc, fragmented int) {
+func memText(w io.Writer, r *alloc.Replay, title string, d memDoc, fragmented int) {
 	fr := d.Fragmentation
 	fmt.Fprintf(w, "%s: %d of %d steps fail\n", title, failures(d), len(d.Steps))
 	for _, s := range d.Steps {
-		memLine(w, s)
+		memLine(w, r, s)
 	}
-	fmt.Fprintf(w, "free %d in %s, the largest %d; external fragmentation %.1f%%, internal %.1f%%\n",
-		fr.Free, cli.Count(fr.Holes, "hole"), fr.LargestHole, 100*fr.External, 100*fr.Internal)
+	fmt.Fprintf(w, "%s; external fragmentation %.1f%%, internal %.1f%%\n",
+		freeText(r), 100*fr.External, 100*fr.Internal)
 	if d.Slabs != nil {
 		fmt.Fprintf(w, "slabs: %d full, %d partial, %d empty\n", d.Slabs.Full, d.Slabs.Partial, d.Slabs.Empty)
 	}

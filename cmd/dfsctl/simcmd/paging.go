@@ -23,7 +23,7 @@ func simPaging() simulator {
 		short: "replace pages in a few frames",
 		long: `paging replaces pages in a memory of a few frames. The trace is a list of page numbers; a w
 behind a number, as in 7w, makes that reference a write. The first reference to a page counts as
-a fault.
+a fault. Pages may also be letters, or one string of digits such as 0172327103.
 
 clock starts at frame 0, and its hand moves on after a page was loaded. lfu breaks ties by the
 least recent use, and the count of a page starts again when the page is loaded again. opt
@@ -62,6 +62,8 @@ type pagingDoc struct {
 	TLBHits    *int         `json:"tlb_hits,omitempty"`
 	Accesses   int          `json:"memory_accesses,omitempty"` // with accesses to tables
 	Tables     int          `json:"page_tables,omitempty"`
+
+	Labels paging.Labels `json:"page_names,omitempty"` // by the numbers in Steps
 }
 
 type pagingStep struct {
@@ -77,19 +79,34 @@ type pagingStep struct {
 	TLBHit    *bool  `json:"tlb_hit,omitempty"`
 }
 
-func solvePaging(f *pflag.FlagSet, text string) (*solution, error) {
-	policy, _ := f.GetString("policy")
-	frames, _ := f.GetInt("frames")
-	addresses, err := paging.ReadTrace(strings.NewReader(text))
+func solvePaging(f *pflag.FlagSet, text string) (_ *solution, err error) {
+	var p paging.Problem
+	if f.Changed("page-bytes") {
+		p.Refs, err = paging.ReadTrace(strings.NewReader(text))
+	} else {
+		p, err = paging.ReadProblem(strings.NewReader(text))
+	}
 	if err != nil {
 		return nil, err
 	}
+	s, err := replacePages(f, p.Refs, p.Labels)
+	if err != nil {
+		return nil, err
+	}
+	s.notes = append(p.Notes, lookalikes("pages", p.Labels, func(name string) string { return name })...)
+	s.sheet = func() *sheet { return pagingSheet(f, p) }
+	return s, nil
+}
+
+func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels) (*solution, error) {
+	policy, _ := f.GetString("policy")
+	frames, _ := f.GetInt("frames")
 	refs, err := pagesOf(f, addresses)
 	if err != nil {
 		return nil, err
 	}
 	if policy == "working-set" {
-		return solveWorkingSet(f, addresses, refs)
+		return solveWorkingSet(f, refs, labels)
 	}
 	if f.Changed("window") {
 		return nil, fmt.Errorf("--window does not apply to %s", policy)
@@ -102,7 +119,8 @@ func solvePaging(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 	doc := pagingDoc{Schema: 1, Policy: policy, Frames: frames, Faults: r.Faults, Hits: r.Hits,
-		WriteBacks: r.WriteBacks}
+		WriteBacks: r.WriteBacks, Labels: labels}
+	r.Labels = labels
 	for _, s := range r.Steps {
 		p := pagingStep{Page: s.Page, Fault: s.Fault, Frame: &s.Frame, Write: s.Write, WriteBack: s.WriteBack}
 		if s.Replaced {
@@ -141,13 +159,12 @@ func solvePaging(f *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { pagingText(w, title, doc) },
 		chart:   chart,
 		picture: func() *draw.Picture { return r.SVG(title) },
-		sheet:   func() *sheet { return pagingSheet(f, addresses) },
 		scenes:  func(f *film) { pagingScenes(f, refs, doc, tlbs, title) },
 		steps:   len(r.Steps),
 		step: func(w io.Writer, i int) {
 			part := r
 			part.Steps = r.Steps[:i+1]
-			pagingLine(w, doc.Steps[i])
+			pagingLine(w, doc.Steps[i], labels)
 			_ = part.WriteTable(w, chartWidth)
 		},
 		question: fmt.Sprintf("Policy %s. How many page faults are there?", title),
@@ -245,8 +262,8 @@ func accessTime(f *pflag.FlagSet, faults, refs int) (float64, error) {
 	return paging.EffectiveAccess(float64(faults)/float64(refs), memory, fault), nil
 }
 
-func pagingLine(w io.Writer, s pagingStep) {
-	fmt.Fprintf(w, "page %d: ", s.Page)
+func pagingLine(w io.Writer, s pagingStep, labels paging.Labels) {
+	fmt.Fprintf(w, "page %s: ", labels.Text(s.Page))
 	switch {
 	case s.Fault:
 		fmt.Fprint(w, "a fault")
@@ -254,7 +271,7 @@ func pagingLine(w io.Writer, s pagingStep) {
 		fmt.Fprint(w, "a hit")
 	}
 	if s.Evicted != nil {
-		fmt.Fprintf(w, ", page %d goes", *s.Evicted)
+		fmt.Fprintf(w, ", page %s goes", labels.Text(*s.Evicted))
 	}
 	if s.WriteBack {
 		fmt.Fprint(w, ", written back")
@@ -294,7 +311,7 @@ func pagingText(w io.Writer, title string, d pagingDoc) {
 	}
 }
 
-func solveWorkingSet(f *pflag.FlagSet, addresses, refs []paging.Ref) (*solution, error) {
+func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) (*solution, error) {
 	window, _ := f.GetInt("window")
 	for _, foreign := range []string{"frames", "curve", "levels", "tlb"} {
 		if f.Changed(foreign) {
@@ -305,7 +322,7 @@ func solveWorkingSet(f *pflag.FlagSet, addresses, refs []paging.Ref) (*solution,
 	if err != nil {
 		return nil, err
 	}
-	doc := pagingDoc{Schema: 1, Policy: "working-set"}
+	doc := pagingDoc{Schema: 1, Policy: "working-set", Labels: labels}
 	for i, s := range steps {
 		p := pagingStep{Page: s.Page, Fault: s.Fault, Write: refs[i].Write, Size: s.Size}
 		if s.Fault {
@@ -326,14 +343,13 @@ func solveWorkingSet(f *pflag.FlagSet, addresses, refs []paging.Ref) (*solution,
 	return &solution{
 		doc:     doc,
 		text:    func(w io.Writer) { pagingText(w, title, doc) },
-		chart:   func(w io.Writer) { workingSetTable(w, refs, window, len(refs)) },
+		chart:   func(w io.Writer) { workingSetTable(w, refs, labels, window, len(refs)) },
 		picture: func() *draw.Picture { return workingSetPicture(title, doc) },
-		sheet:   func() *sheet { return pagingSheet(f, addresses) },
 		scenes:  func(f *film) { workingSetScenes(f, steps, doc, window) },
 		steps:   len(steps),
 		step: func(w io.Writer, i int) {
-			pagingLine(w, doc.Steps[i])
-			workingSetTable(w, refs, window, i+1)
+			pagingLine(w, doc.Steps[i], labels)
+			workingSetTable(w, refs, labels, window, i+1)
 		},
 		question: fmt.Sprintf("Policy %s. How many page faults are there?",
 			fmt.Sprintf("working-set, window %d", window)),
@@ -343,7 +359,7 @@ func solveWorkingSet(f *pflag.FlagSet, addresses, refs []paging.Ref) (*solution,
 }
 
 // workingSetTable lists the set after each of the last references up to number n, the most recently used page first.
-func workingSetTable(out io.Writer, refs []paging.Ref, window, n int) {
+func workingSetTable(out io.Writer, refs []paging.Ref, labels paging.Labels, window, n int) {
 	const most = 40 // lines
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "PAGE\tSIZE\tSET")
@@ -354,7 +370,7 @@ func workingSetTable(out io.Writer, refs []paging.Ref, window, n int) {
 				set = append(set, refs[k].Page)
 			}
 		}
-		fmt.Fprintf(w, "%d\t%d\t%s\n", refs[i].Page, len(set), vector(set))
+		fmt.Fprintf(w, "%s\t%d\t%s\n", labels.Text(refs[i].Page), len(set), strings.Join(texts(set, labels.Text), " "))
 	}
 	_ = w.Flush()
 }
@@ -373,7 +389,7 @@ func workingSetPicture(title string, d pagingDoc) *draw.Picture {
 		}
 		x, h := left+width*float64(i), unit*float64(s.Size)
 		p.Box(x, base-h, width, h, fill, strconv.Itoa(s.Size))
-		p.Text(x+width/2, base+18, "middle", 12, draw.Ink, strconv.FormatInt(s.Page, 10))
+		p.Text(x+width/2, base+18, "middle", 12, draw.Ink, d.Labels.Text(s.Page))
 	}
 	p.Text(left, base+44, "start", 12, draw.Ink,
 		fmt.Sprintf("pages in the set after each reference; %d faults (red), %d hits (green)", d.Faults, d.Hits))

@@ -11,20 +11,20 @@ import (
 	"dfs/osmodel/paging"
 )
 
-func referenceText(page int64, write bool) string {
+func referenceText(page string, write bool) string {
 	if write {
-		return fmt.Sprintf("%dw", page)
+		return page + "w"
 	}
-	return fmt.Sprint(page)
+	return page
 }
 
-func pagingSheet(f *pflag.FlagSet, refs []paging.Ref) *sheet {
+func pagingSheet(f *pflag.FlagSet, p paging.Problem) *sheet {
 	s := &sheet{Columns: []sheetColumn{{Name: "pages"}}}
 	if f.Changed("page-bytes") {
 		s.Columns[0].Name = "addresses"
 	}
-	for _, r := range refs[:min(len(refs), mostRows+1)] {
-		s.Rows = append(s.Rows, []string{referenceText(r.Page, r.Write)})
+	for _, r := range p.Refs[:min(len(p.Refs), mostRows+1)] {
+		s.Rows = append(s.Rows, []string{referenceText(p.Labels.Text(r.Page), r.Write)})
 	}
 	return s
 }
@@ -33,13 +33,13 @@ func pagingSheet(f *pflag.FlagSet, refs []paging.Ref) *sheet {
 // faults.
 func referenceScene(d pagingDoc, i int, cells []mark, faults *int) scene {
 	step := d.Steps[i]
-	s := scene{Text: sentence(func(w io.Writer) { pagingLine(w, step) }), Tone: good, Row: i + 1}
+	s := scene{Text: sentence(func(w io.Writer) { pagingLine(w, step, d.Labels) }), Tone: good, Row: i + 1}
 	foot := mark{}
 	if step.Fault {
 		*faults++
 		s.Tone, foot = bad, mark{Text: "F"}
 	}
-	s.Column = slices.Concat([]mark{{Text: referenceText(step.Page, step.Write)}}, cells, []mark{foot})
+	s.Column = slices.Concat([]mark{{Text: referenceText(d.Labels.Text(step.Page), step.Write)}}, cells, []mark{foot})
 	s.Figures = fmt.Sprintf("so far %s, %s", cli.Count(*faults, "fault"), cli.Count(i+1-*faults, "hit"))
 	return s
 }
@@ -64,13 +64,13 @@ func pagingScenes(f *film, refs []paging.Ref, d pagingDoc, tlbs [][]paging.Mappi
 	policy := paging.Name(d.Policy)
 	i, faults := 0, 0
 	_, _ = paging.Watch(refs, d.Frames, policy, func(step paging.Step, m paging.Memory) bool { // it had no error for d
-		cells := frameCells(policy, m, d.Frames)
+		cells := frameCells(policy, m, d.Labels, d.Frames)
 		if cells[step.Frame].Tone = good; step.Fault {
 			cells[step.Frame].Tone = bad
 		}
 		s := referenceScene(d, i, cells, &faults)
 		s.Figures = title + ": " + s.Figures + pagingLegends[policy]
-		s.Queues = policyQueues(policy, m, i)
+		s.Queues = policyQueues(policy, m, d.Labels, i)
 		if t := d.Steps[i]; t.Logical != nil {
 			s.Text = fmt.Sprintf("address %d is on %s; physical address %d", *t.Logical, s.Text, *t.Physical)
 			if i < len(tlbs) {
@@ -83,10 +83,10 @@ func pagingScenes(f *film, refs []paging.Ref, d pagingDoc, tlbs [][]paging.Mappi
 	})
 }
 
-func frameCells(policy paging.Name, m paging.Memory, frames int) []mark {
+func frameCells(policy paging.Name, m paging.Memory, labels paging.Labels, frames int) []mark {
 	cells := make([]mark, frames)
 	for k, frame := range m.Frames {
-		cells[k].Text = referenceText(frame.Page, frame.Dirty)
+		cells[k].Text = referenceText(labels.Text(frame.Page), frame.Dirty)
 		switch policy {
 		case paging.Clock, paging.SecondChance:
 			cells[k].Note = map[bool]string{false: "0", true: "1"}[frame.Referenced]
@@ -101,13 +101,13 @@ func frameCells(policy paging.Name, m paging.Memory, frames int) []mark {
 }
 
 // policyQueues shows how the policy will choose its next victim after reference i.
-func policyQueues(policy paging.Name, m paging.Memory, i int) []queue {
+func policyQueues(policy paging.Name, m paging.Memory, labels paging.Labels, i int) []queue {
 	q := queue{Name: "oldest first"}
 	if policy == paging.LRU {
 		q.Name = "least recent first"
 	}
 	for _, k := range m.Queue {
-		q.Items = append(q.Items, mark{Text: fmt.Sprint(m.Frames[k].Page)})
+		q.Items = append(q.Items, mark{Text: labels.Text(m.Frames[k].Page)})
 	}
 	if policy == paging.OPT {
 		q.Name = "next use"
@@ -116,7 +116,7 @@ func policyQueues(policy paging.Name, m paging.Memory, i int) []queue {
 			if frame.Next >= 0 {
 				next = "in " + cli.Count(frame.Next-i, "step")
 			}
-			q.Items = append(q.Items, mark{Text: fmt.Sprint(frame.Page), Note: next})
+			q.Items = append(q.Items, mark{Text: labels.Text(frame.Page), Note: next})
 		}
 	}
 	if q.Items == nil {
@@ -150,13 +150,13 @@ func workingSetScenes(f *film, steps []paging.WorkingSetStep, d pagingDoc, windo
 		}
 		cells := make([]mark, d.Frames)
 		for k, page := range set {
-			cells[k] = mark{Text: fmt.Sprint(page), Tone: toneIf(page == step.Page, mine)}
+			cells[k] = mark{Text: d.Labels.Text(page), Tone: toneIf(page == step.Page, mine)}
 		}
 		s := referenceScene(d, i, cells, &faults)
 		s.Figures += "; the set has " + cli.Count(step.Size, "page")
 		s.Queues = []queue{f.queue("window")}
 		for _, before := range steps[max(0, i+1-window) : i+1] {
-			s.Queues[0].Items = append(s.Queues[0].Items, mark{Text: fmt.Sprint(before.Page)})
+			s.Queues[0].Items = append(s.Queues[0].Items, mark{Text: d.Labels.Text(before.Page)})
 		}
 		if !f.add(s) {
 			return

@@ -1,6 +1,7 @@
 package simcmd
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,6 +22,9 @@ type quizDoc struct {
 }
 
 func showQuiz(c *cobra.Command, text string, s *solution) error {
+	if !cli.JSON(c) || c.Flags().Changed("scenes") {
+		s.expected = cmp.Or(s.inUnits, s.expected)
+	}
 	doc := quizDoc{Schema: 1, Problem: withoutHints(text), Question: s.question}
 	if c.Flags().Changed("answer") {
 		answer, _ := c.Flags().GetString("answer")

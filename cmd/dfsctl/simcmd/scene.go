@@ -31,6 +31,9 @@ type film struct {
 	Chart  []lane            `json:"chart,omitempty"` // a scene shows it up to its Time
 	Rows   []string          `json:"rows,omitempty"`  // the names of the rows of the scenes' columns
 
+	Places      map[int64]string `json:"places,omitempty"`       // times or addresses in the units of the question
+	LargestHole string           `json:"largest_hole,omitempty"` // at the end, in those units
+
 	bytes int
 	full  bool
 	hues  map[string]int
@@ -124,6 +127,13 @@ func (f *film) add(s scene) bool {
 	return true
 }
 
+// label names the ends of the pieces of l.
+func (f *film) label(l lane, text func(int64) string) {
+	for _, p := range l.Pieces {
+		f.Places[p.Start], f.Places[p.End] = text(p.Start), text(p.End)
+	}
+}
+
 // tooMany reports whether a scene would have too many things of a kind, and says so in the film.
 func (f *film) tooMany(n int, what string) bool {
 	if n > mostDrawn {
@@ -178,6 +188,7 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 		Text     string            `json:"text,omitempty"` // of a problem that the page has not sent
 		Settings map[string]string `json:"settings"`       // with those of an exercise
 	}{film: &film{Scenes: []json.RawMessage{}, hues: map[string]int{}}, Settings: map[string]string{}}
+	lab.Places = map[int64]string{}
 	flags.Visit(func(g *pflag.Flag) { lab.Settings[g.Name] = g.Value.String() })
 	if !flags.Changed("trace") {
 		lab.Text = withoutHints(text)
@@ -225,4 +236,12 @@ func commas[T any](list []T) string {
 		words[i] = fmt.Sprint(v)
 	}
 	return strings.Join(words, ", ")
+}
+
+// texts returns the text of each number.
+func texts(numbers []int64, text func(int64) string) (all []string) {
+	for _, n := range numbers {
+		all = append(all, text(n))
+	}
+	return all
 }

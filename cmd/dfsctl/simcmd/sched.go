@@ -2,6 +2,7 @@ package simcmd
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -36,8 +37,10 @@ func simSched() simulator {
 
   ID ARRIVAL BURST [PRIORITY]
 
-Times are in ticks. A BURST with I/O is CPU,I/O,CPU as in 3,10,2. The process with the highest
-PRIORITY runs first, or with --lower-first the one with the lowest. For lottery and stride
+Times are in ticks, and may have fractions, as in 0.4.
+
+A BURST with I/O is CPU,I/O,CPU as in 3,10,2. The process with the highest PRIORITY
+runs first, or with --lower-first the one with the lowest. For lottery and stride
 PRIORITY is the number of tickets, for cfs and eevdf the nice value. A header such as
 "PID,BT,AT" may name the columns; without a column for ARRIVAL, all processes arrive at 0.
 
@@ -46,18 +49,19 @@ the moment of a preemption enters the ready queue before the preempted one. The 
 priority preempts only with --preemptive, and ages only with --aging.`,
 		flags: func(f *pflag.FlagSet) {
 			human.Discipline.Flag(f, "discipline", "fcfs", "fcfs|sjf|srtf|priority|rr|mlfq|lottery|stride|cfs|eevdf")
-			f.Int64("quantum", 1, "ticks of a slice; priority: equals share round robin; cfs: a fixed slice")
+			f.Float64("quantum", 1, "ticks of a slice; priority: equals share round robin; cfs: a fixed slice")
 			f.Bool("lower-first", false, "priority: the lower number runs first")
 			f.Bool("preemptive", false, "priority: a more important arrival takes the CPU")
-			f.Int64("aging", 0, "priority: raise a process by one step after every N ticks of waiting")
+			f.Float64("aging", 0, "priority: raise a process by one step after every N ticks of waiting")
 			f.Int("levels", 3, "mlfq: number of queues")
-			f.Int64("allotment", 0, "mlfq: ticks on a level before a process moves down (default the quantum)")
-			f.Int64("boost", 0, "mlfq: move all processes to the top level every N ticks (default never)")
-			f.Int64("latency", 48, "cfs: ticks in which every process runs once")
-			f.Int64("granularity", 6, "cfs: the shortest slice")
+			f.Float64("allotment", 0, "mlfq: ticks on a level before a process moves down (default the quantum)")
+			f.Float64("boost", 0, "mlfq: move all processes to the top level every N ticks (default never)")
+			f.Float64("latency", 48, "cfs: ticks in which every process runs once")
+			f.Float64("granularity", 6, "cfs: the shortest slice")
 			f.Bool("predict", false, "sjf, srtf: predict bursts by exponential averaging instead of knowing them")
-			f.Int64("switch-cost", 0, "ticks of a context switch")
+			f.Float64("switch-cost", 0, "ticks of a context switch")
 			f.Bool("compare", false, "run every discipline and compare the results")
+			human.CountBy(strings.TrimSpace).Mark(f, timeFlags...)
 		},
 		solve: solveSched,
 	}
@@ -70,18 +74,18 @@ type schedDoc struct {
 	Processes   []schedProcess `json:"processes"`
 	Mean        schedMean      `json:"mean"`
 	Gantt       []schedSlice   `json:"gantt"`
-	Makespan    int64          `json:"makespan"`
+	Makespan    json.Number    `json:"makespan"`
 	Switches    int            `json:"switches"`
 	Throughput  float64        `json:"throughput"`
 	Utilisation float64        `json:"utilisation"`
 }
 
 type schedProcess struct {
-	ID         string `json:"id"`
-	Waiting    int64  `json:"waiting"`
-	Turnaround int64  `json:"turnaround"`
-	Response   int64  `json:"response"`
-	Completion int64  `json:"completion"`
+	ID         string      `json:"id"`
+	Waiting    json.Number `json:"waiting"`
+	Turnaround json.Number `json:"turnaround"`
+	Response   json.Number `json:"response"`
+	Completion json.Number `json:"completion"`
 }
 
 type schedMean struct {
@@ -91,30 +95,32 @@ type schedMean struct {
 }
 
 type schedSlice struct {
-	ID    string `json:"id"`
-	Start int64  `json:"start"`
-	End   int64  `json:"end"`
-	CPU   int    `json:"cpu,omitempty"` // from 0 on
+	ID    string      `json:"id"`
+	Start json.Number `json:"start"`
+	End   json.Number `json:"end"`
+	CPU   int         `json:"cpu,omitempty"` // from 0 on
 }
 
 func newSchedDoc(n discipline.Name, r cpu.Result) schedDoc {
-	d := schedDoc{Schema: 1, Discipline: string(n), Mean: schedMean(r.Mean), Makespan: r.Makespan, Switches: r.Switches,
-		Throughput: r.Throughput, Utilisation: r.Utilisation, Gantt: []schedSlice{}}
+	time := func(ticks int64) json.Number { return json.Number(r.Decimals.Text(ticks)) }
+	d := schedDoc{Schema: 1, Discipline: string(n), Mean: schedMean(r.Mean), Makespan: time(r.Makespan),
+		Switches: r.Switches, Throughput: r.Throughput, Utilisation: r.Utilisation, Gantt: []schedSlice{}}
 	for _, p := range r.Processes {
-		d.Processes = append(d.Processes, schedProcess(p))
+		d.Processes = append(d.Processes,
+			schedProcess{p.ID, time(p.Waiting), time(p.Turnaround), time(p.Response), time(p.Completion)})
 	}
 	for _, s := range r.Gantt {
 		if s.Kind == cpu.Run {
-			d.Gantt = append(d.Gantt, schedSlice{s.ID, s.Start, s.End, s.CPU})
+			d.Gantt = append(d.Gantt, schedSlice{s.ID, time(s.Start), time(s.End), s.CPU})
 		}
 	}
 	return d
 }
 
 // schedOptions reads the flags.
-func schedOptions(f *pflag.FlagSet) (o cpu.Options, err error) {
+func schedOptions(f *pflag.FlagSet, d cpu.Decimals) (o cpu.Options, err error) {
 	name, _ := f.GetString("discipline")
-	o.Name = discipline.Name(name)
+	o.Name, o.Decimals = discipline.Name(name), d
 	if !slices.Contains(discipline.Names, o.Name) {
 		return o, fmt.Errorf("unknown discipline %q, want one of %v", name, discipline.Names)
 	}
@@ -123,33 +129,26 @@ func schedOptions(f *pflag.FlagSet) (o cpu.Options, err error) {
 		if owners, ok := schedFlags[g.Name]; ok && !compare && !slices.Contains(owners, o.Name) {
 			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, o.Name))
 		}
-		if t := g.Value.Type(); t != "int64" && t != "int" {
-			return
-		}
-		low := int64(1)
-		if g.Name == "switch-cost" {
-			low = 0
-		}
-		if n, e := strconv.ParseInt(g.Value.String(), 10, 64); e != nil || n < low {
-			err = cmp.Or(err, fmt.Errorf("--%s %s: at least %d", g.Name, g.Value, low))
-		}
 	})
 	if f.Changed("seed") && (f.Changed("trace") || f.Changed("exercise")) && o.Name != discipline.Lottery && !compare {
 		err = cmp.Or(err, fmt.Errorf("--seed applies to a given problem only with lottery, not with %s", o.Name))
 	}
 	if o.Name != discipline.Priority && o.Name != discipline.CFS || f.Changed("quantum") {
-		o.Quantum, _ = f.GetInt64("quantum")
+		o.Quantum = flagTicks(f, "quantum", d)
 	}
 	o.LowerFirst, _ = f.GetBool("lower-first")
 	o.Preemptive, _ = f.GetBool("preemptive")
-	o.Aging, _ = f.GetInt64("aging")
+	o.Aging = flagTicks(f, "aging", d)
 	o.Levels, _ = f.GetInt("levels")
-	o.Allotment, _ = f.GetInt64("allotment")
-	o.Boost, _ = f.GetInt64("boost")
-	o.Latency, _ = f.GetInt64("latency")
-	o.Granularity, _ = f.GetInt64("granularity")
+	if o.Levels < 1 {
+		err = cmp.Or(err, fmt.Errorf("--levels %d: at least 1", o.Levels))
+	}
+	o.Allotment = flagTicks(f, "allotment", d)
+	o.Boost = flagTicks(f, "boost", d)
+	o.Latency = flagTicks(f, "latency", d)
+	o.Granularity = flagTicks(f, "granularity", d)
 	o.Predict, _ = f.GetBool("predict")
-	o.SwitchCost, _ = f.GetInt64("switch-cost")
+	o.SwitchCost = flagTicks(f, "switch-cost", d)
 	o.Seed, _ = f.GetUint64("seed")
 	o.Trace, _ = f.GetBool("step")
 	if o.Trace && compare {
@@ -159,11 +158,15 @@ func schedOptions(f *pflag.FlagSet) (o cpu.Options, err error) {
 }
 
 func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
-	o, err := schedOptions(f)
+	least, err := flagDecimals(f)
 	if err != nil {
 		return nil, err
 	}
-	processes, notes, err := cpu.ReadTraceNotes(strings.NewReader(text))
+	p, err := cpu.ReadProblem(strings.NewReader(text), least)
+	if err != nil {
+		return nil, err
+	}
+	o, err := schedOptions(f, p.Decimals)
 	if err != nil {
 		return nil, err
 	}
@@ -171,12 +174,12 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 	if compare, _ := f.GetBool("compare"); compare {
 		solve = compareSched
 	}
-	s, err := solve(processes, o)
+	s, err := solve(p.Processes, o)
 	if err != nil {
 		return nil, err
 	}
-	notes = append(notes, lookalikes("processes", processes, func(p cpu.Process) string { return p.ID })...)
-	s.notes, s.sheet = notes, func() *sheet { return schedSheet(processes) }
+	s.notes = append(p.Notes, lookalikes("processes", p.Processes, func(p cpu.Process) string { return p.ID })...)
+	s.sheet = func() *sheet { return schedSheet(p) }
 	return s, nil
 }
 
@@ -189,7 +192,7 @@ func schedule(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	title := schedTitle(o)
 	var waits []string
 	for _, p := range r.Processes {
-		waits = append(waits, strconv.FormatInt(p.Waiting, 10))
+		waits = append(waits, o.Decimals.Text(p.Waiting))
 	}
 	return &solution{
 		doc:     newSchedDoc(o.Name, r),
@@ -204,7 +207,7 @@ func schedule(processes []cpu.Process, o cpu.Options) (*solution, error) {
 			"Answer with numbers, separated by commas.", title),
 		expected: strings.Join(waits, ",") + ", mean " + strconv.FormatFloat(r.Mean.Waiting, 'g', 6, 64),
 		check: func(answer string) bool {
-			if same(waits)(answer) {
+			if slices.EqualFunc(words(answer), waits, sameNumber) {
 				return true
 			}
 			mean, err := strconv.ParseFloat(strings.TrimSpace(answer), 64)
@@ -213,12 +216,19 @@ func schedule(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	}, nil
 }
 
+// sameNumber reports whether two words are the same number, such as 7 and 7.0.
+func sameNumber(a, b string) bool {
+	x, errA := strconv.ParseFloat(a, 64)
+	y, errB := strconv.ParseFloat(b, 64)
+	return errA == nil && errB == nil && x == y
+}
+
 // schedTitle names the discipline with everything that decides the schedule, so that a quiz can be answered.
 func schedTitle(o cpu.Options) string {
 	title := string(o.Name)
 	number := func(what string, n int64) {
 		if n > 0 {
-			title += fmt.Sprintf(", %s %d", what, n)
+			title += fmt.Sprintf(", %s %s", what, o.Decimals.Text(n))
 		}
 	}
 	if slices.Contains(schedFlags["quantum"], o.Name) {
@@ -232,7 +242,7 @@ func schedTitle(o cpu.Options) string {
 		}
 		number("aging every", o.Aging)
 	case discipline.MLFQ:
-		number("levels", int64(o.Levels))
+		title += fmt.Sprintf(", levels %d", o.Levels)
 		number("allotment", cmp.Or(o.Allotment, o.Quantum))
 		number("boost every", o.Boost)
 	case discipline.CFS:
@@ -254,18 +264,20 @@ func schedText(w io.Writer, title string, r cpu.Result) {
 	fmt.Fprintf(w, "%s: mean waiting %.4g, turnaround %.4g, response %.4g\n", title, r.Mean.Waiting, r.Mean.Turnaround,
 		r.Mean.Response)
 	fmt.Fprintln(w, "ID\tWAITING\tTURNAROUND\tRESPONSE\tCOMPLETION")
+	time := r.Decimals.Text
 	for _, p := range r.Processes {
-		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\n", p.ID, p.Waiting, p.Turnaround, p.Response, p.Completion)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", p.ID, time(p.Waiting), time(p.Turnaround), time(p.Response),
+			time(p.Completion))
 	}
-	fmt.Fprintf(w, "throughput %.4g a tick, CPU busy %.1f%%, %d switches in %d ticks\n", r.Throughput,
-		100*r.Utilisation, r.Switches, r.Makespan)
+	fmt.Fprintf(w, "throughput %.4g a tick, CPU busy %.1f%%, %d switches in %s ticks\n", r.Throughput,
+		100*r.Utilisation, r.Switches, time(r.Makespan))
 }
 
 func schedStep(w io.Writer, r cpu.Result, i int) {
 	s := r.Steps[i]
-	fmt.Fprintf(w, "t = %d: %s\n", s.Time, s.Event)
+	fmt.Fprintf(w, "t = %s: %s\n", r.Decimals.Text(s.Time), s.Event)
 	fmt.Fprintf(w, "CPU:   %s\nready: %s\n", cmp.Or(s.Running, "-"), cmp.Or(strings.Join(s.Ready, " "), "-"))
-	part := cpu.Result{}
+	part := cpu.Result{Decimals: r.Decimals}
 	for _, g := range r.Gantt {
 		if g.Start >= s.Time {
 			break
@@ -301,12 +313,12 @@ func NewComparison(c cpu.Comparison, o cpu.Options) (Comparison, error) {
 
 // DrawComparison returns the picture of c.
 func DrawComparison(c cpu.Comparison, o cpu.Options) *draw.Picture {
-	return c.SVG(fmt.Sprintf("every discipline, quantum %d where there is one", max(o.Quantum, 1)))
+	return c.SVG(fmt.Sprintf("every discipline, quantum %s where there is one", o.Decimals.Text(max(o.Quantum, 1))))
 }
 
 // compareSched runs every discipline for which the priorities of the trace are valid.
 func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
-	o.Quantum = max(o.Quantum, 1)
+	o.Quantum = cmp.Or(o.Quantum, int64(o.Decimals.Unit()))
 	c := cpu.Compare(processes, o)
 	doc, err := NewComparison(c, o)
 	if err != nil {
@@ -326,7 +338,7 @@ func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
 		text: func(w io.Writer) {
 			fmt.Fprintf(w, "least mean waiting: %.4g, by %s\n", waiting, strings.Join(best, ", "))
 			_ = c.WriteTable(w)
-			fmt.Fprintf(w, "%squantum %d where there is one\n", of, o.Quantum)
+			fmt.Fprintf(w, "%squantum %s where there is one\n", of, o.Decimals.Text(o.Quantum))
 			for _, err := range c.Skipped {
 				fmt.Fprintf(w, "not run: %v\n", err)
 			}

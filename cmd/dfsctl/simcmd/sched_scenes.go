@@ -11,12 +11,22 @@ import (
 	"dfs/osmodel/cpu/discipline"
 )
 
-func schedSheet(processes []cpu.Process) *sheet {
+func schedSheet(problem cpu.Problem) *sheet {
 	s := &sheet{Columns: []sheetColumn{{Name: "process", Unique: true}, {Name: "arrival"}, {Name: "burst"},
 		{Name: "priority"}}}
-	for _, p := range processes {
-		s.Rows = append(s.Rows, []string{p.ID, fmt.Sprint(p.Arrival), strings.ReplaceAll(vector(p.Bursts), " ", ","),
-			strconv.Itoa(p.Priority)})
+	cell := func(times ...int64) string {
+		var words []string
+		for _, t := range times {
+			word := problem.Decimals.Text(t)
+			if _, places, _ := strings.Cut(word, "."); len(places) == 3 { // 1.125 could be read as 1125
+				word += "0"
+			}
+			words = append(words, word)
+		}
+		return strings.Join(words, ",")
+	}
+	for _, p := range problem.Processes {
+		s.Rows = append(s.Rows, []string{p.ID, cell(p.Arrival), cell(p.Bursts...), strconv.Itoa(p.Priority)})
 	}
 	return s
 }
@@ -34,7 +44,8 @@ func schedScenes(f *film, processes []cpu.Process, o cpu.Options, r cpu.Result) 
 
 	var last int64
 	_, _ = cpu.Watch(processes, o, func(m cpu.Moment) bool { // it had no error for r
-		s := scene{Text: fmt.Sprintf("t = %d: %s", m.Time, m.Event), Time: &m.Time,
+		f.Places[m.Time] = o.Decimals.Text(m.Time)
+		s := scene{Text: fmt.Sprintf("t = %s: %s", f.Places[m.Time], m.Event), Time: &m.Time,
 			Queues: schedQueues(f, processes, index, o, m), Grid: schedGrid(f, r, m)}
 		subject := strings.TrimPrefix(m.Event, "the slice of ")
 		for i, p := range processes { // the longest name wins: "A 2" before "A"
@@ -46,6 +57,9 @@ func schedScenes(f *film, processes []cpu.Process, o cpu.Options, r cpu.Result) 
 		return f.add(s)
 	})
 	f.Chart = schedChart(f, processes, r, last)
+	for _, l := range f.Chart {
+		f.label(l, o.Decimals.Text)
+	}
 }
 
 // schedMeasure reports whether the standing of a process tells more than the rest of its burst.
@@ -53,7 +67,10 @@ func schedMeasure(o cpu.Options) bool {
 	return o.Predict || o.Name != discipline.SJF && o.Name != discipline.SRTF
 }
 
-func standingText(s discipline.Standing) string {
+func standingText(s discipline.Standing, d cpu.Decimals) string {
+	if s.Measure == "burst" || s.Measure == "vruntime" {
+		s.Value /= d.Unit()
+	}
 	return strconv.FormatFloat(math.Round(100*s.Value)/100, 'f', -1, 64)
 }
 
@@ -61,9 +78,9 @@ func standingText(s discipline.Standing) string {
 func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.Options, m cpu.Moment) []queue {
 	item := func(id string) mark {
 		it, p := f.named(id), m.Processes[index[id]]
-		it.Note = fmt.Sprintf("%d left", p.Left)
+		it.Note = o.Decimals.Text(p.Left) + " left"
 		if p.Measure != "" && p.Measure != "level" && schedMeasure(o) {
-			it.Note = p.Measure + " " + standingText(p.Standing)
+			it.Note = p.Measure + " " + standingText(p.Standing, o.Decimals)
 		}
 		return it
 	}
@@ -109,13 +126,13 @@ func schedGrid(f *film, r cpu.Result, m cpu.Moment) *grid {
 		state := mark{Text: string(p.State), Tone: map[cpu.State]tone{cpu.Coming: faint, cpu.Running: changed,
 			cpu.InIO: warn, cpu.Done: good}[p.State]}
 		if p.Measure == "level" {
-			state.Note = "level " + standingText(p.Standing)
+			state.Note = "level " + standingText(p.Standing, r.Decimals)
 		}
-		row := []mark{f.named(t.ID), state, {Text: fmt.Sprint(p.Left)}}
+		row := []mark{f.named(t.ID), state, {Text: r.Decimals.Text(p.Left)}}
 		for _, n := range []int64{t.Completion, t.Turnaround, t.Waiting, t.Response} {
 			row = append(row, mark{})
 			if p.State == cpu.Done {
-				row[len(row)-1].Text = fmt.Sprint(n)
+				row[len(row)-1].Text = r.Decimals.Text(n)
 			}
 		}
 		g.Rows = append(g.Rows, row)

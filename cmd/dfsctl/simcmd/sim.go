@@ -43,6 +43,7 @@ type solution struct {
 	step     func(w io.Writer, i int)
 	question string // --quiz
 	expected string
+	inUnits  string // expected in the units of the question; "": it is the same
 	check    func(answer string) bool
 	notes    []string // guesses about the trace
 
@@ -123,7 +124,7 @@ func simulate(s simulator) *cobra.Command {
 		if err != nil {
 			return simFault(c, err)
 		}
-		sol, err := s.solve(f, text)
+		sol, err := s.solve(f, trace.WithoutFullStops(text))
 		if err != nil {
 			return simFault(c, err)
 		}

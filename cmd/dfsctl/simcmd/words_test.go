@@ -26,12 +26,12 @@ func TestUsualWords(t *testing.T) {
 }
 
 func TestSizesWithUnits(t *testing.T) {
-	_, want, _ := sim(t, "allocate A 217088\n", "mem", "--trace", "-", "--holes", "102400,524288")
+	_, want, _ := sim(t, "allocate A 217088\n", "mem", "--trace", "-", "--holes", "102400,524288", "--json")
 	for _, trace := range []string{
 		"allocate A 212K", "allocate A 212kb\r\n", "allocate A 212 KiB", "allocate,A,212 KB",
 		"Process;Size\nA;212K", "Process,Size\nA,212 KB", "Process Size\nA 212 K", "Size Name\n212K A",
 	} {
-		_, got, errs := sim(t, trace, "mem", "--trace", "-", "--holes", "100K, 0.5 MB")
+		_, got, errs := sim(t, trace, "mem", "--trace", "-", "--holes", "100K, 0.5 MB", "--json")
 		if got != want || errs != "" {
 			t.Errorf("%q: %s%s\nwant\n%s", trace, errs, got, want)
 		}

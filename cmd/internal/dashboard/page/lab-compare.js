@@ -28,7 +28,7 @@ export const times = ['waiting', 'turnaround', 'response']
 
 // compared draws the results of disciplines. In the replay of a cluster's real tasks, ticks are milliseconds.
 export function compared(list, cpus, real) {
-  const time = (ticks, digits) => (real ? seconds(ticks / 1000) : ticks.toFixed(digits))
+  const time = (ticks, digits) => (real ? seconds(ticks / 1000) : digits ? ticks.toFixed(digits) : String(ticks))
   const waits = list.map(d => d.mean.waiting)
   const best = Math.max(...waits) > Math.min(...waits) && Math.min(...waits) // if it matters
   return [
@@ -64,7 +64,7 @@ export const rivals = (kind, rows) =>
               h('td', null, v),
               h('td', { class: 'n' }, r.failed),
               h('td', { class: 'n' }, r.fragmentation.holes),
-              h('td', { class: 'n' }, r.fragmentation.largest_hole),
+              h('td', { class: 'n' }, r.lab.largest_hole),
               h('td', { class: 'n' }, (100 * r.fragmentation.external).toFixed(1) + ' %')
             )
           )

@@ -108,7 +108,7 @@ export const fields = (kind, values, set) =>
       name,
       h('input', {
         size: s.size ?? 4,
-        inputmode: !s.size && 'numeric',
+        inputmode: !s.size && 'decimal',
         value: values[name] ?? '',
         onchange: (_, e) => set(name, e.value.trim())
       })

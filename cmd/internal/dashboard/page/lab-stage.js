@@ -17,7 +17,8 @@ const room = beside => {
 }
 
 // strip draws pieces on an axis. With ticks, it numbers their ends where there is room; the last one always.
-function strip(pieces, { from, to, width, tall = 34, ticks, now }) {
+function strip(pieces, { from, to, width, tall = 34, ticks, now, places }) {
+  const place = n => places?.[n] ?? n
   const share = n => (n - from) / Math.max(1, to - from)
   const x = n => 100 * share(n) + '%'
   const box = p => {
@@ -27,7 +28,7 @@ function strip(pieces, { from, to, width, tall = 34, ticks, now }) {
     return h(
       'g',
       { class: classOf(p, 'piece') },
-      h('title', null, `${both ?? p.text}: ${p.start} to ${p.end}`),
+      h('title', null, `${both ?? p.text}: ${place(p.start)} to ${place(p.end)}`),
       h('rect', { x: x(p.start), y: 1, width: x(from + p.end - p.start), height: tall - 2 }),
       label && h('text', { x: x((p.start + p.end) / 2), y: tall / 2 + 4.5 }, label)
     )
@@ -37,8 +38,8 @@ function strip(pieces, { from, to, width, tall = 34, ticks, now }) {
     const last = pieces.at(-1)?.end ?? from
     let free = -Infinity
     for (const n of pieces.map(p => p.start)) {
-      const [at, half] = [width * share(n), wide(n) / 2]
-      if (at - half < free || at + half + 3 > width * share(last) - wide(last) / 2) continue
+      const [at, half] = [width * share(n), wide(place(n)) / 2]
+      if (at - half < free || at + half + 3 > width * share(last) - wide(place(last)) / 2) continue
       numbers.push(n)
       free = at + half + 3
     }
@@ -50,7 +51,7 @@ function strip(pieces, { from, to, width, tall = 34, ticks, now }) {
     h('rect', { class: 'track', x: 0, y: 1, width: '100%', height: tall - 2 }),
     pieces.map(box),
     now !== undefined && h('line', { class: 'now', x1: x(now), x2: x(now), y1: -2, y2: tall + 2 }),
-    numbers.map(n => h('text', { class: 'tick', x: x(n), y: tall + 14 }, n))
+    numbers.map(n => h('text', { class: 'tick', x: x(n), y: tall + 14 }, place(n)))
   )
 }
 
@@ -69,9 +70,9 @@ function strips(about, rows, width) {
 }
 
 // gantt draws the chart up to a time, on the axis of the whole run.
-function gantt(chart, now, width) {
+function gantt({ chart, places }, now, width) {
   const cpu = chart[0].pieces
-  const axis = { from: cpu[0]?.start ?? now, to: cpu.at(-1)?.end ?? now, now }
+  const axis = { from: cpu[0]?.start ?? now, to: cpu.at(-1)?.end ?? now, now, places }
   const rows = chart.map((l, i) => ({
     ...axis,
     name: l.name,
@@ -79,16 +80,16 @@ function gantt(chart, now, width) {
     tall: i ? 22 : 42,
     ticks: !i
   }))
-  return strips(`Gantt chart until ${now}`, rows, width)
+  return strips(`Gantt chart until ${places[now]}`, rows, width)
 }
 
 const whole = lane => ({ ...lane, from: 0, to: lane.pieces.at(-1)?.end ?? 0 })
 
 // memories draws the memory of a step below those of the steps before.
-function memories(scenes, step, width) {
+function memories({ scenes, places }, step, width) {
   const before = scenes.slice(Math.max(0, step - 9), step).map(s => ({ ...whole(s.memory), tall: 22, earlier: true }))
   const now = { ...whole(scenes[step].memory), tall: 42, ticks: true }
-  return strips('the memory after each step', [...before, now], width)
+  return strips('the memory after each step', [...before, now].map(row => ({ ...row, places })), width)
 }
 
 // frames draws a column for each step so far. Later columns show only their heads. Long rows are broken like text.
@@ -226,8 +227,8 @@ export function picture(film, step, beside) {
     'div',
     { class: 'scene' },
     h('p', { class: classOf(s, 'event'), 'aria-live': 'polite' }, s.text),
-    film.chart && gantt(film.chart, s.time, width),
-    s.memory && memories(film.scenes, step, width),
+    film.chart && gantt(film, s.time, width),
+    s.memory && memories(film, step, width),
     s.column && frames(film.rows, film.scenes, step, width),
     s.graphs && h('div', { class: 'graphs' }, graphs),
     s.lanes &&

@@ -1,0 +1,67 @@
+package simcmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"dfs/osmodel/banker"
+	"dfs/osmodel/draw"
+)
+
+// noVerdict returns the solution of a problem whose first state cannot exist, or nil if it can. Any verdict, also on a
+// request, would be that of another problem. b is an empty bank, and is changed.
+func noVerdict(p banker.Problem, b *banker.Bank) *solution {
+	doc := bankerDoc{Schema: 1, Sequence: []string{}, Waiting: []string{}}
+	var first scene
+	for i := 0; i < len(p.Ops) && p.Ops[i].Verb == "process"; i++ {
+		if s := b.Do(p.Ops[i]); s.Err != nil {
+			doc.Steps = append(doc.Steps, newBankerStep(s))
+			if first.Row == 0 {
+				first = scene{Row: i + 2, Tone: bad,
+					Text: fmt.Sprintf("no verdict: correct the row of %s: %s", s.Op.ID, doc.Steps[0].Reason)}
+			}
+		}
+	}
+	if doc.Steps == nil {
+		return nil
+	}
+	doc.Available = b.Available()
+	text := func(w io.Writer) {
+		fmt.Fprintln(w, first.Text)
+		for _, s := range doc.Steps[1:] {
+			bankerLine(w, s)
+		}
+		fmt.Fprintf(w, "total %s\n", vector(p.Total))
+	}
+	return &solution{
+		doc:   doc,
+		text:  text,
+		chart: func(io.Writer) {},
+		picture: func() *draw.Picture {
+			picture, _ := tablePicture(first.Text, nil, nil, nil)
+			return picture
+		},
+		sheet:    func() *sheet { return bankerSheet(p) },
+		scenes:   func(f *film) { f.add(first) },
+		steps:    1,
+		step:     func(w io.Writer, _ int) { text(w) },
+		question: "Is the state safe, unsafe, or an error?",
+		expected: "error",
+		check:    same([]string{"error"}),
+	}
+}
+
+// without names the later processes that the bank has refused, since the verdict leaves them out.
+func (d bankerDoc) without() string {
+	var refused []string
+	for _, s := range d.Steps {
+		if s.Op == "process" {
+			refused = append(refused, s.Process)
+		}
+	}
+	if refused == nil {
+		return ""
+	}
+	return " (not admitted: " + strings.Join(refused, ", ") + ")"
+}

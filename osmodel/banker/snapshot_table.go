@@ -1,0 +1,80 @@
+package banker
+
+import (
+	"fmt"
+	"slices"
+
+	"dfs/osmodel/trace"
+)
+
+// TableFacts returns the lines for ReadSnapshot that a table of Allocation, Request, and Available or Total stands for.
+// It returns nil if text is no such table. Lines such as "request P2 0 0 1" add to the requests.
+func TableFacts(text string) ([]trace.Line, error) {
+	t, err := readTable(text)
+	if h := t.Header; h.Word(allocatedColumn) == "" || h.Word(amountColumn) == "" || h.Word(verbColumn) != "" {
+		return nil, nil
+	}
+	totals := t.Header.Word(availableColumn)+t.Header.Word(totalColumn) != "" || len(t.beside) > 0
+	if !totals && !trace.Like(t.Header.Word(allocatedColumn), "allocation", "alloc") { // cells of Holds name resources
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	lines, err := t.lines(func(l trace.Line, allocated []int64) ([]int64, error) {
+		return cell(l, amountColumn, allocated) // there are no claims, but each row needs a request
+	})
+	if err != nil {
+		return nil, err
+	}
+	facts, err := t.facts(lines)
+	if err != nil {
+		return nil, err
+	}
+	_, err = snapshotOf(facts)
+	return facts, err
+}
+
+// facts converts the trace that t stands for.
+func (t table) facts(lines []trace.Line) (facts []trace.Line, err error) {
+	p, err := problemOf(lines)
+	if err != nil {
+		return nil, err
+	}
+	names, known := t.resourceNames(len(p.Total)), map[string]bool{}
+	say := func(l trace.Line, words ...string) { facts = append(facts, trace.Line{Number: l.Number, Words: words}) }
+	for k, n := range p.Total {
+		say(lines[0], names[k], "has", fmt.Sprint(n))
+	}
+	for i, op := range p.Ops {
+		l, verb, units := lines[i+1], "wants", op.Amount
+		switch {
+		case op.Verb == "process" && known[op.ID]:
+			return nil, l.Errorf("process %s is there already", op.ID)
+		case op.Verb == "process":
+			known[op.ID], verb, units = true, "holds", op.Allocated
+			if zero(units) { // it still belongs to the answer
+				say(l, op.ID, verb, names[0], "0")
+			}
+		case op.Verb != "request" || !known[op.ID]:
+			return nil, l.Errorf("want a request by a process of the table")
+		}
+		for k, n := range units {
+			if n > 0 {
+				say(l, op.ID, verb, names[k], fmt.Sprint(n))
+			}
+		}
+	}
+	return facts, nil
+}
+
+// resourceNames returns the names of m resources: those in the second line of the header, or else R1, R2 and so on.
+func (t table) resourceNames(m int) (names []string) {
+	if len(t.resources) >= m && len(slices.Compact(slices.Sorted(slices.Values(t.resources[:m])))) == m {
+		return t.resources[:m]
+	}
+	for k := range m {
+		names = append(names, fmt.Sprintf("R%d", k+1))
+	}
+	return names
+}

@@ -1,0 +1,146 @@
+package paging
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"dfs/osmodel/trace"
+)
+
+// form is the table that references are saved as. Either of its last two columns may mark the writes.
+var form = trace.Form{Columns: []trace.Column{
+	{Names: []string{"page", "pages", "page number", "reference", "references", "reference string", "address",
+		"addresses"},
+		Also: []string{"vpn", "ref", "refs", "page id", "page reference", "page references", "page reference string",
+			"ref string", "virtual page", "logical page", "page request", "virtual address", "logical address", "addr",
+			"va", "pg", "request"}},
+	{Names: []string{"access"}, Optional: true,
+		Also: []string{"r/w", "read/write", "op", "operation", "mode", "access type", "action", "type", "kind"}},
+	{Names: []string{"write"}, Optional: true, Also: []string{"is write", "writes", "w", "dirty", "modified"}},
+}}
+
+// reference returns a row of a table as the word of a list.
+func reference(l trace.Line) string {
+	among := func(word, list string) bool { return slices.Contains(strings.Fields(list), strings.ToLower(word)) }
+	if l.Words[0] == "" {
+		return ""
+	}
+	if among(l.Word(1), "w write store") || among(l.Word(2), "w write 1 x y yes true") {
+		page := l.Words[0]
+		if len(page) > 1 { // W alone is a name
+			page = strings.TrimRight(page, "wW")
+		}
+		return page + "w"
+	}
+	return l.Words[0]
+}
+
+// ReadTrace reads page numbers, separated by spaces, commas or line ends. A w after a number, as in 7w, makes the
+// access a write. So does a W in a column "access" of a table. Mistakes in the trace are errors of type *trace.Error.
+func ReadTrace(r io.Reader) ([]Ref, error) {
+	lines, err := readLines(r)
+	if err != nil {
+		return nil, err
+	}
+	return refsOf(lines, pageNumber)
+}
+
+// Problem is a reference string.
+type Problem struct {
+	Refs   []Ref
+	Labels Labels   // pages with names are numbered from 0, in the order of their first use
+	Notes  []string // guesses that the user should know of
+}
+
+// ReadProblem is like ReadTrace, for pages and not addresses. It also accepts names such as A or P1, and a string
+// without separators, such as 0172327103.
+func ReadProblem(r io.Reader) (p Problem, err error) {
+	lines, err := readLines(r)
+	if err != nil {
+		return p, err
+	}
+	if first := &lines[0]; len(lines) == 1 && len(first.Words) == 1 && unseparated.MatchString(first.Words[0]) {
+		first.Words = strings.Split(first.Words[0], "")
+		p.Notes = []string{fmt.Sprintf("line %d has no separators, so each character is read as a page", first.Number)}
+	} else if i := slices.IndexFunc(lines, hasPadded); i >= 0 {
+		p.Notes = []string{fmt.Sprintf("line %d: a number that begins with 0 is read as one page; "+
+			"if it is several, put spaces between them", lines[i].Number)}
+	}
+	if !pageName.MatchString(lines[0].Word(0)) {
+		p.Refs, err = refsOf(lines, pageNumber)
+		return p, err
+	}
+	numbers := map[string]int64{}
+	p.Refs, err = refsOf(lines, func(l trace.Line, name string) (int64, error) {
+		unlike := len(p.Labels) > 0 && (len(name) == 1) != (len(p.Labels[0]) == 1) // Q1 above letters is no page
+		if unlike || !pageName.MatchString(name) {
+			return 0, l.Errorf("page %q is no name like %s: use only letters or only numbers", name, p.Labels[0])
+		}
+		if _, known := numbers[name]; !known {
+			numbers[name], p.Labels = int64(len(p.Labels)), append(p.Labels, name)
+		}
+		return numbers[name], nil
+	})
+	return p, err
+}
+
+var (
+	pageName    = regexp.MustCompile(`^[A-Za-z]\d{0,9}w?$`)
+	unseparated = regexp.MustCompile(`^(0\d+|\d{5,}|[A-Z]{5,})$`)
+	padded      = regexp.MustCompile(`^0\d{3,}$`)
+
+	sentence = trace.List{
+		Label: regexp.MustCompile(`(?i)^\D*(string|sequence|stream|references|requests|pages|addresses)( is| are)?$`),
+		Item:  regexp.MustCompile(`^(\d+[wW]?|[A-Za-z]\d{0,9}w?)$`),
+	}
+)
+
+func hasPadded(l trace.Line) bool { return slices.ContainsFunc(l.Words, padded.MatchString) }
+
+// readLines returns the references of a table, a list or a sentence. There is at least one line.
+func readLines(r io.Reader) ([]trace.Line, error) {
+	text, err := trace.Text(r)
+	if err != nil {
+		return nil, err
+	}
+	t, err := form.ReadTable(strings.NewReader(text))
+	if err == nil && t.Header.Words != nil {
+		for i, l := range t.Lines {
+			t.Lines[i].Words = []string{reference(l)}
+		}
+	} else if lines := sentence.Read(text); lines != nil {
+		_, wrong := refsOf(t.Lines, pageNumber)
+		titled := len(t.Lines) > 0 && wrong == nil && len(lines[0].Words) == 1 // such as "p" above numbers
+		if !titled && (err == nil || t.Header.Number >= lines[0].Number) {
+			return lines, nil
+		}
+	}
+	if err == nil && len(t.Lines) == 0 {
+		err = trace.Errorf("no page number in it")
+	}
+	return t.Lines, err
+}
+
+func pageNumber(l trace.Line, word string) (int64, error) { return l.Number64(word, "page", 0) }
+
+func refsOf(lines []trace.Line, pageOf func(trace.Line, string) (int64, error)) (refs []Ref, err error) {
+	for _, l := range lines {
+		for _, word := range l.Words {
+			var ref Ref
+			if last := len(word) - 1; last > 0 && strings.EqualFold(word[last:], "w") {
+				word, ref.Write = word[:last], true
+			}
+			if ref.Page, err = pageOf(l, word); err != nil {
+				return nil, err
+			}
+			if len(refs) == MaxRefs {
+				return nil, l.Errorf("more than %d references", MaxRefs)
+			}
+			refs = append(refs, ref)
+		}
+	}
+	return refs, nil
+}
