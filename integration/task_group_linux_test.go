@@ -102,7 +102,7 @@ func TestNotesOfRun(t *testing.T) {
 	ann.types("cd ann; dfsctl run x.py --input f", 0, "dfsctl run x.py -- --input")
 	ann.types("cd ann; dfsctl run --cached -- cat f", 1, "only with --input")
 	if blame := ann.types(`cd ann; dfsctl run --input x.py --memory 1G x.py -- --input f
-		dfsctl run -- cat absent /opt/absent
+		dfsctl run -- cat absent /opt/absent || :
 		`+outside+"dfsctl run -- sh -c 'echo $0; false' passwd", 1, "passwd"); strings.Contains(blame, "note") {
 		t.Error(blame)
 	}
