@@ -62,11 +62,13 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 	noMount := c.Flags().Bool("no-mount", false, "mount nothing")
 	weaker := c.Flags().Bool("weaker-sandbox", false,
 		"run the programs of tasks even without control groups or Landlock; the peers remember it")
+	fileManagers := c.Flags().Bool("file-managers", false,
+		"let open windows follow the other mounts: sets inotify to watched where it works and is not set")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *n < 1 || *n > devPeersMax {
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
 		}
-		d := &dev{copies: *copies, noMount: *noMount, shown: *dir, out: c.OutOrStdout()}
+		d := &dev{copies: *copies, noMount: *noMount, fileManagers: *fileManagers, shown: *dir, out: c.OutOrStdout()}
 		if c.Flags().Changed("weaker-sandbox") {
 			d.flags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weaker)}
 		}
@@ -95,6 +97,7 @@ type dev struct {
 	dir, shown, self string
 	copies           int
 	noMount          bool     // as the user has asked
+	fileManagers     bool     // likewise
 	mounts           bool     // the peers of this start mount the drive
 	flags            []string // for new and existing peers
 	out              io.Writer
@@ -211,7 +214,7 @@ func (d *dev) up(ctx context.Context, i int, token string) error {
 	if err := os.MkdirAll(d.data(i), 0o700); err != nil {
 		return fault.Because("dev", fault.Permission, err)
 	}
-	args := slices.Concat([]string{"up", "--data", d.data(i), d.mountFlag(i)}, d.flags)
+	args := slices.Concat([]string{"up", "--data", d.data(i), d.mountFlag(i)}, d.inotifyFlags(i), d.flags)
 	if !peerdir.HasIdentity(d.data(i)) || !peerconf.KnownPeer(d.data(i)) {
 		if token != "" && !peerdir.HasIdentity(d.data(i)) {
 			args[0] = "join"

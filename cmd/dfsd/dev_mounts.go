@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/internal/mounttab"
 	"dfs/cmd/internal/peerconf"
 	"dfs/fs/mount"
+	"dfs/fs/mount/echo"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -59,6 +60,18 @@ func (d *dev) mountFlag(i int) string {
 		}
 	}
 	return "--mount=" + d.mnt(i)
+}
+
+// inotifyFlags turns the events of peer i on. A value that the user has chosen stays.
+func (d *dev) inotifyFlags(i int) []string {
+	if !d.fileManagers || !d.mounts || echo.Check() != nil {
+		return nil
+	}
+	in, err := peerconf.ReadSources(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	if err != nil || in.Values()["inotify"].Source != peerconf.FromDefault {
+		return nil
+	}
+	return []string{"--inotify=" + echo.Watched}
 }
 
 // clearMountPoint frees the name of peer i's mount point. Files that were written there without a mount are kept beside

@@ -53,6 +53,7 @@ func addLaptop(server, laptop machine, usedToken, alerts string) {
 		appear? [/dfs]
 		commands? [yes]
 		as tasks? [no]
+		follow the other machines? [no]
 		alerts go? [none] ` + alerts + `
 		commands? [yes]`).end(0)
 	laptop.run("dfsd config no-store", "...", "no-store true ...")

@@ -58,6 +58,10 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		"a laptop keeps the second copy": {nil, "laptop", set + "vote no", "fewer copies"},
 		"unless the user declines":       {nil, "laptop,no", set + "vote no no-store yes", ""},
 
+		"windows follow": {nil, "desktop,,,,yes", set + "vote no; " + set + "inotify watched", "git status"},
+		"Enter keeps all events": {func(s *state) { s.settings["inotify"] = "all" }, "desktop", set + "vote no",
+			"follow the other machines? [yes]"},
+
 		"a script recovers nothing": {stopped, script, "error", "First try to start server"},
 		"nor does Enter":            {stopped, "", "error", "/new"},
 		"nor yes":                   {stopped, "yes,desktop", "error", ""},

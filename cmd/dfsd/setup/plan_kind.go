@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -118,6 +119,23 @@ func (p *planner) planKind() {
 	if len(changes) > 0 {
 		p.add("keep the vote and a copy on the machines that are always on",
 			slices.Concat([]string{"dfsd", "config", "set"}, changes)...)
+	}
+}
+
+// planWindows offers the setting inotify on the machines at which people sit.
+func (p *planner) planWindows() {
+	personal := (p.kind == sometimesOff || p.kind == laptop) && len(p.lost) == 0
+	if p.mount == "" || (!personal && p.flag(askWindows) == "") {
+		return
+	}
+	on := cmp.Or(p.settings["inotify"], off) != off
+	wanted := p.agrees(askWindows, switchText(on), "File managers can show the changes of other machines at once. "+
+		"The price is a slower \"git status\".\nShould open windows follow the other machines?")
+	switch {
+	case wanted && !on:
+		p.add("let open windows follow the other machines", "dfsd", "config", "set", "inotify", "watched")
+	case on && !wanted:
+		p.add("let open windows follow only this machine", "dfsd", "config", "set", "inotify", off)
 	}
 }
 

@@ -50,6 +50,8 @@ var (
 	askStore = &question{"store", parseSwitch, "yes or no: a laptop stores copies", false}
 	askSpare = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
 
+	askWindows = &question{"file-managers", parseSwitch, "yes or no: open windows follow the other machines", false}
+
 	askPeople = &question{"people", parseNames, "the accounts that get a folder, with commas; or none", false}
 	askGroup  = &question{"group", parseGroup, "their group, which gets the shared folder; or none", false}
 	askMap    = &question{"map-accounts", parseSwitch, "yes or no: give accounts their numbers on the drive", false}
@@ -69,7 +71,7 @@ var (
 
 	questions = []*question{askJoin, askToken, askMount, askKind, askStore, askSpare, askPeople, askGroup, askMap,
 		askSame, askOwners, askShare, askTasks, askSnapshots, askAlert, askTest, askBackup, askAt, askKeep, askPassword,
-		askInvite, askRestore}
+		askInvite, askRestore, askWindows}
 )
 
 func invalid(format string, args ...any) error {

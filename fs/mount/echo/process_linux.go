@@ -26,8 +26,8 @@ type order struct {
 func Main() error {
 	runtime.LockOSThread() // the daemon recognises the calls by their thread
 	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0)
-	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
-		return fault.New("echo", fault.Unsupported, "/proc belongs to another namespace")
+	if err := Check(); err != nil {
+		return err
 	}
 	orders, answers := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
 	for err := answers.Encode(uint32(unix.Gettid())); err == nil; {
@@ -107,5 +107,17 @@ func (o *order) call(fds []int) error {
 	// CLOSE_WRITE follows in any case, so their errors must not cause another try.
 	_ = unix.Fremovexattr(fd, Attribute)
 	_ = unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, 1)
+	return unix.Close(fd)
+}
+
+// Check returns an error if this machine cannot have events.
+func Check() error {
+	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
+		return fault.New("echo", fault.Unsupported, "/proc belongs to another namespace")
+	}
+	fd, err := unix.Openat2(unix.AT_FDCWD, "/", &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC})
+	if err != nil {
+		return fault.New("echo", fault.Unsupported, "events need openat2 of Linux 5.6: %v", err)
+	}
 	return unix.Close(fd)
 }
