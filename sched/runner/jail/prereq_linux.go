@@ -33,26 +33,34 @@ func (here) Landlock() prereq.Landlock {
 // SandboxMissing tries a sandbox. It says which layer this machine lacks and how to get it; "" if none. With weaker the
 // machine may lack control groups and Landlock.
 func SandboxMissing(binary string, weaker bool) prereq.Lack {
+	// The essential layers come first, because no remedy for the others helps without them.
+	switch refused := tryWeaker(binary); {
+	case refused != "":
+		return cmp.Or(prereq.Essentials(here{}),
+			prereq.Lack{Problem: "this machine refuses the sandbox (" + refused + ")"})
+	case weaker:
+	case !ours().bounds():
+		return prereq.Groups(here{})
+	case landlockABI() == 0:
+		return cmp.Or(prereq.Find(here{}), prereq.Lack{Problem: "there is no Landlock in this kernel"})
+	}
+	return prereq.Lack{}
+}
+
+// tryWeaker returns why a sandbox fails although it may lack control groups and Landlock, or "".
+func tryWeaker(binary string) (refused string) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
-		return prereq.Lack{Problem: fault.Text(err)}
+		return fault.Text(err)
 	}
 	defer null.Close()
 	s := Spec{Argv: []string{"true"},
 		View: View{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20, Scratch: 1 << 20, Processes: 8,
-		Weaker: weaker}
-	if !weaker && !ours().bounds() {
-		return prereq.Groups(here{})
-	}
+		Weaker: true}
 	defer spawnerOf(binary).stop() // no task may ever come
-	refused := ""
-	if b, err := Start(binary, s, Pipes{Stdin: null, Stdout: null, Stderr: null}); err != nil {
-		refused = fault.Text(err)
-	} else {
-		refused = b.Wait().Refused
+	b, err := Start(binary, s, Pipes{Stdin: null, Stdout: null, Stderr: null})
+	if err != nil {
+		return fault.Text(err)
 	}
-	if refused == "" {
-		return prereq.Lack{}
-	}
-	return cmp.Or(prereq.Find(here{}), prereq.Lack{Problem: refused})
+	return b.Wait().Refused
 }

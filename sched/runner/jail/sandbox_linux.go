@@ -121,8 +121,8 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		b.first.Kill()
 		b.first.Wait()
 	}
-	if lack := prereq.Find(here{}); lack.Problem != "" && !passing(err) {
-		err = errors.New(lack.String())
+	if lack := prereq.Essentials(here{}); lack.Problem != "" && !passing(err) {
+		err = fmt.Errorf("%w; probably %v", err, lack)
 	}
 	return fault.Because("sandbox", fault.Unsupported, err)
 }

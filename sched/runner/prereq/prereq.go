@@ -5,6 +5,7 @@
 package prereq
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,7 +14,7 @@ import (
 
 // Machine is what Find reads of a machine.
 type Machine interface {
-	ReadFile(name string) ([]byte, error) // in /proc, /sys, /etc and /boot
+	ReadFile(name string) ([]byte, error) // in /proc, /sys, /etc, /run and /boot
 	Landlock() Landlock
 	Root() bool // this process is root's
 }
@@ -41,31 +42,45 @@ func (l Lack) String() string {
 	return l.Problem + ": " + l.Fix
 }
 
-// Find returns the first known reason why m has no sandbox. The result is empty if there is none.
+const allowWeaker = "dfsd config set weaker-sandbox true"
+
+// Find returns the first known reason why m lacks the whole sandbox. The result is empty if there is none.
 func Find(m Machine) Lack {
-	for _, check := range []func(host) Lack{kernel, namespaces, memoryGroups, landlock} {
-		if l := check(host{m}); l.Problem != "" {
-			return l
-		}
-	}
-	return Lack{}
+	h := host{m}
+	return cmp.Or(kernel(h), namespaces(h), memoryGroups(h), landlock(h))
 }
 
-// Groups returns the lack of a machine on which this process cannot make control groups with limits.
+// Essentials returns the lack of a machine on which even a weaker sandbox has failed, or an empty one if the reason is
+// unknown. Neither control groups nor the setting weaker-sandbox would help there.
+func Essentials(m Machine) Lack {
+	h := host{m}
+	if h.container() {
+		return cmp.Or(kernel(h), Lack{"this container forbids the namespaces or mounts of the sandbox",
+			"run a peer outside of the container"})
+	}
+	return cmp.Or(kernel(h), namespaces(h))
+}
+
+// Groups returns the lack of a machine that can have a weaker sandbox, but no control groups with limits.
 func Groups(m Machine) Lack {
-	if l := memoryGroups(host{m}); l.Problem != "" {
+	const problem = "no control group limits the memory of programs"
+	h := host{m}
+	if h.container() {
+		return Lack{problem, "run dfsd outside of this container, or " + allowWeaker}
+	}
+	if m.Landlock() == LandlockNone { // control groups alone would not complete the sandbox
+		return Lack{problem + ", and this kernel has no Landlock", allowWeaker}
+	}
+	if l := memoryGroups(h); l.Problem != "" {
 		return l
 	}
-	const problem = "no control group limits the memory of programs"
-	service := strings.Contains(host{m}.text("/proc/self/cgroup"), "/dfsd.service")
-	switch {
-	case m.Root():
-		return Lack{problem, "run dfsd outside of this container, or dfsd config set weaker-sandbox true"}
-	case service:
-		return Lack{problem, "dfsd config set weaker-sandbox true"}
+	own := h.text("/proc/self/cgroup")
+	// Only a user's own systemd delegates, and only groups of version 2.
+	if !m.Root() && strings.Contains(own, "/user.slice/") && !strings.Contains(own, "/dfsd.service") &&
+		h.there("/sys/fs/cgroup/cgroup.controllers") {
+		return Lack{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up"}
 	}
-	return Lack{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up; " +
-		"without systemd, dfsd config set weaker-sandbox true"}
+	return Lack{problem, allowWeaker}
 }
 
 type host struct{ Machine }
@@ -92,6 +107,13 @@ func (h host) system(field string) string {
 		}
 	}
 	return ""
+}
+
+// container looks for the marks of Docker, Podman, systemd and Kubernetes.
+func (h host) container() bool {
+	return h.there("/.dockerenv") || h.there("/run/.containerenv") ||
+		cmp.Or(h.text("/run/systemd/container"), "wsl") != "wsl" ||
+		strings.Contains(h.text("/proc/self/mountinfo"), "/kubelet/pods/")
 }
 
 func (h host) raspberry() bool {
@@ -147,8 +169,7 @@ func namespaces(h host) Lack {
 	if h.text("/proc/sys/kernel/unprivileged_userns_clone") == "0" {
 		return Lack{"user namespaces are for root only", sysctl("kernel.unprivileged_userns_clone", "1")}
 	}
-	const restricts = "kernel.apparmor_restrict_unprivileged_userns"
-	if h.text("/proc/sys/"+strings.Replace(restricts, ".", "/", 1)) != "1" {
+	if h.text("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") != "1" {
 		return Lack{}
 	}
 	// A profile that allows user namespaces gives the process another label.
@@ -157,7 +178,7 @@ func namespaces(h host) Lack {
 		return Lack{}
 	}
 	return Lack{"AppArmor keeps dfsplane from using user namespaces",
-		fmt.Sprintf("echo %s=0 | sudo tee /etc/sysctl.d/60-dfs.conf && sudo sysctl --system", restricts)}
+		"install dfs with its package or with sudo make install, and start the installed dfsd"}
 }
 
 // memoryGroups checks whether the kernel was booted without control groups for memory, as that of Raspberry Pi OS is.
@@ -185,14 +206,16 @@ func memoryGroups(h host) Lack {
 func landlock(h host) Lack {
 	switch h.Landlock() {
 	case LandlockOff:
+		if h.container() {
+			return Lack{"the host has turned the security module Landlock off", allowWeaker + " does without it"}
+		}
 		modules := "landlock"
 		if on := h.text("/sys/kernel/security/lsm"); on != "" {
 			modules += "," + on
 		}
 		return Lack{"the security module Landlock was left out at boot", h.boot("lsm=" + modules)}
 	case LandlockNone:
-		return Lack{"this kernel was built without the security module Landlock",
-			"dfsd config set weaker-sandbox true does without it"}
+		return Lack{"this kernel was built without the security module Landlock", allowWeaker + " does without it"}
 	}
 	return Lack{}
 }

@@ -65,8 +65,7 @@ func TestRemedies(t *testing.T) {
 			"Landlock", "dfsd config set weaker-sandbox true does without it"},
 		{"Ubuntu 22.04", fake{files: map[string]string{release: "5.15.0-25-generic", osRelease: "ID=ubuntu"}}, "", ""},
 		{"Ubuntu 24.04", fake{files: noble}, "AppArmor",
-			"echo kernel.apparmor_restrict_unprivileged_userns=0 | sudo tee /etc/sysctl.d/60-dfs.conf && sudo " +
-				"sysctl --system"},
+			"install dfs with its package or with sudo make install, and start the installed dfsd"},
 		{"Ubuntu 24.04 as root", fake{files: noble, root: true}, "", ""},
 		{"Ubuntu 24.04 with our profile", fake{files: profiled}, "", ""},
 		{"Debian 11", fake{files: map[string]string{release: "5.10.0-28-amd64",
@@ -94,17 +93,34 @@ func TestRemedies(t *testing.T) {
 }
 
 func TestGroups(t *testing.T) {
-	service := map[string]string{"/proc/self/cgroup": "0::/user.slice/user@1000.service/app.slice/dfsd.service/plane\n"}
-	for fix, m := range map[string]fake{
-		"dfsd config set weaker-sandbox true":                                        {files: service},
-		"run dfsd outside of this container, or dfsd config set weaker-sandbox true": {root: true},
-		"dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up; " +
-			"without systemd, dfsd config set weaker-sandbox true": {},
-		"boot the kernel with cgroup_enable=memory": {
-			files: map[string]string{"/proc/cmdline": "quiet cgroup_disable=memory"}},
+	const own, login = "/proc/self/cgroup", "0::/user.slice/user-1000.slice/session-3.scope"
+	type files = map[string]string
+	off := files{"/proc/cmdline": "quiet cgroup_disable=memory"}
+	for name, c := range map[string]struct {
+		machine fake
+		fix     string
+	}{
+		"ssh":         {fake{files: files{own: login, controllers: "memory"}}, "dfsd service install, or systemd-run"},
+		"version 1":   {fake{files: files{own: login}}, allowWeaker},
+		"no systemd":  {fake{files: files{controllers: "memory"}}, allowWeaker},
+		"service":     {fake{files: files{own: "0::/user.slice/dfsd.service", controllers: "memory"}}, allowWeaker},
+		"root":        {fake{root: true}, allowWeaker},
+		"container":   {fake{files: files{"/.dockerenv": ""}}, "run dfsd outside of this container"},
+		"turned off":  {fake{files: off}, "boot the kernel with cgroup_enable=memory"},
+		"no Landlock": {fake{files: off, landlock: LandlockNone}, allowWeaker},
 	} {
-		if got := Groups(m); got.Fix != fix || got.Problem == "" {
-			t.Errorf("%+v, want %q", got, fix)
+		if got := Groups(c.machine); !strings.HasPrefix(got.Fix, c.fix) || got.Problem == "" {
+			t.Errorf("%s: %+v, want %q", name, got, c.fix)
 		}
+	}
+}
+
+func TestNoSettingReplacesNamespaces(t *testing.T) {
+	if got := Essentials(fake{landlock: LandlockNone}); got.Fix != "" {
+		t.Errorf("for an unknown reason: %v", got)
+	}
+	docker := fake{files: map[string]string{"/.dockerenv": "", "/proc/sys/user/max_user_namespaces": "0"}}
+	if got := Essentials(docker); got.Fix != "run a peer outside of the container" {
+		t.Errorf("in a container: %v", got)
 	}
 }
