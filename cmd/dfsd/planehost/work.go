@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"regexp"
 	"slices"
-	"strings"
 
 	"dfs/cluster/gossip"
 	"dfs/cluster/roster"
@@ -104,8 +104,11 @@ func (p *Host) ServeRelay(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 	return &localMessage{KindRelay, b}, err
 }
 
+// relayedVerb matches no path that leads to another verb. The sidecar would serve that as a request of its owner.
+var relayedVerb = regexp.MustCompile("^" + link.SidecarVerb + "[a-z-]+$")
+
 func (p *Host) askSidecar(ctx context.Context, verb string, ask []byte) (answer []byte, err error) {
-	if !strings.HasPrefix(verb, link.SidecarVerb) {
+	if !relayedVerb.MatchString(verb) {
 		return nil, fault.New("relay", fault.Refused, "%s is not for other peers", verb)
 	}
 	err = p.near.Ask(ctx, verb, json.RawMessage(ask), (*json.RawMessage)(&answer))

@@ -1,0 +1,33 @@
+package planehost
+
+import (
+	"errors"
+	"net/http"
+	"testing"
+
+	"dfs/net/fault"
+	"dfs/net/localrpc"
+	"dfs/sched/control"
+)
+
+func TestOtherPeersReachOnlyTheirVerbs(t *testing.T) {
+	data := t.TempDir()
+	l, err := localrpc.Listen(data, control.SocketName)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mux := http.NewServeMux()
+	for _, verb := range []string{"task/submit", "near/close-batch"} {
+		mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("{}")) })
+	}
+	sidecar := &http.Server{Handler: mux}
+	defer sidecar.Close()
+	go sidecar.Serve(l)
+	p := &Host{near: control.NewClient(data)}
+	for verb, want := range map[string]error{"near/close-batch": nil, "task/submit": fault.Refused,
+		"near/../task/submit": fault.Refused, "near/%2e%2e/task/submit": fault.Refused} {
+		if _, err := p.askSidecar(t.Context(), verb, []byte("{}")); !errors.Is(err, want) {
+			t.Errorf("%s: %v, want %v", verb, err, want)
+		}
+	}
+}
