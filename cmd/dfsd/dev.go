@@ -29,6 +29,7 @@ import (
 	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
+	"dfs/sched/trust"
 )
 
 // Bounds of `dfsd dev`.
@@ -64,6 +65,8 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		"run the programs of tasks even without control groups or Landlock; the peers remember it")
 	fileManagers := c.Flags().Bool("file-managers", false,
 		"let open windows follow the other mounts: sets inotify to watched where it works and is not set")
+	trusts := c.Flags().Bool("trust-own-tasks", false,
+		"until dev ends, run your own tasks of dfsctl with as much of the sandbox as Linux allows here, even none")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *n < 1 || *n > devPeersMax {
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
@@ -87,6 +90,10 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 			return cli.Hint(err, "end that dfsd dev first, or choose another --dir")
 		}
 		defer lock.Release()
+		if *trusts && runtime.GOOS == "linux" {
+			d.trust = trust.NewRegistry()
+			defer d.trust.Close()
+		}
 		return d.run(c.Context(), *n)
 	}
 	return c
@@ -101,6 +108,8 @@ type dev struct {
 	mounts           bool     // the peers of this start mount the drive
 	flags            []string // for new and existing peers
 	out              io.Writer
+
+	trust *trust.Registry // nil without --trust-own-tasks
 
 	dashboard sync.WaitGroup // its process, and the printing of its links
 
@@ -137,6 +146,9 @@ func (d *dev) run(ctx context.Context, n int) error {
 func (d *dev) start(ctx, peers context.Context, n int) error {
 	var known, fresh []int
 	for i := 1; i <= n; i++ {
+		if err := d.prepareData(i); err != nil {
+			return err
+		}
 		if peerdir.HasIdentity(d.data(i)) && peerconf.KnownPeer(d.data(i)) {
 			known = append(known, i)
 		} else {
@@ -191,6 +203,17 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 	return nil
 }
 
+// prepareData makes the data directory of peer i. Its trust also holds if the user starts that peer.
+func (d *dev) prepareData(i int) error {
+	if err := os.MkdirAll(d.data(i), 0o700); err != nil {
+		return fault.Because("dev", fault.Permission, err)
+	}
+	if d.trust == nil {
+		return nil
+	}
+	return d.trust.Admit(d.data(i))
+}
+
 // needsPassphrase reports whether a peer is locked and no key file opens it.
 func needsPassphrase(data string) bool {
 	dir := peerdir.Identity(data)
@@ -211,9 +234,6 @@ func needsPassphrase(data string) bool {
 // up starts peer i. A new peer gets all flags, and the token to join with on standard input. An existing one gets only
 // its data directory, its mount and d.flags.
 func (d *dev) up(ctx context.Context, i int, token string) error {
-	if err := os.MkdirAll(d.data(i), 0o700); err != nil {
-		return fault.Because("dev", fault.Permission, err)
-	}
 	args := slices.Concat([]string{"up", "--data", d.data(i), d.mountFlag(i)}, d.inotifyFlags(i), d.flags)
 	if !peerdir.HasIdentity(d.data(i)) || !peerconf.KnownPeer(d.data(i)) {
 		if token != "" && !peerdir.HasIdentity(d.data(i)) {

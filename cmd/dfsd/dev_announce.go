@@ -1,13 +1,13 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -57,7 +57,11 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time) {
 		}
 		fmt.Fprintln(d.out, line)
 	}
-	d.noteSandbox(ctx, one, n)
+	if d.trust != nil {
+		d.noteTrust(ctx)
+	} else {
+		d.noteSandbox(ctx, one, n)
+	}
 	if st.Self.Mount == "" {
 		d.announceFileCommands(one)
 	}
@@ -95,7 +99,7 @@ func (d *dev) announceFileCommands(i int) {
 		cli.Quoted(filepath.Join(d.shown, "example.log")), data)
 }
 
-// noteSandbox says so if peer i of n cannot run commands. It names --weaker-sandbox only if that helps.
+// noteSandbox says so if peer i of n cannot run commands.
 func (d *dev) noteSandbox(ctx context.Context, i, n int) {
 	all, err := abilities(ctx, peerconf.Config{Data: d.data(i)}, true)
 	if err != nil { // on a busy machine the sidecar may not listen yet
@@ -107,18 +111,25 @@ func (d *dev) noteSandbox(ctx context.Context, i, n int) {
 		return
 	}
 	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", lack.Missing)
-	if all, err = abilities(ctx, peerconf.Config{Weaker: true}, false); err != nil {
-		return
-	}
-	if lack = ofCommands(all); lack.Missing != "" {
-		fmt.Fprintf(d.out, "next: %s\n", cmp.Or(lack.Fix, d.typed("dfsd")+" doctor --data "+d.shownData(i)))
+	flag := "--trust-own-tasks"
+	if all, err = abilities(ctx, peerconf.Config{Weaker: true}, false); err == nil && ofCommands(all).Missing == "" {
+		flag = "--weaker-sandbox"
+	} else if runtime.GOOS != "linux" {
 		return
 	}
 	again := fmt.Sprintf("%s dev --peers %d --dir %s", d.typed("dfsd"), n, cli.Quoted(d.shown))
 	if d.noMount {
 		again += " --no-mount"
 	}
-	fmt.Fprintf(d.out, "To run commands with less isolation, start again with: %s --weaker-sandbox\n", again)
+	fmt.Fprintf(d.out, "To run commands with less isolation, start again with: %s %s\n", again, flag)
+}
+
+// noteTrust says which part of the sandbox the user's tasks lack, if any.
+func (d *dev) noteTrust(ctx context.Context) {
+	all, err := abilities(ctx, peerconf.Config{}, false)
+	if how := ofCommands(all).Trusted; err == nil && how != "" {
+		fmt.Fprintf(d.out, "note: your own tasks run %s\n", how)
+	}
 }
 
 // ofCommands returns the ability to run commands.

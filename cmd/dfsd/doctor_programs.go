@@ -29,6 +29,7 @@ type ability struct {
 	Runtime string `json:"runtime"`
 	Missing string `json:"missing"`
 	Fix     string `json:"fix"`
+	Trusted string `json:"trusted"`
 }
 
 // abilities asks the sidecar which programs it can run. If none runs, one is started for that.

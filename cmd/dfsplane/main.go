@@ -33,6 +33,7 @@ import (
 	"dfs/sched/launch"
 	"dfs/sched/plane/link"
 	"dfs/sched/runner"
+	"dfs/sched/trust"
 	"dfs/sched/worker"
 )
 
@@ -173,20 +174,32 @@ func run(ctx context.Context, c settings) error {
 	if err != nil {
 		logger.Warn("programs would go on if this process hung", "err", err)
 	}
+	launcher, whole := launch.New(tasks, service), tasks.WholeSandbox()
+	ctx, stop := context.WithCancel(ctx)
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	defer stop()
+	var registry *trust.Client
+	if !whole {
+		registry = trust.Find(ctx, data)
+	}
+	if registry != nil {
+		launcher.Trusting = true
+		parts.Go(func() {
+			registry.Wait()
+			stop() // ends the trusted tasks, also on a peer that outlives `dfsd dev`
+		})
+	}
 	work := worker.New(worker.Options{
-		Daemon: link.CombineOps(link.Dial(data)), Launcher: launch.New(tasks, service),
+		Daemon: link.CombineOps(link.Dial(data)), Launcher: launcher, Trust: registry,
 		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: door.Addr, Logger: logger, IDs: c.ids,
 		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).Rest,
-		WholeSandbox: tasks.WholeSandbox(), MemberNetwork: c.taskNetwork,
+		WholeSandbox: whole, MemberNetwork: c.taskNetwork,
 	})
 	door.changed = work.Changed
 	service.Work(work)
 	service.UseDaemon(admin.NewClient(data))
 	service.Register(mux)
-	ctx, stop := context.WithCancel(ctx)
-	var parts sync.WaitGroup
-	defer parts.Wait()
-	defer stop()
 	start := func(ctx context.Context, run func(context.Context) error) {
 		parts.Go(func() {
 			if err := run(ctx); err != nil {
@@ -212,7 +225,7 @@ func run(ctx context.Context, c settings) error {
 			}
 		})
 	}
-	return serve(ctx, l, mux, logger)
+	return serve(ctx, l, mux, service.OwnerCaller, logger)
 }
 
 // furtherPaths checks task-paths anew for each task, because links change and disks are added while the peer runs.
@@ -235,14 +248,15 @@ func serveMembers(ctx context.Context, data string, h http.Handler, logger *slog
 	if err != nil {
 		return err
 	}
-	return serve(ctx, l, h, logger)
+	return serve(ctx, l, h, control.Caller, logger)
 }
 
 // serve answers on a socket until ctx ends.
-func serve(ctx context.Context, l net.Listener, h http.Handler, logger *slog.Logger) error {
+func serve(ctx context.Context, l net.Listener, h http.Handler, caller func(context.Context, net.Conn) context.Context,
+	logger *slog.Logger) error {
 	s := &http.Server{
 		Handler: localrpc.LimitRequestTime(h), BaseContext: func(net.Listener) context.Context { return ctx },
-		ConnContext: control.Caller,
+		ConnContext: caller,
 		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
 	localrpc.BoundTo(s, connsMax)

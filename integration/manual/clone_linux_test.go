@@ -3,6 +3,7 @@ package manual
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"dfs/integration/harness"
 )
 
@@ -21,6 +24,9 @@ type newcomer struct {
 	uid  int
 	fuse string   // the mode of /dev/fuse; "": there is none
 	less []string // flags of setpriv that take rights away
+
+	contained bool // see limits
+	oldKernel bool // in the container, some newer calls are missing too
 }
 
 const nobody = 65534
@@ -46,6 +52,9 @@ func newClone(t *testing.T, who newcomer) *clone {
 	home := t.TempDir()
 	harness.Shell(t, home, `mkdir -p dfs/bin dev && cp "$0"/dfs* dfs/bin && cp "$1/Makefile" dfs &&
 		chown -R "$2" . && chmod 755 . ..`, harness.Program(""), root(t), fmt.Sprint(who.uid))
+	if who.contained {
+		harness.Need(t, "/usr/bin/python3", "python3")
+	}
 	holder := exec.Command("unshare", "--mount", "sh", "-ec", `
 		mount -t tmpfs -o mode=755 none dev
 		cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty /dev/fd dev
@@ -86,11 +95,48 @@ func (c *clone) shell(ctx context.Context, lines string) *exec.Cmd {
 	id := fmt.Sprint(c.uid)
 	cmd := exec.CommandContext(ctx, "nsenter", slices.Concat(
 		[]string{"--mount", "--target", fmt.Sprint(c.holder)},
-		[]string{"setpriv", "--reuid", id, "--regid", id, "--clear-groups"}, c.less,
+		[]string{"setpriv", "--reuid", id, "--regid", id, "--clear-groups"}, c.less, c.limits(),
 		[]string{"bash", "-ec", `cd "$0"; ` + lines, c.dir})...)
 	cmd.Env = []string{"HOME=" + filepath.Dir(c.dir), "PATH=" + c.dir + "/bin:/usr/bin:/bin", "DFS_NO_BEACON=true"}
 	cmd.WaitDelay = time.Second
 	return cmd
+}
+
+// limits returns a command that runs another under a filter like Docker's: no namespaces, and no mounts.
+func (n newcomer) limits() []string {
+	if !n.contained {
+		return nil
+	}
+	const equals, hasBits, answer = unix.BPF_JMP | unix.BPF_JEQ, unix.BPF_JMP | unix.BPF_JSET, unix.BPF_RET
+	const load, firstArgument = unix.BPF_LD | unix.BPF_ABS, 16
+	fail := func(e unix.Errno) unix.SockFilter {
+		return unix.SockFilter{Code: answer, K: unix.SECCOMP_RET_ERRNO | uint32(e)}
+	}
+	filter := []unix.SockFilter{{Code: load}}
+	for _, call := range []uint32{unix.SYS_UNSHARE, unix.SYS_SETNS, unix.SYS_MOUNT, unix.SYS_UMOUNT2,
+		unix.SYS_OPEN_TREE, unix.SYS_PIVOT_ROOT} {
+		filter = append(filter, unix.SockFilter{Code: equals, K: call, Jf: 1}, fail(unix.EPERM))
+	}
+	unknown := []uint32{unix.SYS_CLONE3}
+	if n.oldKernel {
+		unknown = append(unknown, unix.SYS_CLOSE_RANGE, unix.SYS_LANDLOCK_CREATE_RULESET)
+	}
+	for _, call := range unknown {
+		filter = append(filter, unix.SockFilter{Code: equals, K: call, Jf: 1}, fail(unix.ENOSYS))
+	}
+	code, _ := binary.Append(nil, binary.NativeEndian, append(filter, []unix.SockFilter{
+		{Code: equals, K: unix.SYS_CLONE, Jf: 3},
+		{Code: load, K: firstArgument},
+		{Code: hasBits, K: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID, Jf: 1},
+		fail(unix.EPERM),
+		{Code: answer, K: unix.SECCOMP_RET_ALLOW},
+	}...))
+	return []string{"setpriv", "--no-new-privs", "/usr/bin/python3", "-c", `
+import ctypes, os, struct, sys
+code = ctypes.create_string_buffer(bytes.fromhex(sys.argv[1]))
+PR_SET_SECCOMP, FILTER = 22, 2
+assert ctypes.CDLL(None).prctl(PR_SET_SECCOMP, FILTER, struct.pack("HP", len(code) // 8, ctypes.addressof(code))) == 0
+os.execvp(sys.argv[2], sys.argv[2:])`, fmt.Sprintf("%x", code)}
 }
 
 // run types lines that must succeed, and returns their output.

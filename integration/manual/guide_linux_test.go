@@ -137,12 +137,14 @@ func TestSetupWithoutRoot(t *testing.T) {
 
 	// This alert hangs until the file exists.
 	screen := m.start(setup+" --join no --mount '~/drive' --snapshots daily=3 --backup '~/backup' --at 4am").
-		expect("laptop?", "laptop\r").expect("alerts go?", "until test -e /tmp/go; do sleep 0.1; done\r").
+		expect("laptop?", "laptop\r").expect("follow the other machines?", "yes\r").
+		expect("alerts go?", "until test -e /tmp/go; do sleep 0.1; done\r").
 		expect("or forever?", "\r").expect("or forever?", "none\r").expect("or forever?", "5\r").
 		answer("join? [yes] no\nRun these commands?").expect("$ dfsctl events test", ctrlC).end(130)
 	_, resume, _ := strings.Cut(screen, "with the same answers: ")
 	m.run("touch /tmp/go; echo secret >/tmp/password")
 	m.run("sudo -u ann " + strings.TrimSpace(resume) + " --yes --password-file /tmp/password")
+	m.run("sudo -u ann dfsd config inotify", "...", "inotify watched ...")
 	m.run("sudo -u ann dfsctl backup list", "...", "...04:00 ... last 5 ...", "...")
 
 	m.run("sudo -u ann dfsd stop; "+setup+" --yes >/dev/null; sudo -u ann dfsctl snapshot schedule ~ann/drive",

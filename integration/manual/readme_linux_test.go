@@ -15,20 +15,22 @@ const withoutMounts = "so the peers start without mounts"
 
 // README's examples work after `make run`, each in its form for the machine.
 func TestReadme(t *testing.T) {
-	testenv.NeedAll(t, "starts four clusters")
+	testenv.NeedAll(t, "starts six clusters")
 	for name, who := range map[string]newcomer{
-		"root":              {fuse: "600"},
-		"user":              {uid: nobody, fuse: "666"},
-		"root without FUSE": {},
-		"user without FUSE": {uid: nobody},
+		"root":                     {fuse: "600"},
+		"user":                     {uid: nobody, fuse: "666"},
+		"root without FUSE":        {},
+		"user without FUSE":        {uid: nobody},
+		"root in a container":      {contained: true},
+		"user in an old container": {uid: nobody, contained: true, oldKernel: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Together(t)
 			c := newClone(t, who)
 			said, stop := c.start(makeRun)
-			if advice := regexp.MustCompile(`dfsd dev .*--weaker-sandbox`).FindString(said); advice != "" {
-				stop()
-				said, stop = c.start(advice)
+			if strings.Contains(said, "tasks run with little or no sandbox") != who.contained ||
+				strings.Contains(said, "note: your own tasks run") != (who.contained || who.uid != 0) {
+				t.Error("the announcement is for another sandbox")
 			}
 			otherForm := "dfsctl file "
 			if who.fuse == "" {
@@ -43,19 +45,27 @@ func TestReadme(t *testing.T) {
 					c.play(b)
 				}
 			}
+			if who.fuse != "" {
+				harness.Need(t, "inotifywait", "inotify-tools")
+				c.run(`inotifywait -t 60 -e create run/2/mnt &
+					while kill -0 $!; do mktemp -p run/1/mnt; sleep 0.5; done; wait $!`)
+			}
 			stop()
 			c.run("! ls -d run/*/mnt")
 		})
 	}
 }
 
-var peerName = regexp.MustCompile(`peer-\d`)
+var (
+	peerName    = regexp.MustCompile(`peer-\d`)
+	sandboxNote = regexp.MustCompile(`(?m)^note: this task runs .*\n`)
+)
 
 // play types the commands of a block. Any peer may stand where the page names one.
 func (c *clone) play(b block) {
 	exports := ""
 	for _, s := range b.steps() {
-		got := c.run(exports + s.command)
+		got := sandboxNote.ReplaceAllString(c.run(exports+s.command), "")
 		for i, line := range s.want {
 			s.want[i] = peerName.ReplaceAllString(line, "peer-...")
 		}

@@ -8,6 +8,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/sched/plane/link"
+	"dfs/sched/trust"
 	"dfs/sched/worker"
 )
 
@@ -20,6 +21,7 @@ type Service struct {
 	topics   *topics
 	sessions *sessions
 	audit    *audit
+	trust    *trust.Client // see worker.Options
 
 	keys       *keys
 	semaphores *semaphores
@@ -70,6 +72,7 @@ func (s *Service) Work(w *worker.Worker) {
 	s.submitter.secrets, s.tasks.secrets, s.submitter.mount = w, w, w.Mount
 	s.submitter.ids, s.submitter.readable = w.IDs(), w.Readable
 	s.submitter.abilities = w.Abilities
+	s.trust, s.feeder.trust = w.Trust(), w.Trust()
 	s.outputs.attempts, s.feeder.attempts, s.signals.attempts = w, w, w
 }
 

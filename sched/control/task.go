@@ -143,7 +143,7 @@ func describe(t plane.Task) TaskInfo {
 		Confidential: t.Private != "", Cause: t.Cause, Result: t.Result, Error: t.Error,
 		Submitted: time.Unix(0, t.Submitted).UTC(),
 		CPU:       time.Duration(t.Used).Seconds(), Expected: time.Duration(t.Expected).Seconds(), Memory: t.Peak,
-		Reasons: []string{}, Runtime: t.Runtime, WhyStarlark: options.WhyStarlark,
+		Reasons: []string{}, Runtime: t.PlainRuntime(), WhyStarlark: options.WhyStarlark,
 	}
 	if t.ResultFrom != 0 {
 		doc.Of = taskID(t.ResultFrom)

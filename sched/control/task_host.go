@@ -201,11 +201,12 @@ func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 	orders, _ := t.RunOptions()
 	languages := h.s.submitter.chooser()
 	if a.Program == "" {
-		languages.inherited = &language{t.Runtime, orders.WhyStarlark}
+		languages.inherited = &language{t.PlainRuntime(), orders.WhyStarlark}
 	} else {
 		ask.Program, ask.Name, orders.Script = []byte(a.Program), fmt.Sprintf("child of %d", t.ID), ""
 	}
 	ask.Grace, ask.Env = orders.Grace, plane.RunOptions{Umask: orders.Umask, Script: orders.Script}.Variables(nil)
+	ctx = h.s.withTrust(ctx, h.job.Trusted)
 	doc, err := h.s.submitter.submitWith(as(ctx, orders.As), ask, languages)
 	if err != nil {
 		return nil, err

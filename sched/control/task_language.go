@@ -18,8 +18,6 @@ type language struct {
 	whyStarlark string // see plane.RunOptions
 }
 
-const noPython = "no peer that may run it has python3 and a sandbox (dfsd doctor says what is missing)"
-
 // chooser chooses the languages for the tasks of one request. A batch has thousands of them, so the chooser asks the
 // daemon only once, and parses each program only once.
 type chooser struct {
@@ -42,6 +40,9 @@ func (c *chooser) choose(ctx context.Context, a TaskAsk) (language, error) {
 		return *c.inherited, nil
 	}
 	a.Runtime = runtimeName(a.Runtime)
+	if strings.HasSuffix(a.Runtime, plane.ForTrusting) {
+		return language{}, fault.New("task submit", fault.Invalid, "the runtime must be one of %v", plane.Runtimes)
+	}
 	if a.Runtime == plane.Python && len(a.Program) == 0 {
 		return language{}, fault.New("task submit", fault.Invalid, "python3 runs a program, no command line")
 	}
@@ -62,6 +63,9 @@ func (c *chooser) choose(ctx context.Context, a TaskAsk) (language, error) {
 
 // byType returns the language of a task without a look at its source.
 func (c *chooser) byType(ctx context.Context, a TaskAsk) (language, error) {
+	if need := neededRuntime(a); c.runtimeFor(ctx, need) != need {
+		return language{runtime: need}, nil
+	}
 	runtime, err := c.runtimes.runtime(ctx, a)
 	return language{runtime: runtime}, err
 }
@@ -79,16 +83,16 @@ func (c *chooser) forScript(ctx context.Context, a TaskAsk) (language, error) {
 		}
 	}
 	switch {
-	case c.someoneRuns(a, plane.Python):
+	case c.someoneRuns(a, c.runtimeFor(ctx, plane.Python)):
 		return language{runtime: plane.Python}, nil
 	case a.Runtime == plane.Python:
-		return language{}, fault.New("task submit", fault.Unsupported, noPython)
+		return language{}, fault.New("task submit", fault.Unsupported, plane.NoPython)
 	case !open:
 		return c.byType(ctx, a)
 	case !c.someoneRuns(a, "starlark"): // the task has to wait in either language
 		return language{runtime: plane.Python}, nil
 	}
-	return language{"starlark", noPython}, nil
+	return language{"starlark", plane.NoPython}, nil
 }
 
 // runtimeName returns a name of plane.Runtimes for its usual spellings.

@@ -26,7 +26,7 @@ func besidePython(t *testing.T) *Service {
 
 func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 	s := besidePython(t)
-	python, standIn, refused := language{runtime: plane.Python}, language{"starlark", noPython}, language{}
+	python, standIn, refused := language{runtime: plane.Python}, language{"starlark", plane.NoPython}, language{}
 	for _, x := range []struct {
 		ask  TaskAsk
 		peer string
@@ -55,7 +55,7 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 
 func TestAChildWithTheSameProgramKeepsTheLanguage(t *testing.T) {
 	s := besidePython(t)
-	for _, parent := range []language{{"starlark", noPython}, {runtime: plane.Python}, {runtime: "auto"}} {
+	for _, parent := range []language{{"starlark", plane.NoPython}, {runtime: plane.Python}, {runtime: "auto"}} {
 		env := plane.RunOptions{WhyStarlark: parent.whyStarlark}.Variables(nil)
 		host := s.NewHost(worker.Job{Program: []byte("x = 1"),
 			Task: plane.Task{Spec: plane.Spec{Name: "a.star", Runtime: parent.runtime, Env: env}}})

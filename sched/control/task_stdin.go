@@ -9,6 +9,7 @@ import (
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
+	"dfs/sched/trust"
 	"dfs/sched/worker"
 )
 
@@ -37,6 +38,7 @@ type feeder struct {
 	log      planeLog
 	topics   *topics
 	attempts attempts // nil: this peer runs no tasks
+	trust    *trust.Client
 }
 
 func (f *feeder) routes(mux *http.ServeMux) {
@@ -56,6 +58,9 @@ func (f *feeder) local(ctx context.Context, a remoteFeed) (int64, error) {
 	}
 	bound, cancel := context.WithTimeout(ctx, outputWithin/2)
 	defer cancel()
+	if err := f.checkOrigin(bound, a); err != nil {
+		return 0, err
+	}
 	return f.attempts.Feed(bound, a.Task, a.StdinChunk)
 }
 
@@ -65,6 +70,13 @@ func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 	id, err := strconv.ParseUint(a.ID, 10, 64)
 	if err != nil {
 		return doc, fault.New("task feed", fault.Invalid, "%q is not the id of a task", a.ID)
+	}
+	if registry := trustOf(ctx); registry != nil {
+		end, err := registry.Lend(ctx, remoteFeed{id, a.Food}.mark())
+		if err != nil {
+			return doc, err
+		}
+		defer end()
 	}
 	bound, cancel := context.WithTimeout(ctx, outputWithin)
 	defer cancel()

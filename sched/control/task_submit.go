@@ -107,7 +107,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (pl
 	a.Runtime, options.WhyStarlark = chosen.runtime, chosen.whyStarlark
 	options.Peer = a.Peer
 	x := plane.Spec{
-		Name: a.Name, Runtime: a.Runtime, Function: a.Function, Args: a.Args, Command: a.Command,
+		Name: a.Name, Runtime: s.runtimeFor(ctx, a.Runtime), Function: a.Function, Args: a.Args, Command: a.Command,
 		Dir: a.Dir, Mount: a.Mount, Out: a.Out,
 		Env:      options.Variables(a.Env),
 		Priority: a.Priority, Estimate: int64(a.Estimate), Retries: a.Retries, Timeout: int64(a.Timeout),
@@ -167,12 +167,12 @@ func printable(name string) string {
 func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	bound, cancel := withinOrDefault(ctx, 0)
 	defer cancel()
-	var res plane.Result
-	if op.Key != "" {
-		res, err = s.log.proposeUntilKnown(bound, op)
-	} else {
-		res, err = s.log.Propose(bound, op)
-	}
+	res, err := recordOrigin(bound, op, func() (plane.Result, error) {
+		if op.Key != "" {
+			return s.log.proposeUntilKnown(bound, op)
+		}
+		return s.log.Propose(bound, op)
+	})
 	doc = Submitted{Schema: Schema, IDs: []string{}, Again: res.Outcome == plane.Repeat, first: res.ID}
 	for i := range uint64(res.Count) {
 		doc.IDs = append(doc.IDs, taskID(res.ID+i))

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -27,6 +28,8 @@ import (
 type Launcher struct {
 	runner  *runner.Runner
 	service *control.Service
+
+	Trusting bool // the worker may bring trusted jobs; set it before the first call
 }
 
 var _ worker.Launcher = (*Launcher)(nil)
@@ -35,7 +38,7 @@ var _ worker.Launcher = (*Launcher)(nil)
 // also teaches to recognise Starlark.
 func New(r *runner.Runner, s *control.Service) *Launcher {
 	s.UseStarlark(script.OwnName)
-	return &Launcher{r, s}
+	return &Launcher{runner: r, service: s}
 }
 
 // Runtimes implements worker.Launcher.
@@ -45,7 +48,13 @@ func (s *Launcher) Runtimes() (names []string) {
 			names = append(names, a.Runtime)
 		}
 	}
-	if !slices.Contains(names, runner.Native) { // python3 never runs outside a sandbox
+	if !slices.Contains(names, runner.Native) { // python3 needs the same sandbox
+		if s.Trusting {
+			names = append(names, runner.Native+plane.ForTrusting)
+		}
+		if s.Trusting && slices.Contains(names, runner.Python) {
+			names = append(names, runner.Python+plane.ForTrusting)
+		}
 		names = slices.DeleteFunc(names, func(name string) bool { return name == runner.Python })
 	}
 	if len(names) > 0 {
@@ -61,9 +70,15 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		return nil, fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
 	}
 	options, env := t.RunOptions()
+	if j.Trusted && s.runner.Bare() {
+		// The program uses the submitter's mount itself. `dfsd dev` removes that directory when its peer stops.
+		if _, err := os.Stat(t.Mount); err != nil {
+			j.Task.Mount = ""
+		}
+	}
 	host := s.service.NewHost(j)
 	job := runner.Job{
-		ID: j.ID, User: t.Owner, Runtime: t.Runtime, Command: t.Command,
+		ID: j.ID, User: t.Owner, Runtime: t.PlainRuntime(), Trusted: j.Trusted, Command: t.Command,
 		Code:  runner.Code{Name: t.Name, Program: j.Program, Function: t.Function, Args: t.Args, Restored: j.Restored},
 		View:  view(j, env, options.As),
 		Grace: options.Grace, Network: t.Network, Host: host,
@@ -91,7 +106,16 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		// Resize fails only if the program has ended.
 		j.Feed.Resized(func(columns, rows uint16) { _ = p.Resize(runner.Size{Columns: columns, Rows: rows}) })
 	}
-	return process{p, host, j.Feed}, nil
+	return process{p, host, j.Feed, s.pythonAdvice(t.Peer, options)}, nil
+}
+
+// pythonAdvice returns the first line for the error of a script that Starlark has run in place of python3, or "".
+func (s *Launcher) pythonAdvice(peer string, options plane.RunOptions) string {
+	if options.WhyStarlark != plane.NoPython {
+		return ""
+	}
+	return fmt.Sprintf("the script ran as Starlark; to get python3 on %s: %s\n", peer,
+		cmp.Or(s.runner.PythonMissing(), "submit it again"))
 }
 
 // view returns the directories and environment variables that the job's program sees, and the user as whom it runs.
@@ -162,8 +186,9 @@ var (
 // process is a runner.Process with the methods of worker.Process.
 type process struct {
 	*runner.Process
-	host *control.Host
-	feed *worker.Feed
+	host   *control.Host
+	feed   *worker.Feed
+	advice string // precedes the error of the program
 }
 
 // Signal implements worker.Signaler.
@@ -184,6 +209,9 @@ func (p process) Wait() plane.Ending {
 	p.host.Close()
 	if p.feed != nil && o.Cause == runner.Killed {
 		o.Err = cmp.Or(p.feed.Lost(), o.Err)
+	}
+	if o.Cause == runner.Exited && o.Err != "" {
+		o.Err = p.advice + o.Err
 	}
 	return plane.Ending{Cause: o.Cause.String(), ExitCode: int64(o.ExitCode), Result: o.Result, Error: o.Err,
 		Used: int64(o.CPU), Peak: o.MemoryPeak, Repeatable: o.Repeatable}

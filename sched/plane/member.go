@@ -72,7 +72,7 @@ func (w *Report) Lacks(t Ready) string {
 	runtime, root := strings.CutSuffix(runtime, withRoot)
 	switch user := w.Runtimes >> userShift; {
 	case !w.Has(runtime):
-		return "it cannot run " + runtime + " programs"
+		return "it cannot run " + strings.TrimSuffix(runtime, ForTrusting) + " programs"
 	case root && w.Runtimes&RootSquashed != 0:
 		return "its root has no rights on the drive: run the task as another user, or with --peer " + w.Peer
 	case member == "":

@@ -3,6 +3,7 @@ package plane
 import (
 	"dfs/net/wire"
 	"slices"
+	"strings"
 )
 
 // Report describes the capacity of a peer. It travels by gossip, so it is a second or two old.
@@ -40,8 +41,13 @@ func (w *Report) fields(f *wire.Fields) {
 
 // Has reports whether the peer has a runtime. It is true for the empty runtime of a confidential task.
 func (w *Report) Has(runtime string) bool {
+	runtime, trusting := strings.CutSuffix(runtime, ForTrusting)
+	bits := w.Runtimes
+	if trusting {
+		bits |= bits >> trustingShift
+	}
 	i := slices.Index(Runtimes, runtime)
-	return i < 0 || w.Runtimes&(1<<i) != 0
+	return i < 0 || bits&(1<<i) != 0
 }
 
 // RuntimesOf returns the bits of runtimes for Report.Runtimes.
@@ -49,6 +55,9 @@ func RuntimesOf(names ...string) (bits uint64) {
 	for i, n := range Runtimes {
 		if slices.Contains(names, n) {
 			bits |= 1 << i
+		}
+		if slices.Contains(names, n+ForTrusting) {
+			bits |= 1 << (i + trustingShift)
 		}
 	}
 	return bits

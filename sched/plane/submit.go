@@ -30,7 +30,8 @@ func (o *Submit) fields(f *wire.Fields) {
 }
 
 func (o *Submit) level() uint32 {
-	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.ChosenPeer() != "" }) {
+	isNew := func(s Spec) bool { return s.ChosenPeer() != "" || s.Runtime != s.PlainRuntime() }
+	if slices.ContainsFunc(o.Tasks, isNew) {
 		return level.Everyday
 	}
 	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.Runtime == Python }) {

@@ -92,7 +92,7 @@ const (
 // Spec and Ending must not change.
 type Spec struct {
 	Name     string   // the program's name, as shown to users
-	Runtime  string   // one of Runtimes
+	Runtime  string   // one of Runtimes; see also ForTrusting
 	Function string   // the function of the program to call; "": run the whole program
 	Args     []byte   // the arguments for Function, as a JSON array
 	Command  []string // the command line to run; if a program was submitted, that program's arguments
@@ -211,7 +211,7 @@ func (s *Spec) check() error {
 	if words > ArgsMax {
 		return fault.New("task", fault.TooBig, "the command line and its variables exceed %d bytes", ArgsMax)
 	}
-	if !slices.Contains(Runtimes, s.Runtime) {
+	if !slices.Contains(Runtimes, s.PlainRuntime()) {
 		return fault.New("task", fault.Invalid, "the runtime must be one of %v", Runtimes)
 	}
 	for _, p := range append([]string{s.Dir, s.Mount, s.Out}, s.Reads...) {

@@ -283,7 +283,7 @@ func TestOrdinaryUser(t *testing.T) {
 	r := start(t, Options{Warm: -1})
 	j := Job{Command: []string{"sh", "-c", "id -u; touch /usr/x"}}
 	if missing := r.missing(Native); missing != "" {
-		if !strings.Contains(missing, "Delegate=yes") {
+		if !strings.Contains(missing, "dfsd ") {
 			t.Error(missing)
 		}
 		j.ID = "refused"

@@ -43,7 +43,8 @@ type Job struct {
 	Grace    time.Duration // between TERM and KILL after Limits.Time; 0 is limitGrace, below 0 is none
 	Network  bool          // allow the machine's network, including its loopback services
 	Weaker   bool          // allow this machine to lack a layer of the sandbox
-	Notes    bool          // say on Stderr if a successful program has left files that are lost
+	Trusted  bool          // allow it to lack any, also the namespaces; As must be the user of this process
+	Notes    bool          // tell people on Stderr of lost files, and of missing layers
 	Reusable bool          // the result may be cached, so python3 takes the time to find Outcome.Repeatable
 	Terminal *Size         // the program has a terminal: Stdin is its keyboard, Stdout its screen
 	Stdin    io.Reader     // nil: empty. A blocked read does not keep the attempt from ending
@@ -205,5 +206,6 @@ func SignalOf(name string) (Signal, bool) {
 type Ability struct {
 	Runtime string `json:"runtime"`
 	Missing string `json:"missing,omitempty"`
-	Fix     string `json:"fix,omitempty"` // one step that adds it
+	Fix     string `json:"fix,omitempty"`     // one step that adds it
+	Trusted string `json:"trusted,omitempty"` // how trusted jobs run, if they lack a part of the sandbox
 }

@@ -60,10 +60,21 @@ func (r *Runner) native(p *Process) Outcome {
 	if r.o.Further != nil {
 		spec.Further = r.o.Further()
 	}
-	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=/tmp", "LANG=C.UTF-8", "TMPDIR=/tmp", "DFS_TASK=" + j.ID},
-		j.Env...)
 	spec.Name, spec.Program = fileName(j.Name), j.Program
-	copied := jail.ProgramPath(spec.Name)
+	home, copied := "/tmp", jail.ProgramPath(spec.Name)
+	if j.Trusted && r.bare && j.As == nil {
+		own, err := newOwnDir(&spec)
+		if err != nil {
+			return refused(fault.Text(err))
+		}
+		defer own.remove()
+		home, copied = own.home(), own.program(spec.Name)
+	}
+	if j.Trusted && r.trusted != "" {
+		j.note("this task runs " + r.trusted)
+	}
+	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=" + home, "LANG=C.UTF-8", "TMPDIR=" + home,
+		"DFS_TASK=" + j.ID}, j.Env...)
 	switch {
 	case j.Program == nil:
 	case j.Runtime != Python && isExecutable(j.Program):
@@ -105,8 +116,12 @@ func (r *Runner) native(p *Process) Outcome {
 	if out.ExitCode != 0 && out.Cause != Refused {
 		nameLimits(&out, &spec, end, string(p.lastOutput))
 	}
+	if spec.Bare != "" && string(spec.Dir) == home {
+		end.LeftFiles = ownDir(spec.Bare).hasFiles()
+	}
 	if end.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
-		j.noteLostFiles()
+		j.note("the task worked in a temporary directory, so the files that it left there are gone; " +
+			"to keep them, start it from a directory of the drive")
 	}
 	if broken, ok := protocolError(err); ok {
 		out = broken
@@ -116,17 +131,15 @@ func (r *Runner) native(p *Process) Outcome {
 	return out
 }
 
-// noteLostFiles writes to Stderr, because scripts take an Outcome.Err for a failure.
-func (j *Job) noteLostFiles() {
+// note writes to Stderr, because scripts take an Outcome.Err for a failure.
+func (j *Job) note(text string) {
 	if !j.Notes || j.Stderr == nil {
 		return
 	}
-	text := "note: the task worked in a temporary directory, so the files that it left there are gone; " +
-		"to keep them, start it from a directory of the drive"
 	if j.Terminal != nil {
 		text += "\r"
 	}
-	fmt.Fprintln(j.Stderr, text)
+	fmt.Fprintln(j.Stderr, "note: "+text)
 }
 
 // sandboxOutcome derives the Outcome from the end of the sandbox and, for python3, from the program's own report.

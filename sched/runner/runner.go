@@ -47,6 +47,8 @@ type Runner struct {
 	abilities []Ability
 	python    string // path of python3; "" if it is not installed
 	pool      *pool
+	trusted   string // see Ability.Trusted
+	bare      bool   // see Bare
 
 	mu      sync.Mutex
 	closed  bool
@@ -72,6 +74,9 @@ func New(o Options) (*Runner, error) {
 	o.Warm = cmp.Or(o.Warm, 2)
 	r := &Runner{o: o, pool: newPool(o), running: map[string]*Process{}}
 	worker, sandbox := jail.WorkerMissing(), jail.SandboxMissing(o.Binary, o.Weaker)
+	if sandbox.Problem != "" || o.Weaker {
+		r.trusted = r.judgeTrusted()
+	}
 	python := Ability{Runtime: Python}
 	if runtime.GOOS != "linux" {
 		python.Missing, python.Fix = "python3 programs need Linux", "run it on a peer with Linux"
@@ -80,7 +85,7 @@ func New(o Options) (*Runner, error) {
 	}
 	r.abilities = []Ability{
 		{Runtime: Starlark, Missing: worker}, {Runtime: Wasm, Missing: worker},
-		{Runtime: Native, Missing: sandbox.Problem, Fix: sandbox.Fix}, python,
+		{Runtime: Native, Missing: sandbox.Problem, Fix: sandbox.Fix, Trusted: r.trusted}, python,
 	}
 	return r, nil
 }
@@ -104,11 +109,13 @@ func (r *Runner) Run(ctx context.Context) error {
 // Abilities lists all runtimes, and says for each what this machine lacks to run it, if anything.
 func (r *Runner) Abilities() []Ability { return r.abilities }
 
-// WholeSandbox reports whether programs get every layer of the sandbox of Linux. Call it before Start.
+// WholeSandbox reports whether programs get every layer of the sandbox of Linux.
 func (r *Runner) WholeSandbox() bool {
-	return runtime.GOOS == "linux" && r.missing(Native) == "" &&
-		(!r.o.Weaker || jail.SandboxMissing(r.o.Binary, false).Problem == "")
+	return runtime.GOOS == "linux" && r.missing(Native) == "" && r.trusted == ""
 }
+
+// PythonMissing says why this machine runs no python3 programs, with the remedy; "" if it does.
+func (r *Runner) PythonMissing() string { return cmp.Or(r.missing(Python), r.missing(Native)) }
 
 func (r *Runner) missing(runtime string) string {
 	for _, a := range r.abilities {
@@ -126,7 +133,7 @@ func (r *Runner) missing(runtime string) string {
 // that the job needs. It is fault.Exist if an attempt with the same id is running, and fault.Closed once Run has shut
 // down.
 func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
-	j.Weaker = j.Weaker || r.o.Weaker
+	j.Weaker = j.Weaker || r.o.Weaker || j.Trusted
 	j, err := j.complete(r.o.Limits)
 	if err != nil {
 		return nil, err

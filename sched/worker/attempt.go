@@ -9,6 +9,7 @@ import (
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/sched/plane"
+	"dfs/sched/trust"
 )
 
 // attempt is one run of a task on this peer. The worker keeps it until the program has ended and the replicated state
@@ -113,6 +114,11 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		}
 		_, err := w.o.Daemon.Propose(ctx, op)
 		return err
+	}
+	if w.o.Trust != nil {
+		if j.Trusted, err = w.o.Trust.Has(ctx, trust.OfTasks(a.ID, j.Program, j.Task.Spec)[0]); err != nil {
+			return w.redact(private, refused(op, err))
+		}
 	}
 	if private != "" {
 		if err := w.loadSecret(&j); err != nil {

@@ -34,6 +34,7 @@ import (
 	"dfs/net/clock"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
+	"dfs/sched/trust"
 )
 
 // Options of a Worker. Daemon, Launcher and Dir are required.
@@ -50,6 +51,8 @@ type Options struct {
 	WholeSandbox  bool // no layer of the sandbox is missing, so the tasks of a task group's members may run here
 	MemberNetwork bool // these tasks may use the network
 
+	Trust *trust.Client // knows the tasks that may lack the sandbox; nil: there are none
+
 	// Cipher returns the cipher for the files in Dir. If Cipher is nil, the files are not encrypted.
 	Cipher func(context.Context) (*crypt.Local, error)
 	// Deadline kills all programs after a time, without the help of this process. Each call replaces the last one, and
@@ -62,6 +65,9 @@ type Options struct {
 
 // IDs returns Options.IDs.
 func (w *Worker) IDs() people.IDs { return w.o.IDs }
+
+// Trust returns Options.Trust.
+func (w *Worker) Trust() *trust.Client { return w.o.Trust }
 
 // Launcher starts attempts on this machine.
 type Launcher interface {
@@ -107,6 +113,8 @@ type Job struct {
 	Feed           *Feed                                         // standard input, or nil
 	SaveCheckpoint func(ctx context.Context, state []byte) error // stores a checkpoint
 	Keep           func(ctx context.Context, state []byte) error // the name of SaveCheckpoint in release 0.1.0
+
+	Trusted bool // see package sched/trust
 }
 
 // Times of a worker.

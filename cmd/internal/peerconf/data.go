@@ -82,6 +82,7 @@ func CheckFresh(data, mount string) error {
 			return nil
 		case slices.Contains([]string{"dfsd.toml", "lost+found", flagsFile, TokenFile}, name):
 		case name == "dfs.py": // up to 0.3.0, make install PREFIX=~/.local put it into the default data directory
+		case name == "dev.sock": // of `dfsd dev`: see package sched/trust
 		case name == ServiceLog, name == ServiceLog+".old":
 		case strings.HasPrefix(mount+string(filepath.Separator), filepath.Join(data, name)+string(filepath.Separator)):
 		case foreign == "":

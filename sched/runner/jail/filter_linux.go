@@ -176,8 +176,7 @@ func (s *script) filter(network bool) {
 		return
 	}
 	s.doing("filter system calls")
-	fprog := s.put(bytesOf(uint64(len(p)), 0)) // struct sock_fprog, on little-endian machines
-	s.point(fprog+8, uintptr(s.put(bytesOf(p...))))
+	fprog := s.putFilter(p)
 	install := func(flags int) added { return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog) }
 	if network {
 		install(0)
@@ -186,4 +185,11 @@ func (s *script) filter(network bool) {
 	newer := install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
 	install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER) // before Linux 5.19 a signal to the caller could repeat the call
 	newer.tolerate(unix.EINVAL).succeedsToHere()
+}
+
+// putFilter adds a filter to the data.
+func (s *script) putFilter(p []unix.SockFilter) address {
+	fprog := s.put(bytesOf(uint64(len(p)), 0)) // struct sock_fprog, on little-endian machines
+	s.point(fprog+8, uintptr(s.put(bytesOf(p...))))
+	return fprog
 }

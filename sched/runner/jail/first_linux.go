@@ -62,6 +62,7 @@ var first struct {
 	info    unix.SignalfdSiginfo
 	asked   notification
 	refusal response
+	numbers [4096]byte // of children
 }
 
 //go:nosplit
@@ -135,6 +136,10 @@ func spawn(r *request, fds []int32) {
 		load()
 		run(0)
 		supervise()
+		if first.children != 0 {
+			killChildren(uintptr(*valueOf(first.children)))
+		}
+		exit(0)
 	}
 	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
 }
@@ -157,10 +162,7 @@ func arrive(socket uintptr, groups []int32) {
 	}
 	if errno == 0 {
 		raw(unix.SYS_FCNTL, runnerFD, unix.F_SETFD, unix.FD_CLOEXEC, 0)
-		_, errno = raw(unix.SYS_CLOSE_RANGE, 0, runnerFD-1, 0, 0)
-	}
-	if errno == 0 {
-		_, errno = raw(unix.SYS_CLOSE_RANGE, runnerFD+1, 1<<31, 0, 0)
+		errno = closeOthers()
 	}
 	if greet(socket, errno); errno != 0 {
 		exit(1)
@@ -171,6 +173,26 @@ func arrive(socket uintptr, groups []int32) {
 	}
 	first.mask = 1 << (unix.SIGCHLD - 1)
 	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
+}
+
+// closeOthers closes all descriptors but runnerFD.
+//
+//go:nosplit
+//go:norace
+func closeOthers() unix.Errno {
+	_, errno := raw(unix.SYS_CLOSE_RANGE, 0, runnerFD-1, 0, 0)
+	if errno == 0 {
+		_, errno = raw(unix.SYS_CLOSE_RANGE, runnerFD+1, 1<<31, 0, 0)
+	}
+	if errno == 0 || requested.namespaces != 0 {
+		return errno
+	}
+	for fd := uintptr(0); fd < OpenFiles; fd++ { // a bare sandbox also works before Linux 5.9
+		if fd != runnerFD {
+			raw(unix.SYS_CLOSE, fd, 0, 0, 0)
+		}
+	}
+	return 0
 }
 
 // load reads the script. Its descriptors get the lowest free numbers, in the order in which they were sent.
@@ -257,7 +279,7 @@ func tell() {
 }
 
 // supervise reaps processes, delivers signals to the program's process group, and starts the connector when it is
-// needed. It ends the process when the program has ended, and the kernel then kills all others of the sandbox. After
+// needed. It returns when the program has ended, and all other processes of the sandbox are then killed. After
 // TERM it also waits until the group is empty: a shell without a trap dies at once, but its command still needs time.
 //
 //go:nosplit
@@ -278,7 +300,7 @@ func supervise() {
 		if _, errno := raw(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&first.polled)), 3, timeout, 0); errno == unix.EINTR {
 			continue
 		} else if errno != 0 {
-			exit(1)
+			return
 		}
 		switch {
 		case connects.Revents == 0:
@@ -294,10 +316,12 @@ func supervise() {
 		}
 		if orders.Revents != 0 {
 			if n, _ := raw(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&first.signal)), 1, 0); n != 1 {
-				exit(1) // the runner has gone
+				return // the runner has gone
 			}
 			terminated = terminated || first.signal == byte(unix.SIGTERM)
-			raw(unix.SYS_KILL, group, uintptr(first.signal), 0, 0)
+			if _, errno := raw(unix.SYS_KILL, group, uintptr(first.signal), 0, 0); errno != 0 && !ended {
+				raw(unix.SYS_KILL, -group, uintptr(first.signal), 0, 0) // a bare program has not made its group yet
+			}
 		}
 		if children.Revents == 0 {
 			continue
@@ -320,7 +344,7 @@ func supervise() {
 		}
 		if ended {
 			if _, errno := raw(unix.SYS_KILL, group, 0, 0, 0); errno != 0 || !terminated {
-				exit(0)
+				return
 			}
 		}
 	}

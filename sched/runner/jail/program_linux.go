@@ -16,6 +16,9 @@ import (
 // script returns all steps of process 1: it sets up the isolation and starts the program. trees are its descriptors of
 // Binds and Drive, if it does not open them itself. abi is the version of Landlock.
 func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
+	if s.Bare != "" {
+		return s.bareScript(abi)
+	}
 	t := newScript()
 	t.program, t.connector, t.listener = t.cell(-1), t.cell(-1), -1
 	t.become(s.user())
@@ -23,8 +26,7 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 	t.call(unix.SYS_SETPGID, 0, 0)
 	hostname := cmp.Or(s.Hostname, "task")
 	t.call(unix.SYS_SETHOSTNAME, hostname, len(hostname)).tolerate()
-	t.signals = t.call(unix.SYS_SIGNALFD4, -1, t.put(bytesOf(uint64(1)<<(unix.SIGCHLD-1))), 8,
-		unix.SFD_CLOEXEC|unix.SFD_NONBLOCK).result()
+	t.signals = t.watchChildren()
 	if abi == 0 && !s.Weaker {
 		t.explain = func(unix.Errno) error { return errors.New("there is no Landlock in this kernel") }
 		t.fail(unix.ENOSYS)
@@ -65,6 +67,12 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 	return t
 }
 
+// watchChildren returns a descriptor that reports SIGCHLD.
+func (s *script) watchChildren() cell {
+	return s.call(unix.SYS_SIGNALFD4, -1, s.put(bytesOf(uint64(1)<<(unix.SIGCHLD-1))), 8,
+		unix.SFD_CLOEXEC|unix.SFD_NONBLOCK).result()
+}
+
 // measureScratch returns a cell for the size of the working directory, if that is the private /tmp. In a tmpfs this
 // size grows with each name.
 func (s *script) measureScratch(p *Spec) cell {
@@ -91,6 +99,8 @@ func (s *script) prepareProgram(p *Spec) {
 	}
 	if p.RlimitOnly {
 		limit(unix.RLIMIT_DATA, uint64(p.Memory), uint64(p.Memory))
+	}
+	if p.RlimitOnly && p.Bare == "" {
 		// This limit counts processes of this namespace only, and does not apply to user 0.
 		limit(unix.RLIMIT_NPROC, uint64(p.Processes+ownThreads), uint64(p.Processes+ownThreads))
 	}

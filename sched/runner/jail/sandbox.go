@@ -65,6 +65,10 @@ type Spec struct {
 	// Those that its user cannot reach or that contain a bind are left out, and all for user 0.
 	Further map[string]string
 
+	// Bare is the program's own directory, if it runs without namespaces; only on Linux. It then sees the machine's
+	// paths, so the caller stores Program. As must be nil.
+	Bare string
+
 	RlimitOnly bool // set by Start: without control groups, each process has the limit of memory for itself
 }
 

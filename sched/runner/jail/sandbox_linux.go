@@ -40,6 +40,7 @@ type Sandbox struct {
 	first  *os.Process // process 1
 	socket *os.File    // to process 1
 	group  *group
+	bare   bool // see bare_linux.go
 
 	used atomic.Int64 // nanoseconds of CPU time at the last reading
 
@@ -76,7 +77,7 @@ func begin(h hierarchy, binary string, s Spec, p Pipes) (*Sandbox, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Sandbox{group: g, ended: make(chan struct{})}
+	b := &Sandbox{group: g, bare: s.Bare != "", ended: make(chan struct{})}
 	if err := b.start(binary, s, p); err != nil {
 		b.close()
 		return nil, err
@@ -103,7 +104,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		}
 	}
 	h, err := b.spawn(binary, s.Network)
-	if err == nil {
+	if err == nil && !b.bare {
 		err = mapUser(b.first.Pid, s.user())
 	}
 	if err == nil && !h.born {
@@ -111,7 +112,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 	}
 	var reasons []func(unix.Errno) error
 	if err == nil {
-		reasons, err = b.instruct(&s, p, trees, h.dynamic || connectorsEarly)
+		reasons, err = b.instruct(&s, p, trees, (h.dynamic || connectorsEarly) && !b.bare)
 	}
 	if err == nil || b.first != nil && errors.Is(err, unix.EPIPE) { // it may have been killed already
 		go b.wait(&s, reasons) // it ends with the sandbox
@@ -121,7 +122,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		b.first.Kill()
 		b.first.Wait()
 	}
-	if lack := prereq.Essentials(here{}); lack.Problem != "" && !passing(err) {
+	if lack := prereq.Essentials(here{}); lack.Problem != "" && !passing(err) && !b.bare {
 		err = fmt.Errorf("%w; probably %v", err, lack)
 	}
 	return fault.Because("sandbox", fault.Unsupported, err)
@@ -142,6 +143,9 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 		unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP}
 	if !network {
 		r.namespaces |= unix.CLONE_NEWNET
+	}
+	if b.bare {
+		r.namespaces = 0
 	}
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -259,6 +263,9 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	}
 	b.end.Peak, b.end.OutOfMemory = b.group.memoryPeak(), b.group.outOfMemory()
 	b.end.Processes, b.end.OutOfProcesses, b.end.RlimitOnly = s.Processes, b.group.outOfProcesses(), s.RlimitOnly
+	if b.bare {
+		b.end.HadScratch, b.end.ScratchFull = false, false
+	}
 	b.close()
 	close(b.ended)
 }
@@ -271,6 +278,10 @@ func (b *Sandbox) Wait() End {
 
 // Kill ends every process of the sandbox. It does not wait.
 func (b *Sandbox) Kill() {
+	if b.bare {
+		b.killBare()
+		return
+	}
 	if b.group.unified != "" {
 		os.WriteFile(filepath.Join(b.group.unified, "cgroup.kill"), []byte("1"), 0)
 	}
@@ -290,7 +301,7 @@ func (b *Sandbox) Signal(name string) error {
 
 // Freeze returns when all processes are frozen.
 func (b *Sandbox) Freeze() error {
-	if b.group.unified != "" {
+	if b.group.unified != "" && !b.bare { // no signal would thaw its first process
 		return b.group.freeze()
 	}
 	err := b.signal(unix.SIGSTOP)
@@ -302,7 +313,7 @@ func (b *Sandbox) Freeze() error {
 
 // Thaw lets them continue.
 func (b *Sandbox) Thaw() error {
-	if b.group.unified != "" {
+	if b.group.unified != "" && !b.bare {
 		return b.group.thaw()
 	}
 	return b.signal(unix.SIGCONT)

@@ -44,6 +44,7 @@ type head struct {
 	measure                uint32 // first of the steps that set sizeAfter and room
 	sizeBefore, sizeAfter  cell   // see measureScratch
 	room                   cell   // see measureRoom
+	children               cell   // descriptor that lists them in a bare sandbox; otherwise 0
 }
 
 // address is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.

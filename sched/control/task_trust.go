@@ -1,0 +1,77 @@
+package control
+
+import (
+	"context"
+	"net"
+
+	"dfs/net/fault"
+	"dfs/sched/plane"
+	"dfs/sched/trust"
+)
+
+type trustKey struct{}
+
+// OwnerCaller is Caller for the socket in the data directory. Under `dfsd dev --trust-own-tasks`, the tasks that the
+// peer's own user submits there are trusted.
+func (s *Service) OwnerCaller(ctx context.Context, conn net.Conn) context.Context {
+	return s.withTrust(Caller(ctx, conn), trust.SameUser(conn))
+}
+
+func (s *Service) withTrust(ctx context.Context, trusted bool) context.Context {
+	var registry *trust.Client
+	if trusted {
+		registry = s.trust
+	}
+	return context.WithValue(ctx, trustKey{}, registry)
+}
+
+// trustOf returns the place for the marks of a trusted caller, and nil for all other callers.
+func trustOf(ctx context.Context) *trust.Client {
+	registry, _ := ctx.Value(trustKey{}).(*trust.Client)
+	return registry
+}
+
+// runtimeFor adds plane.ForTrusting to a runtime that this peer has only because it trusts the caller.
+func (s *submitter) runtimeFor(ctx context.Context, runtime string) string {
+	if trustOf(ctx) != nil && s.abilities()&plane.RuntimesOf(runtime+plane.ForTrusting) != 0 {
+		return runtime + plane.ForTrusting
+	}
+	return runtime
+}
+
+// recordOrigin calls propose, and marks the new tasks of op if their submitter is trusted.
+func recordOrigin(ctx context.Context, op *plane.Submit,
+	propose func() (plane.Result, error)) (res plane.Result, err error) {
+	registry := trustOf(ctx)
+	if registry == nil {
+		return propose()
+	}
+	err = registry.Grant(ctx, func() (_ []trust.Mark, err error) {
+		if res, err = propose(); err != nil || res.Outcome == plane.Repeat { // anybody may have used the key
+			return nil, err
+		}
+		return trust.OfTasks(res.ID, op.Program, op.Tasks...), nil
+	})
+	return res, err
+}
+
+func (a remoteFeed) mark() trust.Mark { return trust.OfInput(a.Task, a.From, a.Data, a.End) }
+
+// checkOrigin refuses the input of others for a trusted task, which may be a shell.
+func (f *feeder) checkOrigin(ctx context.Context, a remoteFeed) error {
+	if f.trust == nil {
+		return nil
+	}
+	if own, err := f.trust.Has(ctx, a.mark()); own || err != nil {
+		return err
+	}
+	r, _, err := f.log.Ask(ctx, plane.AskTaskWithProgram(a.Task), false)
+	if err != nil {
+		return err
+	}
+	trusted, err := f.trust.Has(ctx, trust.OfTasks(a.Task, r.Program, r.Tasks[0].Spec)[0])
+	if trusted {
+		return fault.New("task feed", fault.Permission, "task %d takes input only from the user of dfsd dev", a.Task)
+	}
+	return err
+}

@@ -1,0 +1,90 @@
+package runner
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"syscall"
+
+	"dfs/net/bytetext"
+	"dfs/sched/runner/jail"
+)
+
+// judgeTrusted finds out how trusted jobs run on a machine whose sandbox may be incomplete. It returns Ability.Trusted.
+func (r *Runner) judgeTrusted() string {
+	if runtime.GOOS != "linux" {
+		return ""
+	}
+	lack := jail.SandboxMissing(r.o.Binary, false)
+	if lack.Problem == "" {
+		return ""
+	}
+	r.bare = jail.SandboxMissing(r.o.Binary, true).Problem != ""
+	if r.bare {
+		return "with little or no sandbox: " + lack.Problem
+	}
+	return "in a weaker sandbox: " + lack.Problem
+}
+
+// Bare reports whether trusted commands run without namespaces. They then find each Bind only if this machine has it at
+// the path Inside.
+func (r *Runner) Bare() bool { return r.bare }
+
+// ownDir is the directory of an attempt without namespaces. It replaces the private /tmp and /run.
+type ownDir string
+
+// newOwnDir makes the directory, and changes s to use it.
+func newOwnDir(s *jail.Spec) (ownDir, error) {
+	parent, err := filepath.Abs(os.TempDir())
+	if err != nil {
+		return "", err
+	}
+	if s.Bare, err = os.MkdirTemp(parent, "dfs-task-"); err != nil {
+		return "", err
+	}
+	d := ownDir(s.Bare)
+	for _, dir := range []string{d.home(), d.program("")} {
+		if err == nil {
+			err = os.Mkdir(dir, 0o700)
+		}
+	}
+	if err == nil && s.Program != nil {
+		err = writeProgram(d.program(s.Name), s.Program)
+	}
+	if err != nil {
+		d.remove()
+		return "", fmt.Errorf("prepare the task's directory: %w", err)
+	}
+	if s.Dir == "/tmp" {
+		s.Dir = bytetext.Text(d.home())
+	}
+	return d, nil
+}
+
+// writeProgram keeps forks from inheriting the open file, which the kernel would then refuse to execute.
+func writeProgram(name string, program []byte) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(name, program, 0o500)
+}
+
+func (d ownDir) home() string               { return filepath.Join(string(d), "home") }
+func (d ownDir) program(name string) string { return filepath.Join(string(d), "run", name) }
+
+func (d ownDir) hasFiles() bool {
+	entries, _ := os.ReadDir(d.home()) // the program may have removed it
+	return len(entries) > 0
+}
+
+// remove also removes read-only directories. After an error, the rest is left to the machine's cleaning of /tmp.
+func (d ownDir) remove() {
+	_ = filepath.WalkDir(string(d), func(name string, e fs.DirEntry, err error) error {
+		if err == nil && e.IsDir() {
+			_ = os.Chmod(name, 0o700)
+		}
+		return nil
+	})
+	_ = os.RemoveAll(string(d))
+}

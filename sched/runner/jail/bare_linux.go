@@ -1,0 +1,114 @@
+package jail
+
+import (
+	"os"
+	"slices"
+	"sync"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// A bare sandbox has no namespaces (Spec.Bare). Its first process is an ordinary one, which adopts the program's
+// orphans, and kills them before it ends. The other layers apply where the machine has them. They guard against
+// mistakes, but not against attacks: the program can reach its user's sockets.
+
+// bareScript is script for a bare sandbox.
+func (s *Spec) bareScript(abi int) *script {
+	t := newScript()
+	t.program, t.connector, t.listener = t.cell(-1), t.cell(-1), -1
+	t.doing("prepare the first process")
+	t.call(unix.SYS_SETSID)
+	t.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, t.put(bytesOf(^uint64(0))), 0, 8)
+	t.call(unix.SYS_PRCTL, unix.PR_SET_CHILD_SUBREAPER, 1)
+	t.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGCONT)) // if frozen, it must see the runner's end
+	t.signals = t.watchChildren()
+	t.doing("list its processes in /proc")
+	t.children = t.call(unix.SYS_OPENAT, cwd, "/proc/thread-self/children", unix.O_CLOEXEC).result()
+	rules := t.newRuleset(abi)
+	s.allowBare(rules)
+
+	t.doing("start a process")
+	fork := t.call(unix.SYS_CLONE, int(unix.SIGCHLD))
+	fork.into(t.program)
+	t.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
+	t.prepareProgram(s)
+	t.doing("its working directory", string(s.Dir))
+	t.call(unix.SYS_CHDIR, string(s.Dir))
+	t.doing("give up new privileges")
+	t.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
+	rules.enforce()
+	if p, err := bareFilter(); err == nil {
+		t.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, t.putFilter(p)).tolerate()
+	}
+	t.execute(s.Argv, environment(s.Env))
+	fork.succeedsToHere()
+	t.measure = uint32(len(t.list))
+	t.call(stopStep)
+	return t
+}
+
+// allowBare adds rules for the files that a whole sandbox would show or replace.
+func (s *Spec) allowBare(rules ruleset) {
+	allow := func(name string, rights uint64) {
+		if info, err := os.Stat(name); err == nil && info.IsDir() {
+			rules.allow(name, rights)
+		}
+	}
+	for _, name := range slices.Concat(system, packaged, []string{"etc", "proc", "sys", "run/systemd/resolve"}) {
+		allow("/"+name, readRights)
+	}
+	for _, name := range s.Further {
+		allow(name, readRights)
+	}
+	allow("/dev", devRights)
+	allow("/tmp", writeRights) // many programs ignore TMPDIR
+	allow(s.Bare, writeRights)
+	for _, b := range s.binds() {
+		if b.Writable {
+			allow(b.Inside, writeRights)
+		} else {
+			allow(b.Inside, readRights)
+		}
+	}
+}
+
+// bareFilter allows all sockets, because nothing tells the program's own from those of the machine.
+var bareFilter = sync.OnceValues(func() ([]unix.SockFilter, error) {
+	return kernelProgram(append(sandboxCalls(true), call{nr: unix.SYS_SOCKET}, call{nr: unix.SYS_CONNECT}))
+})
+
+// killBare makes the first process kill all others. If it were killed itself, they would go on.
+func (b *Sandbox) killBare() {
+	if conn, err := b.socket.SyscallConn(); err == nil {
+		_ = conn.Control(func(fd uintptr) { unix.Shutdown(int(fd), unix.SHUT_WR) }) // fails after the end
+	}
+	b.first.Signal(unix.SIGCONT)
+}
+
+// killChildren runs in the first process, under the rules of first_linux.go. The children of a killed child become its
+// own, so it goes on until it has none. No number is reused meanwhile, because only this process reaps them.
+//
+//go:nosplit
+//go:norace
+func killChildren(list uintptr) {
+	for text := &first.numbers; ; {
+		n, errno := raw(unix.SYS_PREAD64, list, uintptr(unsafe.Pointer(text)), unsafe.Sizeof(*text), 0)
+		if errno != 0 {
+			return
+		}
+		pid := uintptr(0)
+		for i := uintptr(0); i < n && i < uintptr(len(text)); i++ {
+			if text[i] != ' ' {
+				pid = 10*pid + uintptr(text[i]-'0')
+			} else if pid != 0 {
+				raw(unix.SYS_KILL, -pid, uintptr(unix.SIGKILL), 0, 0) // its group, if it has made one
+				raw(unix.SYS_KILL, pid, uintptr(unix.SIGKILL), 0, 0)
+				pid = 0
+			}
+		}
+		if _, errno := raw(unix.SYS_WAIT4, ^uintptr(0), 0, unix.WALL, 0); errno == unix.ECHILD {
+			return
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package trust
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net"
+
+	"dfs/net/fault"
+	"dfs/net/localrpc"
+)
+
+// Client is a sidecar's access to the Registry. Safe for concurrent use.
+type Client struct {
+	data string
+	life *call // stays open, to show the end of the Registry
+}
+
+// Find returns a Client that lasts until ctx ends, or nil if no Registry of this user serves the data directory.
+func Find(ctx context.Context, data string) *Client {
+	life, err := dial(ctx, data)
+	if err != nil {
+		return nil
+	}
+	return &Client{data, life}
+}
+
+// Wait returns when the Registry or the Client has ended.
+func (c *Client) Wait() { _, _ = io.Copy(io.Discard, c.life.conn) } // an error is an end, too
+
+// Has reports whether the Registry has a mark. A nil Client has none.
+func (c *Client) Has(ctx context.Context, m Mark) (bool, error) {
+	if c == nil {
+		return false, nil
+	}
+	x, err := dial(ctx, c.data)
+	if err != nil {
+		return false, err
+	}
+	defer x.close()
+	return x.send(ask, m)
+}
+
+// Grant adds the marks that submit returns. Questions about them wait meanwhile.
+func (c *Client) Grant(ctx context.Context, submit func() ([]Mark, error)) error {
+	x, err := dial(ctx, c.data)
+	if err != nil {
+		return err
+	}
+	defer x.close()
+	if _, err := x.send(announce); err != nil {
+		return err
+	}
+	marks, err := submit()
+	if err == nil {
+		_, _ = x.send(grant, marks...) // the tasks exist anyway, and then fail with an explanation
+	}
+	return err
+}
+
+// Lend adds a mark until end is called.
+func (c *Client) Lend(ctx context.Context, m Mark) (end func(), err error) {
+	x, err := dial(ctx, c.data)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := x.send(lend, m); err != nil {
+		x.close()
+		return nil, err
+	}
+	return x.close, nil
+}
+
+// call is a connection that ends with its context at the latest.
+type call struct {
+	conn  net.Conn
+	in    *json.Decoder
+	close context.CancelFunc
+}
+
+func dial(ctx context.Context, data string) (*call, error) {
+	conn, err := localrpc.Dial(ctx, data, socketName)
+	if err != nil {
+		return nil, fault.Wrap("dfsd dev", err)
+	}
+	if !SameUser(conn) {
+		conn.Close()
+		return nil, fault.New("dfsd dev", fault.Permission, "another user runs it")
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	context.AfterFunc(ctx, func() { conn.Close() })
+	return &call{conn, json.NewDecoder(conn), cancel}, nil
+}
+
+func (x *call) send(verb string, marks ...Mark) (answer bool, err error) {
+	if err = json.NewEncoder(x.conn).Encode(request{verb, marks}); err == nil {
+		err = x.in.Decode(&answer)
+	}
+	return answer, fault.Because("dfsd dev", fault.Unreachable, err)
+}

@@ -1,0 +1,153 @@
+package trust
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/net/clock"
+	"dfs/net/localrpc"
+)
+
+// grantsMax is the size of a generation of marks. Two generations are kept.
+const grantsMax = 1 << 20
+
+// Registry has the marks. Safe for concurrent use.
+type Registry struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	serving sync.WaitGroup
+
+	mu             sync.Mutex
+	granted, older map[Mark]bool
+	lent           map[Mark]int
+	announced      map[chan struct{}]bool // each is closed with its connection
+}
+
+// NewRegistry returns an empty Registry, which the caller must close.
+func NewRegistry() *Registry {
+	r := &Registry{granted: map[Mark]bool{}, lent: map[Mark]int{}, announced: map[chan struct{}]bool{}}
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	return r
+}
+
+// Close ends all trust, and removes the sockets.
+func (r *Registry) Close() {
+	r.cancel()
+	r.serving.Wait()
+}
+
+// Admit serves the sidecars that start in a data directory from now on.
+func (r *Registry) Admit(data string) error {
+	l, err := localrpc.Listen(data, socketName)
+	if err != nil {
+		return err
+	}
+	r.serving.Go(func() {
+		<-r.ctx.Done()
+		l.Close()
+	})
+	r.serving.Go(func() {
+		for {
+			switch conn, err := l.Accept(); {
+			case errors.Is(err, net.ErrClosed):
+				return
+			case err != nil: // such as a lack of descriptors
+				clock.Sleep(r.ctx, 100*time.Millisecond)
+			default:
+				r.serving.Go(func() { r.serve(conn) })
+			}
+		}
+	})
+	return nil
+}
+
+func (r *Registry) serve(conn net.Conn) {
+	defer conn.Close()
+	defer context.AfterFunc(r.ctx, func() { conn.Close() })()
+	if !SameUser(conn) {
+		return
+	}
+	for in := json.NewDecoder(conn); ; {
+		var q request
+		if in.Decode(&q) != nil {
+			return
+		}
+		answer := true
+		switch {
+		case q.Verb == announce:
+			defer r.announce()()
+		case q.Verb == grant:
+			r.grant(q.Marks)
+		case q.Verb == lend && len(q.Marks) == 1:
+			r.lend(q.Marks[0], 1)
+			defer r.lend(q.Marks[0], -1)
+		case q.Verb == ask && len(q.Marks) == 1:
+			answer = r.await(q.Marks[0])
+		default:
+			return
+		}
+		if json.NewEncoder(conn).Encode(answer) != nil {
+			return
+		}
+	}
+}
+
+func (r *Registry) announce() (end func()) {
+	ended := make(chan struct{})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.announced[ended] = true
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.announced, ended)
+		close(ended)
+	}
+}
+
+func (r *Registry) grant(marks []Mark) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.granted) >= grantsMax {
+		r.older, r.granted = r.granted, map[Mark]bool{}
+	}
+	for _, m := range marks {
+		r.granted[m] = true
+	}
+}
+
+func (r *Registry) lend(m Mark, change int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lent[m] += change
+	if r.lent[m] == 0 {
+		delete(r.lent, m)
+	}
+}
+
+// await reports whether there is a mark. A peer may take a task before its submitter has heard the id, so a refusal
+// waits for the submissions that are under way.
+func (r *Registry) await(m Mark) bool {
+	r.mu.Lock()
+	underWay := slices.Collect(maps.Keys(r.announced))
+	r.mu.Unlock()
+	for _, ended := range underWay {
+		if r.has(m) {
+			return true
+		}
+		clock.Await(r.ctx, ended)
+	}
+	return r.has(m)
+}
+
+func (r *Registry) has(m Mark) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.granted[m] || r.older[m] || r.lent[m] > 0
+}

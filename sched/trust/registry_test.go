@@ -1,0 +1,25 @@
+package trust
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"dfs/net/clock/clocktest"
+)
+
+func TestQuestionsWaitForSubmissions(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		r := NewRegistry()
+		defer r.Close()
+		end := r.announce()
+		own, foreign := make(chan bool), make(chan bool)
+		go func() { own <- r.await(Mark{1}) }()
+		go func() { foreign <- r.await(Mark{2}) }()
+		synctest.Wait()
+		r.grant([]Mark{{1}})
+		end()
+		if own, foreign := <-own, <-foreign; !own || foreign {
+			t.Errorf("the granted mark: %t; another: %t", own, foreign)
+		}
+	})
+}

@@ -1,0 +1,58 @@
+// Package trust records which tasks the user of `dfsd dev --trust-own-tasks` has submitted. These trusted tasks may run
+// with any part of the sandbox missing.
+//
+// Other machines can write the log, so nothing in it can prove the origin of a task. The proof is a Mark in the memory
+// of `dfsd dev` (Registry), which the sidecars of its peers reach through a socket in their data directories (Client).
+package trust
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"os"
+
+	"dfs/cluster/admin"
+	"dfs/sched/plane"
+)
+
+const socketName = "dev.sock"
+
+// Mark is the digest of something that the user has sent.
+type Mark [sha256.Size]byte
+
+// OfTasks returns the marks of tasks with consecutive ids, as the log has them. They cover the work too, because a
+// recovered cluster may give out an id again.
+func OfTasks(first uint64, program []byte, specs ...plane.Spec) (marks []Mark) {
+	sum := sha256.Sum256(program)
+	for i, s := range specs {
+		s.After = nil // the log sorts it
+		work := plane.Encode(&plane.Submit{Program: sum[:], Tasks: []plane.Spec{s}})
+		marks = append(marks, sha256.Sum256(fmt.Appendf(nil, "task %d %s", first+uint64(i), work)))
+	}
+	return marks
+}
+
+// OfInput returns the mark of a part of a task's standard input.
+func OfInput(task uint64, from int64, data []byte, end bool) Mark {
+	return sha256.Sum256(fmt.Appendf(nil, "input %d %d %t %s", task, from, end, data))
+}
+
+// SameUser reports whether the kernel names the user of this process for the other end of conn.
+func SameUser(conn net.Conn) bool {
+	user, _ := admin.UserOf(conn)
+	return user >= 0 && user == os.Getuid()
+}
+
+// request is a line of JSON, which the Registry answers with true or false.
+type request struct {
+	Verb  string
+	Marks []Mark
+}
+
+// The verbs. The effects of announce and lend end with their connection.
+const (
+	announce = "announce" // marks may follow, so that questions must wait
+	grant    = "grant"    // adds marks
+	lend     = "lend"     // adds one mark
+	ask      = "ask"      // about one mark
+)
