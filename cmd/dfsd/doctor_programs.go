@@ -58,7 +58,25 @@ func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) findi
 		return bad("programs", "look into the log of dfsd up",
 			"the control plane does not say which it can run: %v", err)
 	}
+	if commands := ofCommands(all); running && commands.Missing != "" && commands.Trusted != "" {
+		return judgeTrusted(all)
+	}
 	return judgePrograms(all, runtime.GOOS)
+}
+
+// judgeTrusted describes a peer that runs commands only because of `dfsd dev --trust-own-tasks`.
+func judgeTrusted(all []ability) finding {
+	commands := ofCommands(all)
+	note := "until dfsd dev ends, your own commands run " + commands.Trusted + "; those of others are refused"
+	if commands.Fix != "" {
+		note += " (to allow them: " + commands.Fix + ")"
+	}
+	for _, a := range all {
+		if a != commands && a.Missing != "" {
+			note += "; " + a.Missing
+		}
+	}
+	return good("programs", "%s", note)
 }
 
 func judgePrograms(all []ability, system string) finding {

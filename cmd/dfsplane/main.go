@@ -157,12 +157,6 @@ func run(ctx context.Context, c settings) error {
 	if err != nil {
 		return err
 	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		json.NewEncoder(w).Encode(map[string]any{"schema": 1, "health": "healthy", "pid": os.Getpid(),
-			"runtimes": tasks.Abilities()})
-	})
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
 	mount := mountFinder(data)
 	door := &gate{listen: c.listen, log: logger}
@@ -199,6 +193,12 @@ func run(ctx context.Context, c settings) error {
 	door.changed = work.Changed
 	service.Work(work)
 	service.UseDaemon(admin.NewClient(data))
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		json.NewEncoder(w).Encode(map[string]any{"schema": 1, "health": "healthy", "pid": os.Getpid(),
+			"runtimes": launcher.Abilities()})
+	})
 	service.Register(mux)
 	start := func(ctx context.Context, run func(context.Context) error) {
 		parts.Go(func() {

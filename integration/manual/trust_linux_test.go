@@ -39,6 +39,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 	step(`ready; ready --data run/2/data
 		printf 'import math\nprint(math.isqrt(49))\n' >root.py
 		fails 0 dfsctl run root.py; grep -x 7 said; grep 'note: this task runs with little or no sandbox' said
+		grep 'ok .*your own commands run with little' <(dfsd doctor)
 		dfsctl run --confidential root.py | grep -x 7
 		test $(dfsctl run --array 1-6 -- pwd | sort -u | wc -l) = 6
 		dfsctl run --each -- echo ::: a b | grep -x b
@@ -97,5 +98,6 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 		t.Error("the start does not name the flag")
 	}
 	step(`ready; fails 126 dfsctl run -- true; test $(grep -c weaker-sandbox said) = 0
+		grep 'PROBLEM .*do not run here' <(dfsd doctor)
 		fails 1 dfsctl run root.py; grep -v ^note: said | sed -n 1p | grep 'to get python3'`)
 }

@@ -41,6 +41,17 @@ func New(r *runner.Runner, s *control.Service) *Launcher {
 	return &Launcher{runner: r, service: s}
 }
 
+// Abilities returns those of the runner, but describes trusted jobs only if there can be any.
+func (s *Launcher) Abilities() []runner.Ability {
+	all := slices.Clone(s.runner.Abilities())
+	if !s.Trusting {
+		for i := range all {
+			all[i].Trusted = ""
+		}
+	}
+	return all
+}
+
 // Runtimes implements worker.Launcher.
 func (s *Launcher) Runtimes() (names []string) {
 	for _, a := range s.runner.Abilities() {
