@@ -19,7 +19,9 @@ func (c *chooser) chosenPeer(ctx context.Context, a TaskAsk) (name string, err e
 		c.peers[a.Peer] = name
 	}
 	if self := c.log.Self(); a.Confidential && name != self {
-		return "", fault.New("task submit", fault.Refused, "a confidential task runs on %s, not on %s", self, name)
+		return "", fault.Advise(
+			fault.New("task submit", fault.Refused, "a confidential task runs on %s, not on %s", self, name),
+			"leave out --peer, or submit the task on "+name)
 	}
 	return name, nil
 }
