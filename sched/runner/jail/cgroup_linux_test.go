@@ -153,3 +153,55 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLowestLimitAboveDecidesTheShareOfProcesses(t *testing.T) {
+	machine := hierarchy{}.processShare()
+	for _, c := range []struct {
+		slice, service string
+		want           int
+	}{
+		{"max", "max", machine}, {"max", "1000", 250}, {"800", "1000", 200}, {"1000", "800", 200}, {"max", "200", 128},
+	} {
+		slice := made(t, map[string]string{"service": "pids"})
+		service := filepath.Join(slice, "service")
+		for dir, limit := range map[string]string{slice: c.slice, service: c.service} {
+			if err := os.WriteFile(filepath.Join(dir, "pids.max"), []byte(limit+"\n"), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, h := range []hierarchy{{unified: service}, {pids: service, unified: t.TempDir()}} {
+			if got := h.processShare(); got != c.want {
+				t.Errorf("%+v in %+v: %d", c, h, got)
+			}
+		}
+	}
+}
+
+func TestASandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if lack := SandboxMissing(self, false); lack.Problem != "" {
+		t.Skip(lack)
+	}
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	usual := processShare
+	defer func() { processShare = usual }()
+	for share, refused := range map[int]bool{8: true, 128: false} {
+		processShare = func() int { return share }
+		b, err := Start(self, Spec{Argv: []string{"sh", "-c", "for i in $(seq 64); do sleep 600 & done"},
+			View: View{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 256 << 20, Scratch: 1 << 20, Processes: 4096},
+			Pipes{Stdin: null, Stdout: null, Stderr: null})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if end := b.Wait(); end.Processes != share || end.OutOfProcesses != refused || (end.Code != 0) != refused {
+			t.Errorf("with a share of %d: %+v", share, end)
+		}
+	}
+}
