@@ -101,3 +101,24 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 		grep 'PROBLEM .*do not run here' <(dfsd doctor)
 		fails 1 dfsctl run root.py; grep -v ^note: said | sed -n 1p | grep 'to get python3'`)
 }
+
+// Without namespaces, a task uses its submitter's mount. While that peer stops or starts, the path is on a local disk.
+func TestATaskWithoutNamespacesWritesToTheDrive(t *testing.T) {
+	testenv.NeedAll(t, "starts a cluster")
+	harness.Together(t)
+	c := newClone(t, newcomer{fuse: "666"})
+	c.run(`cat >steps <<'END'
+		` + trustShell + `
+		echo 0 >/proc/sys/user/max_user_namespaces
+		env -u DFS_DATA dfsd dev --peers 2 --trust-own-tasks >log 2>&1 &
+		until grep Ctrl-C log; do kill -0 $!; sleep 0.2; done
+		grep 'little or no sandbox' log; ready; ready --data run/2/data
+		first=$(cd run/1/mnt; dfsctl run --detach --peer peer-1 -- sh -c 'until test -e go; do sleep 0.1; done')
+		second=$(cd run/2/mnt; dfsctl run --detach --peer peer-1 --after $first -- touch result)
+		dfsd stop --data run/2/data
+		until mkdir run/2/mnt; do sleep 0.1; done
+		touch run/1/mnt/go; dfsctl task wait $second; ls run/1/mnt/result
+		kill $!; wait
+END
+		exec unshare --map-root-user --pid --kill-child --mount-proc bash -e steps`)
+}

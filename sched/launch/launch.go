@@ -8,7 +8,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -81,11 +80,10 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		return nil, fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
 	}
 	options, env := t.RunOptions()
-	if j.Trusted && s.runner.Bare() {
-		// The program uses the submitter's mount itself. `dfsd dev` removes that directory when its peer stops.
-		if _, err := os.Stat(t.Mount); err != nil {
-			j.Task.Mount = ""
-		}
+	// A program without namespaces uses the submitter's mount itself. While that peer stops or starts, its mount point
+	// is a directory of the local disk.
+	if j.Trusted && s.runner.Bare() && !isMounted(t.Mount) {
+		j.Task.Mount = ""
 	}
 	host := s.service.NewHost(j)
 	job := runner.Job{

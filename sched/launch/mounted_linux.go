@@ -1,0 +1,17 @@
+package launch
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// isMounted reports whether a file system is mounted at point.
+func isMounted(point string) bool {
+	own, err := os.Stat(point)
+	if err != nil {
+		return false
+	}
+	parent, err := os.Stat(filepath.Dir(point))
+	return err == nil && own.Sys().(*syscall.Stat_t).Dev != parent.Sys().(*syscall.Stat_t).Dev
+}
