@@ -150,6 +150,7 @@ const (
 
 	// Everyday adds rules for ordinary days, on which drives fill up and machines differ.
 	//   - The old contents of a file outlast shortages during its save: meta.Fallback, Saving and the op EndSaves.
+	//   - One request can ask a peer about many extents: upkeep.KindExamineMany.
 	//   - Saves borrow from an allowance of full stores: blockstore.Borrows, and meta.WantRoom.Loan.
 	//   - Tasks can be meant for the peers of `dfsd dev` that lack a sandbox: plane.ForTrusting.
 	Everyday uint32 = 23

@@ -44,15 +44,20 @@ func (m *Examine) fields(f *wire.Fields) {
 
 func (*Examined) Kind() wire.Kind          { return KindExamine }
 func (m *Examined) Append(b []byte) []byte { return m.Bad.Append(m.Live.Append(b)) }
-func (m *Examined) Decode(b []byte) (err error) {
+func (m *Examined) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	if m.Live, err = blockset.Read(r, blockstore.MaxBlocks); err != nil {
-		return err
-	}
-	if m.Bad, err = blockset.Read(r, blockstore.MaxBlocks); err != nil {
+	if err := m.read(r); err != nil {
 		return err
 	}
 	return r.Done()
+}
+
+func (m *Examined) read(r *wire.Reader) (err error) {
+	if m.Live, err = blockset.Read(r, blockstore.MaxBlocks); err != nil {
+		return err
+	}
+	m.Bad, err = blockset.Read(r, blockstore.MaxBlocks)
+	return err
 }
 
 // ServeExamine answers Examine.

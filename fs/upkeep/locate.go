@@ -23,21 +23,28 @@ type (
 
 func (*locate) Kind() wire.Kind { return KindLocate }
 
-func (m *locate) Append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(m.extents)))
-	for _, id := range m.extents {
+func (m *locate) Append(b []byte) []byte { return appendIDs(b, m.extents) }
+
+func (m *locate) Decode(b []byte) (err error) {
+	m.extents, err = decodeIDs(b, locateMax)
+	return err
+}
+
+func appendIDs(b []byte, ids []blockstore.ID) []byte {
+	b = wire.AppendUint(b, uint64(len(ids)))
+	for _, id := range ids {
 		b = append(b, id[:]...)
 	}
 	return b
 }
 
-func (m *locate) Decode(b []byte) error {
+func decodeIDs(b []byte, most int) ([]blockstore.ID, error) {
 	r := wire.NewReader(b)
-	m.extents = make([]blockstore.ID, r.Count(locateMax))
-	for i := range m.extents {
-		copy(m.extents[i][:], r.Fixed(len(m.extents[i])))
+	ids := make([]blockstore.ID, r.Count(most))
+	for i := range ids {
+		copy(ids[i][:], r.Fixed(len(ids[i])))
 	}
-	return r.Done()
+	return ids, r.Done()
 }
 
 func (*located) Kind() wire.Kind          { return KindLocate }

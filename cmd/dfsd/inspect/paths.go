@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
@@ -320,22 +318,28 @@ func (in *Inspector) Where(ctx context.Context, path string) (admin.Where, error
 // Limits of one page of Where.
 const (
 	wherePage  = 16 << 10               // extents
-	whereAsked = 16                     // replicas read at once
-	whereTries = 5                      // time limit for reading one
+	whereTries = 5                      // attempts to ask a peer
 	whereAgain = 200 * time.Millisecond // pause between them, because a broken link is being restored
 	whereLogs  = 5 * time.Second        // time limit for the logs of other peers, which have the bytes of tiny files
 )
 
-// replica identifies an extent on one peer.
-type replica struct {
-	peer   cluster.PeerID
-	extent blockstore.ID
+// askedPeer has the questions to one peer. The pieces of one extent share a question.
+type askedPeer struct {
+	extents []blockstore.ID // in the order of the file, which suits the disks
+	pieces  map[blockstore.ID][]askedPiece
 }
 
-// askedPiece is a piece of a file on one peer. The pieces of one extent share a request.
+// askedPiece is a piece of a file on one peer.
 type askedPiece struct {
 	span   blockstore.Span
 	answer *admin.Replica
+}
+
+func (a *askedPeer) add(id blockstore.ID, piece askedPiece) {
+	if a.pieces[id] == nil {
+		a.extents = append(a.extents, id)
+	}
+	a.pieces[id] = append(a.pieces[id], piece)
 }
 
 // WhereFrom implements admin.Node.
@@ -355,8 +359,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			w.Next = m[wherePage].Off
 			m = m[:wherePage]
 		}
-		var replicas []replica // in the order of the file, which suits the disks
-		pieces := map[replica][]askedPiece{}
+		peers := map[cluster.PeerID]*askedPeer{}
 		members := in.Roster.View()
 		for n, e := range m {
 			e = check.WithoutReplaced(e, i.Layout, &members)
@@ -367,30 +370,30 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 				x.Replicas = in.everywhere()
 			}
 			for k, p := range e.Location.Peers {
-				r := replica{p, e.Span.Extent}
+				id := e.Span.Extent
 				if e.Location.Striped() {
-					r.extent = placement.ShardOf(r.extent, k)
+					id = placement.ShardOf(id, k)
 				}
-				if pieces[r] == nil {
-					replicas = append(replicas, r)
+				if peers[p] == nil {
+					peers[p] = &askedPeer{pieces: map[blockstore.ID][]askedPiece{}}
 				}
-				pieces[r] = append(pieces[r], askedPiece{e.Span, &x.Replicas[k]})
+				peers[p].add(id, askedPiece{e.Span, &x.Replicas[k]})
 			}
 			w.Extents = append(w.Extents, x)
 		}
-		var asked errgroup.Group
-		asked.SetLimit(whereAsked)
-		var silent sync.Map // peers that did not answer any attempt
-		for _, r := range replicas {
-			asked.Go(func() error {
-				has := in.examine(ctx, r.peer, r.extent, &silent)
-				for _, piece := range pieces[r] {
-					*piece.answer = admin.Replica{Peer: r.peer.String(), State: check.StateOf(has, piece.span)}
+		var asked sync.WaitGroup
+		for p, a := range peers {
+			asked.Go(func() {
+				name := p.String()
+				for n, has := range in.examine(ctx, p, a.extents) {
+					for _, piece := range a.pieces[a.extents[n]] {
+						*piece.answer = admin.Replica{Peer: name, State: check.StateOf(has, piece.span)}
+					}
 				}
-				return ctx.Err()
 			})
 		}
-		if err := asked.Wait(); err != nil {
+		asked.Wait()
+		if err := ctx.Err(); err != nil {
 			return err
 		}
 		in.judgeExtents(ctx, v, &w, i.Layout, m)
@@ -400,25 +403,23 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 }
 
 // examine asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
-// answer. If a member does not answer, it returns nil. Former members are not asked.
-func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, id blockstore.ID,
-	silent *sync.Map) *upkeep.Examined {
-	has, err := in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: id})
-	for again := 1; err != nil && again < whereTries && ctx.Err() == nil; again++ {
-		if _, is := silent.Load(p); is || !in.hears(p) {
+// answer. The result is nil for each extent about which a member has not answered.
+func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) []*upkeep.Examined {
+	all := make([]*upkeep.Examined, len(ids))
+	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
+		some, err := in.Upkeep.HoldsMany(ctx, p, ids[done:])
+		if err == nil {
+			done += copy(all[done:], some)
+			failures = 0
+			continue
+		}
+		failures++
+		if failures == whereTries || !in.hears(p) {
 			break
 		}
 		clock.Sleep(ctx, whereAgain)
-		has, err = in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: id})
 	}
-	if err != nil {
-		silent.Store(p, true)
-		if _, ok := in.Roster.Member(p); ok {
-			return nil
-		}
-		return &upkeep.Examined{}
-	}
-	return has
+	return all
 }
 
 // everywhere returns the replicas of a block that is in its inode: each member has one. Nobody relies on those of

@@ -1,0 +1,159 @@
+package upkeep
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// KindExamineMany is Examine for a list of extents. It needs level.Everyday.
+const KindExamineMany = wire.KindAdmin + 67
+
+// Limits of one call of HoldsMany.
+const (
+	manyExtents = 16 << 10
+	manyRuns    = 64 << 10        // of blocks; a run takes up to four bytes of the answer
+	manyWithin  = examineLook / 5 // no further read begins after it
+	manySingly  = 16              // concurrent requests to an older peer
+)
+
+// examineMany is the request, and examinedMany has the result of HoldsMany.
+type (
+	examineMany  struct{ extents []blockstore.ID }
+	examinedMany struct{ answers []*Examined }
+)
+
+func (*examineMany) Kind() wire.Kind          { return KindExamineMany }
+func (m *examineMany) Append(b []byte) []byte { return appendIDs(b, m.extents) }
+
+func (m *examineMany) Decode(b []byte) (err error) {
+	m.extents, err = decodeIDs(b, manyExtents)
+	return err
+}
+
+func (*examinedMany) Kind() wire.Kind { return KindExamineMany }
+
+func (m *examinedMany) Append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(len(m.answers)))
+	for _, has := range m.answers {
+		b = wire.AppendBool(b, has != nil)
+		if has != nil {
+			b = has.Append(b)
+		}
+	}
+	return b
+}
+
+func (m *examinedMany) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	m.answers = make([]*Examined, r.Count(manyExtents))
+	for i := range m.answers {
+		if !r.Bool() {
+			continue
+		}
+		m.answers[i] = &Examined{}
+		if err := m.answers[i].read(r); err != nil {
+			return err
+		}
+	}
+	return r.Done()
+}
+
+// ServeExamineMany answers HoldsMany.
+func (u *Upkeep) ServeExamineMany(
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+) (wire.Message, error) {
+	var m examineMany
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	return &examinedMany{examineFirst(ctx, m.extents, u.examineHere)}, ctx.Err()
+}
+
+// examineFirst examines extents until the answer is full or due.
+func examineFirst(
+	ctx context.Context, ids []blockstore.ID, examine func(context.Context, Examine) (*Examined, error),
+) (answers []*Examined) {
+	began, runs := time.Now(), 0
+	for _, id := range ids {
+		has, err := examine(ctx, Examine{Extent: id})
+		if err == nil {
+			runs += len(has.Live) + len(has.Bad)
+		} else {
+			has = nil
+		}
+		answers = append(answers, has)
+		if runs >= manyRuns || time.Since(began) >= manyWithin || ctx.Err() != nil {
+			break
+		}
+	}
+	return answers
+}
+
+// HoldsMany is Holds for the first extents of a list, at least one. The caller asks again for the rest. An answer is
+// nil if the member could not examine that extent.
+func (u *Upkeep) HoldsMany(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) ([]*Examined, error) {
+	if _, member := u.Roster.Member(p); !member || u.Store.Machine.Level() < level.Everyday {
+		return u.holdsSingly(ctx, p, ids[:min(len(ids), manySingly)])
+	}
+	ids = ids[:min(len(ids), manyExtents)]
+	waits := make([]bool, len(ids))
+	for i, id := range ids {
+		waits[i] = u.Pool.Awaits(id, p)
+	}
+	answers, err := u.askStoreMany(ctx, p, ids)
+	for i, has := range answers {
+		if waits[i] && has != nil && len(has.Live) == 0 {
+			has.Live = blockset.Of(0, meta.LoggedBlocks)
+		}
+	}
+	return answers, err
+}
+
+func (u *Upkeep) askStoreMany(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) ([]*Examined, error) {
+	if p == u.ID.ID() {
+		return examineFirst(ctx, ids, u.examineHere), nil
+	}
+	var reply examinedMany
+	if err := u.callPatiently(ctx, p, &examineMany{ids}, &reply); err != nil {
+		return nil, fault.Because("examine", fault.Unreachable, err)
+	}
+	if n := len(reply.answers); n == 0 || n > len(ids) {
+		return nil, fault.New("examine", fault.Invalid, "%d answers for %d extents", n, len(ids))
+	}
+	return reply.answers, nil
+}
+
+// holdsSingly is HoldsMany with a request for each extent.
+func (u *Upkeep) holdsSingly(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) ([]*Examined, error) {
+	answers := make([]*Examined, len(ids))
+	var asked errgroup.Group
+	for i, id := range ids {
+		asked.Go(func() error {
+			has, err := u.Holds(ctx, p, Examine{Extent: id})
+			if err == nil {
+				answers[i] = has
+			}
+			return err
+		})
+	}
+	err := asked.Wait()
+	failed := slices.Index(answers, nil)
+	switch {
+	case failed > 0: // the next call repeats that request
+		return answers[:failed], nil
+	case slices.ContainsFunc(answers, func(has *Examined) bool { return has != nil }):
+		return answers, nil
+	}
+	return nil, err
+}
