@@ -29,6 +29,11 @@ func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
 	for _, text := range []string{"may see its tasks", "sudo dfsctl token create", "snapshot schedule", "backup run"} {
 		b.Wait(text, says(text))
 	}
+	press(b, "Try a sample")
+	b.Wait("no right to the top of the drive", says("cannot make a private folder"))
+	harness.Shell(t, p.Mount, "install -d -m 700 -o nobody nobody")
+	press(b, "Try a sample")
+	b.Wait("a drop into the user's folder", says("/nobody/drop-")+" && "+cells(".held"))
 	var backup admin.Backup
 	eventually(t, "a backup", func() (err error) {
 		backup, err = p.Admin.SetBackup(t.Context(), admin.BackupPlan{Path: "/", Repository: "/mnt/usb"})

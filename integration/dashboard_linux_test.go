@@ -189,8 +189,14 @@ func TestDashboardPage(t *testing.T) {
 	b.Wait("the command to join", says("dfsd join dfs1"))
 	pictures(b, "machines")
 
+	b.Eval("location.hash = '#/files/'", nil)
+	b.Wait("the uploaded file", uploaded)
+	b.Eval(uploaded+".click()", nil)
+	b.Wait("its holders", "document.querySelector('.lanes rect')")
 	b.Eval("location.hash = '#/'", nil)
 	b.Wait("health again", says("is healthy"))
+	b.Wait("the blocks of the chosen file, without the commands of dfsd dev",
+		cells(".held")+" > 0 && !document.querySelector('.try')")
 	b.Wait("the space for files", "/ free/.test(document.querySelector('#space .number')?.textContent)")
 	b.Wait("graphs", "document.querySelector('.graph .curve')?.getAttribute('d')")
 	c.Peer(3).Kill()

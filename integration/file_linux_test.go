@@ -113,7 +113,7 @@ func TestFileCommands(t *testing.T) {
 	for name, p := range map[string]*harness.Peer{"mounted": mounted, "bare": bare} {
 		for what, test := range map[string]func(u fileUser, dir, onMount string){
 			"sizes": putsAllSizes, "paths": putsAtPaths, "rights": putKeepsRights, "halves": putLeavesNoHalf,
-			"neighbours": putsBesideAMount,
+			"neighbours": putsBesideAMount, "removals": removesIntoTheTrash,
 		} {
 			dir := name + "-" + what
 			t.Run(dir, func(t *testing.T) { test(fileUser{p, t}, "/"+dir, mounted.Path(dir)) })
@@ -134,7 +134,31 @@ func TestFileCommands(t *testing.T) {
 		u.want(4, "only an admin", "file", "list", "/")
 		u.want(4, "only an admin", "file", "get", "/bare-paths/source", "-")
 		u.want(4, "only an admin", "file", "put", local, "/new")
+		u.want(4, "only an admin", "file", "remove", "--force", "/bare-paths/source")
 	})
+}
+
+func removesIntoTheTrash(u fileUser, dir, onMount string) {
+	local, data := u.source(700, 0o644)
+	file := dir + "/sub/a"
+	u.want(0, "", "file", "put", local, file)
+	u.want(2, "begins with /", "file", "remove", file[1:])
+	u.want(4, "top directory", "file", "remove", "/")
+	u.want(3, dir+"/b", "file", "remove", dir+"/b")
+	u.want(7, "remove those files first", "file", "remove", dir+"/sub")
+	u.want(0, "removed "+file, "file", "remove", file)
+	u.awaitNames(dir + "/sub")
+	u.want(0, "restored", "trash", "restore", file)
+
+	must(u.t, os.Symlink("sub", onMount+"/link"))
+	u.want(0, "", "trash", "keep", onMount+"/sub", "off")
+	u.want(4, "the trash is off", "file", "remove", file)
+	u.want(4, "the trash is off", "file", "remove", dir+"/link/a")
+	u.want(0, "", "file", "remove", dir+"/link")
+	u.has(file, data, 0o644)
+	u.want(0, "", "file", "remove", "--force", file)
+	u.want(0, "", "file", "remove", dir+"/sub")
+	u.awaitNames(dir)
 }
 
 func putsAllSizes(u fileUser, dir, _ string) {

@@ -252,6 +252,8 @@ type Extent struct {
 	ID       string    `json:"id"`
 	Replicas []Replica `json:"replicas"`
 	Safe     bool      `json:"safe"` // its replicas, without missing and rotten ones, are where the layout wants them
+
+	Data int `json:"data,omitempty"` // of a stripe: how many of the shards in Replicas restore it
 }
 
 // Replica is one copy of an extent. State is ok, missing, rotten, writing, or unreachable: its peer does not answer.

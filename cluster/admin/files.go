@@ -106,3 +106,22 @@ func (c *Client) ListFiles(ctx context.Context, path string) (entries []FileEntr
 	err = json.NewDecoder(answer).Decode(&entries)
 	return entries, fault.Wrap("file list", err)
 }
+
+// nameVerb describes a verb that changes one name.
+func nameVerb(name string, change func(Node, context.Context, string) error) *spec[none] {
+	return describe(spec[none]{name: name, access: privateSocket, answer: func(r request) (none, error) {
+		return nil, change(r.node, r.ctx, r.path())
+	}})
+}
+
+var removeFileVerb = nameVerb("file-remove", Node.RemoveFile)
+
+func (c *Client) RemoveFile(ctx context.Context, path string) error {
+	return removeFileVerb.send(ctx, c, question{Path: Path(path)}, nil)
+}
+
+var makePrivateDirVerb = nameVerb("file-mkdir", Node.MakePrivateDir)
+
+func (c *Client) MakePrivateDir(ctx context.Context, path string) error {
+	return makePrivateDirVerb.send(ctx, c, question{Path: Path(path)}, nil)
+}

@@ -126,6 +126,10 @@ type Node interface {
 	GetFile(ctx context.Context, path string, t Transfer, found func(FileEntry) error) error
 	// ListFiles returns the entries of a directory in any order, or the one of another file.
 	ListFiles(ctx context.Context, path string) ([]FileEntry, error)
+	// RemoveFile removes a file, a link or an empty directory.
+	RemoveFile(ctx context.Context, path string) error
+	// MakePrivateDir makes a directory with the mode 0700. It returns fault.Exist if the name is taken.
+	MakePrivateDir(ctx context.Context, path string) error
 
 	// Programs that use the drive.
 

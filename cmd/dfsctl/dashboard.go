@@ -53,11 +53,13 @@ fingerprint is printed.`,
 				return m.Point, nil
 			}
 			if err == nil {
-				err = fault.New("dashboard", fault.NotExist, "the drive is not mounted on this machine")
+				err = dashboard.ErrNoMount
 			}
 			return "", err
 		}
 		return x.servePage(c, *listen, *browse, dashboard.Options{Mount: mount, Command: x.commandRunner(client.Data()),
+			Files: func(ctx context.Context) (dashboard.Files, error) { return x.filesOf(ctx, client) },
+			Umask: umask, DevPeers: devPeers(client.Data()),
 			Entered: func(ctx context.Context, from string, ok bool) {
 				_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
 			}})

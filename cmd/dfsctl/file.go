@@ -22,16 +22,16 @@ import (
 func (x *ctl) file() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "file",
-		Short: "store, fetch and list files, also without a mount",
+		Short: "store, fetch, list and remove files, also without a mount",
 		Long: `file copies single files to and from the drive. A PATH outside all mounts begins at the top of the
 drive, as /docs/letter does.
 
 If the peer has a mount, the commands go through it, with your rights. Otherwise the peer must be an admin, and only its
 owner and root may use them. They then reach every file.
 
---force puts a new file in place of the old one, so other hard links keep the old contents. On Windows, the new file
+put and get with --force replace the old file, so other hard links keep the old contents. On Windows, the new file
 gets its rights as after any other save by rename.`,
-	}, x.filePut(), x.fileGet(), x.fileList())
+	}, x.filePut(), x.fileGet(), x.fileList(), x.fileRemove())
 }
 
 // copiedFile is the answer of put and get.

@@ -94,6 +94,14 @@ func (m mountedFiles) ListFiles(_ context.Context, name string) (entries []admin
 	return entries, err
 }
 
+func (m mountedFiles) RemoveFile(_ context.Context, name string) error {
+	return m.at(name, (*os.Root).Remove)
+}
+
+func (m mountedFiles) MakePrivateDir(_ context.Context, name string) error {
+	return m.at(name, func(root *os.Root, below string) error { return root.Mkdir(below, 0o700) })
+}
+
 func fileEntryOf(info fs.FileInfo) admin.FileEntry {
 	return admin.FileEntry{Name: bytetext.Text(info.Name()), Mode: info.Mode(), Size: info.Size(),
 		Mtime: info.ModTime().UTC()}

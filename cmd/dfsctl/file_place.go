@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"path"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/dashboard"
 	"dfs/cmd/internal/mounttab"
 	"dfs/net/drafts"
 	"dfs/net/fault"
@@ -23,8 +23,7 @@ import (
 
 // driveFiles is a way to the files of a drive: a mount, or a daemon that has none. Paths begin with a slash.
 type driveFiles interface {
-	PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error
-	GetFile(ctx context.Context, path string, use func(admin.FileEntry, io.Reader) error) error
+	dashboard.Files
 	ListFiles(ctx context.Context, path string) ([]admin.FileEntry, error)
 	isDir(ctx context.Context, path string) bool
 }
@@ -41,6 +40,7 @@ func (d daemonFiles) isDir(ctx context.Context, path string) bool {
 // filePlace is the meaning of a PATH of dfsctl file.
 type filePlace struct {
 	files   driveFiles
+	peer    *admin.Client
 	path    string // for files
 	inMount bool   // PATH was a local path in a mount
 	top     string // the part of the drive that a bind mount shows
@@ -59,23 +59,34 @@ func (x *ctl) placeOf(c *cobra.Command, name string) (filePlace, error) {
 	}
 	if m, below, ok := mountOf(mounts, name); ok {
 		top, err := m.Locate("/")
-		return filePlace{files: mountedFiles(m.Point), path: fromTop(below), top: top, inMount: true}, err
+		peer := admin.NewClient(m.Data).Through(x.through)
+		return filePlace{files: mountedFiles(m.Point), peer: peer, path: fromTop(below), top: top, inMount: true}, err
 	}
 	client, err := x.client(c)
 	if err != nil {
 		return filePlace{}, err
 	}
-	if m, ok := mounttab.WholeDrive(mounts, client.Data()); ok {
-		return filePlace{files: mountedFiles(m.Point), path: fromTop(name)}, nil
-	}
-	st, err := client.Status(c.Context())
+	files, err := x.filesOf(c.Context(), client)
+	return filePlace{files: files, peer: client, path: fromTop(name)}, err
+}
+
+// filesOf returns the way to the whole drive of a peer.
+func (x *ctl) filesOf(ctx context.Context, client *admin.Client) (driveFiles, error) {
+	mounts, err := x.mounts()
 	if err != nil {
-		return filePlace{}, notRunning(client, err)
+		return nil, err
+	}
+	if m, ok := mounttab.WholeDrive(mounts, client.Data()); ok {
+		return mountedFiles(m.Point), nil
+	}
+	st, err := client.Status(ctx)
+	if err != nil {
+		return nil, notRunning(client, err)
 	}
 	if runtime.GOOS == "windows" && st.Self.Mount != "" { // mounts has only those of the usual data directories
-		return filePlace{files: mountedFiles(st.Self.Mount), path: fromTop(name)}, nil
+		return mountedFiles(st.Self.Mount), nil
 	}
-	return filePlace{files: daemonFiles{client}, path: fromTop(name)}, nil
+	return daemonFiles{client}, nil
 }
 
 // refuseLocal refuses a relative PATH that begins in a local directory and leads into no mount. It may be meant for a
@@ -110,6 +121,8 @@ func (p filePlace) hint(c *cobra.Command, err error) error {
 		return cli.Hint(err, "%s %s", list, cli.Quoted(path.Dir(p.inDrive())))
 	case fault.IsDir:
 		return cli.Hint(err, "%s %s, and name one file", list, cli.Quoted(p.inDrive()))
+	case fault.NotEmpty:
+		return cli.Hint(err, "%s %s, and remove those files first", list, cli.Quoted(p.inDrive()))
 	case fault.Canceled:
 		return cli.Hint(errCopyInterrupted, "the same command begins again")
 	case fault.ReadOnly:
@@ -142,6 +155,8 @@ func fileError(name string, err error) error {
 		return errCopyInterrupted
 	case errors.Is(err, fs.ErrNotExist):
 		return fault.New("path", fault.NotExist, "%q", name)
+	case oserr.Is(err, syscall.ENOTEMPTY): // it also counts as fs.ErrExist
+		return fault.New("path", fault.NotEmpty, "%q", name)
 	case errors.Is(err, fs.ErrExist):
 		return fault.New("path", fault.Exist, "%q", name)
 	case errors.Is(err, fs.ErrPermission):

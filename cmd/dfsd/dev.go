@@ -85,7 +85,7 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		if err := os.MkdirAll(d.dir, 0o755); err != nil {
 			return fault.Because("dev", fault.Permission, err)
 		}
-		lock, err := pidlock.Take(filepath.Join(d.dir, "dev.lock"))
+		lock, err := pidlock.Take(filepath.Join(d.dir, peerconf.DevLock))
 		if err != nil {
 			return cli.Hint(err, "end that dfsd dev first, or choose another --dir")
 		}

@@ -159,6 +159,10 @@ func (s Stub) Locks(_ context.Context, path string) (admin.Locks, error) {
 	return result[admin.Locks](s, "Locks", path)
 }
 
+func (s Stub) MakePrivateDir(_ context.Context, path string) error {
+	return s("MakePrivateDir", nil, path)
+}
+
 func (s Stub) MaintainPeer(_ context.Context, ask admin.Maintenance) (admin.Maintenance, error) {
 	return result[admin.Maintenance](s, "MaintainPeer", ask)
 }
@@ -220,6 +224,8 @@ func (s Stub) RemoveBackup(_ context.Context, id string) error { return s("Remov
 func (s Stub) RemoveDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, error) {
 	return result[admin.Disk](s, "RemoveDisk", ask)
 }
+
+func (s Stub) RemoveFile(_ context.Context, path string) error { return s("RemoveFile", nil, path) }
 
 func (s Stub) RemovePeer(_ context.Context, ask admin.RemoveAsk) (admin.Removal, error) {
 	return result[admin.Removal](s, "RemovePeer", ask)

@@ -369,6 +369,9 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			if e.Inline != "" {
 				x.Replicas = in.everywhere()
 			}
+			if e.Location.Striped() {
+				x.Data = int(e.Location.Data)
+			}
 			for k, p := range e.Location.Peers {
 				id := e.Span.Extent
 				if e.Location.Striped() {

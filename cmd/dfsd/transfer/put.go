@@ -41,11 +41,7 @@ func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Tran
 		defer k.endDraft(t.life, t.FS, dir.Ino, u.draft)
 		return u.store(ctx, from)
 	})
-	switch kind := fault.KindOf(err); kind {
-	case fault.Quota, fault.NoSpace, fault.ReadOnly, fault.NameTooLong: // their texts name inodes
-		return fault.New("path", kind, "%q", ask.Path)
-	}
-	return err
+	return withPath(string(ask.Path), err)
 }
 
 // userOf returns the sender of a request, with the numbers of the drive.

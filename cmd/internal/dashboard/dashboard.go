@@ -2,8 +2,8 @@
 //
 // The server runs in the process of the user who typed "dfsctl dashboard", and can do what that user can do, no more.
 // It has no knowledge of its own: the page runs commands of dfsctl and shows their JSON documents, and files are read
-// and written through the mount, where the kernel checks permissions. So each action on the page has a command line
-// that does the same.
+// and written through the mount, where the kernel checks permissions, or else by the route of "dfsctl file". So each
+// action on the page has a command line that does the same.
 package dashboard
 
 import (
@@ -40,7 +40,20 @@ type Options struct {
 	TLS      *tls.Config            // nil: plain HTTP
 	// Entered is called when a browser at an address opened a valid link: ok says whether it was let in. nil: no calls.
 	Entered func(ctx context.Context, from string, ok bool)
+
+	Files    func(context.Context) (Files, error) // the route of "dfsctl file"; required with Mount
+	Umask    fs.FileMode                          // for uploads by that route
+	DevPeers map[string]DevPeer                   // the other peers of a "dfsd dev", by name
 }
+
+// DevPeer has the command lines that stop and start a peer. The page only shows them.
+type DevPeer struct {
+	Stop  string `json:"stop"`
+	Start string `json:"start"`
+}
+
+// ErrNoMount is the error of Options.Mount for a peer without a mount.
+var ErrNoMount = fault.New("dashboard", fault.NotExist, "the drive is not mounted on this machine")
 
 // Server serves the page. Its methods may be called concurrently.
 type Server struct {
@@ -81,10 +94,11 @@ func New(o Options) *Server {
 		mux.Handle("DELETE /file/{path...}", s.requireSession(s.remove))
 		mux.Handle("PUT /file/{path...}", s.requireSession(s.upload))
 		mux.Handle("POST /folder/{path...}", s.requireSession(s.makeFolder))
+		mux.Handle("GET /whole/{path...}", s.withFiles(getWhole))
+		mux.Handle("PUT /whole/{path...}", s.withFiles(s.putWhole))
+		mux.Handle("POST /drop/{name}", s.withFiles(s.drop))
 	}
-	mux.Handle("GET /about", s.requireSession(func(w http.ResponseWriter, _ *http.Request) {
-		write(w, map[string]bool{"lab": o.Mount == nil})
-	}))
+	mux.Handle("GET /about", s.requireSession(s.about))
 	mux.Handle("GET /{file...}", s.requireSession(s.page))
 	same := http.NewCrossOriginProtection()
 	s.handler = s.guard(same.Handler(mux))
@@ -139,6 +153,16 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// about tells the page which views it can show.
+func (s *Server) about(w http.ResponseWriter, _ *http.Request) {
+	if s.o.Mount == nil {
+		write(w, map[string]bool{"lab": true})
+		return
+	}
+	_, err := s.o.Mount()
+	write(w, map[string]any{"lab": false, "mounted": err == nil, "dev_peers": s.o.DevPeers})
 }
 
 // page serves the embedded files.

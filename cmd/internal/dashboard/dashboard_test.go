@@ -98,7 +98,7 @@ func TestOnlyWhoOpenedALinkComesIn(t *testing.T) {
 	p.ask(http.MethodGet, link, "")
 	stranger := p
 	stranger.client = &http.Client{}
-	for _, path := range []string{"/", "/app.js", "/list/", "/live?doc=status"} {
+	for _, path := range []string{"/", "/app.js", "/list/", "/whole/a", "/live?doc=status"} {
 		if code, _ := stranger.ask(http.MethodGet, path, ""); code != http.StatusUnauthorized {
 			t.Errorf("%s without a session: %d", path, code)
 		}

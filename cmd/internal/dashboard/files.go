@@ -29,13 +29,16 @@ func (s *Server) drive() (*os.Root, error) {
 // inside returns the path of a request, relative to the drive.
 func inside(r *http.Request) string { return filepage.Relative(r.PathValue("path")) }
 
-// full returns where a file is on this machine. Its path is written as in a link, because JSON cannot carry all names.
+// full returns how commands name a file. Its path is written as in a link, because JSON cannot carry all names.
 func (s *Server) full(link string) (string, error) {
 	name, err := url.PathUnescape(link)
 	if err != nil {
 		return "", fault.Because("open "+link, fault.Invalid, err)
 	}
 	point, err := s.o.Mount()
+	if errors.Is(err, ErrNoMount) {
+		return path.Join("/", name), nil
+	}
 	return filepath.Join(point, filepath.FromSlash(filepage.Relative(name))), err
 }
 

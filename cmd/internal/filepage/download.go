@@ -64,9 +64,9 @@ func (s Scope) openFile(name string) (*os.File, fs.FileInfo, error) {
 	return f, info, nil
 }
 
-// announce sets the headers for the bytes of a user. how is "inline" or "attachment".
-func (q *request) announce(kind, how, name string) {
-	h := q.w.Header()
+// Announce sets the headers for the bytes of a user. how is "inline" or "attachment".
+func Announce(w http.ResponseWriter, kind, how, name string) {
+	h := w.Header()
 	h.Set("Content-Security-Policy",
 		"sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'")
 	h.Set("Content-Type", kind)
@@ -84,7 +84,7 @@ func (q *request) download() error {
 	if kind == "" || !q.r.URL.Query().Has("show") {
 		kind, how = "application/octet-stream", "attachment"
 	}
-	q.announce(kind, how, path.Base(q.name))
+	Announce(q.w, kind, how, path.Base(q.name))
 	http.ServeContent(q.w, q.r, "", info.ModTime(), f)
 	return nil
 }

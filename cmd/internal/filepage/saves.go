@@ -56,7 +56,7 @@ func (q *request) downloadSave() error {
 	if err != nil {
 		return err
 	}
-	q.announce("application/octet-stream", "attachment", path.Base(q.name))
+	Announce(q.w, "application/octet-stream", "attachment", path.Base(q.name))
 	http.ServeContent(q.w, q.r, "", v.Saved, contents)
 	return nil
 }

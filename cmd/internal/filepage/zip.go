@@ -58,7 +58,7 @@ func (q *request) zip() error {
 	if top == "." {
 		top = "files"
 	}
-	if q.announce("application/zip", "attachment", top+".zip"); q.r.Method == http.MethodHead {
+	if Announce(q.w, "application/zip", "attachment", top+".zip"); q.r.Method == http.MethodHead {
 		return nil
 	}
 	out := bufio.NewWriterSize(q.w, zipChunk)

@@ -106,6 +106,9 @@ const ServiceLog = "service.log"
 // UpLock is the lock file of `dfsd up` in the data directory. It is never deleted.
 const UpLock = "up.lock"
 
+// DevLock is the lock file of `dfsd dev` in its directory.
+const DevLock = "dev.lock"
+
 // RealMount resolves symbolic links in the path of a mount point, because the kernel's table of mounts has none. It
 // does not touch an existing mount, whose daemon may hang.
 func RealMount(mount string) string {

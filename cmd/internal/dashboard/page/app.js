@@ -1,9 +1,10 @@
 // The frame: which view is shown, and the documents that it watches.
 
 import { h, draw } from './dom.js'
-import { hush, live } from './ask.js'
+import { hush, live, server } from './ask.js'
 import home from './home.js'
 import files from './files.js'
+import unmounted from './files-unmounted.js'
 import jobs from './jobs.js'
 import shared from './shared.js'
 import events from './events.js'
@@ -101,5 +102,7 @@ document.querySelector('.skip').addEventListener('click', event => {
 })
 addEventListener('hashchange', open)
 addEventListener('resize', () => view && redraw()) // charts have labels where these fit
-alone = (await (await fetch('about')).json()).lab
+Object.assign(server, await (await fetch('about')).json())
+alone = server.lab
+if (!server.mounted) views.files = unmounted
 open()

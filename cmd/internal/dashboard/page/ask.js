@@ -2,6 +2,12 @@
 
 import { h, draw } from './dom.js'
 
+/**
+ * server describes the dfsctl that serves the page. It is filled in before the first view opens.
+ * @type {{ lab?: boolean, mounted?: boolean, dev_peers?: Record<string, { stop: string, start: string }> }}
+ */
+export const server = {}
+
 // quoted writes arguments as a shell takes them.
 export const quoted = args =>
   args.map(a => (/^[\w@%+=:,./-]+$/.test(a) ? a : "'" + a.replaceAll("'", "'\\''") + "'")).join(' ')
@@ -22,6 +28,7 @@ async function post(path, body) {
 
 // run runs a command and returns its answer; with --json also the document. A file, written as in a link, stands
 // for {} at the start of an argument.
+/** @type {(args: string[], options?: { input?: string, file?: string }) => Promise<any>} */
 export async function run(args, { input = '', file } = {}) {
   const a = await post('run', { args, in: input, file })
   if (a.out.startsWith('{')) {

@@ -2,6 +2,7 @@
 
 import { h, bytes, count, dash, lanes } from './dom.js'
 import { quoted, repeat, run, same, said } from './ask.js'
+import { choose } from './blocks.js'
 import * as browse from './browse.js'
 import { byName } from './home.js'
 import { address, host, send } from './host.js'
@@ -114,8 +115,9 @@ function holders(names) {
   ]
 }
 
-// aboutFile shows the copies and users of the chosen file.
+// aboutFile shows the copies and users of the chosen file. Home shows its blocks from now on.
 function aboutFile() {
+  choose(chosen)
   looking ??= look()
   return [
     h('h3', null, 'Who holds it'),

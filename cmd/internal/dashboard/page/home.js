@@ -1,6 +1,8 @@
 import { h, bytes, seconds, bar, count, clock } from './dom.js'
 import { disksOf } from './disks.js'
 import { same } from './ask.js'
+import { gone } from './block-map.js'
+import { blocks, watchBlocks } from './blocks.js'
 import { graphs, speed } from './graphs.js'
 import { caveat, protection } from './protection.js'
 
@@ -13,7 +15,6 @@ const sentence = (s, peers) =>
 const copies = n => (n > 1 ? `each file on ${n} of them` : 'one copy of each file')
 
 export const byName = peers => peers.toSorted((a, b) => a.name.localeCompare(b.name, undefined, { numeric: true }))
-const gone = p => ['dead', 'lost'].includes(p.state)
 export const stateText = p => (p.state === 'dead' ? 'away' : p.state)
 // stateOf chooses the colour: the cluster does not miss a machine that neither stores nor votes.
 const stateOf = p => (p.no_store && !p.voter && p.state === 'dead' ? 'away' : p.state)
@@ -30,6 +31,8 @@ function away(p) {
 }
 
 const well = p => ((p.state === 'alive' && !p.trouble && !p.disk_trouble) || stateOf(p) === 'away' ? 1 : 0)
+// In a list that scrolls, the peers with trouble come first. In a short one, each keeps its place.
+const inOrder = peers => byName(peers).toSorted((a, b) => (peers.length > 5 ? well(a) - well(b) : 0))
 const role = (p, leader) => (gone(p) ? '' : p.id === leader ? ', leads' : p.voter ? ', votes' : '')
 
 // machine is the card of a peer. More are further lines for its end.
@@ -180,7 +183,11 @@ export default {
     span = query.get('last') === 'day' ? 'day' : 'hour'
     last = rate = undefined
     const timer = setInterval(redraw, 1000) // times go on, also without news
-    return () => clearInterval(timer)
+    const stop = watchBlocks(redraw)
+    return () => {
+      clearInterval(timer)
+      stop()
+    }
   },
   show({ status: s, queue, queueTrouble, trouble, ...seen }, redraw) {
     if (!s) return !trouble && h('p', { class: 'faint' }, 'One moment …')
@@ -191,7 +198,7 @@ export default {
       h('h1', null, s.cluster.name, ' is ', h('span', { class: colour[s.cluster.health] }, s.cluster.health), caveat(s)),
       h(
         'div',
-        { class: 'lead', role: 'status' },
+        { class: 'lead summary', role: 'status' },
         h('p', { class: s.cluster.unreadable ? 'bad' : null }, sentence(reason, s.peers)),
         s.cluster.next_failure && h('p', { class: fine ? 'faint' : 'warn' }, sentence(s.cluster.next_failure, s.peers)),
         s.shortened &&
@@ -204,6 +211,7 @@ export default {
         s.self.meanwhile && h('p', null, sentence(s.self.meanwhile, s.peers)),
         s.self.next && h('p', null, 'Next: ', h('code', null, s.self.next))
       ),
+      blocks(s, inOrder(s.peers), p => machine(p, s.cluster.leader, disksOf(p))),
       protection(s, repair(s.repair, s.peers, fine), balancing(s.rebalance)),
       h(
         'div',
@@ -231,14 +239,6 @@ export default {
         )
       ),
       graphs(span, seen[span], seen[span + 'Trouble'], s.self.name, redraw),
-      h('h2', null, 'Peers'),
-      h(
-        'div',
-        { class: 'cards' },
-        byName(s.peers)
-          .toSorted((a, b) => well(a) - well(b))
-          .map(p => machine(p, s.cluster.leader, disksOf(p)))
-      ),
       same('status', 'status --watch', 'activity')
     ]
   }

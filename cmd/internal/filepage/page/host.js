@@ -26,6 +26,7 @@ export async function get(route, options) {
 export const entryOf = async (path, options) => (await get('entry/' + path, options)).entries[0]
 
 // send makes a request, whose status taken says that a name exists. Only this old interface tells how much has gone.
+/** @type {(method: string, url: string, taken: number, options?: object) => Promise<any>} */
 export const send = (method, url, taken, { headers = {}, body, progress, signal } = {}) =>
   new Promise(done => {
     if (signal?.aborted) return done({ wrong: lost })

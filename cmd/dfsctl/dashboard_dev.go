@@ -1,0 +1,48 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/dashboard"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
+)
+
+// devPeers returns the other peers of the `dfsd dev` that runs the peer in data, or nil if none does. Their commands
+// work in any directory.
+func devPeers(data string) map[string]dashboard.DevPeer {
+	data, err := filepath.Abs(data)
+	dir := filepath.Dir(filepath.Dir(data))
+	if err != nil || pidlock.Holder(filepath.Join(dir, peerconf.DevLock)) == 0 {
+		return nil
+	}
+	peers, dfsd := map[string]dashboard.DevPeer{}, typedDaemon()
+	noEnv := func(string) (string, bool) { return "", false }
+	entries, _ := os.ReadDir(dir) // the page then shows no commands
+	for _, e := range entries {
+		other := filepath.Join(dir, e.Name(), "data")
+		if other == data || !peerconf.OneCluster(data, other) {
+			continue
+		}
+		if cfg, _, err := peerconf.Resolve(other, pflag.NewFlagSet("", pflag.ContinueOnError), noEnv); err == nil {
+			flag := " --data " + cli.Quoted(other)
+			peers[cfg.Name] = dashboard.DevPeer{Stop: dfsd + " stop" + flag, Start: dfsd + " up" + flag}
+		}
+	}
+	return peers
+}
+
+// typedDaemon returns how to call the dfsd that lies beside this program.
+func typedDaemon() string {
+	self, err := os.Executable()
+	beside := filepath.Join(filepath.Dir(self), "dfsd"+filepath.Ext(self))
+	if found, _ := exec.LookPath("dfsd"); err != nil || peerconf.Resolved(found) == beside {
+		return "dfsd"
+	}
+	return cli.Quoted(beside)
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/bytetext"
+	"dfs/net/fault"
+)
+
+// removedFile is the answer of file remove.
+type removedFile struct {
+	Schema int           `json:"schema"`
+	Path   bytetext.Text `json:"path"`
+}
+
+func (x *ctl) fileRemove() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "remove PATH",
+		Short: "remove a file, a link or an empty directory of the drive",
+		Long: `remove moves PATH into the trash, as rm does; "dfsctl trash restore" brings it back. Where the trash is
+off, it needs --force. A PATH outside all mounts must begin with a slash.`,
+		Example: "  dfsctl file remove /docs/letter.txt",
+		Args:    cobra.ExactArgs(1),
+	}
+	force := c.Flags().BoolP("force", "f", false, "remove it even if the trash does not keep it")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		at, err := x.placeOf(c, args[0])
+		switch {
+		case err != nil:
+			return err
+		case !at.inMount && !strings.HasPrefix(args[0], "/"): // it may be meant for a local file
+			err := fault.New("file remove", fault.Invalid, "%q is in no mount", args[0])
+			return cli.Hint(err, "name a path in the drive that begins with /")
+		case at.path == "/":
+			return at.hint(c, fault.New("file remove", fault.Refused, "%q is the top directory", args[0]))
+		case !*force:
+			err = at.needTrash(c.Context())
+		}
+		if err == nil {
+			err = at.files.RemoveFile(c.Context(), at.path)
+		}
+		if err != nil {
+			return at.hint(c, err)
+		}
+		doc := removedFile{admin.Schema, bytetext.Text(at.inDrive())}
+		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", cli.Printable(at.inDrive())) })
+	}
+	return c
+}
+
+// needTrash returns an error unless the trash is known to keep the names that leave the directory of p.
+func (p filePlace) needTrash(ctx context.Context) error {
+	keep, err := keptFor(ctx, p.peer, path.Dir(p.inDrive()))
+	why := "the trash is off there"
+	switch {
+	case errors.Is(err, fault.NotExist):
+		return fault.New("path", fault.NotExist, "%q", p.inDrive())
+	case err != nil:
+		return err
+	case keep == "":
+		why = "it is not known whether the trash would keep it"
+	case keep != "off":
+		return nil
+	}
+	err = fault.New("file remove", fault.Refused, "%q stays, because %s", p.inDrive(), why)
+	return cli.Hint(err, "the same command with --force removes it anyway")
+}
+
+// keptFor returns how long the trash keeps the files of dir, "off", or "" if the peer does not tell.
+func keptFor(ctx context.Context, peer *admin.Client, dir string) (string, error) {
+	layout, err := peer.Layout(ctx, dir+"/.") // follows a symbolic link
+	if !errors.Is(err, fault.Permission) {
+		return layout.Trash, err
+	}
+	// Only the owner of a directory may ask for its layout.
+	list, err := peer.ListTrash(ctx, admin.TrashAsk{Path: admin.Path(dir), Shallow: true, Limit: 1})
+	return list.Keep, err
+}

@@ -1,0 +1,59 @@
+package transfer
+
+import (
+	"context"
+	"path"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// RemoveFile implements admin.Node.
+func (k *Keeper) RemoveFile(ctx context.Context, file string) error {
+	return k.changeName(ctx, file, func(ctx context.Context, t tree, dir meta.Ino, name string) error {
+		e, err := t.Lookup(ctx, dir, name, nil)
+		switch {
+		case err != nil:
+			return err
+		case e.Inode.Type == meta.Dir:
+			return t.Rmdir(ctx, dir, name)
+		}
+		return t.Unlink(ctx, dir, name)
+	})
+}
+
+// MakePrivateDir implements admin.Node.
+func (k *Keeper) MakePrivateDir(ctx context.Context, file string) error {
+	user := k.userOf(ctx)
+	return k.changeName(ctx, file, func(ctx context.Context, t tree, dir meta.Ino, name string) error {
+		_, err := t.Mkdir(ctx, user, dir, name, 0o700, nil)
+		return err
+	})
+}
+
+// changeName calls change with the directory and the last name of a path.
+func (k *Keeper) changeName(
+	ctx context.Context, file string, change func(context.Context, tree, meta.Ino, string) error,
+) error {
+	parent, name := path.Split(path.Clean("/" + file))
+	if name == "" {
+		return fault.New("path", fault.Refused, "%q is the whole drive", file)
+	}
+	err := k.visit(ctx, func(ctx context.Context, t tree) error {
+		dir, err := t.walk(ctx, parent, nil)
+		if err != nil {
+			return err
+		}
+		return change(ctx, t, dir.Ino, name)
+	})
+	return withPath(file, err)
+}
+
+// withPath replaces the errors whose texts name inodes.
+func withPath(file string, err error) error {
+	switch kind := fault.KindOf(err); kind {
+	case fault.Quota, fault.NoSpace, fault.ReadOnly, fault.NameTooLong, fault.NotExist, fault.NotEmpty, fault.Exist:
+		return fault.New("path", kind, "%q", file)
+	}
+	return err
+}

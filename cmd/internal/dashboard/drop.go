@@ -1,0 +1,135 @@
+package dashboard
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os/user"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/filepage"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+const (
+	mostExtents = 4096 // of a dropped file, unless it has the largest unit; every peer keeps a record of each
+	largestUnit = blockstore.MaxBlocks * blockstore.Size
+)
+
+// drop stores a file in a new private folder with the layout of ?policy, ?copies and ?unit. The header Drive-Path of
+// the answer has its path, written as in a link.
+func (s *Server) drop(w http.ResponseWriter, r *http.Request, files Files) error {
+	ctx, name := r.Context(), r.PathValue("name")
+	if name == "." || name == ".." || strings.ContainsAny(name, "/\x00"+string(filepath.Separator)) {
+		return filepage.Refusal("that is no name of a file")
+	}
+	layout, err := dropLayout(r.URL.Query(), r.ContentLength)
+	if err != nil {
+		return err
+	}
+	dir, err := s.dropFolder(ctx, files)
+	if err != nil {
+		return err
+	}
+	file := path.Join(dir, name)
+	_, err = s.doAt(ctx, dir, "layout", "set", "{}", layout)
+	if err == nil {
+		ask := admin.FileAsk{Path: admin.Path(file), Mode: 0o600, Umask: 0o077, Size: r.ContentLength}
+		err = files.PutFile(ctx, ask, r.Body)
+	}
+	if err != nil {
+		removeEmpty(ctx, files, dir)
+		return err
+	}
+	w.Header().Set("Drive-Path", linkOf(file))
+	w.WriteHeader(http.StatusCreated)
+	return nil
+}
+
+// dropLayout returns the text for "layout set", which checks the rest.
+func dropLayout(q url.Values, size int64) (string, error) {
+	unit, unitErr := strconv.ParseInt(q.Get("unit"), 10, 32)
+	copies, copiesErr := strconv.Atoi(q.Get("copies"))
+	switch {
+	case unitErr != nil || copiesErr != nil || strings.Contains(q.Get("policy"), "=") || size < 0:
+		return "", filepage.Refusal("a drop needs a policy, copies, a unit and a length")
+	case unit < largestUnit && size > unit*mostExtents:
+		return "", filepage.Refusal(fmt.Sprintf("that unit gives more than %d pieces", mostExtents))
+	}
+	return fmt.Sprintf("copies=%d,policy=%s,unit=%d", copies, q.Get("policy"), unit), nil
+}
+
+// dropFolder makes the folder of a drop at the top of the drive, or else in the one that setup gives each person.
+func (s *Server) dropFolder(ctx context.Context, files Files) (string, error) {
+	dir := time.Now().Format("/drop-20060102-150405-") + strings.ToLower(rand.Text()[:4])
+	err := s.makePrivate(ctx, files, dir)
+	if !errors.Is(err, fault.Permission) {
+		return dir, err
+	}
+	if me, unknown := user.Current(); unknown == nil {
+		if own := path.Join("/", me.Username, dir); s.makePrivate(ctx, files, own) == nil {
+			return own, nil
+		}
+	}
+	return "", fmt.Errorf("cannot make a private folder: %w", err)
+}
+
+// makePrivate makes a directory, and checks its mode, because a shared folder gives its group the owner's rights.
+func (s *Server) makePrivate(ctx context.Context, files Files, dir string) error {
+	if err := files.MakePrivateDir(ctx, dir); err != nil {
+		return err
+	}
+	var st admin.FileStat
+	out, err := s.doAt(ctx, dir, "stat", "{}", "--json")
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &st)
+	}
+	if err == nil && !strings.HasSuffix(st.Mode, "00") {
+		err = fault.New("drop", fault.Permission, "others could open a new folder in %q", path.Dir(dir))
+	}
+	if err != nil {
+		removeEmpty(ctx, files, dir)
+	}
+	return err
+}
+
+// removeEmpty removes the folder of a failed drop, also after the browser has gone. A daemon may still be removing the
+// draft in it. A folder with a file stays.
+func removeEmpty(ctx context.Context, files Files, dir string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), silentAfter)
+	defer cancel()
+	for errors.Is(files.RemoveFile(ctx, dir), fault.NotEmpty) {
+		if !clock.Sleep(ctx, time.Second) {
+			return
+		}
+	}
+}
+
+// doAt runs a command in which {} stands for a path in the drive, and returns its output.
+func (s *Server) doAt(ctx context.Context, name string, args ...string) (string, error) {
+	full, err := s.full(linkOf(name))
+	if err != nil {
+		return "", err
+	}
+	args[slices.Index(args, "{}")] = full
+	a := s.do(ctx, args, "")
+	if a.Code != 0 {
+		return "", filepage.Refusal(a.Err)
+	}
+	return a.Out, nil
+}
+
+// linkOf writes a path that begins with a slash as in a link.
+func linkOf(name string) string { return (&url.URL{Path: name}).EscapedPath()[1:] }

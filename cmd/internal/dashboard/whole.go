@@ -1,0 +1,59 @@
+package dashboard
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"path"
+	"strconv"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/filepage"
+)
+
+// Files is the route of "dfsctl file", which carries whole files with or without a mount. Paths begin with a slash.
+type Files interface {
+	PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error
+	GetFile(ctx context.Context, path string, use func(admin.FileEntry, io.Reader) error) error
+	RemoveFile(ctx context.Context, path string) error
+	MakePrivateDir(ctx context.Context, path string) error
+}
+
+// withFiles returns the handler of a route that needs a session and Files.
+func (s *Server) withFiles(handle func(http.ResponseWriter, *http.Request, Files) error) http.Handler {
+	return s.requireSession(func(w http.ResponseWriter, r *http.Request) {
+		s.uploads.RLock()
+		defer s.uploads.RUnlock()
+		files, err := s.o.Files(r.Context())
+		if err == nil {
+			err = handle(w, r, files)
+		}
+		if err != nil {
+			filepage.Refuse(w, err)
+		}
+	})
+}
+
+// getWhole sends a file as a download.
+func getWhole(w http.ResponseWriter, r *http.Request, files Files) error {
+	name := path.Join("/", inside(r))
+	return files.GetFile(r.Context(), name, func(e admin.FileEntry, src io.Reader) error {
+		filepage.Announce(w, "application/octet-stream", "attachment", path.Base(name))
+		w.Header().Set("Content-Length", strconv.FormatInt(e.Size, 10))
+		if _, err := io.CopyN(w, src, e.Size); err != nil {
+			panic(http.ErrAbortHandler) // the text of an error would become a part of the file
+		}
+		return nil
+	})
+}
+
+// putWhole stores a file, unless its name is taken.
+func (s *Server) putWhole(w http.ResponseWriter, r *http.Request, files Files) error {
+	ask := admin.FileAsk{Path: admin.Path(path.Join("/", inside(r))), Mode: 0o666 &^ s.o.Umask, Umask: s.o.Umask,
+		Size: max(r.ContentLength, 0)}
+	if err := files.PutFile(r.Context(), ask, r.Body); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusCreated)
+	return nil
+}

@@ -1,0 +1,193 @@
+package integration
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/integration/browser"
+	"dfs/integration/harness"
+)
+
+// blocksPage is the first screen of the dashboard of a `dfsd dev`.
+type blocksPage struct {
+	*browser.Browser
+	t    *testing.T
+	peer *admin.Client
+}
+
+func openDevPage(t *testing.T, b *browser.Browser, mounts bool) blocksPage {
+	dir := filepath.Join(t.TempDir(), "my run")
+	dev := exec.Command(harness.Program("dfsd"), "dev", "--dir", dir, fmt.Sprint("--no-mount=", !mounts))
+	out := &lines{found: make(chan struct{}), want: "Ctrl-C"}
+	dev.Stdout, dev.Stderr = out, out
+	must(t, dev.Start())
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		dev.Wait()
+	}()
+	t.Cleanup(func() {
+		dev.Process.Signal(syscall.SIGINT)
+		<-ended
+	})
+	select {
+	case <-out.found:
+	case <-ended:
+		t.Fatal(out.String())
+	}
+	b.Look(1280, 900, false)
+	b.Go(regexp.MustCompile(`http://\S+/login/\S+`).FindString(out.String()))
+	b.Wait("three peers", "document.querySelectorAll('#blocks .dot.alive').length === 3")
+	return blocksPage{b, t, admin.NewClient(filepath.Join(dir, "1", "data"))}
+}
+
+func (p blocksPage) pick(list, value string) {
+	p.Eval(fmt.Sprintf(`{
+		const list = document.querySelector('select[name=%s]')
+		list.value = %q
+		list.dispatchEvent(new Event('change', { bubbles: true }))
+	}`, list, value), nil)
+}
+
+// cells counts the cells of the map that a selector finds.
+func cells(selector string) string {
+	return fmt.Sprintf(`[...document.querySelectorAll(%q)]
+		.reduce((n, path) => n + (path.getAttribute('d')?.match(/M/g).length ?? 0), 0)`, selector)
+}
+
+// offersStop waits until exactly these peers have a command that stops them.
+func (p blocksPage) offersStop(peers string) {
+	p.t.Helper()
+	p.Wait("commands to stop ["+peers+"]", fmt.Sprintf(
+		"[...document.querySelectorAll('.holder:has(.stop)')].map(e => e.dataset.key).join() === %q", peers))
+}
+
+// command returns a command that the page shows.
+func (p blocksPage) command(selector string) *exec.Cmd {
+	line, text := "", fmt.Sprintf("document.querySelector(%q)?.textContent", selector+" code")
+	p.Wait(selector, "window.line = "+text)
+	p.Eval("window.line", &line)
+	return exec.Command("sh", "-c", "exec "+line)
+}
+
+// downloads checks the bytes behind the first link for a download.
+func (p blocksPage) downloads(want []byte) {
+	p.t.Helper()
+	var got [sha256.Size]byte
+	p.Eval(`fetch(document.querySelector('main a[download]').href).then(r => r.arrayBuffer())
+		.then(b => crypto.subtle.digest('SHA-256', b)).then(sum => [...new Uint8Array(sum)])`, &got)
+	if got != sha256.Sum256(want) {
+		p.t.Error("the download has other bytes")
+	}
+}
+
+// privateFile returns the path of the shown file, and checks that others cannot reach it.
+func (p blocksPage) privateFile() (path string) {
+	p.Eval("'/' + decodeURIComponent(localStorage.blocks)", &path)
+	for name, want := range map[string]string{path: "0600", filepath.Dir(path): "0700"} {
+		if st, err := p.peer.Stat(p.t.Context(), name); err != nil || st.Mode != want {
+			p.t.Errorf("%s has the mode %s (%v)", name, st.Mode, err)
+		}
+	}
+	return path
+}
+
+func (p blocksPage) local(name string, size int) (string, []byte) {
+	source, data := fileUser{t: p.t}.source(size, 0o644)
+	name = filepath.Join(filepath.Dir(source), name)
+	must(p.t, os.Rename(source, name))
+	return name, data
+}
+
+func TestHomeShowsTheBlocksOfADroppedFile(t *testing.T) {
+	harness.Together(t)
+	for name, mounts := range map[string]bool{"mounted": true, "bare": false} {
+		t.Run(name, func(t *testing.T) {
+			if mounts {
+				harness.NeedFUSE(t)
+			}
+			p := openDevPage(t, browser.Open(t), mounts)
+			pictures(p.Browser, "blocks-none")
+			p.limitsSmallUnits()
+			p.outlivesAPeer()
+			if !mounts {
+				p.hasFilesWithoutAMount()
+			}
+		})
+	}
+}
+
+func (p blocksPage) limitsSmallUnits() {
+	local, _ := p.local("large", 4096*512+1)
+	p.pick("unit", "512")
+	p.Choose("#pick-drop", local)
+	p.Wait("the next unit", says("in 513 pieces")+` && !document.querySelector('option[value="512"]')`)
+	pictures(p.Browser, "blocks-many")
+}
+
+func (p blocksPage) outlivesAPeer() {
+	local, data := p.local("50% & more?#.bin", 120*512)
+	p.pick("copies", "1")
+	p.Drop(".zone", local)
+	p.Wait("one copy", says("50% & more?#.bin")+" && "+cells(".held")+" === 15")
+	p.Wait("no stop of the only holder", "!document.querySelector('.holder:has(.held):has(.stop)')")
+	first := p.privateFile()
+
+	p.pick("copies", "2")
+	p.pick("unit", "512")
+	p.pick("policy", "local-first")
+	press(p.Browser, "Store it again")
+	p.Wait("two copies", cells(".held")+" === 240 && "+cells("[data-key=peer-1] .held")+" === 120")
+	if st, err := p.peer.Stat(p.t.Context(), first); err != nil || st.Extents != 15 || p.privateFile() == first {
+		p.t.Errorf("the second drop has replaced the first: %+v (%v)", st, err)
+	}
+	p.offersStop("peer-2,peer-3")
+
+	p.pick("copies", "3") // so only the majority forbids a second stop
+	press(p.Browser, "Store it again")
+	p.Wait("three copies", cells(".held")+" === 360")
+	pictures(p.Browser, "blocks")
+	if out, err := p.command("[data-key=peer-3] .stop").CombinedOutput(); err != nil {
+		p.t.Fatalf("%v: %s", err, out)
+	}
+	p.Wait("amber", cells("[data-key=peer-3] .amber")+" === 120 && "+says("still whole without peer-3."))
+	p.offersStop("")
+	p.downloads(data)
+	up := p.command("[data-key=peer-3] .start")
+	pictures(p.Browser, "blocks-amber")
+	must(p.t, up.Start())
+	go up.Wait() // dfsd dev stops it
+	p.offersStop("peer-2,peer-3")
+	p.Eval("window.before = true; location.reload()", nil)
+	p.Wait("the same file after a reload", "!window.before && "+cells(".held")+" === 360")
+	for _, e := range p.Errors() {
+		p.t.Error(e)
+	}
+}
+
+func (p blocksPage) hasFilesWithoutAMount() {
+	must(p.t, p.peer.MakePrivateDir(p.t.Context(), "/caf\xe9 #"))
+	p.Eval("location.hash = '#/files/'", nil)
+	p.Wait("the folders", says("drop-"))
+	p.Eval("document.querySelector('td a').click()", nil)
+	p.Wait("an empty folder", says("Nothing is here yet"))
+	local, data := p.local(hostile, 3000)
+	p.Choose("#pick", local)
+	p.Wait("the upload", says(hostile))
+	other, _ := p.local(hostile, 10)
+	p.Drop("main .card", other)
+	p.Wait("a refusal", "document.getElementById('console').textContent.includes('the name is taken')")
+	p.downloads(data)
+	pictures(p.Browser, "files-unmounted")
+	p.Eval("document.querySelector('td a').click()", nil)
+	p.Wait("the chosen file", says("The blocks of "+hostile)+" && "+cells(".held")+" === 2")
+	must(p.t, p.peer.RemoveFile(p.t.Context(), "/caf\xe9 #/"+hostile))
+	p.Wait("no file after its removal", says("Peers and their blocks"))
+}
