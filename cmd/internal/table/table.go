@@ -28,7 +28,7 @@ func Align(text string) string {
 		}
 		for k, width := range widths {
 			out.WriteString(row[k])
-			out.WriteString(strings.Repeat(" ", width+gap-uniseg.StringWidth(row[k])))
+			out.WriteString(strings.Repeat(" ", width+gap-widthOf(row[k])))
 		}
 		out.WriteString(row[cells])
 	}
@@ -38,7 +38,15 @@ func Align(text string) string {
 // widest returns the width of the column that begins at place k of the first row.
 func widest(rows [][]string, k int) (width int) {
 	for i := 0; i < len(rows) && k < len(rows[i])-1; i++ {
-		width = max(width, uniseg.StringWidth(rows[i][k]))
+		width = max(width, widthOf(rows[i][k]))
 	}
 	return width
+}
+
+// widthOf returns the width of a cell. Most cells are printable ASCII, which needs no search for graphemes.
+func widthOf(cell string) int {
+	if strings.ContainsFunc(cell, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return uniseg.StringWidth(cell)
+	}
+	return len(cell)
 }
