@@ -124,13 +124,13 @@ func UnmetClaims(t plane.Ready, free map[string]int64) (short []plane.Amount) {
 // take earlier ones into account: it counts each assigned task as running in peers, and subtracts the task's claims
 // from freeResources.
 //
-// Among the members of a task group, the one with the fewest running tasks comes first. running has their tasks.
-func Plan(tasks []plane.Ready, peers []Peer, freeResources map[string]int64, running ...plane.Task) (plan []Choice) {
+// Among the members of a task group, the one with the fewest running tasks comes first. turns is Reply.Tasks.
+func Plan(tasks []plane.Ready, peers []Peer, freeResources map[string]int64, turns ...plane.Task) (plan []Choice) {
 	fits := func(t plane.Ready) bool {
 		return len(UnmetClaims(t, freeResources)) == 0 &&
 			slices.ContainsFunc(peers, func(p Peer) bool { return !p.Refuses(t) })
 	}
-	waiting := newQueues(tasks, running)
+	waiting := newQueues(tasks, turns)
 	for t := waiting.next(fits); t != nil; t = waiting.next(fits) {
 		best := -1
 		able := 0

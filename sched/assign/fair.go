@@ -9,19 +9,20 @@ import (
 
 // queue has the ready tasks of one member of a task group, or those of all other owners.
 type queue struct {
-	waiting []int // positions in the order of the discipline
-	running int   // tasks that use a CPU slot
+	waiting []int  // positions in the order of the discipline
+	running int    // tasks that use a CPU slot
+	served  uint64 // higher if the member's last task began later
 }
 
-// queues decides whose task gets the next slot. Of the members, only the one with the fewest running tasks may go next.
-// The discipline decides between that member and the other owners, and within each queue.
+// queues decides whose task gets the next slot. The discipline decides whether it goes to a member at all, and orders
+// each queue. Of the members, the one with the fewest running tasks gets it.
 type queues struct {
 	tasks   []plane.Ready
 	others  queue
 	members map[string]*queue
 }
 
-func newQueues(tasks []plane.Ready, running []plane.Task) *queues {
+func newQueues(tasks []plane.Ready, turns []plane.Task) *queues {
 	all := &queues{tasks: tasks, members: map[string]*queue{}}
 	for i := range tasks {
 		q := &all.others
@@ -33,9 +34,13 @@ func newQueues(tasks []plane.Ready, running []plane.Task) *queues {
 		}
 		q.waiting = append(q.waiting, i)
 	}
-	for i := range running {
-		if q := all.members[plane.OwnerName(running[i].Owner)]; q != nil {
+	for _, t := range turns {
+		switch q := all.members[plane.OwnerName(t.Owner)]; {
+		case q == nil:
+		case t.State == plane.TaskRunning:
 			q.running++
+		default:
+			q.served = t.Token
 		}
 	}
 	return all
@@ -45,12 +50,17 @@ func newQueues(tasks []plane.Ready, running []plane.Task) *queues {
 // not fit is dropped, because a plan only uses up room.
 func (all *queues) next(fits func(plane.Ready) bool) *plane.Ready {
 	var first *queue
+	earliest := len(all.tasks) // of any member
 	for _, q := range all.members {
-		if all.advance(q, fits) && (first == nil || q.before(first)) {
+		if !all.advance(q, fits) {
+			continue
+		}
+		earliest = min(earliest, q.waiting[0])
+		if first == nil || q.before(first) {
 			first = q
 		}
 	}
-	if q := &all.others; all.advance(q, fits) && (first == nil || q.waiting[0] < first.waiting[0]) {
+	if q := &all.others; all.advance(q, fits) && q.waiting[0] < earliest {
 		first = q
 	}
 	if first == nil {
@@ -75,12 +85,12 @@ func (all *queues) advance(q *queue, fits func(plane.Ready) bool) bool {
 	return true
 }
 
-// before orders two members. With more members than slots, several have no running task whenever a slot is free. The
-// shorter queue then goes first, or a single task would still wait for a whole batch.
+// before orders two members. With more members than slots, several have no running task whenever a slot is free. They
+// then take turns, or a single task would still wait for a whole batch.
 func (q *queue) before(other *queue) bool {
 	return cmp.Or(
 		cmp.Compare(q.running, other.running),
-		cmp.Compare(len(q.waiting), len(other.waiting)),
+		cmp.Compare(q.served, other.served),
 		cmp.Compare(q.waiting[0], other.waiting[0]),
 	) < 0
 }

@@ -26,19 +26,27 @@ func tasksOf(owners string) (all []plane.Task) {
 
 func TestMembersShareTheSlots(t *testing.T) {
 	for name, x := range map[string]struct {
-		running, ready string
-		want           []uint64 // one for each free slot
+		served, running, ready string   // served has the order of the last turns
+		want                   []uint64 // one for each free slot
 	}{
-		"a single task passes a batch":       {"a", "aaab", []uint64{4, 1}},
-		"also on the only slot":              {"", "aaab", []uint64{4}},
-		"two batches alternate":              {"", "aaabbb", []uint64{1, 4, 2, 5}},
-		"a member catches up":                {"aaa", "abbbb", []uint64{2, 3, 4, 1}},
-		"equals keep the discipline's order": {"", "cab", []uint64{1, 2, 3}},
-		"no member passes root":              {"aa", "arbb", []uint64{2, 3}},
-		"root passes no member in turn":      {"", "arbr", []uint64{1, 2, 3, 4}},
-		"tasks that cannot run do not count": {"a", "aBBb", []uint64{4, 1}},
-		"and hold nobody up":                 {"a", "arB", []uint64{1, 2}},
+		"a single task passes a batch":       {"ba", "a", "aaab", []uint64{4, 1}},
+		"also on the only slot":              {"a", "", "aaab", []uint64{4}},
+		"but not twice in a row":             {"ab", "", "aaab", []uint64{1}},
+		"two batches alternate":              {"", "", "aaabbb", []uint64{1, 4, 2, 5}},
+		"a member catches up":                {"", "aaa", "abbbb", []uint64{2, 3, 4, 1}},
+		"equals keep the discipline's order": {"", "", "cab", []uint64{1, 2, 3}},
+		"root keeps its place":               {"", "", "arbr", []uint64{1, 2, 3, 4}},
+		"and passes no earlier member":       {"", "a", "arrb", []uint64{4, 1, 2}},
+		"tasks that cannot run do not count": {"", "a", "aBBb", []uint64{4, 1}},
+		"and keep no place":                  {"", "a", "Bra", []uint64{2, 3}},
 	} {
+		turns := tasksOf(x.running)
+		for i := range turns {
+			turns[i].State = plane.TaskRunning
+		}
+		for _, task := range tasksOf(x.served) {
+			turns = append(turns, plane.Task{Owner: task.Owner, Token: task.ID})
+		}
 		var ready []plane.Ready
 		for _, task := range tasksOf(x.ready) {
 			ready = append(ready, task.Ready())
@@ -47,7 +55,7 @@ func TestMembersShareTheSlots(t *testing.T) {
 		p.Runtimes |= plane.WholeSandbox
 		p.Capacity = uint64(len(x.want))
 		var got []uint64
-		for _, c := range Plan(ready, []Peer{p}, nil, tasksOf(x.running)...) {
+		for _, c := range Plan(ready, []Peer{p}, nil, turns...) {
 			got = append(got, c.Task)
 		}
 		if !slices.Equal(got, x.want) {

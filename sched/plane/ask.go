@@ -85,7 +85,7 @@ type Reply struct {
 	Arenas     []Arena
 	Locks      []Lock // of AskGraph
 	Listeners  []Listener
-	Tasks      []Task // of AskWork, if several members wait: ID and Owner of the members' tasks that have a slot
+	Tasks      []Task // of AskWork: see membersTurns
 	Program    []byte
 	Checkpoint []byte // a checkpoint
 	Work       []Ready

@@ -59,6 +59,7 @@ func (o *Take) apply(m *machine) (Result, error) {
 		t.Attempt++
 		t.Started, t.Ended, t.Ending, t.Stopped = m.c.Time, 0, Ending{}, false
 		ps.addProcessOf(&t)
+		m.noteTurn(&t)
 		m.saveTask(&t)
 		m.saveAttempt(&t)
 		res.Tokens[i] = t.Token

@@ -1,6 +1,7 @@
 package plane
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 
@@ -82,12 +83,14 @@ func TestABatchForOnePeerHidesNoOtherMember(t *testing.T) {
 	one := []Spec{programWith(RunOptions{Peer: "host-a"})}
 	batch := w.ok(&Submit{Owner: MemberOwner(1000), Program: []byte("x"), Tasks: slices.Repeat(one, 2*readyPerList)}).ID
 	single := w.ok(&Submit{Owner: MemberOwner(1001), Program: []byte("x"), Tasks: one}).ID
-	w.take(w.session("host-a"), batch)
+	token := w.take(w.session("host-a"), batch)
 	if !slices.Contains(w.work(), single) {
 		t.Error("the single task is not offered")
 	}
 	r, err := w.view().Answer(Ask{What: AskWork})
-	if err != nil || len(r.Tasks) != 1 || r.Tasks[0].Owner != MemberOwner(1000) {
-		t.Errorf("the members' running tasks: %+v, %v", r.Tasks, err)
+	want := []Task{{Owner: MemberOwner(1000), Token: token}, {Owner: MemberOwner(1001)},
+		{Owner: MemberOwner(1000), State: TaskRunning}}
+	if err != nil || !reflect.DeepEqual(r.Tasks, want) {
+		t.Errorf("the members' turns: %+v, %v", r.Tasks, err)
 	}
 }

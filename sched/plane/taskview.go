@@ -2,7 +2,6 @@ package plane
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -33,38 +32,14 @@ func (v View) answerTasks(a Ask) (r Reply, err error) {
 		if r.Work, r.More, err = v.Work(a.Variant); err == nil {
 			r.Attempts, err = v.Attempts()
 		}
-		if err == nil && membersCompete(r.Work) {
-			r.Tasks, err = v.slotHolders(r.Attempts)
+		if err == nil {
+			r.Tasks, err = v.membersTurns(r.Work, r.Attempts)
 		}
 		if err == nil {
 			r.Bank, err = v.Bank()
 		}
 	}
 	return r, err
-}
-
-// membersCompete reports whether several members of a task group have ready tasks.
-func membersCompete(work []Ready) bool {
-	first := ""
-	return slices.ContainsFunc(work, func(t Ready) bool {
-		member := t.Member()
-		first = cmp.Or(first, member)
-		return member != "" && member != first
-	})
-}
-
-// slotHolders returns the ID and the Owner of each member's task that uses a CPU slot.
-func (v View) slotHolders(attempts []Attempt) (all []Task, err error) {
-	for _, a := range attempts {
-		t, err := v.Task(a.ID)
-		if err != nil {
-			return nil, err
-		}
-		if IsMember(t.Owner) && !a.Terminal {
-			all = append(all, Task{ID: t.ID, Owner: t.Owner})
-		}
-	}
-	return all, nil
 }
 
 func taskSize(t Task) int { return len(t.Args) + len(t.Result) + len(t.Error) + 200 }

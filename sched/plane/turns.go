@@ -1,0 +1,52 @@
+package plane
+
+import (
+	"maps"
+	"slices"
+
+	"dfs/cluster/level"
+)
+
+// The key of a member's last turn, since level.Everyday.
+//
+//	03 'K' member    the fencing token of the member's newest attempt
+const keyTurn = 'K'
+
+// noteTurn records that an attempt of t has begun.
+func (m *machine) noteTurn(t *Task) {
+	if IsMember(t.Owner) && m.reached(level.Everyday) {
+		m.save(key(keyTurn, OwnerName(t.Owner)), new(count(t.Token)))
+	}
+}
+
+// membersTurns returns the facts by which slots are shared, if several members of a task group have ready tasks. There
+// is a running Task for each slot that a member uses, and a pending Task with the Token of each waiting member's last
+// turn. Of the other fields, only Owner is set.
+func (v View) membersTurns(work []Ready, attempts []Attempt) (all []Task, err error) {
+	waiting := map[string]bool{}
+	for i := range work {
+		if member := work[i].Member(); member != "" {
+			waiting[member] = true
+		}
+	}
+	if len(waiting) < 2 {
+		return nil, nil
+	}
+	for _, member := range slices.Sorted(maps.Keys(waiting)) {
+		var last count
+		if _, err := load(v.r, key(keyTurn, member), &last); err != nil {
+			return nil, err
+		}
+		all = append(all, Task{Owner: memberMark + member, Token: uint64(last)})
+	}
+	for _, a := range attempts {
+		t, err := v.Task(a.ID)
+		if err != nil {
+			return nil, err
+		}
+		if IsMember(t.Owner) && !a.Terminal {
+			all = append(all, Task{Owner: t.Owner, State: TaskRunning})
+		}
+	}
+	return all, nil
+}
