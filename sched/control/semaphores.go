@@ -128,6 +128,11 @@ func (s *semaphores) consume(ctx context.Context, op *plane.Wait, token uint64) 
 	switch {
 	case err != nil:
 		s.log.cleanUp(&plane.Signal{Name: op.Name, Token: token})
+		if repeated { // adding permits on a guess could let two consumers take one item
+			return fault.Advise(fault.New("sem wait", fault.Unreachable,
+				"the cluster did not confirm the wait, so the permit of %s may be used up", op.Name),
+				"dfsctl sem info %s", op.Name)
+		}
 		return err
 	case ctx.Err() != nil:
 		s.log.cleanUp(&plane.Signal{Name: op.Name, Permits: op.Permits})
