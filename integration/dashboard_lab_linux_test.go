@@ -92,4 +92,12 @@ func theTableIsEdited(b *browser.Browser) {
 	slide(b, 2)
 	enter("size, row 1", "212K")
 	chart("0|212K|300K|800K")
+
+	openProblem(b, "banker?exercise=banker-classic")
+	b.Eval(`{
+		const trace = document.querySelector('textarea[name=trace]')
+		trace.value = 'total 3\nprocess P0 max 2 allocated 1\nprocess P1 max 9 allocated 1'
+		trace.dispatchEvent(new Event('change', { bubbles: true }))
+	}`, nil)
+	b.Wait("no verdict", texts(".result")+".includes('no verdict')")
 }

@@ -73,6 +73,9 @@ func allocations(text string) (all []trace.Line) {
 	}
 	lines := sizeList.Read(text)
 	if len(lines) == 1 || slices.ContainsFunc(lines, func(l trace.Line) bool { return len(l.Words) != 2 }) {
+		if numbered(lines) {
+			return nil
+		}
 		for _, l := range lines {
 			for _, size := range l.Words {
 				add(l, fmt.Sprintf("P%d", len(all)+1), size)
@@ -92,6 +95,16 @@ func allocations(text string) (all []trace.Line) {
 		add(l, name, l.Words[1])
 	}
 	return all
+}
+
+// numbered reports whether lines are rows of a table, whose first words count from 1.
+func numbered(lines []trace.Line) bool {
+	for i, l := range lines {
+		if l.Word(0) != fmt.Sprint(i+1) {
+			return false
+		}
+	}
+	return len(lines) > 1 && slices.ContainsFunc(lines, func(l trace.Line) bool { return len(l.Words) > 1 })
 }
 
 var shortName = regexp.MustCompile(`^(\pL|\pL+\pN+)$`)

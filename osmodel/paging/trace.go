@@ -79,6 +79,10 @@ func ReadProblem(r io.Reader) (p Problem, err error) {
 		if unlike || !pageName.MatchString(name) {
 			return 0, l.Errorf("page %q is no name like %s: use only letters or only numbers", name, p.Labels[0])
 		}
+		if len(name) > 1 && len(p.Labels) > 0 && name[0] != p.Labels[0][0] { // R1 and W1 may be accesses to one page
+			return 0, l.Errorf("pages %s and %s begin with different letters: a read of page 1 is 1, and a write is 1w",
+				p.Labels[0], name)
+		}
 		if _, known := numbers[name]; !known {
 			numbers[name], p.Labels = int64(len(p.Labels)), append(p.Labels, name)
 		}

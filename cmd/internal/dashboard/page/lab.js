@@ -272,10 +272,18 @@ function summary(r) {
   if (r.mean) return 'mean ' + times.map(k => `${k} ${r.mean[k].toFixed(2)}`).join(', ')
   if (r.faults !== undefined) return `${count(r.faults, 'fault')}, ${count(r.hits, 'hit')}`
   if (r.fragmentation) return `${count(r.failed, 'request')} failed, ${count(r.fragmentation.holes, 'hole')} left`
-  if (r.safe !== undefined) return r.safe ? `the state is safe: ${r.safe_sequence.join(', ')}` : 'the state is not safe'
+  if (r.safe !== undefined) return verdict(r)
   if (r.prevention) return 'rolled back: ' + (r.prevention.rolled_back.join(', ') || 'nobody')
   if (r.deadlocked) return r.deadlocked.length ? `deadlocked: ${r.deadlocked.join(', ')}` : 'no deadlock'
   return ''
+}
+
+// verdict says whether the banker's state is safe, and names the processes that it leaves out.
+function verdict(r) {
+  if (r.safe === null) return 'no verdict, because a row is impossible'
+  const refused = r.steps.filter(s => s.op === 'process').map(s => s.process)
+  const without = refused.length ? ` (not admitted: ${refused.join(', ')})` : ''
+  return r.safe ? `the state is safe${without}: ${r.safe_sequence.join(', ')}` : 'the state is not safe' + without
 }
 
 // refusal returns the message of a simulator without the words for a terminal. For a table that was edited, it names
