@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -178,7 +179,7 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 
 // mountOf returns the mount that contains a local path, and the path below its mount point.
 func mountOf(mounts []mounttab.Mount, path string) (m mounttab.Mount, below string, ok bool) {
-	abs, err := filepath.Abs(path)
+	abs, err := absolute(path)
 	if err != nil { // the current directory is gone
 		return m, "", false
 	}
@@ -186,6 +187,26 @@ func mountOf(mounts []mounttab.Mount, path string) (m mounttab.Mount, below stri
 		return m, below, true
 	}
 	return mounttab.Containing(mounts, abs)
+}
+
+// absolute is filepath.Abs, except that ".." after a symbolic link means the parent of its target, as in the kernel.
+// The name of the current directory may contain such a link, too.
+func absolute(path string) (string, error) {
+	if runtime.GOOS == "windows" || !strings.Contains("/"+path+"/", "/../") {
+		return filepath.Abs(path)
+	}
+	if !filepath.IsAbs(path) {
+		current, err := os.Getwd()
+		if err != nil {
+			return "", err
+		}
+		path = current + "/" + path
+	}
+	end := strings.LastIndex(path+"/", "/../") + len("/..")
+	if dir, err := filepath.EvalSymlinks(path[:end]); err == nil {
+		return filepath.Join(dir, path[end:]), nil
+	}
+	return filepath.Clean(path), nil // it may lead through a directory in the trash
 }
 
 // fromTop returns a typed path as a clean one that begins at the top of the drive.

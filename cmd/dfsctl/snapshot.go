@@ -66,7 +66,7 @@ func (x *ctl) drivePathOf(c *cobra.Command, arg string, directory bool) (p drive
 	mounts, err := x.mounts()
 	whole, _ := mounttab.WholeDrive(mounts, p.client.Data())
 	p.point = whole.Point
-	abs, _ := filepath.Abs(arg)
+	abs, _ := absolute(arg)
 	if m, below, _ := mounttab.Containing(mounts, abs); m.Root == "" && below == p.path && m.Data == p.client.Data() {
 		p.point = m.Point // a drive may be mounted at several places
 	}
@@ -75,7 +75,7 @@ func (x *ctl) drivePathOf(c *cobra.Command, arg string, directory bool) (p drive
 
 // withoutLinks resolves the symbolic links in the part of a path that exists.
 func withoutLinks(path string, last bool) string {
-	abs, err := filepath.Abs(path)
+	abs, err := absolute(path)
 	if err != nil {
 		return path
 	}

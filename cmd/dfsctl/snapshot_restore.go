@@ -125,7 +125,7 @@ func restoreVersion(
 	} else if info, err := os.Stat(to); err == nil && info.IsDir() && v.Type != "directory" {
 		to = filepath.Join(to, filepath.Base(p.path))
 	}
-	if to, err = filepath.Abs(to); err != nil {
+	if to, err = absolute(to); err != nil {
 		return doc, err
 	}
 	r, err := restore.Run(c.Context(), p.local(v.At), to, o)

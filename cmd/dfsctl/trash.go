@@ -50,7 +50,7 @@ func (x *ctl) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Pat
 // nameInMount finds a path whose last name lies in a mount. It does not follow that name if it is a symbolic link,
 // because the trash has entries for names.
 func nameInMount(mounts []mounttab.Mount, path string) (m mounttab.Mount, below string, ok bool) {
-	abs, err := filepath.Abs(path)
+	abs, err := absolute(path)
 	if name := filepath.Base(path); err != nil || name == "." || name == ".." {
 		return m, "", false
 	}
@@ -59,7 +59,7 @@ func nameInMount(mounts []mounttab.Mount, path string) (m mounttab.Mount, below 
 
 // throughLinks resolves the symbolic links in the directories of a path that exist. It leaves other paths alone.
 func throughLinks(path string) string {
-	abs, err := filepath.Abs(path)
+	abs, err := absolute(path)
 	for dir, rest := abs, ""; err == nil && dir != filepath.Dir(dir); {
 		if info, err := os.Stat(dir); err == nil && info.IsDir() {
 			if real, err := filepath.EvalSymlinks(dir); err == nil && real != dir {
