@@ -153,7 +153,7 @@ const (
 	//   - One request can ask a peer about many extents: upkeep.KindExamineMany.
 	//   - Saves borrow from an allowance of full stores: blockstore.Borrows, and meta.WantRoom.Loan.
 	//   - Tasks can be meant for the peers of `dfsd dev` that lack a sandbox: plane.ForTrusting.
-	//   - Tasks can wait for a chosen peer (plane.RunOptions.Peer), and root's avoid squashed peers. Both have their own
+	//   - Tasks wait for a chosen peer (plane.RunOptions.Peer), and root's avoid squashed peers. Both have their own
 	//     lists of ready tasks. A planned absence costs no attempt: plane.Excuse. Take notes each member's turn.
 	Everyday uint32 = 23
 
