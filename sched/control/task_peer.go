@@ -21,7 +21,7 @@ func (c *chooser) chosenPeer(ctx context.Context, a TaskAsk) (name string, err e
 	if self := c.log.Self(); a.Confidential && name != self {
 		return "", fault.Advise(
 			fault.New("task submit", fault.Refused, "a confidential task runs on %s, not on %s", self, name),
-			"leave out --peer, or submit the task on "+name)
+			"leave out --peer, or submit the task on %s", name)
 	}
 	return name, nil
 }
