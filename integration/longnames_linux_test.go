@@ -230,6 +230,9 @@ func (f cachedFolder) restore() {
 }
 
 func TestLongNamesStayFresh(t *testing.T) {
+	if harness.AllWatched() {
+		t.Skip("a mount with inotify has no long names")
+	}
 	needLongNames(t)
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Env: oldFiles, Args: patientCalls})
