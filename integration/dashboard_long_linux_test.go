@@ -98,7 +98,9 @@ func large(streams *atomic.Int64) http.Handler {
 	for _, file := range shared {
 		mux.Handle("/"+file.Name(), http.FileServer(http.Dir("../cmd/internal/filepage/page")))
 	}
-	mux.HandleFunc("/about", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"lab":false}`) })
+	mux.HandleFunc("/about", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"lab":false,"mounted":true}`)
+	})
 	mux.HandleFunc("/live", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		for _, name := range r.URL.Query()["doc"] {
