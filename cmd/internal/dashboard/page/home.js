@@ -43,7 +43,7 @@ export const machine = (p, leader, ...more) =>
     h(
       'div',
       { class: 'row apart' },
-      h('b', null, h('i', { class: 'dot ' + stateOf(p) }), h('a', { href: '#/machines/' + p.id }, p.name)),
+      h('a', { class: 'peer-name', href: '#/machines/' + p.id }, h('i', { class: 'dot ' + stateOf(p) }), p.name),
       h('span', { class: 'faint small' }, stateText(p), role(p, leader))
     ),
     !p.no_store && bar(p.stored_bytes, p.capacity_bytes),
