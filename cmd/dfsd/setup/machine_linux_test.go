@@ -57,6 +57,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 			set + "vote spare", ""},
 		"a laptop keeps the second copy": {nil, "laptop", set + "vote no", "fewer copies"},
 		"unless the user declines":       {nil, "laptop,no", set + "vote no no-store yes", ""},
+		"a workstation is a laptop":      {nil, "Workstation,no", set + "vote no no-store yes", "fewer copies"},
 
 		"windows follow": {nil, "desktop,,,,yes", set + "vote no; " + set + "inotify watched", "git status"},
 		"Enter keeps all events": {func(s *state) { s.settings["inotify"] = "all" }, "desktop", set + "vote no",

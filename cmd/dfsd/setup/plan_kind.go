@@ -24,12 +24,12 @@ func parseKind(text string) (string, error) {
 		return alwaysOn, nil
 	case sometimesOff, "sometimes", "desktop":
 		return sometimesOff, nil
-	case laptop, "a laptop":
+	case laptop, "a laptop", "workstation", "a workstation":
 		return laptop, nil
 	case keep:
 		return keep, nil
 	}
-	return "", invalid("%q: write always on, sometimes off, or laptop", text)
+	return "", invalid("%q: write always on, sometimes off, laptop or workstation", text)
 }
 
 // presentKind returns the kind that the settings show, or keep if nobody has chosen one.
@@ -141,15 +141,15 @@ func (p *planner) planWindows() {
 
 // laptopStores asks whenever the drive could have fewer copies without this machine.
 func (p *planner) laptopStores() bool {
-	const question = "\nShould this laptop store copies?"
+	const question = "\nShould this machine store copies?"
 	switch others := len(p.others(storesAtOnce)); {
 	case others == 0:
 		return true
 	case others < max(usualCopies, p.status.Cluster.Copies):
 		return p.agrees(askStore, switchText(p.joins || !p.self().NoStore),
-			"Without this laptop, files have fewer copies: only %d."+question, others)
+			"Without this machine, files have fewer copies: only %d."+question, others)
 	case !p.self().NoStore:
-		return p.agrees(askStore, yes, "Without this laptop, no folder can have more than %d copies or shards."+
+		return p.agrees(askStore, yes, "Without this machine, no folder can have more than %d copies or shards."+
 			question, others)
 	}
 	return p.flag(askStore) == yes

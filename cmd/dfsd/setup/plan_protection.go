@@ -39,7 +39,7 @@ func (p *planner) planAlert() {
 	usual, text := keep, "This machine has an alert. Another web address or command replaces it."
 	if present == "" && p.joins && (p.kind == laptop || p.self().Optional()) {
 		usual, text = none, "Give the same address or command as on the other machine, to hear of failures here.\n"+
-			"A laptop without copies does not report a dead server, because it may be away itself."
+			"A machine without copies does not report a dead server, because it may be away itself."
 	} else if present == "" && p.joins {
 		usual, text = none, "Give the same address or command as on the other machine, so that each reports the other."
 	} else if present == "" {
