@@ -46,7 +46,7 @@ var (
 	askJoin  = &question{"join", parseSwitch, "yes: join the drive of another machine; no: create a drive", false}
 	askToken = &question{"token-file", parseToken, "join with the token in this file; - is standard input", true}
 	askMount = &question{"mount", parseMount, "where the drive appears", false}
-	askKind  = &question{"machine", parseKind, "always-on, sometimes-off, laptop or workstation: vote and storing", false}
+	askKind  = &question{"machine", parseKind, "its kind: always-on, sometimes-off, laptop or workstation", false}
 	askStore = &question{"store", parseSwitch, "yes or no: a laptop or workstation stores copies", false}
 	askSpare = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
 
