@@ -34,6 +34,7 @@ const (
 	hookWithin = 30 * time.Second // time limit for one call
 	hookTries  = 3
 	hookAgain  = 5 * time.Second // pause between two tries
+	hookSettle = 5 * time.Minute // see predates
 )
 
 // withinGrace lists the kinds of events that a closed laptop causes. They are not passed on: if its absence outlasts
@@ -54,6 +55,8 @@ type Hook struct {
 	sent   func(ctx context.Context) (admin.SentAlerts, error)
 	grace  time.Duration // how long a majority must be away before the hook is called
 	again  time.Duration // pause between two tries
+	settle time.Duration // see predates
+	began  time.Time     // before the daemon's start
 
 	outage  outage
 	waiting alerts
@@ -69,8 +72,8 @@ type Hook struct {
 // New returns the hook of a peer. Without the setting on-event it does nothing.
 func New(cfg peerconf.Config, log *slog.Logger) *Hook {
 	client := admin.NewClient(cfg.Data)
-	return &Hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log,
-		events: client.Events, sent: client.SentAlerts, grace: cfg.RepairAfter, again: hookAgain}
+	return &Hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log, began: time.Now(),
+		events: client.Events, sent: client.SentAlerts, grace: cfg.RepairAfter, again: hookAgain, settle: hookSettle}
 }
 
 // outage is the newest loss of the majority that this peer has reported.
@@ -82,8 +85,9 @@ type outage struct {
 
 // hookMark is the content of hookFile.
 type hookMark struct {
-	Schema int    `json:"schema"`
-	Told   uint64 `json:"told"` // number of the last event
+	Schema int       `json:"schema"`
+	Told   uint64    `json:"told"`         // number of the last event
+	Set    time.Time `json:"set,omitzero"` // when the hook first ran
 
 	Waiting  []alert  `json:"waiting,omitempty"`
 	Receipts []string `json:"receipts,omitempty"` // see tellOnce
@@ -127,7 +131,7 @@ func (h *Hook) look(ctx context.Context) error {
 		if e.Number <= next.Told {
 			continue
 		}
-		if known && !slices.Contains(withinGrace, e.Kind) && h.claim(e) {
+		if known && !h.predates(e, mark) && !slices.Contains(withinGrace, e.Kind) && h.claim(e) {
 			h.tellOnce(ctx, e, &next, others)
 			if ctx.Err() != nil {
 				return ctx.Err() // these events are passed on again after the next start
@@ -139,9 +143,16 @@ func (h *Hook) look(ctx context.Context) error {
 		}
 	}
 	if !known {
+		next.Set = h.began
 		return h.write(next)
 	}
 	return err
+}
+
+// predates reports whether e happened before the hook was set. A peer that starts or joins learns the drive's earlier
+// events only after the first look. Times count only for a short while, so that a wrong clock cannot silence the hook.
+func (h *Hook) predates(e admin.Event, mark hookMark) bool {
+	return e.Time.Before(mark.Set) && time.Since(mark.Set).Abs() < h.settle
 }
 
 // lookAtOutage passes on this peer's event that most voters are away, once they have been for the grace time. Without
@@ -174,7 +185,7 @@ func (h *Hook) read() (m hookMark, known bool) {
 	if m, known = readMark(h.data); !known {
 		return m, false
 	}
-	h.mark.Store(&hookMark{Told: m.Told, Receipts: m.Receipts})
+	h.mark.Store(&hookMark{Told: m.Told, Set: m.Set, Receipts: m.Receipts})
 	for _, a := range m.Waiting {
 		h.waiting.add(a)
 	}

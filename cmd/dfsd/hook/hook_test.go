@@ -78,6 +78,28 @@ func listening(t *testing.T, events *[]admin.Event) (h *Hook, kinds func() []str
 	}
 }
 
+func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
+	var all []admin.Event
+	h, kinds := listening(t, &all)
+	h.began, h.settle = time.Now(), time.Hour
+	look := func(more ...admin.Event) {
+		all = append(all, more...)
+		if err := h.look(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	yesterday := h.began.AddDate(0, 0, -1)
+	look()
+	h.mark.Store(nil) // as after a restart
+	look(admin.Event{Number: 1, Kind: "old", Time: yesterday})
+	look(admin.Event{Number: 2, Kind: "old", Time: yesterday}, admin.Event{Number: 3, Kind: "start", Time: h.began})
+	h.settle = 0
+	look(admin.Event{Number: 4, Kind: "slow clock", Time: yesterday})
+	if want := []string{"start", "slow clock"}; !slices.Equal(kinds(), want) {
+		t.Errorf("called for %q, want %q", kinds(), want)
+	}
+}
+
 func TestAClosedLaptopDoesNotCallTheHook(t *testing.T) {
 	var all []admin.Event
 	h, kinds := listening(t, &all)

@@ -39,7 +39,7 @@ func TestAlertsWaitForTheInternet(t *testing.T) {
 		online := "echo $DFS_EVENT_SEVERITY >> " + out
 		runFor(time.Minute, online)
 		for i, severity := range []string{admin.SeverityError, admin.SeverityInfo, admin.SeverityWarning} {
-			events = append(events, admin.Event{Number: uint64(i + 1), Severity: severity})
+			events = append(events, admin.Event{Number: uint64(i + 1), Time: time.Now(), Severity: severity})
 		}
 		runFor(time.Second, "exit 1") // it is stopped between two calls
 		runFor(5*time.Minute, "exit 1")
