@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/user"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,6 +16,7 @@ import (
 	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/firewall"
+	"dfs/cmd/internal/samba"
 	"dfs/net/fault"
 )
 
@@ -45,8 +44,9 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		if err != nil {
 			return err
 		}
+		_, canAsk := samba.Installed()
 		s := share{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
-			top: dir.inside == "/", mapNames: *mapNames, canAsk: sambaHas(askingModule)}
+			top: dir.inside == "/", mapNames: *mapNames, canAsk: canAsk}
 		if len(s.users) == 0 {
 			s.users = []string{ownName()}
 		}
@@ -58,8 +58,8 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 			fmt.Fprintln(c.ErrOrStderr(), "note: Samba cannot enter this mount until its peer runs with --allow-other")
 		}
 		if !s.canAsk && !s.mapNames {
-			fmt.Fprintln(c.ErrOrStderr(), "note: large folders will be slow without Samba's module "+askingModule+
-				"; install it (Debian 13: samba-vfs-glusterfs), and print the share again")
+			fmt.Fprintln(c.ErrOrStderr(), "note: large folders will be slow without Samba's module "+samba.Module+
+				"; install it ("+samba.Packages+"), and print the share again")
 		}
 		if open := firewall.Command("445/tcp"); open != "" {
 			fmt.Fprintln(c.ErrOrStderr(), "note: if the firewall is on:", open)
@@ -92,33 +92,13 @@ func closedToOthers(point string) bool {
 	return false
 }
 
-// askingModule makes Samba ask the mount for the spelling of a name. Without it, Samba lists the whole directory for
-// each name that does not exist. fs/mount/DESIGN.md describes its price.
-const askingModule = "glusterfs_fuse"
-
-// sambaHas reports whether the Samba of this machine has a module. It would refuse a share that names a missing one.
-func sambaHas(module string) bool {
-	smbd, err := exec.LookPath("smbd")
-	if err != nil {
-		smbd = "/usr/sbin/smbd" // Debian leaves this directory out of a user's PATH
-	}
-	options, _ := exec.Command(smbd, "--build-options").Output() // without Samba there are none
-	for line := range strings.Lines(string(options)) {
-		if dir, ok := strings.CutPrefix(strings.TrimSpace(line), "MODULESDIR: "); ok {
-			_, err := os.Stat(filepath.Join(dir, "vfs", module+".so"))
-			return err == nil
-		}
-	}
-	return false
-}
-
 // share is a section of smb.conf.
 type share struct {
 	name, path    string
 	users         []string
 	readOnly, top bool // top: path is the mount point
 	mapNames      bool
-	canAsk        bool // Samba has askingModule
+	canAsk        bool // Samba has samba.Module
 }
 
 // plainValue reports whether Samba reads text as it is. smb.conf has no escapes: it replaces what follows a percent
@@ -185,13 +165,13 @@ func (s share) modules() []string {
 	switch {
 	case s.mapNames:
 		// This is no default, because it would hide the names that Macs have stored without it. It excludes
-		// askingModule, whose questions catia does not translate.
+		// samba.Module, whose questions catia does not translate.
 		return []string{"fruit:encoding = native", "vfs objects = catia " + always}
 	case s.canAsk:
 		return []string{
-			"# The last module makes large folders fast. From Debian 13 on, it needs the package samba-vfs-glusterfs.",
+			"# The last module makes large folders fast. After an upgrade, dfsd doctor checks that it is there.",
 			"# Remove it if names exceed 227 bytes, or if a share without it serves the same files.",
-			"vfs objects = " + always + " " + askingModule, // last, because it passes no question on
+			"vfs objects = " + always + " " + samba.Module, // last, because it passes no question on
 		}
 	}
 	return []string{"vfs objects = " + always}

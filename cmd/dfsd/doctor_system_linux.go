@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/mountinfo"
 	"dfs/cluster/suspend"
 	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/samba"
 	"dfs/net/cluster"
 )
 
@@ -21,7 +22,22 @@ import (
 func checkSystem(cfg peerconf.Config) []finding {
 	root := os.DirFS("/")
 	mounts, _ := mountinfo.Read(mountinfo.Self) // checkMounts reports the error
-	return append(checkTimeshift(root, mounts, cfg), checkNetworkManager(root, cfg)...)
+	return slices.Concat(checkTimeshift(root, mounts, cfg), checkNetworkManager(root, cfg), checkSamba())
+}
+
+// checkSamba looks for samba.Module, which an upgrade of the system may have moved to another package.
+func checkSamba() []finding {
+	const fix = "install its package (" + samba.Packages + ")"
+	server, module := samba.Installed()
+	switch {
+	case !server:
+		return nil
+	case module:
+		return []finding{good("samba", "the module %s is installed", samba.Module)}
+	case samba.NeedsModule():
+		return []finding{bad("samba", fix, "Samba refuses the shares that name the missing module %s", samba.Module)}
+	}
+	return []finding{good("samba", "large shared folders are slow without the module %s; %s", samba.Module, fix)}
 }
 
 // checkNetworkManager looks for suspend.NetworkScript. Only a spare fails without it; other peers send their bytes
