@@ -2,16 +2,28 @@ package inspect
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"golang.org/x/text/unicode/norm"
 
+	"dfs/cluster/recovery"
 	"dfs/net/cluster"
 )
 
 func joinNotes(notes ...string) string {
 	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
+}
+
+// asideNote names the metadata that a rejoin has moved aside. The data of its files stays until a person deletes it.
+func asideNote(data string) string {
+	dirs := recovery.Aside(data)
+	if len(dirs) == 0 {
+		return ""
+	}
+	return "this machine keeps its files from before a recovery; once you miss none, delete " + filepath.Dir(dirs[0]) +
+		" to free their space"
 }
 
 // similarZones warns of zones that differ only in case, spaces, hyphens or the encoding of accents. Placement takes

@@ -1,6 +1,8 @@
 package inspect
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -19,5 +21,19 @@ func TestSimilarZones(t *testing.T) {
 		if got := similarZones(v); strings.Count(got, "count as two") != want {
 			t.Errorf("%q: %q", zones, got)
 		}
+	}
+}
+
+func TestStatusNamesMetadataThatLiesAside(t *testing.T) {
+	data := t.TempDir()
+	if note := asideNote(data); note != "" {
+		t.Error(note)
+	}
+	aside := filepath.Join(data, "aside")
+	if err := os.MkdirAll(filepath.Join(aside, "epoch-0"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if note := asideNote(data); !strings.Contains(note, "delete "+aside+" to") {
+		t.Error(note)
 	}
 }

@@ -117,6 +117,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			Here:               scrubs{o.Upkeep}.healthOfReplicas(),
 		},
 	}
+	s.Cluster.Note = joinNotes(s.Cluster.Note, asideNote(o.Data.Path))
 	if number, _, err := o.Keys.Current(); err == nil {
 		s.Cluster.DataKey = number.Generation()
 	}
