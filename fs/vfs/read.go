@@ -114,7 +114,9 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		if loan.Return(); !over.Empty() || st.Size < off+int64(got) {
 			loan = nil // some of the map's bytes are replaced below
 		}
-		if err = f.fillInTurn(ctx, h, &st, m, off, p[:got], loan); err == nil {
+		// The kernel drops a file's pages after each write, so editors often read their own bytes again.
+		old := over.Trim(meta.Range{Off: off, End: off + int64(got)})
+		if err = f.fillInTurn(ctx, h, &st, m, old.Off, p[old.Off-off:old.End-off], loan); err == nil {
 			if st.Size < off+int64(got) {
 				clear(p[max(0, st.Size-off):got]) // the last block may still have truncated bytes
 			}

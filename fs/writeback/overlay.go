@@ -126,6 +126,25 @@ type Piece struct {
 // Empty reports whether l has no bytes in the range.
 func (l Overlay) Empty() bool { return len(l.Committed)+len(l.uncommitted) == 0 }
 
+// Trim returns r without the bytes at its two ends that l replaces. The reader needs only the rest from the view.
+func (l Overlay) Trim(r Range) Range {
+	var replaced []Range
+	for _, p := range l.Committed {
+		replaced = append(replaced, p.Range)
+	}
+	for _, u := range l.uncommitted {
+		replaced = append(replaced, Range{Off: u.off, End: u.end()})
+	}
+	for _, c := range merge(replaced) {
+		if c.Off <= r.Off && r.Off < c.End {
+			r.Off = min(c.End, r.End)
+		} else if c.Off < r.End && r.End <= c.End {
+			r.End = max(c.Off, r.Off)
+		}
+	}
+	return r
+}
+
 // Copy copies the uncommitted bytes of l over p, which begins at off.
 func (l Overlay) Copy(off int64, p []byte) {
 	for _, r := range l.uncommitted {
