@@ -29,6 +29,7 @@ const (
 	nearMax     = 2 << 20   // the same for this peer's disk; bytes that wait longer leave the processor's caches
 	aheadJobs   = 16        // steps that are read at once; further ones are left out
 	slackBytes  = 4 << 20   // reads this far apart still count as sequential: the kernel's arrive in any order
+	backBytes   = 12 << 20  // two parts of a program that walks backwards span at most this
 	aheadWait   = 30 * time.Second
 )
 
@@ -42,6 +43,7 @@ type sequence struct {
 	asked   int64 // bytes before this offset were read ahead already
 	near    int64 // the same for the extents that are read ahead only by nearMax
 	until   int64 // steps that begin before this offset may be read ahead
+	behind  int64 // nothing is read ahead until the reader has passed this offset
 	pace    pace
 }
 
@@ -53,15 +55,17 @@ func (s *sequence) ahead(off int64, n int) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	end := off + int64(n)
-	if off > s.next+slackBytes || off < s.next-slackBytes || off < s.next && s.run == 0 {
-		s.start, s.next, s.run, s.asked, s.near, s.until, s.largest = off, end, 0, 0, 0, 0, 0
-		s.pace = pace{}
+	if !s.continuesLocked(off, end) {
+		s.restartLocked(off, end)
 		return 0
 	}
 	s.largest = max(s.largest, int64(n))
-	s.run += min(int64(n), max(0, end-s.next)) // skipped bytes do not count
 	s.pace.add(time.Now(), max(0, end-s.next))
 	s.next = max(s.next, end)
+	s.run += min(int64(n), max(0, s.next-s.start-s.run)) // a read that arrives late counts, too
+	if s.next <= s.behind {
+		return 0
+	}
 	if passed := s.next - s.start; s.start > 0 && passed < seekAhead && s.run >= max(seekProven, passed/2) {
 		s.until = s.start + seekAhead
 		return s.until - end
@@ -74,6 +78,25 @@ func (s *sequence) ahead(off int64, n int) int64 {
 		s.until = min(s.until, headerAhead)
 	}
 	return max(0, s.until-end)
+}
+
+// continuesLocked reports whether a read belongs to the sequence. A sequence skips at most half of its bytes.
+func (s *sequence) continuesLocked(off, end int64) bool {
+	if off > s.next {
+		return off <= s.next+slackBytes && s.run+end-off >= (end-s.start)/2
+	}
+	return off == s.next || (s.run > 0 && off >= max(s.start, s.next-slackBytes))
+}
+
+// restartLocked begins a new sequence with a read. A program that walks backwards reads each of its parts forwards,
+// but already has the bytes after them.
+func (s *sequence) restartLocked(off, end int64) {
+	s.behind = 0
+	if off < s.start && s.run >= seekProven && s.next-off <= backBytes {
+		s.behind = s.next
+	}
+	s.start, s.next, s.run, s.asked, s.near, s.until, s.largest = off, end, 0, 0, 0, 0, 0
+	s.pace = pace{}
 }
 
 // proven reports whether the handle reads sequentially.

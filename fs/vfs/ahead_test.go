@@ -131,6 +131,41 @@ func TestRandomReadsReadNothingAhead(t *testing.T) {
 	}
 }
 
+func TestOnlyForwardReadingIsReadAhead(t *testing.T) {
+	const unit = 128 << 10
+	for name, c := range map[string]struct{ first, stride, part int64 }{
+		"samples in order":         {1 << 20, 1 << 20, unit},
+		"backwards":                {31 << 20, -1 << 20, 1 << 20},
+		"backwards in small parts": {31 << 20, -2 * unit, 2 * unit},
+		"backwards with a buffer":  {31 << 20, -2 * unit, 1 << 20},
+		"backwards in large parts": {28 << 20, -4 << 20, 4 << 20},
+	} {
+		l, asked := newLab(t, 8, 64<<20), int64(0)
+		for i := range int64(6) {
+			for at := int64(0); at < c.part; at += unit {
+				l.read(t, c.first+i*c.stride+at, unit)
+				asked += unit
+			}
+		}
+		if sent := l.total(); sent > asked+seekAhead {
+			t.Errorf("%s: %d bytes travelled for %d", name, sent, asked)
+		}
+	}
+}
+
+// Players look for tags at the end of a file before they play it.
+func TestALookAtTheEndKeepsTheReadAhead(t *testing.T) {
+	const unit, played = 128 << 10, 2 << 20
+	l := newLab(t, 2, 64<<20)
+	l.read(t, l.size()-4096, 4096)
+	for at := int64(0); at < played; at += unit {
+		l.read(t, at, unit)
+	}
+	if sent := l.total(); sent < played+aheadLeast {
+		t.Errorf("only %d bytes were read", sent)
+	}
+}
+
 // The cache drops a file's bytes after its last close, and older bytes when it is full.
 func TestReadAheadIsBounded(t *testing.T) {
 	l := newLab(t, 8, 3<<20)
