@@ -18,6 +18,7 @@ func (l *Log) MarkSynced() error {
 	if l.broken != nil {
 		return l.broken
 	}
+	l.noteSynced()
 	seg := l.segs[len(l.segs)-1]
 	if l.marked || len(l.buf) > 0 || seg.end != seg.synced {
 		return nil

@@ -10,7 +10,8 @@ import (
 )
 
 // Save makes batches durable, in order. On return all of them are on disk, except for lazy ones after the last
-// non-lazy one. The Log owns the entries' data afterwards. A failure is permanent: every later Save returns it.
+// non-lazy one, and for those with SyncLater. The Log owns the entries' data afterwards. A failure is permanent: every
+// later Save returns it.
 func (l *Log) Save(batches ...Batch) error {
 	if l.broken != nil {
 		return l.broken
@@ -23,14 +24,23 @@ func (l *Log) Save(batches ...Batch) error {
 }
 
 func (l *Log) save(batches []Batch) error {
-	lazy := true
+	l.noteSynced()
+	lazy, late := true, true
 	for _, b := range batches {
 		if err := l.add(b); err != nil {
 			return err
 		}
 		lazy = lazy && b.Lazy && len(b.Entries) == 0
+		late = late && b.SyncLater
 	}
 	if lazy {
+		return nil
+	}
+	if late {
+		if err := l.write(); err != nil {
+			return err
+		}
+		l.publish()
 		return nil
 	}
 	return l.flush()
@@ -157,18 +167,34 @@ func (l *Log) Plain() (bool, error) {
 
 // flush writes and syncs the buffer and the record written by MarkSynced. The entries can then be read.
 func (l *Log) flush() error {
-	seg := l.segs[len(l.segs)-1]
-	if len(l.buf) > 0 || seg.end != seg.synced {
-		if err := seg.ahead.WriteAll(seg.file, seg.size, seg.end, l.buf); err != nil {
-			return disk.Error("log write", err)
-		}
-		if err := seg.file.Sync(); err != nil {
-			return disk.Error("log sync", err)
-		}
-		seg.end += int64(len(l.buf))
-		seg.synced = seg.end
-		l.marked = false
+	if err := l.write(); err != nil {
+		return err
 	}
+	if err := l.Sync(); err != nil {
+		return err
+	}
+	l.noteSynced()
+	l.publish()
+	return nil
+}
+
+// write writes the buffer, and leaves all unsynced records to the next Sync.
+func (l *Log) write() error {
+	seg := l.segs[len(l.segs)-1]
+	if len(l.buf) == 0 && seg.end == seg.synced {
+		return nil
+	}
+	if err := seg.ahead.WriteAll(seg.file, seg.size, seg.end, l.buf); err != nil {
+		return disk.Error("log write", err)
+	}
+	seg.end += int64(len(l.buf))
+	l.late.wrote(writeEnd{seg, seg.synced, l.last()}, writeEnd{seg, seg.end, l.last() + uint64(len(l.fresh))})
+	l.marked = false
+	return nil
+}
+
+// publish empties the written buffer, and makes its entries readable.
+func (l *Log) publish() {
 	l.buf = l.buf[:0]
 	if cap(l.buf) > 8<<20 {
 		l.buf = nil
@@ -181,7 +207,6 @@ func (l *Log) flush() error {
 	l.push(l.fresh...)
 	l.fresh = l.fresh[:0]
 	l.evictLocked()
-	return nil
 }
 
 // evictLocked drops the data of the oldest entries until the cache is within its limit.

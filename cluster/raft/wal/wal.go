@@ -71,6 +71,9 @@ type Batch struct {
 	Conf    *Conf
 	// Lazy means that no promise depends on the batch yet. It may wait for the next batch that is not lazy.
 	Lazy bool
+	// SyncLater means that Save only writes the batch. Its entries can be read at once. They are durable after Sync, or
+	// with the next batch that is synced.
+	SyncLater bool
 }
 
 // Limits.
@@ -95,6 +98,7 @@ type Log struct {
 	disk disk.Disk
 	lock io.Closer
 	o    Options
+	late unsynced
 
 	// The next fields belong to the writing goroutine.
 	segs   []*segment // the last one is being written
@@ -219,6 +223,9 @@ func (l *Log) Close() error {
 	}
 	if err == nil {
 		err = l.MarkSynced()
+	}
+	if err != nil {
+		_ = l.Sync() // after it, no other call of Sync uses the files
 	}
 	for _, s := range l.segs {
 		s.file.Close()
