@@ -18,6 +18,7 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/tree"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -38,7 +39,8 @@ type Store struct {
 	o     Options
 	below kv.Store
 
-	writing sync.Mutex // held while transactions are written below; lock it before mu
+	writing clock.Mutex // held while transactions are written below; lock it before mu
+	log     Log         // guarded by writing
 
 	mu       sync.Mutex
 	newest   uint64
@@ -79,7 +81,7 @@ func New(below kv.Store, o Options) *Store {
 	def(&o.MaxVersions, 1024)
 	def(&o.MaxBytes, 2<<20)
 	def(&o.LargeBytes, 128<<10)
-	return &Store{o: o, below: below, newest: below.Newest(), cache: newReadCache(below.Newest())}
+	return &Store{o: o, below: below, log: syncedLog{}, newest: below.Newest(), cache: newReadCache(below.Newest())}
 }
 
 // At implements kv.Store.
@@ -263,9 +265,10 @@ func (s *Store) makeRoom(all bool) error {
 	return nil
 }
 
-// mergeableLocked returns the number of transactions at or below the floor, and their bytes.
+// mergeableLocked returns the number of synced transactions at or below the floor, and their bytes.
 func (s *Store) mergeableLocked() (n, bytes int) {
-	for n < len(s.buffered) && s.buffered[n].version <= s.floor {
+	newest := min(s.floor, s.log.FirstUnsynced()-1)
+	for n < len(s.buffered) && s.buffered[n].version <= newest {
 		bytes += s.buffered[n].bytes
 		n++
 	}
@@ -320,6 +323,9 @@ func (s *Store) writeMerged() error {
 
 // write commits one transaction to the store below.
 func (s *Store) write(version uint64, writes tree.Tree) error {
+	if err := s.log.SyncUpTo(version); err != nil {
+		return err
+	}
 	x := s.below.Begin(version)
 	defer x.Close()
 	var err error

@@ -1,0 +1,27 @@
+package writebuffer
+
+import "math"
+
+// Log is the log from which the transactions come. Its indexes are their versions.
+type Log interface {
+	// FirstUnsynced returns the lowest index that a power cut could take from the log. It must not block.
+	FirstUnsynced() uint64
+	// SyncUpTo returns when FirstUnsynced is above index.
+	SyncUpTo(index uint64) error
+}
+
+// StayBehind keeps each transaction from the store below until log has synced it, because that store may make it
+// durable at any moment. Only a full buffer, a large transaction, Drain, Flush and Close wait for such a sync.
+func (s *Store) StayBehind(log Log) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.log = log
+}
+
+// syncedLog is a Log that syncs each entry before it is applied.
+type syncedLog struct{}
+
+var _ Log = syncedLog{}
+
+func (syncedLog) FirstUnsynced() uint64 { return math.MaxUint64 }
+func (syncedLog) SyncUpTo(uint64) error { return nil }

@@ -1,0 +1,42 @@
+package writebuffer
+
+import (
+	"cmp"
+	"testing"
+
+	"dfs/blockstore/kv/mem"
+)
+
+// lateLog syncs only on request.
+type lateLog struct{ synced uint64 }
+
+func (l *lateLog) FirstUnsynced() uint64 { return l.synced + 1 }
+
+func (l *lateLog) SyncUpTo(index uint64) error {
+	l.synced = max(l.synced, index)
+	return nil
+}
+
+func TestStoreBelowStaysBehindTheLog(t *testing.T) {
+	below, log := mem.New(), &lateLog{synced: 2}
+	s := New(below, Options{FlushVersions: 2, MaxVersions: 10, LargeBytes: 500})
+	s.StayBehind(log)
+	commit := func(times, bytes int) (err error) {
+		for range times {
+			s.SetFloor(s.Newest())
+			x := s.Begin(s.Newest() + 1)
+			err = cmp.Or(err, x.Set([]byte("key"), make([]byte, bytes)), x.Commit())
+			x.Close()
+		}
+		return err
+	}
+	check := func(what string, err error, want uint64) {
+		if err != nil || below.Newest() != want || log.synced != want {
+			t.Fatalf("%s: %d is below and %d is synced, want %d: %v", what, below.Newest(), log.synced, want, err)
+		}
+	}
+	check("small transactions", commit(11, 1), 2)
+	check("a full buffer", commit(1, 1), 7)
+	check("a large transaction", commit(1, 1000), 13)
+	check("a drain", cmp.Or(commit(1, 1), s.Drain()), 14)
+}
