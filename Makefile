@@ -117,6 +117,7 @@ ifdef SEED
 else
 	DFS_SOAK=1 GOGC=800 $(GO) test -count=1 -timeout 3h -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim
 	DFS_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'OfACrowd$$' ./cluster/raft ./fs/coherence/sim
+	$(GO) test -count=1 -timeout 1h -run 'OfBystanders$$' ./cluster/raft -sim.runs=600
 endif
 
 windows: ## vet and build everything for Windows, amd64 and arm64

@@ -99,7 +99,7 @@ type Core struct {
 	handed         uint64    // the newest entry that Next has returned for applying
 	tail           *pb.Entry // the newest entry written since the last Next; nil if it has no proposals
 	prepared       *Prepare  // the entry last handed out for preparing, until it is applied or dropped
-	preparedSynced bool      // this peer has told the leader that it has synced the prepared entry
+	preparedLogged bool      // the prepared entry is synced, or written if this peer syncs it late
 	prepareSeq     uint64
 	shortcut       shortcuts
 	matches        matches
@@ -120,6 +120,8 @@ type Core struct {
 	snapFrom       cluster.PeerID
 	snapSize       int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
 	lag            lag
+	laggards       laggards
+	late           lateSync
 	pace           pace
 	rest           rest
 	sleepers       sleepers
@@ -153,6 +155,8 @@ type CoreOptions struct {
 	// reports whether a proposer is so far away that it gets shortcuts, see shortcut.go; nil: none is
 	Far   func(peer cluster.PeerID) bool
 	Ahead func(peer cluster.PeerID) bool // see Options
+
+	StoresNothing func() bool // see Options
 
 	Stalls Stalls // nil: no stalled disk is known
 	Delays Delays // nil: no peer is slow
@@ -219,6 +223,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 		proposed: map[cluster.PeerID]uint64{},
 		matches:  newMatches(),
+		late:     lateSync{settled: log.Last()},
 		rest:     rest{began: now, dozed: -1},
 		sleepers: sleepers{all: map[uint64]*sleeper{}},
 	}
@@ -476,7 +481,7 @@ func (c *Core) installing() bool {
 	return slices.ContainsFunc(c.writing, func(w *Write) bool { return w.Install != nil })
 }
 
-// Persisted reports that w and all writes handed out before it are on disk.
+// Persisted reports that w and all writes handed out before it are saved.
 func (c *Core) Persisted(now time.Duration, w *Write) {
 	c.now = now
 	c.writing = slices.Delete(c.writing, 0, 1)
@@ -489,9 +494,7 @@ func (c *Core) Persisted(now time.Duration, w *Write) {
 		c.kernelAcked, c.emptyEntries = lease.NewSeen(max(in.Index, c.kernelAcked.Prefix), nil), nil
 		c.holder.Installed(c.kernelAcked.Prefix)
 	}
-	if n := len(w.Batch.Entries); n > 0 && !w.Batch.Lazy {
-		c.shortcut.synced = wal.Mark{Index: w.Batch.Entries[n-1].Index, Term: w.Batch.Entries[n-1].Term}
-	}
+	c.wrote(&w.Batch)
 	c.savedChanges(&w.Batch)
 	c.respond(w.responses)
 }
@@ -522,14 +525,10 @@ func (c *Core) send(m *pb.Message) {
 		c.active[m.GetTo()] = c.now
 		setSnapshotSize(m, c.balance.state)
 	}
-	if c.sendToSleeper(to, m) || c.delayIfNotUrgent(to, m) {
-		return
+	if !c.holdUntilSynced(m) && !c.sendToSleeper(to, m) && !c.delayIfNotUrgent(to, m) {
+		c.post(to, m)
 	}
-	c.post(to, m)
-	if m.GetType() == pb.MsgAppResp && !m.GetReject() && c.prepared != nil && m.GetIndex() >= c.prepared.Index {
-		c.preparedSynced = true
-		c.sendPrepared()
-	}
+	c.noteLogged(m)
 }
 
 // Applied reports that the machine contains the entries of a, and that their results are filled in.

@@ -28,6 +28,7 @@ func (c *Core) Next() Effects {
 	c.sendConditions()
 	c.completeReleased()
 	c.prepare()
+	c.syncIfDue()
 	c.out.Wake = c.wake()
 	if c.view.want {
 		c.view.want, c.out.Snapshot = false, true
@@ -63,9 +64,10 @@ func (c *Core) write(m *pb.Message) {
 	w.Batch.Entries = toWAL(m.GetEntries())
 	c.changes.append(m.GetEntries())
 	c.appended(m.GetEntries())
+	votes := false
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
 		h := wal.HardState{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
-		votes := h.Term != c.hard.Term || h.Vote != c.hard.Vote
+		votes = h.Term != c.hard.Term || h.Vote != c.hard.Vote
 		c.hard, c.unsaved = h, true
 		if !votes && len(w.Batch.Entries) == 0 && etcd.IsEmptySnap(m.GetSnapshot()) {
 			c.respondAfterWrites(w.responses)
@@ -94,8 +96,7 @@ func (c *Core) write(m *pb.Message) {
 		c.holder.Undone()
 		w.Install = &Install{Index: at.Index, Term: at.Term, From: c.snapFrom, Bytes: c.snapSize, conf: conf}
 	}
-	c.writing = append(c.writing, w)
-	c.out.Write = append(c.out.Write, w)
+	c.handOut(w, votes)
 }
 
 // respondAfterWrites sends responses once the pending writes are on disk, without a write of their own. A new commit
@@ -162,6 +163,7 @@ func (c *Core) observe() {
 		}
 	}
 	c.table.Committed(c.now, c.commit, c.termIndex)
+	c.watchLaggards()
 }
 
 func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
@@ -184,12 +186,13 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		c.sleepers = sleepers{all: map[uint64]*sleeper{}}
 	}
 	if changed {
-		c.delayed, c.acked, c.preparedSynced = nil, 0, false
+		c.delayed, c.acked, c.preparedLogged = nil, 0, false
 		c.heartbeatTick, c.matches = c.ticks, newMatches()
 	}
 	if fresh {
 		removedLately := c.now-c.removed < lease.Span(lease.Longest)
 		c.pace.limited = false
+		c.laggards = laggards{mounts: map[cluster.PeerID]lateness{}}
 		c.table = lease.NewTable(c.now, c.conf.peers, removedLately)
 	}
 	if !leading {

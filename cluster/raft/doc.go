@@ -16,11 +16,11 @@
 //     exactly.
 //   - Group acts. It passes events, such as received messages, to the Core, and carries out the effects. Handling one
 //     event is called a turn. Only one turn runs at a time, in the goroutine that brought the event. Group also has
-//     three goroutines of its own: one writes the log (package wal), one owns the Machine, and one drives the ticks.
+//     goroutines of its own: to write the log (package wal), to sync it late, for the Machine, and for the ticks.
 //
 // A peer sends a vote, or the acknowledgement of an entry, only after it has synced that vote or entry to its disk. A
 // leader sends entries to the followers while it is still writing them to its own log. A peer applies an entry only
-// after syncing it.
+// after syncing it, unless nothing counts on its log (latesync.go).
 //
 // An op that is proposed on the leader costs one round trip and one sync, because the leader and the followers sync in
 // parallel. The release needs no further round trip. While a follower syncs an entry, it also prepares the entry: it

@@ -14,6 +14,7 @@ import (
 type Effects struct {
 	Send     []Outgoing    // notices to send now
 	Write    []*Write      // writes to persist in this order; pass each to Persisted afterwards
+	Sync     bool          // call Log.Sync beside further writes, and then Synced
 	Drop     bool          // before Apply: the prepared entry will not be applied
 	Apply    []*Apply      // entries to apply in this order; pass each to Applied afterwards
 	Prepare  *Prepare      // after Apply: the entry to prepare

@@ -61,6 +61,9 @@ type Options struct {
 	Far func(cluster.PeerID) bool
 	// Ahead reports whether a peer has applied an entry that this log lacks. It must not block. nil: none has.
 	Ahead func(cluster.PeerID) bool
+	// StoresNothing reports that no other peer counts this log as a copy, so that it may be synced late (latesync.go).
+	// It must not block. nil: never. The Machine must use SyncUpTo.
+	StoresNothing func() bool
 
 	Stalls Stalls // nil: no stalled disk is known
 	Delays Delays // nil: no peer is slow
@@ -105,6 +108,7 @@ type Group struct {
 
 	inbox   *inbox
 	writer  *jobs[writeJob]
+	syncDue chan struct{} // one slot: see Effects.Sync
 	applier *jobs[applyJob]
 	repeats repeats
 	served  servedSnapshots
@@ -175,6 +179,7 @@ func Open(o Options) (*Group, error) {
 		slots:   make(chan struct{}, WindowMax),
 		over:    make(chan error, 1),
 		repace:  make(chan struct{}, 1),
+		syncDue: make(chan struct{}, 1),
 		writer:  newJobs[writeJob](),
 		applier: newJobs[applyJob](),
 		closed:  make(chan struct{}),
@@ -234,14 +239,14 @@ func (g *Group) begin() (err error) {
 		return nil
 	}
 	if applied, last := g.o.Machine.Applied(), g.log.Last(); applied > last {
-		// Only synced entries are applied, so the log has lost its end.
+		// Only synced entries reach the state's files, so the log has lost its end.
 		return fault.New("raft open", fault.Corrupt, "the state is that of entry %d, and the log ends at %d", applied,
 			last)
 	}
 	o := CoreOptions{
 		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
 		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far, Stalls: g.o.Stalls,
-		Delays: g.o.Delays, Rests: g.o.Rests, Ahead: g.o.Ahead,
+		Delays: g.o.Delays, Rests: g.o.Rests, Ahead: g.o.Ahead, StoresNothing: g.o.StoresNothing,
 	}
 	if m, ok := g.o.Machine.(Recognizer); ok {
 		o.Knows = m.Knows

@@ -36,6 +36,7 @@ func (g *Group) Run(ctx context.Context) error {
 			})
 		}
 		run(g.write)
+		run(g.syncLate)
 		run(g.apply)
 		if g.flusher != nil {
 			run(g.flusher.run)
@@ -209,6 +210,9 @@ func (g *Group) turn(fns []func()) {
 func (g *Group) carryOut(e Effects) {
 	for _, w := range e.Write {
 		g.writer.push(writeJob{write: w})
+	}
+	if e.Sync {
+		clock.Wake(g.syncDue)
 	}
 	g.send(e.Send)
 	if e.Drop {

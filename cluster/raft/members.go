@@ -304,6 +304,7 @@ type Status struct {
 	Lease            lease.State
 	LeaseUntil       time.Duration
 	Behind           []cluster.PeerID             // on the leader: mounts that have not acknowledged all entries
+	Laggard          cluster.PeerID               // on the leader: changes keep waiting for its mount; may be zero
 	Holders          []cluster.PeerID             // on the leader: mounts that hold, or may hold, a lease
 	HoldersKnown     bool                         // on the leader: no other peer can hold a lease
 	Match            map[cluster.PeerID]MemberLog // on the leader
@@ -335,7 +336,7 @@ func (c *Core) Status(now time.Duration) Status {
 		return s
 	}
 	s.Changing = c.change != nil
-	s.Behind = c.table.Behind()
+	s.Behind, s.Laggard = c.table.Behind(), c.laggard()
 	s.Holders, s.HoldersKnown = c.table.Holders()
 	s.Proposed = maps.Clone(c.proposed)
 	s.Match = map[cluster.PeerID]MemberLog{}

@@ -90,7 +90,7 @@ func (c *Core) prepare() {
 	}
 	c.prepareSeq++
 	c.prepared = &Prepare{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
-	c.preparedSynced = false
+	c.preparedLogged = false
 	out := *c.prepared
 	c.out.Prepare = &out
 }
@@ -105,11 +105,23 @@ func (c *Core) KernelAckedPrepared(now time.Duration, id uint64) {
 	}
 }
 
+// noteLogged sends the report on the prepared entry, if m is the library's first acknowledgement of that entry.
+func (c *Core) noteLogged(m *pb.Message) {
+	e := c.prepared
+	if e == nil || c.preparedLogged || m.GetType() != pb.MsgAppResp || m.GetReject() {
+		return
+	}
+	if m.GetTerm() == e.Term && m.GetIndex() >= e.Index {
+		c.preparedLogged = true
+		c.sendPrepared()
+	}
+}
+
 // sendPrepared tells the leader that this peer's kernel has acknowledged the prepared entry. A follower does so only
-// once it has also synced the entry. The leader records its own acknowledgement directly.
+// once it has also synced the entry, unless it is a bystander. The leader records its own acknowledgement directly.
 func (c *Core) sendPrepared() {
 	e := c.prepared
-	if !e.kernelAcked || !c.preparedSynced && !c.leading || c.leader.IsZero() {
+	if !e.kernelAcked || !c.preparedLogged && !c.leading || c.leader.IsZero() {
 		return
 	}
 	m, ok := c.holder.Prepared(c.now, e.Index, e.Term)

@@ -19,7 +19,8 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 	w := &watch{done: make(chan struct{})}
 	g.inbox.post(func() {
 		last := g.core.saveCommit()
-		w.met = func() bool { return !slices.Contains(g.core.writing, last) }
+		synced := g.core.hurrySync()
+		w.met = func() bool { return synced() && !slices.Contains(g.core.writing, last) }
 		g.watches = append(g.watches, w)
 	})
 	select {
@@ -37,8 +38,7 @@ func (c *Core) saveCommit() *Write {
 	if c.unsaved {
 		w := &Write{tick: c.ticks}
 		w.Batch.Hard, c.unsaved = new(c.hard), false
-		c.writing = append(c.writing, w)
-		c.out.Write = append(c.out.Write, w)
+		c.handOut(w, false)
 	}
 	if len(c.writing) == 0 {
 		return nil

@@ -55,6 +55,9 @@ func (r *simReplica) propose() {
 	if r.state() == lease.Resting && s.Rand.IntN(20) != 0 { // background work still proposes
 		return
 	}
+	if r.StoresNothing && r.N > 1 && s.Rand.IntN(10) != 0 { // a proposer syncs at once
+		return
+	}
 	s.counts.Proposed++
 	body := fmt.Sprintf("%d-%d", r.Session, s.counts.Proposed)
 	seq, err := r.Core.Propose(r.Clock(), int64(s.Now), []byte(body))

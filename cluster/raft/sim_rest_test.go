@@ -42,7 +42,7 @@ func newRestingSim(t *testing.T, seed uint64) *sim {
 // TestSimulationWithRests is TestSimulation with mounts that rest and wake.
 func TestSimulationWithRests(t *testing.T) {
 	batched, standby := 0, 0
-	for i := range max(*simRuns/12, 1) {
+	for i := 0; i < *simRuns/12 || (standby == 0 && i < 10); i++ { // in some histories all replicas vote
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newRestingSim(t, seed)

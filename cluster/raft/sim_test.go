@@ -86,6 +86,7 @@ type sim struct {
 	epoch  int               // the newest
 	lostAt uint64            // the newest index when the majority was lost
 	counts simCounts
+	expect func(fault string) // if not nil, it gets the faults, and the test goes on
 }
 
 func newSim(t *testing.T, seed uint64) *sim { return newSimWith(t, seed, 3) }
@@ -105,6 +106,10 @@ func newSimWith(t *testing.T, seed uint64, least int) *sim {
 
 func (s *sim) failf(format string, args ...any) {
 	s.t.Helper()
+	if s.expect != nil {
+		s.expect(fmt.Sprintf(format, args...))
+		return
+	}
 	s.t.Fatalf("seed run at %v: %s", s.Now, fmt.Sprintf(format, args...))
 }
 

@@ -32,6 +32,7 @@ type Cluster struct {
 	Counts   Counts
 	Quiet    bool       // Calm was called
 	Rests    raft.Rests // for replicas that start from now on; may be nil
+	Break    Break
 
 	fail     func(format string, args ...any)
 	failed   bool
@@ -44,6 +45,9 @@ type Cluster struct {
 // Counts tells what has happened in a run.
 type Counts struct {
 	Crashes, Cuts, Partitions, Snapshots, Cheaper, Rebuilt, Elections, LostLeases, LongLeases, Events int
+
+	LateWrites int
+	LostTails  int // power cuts that took applied entries from a log
 }
 
 // Add adds the counts of another run.
@@ -58,6 +62,8 @@ func (a *Counts) Add(b Counts) {
 	a.LostLeases += b.LostLeases
 	a.LongLeases += b.LongLeases
 	a.Events += b.Events
+	a.LateWrites += b.LateWrites
+	a.LostTails += b.LostTails
 }
 
 // New returns a cluster without replicas. It reports a broken rule to fail, and runs no event after that.

@@ -49,10 +49,16 @@ type Replica struct {
 	Session uint64
 	Through uint64 // the newest entry that was applied or installed
 
+	StoresNothing bool // as a learner it may sync late
+
 	c       *Cluster
 	host    Host
 	machine raft.Machine
-	durable uint64 // the machine's index at its last Flush
+	durable uint64        // the machine's index at its last Flush
+	copied  uint64        // the index of the last snapshot
+	atRisk  uint64        // the newest applied entry, if it was not synced at the last crash
+	wasLate bool          // it has had a write with SyncLater
+	hard    wal.HardState // of the newest write
 	log     *wal.Log
 	era     int // counts starts; events of an earlier era are void
 	writes  []*raft.Write
@@ -87,7 +93,11 @@ func (r *Replica) After(d time.Duration, fn func()) {
 
 // OpenLog opens the log of a stopped replica.
 func (r *Replica) OpenLog() (*wal.Log, error) {
-	return wal.Open(r.Disk, "sim", wal.Options{SegmentBytes: 2 << 10, CacheBytes: 4 << 10})
+	o := wal.Options{SegmentBytes: 2 << 10, CacheBytes: 4 << 10}
+	if r.StoresNothing {
+		o.SegmentBytes *= 8 // each new segment syncs the log
+	}
+	return wal.Open(r.Disk, "sim", o)
 }
 
 // ok reports whether err is nil. Otherwise the run fails.
@@ -112,7 +122,7 @@ func (r *Replica) Start() {
 	if !r.ok("open", err) {
 		return
 	}
-	r.log = log
+	r.log, r.hard = log, log.Hard()
 	if r.N == 0 && r.Epoch == 0 && log.Last() == 0 {
 		entry, conf := raft.Bootstrap(r.ID)
 		r.save(wal.Batch{
@@ -129,6 +139,7 @@ func (r *Replica) Start() {
 	r.Core, err = raft.NewCore(raft.CoreOptions{
 		Self: r.ID, Session: r.Session, Applied: r.machine.Applied(), Mounted: true, Lease: r.Session << 8,
 		SnapshotWeight: c.snapshot, Far: func(cluster.PeerID) bool { return c.far }, Delays: r, Rests: c.Rests,
+		StoresNothing: func() bool { return r.StoresNothing },
 	}, log, r.Clock())
 	if !r.ok("start", err) {
 		return
@@ -144,6 +155,7 @@ func (r *Replica) Start() {
 func (r *Replica) restore() bool {
 	log := r.log
 	r.machine, r.durable = r.host.Open(), 0
+	r.checkRestart()
 	if a := r.machine.Applied(); a+1 < log.First() || a > log.Last() {
 		r.host.Wipe()
 		r.machine = r.host.Open()
@@ -191,10 +203,14 @@ func (r *Replica) copyState(from *Replica) {
 	}
 	defer s.Close()
 	r.ok("restore", r.machine.Restore(max(from.Through, s.Index()), s.Next))
+	r.copied = r.machine.Applied()
 	r.flush()
 }
 
 func (r *Replica) flush() {
+	if r.c.Break != FlushAhead {
+		r.ok("sync", r.log.SyncUpTo(r.machine.Applied()))
+	}
 	r.host.Flush()
 	r.durable = r.machine.Applied()
 }
@@ -222,7 +238,7 @@ func (r *Replica) tick() {
 		r.c.Counts.Elections++
 		r.term = st.Term
 	}
-	if r.c.Rand.IntN(10) == 0 {
+	if r.c.Rand.IntN(10) == 0 && (!r.HasUnsynced() || r.c.Rand.IntN(4) == 0) { // leave most syncs to the Core
 		r.flush()
 	}
 	if r.c.Rand.IntN(20) == 0 && !r.busy {
@@ -237,11 +253,15 @@ func (r *Replica) tick() {
 func (r *Replica) Work() {
 	c := r.c
 	e := r.Core.Next()
+	r.checkUnsynced(e)
 	for _, l := range e.Send {
 		c.Net.Send(c.Now, r.ID, l.To, l.Message)
 	}
 	r.writes = append(r.writes, e.Write...)
 	r.startWrites()
+	if e.Sync {
+		r.syncLate()
+	}
 	if e.Drop {
 		r.enqueue(r.host.Unprepared)
 	}
@@ -324,7 +344,7 @@ func (r *Replica) finishWrites() {
 	r.writes = r.writes[len(ws):]
 	var batches []wal.Batch
 	for _, w := range ws {
-		batches = append(batches, w.Batch)
+		batches = append(batches, r.batchOf(w))
 	}
 	r.save(batches...)
 	for _, w := range ws {
@@ -386,6 +406,9 @@ func Bodies(ps []raft.Proposal) string {
 // Crash ends the replica's daemon. A power cut also loses writes that were not synced.
 func (r *Replica) Crash(power bool) {
 	c := r.c
+	if r.HasUnsynced() {
+		r.atRisk = r.Through
+	}
 	r.Core, r.resting, r.behind = nil, false, false
 	c.Net.Forget(r.ID)
 	c.Net.Down(r.ID)

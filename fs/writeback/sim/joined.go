@@ -33,6 +33,9 @@ func (s *sim) runJoined() {
 	if s.o.Crashes {
 		s.cluster.After(s.cluster.Between(0, time.Second), s.cluster.Disturb)
 	}
+	if s.o.Late {
+		s.cluster.CutBystanders()
+	}
 	if s.o.Long {
 		s.cluster.VaryDelays()
 	}
@@ -67,12 +70,17 @@ func (s *sim) programOf(m *mount) func() {
 func (s *sim) beginJoined() {
 	s.cluster, s.commits = rafttest.New(s.r, s.fail), map[[2]uint64]meta.Commit{}
 	var ids []cluster.PeerID
-	for n := range raftPeers {
+	peers := raftPeers
+	if s.o.Late {
+		peers++
+	}
+	for n := range peers {
 		m := &mount{sim: s, n: n}
 		m.daemon = &daemon{m: m}
 		m.daemon.Wipe()
 		ids = append(ids, statetest.Member(n).ID)
 		m.daemon.Replica = s.cluster.Add(ids[n], m.daemon)
+		m.daemon.StoresNothing = s.o.Late
 		s.mounts = append(s.mounts, m)
 		m.daemon.Start()
 	}
@@ -82,6 +90,9 @@ func (s *sim) beginJoined() {
 	voters := raftPeers
 	if s.o.Sole {
 		voters = 1
+	}
+	if s.o.Late && s.o.Seed%2 == 1 { // the learner is one of the two mounts that always write
+		ids[1], ids[voters] = ids[voters], ids[1]
 	}
 	if _, err := d.Core.SetMembers(d.Clock(), ids[:voters], ids[voters:]); err != nil {
 		s.fail("set members: %v", err)
@@ -94,10 +105,10 @@ func (s *sim) beginJoined() {
 		}
 		return p.result
 	}
-	token := state.Token{ID: state.TokenID{1}, Uses: raftPeers}
+	token := state.Token{ID: state.TokenID{1}, Uses: raftPeers + 1}
 	apply(state.Encode(state.Genesis{First: statetest.Member(0)}))
 	apply(state.Encode(state.TokenCreate{Token: token}))
-	for n := 1; n < raftPeers; n++ {
+	for n := 1; n < peers; n++ {
 		apply(state.Encode(state.Admit{Token: token.ID, Member: statetest.Member(n)}))
 	}
 	apply(meta.Encode(meta.Format{Mode: 0o755, Time: 1}))
@@ -158,7 +169,7 @@ func (s *sim) await(what string, program func(*mount), done func() bool) {
 
 // endSession lets one peer end the session of another, as a leader does with a silent peer.
 func (s *sim) endSession() {
-	by, of := s.mounts[s.r.IntN(raftPeers)].daemon, s.mounts[s.r.IntN(raftPeers)].daemon
+	by, of := s.mounts[s.r.IntN(len(s.mounts))].daemon, s.mounts[s.r.IntN(len(s.mounts))].daemon
 	if by != of && by.Core != nil && by.hasSession() && of.opening != nil && of.opening.done {
 		by.propose(state.Encode(state.EndSession{Session: of.Session}))
 	}

@@ -52,8 +52,8 @@ type model struct {
 
 	syncedSize int64 // a blackout leaves at least this size
 
-	records [raftPeers][]record // appended by each mount; see Options.Appends
-	header  string              // before the records
+	records [raftPeers + 1][]record // appended by each mount; see Options.Appends
+	header  string                  // before the records
 }
 
 // record is the bytes of one append.

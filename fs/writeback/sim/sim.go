@@ -87,6 +87,7 @@ type Options struct {
 	Raft  bool
 	Long  bool // with Raft: the lengths of leases vary
 	Sole  bool // with Raft: only the first peer votes
+	Late  bool // with Raft: there is a fourth peer, and one peer has no vote and syncs its log late
 	Tiny  bool // the file is often so small that it lives in its inode
 	Logs  bool // small synced writes often travel in their commits
 	Break Break

@@ -43,6 +43,7 @@ var kinds = []struct {
 	{"RaftEverything", Options{Raft: true, Shared: true, Crashes: true, Faults: true, Ends: true, Cuts: true}},
 	{"RaftLogged", Options{Raft: true, Logs: true, Shared: true, Crashes: true, Faults: true, Cuts: true}},
 	{"RaftSole", Options{Raft: true, Sole: true, Logs: true, Shared: true, Crashes: true, Faults: true, Cuts: true}},
+	{"RaftLate", Options{Raft: true, Late: true, Logs: true, Shared: true, Crashes: true, Faults: true, Cuts: true}},
 	// Without Ends: an append may be repeated if its session ends while a snapshot hides its outcome.
 	{"RaftLongLeases", Options{Raft: true, Long: true, Shared: true, Crashes: true}},
 	{"RaftCrashes", Options{Raft: true, Crashes: true, Faults: true, Cuts: true}},
@@ -134,6 +135,9 @@ func checkReached(t *testing.T, o Options, n int, sum Report) {
 	t.Logf("%d prepared, %d unknown, %d reads from a cache; %+v", sum.Prepared, sum.Unknown, sum.Cached, c)
 	if sum.Commits < 10*n || sum.Prepared == 0 || o.Shared && sum.Cached == 0 {
 		t.Error("the mounts did too little")
+	}
+	if o.Late && n >= 20 && c.LostTails == 0 {
+		t.Error("no power cut has taken an applied entry")
 	}
 	if o.Crashes && n >= 40 && (c.Elections <= n || c.Crashes == 0 || c.Cuts == 0 || c.Partitions == 0 ||
 		c.LostLeases == 0 || c.Snapshots == 0 || sum.Unknown == 0) {

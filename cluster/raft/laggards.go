@@ -1,0 +1,83 @@
+package raft
+
+import (
+	"slices"
+	"time"
+
+	"dfs/net/cluster"
+)
+
+// A laggard is a mount for which the changes of other peers keep waiting. To find it, the leader measures for some
+// entries how long after the commit each mount acknowledges them.
+const (
+	laggardWait   = MaxDelay * 3 / 2 // a prompt mount may hear of a commit only after MaxDelay
+	laggardScore  = 10
+	laggardMemory = time.Minute
+)
+
+// laggards has the measurements of one term.
+type laggards struct {
+	index     uint64           // of the entry that is measured
+	committed time.Duration    // its time
+	awaited   []cluster.PeerID // the mounts that still lack it
+	commit    uint64           // at the last look
+	mounts    map[cluster.PeerID]lateness
+}
+
+// lateness describes a mount's recent acknowledgements.
+type lateness struct {
+	score int           // rises with each late one, and falls with each prompt one
+	wait  time.Duration // moving average of the late ones
+	at    time.Duration // of the last late one
+}
+
+// watchLaggards continues the leader's measurement, or begins the next one.
+func (c *Core) watchLaggards() {
+	l := &c.laggards
+	l.awaited = slices.DeleteFunc(l.awaited, func(id cluster.PeerID) bool {
+		if c.table.Lacks(id, l.index) {
+			return false
+		}
+		l.record(id, c.now)
+		return true
+	})
+	if c.commit > l.commit && len(l.awaited) == 0 && c.now-l.committed >= Tick {
+		l.index, l.committed = c.commit, c.now
+		for _, id := range c.conf.peers {
+			switch {
+			case slices.Contains(c.awaitedBy[id], l.index): // its own change
+			case c.table.Lacks(id, l.index):
+				l.awaited = append(l.awaited, id)
+			default:
+				l.record(id, c.now)
+			}
+		}
+	}
+	l.commit = c.commit
+}
+
+// record notes that the measured entry no longer waits for a mount.
+func (l *laggards) record(id cluster.PeerID, now time.Duration) {
+	m, wait := l.mounts[id], now-l.committed
+	switch {
+	case wait < laggardWait:
+		m.score = max(m.score-1, 0)
+	case m.score == 0:
+		m = lateness{1, wait, now}
+	default:
+		m = lateness{min(m.score+1, 2*laggardScore), (3*m.wait + wait) / 4, now}
+	}
+	l.mounts[id] = m
+}
+
+// laggard returns the one with the longest waits, or the zero id.
+func (c *Core) laggard() (worst cluster.PeerID) {
+	all := c.laggards.mounts
+	for _, id := range c.conf.peers {
+		m := all[id]
+		if m.score >= laggardScore && c.now-m.at < laggardMemory && c.table.Holds(id) && m.wait > all[worst].wait {
+			worst = id
+		}
+	}
+	return worst
+}

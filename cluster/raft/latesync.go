@@ -1,0 +1,180 @@
+package raft
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/lease"
+	"dfs/cluster/raft/wal"
+	"dfs/net/clock"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A bystander is a learner that stores nothing, beside three or more voters. No commit and no fsync counts on its log,
+// but every release waits for its mount. So it applies entries, and acknowledges them for its kernel, as soon as they
+// are written. It syncs them in the background, and only its MsgAppResp waits for that. DESIGN.md has the reasons.
+
+// BystanderVoters is the least number of voters beside which a learner may sync late.
+const BystanderVoters = 3
+
+// A background sync begins at the first of these limits. The leader must get its answer before it runs out of messages
+// or bytes in flight.
+const (
+	lateFor    = time.Second
+	lateWrites = inflightMessages / 4
+	lateBytes  = inflightBytes / 4
+)
+
+// lateSync is the part of a Core that syncs late.
+type lateSync struct {
+	settled uint64 // no entry of the log above this index changes the members
+	probed  bool   // this peer has refused entries, so the leader waits for an answer to the next ones
+
+	// Late writes are numbered from 1. These are the newest ones that have reached each step.
+	handed, written, begun, synced uint64
+	wanted                         uint64 // somebody waits for the sync of this one
+
+	running bool          // Effects.Sync is not answered yet
+	since   time.Duration // of the first write after begun
+	bytes   int           // of the entries after begun
+
+	afterRunning, afterNext *pb.Message // the MsgAppResp that waits for each sync; may be nil
+}
+
+// isBystander reports whether no configuration in this peer's log needs its disk.
+func (c *Core) isBystander() bool {
+	settled := c.applied >= c.late.settled && len(c.changes) == 0 && len(c.conf.state.GetVotersOutgoing()) == 0
+	return settled && c.learns(c.id) && len(c.conf.state.GetVoters()) >= BystanderVoters &&
+		c.o.StoresNothing != nil && c.o.StoresNothing()
+}
+
+// maySyncLater reports whether the next write may count as done before its sync.
+func (c *Core) maySyncLater() bool {
+	switch {
+	case len(c.window) > 0: // a shortcut or an fsync may count on this log
+		return false
+	case c.shortcut.synced.Term != c.hard.Term, c.late.probed: // the leader searches for the end of this log
+		return false
+	}
+	return c.isBystander() && c.holder.State(c.now) == lease.Held
+}
+
+// handOut adds a write to the effects. votes says that it changes the term or the vote.
+func (c *Core) handOut(w *Write, votes bool) {
+	s := &c.late
+	if w.Install != nil {
+		s.settled = max(s.settled, w.Install.Index)
+	}
+	if n := len(c.changes); n > 0 {
+		s.settled = max(s.settled, c.changes[n-1])
+	}
+	if !votes && !w.Batch.Lazy && c.maySyncLater() {
+		w.Batch.SyncLater = true
+		s.handed++
+	}
+	if len(w.Batch.Entries) > 0 {
+		s.probed = false
+	}
+	c.writing = append(c.writing, w)
+	c.out.Write = append(c.out.Write, w)
+}
+
+// wrote is called when the log has saved b.
+func (c *Core) wrote(b *wal.Batch) {
+	s := &c.late
+	switch {
+	case b.SyncLater:
+		if s.written == s.begun {
+			s.since, s.bytes = c.now, 0
+		}
+		s.written++
+		for _, e := range b.Entries {
+			s.bytes += len(e.Data)
+		}
+	case !b.Lazy: // its sync has covered all earlier writes
+		if n := len(b.Entries); n > 0 {
+			c.shortcut.synced = wal.Mark{Index: b.Entries[n-1].Index, Term: b.Entries[n-1].Term}
+		}
+		s.begun, s.synced = s.written, s.written
+		c.sendHeld(&s.afterRunning)
+		c.sendHeld(&s.afterNext)
+	}
+}
+
+// holdUntilSynced reports whether m may acknowledge unsynced entries, and then keeps it for later.
+func (c *Core) holdUntilSynced(m *pb.Message) bool {
+	s := &c.late
+	if m.GetType() != pb.MsgAppResp {
+		return false
+	}
+	if m.GetReject() {
+		s.probed, s.wanted = true, s.handed
+		return false
+	}
+	if s.synced == s.written {
+		return false
+	}
+	held := &s.afterNext
+	if s.begun == s.written {
+		held = &s.afterRunning
+	}
+	if m.GetIndex() >= (*held).GetIndex() {
+		*held = m
+	}
+	return true
+}
+
+func (c *Core) sendHeld(held **pb.Message) {
+	m := *held
+	*held = nil
+	if m != nil && m.GetTerm() == c.term {
+		c.acked = max(c.acked, m.GetIndex())
+		c.post(c.names[m.GetTo()], m)
+	}
+}
+
+// syncIfDue asks for a background sync.
+func (c *Core) syncIfDue() {
+	s := &c.late
+	if s.running || s.begun == s.written {
+		return
+	}
+	if s.wanted > s.begun || s.written-s.begun >= lateWrites || s.bytes >= lateBytes || c.now-s.since >= lateFor {
+		s.running, s.begun = true, s.written
+		s.afterRunning, s.afterNext = s.afterNext, nil
+		c.out.Sync = true
+	}
+}
+
+// Synced answers Effects.Sync.
+func (c *Core) Synced(now time.Duration) {
+	c.now = now
+	c.late.running, c.late.synced = false, c.late.begun
+	c.sendHeld(&c.late.afterRunning)
+}
+
+// hurrySync lets the late writes so far be synced at once. It returns a function that reports whether they are.
+func (c *Core) hurrySync() (synced func() bool) {
+	newest := c.late.handed
+	c.late.wanted = newest
+	return func() bool { return c.late.synced >= newest }
+}
+
+// syncLate is the goroutine that carries out Effects.Sync.
+func (g *Group) syncLate(ctx context.Context) error {
+	for clock.Await(ctx, g.syncDue) {
+		if err := g.log.Sync(); err != nil {
+			return err
+		}
+		g.inbox.post(func() { g.core.Synced(g.now) })
+	}
+	return nil
+}
+
+// FirstUnsynced returns the index of the first entry that a power cut could take from the log, or wal.AllSynced.
+func (g *Group) FirstUnsynced() uint64 { return g.log.FirstUnsynced() }
+
+// SyncUpTo returns when no entry up to index waits for a sync. With Options.StoresNothing, call it before a state of
+// that index can reach the disk: a state ahead of its log counts as damage. It works at any time, in any goroutine.
+func (g *Group) SyncUpTo(index uint64) error { return g.log.SyncUpTo(index) }

@@ -1,0 +1,119 @@
+package rafttest
+
+import (
+	"slices"
+	"time"
+
+	"dfs/cluster/lease"
+	"dfs/cluster/raft"
+	"dfs/cluster/raft/wal"
+)
+
+// Break names a rule of the late sync that the replicas break. The checks of this file must notice each.
+type Break string
+
+const (
+	SkipSync     Break = "a background sync is reported without being done"
+	FlushAhead   Break = "the state is flushed before the log is synced"
+	LateProposer Break = "a learner syncs its own proposals late"
+	LatePromoted Break = "a promoted learner goes on syncing late"
+)
+
+// syncLate carries out Effects.Sync. The writes between the sync and its report stay unsynced.
+func (r *Replica) syncLate() {
+	c := r.c
+	r.After(c.Between(0, 300*time.Millisecond), func() {
+		if c.Break != SkipSync {
+			r.ok("sync", r.log.Sync())
+		}
+		r.After(c.Between(0, 300*time.Millisecond), func() { r.Core.Synced(r.Clock()) })
+	})
+}
+
+// batchOf returns the batch to save for a write.
+func (r *Replica) batchOf(w *raft.Write) wal.Batch {
+	b := w.Batch
+	if b.SyncLater {
+		r.c.Counts.LateWrites++
+		r.wasLate = true
+		if old := r.hard; b.Hard != nil && (b.Hard.Term != old.Term || b.Hard.Vote != old.Vote) {
+			r.c.failf("replica %d syncs a term or a vote late", r.N)
+		}
+	}
+	if b.Hard != nil {
+		r.hard = *b.Hard
+	}
+	switch {
+	case !r.wasLate:
+	case r.c.Break == LateProposer && r.Core.Status(r.Clock()).Window > 0,
+		r.c.Break == LatePromoted && slices.Contains(r.Core.Status(r.Clock()).Voters, r.ID):
+		b.SyncLater = true
+	}
+	return b
+}
+
+// checkUnsynced checks that nothing counts on entries which a power cut could take from this replica now.
+func (r *Replica) checkUnsynced(e raft.Effects) {
+	c, first := r.c, r.log.FirstUnsynced()
+	if first == wal.AllSynced {
+		return
+	}
+	own := r.Core.Status(r.Clock())
+	if !r.StoresNothing || own.Joint || len(own.Voters) < 3 || slices.Contains(own.Voters, r.ID) {
+		c.failf("replica %d is no bystander, and has not synced entry %d", r.N, first)
+	}
+	for _, out := range e.Applied {
+		if out.Index >= first {
+			c.failf("replica %d has not synced its own proposal in entry %d", r.N, out.Index)
+		}
+	}
+	term, _ := r.log.Term(first)
+	for _, other := range c.Replicas {
+		if other.Core == nil || other.Epoch != r.Epoch || other.ID != own.Leader {
+			continue
+		}
+		if leader := other.Core.Status(other.Clock()); leader.Leading && leader.Term == term {
+			r.checkLeader(leader, first, e.Send)
+		}
+	}
+}
+
+// checkLeader checks that neither the leader nor a shortcut counts this replica's entries from first on.
+func (r *Replica) checkLeader(leader raft.Status, first uint64, sent []raft.Outgoing) {
+	if leader.Match[r.ID].Match >= first {
+		r.c.failf("the leader counts on entry %d, which replica %d has not synced", first, r.N)
+	}
+	for _, out := range sent {
+		p, is := out.Message.(*lease.Prepared)
+		if is && p.Index >= first && leader.Applied+1 == p.Index && slices.Contains(leader.Voters, r.ID) {
+			r.c.failf("replica %d votes, and has prepared entry %d without a sync", r.N, p.Index)
+		}
+	}
+}
+
+// checkRestart checks the state that a replica finds. Only a snapshot may be ahead of the log.
+func (r *Replica) checkRestart() {
+	last := r.log.Last()
+	if r.atRisk > last {
+		r.c.Counts.LostTails++
+		if applied := r.machine.Applied(); applied > max(last, r.copied) {
+			r.c.failf("replica %d has the state of entry %d, and its log ends at %d", r.N, applied, last)
+		}
+	}
+	r.atRisk = 0
+}
+
+// HasUnsynced reports whether the replica runs, and has applied an entry that its log has not synced.
+func (r *Replica) HasUnsynced() bool { return r.Core != nil && r.Through >= r.log.FirstUnsynced() }
+
+// CutBystanders cuts the power of replicas that have applied unsynced entries, again and again until Calm.
+func (c *Cluster) CutBystanders() {
+	if c.Quiet {
+		return
+	}
+	c.After(c.Between(0, 500*time.Millisecond), c.CutBystanders)
+	if r := c.Replicas[c.Rand.IntN(len(c.Replicas))]; r.HasUnsynced() {
+		r.Crash(true)
+		c.After(c.Between(0, 500*time.Millisecond), r.Start)
+	}
+}
