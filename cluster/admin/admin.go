@@ -82,6 +82,8 @@ type ClusterStatus struct {
 	FormatLevel  uint32 `json:"format_level"`
 	FormatReason string `json:"format_reason"` // for people: the members that hold the level back; "": none
 	DataKey      uint32 `json:"data_key"`      // generation of the key for the contents of new files; 0: they are plain
+
+	SlowMount string `json:"slow_mount,omitempty"` // name of a peer for whose mount the changes of others keep waiting
 }
 
 // SelfStatus is the status of the peer that answers. Addresses are HOST:PORT as actually bound, and empty when off.

@@ -30,6 +30,16 @@ type Recovery struct {
 	Newest string `json:"newest,omitempty"` // name of the survivor with newer changes, if that is why it is refused
 
 	FarState *FarOffer `json:"far_state,omitempty"`
+
+	LateSync bool `json:"late_sync,omitempty"` // this peer syncs its log late, see Warning
+}
+
+// Warning says why the peer may lack changes that its own mount has shown, or returns "".
+func (r Recovery) Warning() string {
+	if !r.LateSync {
+		return ""
+	}
+	return r.Peer + " had neither a vote nor copies: if it lost power, the last changes that it showed may be missing"
 }
 
 // FarOffer is an earlier state of the whole drive that a far peer has, and that a recovery turns into a snapshot.

@@ -46,6 +46,8 @@ type Options struct {
 	Alone func() bool
 	// Drain writes the changes that the state has only in memory to its files, without a sync.
 	Drain func() error
+	// SyncLog is raft.Group.SyncUpTo. A checkpoint must not be ahead of the log.
+	SyncLog func(index uint64) error
 	// Parts are directories with files that disk.PutAside has moved. These go once the peer serves, and its state and a
 	// new checkpoint are synced and verified.
 	Parts []string
@@ -267,6 +269,9 @@ func (sv *Saver) write(ctx context.Context) error {
 		return s.Next()
 	}, sv.room(sv.o.Spare))
 	s.Close()
+	if err == nil {
+		err = sv.o.SyncLog(head.Index)
+	}
 	if err == nil {
 		err = sv.o.Verify()
 	}

@@ -21,6 +21,7 @@ type rig struct {
 	t        *testing.T
 	part     string
 	rot      error
+	unsynced error
 	free     int64
 	starting bool
 	problems int
@@ -34,6 +35,7 @@ func newRig(t *testing.T, dir string) *rig {
 		Dir: dir, Owner: "me", Cipher: crypt.NewLocal(crypt.Key{1}), Log: slog.New(slog.DiscardHandler),
 		Verify: func() error { return r.rot }, Free: func() (int64, error) { return r.free, nil }, Spare: 1 << 20,
 		Serves: func() bool { return !r.starting }, Alone: func() bool { return true }, Parts: []string{r.part},
+		SyncLog: func(uint64) error { return r.unsynced },
 		OnChunk: func() {}, OnProblem: func(error) { r.problems++ }, OnRollback: func(string) { r.problems++ },
 	})
 	return r
@@ -67,6 +69,18 @@ func TestRottenStateNeverReplacesTheCheckpoint(t *testing.T) {
 		}
 		r.has(1)
 	}
+}
+
+func TestCheckpointIsNeverAheadOfTheLog(t *testing.T) {
+	r := newRig(t, t.TempDir())
+	r.apply(1)
+	must(t, r.renew(t.Context(), true))
+	r.apply(2)
+	r.unsynced = errors.New("the sync has failed")
+	if err := r.renew(t.Context(), true); !errors.Is(err, r.unsynced) {
+		t.Fatal(err)
+	}
+	r.has(1)
 }
 
 func TestFullDiskLetsTheLogBeCutAndSaysSo(t *testing.T) {

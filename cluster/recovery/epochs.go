@@ -120,6 +120,7 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 	if !self.tail.Written.IsZero() {
 		r.Written = &self.tail.Written
 	}
+	r.LateSync = e.syncsLate()
 	stay, gone := []cluster.PeerID{self.id}, []cluster.PeerID{}
 	var givenUp []cluster.PeerID
 	for _, o := range others {

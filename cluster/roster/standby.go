@@ -17,3 +17,11 @@ func (r *Roster) Dispensable() bool {
 	}
 	return servers > 0
 }
+
+// StoresNothing reports whether this peer is a member with --no-store, and has given up its last replica.
+func (r *Roster) StoresNothing() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	own, measured := r.hints[r.Self]
+	return r.members[r.Self].NoStore && measured && own.Stored == 0
+}

@@ -116,6 +116,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 			fmt.Fprintf(w, ", as it was at %s", r.Written.Local().Format(time.DateTime))
 		}
 		fmt.Fprintln(w)
+		lateSyncText(w, r)
 		farOfferText(w, r)
 		if len(r.Unreachable) > 0 {
 			fmt.Fprintf(w, "still away: %s; dfsctl peer remove ends the membership of a lost machine\n",
@@ -159,6 +160,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		fmt.Fprintln(w, "the files that this peer knows have all their data here or on a peer that answers")
 	}
 	if r.Refused == "" {
+		lateSyncText(w, r)
 		farOfferText(w, r)
 		if r.Rival != "" {
 			fmt.Fprintf(w, "%s\n", r.Rival)
@@ -167,6 +169,12 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 			fmt.Fprintln(w, "warning: if the others still run, there will be two drives, and they can never be merged")
 		}
 		fmt.Fprintln(w, "to continue with this peer alone: dfsctl cluster recover --yes")
+	}
+}
+
+func lateSyncText(w io.Writer, r admin.Recovery) {
+	if text := r.Warning(); text != "" {
+		fmt.Fprintf(w, "warning: %s\n", text)
 	}
 }
 

@@ -22,3 +22,13 @@ func TestRecoveryPreviewSaysSinceWhenChangesAreMissing(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveryWarnsOfALateSync(t *testing.T) {
+	for _, r := range []admin.Recovery{{}, {LateSync: true}, {LateSync: true, Begun: true}} {
+		var b strings.Builder
+		recoveryText(&b, r)
+		if strings.Contains(b.String(), "may be missing") != r.LateSync {
+			t.Errorf("%+v:\n%s", r, &b)
+		}
+	}
+}

@@ -52,6 +52,8 @@ func (l later) catchingUp()        { l.n.mounted.Driver.CatchingUp() }
 func (l later) beforeSnapshot()    { l.n.upkeep.Leftovers.BeforeSnapshot() }
 func (l later) verifyState() error { return l.n.upkeep.VerifyState() }
 
+func (l later) syncLog(index uint64) error { return l.n.store.Group.SyncUpTo(index) }
+
 func (l later) burst() (began time.Time, open bool) {
 	return l.n.upkeep.Burst.State().Began, l.n.upkeep.Burst.Open()
 }

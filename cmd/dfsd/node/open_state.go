@@ -77,6 +77,7 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 	if err != nil {
 		return err
 	}
+	n.state.StayBehind(group)
 	n.store = &drive.Store{Log: n.log, Leaving: later{n}.leaving, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.Releases{},
 		Applied: statelog.NewApplied(m.Applied(), group.ReadIndex, later{n}.advice, n.net.Stretch),
@@ -139,6 +140,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 		Far:            links.far,
 		Delays:         links,
 		Rests:          rests,
+		StoresNothing:  func() bool { return n.cfg.NoStore && n.roster.StoresNothing() },
 		Lost:           n.ownLog.Lost.Load(),
 		Readmit:        n.ownLog.Ask,
 		Members:        n.roster.Everyone,

@@ -40,6 +40,7 @@ func (n *Node) newSaver(m *state.Machine) *checkpoint.Saver {
 		OnProblem:  func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
 		OnRollback: func(kept string) { n.events.Add("rolled back", n.data.RolledBack(kept)) },
 		Verify:     later{n}.verifyState,
+		SyncLog:    later{n}.syncLog,
 		Disks:      later{n}.checkpointDisks,
 		Burst:      later{n}.burst,
 		OnReplace:  later{n}.beforeSnapshot,

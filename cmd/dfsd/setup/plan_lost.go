@@ -133,6 +133,9 @@ func (p *planner) planRecovery() {
 		p.say("No other machine that answers has a newer state of the drive.")
 	}
 	p.say("This machine can restart the drive. Changes that others have made since %s would be lost.", since)
+	if text := r.Warning(); text != "" {
+		p.say("%s.", text)
+	}
 	p.sayLoss(r.LostBytes, r.Files)
 	p.sayBackupSurvives()
 	for _, x := range p.others(func(x admin.PeerStatus) bool { return !slices.Contains(missing, x.Name) }) {
