@@ -23,6 +23,10 @@ const (
 	securePoll   = 20 * time.Millisecond
 )
 
+// broadcastMax limits the bytes of a logged extent times the members, because the leader sends it to each of them. Up
+// to eight members it excludes nothing.
+const broadcastMax = 256 << 10
+
 // Carrier decides which synced writes travel in the log.
 type Carrier struct {
 	Pool  *pool.Pool
@@ -35,6 +39,9 @@ var _ vfs.Carrier = Carrier{}
 // Seal implements vfs.Carrier.
 func (c Carrier) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent) {
 	if c.Store.Machine.Level() < level.Safety || c.Store.Cramped.Load() {
+		return nil, extent.Extent{}
+	}
+	if len(data)*len(c.Pool.View().Peers) > broadcastMax {
 		return nil, extent.Extent{}
 	}
 	meets, awaited := c.logMeets(w)
