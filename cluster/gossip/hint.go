@@ -51,6 +51,8 @@ type Report struct {
 
 	Allowance int64 // the part of Reserve that saves may borrow
 	Volumes   cluster.Volumes
+
+	Laggard uint64 // from the leader: PeerID.Raft of a mount for which changes keep waiting; 0: none
 }
 
 // alike reports whether two reports differ only in load and free space.
@@ -176,7 +178,7 @@ func (r Report) append(b []byte) []byte {
 		}
 		b = wire.AppendInt(wire.AppendInt(b, v.Room), v.Left)
 	}
-	return b
+	return wire.AppendUint(b, r.Laggard)
 }
 
 // fit encodes the report in at most limit bytes. If need be, it leaves out the volumes, and then further addresses.
@@ -229,6 +231,7 @@ func decodeReport(b []byte) (Report, error) {
 		}
 		v.Volumes[i] = cluster.Volume{ID: id, Room: max(0, r.Int()), Left: max(0, r.Int())}
 	}
+	v.Laggard = r.Uint()
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}

@@ -22,7 +22,7 @@ func TestReportRoundTrip(t *testing.T) {
 			Others:  [addr.Max - 1]netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::2")},
 			Secrecy: cluster.SecrecyReported | cluster.KeyLocked, Surveying: true, Unreadable: 5, Stalled: true,
 			Waits: cluster.DiskRemovalWaits, Unverified: true, ScrubLeft: cluster.ScrubPaused, Allowance: 1 << 28,
-			Volumes: cluster.Volumes{{ID: 1 << 63, Room: 5, Left: 7}, {ID: 2, Left: 1 << 40}},
+			Volumes: cluster.Volumes{{ID: 1 << 63, Room: 5, Left: 7}, {ID: 2, Left: 1 << 40}}, Laggard: 1 << 62,
 		},
 		{
 			Stored: math.MaxInt64, Capacity: math.MaxInt64, Reserve: math.MaxInt64, Latency: math.MaxInt64,

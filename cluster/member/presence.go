@@ -117,6 +117,7 @@ func (p *Presence) Report() roster.Hints {
 		DiskTrouble: own.DiskTrouble,
 		Waits:       own.Waits,
 		Volumes:     own.Volumes,
+		Laggard:     p.laggard(),
 	}
 	report.SetAddrs(p.Location.Addrs())
 	p.Gossip.SetReport(report)
@@ -137,6 +138,15 @@ func (p *Presence) own() roster.Hints {
 func (p *Presence) noLeader() bool {
 	lead := p.State.Group.Status().Leader
 	return p.Started.Load() && lead != p.ID && (lead.IsZero() || roster.NotDirect(p.Net, lead))
+}
+
+// laggard returns gossip.Report.Laggard.
+func (p *Presence) laggard() uint64 {
+	id := p.State.Group.Status().Laggard
+	if id.IsZero() || p.State.Machine.Level() < level.Everyday {
+		return 0
+	}
+	return id.Raft()
 }
 
 // misses counts the members that others can hear and this peer cannot reach. Voters report the number, because they may
@@ -233,7 +243,7 @@ func (p *Presence) hint(own roster.Hints) {
 			Version: h.Report.Version, Waits: h.Report.Waits, Unverified: h.Report.Unverified,
 			Unreadable: int64(h.Report.Unreadable), DiskTrouble: h.Report.DiskTrouble,
 			Surveying: h.Report.Unchecked(), ScrubLeft: h.Report.ScrubLeft, Allowance: h.Report.Allowance,
-			Volumes: h.Report.Volumes}
+			Volumes: h.Report.Volumes, Laggard: h.Report.Laggard}
 	}
 	all[p.ID] = own
 	p.Roster.SetHints(all)

@@ -48,6 +48,7 @@ type Hints struct {
 	Waits     cluster.Waits
 	ScrubLeft cluster.ScrubLeft // while it is Unverified
 	Volumes   cluster.Volumes
+	Laggard   uint64 // see gossip.Report
 }
 
 // Roster lists the members with the newest hints about each. The transport looks up addresses in it, and every

@@ -8,7 +8,9 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"dfs/cluster/raft"
 	"dfs/cluster/recovery"
+	"dfs/cluster/roster"
 	"dfs/net/cluster"
 )
 
@@ -24,6 +26,16 @@ func asideNote(data string) string {
 	}
 	return "this machine keeps its files from before a recovery; once you miss none, delete " + filepath.Dir(dirs[0]) +
 		" to free their space"
+}
+
+// slowMount returns the name of the peer for which changes keep waiting, or "". Only the leader can measure that.
+func slowMount(v cluster.View, g raft.Status, leader roster.Hints) string {
+	for _, p := range v.Peers {
+		if p.ID == g.Laggard || p.ID.Raft() == leader.Laggard {
+			return p.Name
+		}
+	}
+	return ""
 }
 
 // similarZones warns of zones that differ only in case, spaces, hyphens or the encoding of accents. Placement takes

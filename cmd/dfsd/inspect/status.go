@@ -134,6 +134,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	}
 	if !g.Leader.IsZero() {
 		s.Cluster.Leader = g.Leader.String()
+		s.Cluster.SlowMount = slowMount(v, g, hints[g.Leader])
 	}
 	divided := placement.Divided(v)
 	for i, p := range v.Peers {
