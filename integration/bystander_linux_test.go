@@ -1,0 +1,47 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// One of two workstations beside three servers has a disk whose flush takes 400 ms. With -v this test prints the times
+// of the other's saves. It judges only the number of flushes, and that the slow machine sees each save at once.
+func TestSavesBesideASlowWorkstation(t *testing.T) {
+	const saves = 100
+	slow := harness.NewModelDisk(t, 4<<30, harness.DiskModel{Flush: 400 * time.Millisecond, Rate: 500e6})
+	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir(), slow.Dir}
+	c := harness.Start(t, 3, harness.Options{DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") }})
+	writer, bystander := c.AddWithFlags("--no-store"), c.AddWithFlags("--no-store")
+	c.WaitHealthy()
+	defer slow.Pace(false)
+	for _, disk := range []string{"healthy", "slow"} {
+		slow.Pace(disk == "slow")
+		slow.Reset(nil)
+		var times []time.Duration
+		var sum time.Duration
+		for i := range saves {
+			name, began := fmt.Sprint(disk, i), time.Now()
+			must(t, writeSynced(writer.Path(name+".tmp"), content(uint64(i), 20_000)))
+			must(t, os.Rename(writer.Path(name+".tmp"), writer.Path(name)))
+			times = append(times, time.Since(began))
+			sum += times[i]
+			if st, err := os.Stat(bystander.Path(name)); err != nil || st.Size() != 20_000 {
+				t.Fatalf("the bystander sees %s as %v: %v", name, st, err)
+			}
+		}
+		slices.Sort(times)
+		flushes := slow.Work().Flushes
+		t.Logf("beside a %s disk: median %v, mean %v, longest %v; %d flushes", disk, times[saves/2], sum/saves,
+			times[saves-1], flushes)
+		if flushes >= 2*saves { // a save has three entries
+			t.Errorf("the %s disk is flushed for each entry", disk)
+		}
+	}
+}
