@@ -104,10 +104,25 @@ func TestConfigLetsAPeerReadThatIsCutOff(t *testing.T) {
 	p := c.Peer(2)
 	harness.Shell(t, p.Mount, "printf a >f; sync f")
 	c.WaitHealthy()
+	y := pythonIn(t, p.Mount)
+	y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
 	c.Peer(1).Terminate()
 	until(t, "the peer is cut off", func() bool { _, err := os.ReadFile(p.Path("f")); return err != nil })
-	configure(t, p, 0, "does not serve yet", "set", "when-cut-off", "read")
+	if out, _ := p.Ctl("status"); !strings.Contains(out, "does not serve now") {
+		t.Error(out)
+	}
+	if out, code := p.Dfsd("config", "set", "when-cut-off", "read"); code == 0 || !strings.Contains(out, `"python`) {
+		t.Fatalf("with a lock: exit code %d: %s", code, out)
+	}
+	y.Must(t, `os.closerange(f, f+1)`)
+	until(t, "the kernel has released the file, and the setting is accepted", func() bool {
+		out, code := p.Dfsd("config", "set", "when-cut-off", "read")
+		return code == 0 && strings.Contains(out, "does not serve yet")
+	})
 	until(t, "it reads", func() bool { text, _ := os.ReadFile(p.Path("f")); return string(text) == "a" })
+	if out, _ := p.Ctl("status"); p.Status().Self.Ready || !strings.Contains(out, "outdated files: its state is ") {
+		t.Error(out)
+	}
 }
 
 // configAsUser runs as root in its own mount namespace, in the user's home.

@@ -293,8 +293,8 @@ func TestMinorityReads(t *testing.T) {
 		}
 	}
 	st := alone.Status()
-	if st.Cluster.Health != admin.Unavailable || st.Self.Ready ||
-		!strings.Contains(st.Self.Reason, "the drive is read-only and shows what this peer last knew, at ") {
+	if st.Cluster.Health != admin.Unavailable || st.Self.Ready || !st.Self.ReadsLastState ||
+		!strings.Contains(st.Self.Reason, "the drive is read-only and shows what this peer last knew") {
 		t.Errorf("status %q, ready %v, %q", st.Cluster.Health, st.Self.Ready, st.Self.Reason)
 	}
 

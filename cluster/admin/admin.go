@@ -108,6 +108,9 @@ type SelfStatus struct {
 	Removed   bool `json:"removed,omitempty"`   // a recovered drive has removed this peer, which must join anew
 	Resting   bool `json:"resting,omitempty"`   // the mount is unused, and has given up its caches and its lease
 
+	ReadsLastState bool      `json:"reads_last_state,omitempty"` // not ready, but --when-cut-off read is in effect
+	LastChange     time.Time `json:"last_change,omitzero"`       // then: the newest change that it has, if known
+
 	ReadBytes    uint64 `json:"read_bytes"` // by programs on this peer, since the daemon started
 	WrittenBytes uint64 `json:"written_bytes"`
 

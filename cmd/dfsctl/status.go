@@ -117,7 +117,7 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprintf(w, ", mounted at %s", cli.Printable(st.Self.Mount))
 	}
 	if !st.Self.Ready {
-		fmt.Fprintf(w, ", which does not serve now")
+		fmt.Fprintf(w, ", which %s", unreadyText(st.Self))
 		if st.Self.Reason != "" && st.Self.Reason != st.Cluster.Reason {
 			fmt.Fprintf(w, " (%s)", st.Self.Reason)
 		}
@@ -185,6 +185,18 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
 	snapshotsText(w, st)
+}
+
+// unreadyText says what programs get from a peer that is not ready.
+func unreadyText(self admin.SelfStatus) string {
+	const reads = "is read-only now, and may show outdated files"
+	switch {
+	case !self.ReadsLastState:
+		return "does not serve now"
+	case self.LastChange.IsZero():
+		return reads
+	}
+	return reads + ": its state is up to " + age(self.LastChange) + " old"
 }
 
 // stuckText lists the files whose last writes the drive does not take, if there are any.

@@ -28,6 +28,14 @@ func (d *Mount) CutOff() bool {
 	return cut && d.FS != nil && (d.Started.Load() || d.Ending.Load())
 }
 
+// ReadsLastState reports whether programs read this peer's last state now, because it is cut off.
+func (d *Mount) ReadsLastState() bool {
+	if d.FS == nil || d.Unmounted.Load() {
+		return false
+	}
+	return d.showsLastState() || (WhenCutOff(d.Config.WhenCutOff) == coherence.Read && d.CutOff())
+}
+
 // leaseProblem describes a mount without a lease: the reason, and the effect on users.
 type leaseProblem struct {
 	long  bool // for longer than --cut-off-after
@@ -60,8 +68,7 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 		most := max(d.Config.patience(), d.Driver.Patience().Truncate(time.Second))
 		p.State = "operations wait, for " + most.String() + " at most"
 	case policy == coherence.Read:
-		p.State = "the drive is read-only and shows what this peer last knew, at " + time.Now().Add(-away).Format(
-			time.TimeOnly)
+		p.State = "the drive is read-only and shows what this peer last knew"
 	default:
 		p.State = "operations fail"
 	}

@@ -1,12 +1,16 @@
 package vfs
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/trash/origin"
 	"dfs/net/fault"
 )
 
@@ -249,9 +253,43 @@ func (f *FS) CanPassLocks() error {
 	case n > meta.InheritMax:
 		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", n, meta.InheritMax)
 	case k.unconfirmed.Load() != nil || f.o.CutOff() != nil:
-		return fault.New(op, fault.CutOff, "programs cannot keep them while this peer is cut off")
+		return fault.New(op, fault.CutOff, "programs cannot keep them while this peer is cut off, so first close %s",
+			f.lockingPrograms())
 	}
 	return nil
+}
+
+// lockingPrograms names some of the programs that hold locks.
+func (f *FS) lockingPrograms() string {
+	const shown = 8
+	lockers := map[uint32][]Handle{}
+	f.locks.mu.Lock()
+	for _, owners := range f.locks.files {
+		for _, x := range owners {
+			if len(x.table.Held) > 0 {
+				lockers[x.table.Held[0].PID] = slices.Collect(maps.Keys(x.through))
+			}
+		}
+	}
+	f.locks.mu.Unlock()
+	var names []string
+	for locker, handles := range lockers {
+		p := origin.Describe(locker)
+		for _, id := range handles {
+			if h, err := f.files.handle(id); err == nil && p.ID == 0 { // flock(1) ends, and its shell keeps the lock
+				p = origin.Describe(h.mode.PID)
+			}
+		}
+		if p.ID != 0 {
+			names = append(names, fmt.Sprintf("%q (process %d)", p.Name, p.ID))
+		}
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if len(names) > shown {
+		names = append(names[:shown], "and others")
+	}
+	return cmp.Or(strings.Join(names, ", "), "the programs that use the drive")
 }
 
 // LockWaits returns the number of requests that are queued for a lock.

@@ -168,6 +168,9 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Self.Next, s.Self.Advice = o.Epochs.Advice(), o.Members.AddressAdvice()
 		s.Self.Meanwhile = o.meanwhile(v)
 		s.Self.Removed = o.Epochs.CannotRejoin()
+		if o.Mounted.ReadsLastState() && o.Epochs.HeldBack() == "" {
+			s.Self.ReadsLastState, s.Self.LastChange = true, o.Store.Group.Tail().Written
+		}
 	}
 	if s.Self.Removed { // the return of other machines would not help
 		s.Self.Advice, s.Self.Meanwhile = "", ""

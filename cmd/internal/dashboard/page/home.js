@@ -206,7 +206,8 @@ export default {
         s.cluster.note && h('p', { class: 'faint' }, sentence(s.cluster.note, s.peers)),
         s.self.ready && s.cluster.vote_advice &&
           h('p', { class: 'faint' }, sentence(s.cluster.vote_advice.replace('\n', '; '), s.peers)),
-        !s.self.ready && h('p', { class: 'bad' }, `This peer does not serve the drive now${own}.`),
+        !s.self.ready && h('p', { class: 'bad' },
+          `This peer ${s.self.reads_last_state ? 'can only read' : 'does not serve'} the drive now${own}.`),
         s.self.advice && h('p', null, sentence('no other machine answers; ' + s.self.advice, s.peers)),
         s.self.meanwhile && h('p', null, sentence(s.self.meanwhile, s.peers)),
         s.self.next && h('p', null, 'Next: ', h('code', null, s.self.next))
