@@ -75,6 +75,12 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 			return unlessLeft(c, data, err)
 		}
 		fmt.Fprintf(c.OutOrStdout(), "%s has left %s\n", st.Self.Name, st.Cluster.Name)
+		for _, b := range st.Backups {
+			if b.Peer == st.Self.Name && b.EverySeconds > 0 {
+				fmt.Fprintf(c.ErrOrStderr(), "warning: backup %s stops; continue it on another machine, "+
+					"with dfsd setup or dfsctl backup run\n", b.ID)
+			}
+		}
 		cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
 		if err := client.Stop(c.Context()); err != nil {
 			return err

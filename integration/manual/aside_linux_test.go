@@ -42,6 +42,7 @@ func TestLaptopSurvivesTheFire(t *testing.T) {
 	laptop.run("! echo "+token+script, "...", "next: ...type aside")
 	laptop.run("systemctl start --no-block dfsd; until dfsctl peer list | grep laptop; do sleep 0.1; done")
 	command, dialogue, _ := strings.Cut(find(t, pageNamed(t, "docs/recovery.md"), "old\\$ ([^`]*)"), "\n")
+	laptop.start(command).reply(nil).end(4)
 	laptop.start(command).expect("/letter", "").answer(strings.Replace(dialogue, "TOKEN", token, 1)).
 		expect("Nothing was deleted", "").expect("/letter", "").answer("or a laptop? [sometimes off] laptop").
 		enterUntil("Done.").end(0)

@@ -21,8 +21,16 @@ func TestServerLostAfterLaptopBackupDesktop(t *testing.T) { playLoss(t, "laptop 
 func TestServerLostAfterBackupDesktopLaptop(t *testing.T) { playLoss(t, "backup desktop laptop") }
 func TestServerLostAfterBackupLaptopDesktop(t *testing.T) { playLoss(t, "backup laptop desktop") }
 
+// In these orders setup asks whether to give files up. Enter keeps them, and so the server stays a member.
+func TestEnterAfterDesktopLaptopBackup(t *testing.T) { playLossWith(t, "desktop laptop backup", true) }
+func TestEnterAfterDesktopBackupLaptop(t *testing.T) { playLossWith(t, "desktop backup laptop", true) }
+func TestEnterAfterBackupDesktopLaptop(t *testing.T) { playLossWith(t, "backup desktop laptop", true) }
+
 // playLoss takes the order in which the survivors were last current, each for one day longer than the one before.
-func playLoss(t *testing.T, order string) {
+func playLoss(t *testing.T, order string) { playLossWith(t, order, false) }
+
+// playLossWith can leave out all answers that the family does not need to get a new machine into the drive.
+func playLossWith(t *testing.T, order string, enter bool) {
 	f := newFamily(t, "new")
 	lastDay := map[string]int{}
 	for day, survivor := range strings.Fields(order) {
@@ -42,7 +50,12 @@ func playLoss(t *testing.T, order string) {
 		if refusal := f.setup(f.desktop, 4, serverIsLost); !strings.Contains(refusal, "dfsd setup on laptop") {
 			t.Error("the desktop does not name the newest survivor")
 		}
-		screen = f.setup(f.laptop, 0, serverIsLost)
+		f.setup(f.laptop, 4, nil)
+		replies := serverIsLost
+		if enter {
+			replies = []reply{serversName}
+		}
+		screen = f.setup(f.laptop, 0, replies)
 	} else {
 		screen = f.setup(f.desktop, 0, serverIsLost)
 		if strings.Contains(screen, "--force-lost") {
@@ -63,10 +76,18 @@ func playLoss(t *testing.T, order string) {
 		givenUp = append(givenUp, "/dfs"+photo(day))
 		code = 1 // the first backup cannot read them
 	}
-	screen = f.setup(f.spare, code, f.newServer(tokenText.FindString(screen)))
+	replies := f.newServer(tokenText.FindString(screen))
+	if enter {
+		replies = append(replies, reply{"or a laptop?", ""}, reply{"alerts go?", ""})
+	}
+	screen = f.setup(f.spare, code, replies)
 	f.laptop.switchOn()
-	checkOneDrive(f.spare, f.desktop, f.laptop)
 	f.checkSurvivingFiles(lastDay)
+	if enter { // later, the family gives the other files up
+		f.spare.run("dfsctl peer info server")
+		f.setup(f.spare, 0, serverIsLost)
+	}
+	checkOneDrive(f.spare, f.desktop, f.laptop)
 
 	if len(givenUp) > 0 {
 		_, resume, _ := strings.Cut(screen, "with the same answers: ")
@@ -181,7 +202,8 @@ func newFamily(t *testing.T, spare ...string) *family {
 type reply struct{ question, answer string }
 
 var (
-	serverIsLost  = []reply{{"lost for good?", "server"}, {"Give these files up?", "yes"}}
+	serversName   = reply{"lost for good?", "server"}
+	serverIsLost  = []reply{serversName, {"Give these files up?", "yes"}}
 	backupReplies = []reply{{"or forever?", "30"}, {"of the repository:", "PASSWORD"}, {"once more:", "PASSWORD"}}
 
 	openQuestion = regexp.MustCompile(`.*(\?|\? \[.*\]|of the repository:|once more:) $`)

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -114,7 +115,7 @@ func (s *state) readDataDirectory() error {
 	if err := datadir.HalfAside(s.data); err != nil {
 		return err
 	}
-	s.removed = datadir.Farewell(s.data) != "" || datadir.RemovalOf(s.data) != nil
+	s.removed = wasRemoved(s.data)
 	in, err := peerconf.ReadSources(s.data, new(pflag.FlagSet), os.LookupEnv)
 	if err != nil {
 		return err
@@ -225,7 +226,7 @@ func (s *state) readFolders(ctx context.Context, client *admin.Client, ids peopl
 	doc, err := client.SharedFolders(ctx)
 	for _, f := range doc.Folders {
 		if gid := s.folders[sharedFolder].gid; f.Path == "/"+sharedFolder && f.State == admin.FolderShared {
-			s.shared = &group{s.logins.Groups[ids.Groups.Drive(gid)], gid}
+			s.shared = &group{cmp.Or(s.logins.Groups[ids.Groups.Drive(gid)], s.rememberedGroup(gid)), gid}
 		}
 	}
 	if errors.Is(err, fault.Unsupported) { // older peers share nothing

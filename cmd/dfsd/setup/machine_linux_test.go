@@ -78,6 +78,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		if c.change != nil {
 			c.change(&s)
 		}
+		checkEnter(t, name, s)
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}}
 		if !s.member {

@@ -72,9 +72,9 @@ type planner struct {
 
 func newPlanner(a answerer) *planner {
 	p := &planner{answerer: a, answers: map[*question]string{}}
-	p.topics = []func(){p.planUnfinishedJoin, p.planService, p.planAbsent, p.planKind, p.planVote, p.planNumbers,
-		p.planUnfinishedRestore, p.planPeople, p.planNumbers, p.planFolders, p.planTasks, p.planWindows,
-		p.planSnapshots, p.planAlert, p.planBackup, p.planPlaceholders, p.planInvitation, p.planRemoval}
+	p.topics = []func(){p.planUnfinishedJoin, p.planKeptPeer, p.planService, p.planAbsent, p.planKind, p.planVote,
+		p.planNumbers, p.planUnfinishedRestore, p.planPeople, p.planNumbers, p.planFolders, p.planTasks, p.planWindows,
+		p.planReadable, p.planSnapshots, p.planAlert, p.planBackup, p.planPlaceholders, p.planInvitation, p.planRemoval}
 	return p
 }
 

@@ -33,8 +33,7 @@ var askDisk = &question{flag: "data", parse: func(text string) (string, error) {
 	return parsePath(text)
 }}
 
-// furtherDisks returns one mount point for each local disk, except the disk of data. It leaves out disks that a desktop
-// has mounted, because they are absent until somebody logs in.
+// furtherDisks returns one mount point for each local disk, except the disk of data. It leaves out passing ones.
 func furtherDisks(mounts []mountinfo.Mount, data string) (points []string) {
 	var own mountinfo.Mount
 	for _, m := range mounts {
@@ -44,13 +43,21 @@ func furtherDisks(mounts []mountinfo.Mount, data string) (points []string) {
 	}
 	seen := map[string]bool{own.Device: true}
 	for _, m := range mounts {
-		local := slices.Contains([]string{"ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs"}, m.Type)
-		passing := isBelow(m.Point, "/run") || strings.HasPrefix(filepath.Dir(m.Point), "/media/")
-		if local && !passing && !seen[m.Device] && strings.HasPrefix(m.Options, "rw") && !isBelow(m.Point, "/boot") {
+		fit := isLocalDisk(m) && !isPassing(m.Point) && strings.HasPrefix(m.Options, "rw")
+		if fit && !seen[m.Device] && !isBelow(m.Point, "/boot") {
 			points, seen[m.Device] = append(points, m.Point), true
 		}
 	}
 	return points
+}
+
+func isLocalDisk(m mountinfo.Mount) bool {
+	return slices.Contains([]string{"ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs"}, m.Type)
+}
+
+// isPassing reports whether a desktop has mounted a disk, which is then absent until somebody logs in.
+func isPassing(point string) bool {
+	return isBelow(point, "/run") || strings.HasPrefix(filepath.Dir(point), "/media/")
 }
 
 func isBelow(path, dir string) bool { return path == dir || mounttab.Within(dir, path) }
@@ -59,6 +66,7 @@ func isBelow(path, dir string) bool { return path == dir || mounttab.Within(dir,
 func (s *state) readPlaces() {
 	s.places, s.checkData = []place{{s.data, freeBytes(peerconf.Existing(s.data))}}, checkData
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
+	s.kept = keptPeers(mounts, "/srv")
 	for _, point := range furtherDisks(mounts, peerconf.RealMount(s.data)) {
 		if data := filepath.Join(point, dataFolder); peerconf.CheckData(data) == nil {
 			s.places = append(s.places, place{data, freeBytes(point)})

@@ -139,6 +139,24 @@ func (p *planner) planWindows() {
 	}
 }
 
+// planReadable offers when-cut-off read to a new desktop with copies. During an outage, a lock can prevent that change.
+func (p *planner) planReadable() {
+	newDesktop := p.joins && p.kind == sometimesOff
+	if p.mount == "" || (!newDesktop && p.flag(askReadable) == "") {
+		return
+	}
+	on := p.settings["when-cut-off"] == "read"
+	wanted := p.agrees(askReadable, switchText(on), "Without the server, this machine can still show its own copies, "+
+		"read-only.\nRecent files may then be outdated or missing.\n"+
+		"Should the drive stay readable while the server is off?")
+	switch {
+	case wanted && !on:
+		p.add("show the last known files while the server is off", "dfsd", "config", "set", "when-cut-off", "read")
+	case on && !wanted:
+		p.add("give errors while the server is off", "dfsd", "config", "set", "when-cut-off", "fail")
+	}
+}
+
 // laptopStores asks whenever the drive could have fewer copies without this machine.
 func (p *planner) laptopStores() bool {
 	const question = "\nShould this machine store copies?"

@@ -74,6 +74,7 @@ func TestPlans(t *testing.T) {
 		if c.change != nil {
 			c.change(&s)
 		}
+		checkEnter(t, name, s)
 		p := newPlanner(&dialogue{out: io.Discard, flags: c.flags, used: map[*question]bool{}})
 		steps, err := p.plan(s)
 		var commands []string

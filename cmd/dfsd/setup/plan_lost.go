@@ -198,11 +198,6 @@ func (p *planner) givesUp(name string) bool {
 	return true
 }
 
-// isOrphan reports whether the machine that made a backup is removed, or about to be.
-func (p *planner) isOrphan(b admin.Backup) bool {
-	return !b.Here && len(p.others(func(x admin.PeerStatus) bool { return x.Name == b.Peer })) == 0
-}
-
 // planRemoval is the last topic, because a member can still rejoin.
 func (p *planner) planRemoval() {
 	atRisk := slices.DeleteFunc(slices.Clone(p.absent), func(r admin.Removal) bool {
@@ -218,6 +213,7 @@ func (p *planner) planRemoval() {
 		}
 		if !p.agrees(askLostFiles, no, "They can return only from the lost disks, or a backup.\nGive these files up?") {
 			p.say("%s stays a member. To give the files up later: dfsctl peer remove %s --force-lost", r.Name, r.Name)
+			p.say("A new machine can join meanwhile.")
 			return
 		}
 	}

@@ -32,6 +32,7 @@ func (p *planner) planService() {
 	}
 	p.joins = p.movesOn || p.flag(askToken) != "" || p.agrees(askJoin, switchText(p.joining),
 		"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
+			"After a reinstall, first mount the disk with the old data; or name it: dfsd setup --data DIR\n"+
 			"Does the drive exist on another machine already?")
 	p.creates, p.lookAgain = !p.joins, p.joins
 	if p.joins && !p.movesOn {

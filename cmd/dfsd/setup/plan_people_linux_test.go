@@ -35,6 +35,7 @@ func TestALaterAccount(t *testing.T) {
 		if c.change != nil {
 			c.change(&s)
 		}
+		checkEnter(t, name, s)
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}}
 		if c.typed != script {

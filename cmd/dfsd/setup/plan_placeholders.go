@@ -36,6 +36,16 @@ func numberInUse(x admin.Person) bool {
 	return err == nil
 }
 
+// rememberedGroup returns the drive's name for a group that this machine lacks, as after a reinstall, or "".
+func (s state) rememberedGroup(gid uint32) string {
+	for _, x := range s.unguarded {
+		if x.Kind == people.Group && x.Number == gid {
+			return x.Name
+		}
+	}
+	return ""
+}
+
 // ofAnotherGroup reports whether the drive knows a number as that of another group than the chosen one.
 func (p *planner) ofAnotherGroup(gid uint32) bool {
 	return !p.shares(gid) && slices.ContainsFunc(p.unguarded, func(x admin.Person) bool {

@@ -75,13 +75,10 @@ func (p *planner) planBackup() {
 		return
 	}
 	usual, text := none, "A daily backup needs another disk, as in /mnt/usb/backup, or s3:https://HOST/BUCKET."
-	var orphans []admin.Backup
 	for _, b := range p.backups {
 		if b.Here {
 			usual = string(b.Repository)
-		} else if p.isOrphan(b) {
-			orphans = append(orphans, b)
-		} else {
+		} else if !p.lacksMachine(b) {
 			text = b.Peer + " makes a backup already."
 		}
 	}
@@ -89,17 +86,17 @@ func (p *planner) planBackup() {
 		if to == none || to == usual {
 			return nil
 		}
-		return cmp.Or(p.need("restic"), p.checkBackup(backup.Repository(to), p.mount, p.data))
+		return p.checkRepository(to)
 	}
-	offered := usual
-	for _, b := range orphans {
-		to := string(b.Repository)
-		text = "Nobody makes the lost machine's backup to " + to + " now. Its password lets a machine continue it."
-		if usual == none && p.joins && p.present() && check(to) == nil {
-			offered = to
+	offered, stopped := usual, p.stoppedBackups(p.lost...)
+	for _, b := range stopped {
+		var continues bool
+		if text, continues = p.describeStopped(b); continues {
+			offered = string(b.Repository)
+			break
 		}
 	}
-	to, _ := p.askUnlessKnown(len(p.backups) > 0 && len(orphans) == 0,
+	to, _ := p.askUnlessKnown(len(p.backups) > 0 && len(stopped) == 0,
 		prompt{askBackup, text + "\nWhere should this machine's backup go?", offered, check})
 	if p.err == nil && usual != none && to != usual {
 		p.say("The backup to %s goes on. \"dfsctl backup remove\" ends it.", usual)
@@ -110,12 +107,8 @@ func (p *planner) planBackup() {
 	} else if to != none {
 		p.addBackup(to)
 	}
-	for _, b := range orphans {
-		if string(b.Repository) == to {
-			p.add("forget the lost machine's schedule; its runs stay", "dfsctl", "backup", "remove", b.ID)
-		} else if to != none {
-			p.say("The backup to %s stays overdue. \"dfsctl backup remove %s\" ends that.", b.Repository, b.ID)
-		}
+	if to != none && p.err == nil {
+		p.retireSchedules(to)
 	}
 }
 

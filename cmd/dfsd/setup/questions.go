@@ -50,7 +50,8 @@ var (
 	askStore = &question{"store", parseSwitch, "yes or no: a laptop or workstation stores copies", false}
 	askSpare = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
 
-	askWindows = &question{"file-managers", parseSwitch, "yes or no: open windows follow the other machines", false}
+	askWindows  = &question{"file-managers", parseSwitch, "yes or no: open windows follow the other machines", false}
+	askReadable = &question{"stay-readable", parseSwitch, "yes or no: read old copies while the server is off", false}
 
 	askPeople = &question{"people", parseNames, "the accounts that get a folder, with commas; or none", false}
 	askGroup  = &question{"group", parseGroup, "their group, which gets the shared folder; or none", false}
@@ -71,7 +72,7 @@ var (
 
 	questions = []*question{askJoin, askToken, askMount, askKind, askStore, askSpare, askPeople, askGroup, askMap,
 		askSame, askOwners, askShare, askTasks, askSnapshots, askAlert, askTest, askBackup, askAt, askKeep, askPassword,
-		askInvite, askRestore, askWindows}
+		askInvite, askRestore, askWindows, askReadable}
 )
 
 func invalid(format string, args ...any) error {

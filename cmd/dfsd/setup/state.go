@@ -22,8 +22,9 @@ type state struct {
 	dataFlag []string // names it for other commands; nil if they find it by themselves
 	mount    string   // the present mount point; before the first start, a free one
 
-	host   string  // the machine's name
-	places []place // for the data of a new peer, the usual one first; nil: the user has named one
+	host   string   // the machine's name
+	places []place  // for the data of a new peer, the usual one first; nil: the user has named one
+	kept   []string // with places: the data directories of members that do not run
 
 	checkMount  func(data, point string) error // for a new peer
 	checkData   func(data string, typed bool) error
@@ -82,7 +83,7 @@ type folder struct {
 }
 
 type group struct {
-	name string // "": no running peer knows it
+	name string // "": unknown
 	gid  uint32
 }
 

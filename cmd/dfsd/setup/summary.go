@@ -52,6 +52,14 @@ func (d *dialogue) warnOfGaps(s state) {
 	for _, peer := range s.undeclared() {
 		warn(true, "the drive does not know whether %s is always on; run dfsd setup there", peer)
 	}
+	for _, x := range s.status.Peers {
+		warn(s.isNamesake(x), "this machine is %s, because %s is still a member; if that was this machine before a "+
+			"reinstall: dfsctl peer remove %[2]s", s.status.Self.Name, x.Name)
+	}
+	for _, b := range s.stoppedBackups() {
+		warn(true, "nobody makes the backup to %s now; to continue it, run dfsd setup on a machine that reaches it",
+			b.Repository)
+	}
 	warn(peerconf.Hook(s.settings["on-event"]) == "", "this machine sends no alerts")
 	warn(s.administers() && s.snapshots == "", "the drive has no schedule for snapshots")
 	warn(s.administers() && len(s.backups) == 0, "the drive has no regular backup")

@@ -1,0 +1,131 @@
+package setup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/mountinfo"
+	"dfs/cmd/internal/backup"
+	"dfs/net/cluster"
+)
+
+// play returns the screen and the first plan of a person who types some lines, and then only Enter.
+func play(t *testing.T, s state, flags map[*question]string, typed ...string) (*planner, string) {
+	var out strings.Builder
+	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, flags: flags, used: map[*question]bool{},
+		tty: typing(t, typed)})
+	steps, err := p.plan(s)
+	return p, fmt.Sprint(&out, steps, err)
+}
+
+// checkEnter plays a state with Enter alone. No step may give up files, copies, members or protection.
+func checkEnter(t *testing.T, name string, s state) {
+	t.Helper()
+	p, screen := play(t, s, nil)
+	for _, harm := range []string{" remove", " recover", " leave", " unset", " off", "no-store", "--keep", "chown"} {
+		if strings.Contains(fmt.Sprint(p.steps), harm) {
+			t.Errorf("%s: Enter leads to %q:\n%s", name, harm, screen)
+		}
+	}
+}
+
+func TestEnterContinuesAStoppedBackup(t *testing.T) {
+	left := func(s *state) { s.backups[0].Peer = "1a2b3c" }
+	away := func(vote, backup string) func(*state) {
+		return func(s *state) {
+			x := &s.status.Peers[0]
+			x.Role, x.Vote, x.State, s.backups[0].State = "admin", vote, cluster.Dead.String(), backup
+		}
+	}
+	noRuns := func(string) (bool, error) { return false, nil }
+	const run = "dfsctl backup run /dfs --to /usb --every 24h --at 03:00 --keep 30"
+	for name, c := range map[string]struct {
+		change func(*state)
+		want   string
+	}{
+		"its machine runs":   {func(*state) {}, ""},
+		"it has left":        {left, run + " dfsctl backup remove 7"},
+		"it may be lost":     {away(yes, admin.BackupGood), run},
+		"a desktop is off":   {away(no, admin.BackupGood), ""},
+		"for too long":       {away(no, admin.BackupOverdue), run},
+		"it was reinstalled": {func(s *state) { away(no, admin.BackupGood)(s); s.host = "server.home" }, run},
+		"the disk is empty":  {func(s *state) { left(s); s.inUse = noRuns }, ""},
+		"on a laptop":        {func(s *state) { left(s); s.settings["no-store"] = yes }, ""},
+	} {
+		for _, joins := range []string{"", yes} {
+			s := settled()
+			s.backups = []admin.Backup{{BackupStatus: admin.BackupStatus{ID: "7", Peer: "server"}, Repository: "/usb"}}
+			s.restorable = restorable{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
+			c.change(&s)
+			p, screen := play(t, s, map[*question]string{askJoin: joins, askKeep: "30"})
+			if p.err != nil || fmt.Sprint(p.steps) != "["+c.want+"]" {
+				t.Errorf("%s, --join %q: want %q in\n%s", name, joins, c.want, screen)
+			}
+		}
+	}
+}
+
+func TestEnterGoesOnWithKeptData(t *testing.T) {
+	for _, c := range []struct{ kept, typed, want string }{
+		{"/srv/a", "", "/srv/a"},
+		{"/srv/a", "none", "new"},
+		{"/srv/a /srv/b", "", "nothing"},
+		{"/srv/a /srv/b", "/srv/c /srv/b/", "/srv/b"},
+		{"/media/ann/disk/a", "", "nothing"},
+	} {
+		s := settled()
+		s.member, s.running, s.data, s.kept = false, false, "nothing", strings.Fields(c.kept)
+		p, screen := play(t, s, nil, strings.Fields(c.typed)...)
+		got := p.data
+		if p.creates {
+			got = "new"
+		}
+		if got != c.want {
+			t.Errorf("%+v: %s\n%s", c, got, screen)
+		}
+	}
+}
+
+func TestKeptPeers(t *testing.T) {
+	disk := t.TempDir()
+	for name, mode := range map[string]os.FileMode{"peer": 0o700, "open": 0o777, "nfs": 0o700} {
+		keys := filepath.Join(disk, name, "identity")
+		for _, err := range []error{os.MkdirAll(keys, 0o700), os.WriteFile(keys+"/cluster.json", nil, 0o600),
+			os.Chmod(filepath.Dir(keys), mode), os.Symlink(name, disk+"/link-"+name)} {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	mounts := []mountinfo.Mount{{Point: disk, Type: "ext4"}, {Point: disk + "/nfs", Type: "nfs"}}
+	for _, further := range [][]string{nil, {disk}} {
+		if got := keptPeers(mounts, further...); !slices.Equal(got, []string{disk + "/peer"}) {
+			t.Error(got)
+		}
+	}
+}
+
+func TestOnlyANewDesktopIsAskedToStayReadable(t *testing.T) {
+	type flags = map[*question]string
+	const question = "outdated or missing.\nShould the drive stay readable while the server is off? [no]"
+	for i, c := range []struct {
+		flags      flags
+		asks, sets bool
+	}{
+		{nil, false, false},
+		{flags{askJoin: yes}, true, false},
+		{flags{askJoin: yes, askKind: laptop}, false, false},
+		{flags{askJoin: yes, askKind: alwaysOn}, false, false},
+		{flags{askReadable: yes}, false, true},
+	} {
+		_, screen := play(t, settled(), c.flags)
+		if strings.Contains(screen, question) != c.asks || strings.Contains(screen, "when-cut-off read") != c.sets {
+			t.Errorf("case %d:\n%s", i, screen)
+		}
+	}
+}

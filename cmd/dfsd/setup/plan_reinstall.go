@@ -1,0 +1,116 @@
+package setup
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
+	"dfs/cluster/mountinfo"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// askKept has no flag of its own: a script names the directory in --data.
+var askKept = &question{parse: func(text string) (string, error) {
+	if means(text, no) {
+		return none, nil
+	}
+	return askDisk.parse(text)
+}}
+
+// keptPeers returns the data directories that may have outlived an installation. It searches the top of each local
+// disk, and the further directories.
+func keptPeers(mounts []mountinfo.Mount, further ...string) (kept []string) {
+	tops, foreign := further, map[string]bool{}
+	for _, m := range mounts {
+		foreign[m.Point] = !isLocalDisk(m) // a look at such a mount may hang
+		if isLocalDisk(m) {
+			tops = append(tops, m.Point)
+		}
+	}
+	var seen []os.FileInfo
+	examine := func(dir string) {
+		if foreign[dir] {
+			return
+		}
+		info, err := os.Lstat(dir)
+		repeated := slices.ContainsFunc(seen, func(other os.FileInfo) bool { return os.SameFile(info, other) })
+		if err == nil && !repeated && isPrivate(info) && hasStoppedMember(dir) {
+			kept, seen = append(kept, dir), append(seen, info)
+		}
+	}
+	for _, top := range slices.DeleteFunc(tops, func(top string) bool { return foreign[top] }) {
+		examine(top)
+		entries, _ := os.ReadDir(top) // --data can still name a directory in it
+		for _, e := range entries {
+			examine(filepath.Join(top, e.Name()))
+		}
+	}
+	return kept
+}
+
+// isPrivate reports whether only this user can write a directory. The settings in a data directory name commands.
+func isPrivate(info os.FileInfo) bool {
+	return info.IsDir() && int(folderOf(info).uid) == os.Geteuid() && info.Mode()&0o022 == 0
+}
+
+func hasStoppedMember(data string) bool {
+	_, err := os.Lstat(filepath.Join(peerdir.Identity(data).Path, "cluster.json")) // a start reports any damage
+	return err == nil && !peerdir.Runs(data) && !wasRemoved(data)
+}
+
+func wasRemoved(data string) bool {
+	return datadir.Farewell(data) != "" || datadir.RemovalOf(data) != nil
+}
+
+// planKeptPeer precedes the questions for a new peer, whose defaults would leave the old one's data behind.
+func (p *planner) planKeptPeer() {
+	if len(p.kept) == 0 || p.movesOn {
+		return
+	}
+	p.say("\nThis machine has the data of a drive already, as after a reinstall:")
+	for _, data := range p.kept {
+		p.say("  %s", cli.Printable(data))
+	}
+	if !p.present() {
+		if p.flag(askJoin) == "" && p.flag(askToken) == "" {
+			p.err = cli.Hint(fault.New("setup", fault.Refused, "a new drive would lack these files"),
+				"add --data %s to go on with them, or --join no for a new drive", cli.Quoted(p.kept[0]))
+		}
+		return
+	}
+	usual := ""
+	if len(p.kept) == 1 { // of several, one may be an outdated copy
+		usual = p.kept[0]
+	}
+	data, _ := p.ask(prompt{askKept, "Answer none to begin anew, or if another machine runs with a copy of it.\n" +
+		"Which data should this machine go on with?", usual, p.checkKept})
+	if p.err == nil && data != none {
+		p.data, p.lookAgain = data, true
+	}
+}
+
+func (p *planner) checkKept(data string) error {
+	switch {
+	case data == none:
+	case !slices.Contains(p.kept, data):
+		return invalid("write one of these directories, or none")
+	case isPassing(filepath.Dir(data)):
+		return invalid("this disk is absent until somebody logs in; mount it below /srv by /etc/fstab, and run " +
+			"setup again")
+	}
+	return nil
+}
+
+// isNamesake reports whether an absent member has the name that this machine asked for. It may be this machine before
+// a reinstall.
+func (s state) isNamesake(x admin.PeerStatus) bool {
+	host, _, _ := strings.Cut(s.host, ".")
+	return x.ID != s.status.Self.ID && x.Name == cmp.Or(s.settings["name"], host) && x.State != cluster.Alive.String()
+}

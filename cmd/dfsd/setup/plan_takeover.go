@@ -1,0 +1,83 @@
+package setup
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/backup"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// isOrphan reports whether the machine that made a backup is removed, or about to be.
+func (p *planner) isOrphan(b admin.Backup) bool {
+	return !b.Here && len(p.others(func(x admin.PeerStatus) bool { return x.Name == b.Peer })) == 0
+}
+
+// lacksMachine reports whether the machine of a backup has left, or may be lost. A lost one stays a member until its
+// files are given up.
+func (s state) lacksMachine(b admin.Backup) bool {
+	i := slices.IndexFunc(s.status.Peers, func(x admin.PeerStatus) bool { return x.Name == b.Peer })
+	if b.Here || i < 0 {
+		return !b.Here
+	}
+	x := s.status.Peers[i]
+	return mayBeLost(x) || s.isNamesake(x) || (x.State == cluster.Dead.String() && b.State == admin.BackupOverdue)
+}
+
+// stoppedBackups returns the backups to repositories that no machine serves now, apart from the lost ones.
+func (s state) stoppedBackups(lost ...string) []admin.Backup {
+	return slices.DeleteFunc(slices.Clone(s.backups), func(b admin.Backup) bool {
+		return slices.ContainsFunc(s.backups, func(other admin.Backup) bool {
+			return other.Repository == b.Repository && !s.lacksMachine(other) && !slices.Contains(lost, other.Peer)
+		})
+	})
+}
+
+// describeStopped returns the text that offers a stopped backup, and whether Enter should continue it here.
+func (p *planner) describeStopped(b admin.Backup) (text string, usual bool) {
+	to, cause := string(b.Repository), b.Peer+" is away"
+	if p.isOrphan(b) {
+		cause = "its machine is gone"
+	}
+	text = "Nobody makes the backup to " + to + " now, because " + cause + ".\n" +
+		"With its password a machine can continue it, and restore the files that only the backup has."
+	if !p.present() || p.kind == laptop || len(p.lost) > 0 { // after a loss, the new machine is the usual heir
+		return text, false
+	}
+	if err := p.reachRuns(to); err != nil {
+		return text + "\nThis machine cannot do that yet (" + fault.Text(err) + ").", false
+	}
+	return text, true
+}
+
+// reachRuns returns an error unless this machine finds the runs of a repository. A new one at that path lacks them.
+func (p *planner) reachRuns(to string) error {
+	if err := p.checkRepository(to); err != nil {
+		return err
+	}
+	used, err := p.inUse(to)
+	if err == nil && !used {
+		return fault.New("backup", fault.NotExist, "%s has no runs here; is its disk mounted?", to)
+	}
+	return err
+}
+
+func (p *planner) checkRepository(to string) error {
+	return cmp.Or(p.need("restic"), p.checkBackup(backup.Repository(to), p.mount, p.data))
+}
+
+// retireSchedules follows the choice of this machine's repository. A member keeps its schedule, because it may return.
+func (p *planner) retireSchedules(to string) {
+	for _, b := range p.backups {
+		switch continued := string(b.Repository) == to; {
+		case continued && p.isOrphan(b):
+			p.add("forget the former machine's schedule; its runs stay", "dfsctl", "backup", "remove", b.ID)
+		case continued && p.lacksMachine(b):
+			p.say("%s keeps its schedule. If it is lost for good: dfsctl backup remove %s", b.Peer, b.ID)
+		case p.isOrphan(b):
+			p.say("The backup to %s stays overdue. \"dfsctl backup remove %s\" ends that.", b.Repository, b.ID)
+		}
+	}
+}
