@@ -30,9 +30,10 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	if err != nil || keep == 0 {
 		return false
 	}
-	scarce := func() bool { return f.o.Room.Scarce(ctx, st.Layout, roomFor(int64(st.Blocks)*blockstore.Size)) }
+	need := roomFor(int64(st.Blocks) * blockstore.Size)
+	scarce := func() bool { return f.o.Room.Scarce(ctx, st.Layout, need) }
 	if st.Size > meta.FallbackMax { // without room for both texts, the save would only wait until the old one goes
-		return !f.o.Cramped() && !scarce()
+		return !f.o.Cramped() && (!scarce() || f.o.WithoutTrash(st.Layout).Writable >= need)
 	}
 	if !f.o.Cramped() {
 		return true

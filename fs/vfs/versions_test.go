@@ -1,9 +1,11 @@
 package vfs_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -35,4 +37,34 @@ func TestATightLoopOfSavesIsNotFlushedEachTime(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 	})
+}
+
+// fullOfTrash is a drive on which each write gets its room from the trash.
+type fullOfTrash struct{}
+
+func (fullOfTrash) Scarce(context.Context, placement.Layout, int64) bool     { return true }
+func (fullOfTrash) AwaitReports(context.Context, placement.Layout, int64)    {}
+func (fullOfTrash) AwaitRoom(context.Context, placement.Layout, int64) error { return nil }
+
+func TestRoomThatTheTrashHoldsIsRoomForAVersion(t *testing.T) {
+	for room, versions := range map[int64]uint64{0: 0, 1 << 30: 1} {
+		clocktest.Run(t, func(t *testing.T) {
+			space := func(placement.Layout) placement.Space { return placement.Space{Total: 1 << 30, Writable: room} }
+			d := fstest.NewDrive(t, vfs.Options{Room: fullOfTrash{}, WithoutTrash: space})
+			_, err := d.Meta.Apply(bg, meta.SetTrash{Dir: meta.Root, Keep: 3600})
+			must(t, err)
+			for range 2 {
+				f, err := fstest.Paths(d.FS).Open("photo", fstest.Fresh)
+				must(t, err)
+				_, err = f.WriteAt([]byte("end"), meta.FallbackMax)
+				must(t, err)
+				must(t, f.Close())
+			}
+			v := meta.NewView(d.Meta.Machine().At(0))
+			defer v.Close()
+			if trash, err := v.Trash(); err != nil || trash.Entries != versions {
+				t.Errorf("%d bytes of trash leave %d versions: %v", room, trash.Entries, err)
+			}
+		})
+	}
 }
