@@ -128,7 +128,9 @@ func (j *Judge) Verdict(g Goal, peers []cluster.PeerID) Verdict {
 	holders := j.find(peers)
 	v := Verdict{Have: len(holders), Want: j.Target(Layout{Copies: g.Copies}), Need: 1}
 	v.Far = len(j.FarAmong(g, peers))
-	v.Late = len(j.FarFor(g)) - v.Far
+	if !g.Version {
+		v.Late = len(j.FarFor(g)) - v.Far
+	}
 	if g.Parity > 0 {
 		v.Want, v.Need = int(g.Data)+int(g.Parity), int(g.Data)
 	}

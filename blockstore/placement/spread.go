@@ -11,6 +11,7 @@ type Goal struct {
 	Copies       uint8 // of replicated data; 0: auto
 	Zones        uint8 // that are enough for replicas; 0: as many as possible
 	Data, Parity uint8 // of a stripe, which always uses as many zones as possible; 0: replicas
+	Version      bool  // only a version in the trash needs the replicas: far members keep theirs, but get none
 }
 
 // Goal returns the goal of replicas under l. Data that is to become a stripe is spread like one.

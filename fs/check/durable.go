@@ -241,7 +241,13 @@ func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) 
 			p := d.members.Find(e.Location.Peers[k])
 			return p != nil && p.Seen != cluster.Dead
 		}
-		if stranded(e, answers) || unsafeBecause(d.judge, i.Layout, e, func(k int) bool { return has[k] }) != "" {
+		if stranded(e, answers) {
+			return false, nil
+		}
+		switch why := unsafeBecause(d.judge, i.Layout, e, func(k int) bool { return has[k] }); {
+		case why == notFarYet && i.InTrash():
+			return d.v.StaysNear(i.Ino, e.End())
+		case why != "":
 			return false, nil
 		}
 		if len(d.safe) < placingsMax {

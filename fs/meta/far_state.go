@@ -191,7 +191,9 @@ func (v *Image) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 // LostForFar reports whether the given peers, which are sorted, lack some data that far peers should get.
 func (v *Image) LostForFar(left []cluster.PeerID) (lost bool, err error) {
 	err = cmp.Or(
-		eachBucket(v.r, func(b bucket) { lost = lost || !b.goal.MayStayNear() && !anyMember(left, b.peers) }),
+		eachBucket(v.r, func(b bucket) {
+			lost = lost || (!b.goal.MayStayNear() && !b.goal.Version && !anyMember(left, b.peers))
+		}),
 		eachStripes(v.r, func(b stripes) { lost = lost || !b.readable(left) }))
 	return lost, err
 }

@@ -70,11 +70,14 @@ func (b bucket) state(members []cluster.PeerID) (have, want int) {
 	return have, placement.Target(placement.Layout{Copies: b.goal.Copies}, len(members))
 }
 
-// bucketKey returns the key of a bucket. Zones come last, and only if the goal names them.
+// bucketKey returns the key of a bucket. Zones and the mark of versions come last, and only if they are needed.
 func bucketKey(g placement.Goal, peers []cluster.PeerID) []byte {
 	b := append(prefix('h'), g.Copies)
 	for _, p := range sortPeers(slices.Clone(peers)) {
 		b = append(b, p[:]...)
+	}
+	if g.Version {
+		return append(b, g.Zones, 1)
 	}
 	if g.Zones > 0 {
 		b = append(b, g.Zones)
@@ -93,7 +96,7 @@ func splitBucketKey(k []byte) (g placement.Goal, peers []cluster.PeerID) {
 		peers = append(peers, cluster.PeerID(k[:20]))
 	}
 	if len(k) > 0 {
-		g.Zones = k[0]
+		g.Zones, g.Version = k[0], len(k) > 1
 	}
 	return g, peers
 }

@@ -24,7 +24,7 @@ import (
 //	't' ino 0                    where Trim continues
 //	'o' ino                      orphan: log index at which it became one; after the trash, also NamelessSince
 //	'T' keep index op            entry of the trash: a removed name
-//	'V' keep index op            the inode of such an entry, if it has the contents of an overwritten file
+//	'V' keep index op            the inode, document and blocks of such an entry, if it is a version (trash_index.go)
 //	'O' ino                      the entry that has a file's contents from before an incomplete save
 //	'Z' dir                      how many names of its last removals the trash has dropped
 //	'R' dir                      how long the trash keeps names that are removed below a directory

@@ -27,7 +27,7 @@ func (rec record) farFor(j *placement.Judge) []cluster.PeerID {
 // waitsFor reports whether a far member has yet to get the bytes of rec.
 func (v *Image) waitsFor(far cluster.PeerID, rec record) (bool, error) {
 	have, err := v.wholeCopies(rec)
-	if err != nil || rec.farOnly() || slices.Contains(have, far) {
+	if err != nil || rec.farOnly() || rec.goal.Version || slices.Contains(have, far) {
 		return false, err
 	}
 	if j, err := v.Judge(); err != nil || !slices.Contains(rec.farFor(j), far) {

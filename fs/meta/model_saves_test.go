@@ -18,7 +18,7 @@ func (m *model) overwrite(ino Ino, at Time) {
 	for dir, d := range m.files {
 		for name, child := range d.names {
 			if child == ino {
-				m.enter(Entry{dir, name}, m.next, at, young && !f.rested)
+				m.enter(Entry{dir, name}, m.next, at, young && !f.rested && !m.sampled(cmp.Or(f.emptied, f.born), at))
 			}
 		}
 	}
@@ -27,6 +27,9 @@ func (m *model) overwrite(ino Ino, at Time) {
 	}
 	f.emptied, f.rested = at, !young
 }
+
+// sampled reports whether contents have seen a full minute.
+func (m *model) sampled(from, to Time) bool { return m.thinsSaves && from < to-to%Time(time.Minute) }
 
 func (f *mfile) succeed(old *mfile, at Time) {
 	f.replaces, f.rested = true, at-old.born >= Time(time.Minute)

@@ -14,6 +14,7 @@ type model struct {
 	trash []removal // the oldest first
 
 	marksSaves bool // the level has saveMarks
+	thinsSaves bool // it keeps one of the rapid saves in each minute
 	endsSave   bool // the op removes a file that an editor had moved aside
 }
 
@@ -215,6 +216,7 @@ func (m *model) unname(e Entry, at Time, bySave bool) {
 	delete(d.names, e.Name)
 	f.links--
 	exempt := (bySave && f.rested) || (!bySave && f.replaces)
+	exempt = exempt || (f.typ == File && (bySave || d.lastOld.Entry == e) && m.sampled(f.born, at))
 	m.enter(e, ino, at, at-f.born < Time(time.Minute) && !exempt)
 }
 

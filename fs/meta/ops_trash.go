@@ -188,6 +188,9 @@ func (a *apply) setTrash(op SetTrash) error {
 // trashed returns an entry of the trash and its inode. The inode is nil if the entry is gone.
 func (a *apply) trashed(key TrashKey) (Trashed, *node, error) {
 	e, ok, err := getTrashed(a.tx, key)
+	if err == nil && !ok {
+		e, ok, err = a.prolonged(key)
+	}
 	if err != nil || !ok {
 		return e, nil, err
 	}
@@ -203,7 +206,7 @@ func (a *apply) restore(op Restore) (Result, error) {
 	if err := a.readRestoredAhead(op.Names); err != nil {
 		return Result{}, err
 	}
-	bytes, done := 0, Result{Inode: Inode{Ino: Root, Type: File}}
+	bytes, marks, done := 0, DropMax, Result{Inode: Inode{Ino: Root, Type: File}}
 	for _, r := range op.Names {
 		e, n, err := a.trashed(r.Key)
 		if err != nil {
@@ -215,6 +218,9 @@ func (a *apply) restore(op Restore) (Result, error) {
 		if bytes += n.storedBytes() + len(r.To.Name); bytes > endBytes {
 			done.More = true
 			break
+		}
+		if done.More, err = a.unmark(e, n, &marks); err != nil || done.More {
+			return done, err
 		}
 		left := n.trash.entries
 		if err := a.restoreOne(e, n, r.To, op.Time); err != nil {
@@ -347,7 +353,7 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		if n == nil || op.Seen != 0 && n.DataGen > op.Seen {
+		if n == nil || (op.Seen != 0 && n.DataGen > op.Seen) || (op.Cause == Expired && e.Key != key) {
 			continue
 		}
 		bytes += n.storedBytes()

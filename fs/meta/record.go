@@ -29,6 +29,9 @@ const (
 	bornShift  = 17
 )
 
+// versionBit is stored above the Tail, since level.Everyday (far_version.go).
+const versionBit = 1 << 16
+
 // goalOf returns the goal that new records of a file get. Zones are stored since level.Safety; without them a record
 // asks for as many as possible.
 func goalOf(r reader, file *Inode) (placement.Goal, error) {
@@ -58,7 +61,11 @@ func (rec record) encode() []byte {
 	if rec.shared {
 		copies |= sharedBit
 	}
-	b := appendUints(nil, rec.gen, copies, uint64(rec.Tail))
+	tail := uint64(rec.Tail)
+	if rec.goal.Version {
+		tail |= versionBit
+	}
+	b := appendUints(nil, rec.gen, copies, tail)
 	return rec.Location.Append(appendSpan(b, rec.Span))
 }
 
@@ -68,7 +75,8 @@ func decodeRecord(end int64, b []byte) (record, error) {
 	copies := d.Uint()
 	rec.goal = placement.Goal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
 	rec.shared, rec.born = copies&sharedBit != 0, copies>>bornShift
-	rec.Tail = uint16(d.Uint())
+	tail := d.Uint()
+	rec.Tail, rec.goal.Version = uint16(tail), tail&versionBit != 0
 	rec.Span = readSpan(d)
 	rec.Location = placement.ReadLocation(d)
 	rec.Off = end - rec.Span.Bytes()

@@ -103,7 +103,7 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 		if err := a.dropBacklink(target, backlink{newDir.Ino, place.at}); err != nil {
 			return err
 		}
-		if err := a.supersede(target, n, newDir, place.name, op.Time); err != nil {
+		if err := a.supersede(target, n, newDir, place.name, op); err != nil {
 			return err
 		}
 	} else {

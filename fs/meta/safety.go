@@ -47,7 +47,9 @@ func (v *Image) Safety() (s Safety, err error) {
 	}
 	err = eachBucket(v.r, func(b bucket) {
 		s.add(j.Verdict(b.goal, b.peers), b.peers, Amount{b.extents, b.blocks})
-		s.addFar(j, j.FarFor(b.goal), b.peers, Amount{b.extents, b.blocks})
+		if !b.goal.Version {
+			s.addFar(j, j.FarFor(b.goal), b.peers, Amount{b.extents, b.blocks})
+		}
 	})
 	if err != nil {
 		return s, err

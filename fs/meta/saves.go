@@ -18,9 +18,9 @@ type saveMarks struct {
 	successor Ino  // has taken the name from which the file was last moved
 	emptied   Time // when a save last truncated the file
 	replaces  bool // it has taken the name of another file
-	rested    bool // the contents before the present ones had lasted for briefLife
+	rested    bool // the contents before the present ones had lasted for BriefLife
 
-	// A directory has only these. They describe its last removal of a file that had lasted for briefLife.
+	// A directory has only these. They describe its last removal of a file that had lasted for BriefLife.
 	removed   uint64 // the hash of the name
 	removedAt Time
 }
@@ -56,8 +56,8 @@ func (s Save) VersionOf(file Inode) bool {
 	return s.Successor != 0 && (s.Successor == file.Ino || s.Document == file.Document())
 }
 
-// briefly reports whether less than briefLife lies between two times.
-func briefly(from, to Time) bool { return -clockSkewMax < to-from && to-from < briefLife }
+// briefly reports whether less than BriefLife lies between two times.
+func briefly(from, to Time) bool { return -clockSkewMax < to-from && to-from < BriefLife }
 
 // marksSaves reports whether ops maintain the saveMarks of n.
 func (a *apply) marksSaves(n *Inode) (bool, error) {
@@ -107,7 +107,7 @@ func (a *apply) noteRemoval(dir, n *node, e dent, op Unlink) error {
 	return err
 }
 
-// justRemoved reports whether a directory has lost an old file of this name within briefLife.
+// justRemoved reports whether a directory has lost an old file of this name within BriefLife.
 func (m saveMarks) justRemoved(e dent, at Time) bool {
 	return m.removedAt != 0 && m.removed == e.nameHash() && briefly(m.removedAt, at)
 }
@@ -138,17 +138,26 @@ func (a *apply) endSave(n, dir *node, at Time) (Save, error) {
 	return save, a.amend(next.Ino, func(m *Inode) { m.saves = next.saves })
 }
 
-// fleeting reports whether the entry e of n is kept for briefKeep at most.
-func (a *apply) fleeting(n *node, e *Trashed) (bool, error) {
+// sampled reports whether contents have lasted over the turn of a minute. Of rapid saves, these get the full time.
+func (a *apply) sampled(from, to Time) (bool, error) {
+	now, err := a.form.levelIn(a.tx)
+	return now >= level.Everyday && from/BriefLife < to/BriefLife, err
+}
+
+// fleeting reports whether the entry e of n in dir is kept for BriefKeep at most.
+func (a *apply) fleeting(n, dir *node, e *Trashed) (bool, error) {
 	marks, err := a.marksSaves(&n.Inode)
 	young := briefly(n.Btime, e.Time)
-	switch {
-	case !marks:
+	if !marks || !young {
 		return young, err
-	case e.Successor != 0:
-		return young && !n.saves.rested, nil
 	}
-	return young && !n.saves.replaces, nil
+	sampled, err := a.sampled(n.Btime, e.Time)
+	if e.Successor != 0 {
+		return !n.saves.rested && !sampled && !e.byRestore, err
+	}
+	// A file under the name of a removed old one is probably a save of it.
+	sampled = sampled && dir.saves.removed == dent{at: firstCursor(dir.folded, e.Name)}.nameHash()
+	return !n.saves.replaces && !sampled, err
 }
 
 // amend changes marks that programs cannot see, in an inode that the op need not have loaded. That inode may be

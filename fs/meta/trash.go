@@ -7,6 +7,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/cluster/level"
 	"dfs/net/wire"
 )
 
@@ -20,11 +21,11 @@ type Keep uint32
 // Duration returns k as a duration.
 func (k Keep) Duration() time.Duration { return time.Duration(k) * time.Second }
 
-// A file that has lived less than briefLife is kept for briefKeep at most, unless it is part of an older document
+// A file that has lived less than BriefLife is kept for BriefKeep at most, unless it is part of an older document
 // (saves.go). Both are part of the format.
 const (
-	briefLife      = Time(time.Minute)
-	briefKeep Keep = 600
+	BriefLife      = Time(time.Minute)
+	BriefKeep Keep = 600
 )
 
 // trashMarks are the fields of an inode that concern the trash.
@@ -99,15 +100,18 @@ type Trashed struct {
 	DirUID, DirGID, DirMode uint32 // of the directory, at that time
 
 	inherited bool // the inode had the redundancy of its directory
+	indexed   bool // see IsVersion
+	byRestore bool // a restore has replaced the file; not stored
 }
 
 // Expires returns the time from which the entry may be dropped.
 func (e *Trashed) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()) }
 
-// These bits in the type of a stored entry say which fields come before the name.
+// These bits in the type of a stored entry say which fields come before the name, and whether it is indexed.
 const (
 	hasOrigin = 0x80
 	hasSave   = 0x40 // since level.NoSurprises
+	isIndexed = 0x20 // since level.Everyday
 )
 
 func (e *Trashed) encode() []byte {
@@ -121,6 +125,9 @@ func (e *Trashed) encode() []byte {
 	if e.Successor != 0 {
 		b[0] |= hasSave
 		b = wire.AppendString(appendUints(b, uint64(e.Successor), uint64(e.Document)), e.SavedAs)
+	}
+	if e.indexed {
+		b[0] |= isIndexed
 	}
 	return append(b, e.Name...)
 }
@@ -136,6 +143,7 @@ func decodeTrashed(key TrashKey, b []byte) (Trashed, error) {
 	if e.Type&hasSave != 0 {
 		e.Type, e.Save = e.Type&^hasSave, Save{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
 	}
+	e.Type, e.indexed = e.Type&^isIndexed, e.Type&isIndexed != 0
 	e.Name = string(d.Rest())
 	return e, corrupt("trash entry", d.Err())
 }
@@ -233,6 +241,7 @@ func (t *Trash) ruleFor(r reader, dir Inode) (rule, Ino, error) {
 type trashing struct {
 	was, now Trash
 	loaded   bool
+	keeps    []Keep // see prolonged
 }
 
 // trashState returns the state of the trash. finish writes it if the caller has changed it.
@@ -264,7 +273,7 @@ func (a *apply) writeTrash() error {
 
 // putInTrash gives a name of n that has just left dir an entry of the trash, if a rule asks for that.
 func (a *apply) putInTrash(n, dir *node, e Trashed) error {
-	fleeting, err := a.fleeting(n, &e)
+	fleeting, err := a.fleeting(n, dir, &e)
 	if err != nil {
 		return err
 	}
@@ -284,7 +293,7 @@ func (a *apply) keepIn(dir *Inode, fleeting bool) (Keep, error) {
 	}
 	r, _, err := t.ruleFor(a.tx, *dir)
 	if fleeting {
-		return min(r.keep(), briefKeep), err
+		return min(r.keep(), BriefKeep), err
 	}
 	return r.keep(), err
 }
@@ -295,24 +304,29 @@ func (a *apply) addEntry(n *node, dir *Inode, e Trashed, keep Keep) error {
 	if err != nil {
 		return err
 	}
+	now, err := a.form.levelIn(a.tx)
+	if err != nil {
+		return err
+	}
+	e.indexed = now >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 && n.trash.entries == 0
 	n.trash.entries++
 	t.Entries++
 	e.Key, e.Uptime = TrashKey{keep, a.c.Index, a.c.Op}, t.Uptime
 	e.Ino, e.Type = n.Ino, n.Type
 	e.DirUID, e.DirGID, e.DirMode = dir.UID, dir.GID, dir.Mode
 	e.inherited = n.Layout.Redundancy() == dir.Layout.Redundancy()
-	return a.storeEntry(dir, e)
+	return a.storeEntry(dir, e, n.Blocks)
 }
 
-// storeEntry writes the keys of an entry of dir.
-func (a *apply) storeEntry(dir *Inode, e Trashed) error {
+// storeEntry writes the keys of an entry of dir, whose inode has so many blocks.
+func (a *apply) storeEntry(dir *Inode, e Trashed, blocks uint64) error {
 	if dir.trash.longest < e.Key.Keep {
 		if err := a.amend(dir.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep }); err != nil {
 			return err
 		}
 	}
-	if e.overwritten() {
-		if err := a.tx.Set(overwrittenKey(e.Key), be(nil, uint64(e.Ino))); err != nil {
+	if e.IsVersion() {
+		if err := a.indexVersion(e, blocks); err != nil {
 			return err
 		}
 	}
@@ -340,7 +354,7 @@ func (a *apply) deleteEntry(e Trashed) error {
 	if err != nil {
 		return err
 	}
-	if e.overwritten() {
+	if e.IsVersion() {
 		if err := a.tx.Delete(overwrittenKey(e.Key)); err != nil {
 			return err
 		}

@@ -201,29 +201,23 @@ func (a *apply) sparesFallback(e Trashed, cause DropCause) (stays bool, bytes in
 	case f == nil:
 		return false, 0, err
 	case cause == Expired:
-		stays, err = a.prolong(e, f)
+		stays, err = a.prolong(e)
 	case cause != Emptied && f.State == SaveRuns: // the save has begun since the leader's choice
 		return true, 0, nil
 	}
 	return stays, fallbackBytes, err
 }
 
-// prolong gives an expired fallback the time of a removed file, and reports whether that is longer.
-func (a *apply) prolong(e Trashed, f *Fallback) (bool, error) {
-	dir, err := a.peek(e.Dir)
-	if err != nil || dir.Nlink == 0 { // no entry may outlive its directory
-		return false, err
+// moveFallback lets the fallback of a file follow one of its versions to another Keep.
+func (a *apply) moveFallback(e Trashed, keep Keep) error {
+	f, err := getFallback(a.tx, e.Successor)
+	if err != nil || f == nil {
+		return err
 	}
-	keep, err := a.keepIn(&dir, false)
-	if err != nil || keep <= e.Key.Keep {
-		return false, err
+	for _, key := range []*TrashKey{&f.Key, &f.Earlier} {
+		if *key == e.Key {
+			key.Keep = keep
+		}
 	}
-	if err := a.deleteEntry(e); err != nil {
-		return false, err
-	}
-	e.Key.Keep, f.Key.Keep = keep, keep
-	if err := a.storeEntry(&dir, e); err != nil {
-		return false, err
-	}
-	return true, a.putFallback(f)
+	return a.putFallback(f)
 }

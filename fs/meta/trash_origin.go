@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"dfs/cluster/level"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 
@@ -49,17 +51,18 @@ func (o *Origin) fields(f *wire.Fields) {
 }
 
 // supersede is unnameToTrash for the target of the rename of next.
-func (a *apply) supersede(n, next, dir *node, name string, at Time) error {
+func (a *apply) supersede(n, next, dir *node, name string, op Rename) error {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil {
 		return err
 	}
-	e := Trashed{Entry: Entry{dir.Ino, name}, Time: at}
+	e := Trashed{Entry: Entry{dir.Ino, name}, Time: op.Time}
+	e.byRestore = now >= level.Everyday && strings.HasPrefix(op.OldName, cluster.RestorePrefix)
 	if now >= level.Homes {
 		e.Origin.Kind = Superseded
 	}
 	if now >= level.NoSurprises && n.Type == File && next.Type == File {
-		next.succeed(&n.Inode, at)
+		next.succeed(&n.Inode, op.Time)
 		e.Save = n.passDocument(&next.Inode)
 	}
 	return a.unnameToTrash(n, dir, e)

@@ -22,17 +22,6 @@ const (
 // overwritten reports whether e is such an entry. The kind alone is not enough, because an Unlink can name any.
 func (e *Trashed) overwritten() bool { return e.Origin.Kind == Overwritten && e.Successor != 0 }
 
-// overwrittenKey is the key of such an entry in their index.
-func overwrittenKey(k TrashKey) []byte { return append(prefix('V'), k.encode()[2:]...) }
-
-// EachOverwritten calls fn for the entries of that kind, until it returns false. Those with the shortest Keep come
-// first, and among them the oldest.
-func (v *Image) EachOverwritten(fn func(TrashKey, Ino) (more bool, err error)) error {
-	return scan(v.r, prefix('V'), nil, func(k, b []byte) (bool, error) {
-		return fn(readTrashKey(k), Ino(number(b, 0)))
-	})
-}
-
 // beforeEmptying keeps the contents of n as op asks.
 func (a *apply) beforeEmptying(n *node, op SetAttr) (err error) {
 	var version TrashKey
@@ -52,10 +41,11 @@ func (a *apply) keepOverwritten(n *node, at Time) (TrashKey, error) {
 	}
 	began := n.ContentsBegan()
 	young := briefly(began, at)
-	fleeting := young && !n.saves.rested
+	sampled, err := a.sampled(began, at)
+	fleeting := young && !n.saves.rested && !sampled
 	n.saves.emptied, n.saves.rested = at, !young
-	if a.tried {
-		return TrashKey{}, nil
+	if err != nil || a.tried {
+		return TrashKey{}, err
 	}
 	name, err := firstName(a.tx, &n.Inode)
 	if err != nil || name.Dir == 0 {

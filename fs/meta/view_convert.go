@@ -133,6 +133,9 @@ func (u *convertibles) look(rec record) error {
 		return nil
 	}
 	u.found.Plain = u.found.Plain || !rec.striped() && !rec.Location.Sealed()
+	if rec.goal.Version { // a stripe or a pack would take it to the far peers
+		return nil
+	}
 	want := u.file.Layout
 	// what becomes a stripe keeps the replicas that it has
 	miscounted := !want.Striped() && rec.goal != u.goal

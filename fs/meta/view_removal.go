@@ -24,7 +24,7 @@ func (a *Amount) plus(b Amount) {
 // RemovalEffect is the effect of removing some peers.
 type RemovalEffect struct {
 	Held Amount // data that the maps place on one of them
-	Only Amount // the part without a replica on the remaining peers, which would be lost
+	Only Amount // the part without a replica on the remaining peers, which would be lost; not versions kept near
 	Less Amount // the part with fewer replicas than wanted, although the remaining peers are enough for more
 }
 
@@ -43,11 +43,14 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 		}
 		p.Held.add(b)
 		have, want := b.state(stay)
-		if have == 0 {
+		offered := len(stay)
+		if b.goal.Version {
+			offered = len(near)
+		} else if have == 0 {
 			p.Only.add(b)
 		}
 		haveNear, _ := b.state(near) // a far replica does not stand in for one that a near peer could have
-		if have < min(want, max(1, len(stay))) || haveNear < min(want, len(near)) {
+		if have < min(want, max(1, offered)) || haveNear < min(want, len(near)) {
 			p.Less.add(b)
 		}
 	})
@@ -165,7 +168,7 @@ func (v *Image) WithoutReplicaOn(stay []cluster.PeerID, after Place, examine, li
 			return false, err
 		}
 		home, err := v.readable(rec, stay)
-		if err == nil && !home && !rec.farOnly() && !slices.Contains(inos, next.Ino) {
+		if err == nil && !home && !rec.farOnly() && !rec.goal.Version && !slices.Contains(inos, next.Ino) {
 			inos = append(inos, next.Ino)
 		}
 		return err == nil, err

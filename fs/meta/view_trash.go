@@ -34,10 +34,12 @@ func (v *Image) KeepOf(file Inode) (Keep, error) {
 }
 
 // TrashKeeps returns the values of Keep that entries have, in ascending order.
-func (v *Image) TrashKeeps() (keeps []Keep, err error) {
+func (v *Image) TrashKeeps() ([]Keep, error) { return trashKeeps(v.r) }
+
+func trashKeeps(r reader) (keeps []Keep, err error) {
 	for next, more := Keep(0), true; more && err == nil; {
 		more = false
-		err = v.r.Scan(prefix('T'), TrashKey{Keep: next}.encode(), func(k, _ []byte) bool {
+		err = r.Scan(prefix('T'), TrashKey{Keep: next}.encode(), func(k, _ []byte) bool {
 			keep := readTrashKey(k).Keep
 			keeps, next, more = append(keeps, keep), keep+1, keep < math.MaxUint32
 			return false

@@ -192,6 +192,7 @@ func (w *world) both(op Op) {
 		return
 	}
 	w.m.marksSaves, w.m.endsSave = w.machine.Level() >= level.NoSurprises, w.endedSave(op)
+	w.m.thinsSaves = w.machine.Level() >= level.Everyday
 	want := w.m.apply(op)
 	if got := fault.KindOf(err); (err != nil) != (want != 0) || err != nil && got != want {
 		w.t.Fatalf("%T%+v: %v, want %v", op, op, err, want)

@@ -21,6 +21,8 @@ type Cluster struct {
 	Event   func(kind, text string, pairs ...any)
 	Record  func(context.Context, state.Fact) ([]byte, error)
 
+	TrashSize *trash.Size
+
 	Sessions func() ([]state.Session, error)
 	Reports  func() []PeerReport              // the peers' latest reports in this term
 	Unseen   func() map[cluster.PeerID]uint64 // Absent.Unseen of each member; 0 if it is not absent

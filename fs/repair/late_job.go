@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/fs/trash"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -46,6 +47,7 @@ type backlog struct {
 	awaited int                    // members at the last pass; their number decides about data with zones=1
 	pass    *latePass              // in progress, or nil
 	ended   time.Time              // of the last step
+	near    trash.Near
 
 	// The bytes of a far state come first, so that it arrives however much is written meanwhile.
 	state   uint64        // number of the state that the peer has yet to get, or 0
@@ -119,9 +121,28 @@ func (j *Jobs) copyLate(ctx context.Context) (job.Result, error) {
 		case err != nil:
 			return job.Retry, err
 		default:
-			return job.Done, nil
+			return retryAfter(j.dropLostVersions(ctx))
 		}
 	}
+}
+
+// dropLostVersions drops the versions that had no far copy, once all their peers are removed. Otherwise a drive that
+// has lost only its home would stay damaged until they expire.
+func (j *Jobs) dropLostVersions(ctx context.Context) error {
+	if j.c.Safety().Below.Extents == 0 {
+		return nil
+	}
+	v, err := j.rp.o.View()
+	if err != nil {
+		return err
+	}
+	lost, err := v.LostVersions()
+	v.Close()
+	if err != nil || len(lost) == 0 {
+		return err
+	}
+	j.c.Event("trash", "earlier versions of files are dropped, because only removed peers had them")
+	return trash.Propose(j.rp.o.Propose).Drop(ctx, lost, meta.Emptied, meta.Time(time.Now().UnixNano()))
 }
 
 // lateRound sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
@@ -139,7 +160,9 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 		if b.awaited != awaited {
 			b.awaited = awaited
 			b.records.Forget()
+			b.near = trash.Near{}
 		}
+		err = cmp.Or(err, b.near.Mark(ctx, j.rp.o.View, j.rp.o.Propose))
 		if b.pass != nil || time.Since(b.ended) >= latePause {
 			going, failed := j.serve(ctx, b, members.Find(id))
 			more, err, b.ended = more || going, cmp.Or(err, failed), time.Now()

@@ -57,6 +57,7 @@ func newRig(t *testing.T) *rig {
 			Stretch: func(d time.Duration) time.Duration { return d }}}
 	no := func() bool { return false }
 	r.purger = &trash.Purger{View: r.Taker.View, Propose: r.log.Apply, Members: r.Members, Stuck: no, Cramped: no,
+		Size: &trash.Size{},
 		Open: func() map[meta.Ino]bool { return nil }, Event: r.Event, Now: now, Changes: &trash.Changes{},
 		Running: func() time.Duration { return time.Duration(r.now.UnixNano()) }}
 	r.begin()

@@ -16,10 +16,10 @@ import (
 
 var freedStep = caps.New("unconfirmed deletions in memory", 4096, 1)
 
-// The depths of trials that may use only the contents of overwritten files, or all entries.
+// The depths of trials that may use only the versions beyond their share, or all entries.
 const (
-	onlyOverwritten = 0
-	wholeTrash      = math.MaxInt
+	onlyExcess = 0
+	wholeTrash = math.MaxInt
 )
 
 // means is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up to a depth.
@@ -112,10 +112,10 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 		return choice{}, true, nil
 	}
 	goals := append(n.ample, n.goal)
-	t, err := c.firstOf(ctx, goals, nil, onlyOverwritten) // a larger batch is not worth a removed file
+	t, err := c.firstOf(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
 	if t != nil && n.metadata {
-		generous := func(o outcome) bool { return lackOfState(c.members, o.freed) <= -overwrittenSlack }
-		t, err = c.try(ctx, generous, nil, onlyOverwritten)
+		generous := func(o outcome) bool { return lackOfState(c.members, o.freed) <= -excessSlack }
+		t, err = c.try(ctx, generous, nil, onlyExcess)
 	}
 	if err == nil && t == nil {
 		t, err = c.firstOf(ctx, goals, c.surplus, wholeTrash)

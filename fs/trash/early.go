@@ -69,13 +69,20 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	if c.farState != 0 {
 		return true, pg.dropFarState(ctx, c.farState)
 	}
-	if len(c.entries) > 0 && cause == meta.GaveWay && now.Sub(time.Unix(0, int64(t.GaveWayAt))).Abs() > time.Hour {
-		pg.Event("trash", "space is short, so entries of the trash go early")
+	if len(c.entries) > 0 && cause == meta.GaveWay {
+		pg.tellOfShortage(t, now, "space is short, so entries of the trash go early")
 	}
 	if err = pg.drop(ctx, c.entries, cause, now); err == nil {
 		err = pg.dropSnapshots(ctx, c.snapshots, held)
 	}
 	return len(c.entries)+len(c.snapshots) > 0, err
+}
+
+// tellOfShortage reports that entries go early, unless some have done so within an hour.
+func (pg *Purger) tellOfShortage(t meta.Trash, now time.Time, text string) {
+	if now.Sub(time.Unix(0, int64(t.GaveWayAt))).Abs() > time.Hour {
+		pg.Event("trash", text)
+	}
 }
 
 // look chooses for the first need that deletions can meet. The first look at a shortage only notes it, because the
@@ -96,6 +103,15 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 	if c.surplus, err = c.order.surplus(ctx); err != nil {
 		return choice{}, false, err
 	}
+	space, err := pg.space(c.v, c.members, nil)
+	if err != nil {
+		return choice{}, false, err
+	}
+	versions, err := c.order.rankedByBytes(ctx, shareOfVersions(space))
+	if err != nil {
+		return choice{}, false, err
+	}
+	c.order.excess = thin(versions, shareOfVersions(space))
 	for _, n := range needs {
 		chosen, ok, err := c.choose(ctx, n)
 		if ok && farState != 0 {
@@ -128,7 +144,7 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 }
 
 // forMetadata returns entries whose own metadata is enough for new names, or else byBlocks. If that choice is enough
-// too, only overwritten contents take its place.
+// too, only excess versions take its place.
 func (pg *Purger) forMetadata(
 	ctx context.Context, c *chooser, byBlocks choice, enough bool, t meta.Trash,
 ) (choice, error) {

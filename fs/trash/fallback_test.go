@@ -48,6 +48,9 @@ func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newKept(t)
+			for i := range 3 {
+				r.peer(i).Capacity = 80 * mib // the version exceeds its share
+			}
 			r.discard(8, "/photo")
 			r.fill("/doc", 8)
 			r.beginSave("/doc")
@@ -103,6 +106,8 @@ func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
 		r.beginSave(p)
 		r.endSave(p, mib, state)
 	}
+	due := []meta.Trashed{r.itemsAt("/failed")[0].Trashed, r.itemsAt("/saved")[0].Trashed}
+	r.must(Propose(r.Apply).Drop(t.Context(), due, meta.Expired, r.time()))
 	r.after(time.Hour, "/failed")
 	r.after(Default.Duration(), "")
 }

@@ -20,8 +20,8 @@ const (
 	// nothing more goes for it during crampedRest.
 	crampedSlack = 8 << 20
 	crampedRest  = 5 * time.Minute
-	// overwrittenSlack takes its place for overwritten contents. So full a disk may get little of a small deletion.
-	overwrittenSlack = 256 << 20
+	// excessSlack takes its place for excess versions. So full a disk may get little of a small deletion.
+	excessSlack = 256 << 20
 )
 
 const extentBytes = blockstore.MaxBlocks * blockstore.Size

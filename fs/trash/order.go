@@ -18,13 +18,14 @@ type entry struct {
 	ino meta.Ino
 }
 
-// order is the order in which entries go early: the contents of overwritten files, then files that were written after
+// order is the order in which entries go early: the versions beyond their share, then files that were written after
 // their removal, then those beyond a quota, then the oldest. A fallback counts as a removed file, and is left out
 // while its save runs.
 type order struct {
-	v     *meta.Image
-	first []entry
-	early map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
+	v      *meta.Image
+	excess []entry // the versions beyond their share of the bytes
+	first  []entry
+	early  map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
 
 	fallbacks map[meta.TrashKey]bool // true: it must stay
 }
@@ -59,20 +60,18 @@ func (o *order) findFirst(ctx context.Context) error {
 	return o.addBeyondQuotas(ctx)
 }
 
-// each calls fn for all overwritten contents and up to depth further entries, until it returns false. It returns the
-// number of those further calls.
+// each calls fn for the excess and up to depth further entries, until it returns false. It returns the number of those
+// further calls.
 func (o *order) each(ctx context.Context, depth int, fn func(entry) (more bool, err error)) (further int, err error) {
-	more := true
-	err = o.v.EachOverwritten(func(key meta.TrashKey, ino meta.Ino) (_ bool, err error) {
-		if _, fallback := o.fallbacks[key]; !fallback {
-			more, err = fn(entry{key, ino})
+	for _, e := range o.excess {
+		if more, err := fn(e); err != nil || !more || ctx.Err() != nil {
+			return 0, cmp.Or(err, ctx.Err())
 		}
-		return more, cmp.Or(err, ctx.Err())
-	})
-	if err != nil || !more || depth == 0 {
-		return 0, err
 	}
-	err = o.eachRemoved(ctx, func(e entry) (bool, error) {
+	if depth == onlyExcess {
+		return 0, nil
+	}
+	err = o.eachAfter(ctx, o.excess, func(e entry) (bool, error) {
 		further++
 		more, err := fn(e)
 		return more && further < depth, err
@@ -80,27 +79,33 @@ func (o *order) each(ctx context.Context, depth int, fn func(entry) (more bool, 
 	return further, err
 }
 
-// eachRemoved calls fn for the entries of removed names, until it returns false.
-func (o *order) eachRemoved(ctx context.Context, fn func(entry) (more bool, err error)) error {
+// eachAfter calls fn for the entries that follow an excess of versions, until it returns false.
+func (o *order) eachAfter(ctx context.Context, excess []entry, fn func(entry) (more bool, err error)) error {
 	if err := o.findFirst(ctx); err != nil {
 		return err
 	}
+	passed := make(map[meta.TrashKey]bool, len(excess))
+	for _, e := range excess {
+		passed[e.key] = true
+	}
 	for _, e := range o.first {
+		if passed[e.key] {
+			continue
+		}
 		if more, err := fn(e); err != nil || !more {
 			return err
 		}
 	}
 	return oldestFirst(ctx, o.v, 0, func(e meta.Trashed) (bool, error) {
-		stays, fallback := o.fallbacks[e.Key]
-		if stays || o.early[e.Key] || (e.Origin.Kind == meta.Overwritten && !fallback) {
+		if o.fallbacks[e.Key] || o.early[e.Key] || passed[e.Key] {
 			return true, nil
 		}
 		return fn(entry{e.Key, e.Ino})
 	})
 }
 
-// take returns the first n entries, except those of some files. It stops before the removed names if it has the needed
-// number without them.
+// take returns the first n entries for a shortage of metadata, except those of some files. It stops after the versions
+// beyond their share if it has the needed number by then.
 func (o *order) take(ctx context.Context, needed, n int, except map[meta.Ino]bool) (due []meta.Trashed, err error) {
 	add := func(e entry) (bool, error) {
 		if !except[e.ino] {
@@ -108,9 +113,12 @@ func (o *order) take(ctx context.Context, needed, n int, except map[meta.Ino]boo
 		}
 		return len(due) < n, nil
 	}
-	_, err = o.each(ctx, onlyOverwritten, add)
+	excess, err := o.beyondEntries(ctx)
+	for i := 0; err == nil && i < len(excess) && len(due) < n; i++ {
+		_, err = add(excess[i])
+	}
 	if err == nil && len(due) < min(needed, n) {
-		err = o.eachRemoved(ctx, add)
+		err = o.eachAfter(ctx, excess, add)
 	}
 	return due, err
 }

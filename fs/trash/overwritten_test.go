@@ -218,16 +218,6 @@ func TestATreeComesBackWithItsCopiesButWithoutVersions(t *testing.T) {
 	}
 }
 
-func TestVersionsGiveWayBeforeRemovedFiles(t *testing.T) {
-	r := newKept(t)
-	r.discard(10, "/photo")
-	r.fill("/busy", 2)
-	r.truncate("/busy")
-	r.leaveRoom(0, 0, 0)
-	r.waits(2, 1) // its batch is larger than the version
-	r.leaves("/photo")
-}
-
 func TestVersionsGoFirstAtTheLimitOfEntries(t *testing.T) {
 	r := newKept(t)
 	r.saveInPlace("/doc")

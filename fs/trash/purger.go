@@ -33,6 +33,7 @@ type Purger struct {
 	Now     func() time.Time
 	Running func() time.Duration // a clock that cannot be set
 	Changes *Changes             // must be subscribed to the state
+	Size    *Size
 
 	entriesMax uint64 // 0: EntriesMax
 	memory
@@ -52,6 +53,8 @@ type memory struct {
 	streak    int                      // batches that were freed in a row
 	yields    map[cluster.PeerID]*yield
 	lows      lows
+	pauses    pauses
+	ceiling   ceiling
 
 	// by the clock Running
 	wanted                                     map[want]time.Duration // when writes have asked for room
@@ -92,6 +95,9 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 		due = pg.withoutRescuable(v, due)
 	}
 	v.Close()
+	if err == nil && t.Entries > 0 {
+		err = pg.prolongBeforePauses(ctx, due)
+	}
 	if err == nil && pg.uptime-t.Uptime >= uptimeEvery {
 		_, err = pg.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: pg.uptime})
 	}
@@ -101,7 +107,10 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	case len(due) > 0:
 		return true, pg.drop(ctx, due, meta.Expired, now)
 	}
-	return pg.giveWay(ctx, t, now)
+	if dropped, err = pg.giveWay(ctx, t, now); dropped || err != nil {
+		return dropped, err
+	}
+	return pg.holdCeiling(ctx, t, now)
 }
 
 // drop drops entries, except for displaced files that were written since the last rescue.

@@ -38,7 +38,7 @@ func newKept(t *testing.T) *kept {
 	}
 	r.members = cluster.NewView(cluster.PeerID{}, 0, r.members.Peers)
 	r.pg = &Purger{View: func() (*meta.Image, error) { return metatest.Counting(r.Machine(), &r.reads), nil },
-		Propose: r.Apply, Changes: &Changes{},
+		Propose: r.Apply, Changes: &Changes{}, Size: &Size{},
 		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
 		Stuck: func() bool { return r.stuck }, Cramped: func() bool { return r.cramped },
 		Open:    func() map[meta.Ino]bool { return r.open },

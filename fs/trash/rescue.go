@@ -225,7 +225,7 @@ func (pg *Purger) withoutRescuable(v *meta.Image, due []meta.Trashed) []meta.Tra
 			return false
 		}
 		st, written, err := pg.Changes.staged.writtenSince(v, e)
-		written = written && (st.TrashEntries() == 1 || pg.late.files[e.Ino].Key == e.Key)
+		written = written && (st.TrashEntries() == 1 || pg.late.files[e.Ino].Key.Compare(e.Key) == 0)
 		if written && pg.late.files != nil {
 			pg.late.files[e.Ino] = e
 		}

@@ -91,7 +91,12 @@ func (r *rig) make(uid, mode uint32, paths ...string) {
 func (r *rig) fill(p string, mib int) {
 	r.t.Helper()
 	r.make(0, 0o644, p)
-	op := meta.Commit{Ino: r.stat(p).Ino, End: int64(mib) << 20, Synced: true}
+	r.write(p, mib)
+}
+
+func (r *rig) write(p string, mib int) {
+	r.t.Helper()
+	op := meta.Commit{Ino: r.stat(p).Ino, TruncGen: r.stat(p).TruncGen, End: int64(mib) << 20, Synced: true}
 	for i := range int64(mib) {
 		r.extents++
 		op.Extents = append(op.Extents, extent.Extent{Off: i << 20,

@@ -146,7 +146,7 @@ func BenchmarkStatusFile(b *testing.B) {
 
 func (r *bench) rewrite(every time.Duration) {
 	file, began := r.create("status", meta.File), r.now
-	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.Changes{},
+	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.Changes{}, Size: &trash.Size{},
 		View:    func() (*meta.Image, error) { return r.view(), nil },
 		Members: func() cluster.View { return cluster.View{} },
 		Open:    func() map[meta.Ino]bool { return nil },

@@ -1,0 +1,150 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+// Bytes that only versions hold get no new far copy. The leader marks their records (placement.Goal.Version). No
+// snapshot ever sees a marked record, because a file loses its marks before it gets a name.
+
+// KeepNear marks records of versions. It skips those that are gone.
+type KeepNear struct {
+	Records []VersionRecord // at most KeepNearMax
+}
+
+// VersionRecord is the record that ends at an offset of an entry's file.
+type VersionRecord struct {
+	Key TrashKey
+	End int64
+}
+
+// KeepNearMax is part of the format.
+const KeepNearMax = DropMax / 4
+
+func (KeepNear) kind() *kind { return keepNearOp }
+
+var keepNearOp = describe(spec[KeepNear]{
+	number: 166, name: "keep versions near", level: level.Everyday, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *KeepNear) {
+		wire.List(f, &o.Records, KeepNearMax, func(r *VersionRecord) {
+			trashKeyFields(f, &r.Key)
+			wire.Ints(f, &r.End)
+		})
+	},
+	apply: plain(func(a *apply, o KeepNear) error {
+		for _, r := range o.Records {
+			if err := a.keepNear(r); err != nil {
+				return err
+			}
+		}
+		return nil
+	}),
+})
+
+// onlyVersion reports whether nothing but the version e keeps its inode n.
+func (e *Trashed) onlyVersion(n *Inode) bool {
+	return e.IsVersion() && n.InTrash() && n.trash.entries == 1
+}
+
+func (a *apply) keepNear(r VersionRecord) error {
+	e, n, err := a.trashed(r.Key)
+	if err != nil || n == nil || !e.onlyVersion(&n.Inode) {
+		return err
+	}
+	rec, there, err := a.record(n.Ino, r.End)
+	if err != nil || !there || rec.striped() || rec.Inline != "" {
+		return err
+	}
+	return a.markAsVersion(n, rec, true)
+}
+
+func (a *apply) markAsVersion(n *node, rec record, mark bool) error {
+	if err := a.dropRecord(n, rec); err != nil {
+		return err
+	}
+	rec.goal.Version = mark
+	return a.addRecord(n, rec)
+}
+
+// unmark takes the marks from as many records of an entry's file as are left, and reports whether some remain.
+func (a *apply) unmark(e Trashed, n *node, left *int) (more bool, err error) {
+	if !e.IsVersion() {
+		return false, nil
+	}
+	var marked []record
+	err = scanRecords(a.tx, &n.Inode, 0, func(rec record) bool {
+		if rec.goal.Version {
+			marked = append(marked, rec)
+		}
+		return len(marked) <= *left
+	})
+	for ; err == nil && len(marked) > 0 && *left > 0; *left-- {
+		err = a.markAsVersion(n, marked[0], false)
+		marked = marked[1:]
+	}
+	return len(marked) > 0, err
+}
+
+// ToKeepNear returns a function that lists the records of an entry which wait for a far member, although only a version
+// needs them. Stripes are left out, because they travel as a whole.
+func (v *Image) ToKeepNear() (func(Trashed) ([]VersionRecord, error), error) {
+	all, listErr := readSnapshots(v.r)
+	j, err := v.Judge()
+	f := &Freeing{v: v, staying: newReach(v.r, all)} // with the far states
+	return func(e Trashed) (list []VersionRecord, err error) {
+		n, there, err := getInode(v.r, e.Ino)
+		if err != nil || !there || !e.onlyVersion(&n) {
+			return nil, err
+		}
+		err = f.unseen(&n, func(rec record) error {
+			if !rec.striped() && j.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
+				list = append(list, VersionRecord{e.Key, rec.End()})
+			}
+			return nil
+		})
+		return list, err
+	}, cmp.Or(err, listErr)
+}
+
+// StaysNear reports whether the record that ends at an offset of a file has the mark.
+func (v *Image) StaysNear(file Ino, end int64) (bool, error) {
+	rec, _, err := getRecord(v.r, file, end)
+	return rec.goal.Version, err
+}
+
+// LostVersions returns the versions with marked records whose peers were all removed, as after the loss of the home.
+// If there are none, it reads only the histogram.
+func (v *Image) LostVersions() (list []Trashed, err error) {
+	members, err := state.NewView(v.r).Members()
+	if err != nil {
+		return nil, err
+	}
+	removed := func(peers []cluster.PeerID) bool {
+		return !slices.ContainsFunc(members, func(m cluster.Member) bool { return slices.Contains(peers, m.ID) })
+	}
+	some := false
+	err = eachBucket(v.r, func(b bucket) { some = some || (b.goal.Version && removed(b.peers)) })
+	if err != nil || !some {
+		return nil, err
+	}
+	err = v.EachVersion(func(version Version) (bool, error) {
+		n, err := v.Stat(version.Ino)
+		if err != nil {
+			return false, err
+		}
+		return true, scanRecords(v.r, &n, 0, func(rec record) bool {
+			lost := rec.goal.Version && removed(rec.Location.Peers)
+			if lost {
+				list = append(list, Trashed{Key: version.Key})
+			}
+			return !lost
+		})
+	})
+	return list, err
+}

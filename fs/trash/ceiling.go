@@ -1,0 +1,120 @@
+package trash
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+// Other programs on the peers' disks cannot ask for room. So versions take at most half of the room that files and
+// snapshots leave, even if nothing waits.
+
+// ceilingAfter is the time for which the versions must be too large. Reports and counts lag behind deletions.
+const ceilingAfter = 2 * reportedAfter
+
+// ceiling is the leader's memory of that limit.
+type ceiling struct {
+	next     time.Duration // of the next look, by the clock Running
+	exceeded int64         // the limit at the last look, if versions were due
+
+	// Nothing was due in a trash of so many blocks under this limit.
+	quietBlocks uint64
+	quietLimit  int64
+}
+
+// space returns the space of the drive under the root's layout, once some bytes are freed. The trash counts as free.
+func (pg *Purger) space(
+	v *meta.Image, members cluster.View, freed map[cluster.PeerID]int64,
+) (placement.Space, error) {
+	root, err := v.Stat(meta.Root)
+	members.Peers = slices.Clone(pg.Size.AsFree(members, v).Peers)
+	for i := range members.Peers {
+		p := &members.Peers[i]
+		p.Stored = max(0, p.Stored-freed[p.ID])
+		p.Errors, p.InFlight = 0, 0
+	}
+	return placement.SpaceOf(members, root.Layout), err
+}
+
+func shareOfVersions(s placement.Space) int64 { return s.Total / versionShare }
+func limitOfVersions(s placement.Space) int64 { return max(s.Free/2, shareOfVersions(s)) }
+
+// holdCeiling drops the versions that two looks in a row find beyond their limit, and reports whether there were any.
+func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) (dropped bool, err error) {
+	c := &pg.ceiling
+	if t.Blocks == 0 || pg.running < c.next {
+		return false, nil
+	}
+	began, earlier := pg.Running(), c.exceeded
+	due, limit, err := pg.beyondCeiling(ctx, t, now)
+	c.next, c.exceeded = began+max(ceilingAfter, restShare*(pg.Running()-began)), 0
+	switch {
+	case err != nil || len(due) == 0:
+		return false, err
+	case earlier == 0:
+		c.next, c.exceeded = pg.Running()+ceilingAfter, limit
+		return false, nil
+	}
+	pg.tellOfShortage(t, now, "versions take over half of the free space, so older ones go early")
+	return true, pg.drop(ctx, due, meta.GaveWay, now)
+}
+
+// beyondCeiling returns the versions that exceed the limit, and that limit. The newest of a file is never among them.
+func (pg *Purger) beyondCeiling(
+	ctx context.Context, t meta.Trash, now time.Time,
+) (due []meta.Trashed, limit int64, err error) {
+	members, c := pg.Members(), &pg.ceiling
+	if !settled(members) {
+		return nil, 0, nil
+	}
+	v, err := pg.View()
+	if err != nil {
+		return nil, 0, err
+	}
+	defer v.Close()
+	space, err := pg.space(v, members, nil)
+	limit = limitOfVersions(space)
+	unchanged := t.Blocks == c.quietBlocks && max(c.quietLimit-limit, limit-c.quietLimit) <= limit/driftShare
+	if err != nil || limit == 0 || t.Bytes() <= limit || unchanged {
+		return nil, 0, err
+	}
+	among := &chooser{v: v, members: members, order: &order{v: v}, open: pg.inUse()}
+	coming, err := among.begin(nil)
+	if err == nil {
+		err = among.order.findFallbacks(now, t.WantedAt)
+	}
+	if err == nil {
+		space, err = pg.space(v, members, coming)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	limit = max(limitOfVersions(space), c.exceeded)
+	due, err = among.beyond(ctx, limit, shareOfVersions(space))
+	if err == nil && len(due) == 0 {
+		c.quietBlocks, c.quietLimit = t.Blocks, limit
+	}
+	return due, limit, err
+}
+
+// beyond returns the older versions that must go for a limit, as far as that frees anything. They keep their share even
+// if the newest ones alone exceed the limit, or one overwritten film would cost all letters their history.
+func (c *chooser) beyond(ctx context.Context, limit, share int64) ([]meta.Trashed, error) {
+	versions, err := c.order.rankedByBytes(ctx, limit)
+	surplus := weightOf(versions) - limit
+	older := slices.DeleteFunc(versions, func(v version) bool { return v.newest })
+	c.order.excess = thin(older, max(weightOf(older)-surplus, share))
+	if err != nil || len(c.order.excess) == 0 {
+		return nil, err
+	}
+	all := func(outcome) bool { return false } // never reached, so it uses each version, and needs room on each peer
+	t, err := c.try(ctx, all, nil, onlyExcess)
+	if err != nil {
+		return nil, err
+	}
+	return c.helpful(t)
+}

@@ -1,0 +1,69 @@
+package trash
+
+import (
+	"context"
+	"slices"
+
+	"dfs/fs/meta"
+)
+
+// Near finds the bytes that only versions hold, so that these are not sent to far peers. It reads each entry of the
+// trash once. The zero value is ready.
+type Near struct {
+	next    uint64         // the first log index that was not read
+	waiting []meta.Trashed // versions that count as removed files for now
+}
+
+// Mark marks the records of the versions that are new since the last call.
+func (n *Near) Mark(ctx context.Context, view func() (*meta.Image, error), propose Propose) error {
+	v, err := view()
+	if err != nil {
+		return err
+	}
+	records, after, err := n.find(ctx, v)
+	v.Close()
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(records, meta.KeepNearMax) {
+		if _, err := propose(ctx, meta.KeepNear{Records: some}); err != nil {
+			return err
+		}
+	}
+	*n = after
+	return nil
+}
+
+func (n *Near) find(ctx context.Context, v *meta.Image) (records []meta.VersionRecord, after Near, err error) {
+	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < n.next {
+		return nil, *n, err
+	}
+	recordsOf, err := v.ToKeepNear()
+	if err != nil {
+		return nil, *n, err
+	}
+	after.next = v.Index() + 1
+	judge := func(e meta.Trashed) (bool, error) {
+		if !e.IsVersion() {
+			return true, nil
+		}
+		f, err := v.FallbackOf(e.Successor)
+		if err != nil {
+			return false, err
+		}
+		if f != nil && f.Key.Compare(e.Key) == 0 && f.State != meta.SaveDoubtful { // it has the only whole text
+			after.waiting = append(after.waiting, e)
+			return true, nil
+		}
+		found, err := recordsOf(e)
+		records = append(records, found...)
+		return true, err
+	}
+	for _, e := range n.waiting {
+		if _, err := judge(e); err != nil {
+			return nil, *n, err
+		}
+	}
+	err = oldestFirst(ctx, v, n.next, judge)
+	return records, after, err
+}

@@ -1,0 +1,89 @@
+package trash
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// The last of many rapid saves may be the mistake, so the contents that it has replaced get the full time. The log
+// cannot know that a save is the last one. So the leader reads the briefly kept entries a minute later.
+
+const pause = time.Duration(meta.BriefLife)
+
+// pauses is the leader's place in these entries.
+type pauses struct {
+	judged  uint64        // log index
+	noted   uint64        // the log index at notedAt
+	notedAt time.Duration // by the clock Running
+}
+
+// prolongBeforePauses judges the entries that are old enough. That includes all in due, which are about to expire.
+func (pg *Purger) prolongBeforePauses(ctx context.Context, due []meta.Trashed) error {
+	next := pg.pauses
+	ripe := pg.running-next.notedAt >= pause
+	for _, e := range due {
+		if e.Key.Keep == meta.BriefKeep {
+			next.judged = max(next.judged, e.Key.Index)
+		}
+	}
+	if !ripe && next == pg.pauses {
+		return nil
+	}
+	v, err := pg.View()
+	if err != nil {
+		return err
+	}
+	if ripe {
+		next = pauses{judged: max(next.judged, next.noted), noted: v.Index(), notedAt: pg.running}
+	}
+	last, err := lastBeforePauses(ctx, v, pg.pauses.judged, next.judged)
+	v.Close()
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(last, meta.ProlongMax) {
+		var op meta.Prolong
+		for _, e := range some {
+			op.Keys = append(op.Keys, e.Key)
+			pg.Changes.files.Add(e.Ino) // intruders remember their keys
+		}
+		if _, err := pg.Propose(ctx, op); err != nil {
+			return err
+		}
+	}
+	pg.pauses = next
+	return nil
+}
+
+// lastBeforePauses returns the briefly kept versions from the log indexes in (after, upto] that no other version of
+// their document has followed within a minute.
+func lastBeforePauses(ctx context.Context, v *meta.Image, after, upto uint64) (last []meta.Trashed, err error) {
+	if can, err := v.ThinsVersions(); err != nil || !can {
+		return nil, err
+	}
+	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefKeep, Index: after, Op: math.MaxUint32}, 1)
+	if err != nil || len(first) == 0 {
+		return nil, err
+	}
+	open := map[meta.Ino]meta.Trashed{} // by document
+	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.Trashed) (bool, error) {
+		if before, follows := open[e.Document]; follows && e.IsVersion() {
+			delete(open, e.Document)
+			if time.Duration(e.Time-before.Time).Abs() >= pause {
+				last = append(last, before)
+			}
+		}
+		if e.Key.Index <= upto && e.Key.Keep == meta.BriefKeep && e.IsVersion() {
+			open[e.Document] = e
+		}
+		return e.Key.Index <= upto || len(open) > 0, nil
+	})
+	last = slices.AppendSeq(last, maps.Values(open))
+	slices.SortFunc(last, func(a, b meta.Trashed) int { return a.Key.Compare(b.Key) })
+	return last, err
+}

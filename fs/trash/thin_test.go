@@ -1,0 +1,170 @@
+package trash
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+// overwrite saves a file of so many MiB, a minute after each other change. Every other save is a rename.
+func (r *kept) overwrite(p string, mibs, times int) {
+	for i := range times {
+		r.now = r.now.Add(time.Minute)
+		if r.stat(p).Ino == 0 {
+			r.fill(p, mibs)
+		}
+		if i%2 == 0 {
+			r.truncate(p)
+			r.write(p, mibs)
+		} else {
+			r.fill(p+".new", mibs)
+			r.move(p+".new", p)
+		}
+	}
+}
+
+// tightly leaves the first two peers so many MiB of room, and lets the trash be counted.
+func (r *kept) tightly(mibs int64) {
+	r.leaveRoom(mibs, mibs, 0)
+	r.must(r.pg.Size.recount(r.t.Context(), r.view(), meta.Amount{}))
+}
+
+func times(n int, p string) string { return strings.TrimSpace(strings.Repeat(p+" ", n)) }
+
+func TestRapidSavesLeaveOneEachMinuteAndTheLast(t *testing.T) {
+	for name, save := range map[string]func(*rig, string){
+		"in place": (*rig).saveInPlace, "rename": (*rig).saveByRename, "vim": (*rig).saveLikeVim,
+	} {
+		for _, watched := range []bool{true, false} { // or the leader begins when they are due
+			r := newKept(t)
+			r.now = r.now.Truncate(time.Minute)
+			began := r.time()
+			r.saveInPlace("/doc")
+			for i := range 21 {
+				if watched {
+					r.after(10*time.Second, times(i, "/doc"))
+				} else {
+					r.now = r.now.Add(10 * time.Second)
+				}
+				save(r.rig, "/doc")
+			}
+			r.after(11*time.Minute, times(4, "/doc"))
+			var seconds []meta.Time
+			for _, it := range r.itemsAt("/doc") {
+				seconds = append(seconds, (it.Time-began)/1e9)
+			}
+			if !slices.Equal(seconds, []meta.Time{60, 120, 180, 210}) {
+				t.Errorf("%s: the versions were replaced after %v s", name, seconds)
+			}
+			r.after(Default.Duration(), "")
+		}
+	}
+}
+
+func TestRapidSavesByRemovalLeaveOneEachMinute(t *testing.T) {
+	r := newKept(t)
+	r.saveInPlace("/doc")
+	r.now = r.now.Add(time.Hour).Truncate(time.Minute)
+	for range 10 {
+		r.saveInPlace("/lock")
+		r.now = r.now.Add(30 * time.Second)
+		r.remove("/doc", "/lock")
+		r.saveInPlace("/doc")
+	}
+	r.after(time.Hour, times(3+4, "/doc")) // all of the first minute
+}
+
+func TestEmptyingFindsAVersionThatWasProlongedMeanwhile(t *testing.T) {
+	r := newKept(t)
+	r.saveInPlace("/doc")
+	r.saveInPlace("/doc")
+	planned := []meta.Trashed{r.itemsAt("/doc")[0].Trashed}
+	r.after(time.Hour, "/doc")
+	r.must(Propose(r.Apply).Drop(t.Context(), planned, meta.Emptied, r.time()))
+	r.lists(root, "/", "")
+}
+
+// A twentieth of the drive is 30 MiB.
+func TestVersionsWithinTheirShareGoByAge(t *testing.T) {
+	r := newKept(t)
+	r.discard(8, "/a")
+	r.overwrite("/letter", 8, 1)
+	r.discard(8, "/z")
+	for _, left := range []string{"/letter /z", "/z"} {
+		r.lack(4)
+		r.leaves(left)
+		r.reap()
+	}
+}
+
+func TestVersionsBeyondTheirShareGoFromTheLargestFile(t *testing.T) {
+	r := newKept(t)
+	r.discard(100, "/a")
+	r.overwrite("/letter", 1, 2)
+	r.overwrite("/busy", 8, 5)
+	newest := r.itemsAt("/busy")[4].Key
+	for _, left := range []string{"/a " + times(4, "/busy"), "/a " + times(3, "/busy"), times(3, "/busy")} {
+		r.tightly(0)
+		r.lack(4)
+		r.leaves(left + " /letter /letter")
+		r.reap()
+	}
+	if r.itemsAt("/busy")[2].Key != newest {
+		t.Error("the newest version is gone")
+	}
+}
+
+func TestAFileThatARestoreHasReplacedCountsAsRemoved(t *testing.T) {
+	for draft, left := range map[string]string{"/new": "/a", "/" + cluster.RestorePrefix + "x": "/film"} {
+		r := newKept(t)
+		r.discard(8, "/a")
+		r.fill("/film", 40)
+		r.fill(draft, 1)
+		r.move(draft, "/film")
+		r.lack(4)
+		r.leaves(left)
+	}
+}
+
+func TestVersionsTakeAtMostHalfOfTheRoom(t *testing.T) {
+	r := newKept(t)
+	r.discard(4, "/a")
+	r.overwrite("/letter", 1, 2)
+	r.overwrite("/busy", 10, 12)
+	leaves := func(busy int) { r.leaves("/a " + times(busy, "/busy") + " /letter /letter") }
+	r.tightly(130)
+	leaves(12)
+	r.tightly(30) // another program has taken the rest
+	r.peer(1).Seen = cluster.Dead
+	leaves(12)
+	r.peer(1).Seen = cluster.Alive
+	leaves(7)
+	leaves(7) // the room is not reported yet
+}
+
+func TestTheCeilingSparesTheNewestVersionsAndATwentieth(t *testing.T) {
+	r := newKept(t)
+	r.overwrite("/letter", 1, 2)
+	r.overwrite("/film", 70, 2)
+	r.tightly(-60)
+	r.leaves("/film /letter /letter")
+}
+
+func TestVersionsThatSnapshotsHoldTakeNoRoom(t *testing.T) {
+	r := newKept(t)
+	r.discard(8, "/a")
+	r.fill("/doc", 60)
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+	r.overwrite("/doc", 8, 2)
+	r.truncate("/doc") // kept briefly, so it would be the first
+	r.write("/doc", 8)
+	r.truncate("/doc")
+	r.write("/doc", 1)
+	r.truncate("/doc")
+	r.lack(4)
+	r.leaves(times(5, "/doc"))
+}
