@@ -160,3 +160,22 @@ func TestTrashOnBtrfs(t *testing.T) {
 		return strings.Contains(out, "btrfs")
 	})
 }
+
+func TestVersionsLeaveRoomForOtherPrograms(t *testing.T) {
+	harness.Together(t)
+	c := newCrowd(t, 1)
+	b, p := bin{c.Cluster, t}, c.Peer(1)
+	b.discard(p.Path("photos"), 5)
+	for i := range uint64(13) {
+		b.must(os.WriteFile(p.Path("busy"), content(i, 10*mib), 0o644))
+	}
+	b.ctl(1, 0, "", "wait", "durable", p.Mount)
+	if s := p.Status().Trash; s.GaveWay != nil {
+		t.Fatalf("versions have gone on a roomy disk: %+v", s)
+	}
+	c.leaveFree(1, 300*mib)
+	until(t, "versions go although no write waits", func() bool { return p.Status().Trash.Bytes < 80*mib })
+	b.ctl(1, 0, "", "trash", "restore", p.Path("busy"), "--to", p.Path("newest"))
+	b.has(p.Path("newest"), content(11, 10*mib))
+	b.ctl(1, 0, "5 files", "trash", "restore", p.Path("photos"))
+}

@@ -85,9 +85,9 @@ func (s *study) shuffledSteps() (steps []func()) {
 	add(6, s.restoreByID, s.restoreFile, s.restoreFolder, s.chmod, s.changeDesk)
 	add(4, s.remove, s.takeSnapshot)
 	add(2, s.dropSnapshot, s.restart, s.restoreInUse, func() { s.idle(settled) })
-	add(1, s.forget)
+	add(1, s.forget, s.autosave)
 	if s.members[0].Capacity == roomy {
-		add(1, s.churn, s.fillDrive)
+		add(1, s.churn, s.fillDrive, s.saveAmidTrash)
 	} else {
 		add(1, func() { s.idle(briefly + settled) })
 	}

@@ -1,0 +1,71 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/testenv"
+)
+
+const paperSize = 512 * kiB
+
+// saveOver saves a file again and again, by turns with a rename and a truncation.
+func (c *farCase) saveOver(path string, times int) {
+	for i := range times {
+		data := c.dice.bytes(paperSize)
+		c.saved[path] = data
+		c.Must(c.a.Use(func(d Mount) error {
+			if i%2 == 0 {
+				return cmp.Or(d.SaveFile(path+".new", data), d.Rename(path+".new", path, 0))
+			}
+			return d.overwrite(path, func(f File) error { return f.WriteAt(data, 0) })
+		}))
+		time.Sleep(time.Second)
+	}
+}
+
+func TestVersionsStayAtHome(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		far := c.join(farAway)
+		c.saveOver("/paper", 1)
+		c.awaitHealth()
+		c.saveOver("/paper", 2)
+		c.saved["/.snapshots/s/paper"] = c.saved["/paper"]
+		c.Must(c.a.Ctl(func(ctx context.Context, n *node.Node) error {
+			_, err := n.CreateSnapshot(ctx, "/", "s", false)
+			return err
+		}))
+		c.saveOver("/paper", 8)
+		c.saved["/restored"] = c.saved["/paper"]
+		c.saveOver("/paper", 1)
+		c.awaitHealth()
+		if got, s := traffic(far, "received"), peerStatus(c.a, far).Far; got > 5*paperSize || s.BehindBytes > 0 {
+			c.Failf("the far peer has received %d bytes for three texts, and lacks %d", got, s.BehindBytes)
+		}
+		c.Must(c.a.Ctl(func(ctx context.Context, n *node.Node) error {
+			_, err := n.RestoreTrash(ctx, admin.TrashAsk{Path: "/paper", To: "/restored"})
+			return err
+		}))
+		c.awaitHealth()
+		c.burn()
+		far.Move(0)
+		c.checkSaved(far)
+		c.awaitHealth()
+	})
+}
+
+func TestAServerLeavesBesideVersionsWithoutAFarCopy(t *testing.T) {
+	testenv.NeedAll(t, "it plays a minute of a home")
+	runFarCase(t, 2, func(c *farCase) {
+		c.join(farAway)
+		c.saveOver("/paper", 4)
+		c.awaitHealth()
+		c.removePeer(admin.RemoveAsk{Peer: c.members[1].Name, Yes: true})
+	})
+}
