@@ -3,15 +3,51 @@ package voters
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"dfs/net/cluster"
 )
 
-// Advice names the command that would let a cluster with one voter survive more, or returns "". It respects --vote no.
+// HomeMax is the number of members up to which advice assumes that those with --vote auto are always on.
+const HomeMax = 5
+
+// Advice names the command that would let the cluster survive more, or returns "". It respects --vote no.
 func Advice(peers []cluster.Peer) string {
 	peers = slices.DeleteFunc(byAge(peers), func(p cluster.Peer) bool { return p.State == cluster.Lost })
+	switch _, want := electors(peers); {
+	case want == 1:
+		return soleAdvice(peers)
+	case len(peers) > HomeMax:
+		return officeAdvice(peers)
+	}
+	return ""
+}
+
+// officeAdvice warns if most voters have --vote auto, and so may be desktops that only happened to join early.
+func officeAdvice(peers []cluster.Peer) string {
+	var auto []string
+	votes := 0
+	for _, p := range peers {
+		if !p.Voter {
+			continue
+		}
+		votes++
+		if p.Vote == cluster.VoteAuto {
+			auto = append(auto, p.Name)
+		}
+	}
+	if votes < 3 || 2*len(auto) <= votes {
+		return ""
+	}
+	return fmt.Sprintf("the drive stops if %d of the voters %s go off together (see docs/office.md)\n"+
+		"run on the machines that are always on: dfsd config set vote yes; then on the others: dfsd config set vote no",
+		(votes+1)/2, strings.Join(auto, ", "))
+}
+
+// soleAdvice is Advice for a cluster with one voter.
+func soleAdvice(peers []cluster.Peer) string {
 	holder := slices.IndexFunc(peers, func(p cluster.Peer) bool { return p.Voter })
-	if _, want := electors(peers); want != 1 || holder < 0 {
+	if holder < 0 {
 		return ""
 	}
 	var partner, third string

@@ -4,8 +4,8 @@
 // so that a majority survives the loss of one zone or machine wherever the members allow it. Votes move seldom: a voter
 // keeps its vote unless it leaves, is away for long, or another member would spread the voters better.
 //
-// With --vote, users say which members count. The only vote then follows the members' ranks, and moves to a spare
-// while its holder is stopped or asleep (Situation.Heir).
+// With --vote, users say which members count. Among these, --vote yes matters more than the spread. The only vote
+// follows the members' ranks, and moves to a spare while its holder is stopped or asleep (Situation.Heir).
 package voters
 
 import (
@@ -25,9 +25,9 @@ const LagMax = 1000
 // member, and it does not lead.
 //
 // A voter that is present normally keeps its vote, unless it is leaving the cluster. Missing voters are replaced by
-// live members that have caught up: those that spread the voters best, and of them the oldest. The number of voters is
+// live members that have caught up: those with the least crowding, and of them the oldest. The number of voters is
 // odd, or unchanged. It is never two: a voter that is lost, gone or absent for long keeps its place until another can
-// take it. If nothing else is to be done and all voters are present, one vote may move; see swap.
+// take it. If nothing else is to be done, one vote may move: by promote, or by swap if all voters are present.
 //
 // A majority of the new voters must be present. Otherwise the voters stay as they are, because the new configuration
 // could commit nothing, not even its own reversal. An empty result means that no change is possible yet.
@@ -68,8 +68,12 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 	switch away := len(without(voters, able...)); {
 	case len(voters) == 2 || len(voters) > 0 && 2*away >= len(voters):
 		voters = slices.Clone(st.Voters)
-	case away == 0 && Same(voters, st.Voters):
-		voters = swap(peers, voters, without(able, without(able, steady...)...), st.Self)
+	case Same(voters, st.Voters):
+		if next, ok := promote(peers, voters, able, st.Self); ok {
+			voters = next
+		} else if away == 0 {
+			voters = swap(peers, voters, without(able, without(able, steady...)...), st.Self)
+		}
 	}
 	for _, p := range byAge(peers) {
 		if !slices.Contains(voters, p.ID) {

@@ -8,10 +8,11 @@ import (
 
 // crowding measures how badly voters are spread. Less is better, and the earlier numbers matter more:
 //
+//   - the voters without --vote yes, which may all go off in the same evening;
 //   - how many more votes the largest machine has than the cluster can lose;
 //   - the pairs of voters that share a zone;
 //   - the pairs of voters that share a machine.
-type crowding [3]int
+type crowding [4]int
 
 func (c crowding) less(o crowding) bool { return slices.Compare(c[:], o[:]) < 0 }
 
@@ -24,15 +25,18 @@ func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowding) {
 		if !slices.Contains(voters, p.ID) {
 			continue
 		}
-		c[1] += zones[p.Zone]
+		if p.Vote != cluster.VoteYes {
+			c[0]++
+		}
+		c[2] += zones[p.Zone]
 		zones[p.Zone]++
 		if p.Host != "" {
-			c[2] += hosts[p.Host]
+			c[3] += hosts[p.Host]
 			hosts[p.Host]++
 			largest = max(largest, hosts[p.Host])
 		}
 	}
-	c[0] = max(0, largest-(len(voters)-1)/2)
+	c[1] = max(0, largest-(len(voters)-1)/2)
 	return c
 }
 
@@ -67,6 +71,27 @@ func dropBest(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]clus
 	with := func(id cluster.PeerID) []cluster.PeerID { return without(voters, id) }
 	if i := best(peers, candidates, with); i >= 0 {
 		return with(candidates[i]), true
+	}
+	return voters, false
+}
+
+// promote moves one vote from a member without --vote yes to an able one with it, or returns false. A voter that is not
+// able gives its vote up first, and the leader last.
+func promote(peers []cluster.Peer, voters, able []cluster.PeerID, leader cluster.PeerID) ([]cluster.PeerID, bool) {
+	var others []cluster.PeerID
+	for _, p := range byAge(peers) {
+		if p.Vote != cluster.VoteYes {
+			others = append(others, p.ID)
+		}
+	}
+	more, ok := addBest(peers, voters, without(able, others...))
+	if !ok {
+		return voters, false
+	}
+	for _, candidates := range [][]cluster.PeerID{without(others, able...), without(others, leader), others} {
+		if next, ok := dropBest(peers, more, candidates); ok {
+			return next, true
+		}
 	}
 	return voters, false
 }

@@ -1,0 +1,112 @@
+package voters
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/net/cluster"
+	"dfs/net/testenv"
+)
+
+// officeOf returns the leader of the members that homeOf describes.
+func officeOf(members string, votes ...byte) *leader {
+	l := &leader{Situation: homeOf(members, votes...)}
+	l.Grace = Grace
+	return l
+}
+
+func TestYesComesFirst(t *testing.T) {
+	five := []byte{1, 2, 3, 4, 5}
+	for _, c := range []struct {
+		name, members string
+		votes, want   []byte
+		changes       int
+	}{
+		{"late servers", "aaaaayyy", five, []byte{1, 2, 6, 7, 8}, 3},
+		{"a witness", "aaaw", []byte{1, 2, 3}, []byte{1, 2, 4}, 1},
+		{"more votes", "aaaaayy", []byte{1, 2, 3}, []byte{1, 2, 3, 6, 7}, 1},
+		{"fewer votes", "aayyn", five, []byte{1, 3, 4}, 1},
+		{"a silent desktop gives way first", "aAaaay", five, []byte{1, 3, 4, 5, 6}, 1},
+		{"the leader gives way last", "ayyy", []byte{1, 2, 3}, []byte{2, 3, 4}, 1},
+		{"a silent server gets no vote", "aaaaaY", five, five, 0},
+		{"a rebooting server keeps its vote", "yyYy", []byte{1, 2, 3}, []byte{1, 2, 3}, 0},
+	} {
+		l := officeOf(c.members, c.votes...)
+		l.pass(time.Second)
+		l.want(t, c.name, c.changes, c.want...)
+	}
+}
+
+func TestServerGetsItsVoteBackOnceItHasCaughtUp(t *testing.T) {
+	l := officeOf("yyYaaa", 1, 2, 3, 4, 5)
+	l.pass(Grace)
+	l.want(t, "within the grace", 0, 1, 2, 3, 4, 5)
+	l.pass(Grace)
+	l.want(t, "after it", 1, 1, 2, 4, 5, 6)
+	l.see(3, cluster.Alive)
+	l.Log.Commit = LagMax + 1
+	l.pass(time.Minute)
+	l.want(t, "it lags", 1, 1, 2, 4, 5, 6)
+	l.Log.Match[pid(3)] = l.Log.Match[pid(1)]
+	l.pass(time.Second)
+	l.want(t, "it has caught up", 2, 1, 2, 3, 4, 5)
+}
+
+// Whatever the zones, machines and leaders are, votes come to rest on as many servers as possible.
+func TestSpreadingTakesNoVoteFromAServer(t *testing.T) {
+	for seed := range testenv.Seeds(t, 300) {
+		rng := rand.New(rand.NewPCG(seed, 2))
+		n := 3 + rng.IntN(7)
+		count := cluster.VotersFor(n)
+		l := officeOf(strings.Repeat("a", n), []byte{1, 2, 3, 4, 5}[:count]...)
+		var servers []cluster.PeerID
+		for i := range l.Peers {
+			p := &l.Peers[i]
+			p.Zone, p.Host = fmt.Sprint(rng.IntN(3)), fmt.Sprint(rng.IntN(n))
+			if rng.IntN(2) == 0 {
+				p.Vote, servers = cluster.VoteYes, append(servers, p.ID)
+			}
+		}
+		seen := [][]cluster.PeerID{l.Log.Voters}
+		for range 30 {
+			l.Now, l.Log.Self = l.Now.Add(time.Minute), l.Log.Voters[rng.IntN(count)]
+			next, _ := l.Look(l.Situation)
+			if Same(next, l.Log.Voters) {
+				continue
+			}
+			if len(next) != count || slices.ContainsFunc(seen, func(v []cluster.PeerID) bool { return Same(v, next) }) {
+				t.Fatalf("seed %d: %v after %v", seed, next, seen)
+			}
+			l.Log.Voters, seen = next, append(seen, next)
+		}
+		if len(without(l.Log.Voters, servers...)) != max(0, count-len(servers)) {
+			t.Fatalf("seed %d: %v vote, and the servers are %v", seed, l.Log.Voters, servers)
+		}
+	}
+}
+
+func TestAdviceForAnOffice(t *testing.T) {
+	for _, c := range []struct {
+		members string
+		votes   int
+		want    string
+	}{
+		{"aaaaa", 5, ""},
+		{"aaaaaa", 5, "3 of the voters m1, m2, m3, m4, m5 go"},
+		{"yyaaaa", 5, "3 of the voters m3, m4, m5 go"},
+		{"yyyaaa", 5, ""},
+		{"yaalll", 3, "2 of the voters m2, m3 go"},
+		{"ywalll", 3, ""},
+		{"asllll", 1, ""},
+	} {
+		got := Advice(homeOf(c.members, []byte{1, 2, 3, 4, 5}[:c.votes]...).Peers)
+		namesBoth := strings.Contains(got, "set vote yes") && strings.Contains(got, "set vote no")
+		if !strings.Contains(got, c.want) || namesBoth != (c.want != "") {
+			t.Errorf("%s: %q", c.members, got)
+		}
+	}
+}
