@@ -96,7 +96,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			FormatLevel:  o.Store.Machine.Level(),
 			FormatReason: o.Levels.HeldBack(),
 			Full:         o.isFull(v),
-			Note:         joinNotes(o.roomNote(v), o.Logins.note(v), sharedMachines(v), similarZones(v)),
+			Note: joinNotes(o.roomNote(v), o.Logins.note(v), sharedMachines(v), similarZones(v),
+				o.desktopsNote(v)),
 		},
 		Self: admin.SelfStatus{
 			ID:     o.ID.ID().String(),
