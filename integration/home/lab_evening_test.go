@@ -1,0 +1,254 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/cluster/voters"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
+)
+
+// workday has the files that people have saved. Any error of theirs fails the test.
+type workday struct {
+	*Home
+
+	mu           sync.Mutex
+	begun, reads int
+	saved        []string
+}
+
+// documentAt returns the contents of a file: 20 kB, or 100 kB, which are too many for the log.
+func documentAt(path string) []byte {
+	size := 20_000
+	if strings.HasSuffix(path, "0") {
+		size = 100_000
+	}
+	return bytes.Repeat([]byte(path), size/len(path))
+}
+
+// save saves a new file as an editor does.
+func (w *workday) save(m *Machine) {
+	w.mu.Lock()
+	path := fmt.Sprint("/document-", w.begun)
+	w.begun++
+	w.mu.Unlock()
+	w.Logf("    %s saves %s", m, path)
+	err := m.Use(func(d Mount) error {
+		if err := d.SaveFile(path+"~", documentAt(path)); err != nil {
+			return err
+		}
+		return d.Rename(path+"~", path, 0)
+	})
+	if err != nil {
+		w.Failf("%s saves %s: %v", m, path, err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.saved = append(w.saved, path)
+}
+
+// readNewest reads the last n saved files.
+func (w *workday) readNewest(m *Machine, n int) {
+	w.mu.Lock()
+	paths := w.saved[max(0, len(w.saved)-n):]
+	w.reads += len(paths)
+	w.mu.Unlock()
+	w.Must(m.Use(func(d Mount) error {
+		for _, path := range paths {
+			if got, err := d.ReadFile(path); err != nil || !bytes.Equal(got, documentAt(path)) {
+				return fmt.Errorf("%s reads %d bytes of %s: %v", m, len(got), path, err)
+			}
+		}
+		return nil
+	}))
+}
+
+// work saves and reads on the machines until meanwhile has returned. Then each saves again, and one reads all files.
+func (w *workday) work(machines []*Machine, meanwhile func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	var people sync.WaitGroup
+	finish := func() {
+		stop()
+		people.Wait()
+	}
+	defer finish() // meanwhile may fail the test
+	for _, m := range machines {
+		people.Go(func() { w.workOn(ctx, m) })
+	}
+	meanwhile()
+	finish()
+	w.readNewest(machines[len(machines)-1], len(w.saved))
+}
+
+// workOn slows down with time, because saves in a long night would cost much and show little.
+func (w *workday) workOn(ctx context.Context, m *Machine) {
+	for pause := time.Second; ctx.Err() == nil; pause = min(pause+pause/2, time.Minute) {
+		w.save(m)
+		w.readNewest(m, 5)
+		clock.Sleep(ctx, pause)
+	}
+	w.save(m)
+}
+
+func together(machines []*Machine, do func(*Machine)) {
+	var all sync.WaitGroup
+	for _, m := range machines {
+		all.Go(func() { do(m) })
+	}
+	all.Wait()
+}
+
+func (w *workday) switchOn(machines ...*Machine) {
+	for _, m := range machines {
+		m.Start()
+	}
+	for _, m := range machines {
+		w.Await(m.Name+" serves", m.Ready)
+	}
+}
+
+// reboot restarts the servers one after another, while people work on the other servers and on the desks.
+func (w *workday) reboot(servers, desks []*Machine) {
+	for i, m := range servers {
+		others := slices.Concat(servers[:i], servers[i+1:], desks)
+		w.work(others, func() {
+			m.Stop()
+			time.Sleep(10 * time.Second)
+			w.Must(allVote(others[0], servers))
+		})
+		w.work(others, func() { w.switchOn(m) })
+		w.Await("the drive is healthy", m.Healthy)
+	}
+}
+
+// allVote returns nil if the status of m says that the machines vote.
+func allVote(m *Machine, machines []*Machine) error {
+	for _, voter := range machines {
+		if !peerStatus(m, voter).Voter {
+			return fmt.Errorf("%s has no vote", voter)
+		}
+	}
+	return nil
+}
+
+// morning starts only the servers after a night without any machine, and then the desks.
+func (w *workday) morning(servers, desks []*Machine) {
+	together(servers, (*Machine).Stop)
+	time.Sleep(10 * time.Hour)
+	w.switchOn(servers...)
+	w.work(servers, func() {})
+	w.work(servers, func() { w.switchOn(desks...) })
+	w.work(desks, func() {})
+}
+
+// awaitAdvice waits until the status of m advises exactly these of the settings that an office needs.
+func (w *workday) awaitAdvice(m *Machine, want ...string) {
+	w.Await(fmt.Sprintf("the status advises %q", want), func() error {
+		s, err := m.Status()
+		advice := s.Cluster.VoteAdvice + "; " + s.Cluster.Note
+		for _, setting := range []string{"vote yes", "vote no", "zone desks"} {
+			if strings.Contains(advice, "dfsd config set "+setting) != slices.Contains(want, setting) {
+				return fmt.Errorf("it says %q", advice)
+			}
+		}
+		return err
+	})
+}
+
+// The leader is the last voter with --vote auto, so it must give up its own vote.
+func TestLeaderGivesItsVoteToAServer(t *testing.T) {
+	Run(t, func(h *Home) {
+		desktop := h.Add(server, nil)
+		servers := []*Machine{h.Add(server, desktop), h.Add(server, desktop)}
+		for _, m := range servers {
+			h.Await("the drive is healthy", m.Healthy)
+			m.Stop()
+			m.Vote = cluster.VoteYes
+			m.Start()
+			h.Await(m.Name+" serves", m.Ready)
+		}
+		if s, err := desktop.Status(); err != nil || s.Cluster.Leader != s.Self.ID {
+			h.Failf("the desktop does not lead: %v", err)
+		}
+		(&workday{Home: h}).work([]*Machine{desktop}, func() {
+			servers = append(servers, h.Add(labServer, desktop))
+			h.Await("only the servers vote", func() error {
+				return unless(allVote(desktop, servers) == nil && !peerStatus(desktop, desktop).Voter)
+			})
+		})
+	})
+}
+
+// Seven desktops join with the defaults, and three servers after them. The desktops keep --vote auto.
+func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
+	testenv.NeedAll(t, "it simulates ten machines")
+	Run(t, func(h *Home) {
+		w := &workday{Home: h}
+		desks := []*Machine{h.Add(server, nil)}
+		for range 6 {
+			desks = append(desks, h.Add(server, desks[0]))
+		}
+		w.awaitAdvice(desks[0], "vote yes", "vote no")
+		var servers []*Machine
+		w.work(desks, func() {
+			for range labServers {
+				servers = append(servers, h.Add(labServer, desks[0]))
+			}
+			h.Await("the servers vote", func() error { return allVote(desks[0], servers) })
+		})
+		w.awaitAdvice(servers[0], "zone desks")
+		for _, m := range desks {
+			m.Stop()
+			m.Zone = "desks"
+			w.switchOn(m)
+		}
+		w.awaitAdvice(servers[0])
+		h.Await("the copies have moved", servers[0].Healthy)
+
+		w.reboot(servers, desks[:1])
+		w.work(servers, func() {
+			together(desks, (*Machine).Stop)
+			time.Sleep(voters.Grace + time.Minute)
+		})
+		w.morning(servers, desks)
+		w.work(servers, func() { h.CutPower(desks...) })
+	})
+}
+
+// Programs on the running machines of a lab see no error, however the others go off and on.
+func TestLabGoesOffAndOn(t *testing.T) {
+	testenv.NeedAll(t, "it simulates thirty machines")
+	runLab(t, labWorkstations, func(l *lab) {
+		w, servers, desks := &workday{Home: l.Home}, l.members[:labServers], l.workstations
+		late, stopped, unplugged := desks[:3], desks[3:15], desks[15:]
+		w.work(desks, func() {})
+		w.reboot(servers, late)
+
+		w.work(slices.Concat(late, unplugged), func() { together(stopped, (*Machine).Stop) })
+		w.work(late, func() {
+			l.CutPower(unplugged...)
+			time.Sleep(testenv.ByTier(0, 20*time.Second, Patience)) // the longest time lets them be declared dead
+		})
+		for _, m := range servers {
+			w.work(late, func() { l.CutPower(m) })
+			w.work(late, func() { w.switchOn(m) })
+			l.Await("the drive is healthy", m.Healthy)
+		}
+		w.work(servers, func() { together(late, (*Machine).Stop) })
+
+		w.morning(servers, desks)
+		l.awaitHealth()
+		w.awaitAdvice(desks[0])
+		t.Logf("%d saves and %d reads", len(w.saved), w.reads)
+	})
+}
