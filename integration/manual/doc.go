@@ -9,5 +9,5 @@
 //	           value, and a number from 1001 on for a number that the cluster chose, the same each time
 //	LANG FILE  the block is written to FILE, for later examples on the same page
 //
-// README, the guide and the how-tos for rclone have their own tests, which also run some of their other blocks.
+// README, the guide, the page for offices and the how-tos for rclone have their own tests, which also run other blocks.
 package manual

@@ -20,6 +20,12 @@ const (
 // manualWords limits the pages in docs/, without the catalogues of commands and of messages.
 const manualWords = 36000
 
+// The page for a lab or an office has its own limit of words, and counts for no other.
+const (
+	officePage  = "docs/office.md"
+	officeWords = 800
+)
+
 var catalogues = []string{"docs/commands.md", "docs/json-protocol.md"}
 
 var link = regexp.MustCompile(`\]\(([^)]+)\)`)
@@ -48,7 +54,7 @@ func TestPartsOfTheManual(t *testing.T) {
 		if p.name != "README.md" && len(parts[p.name]) != 1 {
 			t.Errorf("README.md lists %s under %q, want one part", p.name, parts[p.name])
 		}
-		if slices.Contains(parts[p.name], firstPart) {
+		if slices.Contains(parts[p.name], firstPart) && p.name != officePage {
 			count++
 			words += len(strings.Fields(p.text))
 		}
@@ -63,9 +69,12 @@ func TestPartsOfTheManual(t *testing.T) {
 func TestManualStaysShort(t *testing.T) {
 	words := 0
 	for _, p := range pages(t) {
-		if strings.HasPrefix(p.name, "docs/") && !slices.Contains(catalogues, p.name) {
+		if strings.HasPrefix(p.name, "docs/") && !slices.Contains(catalogues, p.name) && p.name != officePage {
 			words += len(strings.Fields(p.text))
 		}
+	}
+	if n := len(strings.Fields(pageNamed(t, officePage).text)); n > officeWords {
+		t.Errorf("%s has %d words, want at most %d", officePage, n, officeWords)
 	}
 	t.Logf("the manual has %d words", words)
 	if words == 0 || words > manualWords {

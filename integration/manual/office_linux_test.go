@@ -1,0 +1,112 @@
+package manual
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+	"dfs/net/testenv"
+)
+
+// office has the machines of the page for a lab or an office, by the names in its prompts.
+type office struct {
+	t        *testing.T
+	machines map[string]machine
+	sections []string // those that were not followed yet
+}
+
+// follow runs the commands of the next section, which must have this title. It copies new tokens to all machines.
+func (o *office) follow(title string) {
+	o.t.Helper()
+	if len(o.sections) == 0 || !strings.HasPrefix(o.sections[0], title+"\n") {
+		o.t.Fatalf("the next section is not %q", title)
+	}
+	for _, b := range parsePage(officePage, o.sections[0]).blocks {
+		for line := range strings.Lines(b.text) {
+			name, command, _ := strings.Cut(strings.TrimSpace(line), "$ ")
+			o.machines[name].run(command)
+			if _, file, _ := strings.Cut(command, " > "); strings.HasSuffix(file, "-token") {
+				o.copyToAll(o.machines[name], file)
+			}
+		}
+	}
+	o.sections = o.sections[1:]
+}
+
+func (o *office) copyToAll(from machine, file string) {
+	o.t.Helper()
+	token, err := from.command("cat " + file).Output()
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	for _, m := range o.machines {
+		m.run("echo >" + file + " " + string(token))
+	}
+}
+
+func TestOfficePage(t *testing.T) {
+	testenv.NeedAll(t, "boots five machines")
+	o := &office{t, map[string]machine{}, strings.Split(pageNamed(t, officePage).text, "\n## ")[1:]}
+	names := []string{"server1", "server2", "server3", "desk1", "desk2"}
+	for i, m := range boot(t, harness.Hosts(t, 1, nil)[0], names...) {
+		m.run("groupadd lab; useradd -G lab ann")
+		o.machines[names[i]] = m
+	}
+	server, desk1, desk2 := o.machines["server1"], o.machines["desk1"], o.machines["desk2"]
+
+	o.follow("The servers")
+	o.follow("Enrol workstations by script")
+	desk1.run("! dfsctl token create", "...role...", "...")
+
+	o.follow("Quotas")
+	desk1.run("sudo -u ann touch /dfs/ann/notes /dfs/projects/plan")
+	desk1.run("! sudo -u ann touch /dfs/unlimited", "...Permission denied")
+	desk1.run("! ls /dfs/ann", "...Permission denied")
+	desk1.run("sudo -u ann df -h --output=size /dfs/ann", "Size", "100G")
+
+	o.sections = o.sections[1:] // see TestOfficeTasks
+	desk1.run("until sudo -u ann dfsctl task list; do sleep 0.1; done")
+
+	server.run("dfsctl token create >/root/token")
+	o.copyToAll(server, "/root/token")
+	desk2.run("dfsd service install - --mount /dfs </root/token")
+	o.follow("Votes and copies on desktops")
+	desk2.run("sudo -u ann sh -c 'seq 100000 >/dfs/ann/numbers'; dfsctl where /dfs/ann/numbers | grep desk2")
+	desk2.run("systemctl stop dfsd")
+	desk1.run("seq 100000 | sudo -u ann cmp - /dfs/ann/numbers")
+
+	desk1.run("systemctl stop dfsd")
+	server.run(`until [ $(dfsctl status --json | grep -o '"state": *"dead"' | wc -l) = 2 ]; do sleep 0.1; done`)
+	o.follow("A stolen workstation")
+	desk1.run("! timeout 60 dfsd up --data /var/lib/dfs", "...", "...removed...", "...")
+	if len(o.sections) > 0 {
+		t.Errorf("not followed: %q", o.sections)
+	}
+}
+
+// Booted machines cannot limit memory, and so run no tasks of a group. These peers have the whole sandbox.
+func TestOfficeTasks(t *testing.T) {
+	testenv.NeedAll(t, "follows a page of the manual")
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to become another user")
+	}
+	programs := t.TempDir()
+	harness.Shell(t, programs, `cp "$0"/dfsctl . && chmod 755 . ..`, harness.Program(""))
+	c := harness.Start(t, 1, harness.Options{})
+	on := func(p *harness.Peer) terminal {
+		return terminal{t: t, home: programs, env: []string{"DFS_DATA=" + p.Data}, places: strings.NewReplacer(
+			"/dfs", p.Mount, "sudo -u ann ", "env -u DFS_DATA setpriv --reuid 3000 --regid 3000 --groups 4000 ~/")}
+	}
+	server, desk := on(c.Peer(1)), c.AddWithFlags("--no-store", "--task-group", "4000")
+	server.run("install -d -m 700 -o 3000 /dfs/ann; dfsctl peer role " + desk.Name() + " user")
+	await(t, "the control plane", func() bool {
+		return on(desk).command(t.Context(), "cd /dfs; sudo -u ann dfsctl task list").Run() == nil
+	})
+	terminals := map[string]terminal{"server1": server, "desk1": on(desk)}
+	for line := range strings.Lines(find(t, pageNamed(t, officePage), "(?s)## Tasks\n.*?```text\n(.*?)```")) {
+		name, command, _ := strings.Cut(line, "$ ")
+		terminals[name].run(command)
+	}
+	server.run("stat -c %u /dfs/ann/result; cat /dfs/ann/result", "3000", "done")
+}
