@@ -21,6 +21,9 @@ type Judge struct {
 	awaited      []*cluster.Member
 	awaitedZones int
 
+	// Members that are being drained may store again, so they do not lower the default number of copies.
+	drained []cluster.PeerID
+
 	size int // the members from which a layout without a number of copies takes it
 
 	far []cluster.PeerID // see Far
@@ -40,6 +43,9 @@ func NewJudge(members []cluster.Member) *Judge {
 		if m.Awaited() {
 			j.awaited, awaited[m.Zone] = append(j.awaited, m), true
 		}
+		if m.State == cluster.Draining && !m.NoStore {
+			j.drained = append(j.drained, m.ID)
+		}
 		if !m.Counts() {
 			continue
 		}
@@ -52,7 +58,7 @@ func NewJudge(members []cluster.Member) *Judge {
 		}
 	}
 	j.hosts, j.zones = slices.AppendSeq(j.hosts, maps.Values(hosts)), slices.Collect(maps.Values(zones))
-	j.awaitedZones, j.size = len(awaited), len(j.all)
+	j.awaitedZones, j.size = len(awaited), len(j.all)+len(j.drained)
 	return j
 }
 
@@ -69,7 +75,7 @@ func JudgeOf(v cluster.View) *Judge {
 // declared dead were back. So one copy is not enough while one of two peers is off, although repair can do no more.
 func (j *Judge) WithAbsent() *Judge {
 	all := *j
-	all.size = len(j.awaited)
+	all.size = len(j.awaited) + len(j.drained)
 	return &all
 }
 
@@ -77,6 +83,25 @@ func (j *Judge) WithAbsent() *Judge {
 func (j *Judge) Target(l Layout) int {
 	n := Target(l, j.size)
 	return max(min(n, len(j.awaited)), n-len(j.far))
+}
+
+// TooFew reports whether the members cannot hold the replicas of a layout, even when the dead ones are back.
+func (j *Judge) TooFew(l Layout) bool { return len(j.awaited) < j.WithAbsent().Target(l) }
+
+// NeedsDrained reports whether data must not be written anew, because a drained member has a piece of it, and the
+// others are too few to keep it as safe.
+func (j *Judge) NeedsDrained(l Layout, at Location) bool {
+	drained := 0
+	for _, id := range at.Peers {
+		if slices.Contains(j.drained, id) {
+			drained++
+		}
+	}
+	worth := drained + len(j.find(at.Peers)) // in replicas
+	if at.Striped() {
+		worth -= int(at.Data) - 1
+	}
+	return drained > 0 && len(j.all) < min(worth, j.Target(l))
 }
 
 // NamesSafe reports whether the names and maps of files with a layout are safe in the logs of the given peers. If the

@@ -22,6 +22,9 @@ type Drain struct {
 	HeldBytes   int64  `json:"held_bytes"`
 	CopyBytes   int64  `json:"copy_bytes"` // part of it that still has too few copies elsewhere
 
+	// The other peers are too few for the copies of some data, so that data stays.
+	TooFewPeers bool `json:"too_few_peers,omitempty"`
+
 	// of a member that leaves, once its data is copied
 	Verification *cluster.Verification `json:"verification,omitempty"`
 

@@ -81,6 +81,7 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 		p.State = next
 	}
 	all, _, err := c.Holdings.Without(p.ID)
+	ask.TooFewPeers = all.TooFew && p.State == cluster.Draining && !p.NoStore
 	if p.Drains() {
 		p.State = cluster.Draining
 	}

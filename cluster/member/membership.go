@@ -98,6 +98,8 @@ type RemovalEffect struct {
 	Held Amount // data that is placed on it
 	Only Amount // the part without a replica on the remaining peers, which would be lost
 	Less Amount // the part with fewer replicas than wanted, although the remaining peers are enough for more
+
+	TooFew bool // the members that count are too few for the copies of some of the held data
 }
 
 // FarOffer is a whole earlier state of the drive that a recovery can offer.

@@ -21,6 +21,12 @@ const (
 	drainStall = 30 * time.Second // time without progress after which the likely reasons are printed
 )
 
+const (
+	tooFewPeers     = "%s keeps data, because the other peers are too few for its copies; new files lack a copy"
+	tooFewPeersNext = "add a peer, and draining goes on; or dfsctl peer undrain %[1]s; " +
+		"or, to accept fewer copies by default, run on %[1]s: dfsd config set no-store true"
+)
+
 func (x *ctl) peerDrain() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drain PEER",
@@ -29,7 +35,9 @@ func (x *ctl) peerDrain() *cobra.Command {
 data. Its data is copied to other peers, verified there and then deleted. Meanwhile all files can be read, and the
 peer's mount works as before. It gets no new tasks, and its programs get SIGTERM and run
 on other peers. The command returns at once. Run it again to see how much is left, or use --wait to
-wait for the end. "peer undrain PEER" stops the draining.`,
+wait for the end. "peer undrain PEER" stops the draining.
+
+While the other peers are too few for the copies, the data stays, new files lack a copy, and --wait fails.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
 	wait := c.Flags().Bool("wait", false, "return when the peer is empty, and print the progress")
@@ -66,6 +74,9 @@ func followDrain(
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
 	for d.HeldExtents > 0 && d.State == "draining" {
+		if d.TooFewPeers {
+			return d, cli.Hint(fault.New("peer drain", fault.Refused, tooFewPeers, d.Peer), tooFewPeersNext, d.Peer)
+		}
 		if patience > 0 && time.Since(began) >= patience {
 			return d, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", d.Peer,
 				cluster.Bytes(d.HeldBytes)),
@@ -101,6 +112,8 @@ func drainText(w io.Writer, d admin.Drain) {
 		fmt.Fprintf(w, "%s is %s and takes data\n", d.Peer, admin.StateText(d.State))
 	case d.HeldExtents == 0:
 		fmt.Fprintf(w, "%s is empty\n", d.Peer)
+	case d.TooFewPeers:
+		fmt.Fprintf(w, tooFewPeers+"\nnext: "+tooFewPeersNext+"\n", d.Peer)
 	default:
 		fmt.Fprintf(w, "%s is being emptied: it has %d extents, %s, of which %s are to be copied%s\n",
 			d.Peer, d.HeldExtents,

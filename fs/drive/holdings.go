@@ -29,7 +29,7 @@ func (h *Holdings) Without(id cluster.PeerID) (all, there member.RemovalEffect, 
 	without := func(stay []cluster.PeerID) (member.RemovalEffect, error) {
 		e, err := v.Without([]cluster.PeerID{id}, stay)
 		return member.RemovalEffect{Held: member.Amount(e.Held), Only: member.Amount(e.Only),
-			Less: member.Amount(e.Less)}, err
+			Less: member.Amount(e.Less), TooFew: e.TooFew}, err
 	}
 	members := h.Roster.View()
 	stay, present := roster.Others(&members, id)

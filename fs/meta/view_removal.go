@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/net/cluster"
 )
@@ -26,6 +27,8 @@ type RemovalEffect struct {
 	Held Amount // data that the maps place on one of them
 	Only Amount // the part without a replica on the remaining peers, which would be lost; not versions kept near
 	Less Amount // the part with fewer replicas than wanted, although the remaining peers are enough for more
+
+	TooFew bool // the members that count are too few for the copies of some of the held data
 }
 
 // Without returns the effect on the data of the peers in the list "gone" if only those in the list "stay" were left. It
@@ -42,6 +45,7 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 			return
 		}
 		p.Held.add(b)
+		p.TooFew = p.TooFew || (b.goal != farOnlyGoal && j.TooFew(placement.Layout{Copies: b.goal.Copies}))
 		have, want := b.state(stay)
 		offered := len(stay)
 		if b.goal.Version {
@@ -71,6 +75,7 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 			return
 		}
 		p.Held.plus(b.lacking(going))
+		p.TooFew = p.TooFew || j.TooFew(placement.Layout{Data: b.data, Parity: b.parity})
 		have, want := b.state(stay)
 		if !b.readable(stay) {
 			p.Only.plus(b.lacking(int(b.data))) // nothing of it can be read, or only the shards on the remaining peers

@@ -315,6 +315,9 @@ func (rp *Repairer) sharers(policy placement.Policy, p *Plan, shared []meta.Hold
 // rewrite writes a piece of an extent as new extents.
 func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode) error {
 	e := p.Extent
+	if placement.JudgeOf(rp.o.Members()).NeedsDrained(file.Layout, e.Location) {
+		return fault.New("raise", fault.Unreachable, "too few peers are left to replace the drained ones")
+	}
 	var picked []cluster.PeerID
 	if !e.Location.Striped() {
 		if err := rp.mayRewrite(p, file.Layout); err != nil {

@@ -104,7 +104,7 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
 		r := newRigWith(t, 1, crypt.NewRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
-		s := withSmall(r, 64, placement.Layout{})
+		s := withSmall(r, 64, placement.Layout{Copies: 1})
 		r.quiet()
 		done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Pack: true})
 		if err != nil || done.Packed != 64 {

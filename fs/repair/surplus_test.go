@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"dfs/blockstore/placement"
+	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
 
@@ -33,4 +35,34 @@ func TestTheLastGoodReplicaIsNoSurplus(t *testing.T) {
 	}
 	r.quiet()
 	r.same(ino, data)
+}
+
+func TestDrainedPeersKeepTheDataThatTheOthersCannot(t *testing.T) {
+	for name, write := range map[string]func(*rig) (meta.Ino, []byte){
+		"fragments": func(r *rig) (meta.Ino, []byte) {
+			ino := r.file("f", placement.Layout{})
+			return ino, r.scatter(ino, 1024, 200)
+		},
+		"stripe": func(r *rig) (meta.Ino, []byte) {
+			ino, data := r.file("f", twoAndOne), blocks(1024, 1)
+			r.mustWrite(ino, 0, data)
+			r.convert(ino)
+			return ino, data
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, 3)
+			ino, data := write(r)
+			r.quiet()
+			r.declare(r.ids[1], cluster.Draining)
+			r.declare(r.ids[2], cluster.Draining)
+			r.raise()
+			r.defragment(0)
+			if _, err := r.Thin(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			r.setAway(true, r.ids[0])
+			r.same(ino, data)
+		})
+	}
 }

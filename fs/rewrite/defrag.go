@@ -303,6 +303,7 @@ func mayReplace(members cluster.View, w placement.Layout, old extent.Map, peers 
 	want := placement.Target(w, judge.Members())
 	return !slices.ContainsFunc(old, func(e extent.Extent) bool {
 		was := e.Location.Peers
-		return len(peers) < min(len(was), want) || !e.Location.Striped() && judge.Weakens(w.Goal(), was, peers)
+		return len(peers) < min(len(was), want) || judge.NeedsDrained(w, e.Location) ||
+			(!e.Location.Striped() && judge.Weakens(w.Goal(), was, peers))
 	})
 }

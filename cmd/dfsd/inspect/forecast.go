@@ -104,8 +104,13 @@ func fullPeers(v cluster.View) string {
 	return "; no room is left on " + strings.Join(names, ", ")
 }
 
-// fewStoring says how many members store data if not all do, as a clause of a sentence, or returns "".
+// fewStoring says which members take no data, as a clause of a sentence, or returns "".
 func fewStoring(v *cluster.View) string {
+	for _, p := range v.Peers {
+		if p.State == cluster.Draining && !p.NoStore {
+			return fmt.Sprintf("; %s is being drained, so its copies do not count", p.Name)
+		}
+	}
 	if n := check.Storing(v); n < len(v.Peers) {
 		return fmt.Sprintf("; data is stored on only %d of the %d peers", n, len(v.Peers))
 	}

@@ -198,6 +198,7 @@ var waysToGiveUp = map[string]func(p *parting, blocks uint32){
 	"drain": func(p *parting, blocks uint32) {
 		_, err := p.keeper.DrainPeer(p.t.Context(), admin.Drain{Peer: "goer"})
 		must(p.t, err)
+		p.setCopies(1) // or the goer would keep the second one
 		p.await(len(p.files), blocks)
 	},
 	"thin": func(p *parting, blocks uint32) {
