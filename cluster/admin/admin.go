@@ -84,6 +84,7 @@ type ClusterStatus struct {
 	DataKey      uint32 `json:"data_key"`      // generation of the key for the contents of new files; 0: they are plain
 
 	SlowMount string `json:"slow_mount,omitempty"` // name of a peer for whose mount the changes of others keep waiting
+	Losses    uint64 `json:"losses,omitempty"`     // how often data was given up with --force-lost
 }
 
 // SelfStatus is the status of the peer that answers. Addresses are HOST:PORT as actually bound, and empty when off.

@@ -55,6 +55,8 @@ type FileEvents struct {
 	Events []FileEvent `json:"events"`
 	Missed bool        `json:"missed"` // the peer does not have all events before Next
 	Next   uint64      `json:"next"`   // the index at which to continue
+
+	Losses uint64 `json:"losses,omitempty"` // see ClusterStatus; a loss has no event
 }
 
 // FileEvent is one line of dfsctl watch.

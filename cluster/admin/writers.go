@@ -8,6 +8,8 @@ type Writing struct {
 	Reason string `json:"reason,omitempty"` // for people: the silent peers, or the error
 	// Written is FileStat.Written for the bytes that this peer's mount shows, or 0 if that is unknown.
 	Written uint64 `json:"written,omitempty"`
+	// Lost says that the drive has given up data, and that no member has some bytes of the file. A cache may hide that.
+	Lost bool `json:"lost,omitempty"`
 }
 
 // The states of Writing.

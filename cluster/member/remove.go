@@ -86,6 +86,11 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 			lacking), "bring %s or a missing disk back; or risk that data: dfsctl peer remove %s --force-lost",
 			p.Name, p.Name)
 	default:
+		if ask.ForceLost && all.Held.Extents > 0 { // the other copies are unchecked, whatever the maps say
+			if err := mb.State.CountLoss(ctx); err != nil {
+				return r, err
+			}
+		}
 		mb.Log.Warn("a member is removed", "peer", p.ID.Short(), "name", p.Name, "lost extents", there.Only.Extents)
 		_, err = mb.State.Propose(ctx, state.RemoveMember{ID: p.ID})
 		if errors.Is(err, fault.NotExist) { // another request removed it first

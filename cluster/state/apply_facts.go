@@ -78,6 +78,8 @@ func (a *factApplier) apply(f Fact) ([]byte, error) {
 		return nil, a.endSession(f)
 	case SetNoWriters:
 		return nil, a.setNoWriters(f)
+	case CountLoss:
+		return nil, a.countLoss()
 	case SetLevel:
 		return nil, a.setLevel(f)
 	case AddNotice:

@@ -158,6 +158,7 @@ func init() {
 	register[AdmitWithKey]()
 	register[SetBackup]()
 	register[SetNoWriters]()
+	register[CountLoss]()
 }
 
 func register[T Fact, P interface {

@@ -27,6 +27,7 @@ func every() []Fact {
 		OpenSession{Peer: cluster.PeerID{9}, Incarnation: 10},
 		EndSession{Session: 11},
 		SetNoWriters{On: true},
+		CountLoss{},
 		SetLevel{Level: level.Newest},
 		AddNotice{Notice{Time: 5, Peer: cluster.PeerID{4}, Kind: "disk", Text: "full"}},
 		SetAbsence{Mask: SetAway | SetUntil, Absence: Absence{Peer: cluster.PeerID{4}, Since: 7,

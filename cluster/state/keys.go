@@ -13,6 +13,7 @@ import (
 //	01 'g'                  genesis
 //	01 'i'                  a snapshot is being installed
 //	01 'l'                  format level; none is the first
+//	01 'L'                  how often data was given up
 //	01 'm' peer             member
 //	01 't' token            token
 //	01 's' session          session
@@ -37,6 +38,7 @@ var (
 	genesisKey    = []byte{TagFacts, 'g'}
 	incompleteKey = []byte{TagFacts, 'i'}
 	levelKey      = []byte{TagFacts, 'l'}
+	lossesKey     = []byte{TagFacts, 'L'}
 	memberPrefix  = []byte{TagFacts, 'm'}
 	tokenPrefix   = []byte{TagFacts, 't'}
 	sessionPrefix = []byte{TagFacts, 's'}

@@ -112,6 +112,8 @@ func (a *factApplier) checkRole(f Fact) error {
 		ok = f.Peer == a.c.Peer && f.Mask == SetAway
 	case SetNoWriters:
 		ok = true
+	case CountLoss: // it may give up a disk of its own
+		ok = true
 	case AddNotice:
 		ok = f.Peer == a.c.Peer
 	}

@@ -62,6 +62,7 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 		{SetMember{ID: self, Mask: SetState, State: cluster.Alive}, ok},
 		{SetAbsence{Mask: SetAway, Absence: Absence{Peer: self, Since: 1}}, ok},
 		{SetNoWriters{On: true}, ok},
+		{CountLoss{}, ok},
 		{SetAbsence{Mask: SetUntil, Absence: Absence{Peer: self, Until: 1}}, no},
 		{SetAbsence{Mask: SetAway, Absence: Absence{Peer: other, Since: 1}}, no},
 		{AddNotice{Notice{Peer: self, Kind: "disk"}}, ok},

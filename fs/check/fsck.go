@@ -99,11 +99,7 @@ func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool
 			cancel(err)
 		}
 	}
-	for _, p := range c.Roster.View().Peers {
-		if p.Seen == cluster.Dead {
-			f.away.Store(p.ID, true)
-		}
-	}
+	f.skipDead()
 	counting.Go(func() { f.total.Store(int64(c.blocksBelow(ctx, top)) * blockstore.Size) })
 	err := c.eachFile(ctx, path, top, func(n name, i meta.Inode, inTrash bool) error {
 		return f.add(ctx, &file{n, i.Ino, i.Layout, inTrash})
@@ -115,6 +111,14 @@ func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool
 		f.report()
 	}
 	return cmp.Or(context.Cause(ctx), err)
+}
+
+func (f *fsck) skipDead() {
+	for _, p := range f.Roster.View().Peers {
+		if p.Seen == cluster.Dead {
+			f.away.Store(p.ID, true)
+		}
+	}
 }
 
 func (f *fsck) report() {

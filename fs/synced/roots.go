@@ -83,8 +83,8 @@ func (r *round) readBase() (b *base, err error) {
 }
 
 func (r *round) checkRoots() error {
-	if r.trees[drive].Era() != r.base.era {
-		return &Pause{WentBack, "the drive was recovered or replaced, and may lack the latest changes", cureKeep}
+	if err := r.checkEra(r.trees[drive]); err != nil {
+		return err
 	}
 	for _, s := range sides {
 		if !r.roots[s].same(r.base.top.info[s]) {

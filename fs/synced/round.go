@@ -95,6 +95,9 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 	if err := r.saveNotes(r.trees[local]); err != nil {
 		return err
 	}
+	if err := r.recheckEra(top); err != nil {
+		return err
+	}
 	if spared := r.spareUnignored(top); len(spared) > 0 {
 		r.revisit(".")
 		return r.saveInBatches(spared)

@@ -20,7 +20,7 @@ type Tree interface {
 	Writer
 	Namer
 	Surveyor
-	// Era names the history of the file system: the cluster and its epoch, or "" for a local disk.
+	// Era names the history of the file system: see the function Era. It is "" for a local disk.
 	Era() string
 	Close() error
 }

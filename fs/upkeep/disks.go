@@ -191,6 +191,11 @@ func (u *Upkeep) RemoveDisk(ctx context.Context, d disks.Info, force bool) error
 				"dfsctl fsck lists the files; bring the disk back, or give them up with --force-lost")
 		}
 	}
+	if force && !d.First {
+		if err := u.Store.CountLoss(ctx); err != nil {
+			return err
+		}
+	}
 	return u.Blocks.Remove(d.ID, force)
 }
 

@@ -35,7 +35,8 @@ func (l *laptop) openDrive(ctx context.Context) (synced.Tree, error) {
 	if err == nil && !status.Self.Ready {
 		err = errors.New(status.Self.Reason)
 	}
-	return driveTree{Mount{ctx, l.mount.d}, status.Cluster.Epoch, func() { l.announce(l.machine) }}, err
+	era := synced.Era(status.Cluster.ID, status.Cluster.Epoch, status.Cluster.Losses)
+	return driveTree{Mount{ctx, l.mount.d}, era, func() { l.announce(l.machine) }}, err
 }
 
 func (driveTree) Denied(string) (uint16, error) { return 0, nil } // these files have no ACLs

@@ -163,6 +163,10 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	}
 	s.FullQuotas = fullQuotas(o.Store)
 	s.Self.Ready, s.Self.Reason = o.Ready()
+	var err error
+	if s.Cluster.Losses, err = o.Store.Losses(); err != nil && s.Self.Ready {
+		return s, err
+	}
 	s.Self.Unmounted, s.Self.Resting = o.Mounted.Unmounted.Load(), o.Mounted.Driver.Resting()
 	if !s.Self.Ready {
 		s.Self.Reason = cmp.Or(o.Epochs.Removal(), o.Epochs.RecoveredWithout(), s.Self.Reason)

@@ -44,6 +44,7 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 	wait, cancel := context.WithTimeout(ctx, min(ask.Wait, watchWaitMax))
 	defer cancel()
 	doc = admin.FileEvents{Path: ask.Path, Next: ask.From}
+	defer func() { doc.Losses, _ = in.Store.Losses() }() // it is only a reason to ask for the status
 	for {
 		added := in.Store.Recent.Added()
 		err := in.nextEvents(ctx, watch.Filter{Path: string(ask.Path), May: who.has}, &doc)

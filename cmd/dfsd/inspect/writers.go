@@ -95,6 +95,10 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 	if err := in.dropOutdated(ctx, versions); err != nil {
 		return nil, err
 	}
+	lost, err := in.checks().Lost(ctx, slices.Sorted(maps.Keys(versions)))
+	if err != nil {
+		return nil, err
+	}
 	for ino, list := range places {
 		for _, i := range list {
 			if written[ino] {
@@ -102,7 +106,7 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 			} else if len(silent) > 0 {
 				answers[i] = admin.Writing{State: admin.WriterUnknown, Reason: strings.Join(silent, ", ")}
 			} else {
-				answers[i].Written = versions[ino]
+				answers[i].Written, answers[i].Lost = versions[ino], lost[ino]
 			}
 		}
 	}

@@ -17,7 +17,7 @@ import (
 
 // Daemon has the answers that the mount cannot give.
 type Daemon interface {
-	// Era returns the cluster and its epoch. It fails unless the peer runs, is mounted and is not cut off.
+	// Era returns the synced.Era of the drive. It fails unless the peer runs, is mounted and is not cut off.
 	Era(ctx context.Context) (string, error)
 	// Writers is synced.Tree.Writers for absolute paths, and for the programs of all machines.
 	Writers(ctx context.Context, paths []string) []error

@@ -92,7 +92,7 @@ func (d *daemon) Era(ctx context.Context) (string, error) {
 		return "", cli.Hint(fmt.Errorf("the drive does not serve: %s", st.Self.Reason), "%s",
 			cmp.Or(st.Self.Next, "go on working; changes travel when the drive is back"))
 	}
-	return st.Cluster.ID + "/" + st.Cluster.Epoch, nil
+	return synced.Era(st.Cluster.ID, st.Cluster.Epoch, st.Cluster.Losses), nil
 }
 
 func (d *daemon) Writers(ctx context.Context, paths []string) []error {
@@ -156,6 +156,9 @@ func (d *daemon) writers(ctx context.Context, paths []string) ([]admin.Writing, 
 func writerError(w admin.Writing) error {
 	switch w.State {
 	case admin.WriterNone:
+		if w.Lost {
+			return synced.ErrLost
+		}
 		return nil
 	case admin.WriterOpen:
 		return synced.ErrWriter
@@ -209,14 +212,16 @@ func (d *daemon) watch(ctx context.Context, to listener) {
 	if err != nil {
 		return
 	}
+	var losses uint64
 	for ask := (admin.WatchAsk{Path: admin.Path(top)}); ; {
 		doc, err := client.Watch(ctx, ask)
 		if err != nil {
 			return
 		}
-		if doc.Missed || !ask.Again {
+		if doc.Missed || !ask.Again || doc.Losses != losses {
 			to.changed(".")
 		}
+		losses = doc.Losses
 		for _, e := range doc.Events {
 			passOn(e, string(doc.Path), to)
 		}

@@ -1,0 +1,43 @@
+package check
+
+import (
+	"context"
+	"slices"
+
+	"dfs/fs/meta"
+)
+
+// Lost returns those of the files that have blocks which no member has, not even an absent one. It asks the members'
+// indexes, but only if data was ever given up and some copies may be missing now.
+func (c Drive) Lost(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, error) {
+	if losses, err := c.Store.Losses(); err != nil || losses == 0 || !c.mayLackCopies() {
+		return nil, err
+	}
+	lost := map[meta.Ino]bool{}
+	f := &fsck{Drive: c, asker: asker{stores: c.Upkeep, quick: true}}
+	f.send = func(r Report) {
+		for _, d := range r.Damaged {
+			if slices.ContainsFunc(d.Ranges, func(r DamagedRange) bool { return r.State != Unreachable }) {
+				lost[d.Ino] = true
+			}
+		}
+	}
+	f.skipDead()
+	for _, ino := range files {
+		if err := f.add(ctx, &file{ino: ino}); err != nil {
+			return nil, err
+		}
+	}
+	err := f.checkBatch(ctx)
+	f.report()
+	return lost, err
+}
+
+func (c Drive) mayLackCopies() bool {
+	for _, h := range c.Roster.AllHints() {
+		if h.Surveying || h.Bad > 0 || h.Damaged > 0 {
+			return true
+		}
+	}
+	return c.Store.Safety().Below.Extents > 0
+}

@@ -1,0 +1,48 @@
+package synced
+
+import (
+	"strconv"
+	"strings"
+)
+
+// ErrLost is an answer of Tree.Writers. Such a file must not pass for equal, even if a cache still has its bytes,
+// because its removal would then take the last copy along.
+var ErrLost = reason("its contents are lost", "copy your file over the drive's; if you have none, remove the drive's")
+
+const lossesMark = " losses "
+
+// Era returns the result of Tree.Era for a drive that has given up data so many times. Bases store this text.
+func Era(cluster, epoch string, losses uint64) string {
+	era := cluster + "/" + epoch
+	if losses > 0 {
+		era += lossesMark + strconv.FormatUint(losses, 10)
+	}
+	return era
+}
+
+// checkEra returns a *Pause unless the drive is in the era of the base.
+func (r *round) checkEra(t Tree) error {
+	now, _, _ := strings.Cut(t.Era(), lossesMark)
+	was, _, _ := strings.Cut(r.base.era, lossesMark)
+	switch {
+	case now != was:
+		return &Pause{WentBack, "the drive was recovered or replaced, and may lack the latest changes", cureKeep}
+	case t.Era() != r.base.era:
+		return &Pause{WentBack, "the drive has given up lost data, and this folder may have the last copies", cureKeep}
+	}
+	return nil
+}
+
+// recheckEra follows a scan. A peer that was behind when the round began may have learned of a loss since, and of the
+// removal of the lost files.
+func (r *round) recheckEra(top *item) error {
+	if !top.has(func(it *item) bool { return it.now[local].hasBytes() && !it.untouchedOn(drive) }) {
+		return nil
+	}
+	t, err := r.o.Drive(r.ctx)
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	return r.checkEra(t)
+}
