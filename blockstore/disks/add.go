@@ -3,6 +3,7 @@ package disks
 import (
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -53,12 +54,27 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 		return id, unusable(path, err)
 	case id.Owner != own.Owner || id.Cluster != own.Cluster:
 		err = fault.New(opAdd, fault.Conflict, "%s has the data of another peer (%.7s)", path, id.Owner)
-		return id, fault.Advise(err, "choose another directory; if that peer is lost, get its files with the saved "+
-			"copy of its identity/: dfsd salvage %s IDENTITY --to DIR", path)
+		member := ""
+		if id.Cluster == own.Cluster {
+			member = o.Data
+		}
+		return id, fault.Advise(err, "choose another directory; if that peer is lost, get its files: %s",
+			SalvageAdvice([]string{path}, member, "~/saved"))
 	case id.Store == own.Store:
 		return id, isCopy(path, o.Data)
 	}
 	return id, nil
+}
+
+// SalvageAdvice returns the commands that copy files from the disks of a lost peer. member is the data directory of
+// another peer of that cluster, or "" if none is known.
+func SalvageAdvice(disks []string, member, to string) string {
+	salvage := "dfsd salvage " + strings.Join(disks, " ")
+	if member == "" {
+		return fmt.Sprintf("%s DATA --to %s, where DATA is the data directory of any stopped member of that drive, "+
+			"or for a single peer the saved copy of its identity/", salvage, to)
+	}
+	return fmt.Sprintf("dfsd stop --data %s; %s %[1]s --to %[3]s; then start the peer again", member, salvage, to)
 }
 
 // checkOutside refuses a directory in a folder that a peer may delete or put aside as a whole.

@@ -26,7 +26,8 @@ func salvageCommand() *cobra.Command {
 		Long: `salvage copies every file that can still be had from the data directories of stopped peers into DIR. Name
 all the directories that you have, damaged ones too: each fills the gaps of the others. It writes nothing to them.
 It finds the further disks of a peer by itself; name a disk too if it is mounted elsewhere now. If the data
-directory is lost, name the further disks and a saved copy of its identity/: each disk has a recent checkpoint.
+directory is lost, name the further disks and the data directory of any other member. A single peer needs a saved copy
+of its identity/ instead: each disk has a recent checkpoint.
 
 A file with lost bytes is saved as NAME.partial, with zeros in their place. salvage lists what is missing, and saves
 that list in DIR. The exit code is then 6.`,
@@ -59,8 +60,9 @@ that list in DIR. The exit code is then 6.`,
 		if f, ok := lines.out.(*os.File); ok {
 			lines.terminal = cli.IsTerminal(f)
 		}
+		local, _ := peerconf.ExistingData(f, os.LookupEnv) // salvage needs no peer here
 		r, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
-			Parts: node.StateParts(), Unlock: keys.unlock, Progress: lines.show, Trash: *trash})
+			Parts: node.StateParts(), Unlock: keys.unlock, Progress: lines.show, Trash: *trash, LocalPeer: local})
 		if lines.end(); err != nil {
 			return err
 		}

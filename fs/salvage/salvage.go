@@ -34,6 +34,8 @@ type Options struct {
 	To   string   // a new or empty directory
 	Only string   // a directory of the drive; "": all of it
 
+	LocalPeer string // the data directory of this machine's peer, or ""; only for advice
+
 	Trash bool // also copy the files that only the trash has
 
 	// MetadataFrom is the only directory whose log, state, checkpoint and journal are used: one of Data, or a directory

@@ -105,7 +105,7 @@ func (r *run) findSources() error {
 	}
 	if len(r.peers) == 0 && len(r.disks) > 0 {
 		return fault.Advise(fault.New(op, fault.NotExist, "%s is a further disk, which cannot be read without a key",
-			r.disks[0]), "also name the directory that its peer had as --data, or the saved copy of its identity/")
+			r.disks[0]), "%s", disks.SalvageAdvice(r.disks, r.localMember(), r.o.To))
 	}
 	if mixed {
 		return fault.Advise(fault.New(op, fault.Conflict, "the directories belong to different clusters: %s",
@@ -115,6 +115,16 @@ func (r *run) findSources() error {
 		r.report.Cluster = id.Name()
 	}
 	return nil
+}
+
+// localMember returns Options.LocalPeer if it belongs to the cluster of the first disk, or else "".
+func (r *run) localMember() string {
+	store, err := segment.ReadIdentity(disk.ReadOnly(filepath.Join(r.disks[0], disks.Folder)))
+	local := source{path: r.o.LocalPeer}
+	if err != nil || local.identity().Cluster() != store.Cluster {
+		return ""
+	}
+	return local.path
 }
 
 func newSource(path string) (*source, error) {
