@@ -53,7 +53,8 @@ func (s *Store) Remove(id string, force bool) error {
 		return nil
 	case i == 0:
 		return fault.Advise(fault.New(opRemove, fault.Refused, "%s is the data directory, which the peer needs",
-			s.o.Data), "to keep little data there: dfsd config set capacity SIZE")
+			s.o.Data), "to keep little data there: dfsd config set capacity SIZE; to move it: stop the peer, "+
+			"copy it with cp -aT, then dfsd service install --data NEW, or dfsd up --data NEW")
 	}
 	m := members[i]
 	s.mu.Lock()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -75,7 +76,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 			up.Set("data", args[0])
 		}
 		// mount(8) passes no HOME either. It matters only if the machine has no peer of its own.
-		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !peerdir.HasIdentity(admin.MachineData) {
+		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !peerdir.HasIdentity(machinePeer()) {
 			os.Setenv("HOME", u.HomeDir)
 		}
 		data, err := peerconf.ResolveData(up, os.LookupEnv)
@@ -93,6 +94,9 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 	}
 	return c
 }
+
+// machinePeer returns the data directory of the machine's own peer.
+func machinePeer() string { return cmp.Or(peerconf.MachineService(), admin.MachineData) }
 
 // namesData reports whether the first argument of a mount is a data directory. If the current directory of mount(8)
 // contains a file "dfs", the word "dfs" arrives as the path of that file.
@@ -219,7 +223,7 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 		return nil, err
 	}
 	args := append([]string{"up", "--data", data, "--mount", point}, settings...)
-	if data == admin.MachineData {
+	if data == machinePeer() {
 		manager := unitOf(false)
 		if known, err := manager.Properties(ctx); err == nil && known["LoadState"] == "loaded" {
 			up := upCommand()

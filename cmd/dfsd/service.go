@@ -33,7 +33,8 @@ a new cluster if there is none. It takes the same flags as "dfsd up". A running 
 
 On Linux, services need systemd. If root runs install, the service belongs to the machine, and its data is in
 /var/lib/dfs unless --data names another directory. Otherwise the service belongs to the user and runs while that user
-is logged in. To keep it running after logout, type "loginctl enable-linger" once.
+is logged in. To keep it running after logout, type "loginctl enable-linger" once. Later commands use the service's
+data directory by default.
 
 On Windows, install needs an administrator's prompt. The data is in ProgramData\dfs, and the firewall is opened for
 dfsd.`,

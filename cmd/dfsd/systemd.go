@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -8,6 +9,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/systemd"
+	"dfs/net/fault"
 )
 
 // peerUnit is the peer's service, of the machine or of this user.
@@ -19,10 +21,10 @@ func unitOf(user bool) peerUnit {
 
 func here() peerUnit { return unitOf(os.Geteuid() != 0) }
 
-// unitData returns the data directory of a service. The machine's own peer has a fixed one.
+// unitData returns the data directory of a service. A new peer of the machine has a fixed one.
 func unitData(c *cobra.Command, manager peerUnit) (string, error) {
 	data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
-	if err != nil && manager.User {
+	if err != nil && (manager.User || errors.Is(err, fault.Conflict)) {
 		return "", err
 	}
 	own, _ := peerconf.DataDir()

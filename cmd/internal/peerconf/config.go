@@ -295,8 +295,8 @@ func setCutOffAfter(c *Config, s string) (err error) {
 func Flags(f *pflag.FlagSet) {
 	f.SetNormalizeFunc(human.FlagName)
 	f.String(
-		"data", "", "directory of this peer's state (default: the user's data directory; for root /var/lib/dfs, if "+
-			"it is there)")
+		"data", "", "directory of this peer's state (default: that of the service, or the user's; for root "+
+			"/var/lib/dfs, if it is there)")
 	for _, s := range settings {
 		if s.flag {
 			f.Bool(s.name, false, s.usage)

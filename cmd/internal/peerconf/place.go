@@ -1,6 +1,7 @@
 package peerconf
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -23,9 +24,36 @@ var machineData = admin.MachineData
 // tests.
 var machineFile = "/etc/dfs/dfsd.toml"
 
-// defaultData returns the data directory if the user names none. For root it is that of the machine's own peer, if it
-// exists and root's own directory has no peer. Otherwise it is the user's.
+// defaultData returns the data directory if the user names none. That is the one of the user's service, or for root of
+// the machine's. Only another peer in the user's own directory comes first.
 func defaultData() (string, error) {
+	usual, err := dataWithoutService()
+	service := userService()
+	if os.Geteuid() == 0 {
+		service = MachineService()
+	}
+	switch {
+	case service == "", service == usual:
+	case err == nil && usual != machineData && KnownPeer(usual) && !samePeer(usual, service):
+	case !NoPeer(service):
+		return service, nil
+	case err == nil && KnownPeer(usual): // it may be the copy from before a move
+		return "", cli.Hint(fault.New("data directory", fault.Conflict, "the service's peer is missing in %s", service),
+			"mount the disk of %s; if that is lost for good: dfsd service remove", service)
+	}
+	return usual, err
+}
+
+// samePeer reports whether one data directory is a copy of the other.
+func samePeer(a, b string) bool {
+	one, _ := os.ReadFile(filepath.Join(a, "identity", "key.pem")) // an unreadable one equals no other
+	other, _ := os.ReadFile(filepath.Join(b, "identity", "key.pem"))
+	return len(one) > 0 && bytes.Equal(one, other)
+}
+
+// dataWithoutService returns the user's own data directory. For root it returns that of a package instead, if that
+// exists and root's own has no peer.
+func dataWithoutService() (string, error) {
 	own, err := DataDir()
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 || err == nil && KnownPeer(own) {
 		return own, err

@@ -45,9 +45,16 @@ func userService() string {
 	return dataOfUnit(filepath.Join(config, "../systemd/user/default.target.wants/dfsd.service"))
 }
 
-// dataOfUnit returns the data directory that a unit of dfsd names, or "".
-func dataOfUnit(path string) string {
-	text, _ := os.ReadFile(path) // most machines have none
+// dataOfUnit returns the data directory that the enabled unit of dfsd names, or "". The link that enables it may still
+// lead to a package's unit, which an installed one overrides.
+func dataOfUnit(link string) string {
+	if _, err := os.Lstat(link); err != nil {
+		return ""
+	}
+	text, err := os.ReadFile(filepath.Join(link, "../..", filepath.Base(link)))
+	if err != nil {
+		text, _ = os.ReadFile(link) // a broken link names nothing
+	}
 	for line := range strings.Lines(string(text)) {
 		if data, ok := strings.CutPrefix(strings.TrimSpace(line), "RequiresMountsFor="); ok {
 			if inner, quoted := strings.CutPrefix(data, `"`); quoted {

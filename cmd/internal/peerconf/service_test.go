@@ -74,3 +74,30 @@ func TestExistingData(t *testing.T) {
 	write(t, filepath.Join(own, "identity", "cluster.json"), "")
 	check("an own peer", "", own)
 }
+
+func TestServiceNamesThePeerAfterAMove(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("XDG_CONFIG_HOME", "")
+	t.Setenv("XDG_DATA_HOME", home)
+	defer func(unit, data string) { enabledUnit, machineData = unit, data }(enabledUnit, machineData)
+	units := filepath.Join(home, ".config/systemd/user")
+	enabledUnit, machineData = filepath.Join(units, "default.target.wants/dfsd.service"), filepath.Join(home, "none")
+	old, moved := filepath.Join(home, "dfs"), filepath.Join(home, "moved")
+	check := func(what, want string) {
+		t.Helper()
+		if got, err := ResolveData(flags(t), env()); got != want || err != nil {
+			t.Errorf("%s: %q, %v, want %q", what, got, err, want)
+		}
+	}
+	for _, data := range []string{old, moved} {
+		write(t, filepath.Join(data, flagsFile), "{}")
+		write(t, filepath.Join(data, "identity/key.pem"), "key")
+	}
+	write(t, filepath.Join(units, "dfsd.service"), "RequiresMountsFor="+moved)
+	check("a disabled service", old)
+	write(t, enabledUnit, "RequiresMountsFor="+old) // the unit of a package
+	check("beside the old copy", moved)
+	write(t, filepath.Join(old, "identity/key.pem"), "another key")
+	check("beside another peer", old)
+}
