@@ -51,18 +51,20 @@ func TestDrainedPeersKeepTheDataThatTheOthersCannot(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 3)
-			ino, data := write(r)
-			r.quiet()
-			r.declare(r.ids[1], cluster.Draining)
-			r.declare(r.ids[2], cluster.Draining)
-			r.raise()
-			r.defragment(0)
-			if _, err := r.Thin(t.Context()); err != nil {
-				t.Fatal(err)
+			for stays := range 3 {
+				r := newRig(t, 3)
+				ino, data := write(r)
+				r.quiet()
+				r.declare(r.ids[(stays+1)%3], cluster.Draining)
+				r.declare(r.ids[(stays+2)%3], cluster.Draining)
+				r.raise()
+				r.defragment(0)
+				if _, err := r.Thin(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				r.setAway(true, r.ids[stays])
+				r.same(ino, data)
 			}
-			r.setAway(true, r.ids[0])
-			r.same(ino, data)
 		})
 	}
 }
