@@ -47,23 +47,30 @@ func (s *study) autosave() {
 // saveAmidTrash saves while deleted recordings fill the free room. These are older than the versions, and go first.
 func (s *study) saveAmidTrash() {
 	const size = 2 * miB
-	record := func(times int) {
-		for range times {
-			name := s.newName("/recordings/r")
-			s.program(func(m Mount) error { return cmp.Or(m.SaveFile(name, make([]byte, size)), m.Unlink(name)) })
-		}
+	gaveWay := func() time.Time {
+		status, err := s.desk.Status()
+		s.Must(err)
+		return *cmp.Or(status.Trash.GaveWay, &time.Time{})
+	}
+	record := func() {
+		name := s.newName("/recordings/r")
+		s.program(func(m Mount) error { return cmp.Or(m.SaveFile(name, make([]byte, size)), m.Unlink(name)) })
 	}
 	p := s.existing()
 	s.saveNote(p, s.versioningStyle())
 	s.Logf("deleted recordings fill the drive")
 	s.program(func(m Mount) error { return m.Mkdir("/recordings") })
-	record(roomy/size + 2)
-	for _, p := range s.papers {
-		p.giveWay(truncated, renamedOver, unlinked, restoredOver)
+	for range roomy/size + 2 {
+		record()
 	}
-	s.saveNote(p, styles[0])
-	s.saveNote(p, s.versioningStyle())
-	record(5)
+	// One batch may take half of so small a drive. So only the last saves before it are sure to be young enough.
+	for before := gaveWay(); gaveWay().Equal(before); record() {
+		for _, p := range s.papers {
+			p.giveWay(truncated, renamedOver, unlinked, restoredOver)
+		}
+		s.saveNote(p, styles[0])
+		s.saveNote(p, s.versioningStyle())
+	}
 	s.checkPapers()
 	emptyTrash(s.desk, "/recordings")
 	s.idle(10 * time.Second)
