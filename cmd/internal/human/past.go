@@ -14,18 +14,17 @@ var Moment = Kind{name: "moment", valid: parses(func(text string) (time.Time, er
 })}
 
 var (
-	article  = regexp.MustCompile(`(?i)^\s*(an?|one)\s+`)
 	endsAgo  = regexp.MustCompile(`(?i)ago\s*$`)
 	fraction = regexp.MustCompile(`:\d\d[.,]\d`)
 )
 
-// ParsePast reads "10 minutes ago", "2h", "@1798450205", a time with a zone, the last 14:30 or Monday, and the texts of
-// EndOf. A day, minute or second stands for its last moment. The error is fault.Invalid.
+// ParsePast reads "two hours ago", "2h", "last week", "@1798450205", the last 14:30, Monday or 28 Dec, 28.12.2026, and
+// the texts of EndOf. A day, minute or second stands for its last moment, but a time with a zone is exact. The error is
+// fault.Invalid.
 func ParsePast(text string, now time.Time) (time.Time, error) {
 	at, ok := exactTime(text, now)
 	if !ok {
-		at, ok = endOfLast(Word(text), now)
-		at = at.Add(-time.Nanosecond)
+		at, ok = calendarTime(Word(text), now)
 	}
 	switch {
 	case strings.Trim(text, " 0123456789") == "" || !ok: // a number may be an hour, or minutes
@@ -46,7 +45,7 @@ func exactTime(text string, now time.Time) (time.Time, bool) {
 		since, err := time.ParseDuration(seconds + "s")
 		return time.Unix(0, 0).Add(since), err == nil
 	}
-	if ago, err := ParseDuration(article.ReplaceAllString(endsAgo.ReplaceAllString(text, ""), "1")); err == nil {
+	if ago, err := ParseDuration(withDigits(endsAgo.ReplaceAllString(text, ""))); err == nil {
 		return now.Add(-ago), true
 	}
 	zones := []string{"Z07:00", "Z0700", " Z07:00", " Z0700"}
@@ -64,19 +63,19 @@ func exactTime(text string, now time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// endOfLast is EndOf, also for the last weekday before today and for the last time of day.
-func endOfLast(word string, now time.Time) (time.Time, bool) {
-	for back := 1; back <= 7; back++ {
-		day := now.AddDate(0, 0, -back)
-		if rest, is := strings.CutPrefix(strings.TrimPrefix(word, "last "), Word(day.Weekday().String())); is {
-			word = day.Format(time.DateOnly) + rest
+var numberWords = map[string]string{
+	"a": "1", "an": "1", "last": "1", "one": "1", "two": "2", "three": "3", "four": "4", "five": "5", "six": "6",
+	"seven": "7", "eight": "8", "nine": "9", "ten": "10", "eleven": "11", "twelve": "12", "fifteen": "15",
+	"twenty": "20", "thirty": "30", "forty": "40", "fifty": "50", "half a": "0.5", "half an": "0.5",
+}
+
+// withDigits respells the number in a text such as "two hours".
+func withDigits(text string) string {
+	words := strings.Fields(text)
+	if unit := len(words) - 1; unit > 0 && !strings.ContainsAny(text, "0123456789") {
+		if digits, ok := numberWords[Word(strings.Join(words[:unit], " "))]; ok {
+			return digits + " " + words[unit]
 		}
 	}
-	if end, ok := EndOf(word, now); ok {
-		return end, true
-	}
-	if end, ok := EndOf("today "+word, now); ok && end.Sub(now) <= time.Minute {
-		return end, true
-	}
-	return EndOf("yesterday "+word, now)
+	return text
 }
