@@ -38,6 +38,7 @@ func TestPupilsGetNoRemovedAnswers(t *testing.T) {
 		pupil.types("dfsctl versions "+file, 0, "no earlier versions")
 		pupil.types("dfsctl restore --to pupil "+file+then, 4, "ask its owner")
 		pupil.types("dfsctl restore --to pupil "+file+" --id "+id, 4, "ask its owner")
+		pupil.types("! dfsctl restore --to pupil "+file, 0, "next: ")
 		pupil.types("dfsctl trash restore --to pupil "+file, 4, "ask its owner")
 
 		version := name + "?id=" + url.QueryEscape(id)

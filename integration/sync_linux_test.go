@@ -101,6 +101,7 @@ func TestSyncFromAddToRemove(t *testing.T) {
 	ann.types("mv docs/sub docs/moved; echo three >docs/moved/a; rm docs/b", 0)
 	harness.Shell(t, server.Path("ann/docs"), `echo far >"$0"`, "caf\xe9")
 	ann.awaits("diff -r -x .dfs-sync -x '.dfs-sync-????????' docs $D/ann/docs")
+	ann.types("dfsctl versions docs/b", 3, "lies in a synced folder", "/ann/docs/b\n")
 	ann.types("dfsctl trash list $D/ann; dfsctl trash restore $D/ann/docs/b", 0, "/ann/docs/b\n")
 	ann.awaits("grep two docs/b")
 	ann.types("chmod go= docs/moved", 0)

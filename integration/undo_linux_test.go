@@ -368,13 +368,18 @@ func (u undoing) sharedFolder() {
 }
 
 func (u undoing) silentPeer() {
-	first := u.do("save f 1")
-	u.do("save f 2")
-	u.shows("cat f", "2")
+	u.do("save f 1; save locked 1")
+	first := time.Now()
+	u.do("save f 2; save locked 2")
+	u.shows("cat f locked", "2 2")
+	locked, err := os.OpenFile(u.Peer(2).Path(u.dir, "locked"), os.O_WRONLY, 0)
+	u.must(err)
+	defer locked.Close()
+	u.must(syscall.Flock(int(locked.Fd()), syscall.LOCK_EX))
 	u.Peer(2).Freeze()
-	doc := func() admin.VersionsRestored {
-		defer u.Peer(2).Thaw()
-		return u.restore(6, "f", "--at", first)
-	}()
-	u.skipped(doc, map[string]string{"f": "maybe-open"})
+	doc, err := u.Peer(1).Admin.RestoreVersions(u.t.Context(), admin.VersionAsk{Path: admin.Path(u.dir), At: first})
+	u.Peer(2).Thaw()
+	u.must(err)
+	u.skipped(doc, map[string]string{"locked": "maybe-open"})
+	u.shows("cat f locked", "1 2")
 }

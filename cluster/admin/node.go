@@ -208,7 +208,9 @@ type Node interface {
 	Versions(ctx context.Context, ask VersionAsk) (FileVersions, error)
 	// ReadVersion returns up to Length bytes of the version ID of Path, from Offset on.
 	ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error)
-	// RestoreVersions brings back a file, or the changed files of a directory. It uses At or ID, To and DryRun.
+	// Sources says from where Path can be restored.
+	Sources(ctx context.Context, ask VersionAsk) (Sources, error)
+	// RestoreVersions brings back a file, or the changed files of a directory. It needs At, ID or Newest.
 	RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error)
 
 	// Snapshots. Where a method asks for a name, the ID of a snapshot does too. Those that change nothing show only

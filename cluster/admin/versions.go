@@ -18,7 +18,8 @@ type VersionAsk struct {
 	At     time.Time `json:"at,omitzero"`
 	To     Path      `json:"to,omitempty"` // a new path in the drive, or a directory that takes the file
 	DryRun bool      `json:"dry_run,omitempty"`
-	Plan   string    `json:"plan,omitempty"` // from a dry run; if the plan is another one now: fault.Conflict
+	Plan   string    `json:"plan,omitempty"`   // from a dry run; if the plan is another one now: fault.Conflict
+	Newest bool      `json:"newest,omitempty"` // restore a missing path from the newest snapshot that has it
 
 	Offset int64 `json:"offset,omitempty"`
 	Length int   `json:"length,omitempty"` // at most VersionPartMax
@@ -33,6 +34,7 @@ type FileVersions struct {
 	Versions []FileVersion `json:"versions"` // the newest VersionsMax of them, the newest first
 
 	LeftOut []Path `json:"left_out,omitempty"` // directories above it that schedules leave out
+	OldPeer bool   `json:"old_peer,omitempty"` // a peer is so old that truncations leave no versions
 }
 
 // VersionsMax limits the lists in FileVersions and VersionsRestored.
@@ -72,6 +74,9 @@ type VersionsRestored struct {
 	Newer     int   `json:"newer"` // files that were born later, and stay
 	Skipped   int   `json:"skipped"`
 
+	Directories int       `json:"directories,omitempty"` // missing ones that are back
+	Trash       *Restored `json:"trash,omitempty"`       // if dfsctl has undone a removal; Files is then empty
+
 	Files   []RestoredFile `json:"files"`
 	Skips   []SkippedFile  `json:"skipped_files"`
 	LeftOut []Path         `json:"left_out,omitempty"` // directories that keep no history, and stay as they are
@@ -87,11 +92,41 @@ type RestoredFile struct {
 	Narrowed bool `json:"narrowed,omitempty"` // its mode shuts out those who could not read the version
 }
 
-// SkippedFile is a file or directory that a restore has left as it is.
+// SkippedFile is a file or directory that a restore has not made what it was.
 type SkippedFile struct {
 	Path   Path   `json:"path"`
 	Cause  string `json:"cause"`  // one word, for scripts
 	Reason string `json:"reason"` // for people
+	Move   *Move  `json:"moved,omitempty"`
+}
+
+// Move says where a file or directory has gone.
+type Move struct {
+	To      Path `json:"to,omitempty"`      // absent if the user may not see it there
+	Removed bool `json:"removed,omitempty"` // To is in the trash
+}
+
+// Sources says from where a path can be restored.
+type Sources struct {
+	Type    string `json:"type,omitempty"` // as in FileStat, also of a missing path; absent if nothing has it
+	Missing bool   `json:"missing"`
+
+	// Trash is the entry of a missing path, unless a snapshot has a later file. Replaced is when its removal began.
+	Trash    *FileVersion `json:"trash,omitempty"`
+	Snapshot *FileVersion `json:"snapshot,omitempty"`  // the newest one with the path
+	Taken    time.Time    `json:"taken,omitzero"`      // the time of that snapshot
+	PathThen Path         `json:"path_then,omitempty"` // the path in that snapshot
+	Move     *Move        `json:"moved,omitempty"`
+
+	Changes []FolderChange `json:"changes,omitempty"` // the last ones below a present directory, the newest first
+}
+
+// FolderChange is a series of saves, or of removals.
+type FolderChange struct {
+	Began   time.Time `json:"began"`
+	Removal bool      `json:"removal"`
+	Count   int       `json:"count"`
+	Example Path      `json:"example"`
 }
 
 // withVersionAsk returns an answer that checks the VersionAsk, and passes it to a method.
@@ -111,6 +146,15 @@ var versionsVerb = describe(spec[FileVersions]{
 
 func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, error) {
 	return versionsVerb.ask(ctx, c, question{Version: ask})
+}
+
+var sourcesVerb = describe(spec[Sources]{
+	name: "version-sources", access: checkedByNode, newer: true,
+	answer: withVersionAsk(Node.Sources),
+})
+
+func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
+	return sourcesVerb.ask(ctx, c, question{Version: ask})
 }
 
 var readVersionVerb = describe(spec[VersionPart]{

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/mounttab"
 	"dfs/cmd/internal/peerconf"
@@ -166,6 +167,14 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 	relative := hidden && path != "" && !beginsLocally(path) && among(c, relativeCommands)
 	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.Named(c) || hidden)) {
 		return client, fromTop(path), nil
+	}
+	if abs, err := absolute(withoutLinks(path, true)); err == nil {
+		twin := synccmd.OnDrive(abs)
+		if _, _, mounted := mounttab.Containing(mounts, twin); twin != "" && mounted {
+			return nil, "", cli.Hint(fault.New(c.Name(), fault.NotExist,
+				"%s lies in a synced folder, not on the drive itself", cli.Printable(path)),
+				"the same command with %s", cli.Quoted(twin))
+		}
 	}
 	err = fault.New(c.Name(), fault.NotExist, "%s lies in no drive that is mounted here", cli.Printable(path))
 	if hidden && len(mounts) == 0 {

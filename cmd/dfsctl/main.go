@@ -54,8 +54,7 @@ func root(x *ctl) *cobra.Command {
 
   dfsctl status                            is the drive healthy, and how full are the peers?
   dfsctl token create                      let another machine join
-  dfsctl versions ~/dfs/letter.txt         find an earlier save of a file
-  dfsctl trash restore ~/dfs/letter.txt    get a removed file back
+  dfsctl restore ~/dfs/letter.txt          get a removed file or an earlier save back
   dfsctl snapshot create ~/dfs/photos      keep a directory as it is now
   dfsctl dashboard                         see everything in a browser
 

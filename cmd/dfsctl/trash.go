@@ -235,6 +235,9 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 		}
 		r, err := client.RestoreTrash(c.Context(), ask)
 		if err != nil {
+			if p, unknown := x.drivePathOf(c, args[0], false); unknown == nil {
+				err = p.withDesktopTrash(c.Context(), err)
+			}
 			return trashHint(client, err)
 		}
 		if err := x.answer(c, r, func(w io.Writer) { restoredText(w, r, x.shownIn(client)) }); err != nil {
@@ -295,8 +298,8 @@ func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) stri
 		fmt.Fprintf(w, "and %d more, which dfsctl trash list --all shows\n", r.Skipped-examples)
 	}
 	if r.Earlier > 0 {
-		fmt.Fprintf(w, "left in the trash: %s removed earlier or as temporary files; --all restores such names too\n",
-			cli.Count(r.Earlier, "name"))
+		fmt.Fprintf(w, "left in the trash: %s removed earlier or as temporary files; "+
+			"trash restore --all takes such names too\n", cli.Count(r.Earlier, "name"))
 	}
 	if r.Missing > 0 {
 		fmt.Fprintf(w, "incomplete: the trash had already dropped %s of this removal; look in snapshots or backups\n",

@@ -19,18 +19,25 @@ func (x *ctl) versions() *cobra.Command {
 		Long: `versions lists the earlier contents of FILE that the trash and the snapshots have, the newest first. FILE
 may be gone. You see only the versions that you may read. dfsctl restore brings one back.
 
-A program that appends or writes in place, such as a database, leaves no version. Only snapshots keep those files.`,
+A program that appends or writes in place, such as a database or scp, leaves no version. Only snapshots keep those
+files.`,
 		Example: "  dfsctl versions ~/dfs/letter.odt",
 		Args:    cobra.ExactArgs(1),
 	}
 	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
 		doc, err := p.client.Versions(c.Context(), admin.VersionAsk{Path: admin.Path(p.path), Within: "/"})
 		if err != nil {
-			return err
+			return p.withDesktopTrash(c.Context(), err)
 		}
 		return x.answer(c, doc, func(w io.Writer) {
 			fileVersionsText(w, p, doc)
-			excludedText(w, p, doc.LeftOut...)
+			if doc.Total > 0 {
+				fmt.Fprintf(w, "to get one back: dfsctl restore %s --id %s\n", cli.Quoted(p.local(doc.Path)),
+					doc.Versions[0].ID)
+			}
+			if doc.Present == nil {
+				p.desktopTrashText(w)
+			}
 		})
 	})
 	return c
@@ -39,10 +46,19 @@ A program that appends or writes in place, such as a database, leaves no version
 func fileVersionsText(w io.Writer, p drivePath, doc admin.FileVersions) {
 	if doc.Total == 0 {
 		fmt.Fprintf(w, "%s has no earlier versions that you may read\n", p.shown(doc.Path))
-		fmt.Fprintln(w, "note: appends and writes in place leave none, and neither does a folder whose trash is off")
+		fmt.Fprintln(w, "note: appends, scp and writes in place leave none, nor does a folder whose trash is off")
+		fmt.Fprintln(w, "note: a move into or out of a shared folder or a quota leaves them at the old path")
 		fmt.Fprintln(w, "note: to read other people's versions, you must be able to change their folder")
-		return
+	} else {
+		versionsTable(w, p, doc)
 	}
+	if doc.OldPeer {
+		fmt.Fprintln(w, "note: cp and > leave no versions until all peers run 0.7.0 or newer; see dfsctl status")
+	}
+	excludedText(w, p, doc.LeftOut...)
+}
+
+func versionsTable(w io.Writer, p drivePath, doc admin.FileVersions) {
 	fmt.Fprintf(w, "%s has %s\n", p.shown(doc.Path), cli.Count(doc.Total, "earlier version"))
 	fmt.Fprintln(w, "SAVED\tSIZE\tID\tKEPT")
 	if now := doc.Present; now != nil {
@@ -62,5 +78,4 @@ func fileVersionsText(w io.Writer, p drivePath, doc admin.FileVersions) {
 	if older := doc.Total - len(doc.Versions); older > 0 {
 		fmt.Fprintf(w, "and %d older ones, which dfsctl restore --at reaches\n", older)
 	}
-	fmt.Fprintf(w, "to get one back: dfsctl restore %s --id %s\n", cli.Quoted(p.local(doc.Path)), doc.Versions[0].ID)
 }

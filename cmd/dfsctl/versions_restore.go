@@ -20,20 +20,25 @@ import (
 func (x *ctl) restoreVersions() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
-		Short: "undo saves: bring back a file, or the changed files of a folder",
-		Long: `restore gives a file the contents that it had at a time, or those of one version. For a folder it shows
-the files that were changed or removed since then, and asks before it restores them. Newer files stay.
+		Short: "get a removed or changed file or folder back",
+		Long: `restore brings a missing PATH back from the trash, or else from the newest snapshot that has it. For a
+file that exists, it shows the versions and asks. For a folder, it shows the last changes and asks for a time. Without a
+terminal, these two need --at or --id.
+
+With --at, a folder gets the files that were changed or removed since then, after a question. Newer files stay. A
+missing folder also gets its git repositories and databases, each from one source and one moment.
 
 It destroys nothing. A replaced file becomes a version. It stays as NAME.before-restore if the trash is off, if the
 drive is nearly full, or if it had another name at that time. A file keeps its owner and rights, but nobody may read it
 who could not read the version.
 
 It skips and names files that are or may be open for writing, that have no version of that time, or whose owner or hard
-links would change. In a folder it also skips git repositories and databases. The exit code is then 6.
+links would change. In a folder that exists, it also skips repositories and databases. It undoes no moves, but names
+those that it finds. In all these cases the exit code is 6.
 
-Times are local: "10 minutes ago", 14:30, "yesterday 5pm", 2026-12-28 or "2026-12-28 14:30:05". A day, minute or second
-means its end. A time with a zone, such as 2026-12-28T14:30:05Z, is exact.`,
-		Example: "  dfsctl restore ~/dfs/thesis --at \"10 minutes ago\"\n" +
+Times are local: "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or "2026-12-28 14:30:05". A day, minute
+or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
+		Example: "  dfsctl restore ~/dfs/photos\n  dfsctl restore ~/dfs/thesis --at \"10 minutes ago\"\n" +
 			"  dfsctl restore letter.odt --id 2k1.0 --to old-letter.odt",
 		Args: cobra.ExactArgs(1),
 	}
@@ -47,47 +52,79 @@ means its end. A time with a zone, such as 2026-12-28T14:30:05Z, is exact.`,
 		if err != nil {
 			return err
 		}
-		info, err := os.Lstat(p.local(ask.Path))
-		isFile := *id != "" || (p.point != "" && err == nil && info.Mode().IsRegular())
-		ask.DryRun = *dryRun || (!isFile && !*yes) // only the daemon knows whether a removed path was a folder
-		doc, err := p.client.RestoreVersions(c.Context(), ask)
-		if err != nil {
-			return err
+		r := restoring{x: x, c: c, drivePath: p, ask: ask, dryRun: *dryRun, yes: *yes}
+		if *at == "" && *id == "" {
+			return r.findSource()
 		}
-		report := restoreReport{p, ask, plannedFiles}
-		if *dryRun {
-			report.most = admin.VersionsMax
-		} else if doc.DryRun && doc.Restored > 0 {
-			if doc.Directory {
-				if err := x.confirmRestore(c, report, doc); err != nil {
-					return err
-				}
-				ask.Plan, report.most = doc.Plan, 0
-			}
-			ask.DryRun = false
-			if doc, err = p.client.RestoreVersions(c.Context(), ask); err != nil {
-				return err
-			}
-		}
-		doc.DryRun = *dryRun
-		if err := x.answer(c, doc, func(w io.Writer) { report.write(w, doc) }); err != nil || doc.Skipped == 0 {
-			return err
-		}
-		return cli.Code(cli.Degraded)
+		return p.withDesktopTrash(c.Context(), r.run())
 	})
 	return c
+}
+
+// restoring is one call of dfsctl restore.
+type restoring struct {
+	x *ctl
+	c *cobra.Command
+	drivePath
+	ask         admin.VersionAsk
+	dryRun, yes bool
+}
+
+// run restores a version or a time.
+func (r restoring) run() error {
+	ask := r.ask
+	info, err := os.Lstat(r.local(ask.Path))
+	isFile := ask.ID != "" || (r.point != "" && err == nil && info.Mode().IsRegular())
+	ask.DryRun = r.dryRun || (!isFile && !r.yes) // only the daemon knows whether a removed path was a folder
+	doc, err := r.client.RestoreVersions(r.c.Context(), ask)
+	if err != nil {
+		return err
+	}
+	report := restoreReport{r.drivePath, ask, plannedFiles}
+	if r.dryRun {
+		report.most = admin.VersionsMax
+	} else if doc.DryRun && doc.Restored+doc.Directories > 0 {
+		if doc.Directory {
+			if err := r.x.confirmRestore(r.c, report, doc); err != nil {
+				return err
+			}
+			ask.Plan, report.most = doc.Plan, 0
+		}
+		ask.DryRun = false
+		if doc, err = r.client.RestoreVersions(r.c.Context(), ask); err != nil {
+			return err
+		}
+	}
+	doc.DryRun = r.dryRun
+	return r.finish(doc, func(w io.Writer) { report.write(w, doc) })
+}
+
+// finish prints a result, and returns its exit code.
+func (r restoring) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
+	if err := r.x.answer(r.c, doc, text); err != nil || doc.Skipped == 0 {
+		return err
+	}
+	return cli.Code(cli.Degraded)
+}
+
+func parseRestoreTime(text string) (time.Time, error) {
+	at, err := human.ParsePast(text, time.Now())
+	if err != nil {
+		return at, cli.Hint(cli.AsUsage(err), `write "10 minutes ago", 14:30, yesterday or "2026-12-28 14:30"`)
+	}
+	return at, nil
 }
 
 // restoreAsk reads the flags that say what to restore.
 func (x *ctl) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask admin.VersionAsk, err error) {
 	ask = admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"}
-	if (at == "") == (id == "") {
+	if (c.Flags().Changed("at") || c.Flags().Changed("id")) && (at == "") == (id == "") {
 		return ask, cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid, "give either --at or --id")),
-			`add --at "10 minutes ago", or an ID from dfsctl versions; dfsctl trash restore undoes a removal`)
+			`write --at "10 minutes ago", or leave both out`)
 	}
 	if at != "" {
-		if ask.At, err = human.ParsePast(at, time.Now()); err != nil {
-			return ask, cli.Hint(cli.AsUsage(err), `write "10 minutes ago", 14:30, yesterday or "2026-12-28 14:30"`)
+		if ask.At, err = parseRestoreTime(at); err != nil {
+			return ask, err
 		}
 	}
 	if !c.Flags().Changed("to") {
@@ -107,7 +144,7 @@ func (x *ctl) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask 
 
 // confirmRestore shows the plan for a folder, and returns nil if the user agrees.
 func (x *ctl) confirmRestore(c *cobra.Command, r restoreReport, plan admin.VersionsRestored) error {
-	files := cli.Count(plan.Restored, "file")
+	files := restoredCount(plan)
 	unconfirmed := cli.Hint(fault.New("restore", fault.Refused, "this would restore %s; nothing has changed", files),
 		"the same command with --yes")
 	if x.json {
@@ -121,10 +158,19 @@ func (x *ctl) confirmRestore(c *cobra.Command, r restoreReport, plan admin.Versi
 		return unconfirmed
 	}
 	answer, _ := question(c.Context(), "Restore "+files+"? [y/N]") // no answer means no
-	if human.Word(answer) != "y" && !human.IsOn(answer) {
+	if !isYes(answer) {
 		return unconfirmed
 	}
 	return nil
+}
+
+func isYes(answer string) bool { return human.Word(answer) == "y" || human.IsOn(answer) }
+
+func restoredCount(doc admin.VersionsRestored) string {
+	if doc.Restored == 0 {
+		return cli.Count(doc.Directories, "empty folder")
+	}
+	return cli.Count(doc.Restored, "file")
 }
 
 // plannedFiles is the number of files that a plan names, except in a dry run.
@@ -163,20 +209,43 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 			fmt.Fprintf(w, "note: %s is closed to those who could not read this version\n", r.shown(f.Path))
 		}
 	}
+	r.skipsText(w, doc)
+	inTrash := func(f admin.RestoredFile) bool { return !f.New && f.Aside == "" }
+	if !doc.DryRun && slices.ContainsFunc(doc.Files, inTrash) {
+		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", cli.Quoted(r.local(doc.Path)), exactly(doc.Began))
+	}
+}
+
+func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored) {
+	anyFile := false
 	for _, s := range doc.Skips {
-		fmt.Fprintf(w, "skipped %s: %s\n", r.shown(s.Path), admin.Plain(s.Reason))
+		switch {
+		case s.Move != nil:
+			fmt.Fprintf(w, "%s %s\n", p.shown(s.Path), p.moveText(*s.Move))
+		case s.Cause == causeDropped || s.Cause == causeOtherTime:
+			fmt.Fprintf(w, "check %s: %s\n", p.shown(s.Path), admin.Plain(s.Reason))
+		default:
+			anyFile = true
+			fmt.Fprintf(w, "skipped %s: %s\n", p.shown(s.Path), admin.Plain(s.Reason))
+		}
 	}
 	if more := doc.Skipped - len(doc.Skips); more > 0 {
 		fmt.Fprintf(w, "and %d more are skipped\n", more)
 	}
-	if doc.Skipped > 0 {
-		fmt.Fprintln(w, "for a skipped file: dfsctl versions FILE, then dfsctl restore FILE --id ID --to NEW")
+	if anyFile {
+		fmt.Fprintln(w, "for a copy of a skipped file: dfsctl restore FILE --to NEW")
 	}
-	inTrash := func(f admin.RestoredFile) bool { return !f.New && f.Aside == "" }
-	if !doc.DryRun && slices.ContainsFunc(doc.Files, inTrash) {
-		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", cli.Quoted(r.local(doc.Path)),
-			doc.Began.Local().Format(time.RFC3339Nano))
+}
+
+func (p drivePath) moveText(m admin.Move) string {
+	switch {
+	case m.To == "":
+		return "was moved to a place that you may not see"
+	case m.Removed:
+		return fmt.Sprintf("was moved and then removed; for its last state: dfsctl restore %s --to NEW",
+			cli.Quoted(p.local(m.To)))
 	}
+	return fmt.Sprintf("was moved to %s; move it back, or restore it there", p.shown(m.To))
 }
 
 func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
@@ -185,8 +254,8 @@ func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
 		verb = "would restore"
 	}
 	switch {
-	case doc.Restored > 0 && doc.Directory:
-		fmt.Fprintf(w, "%s %s of %s as of %s, %s\n", verb, cli.Count(doc.Restored, "file"), r.shown(doc.Path),
+	case doc.Restored+doc.Directories > 0 && doc.Directory:
+		fmt.Fprintf(w, "%s %s of %s as of %s, %s\n", verb, restoredCount(doc), r.shown(doc.Path),
 			localTime(r.ask.At), cluster.Bytes(doc.Bytes))
 	case doc.Restored > 0:
 		for _, f := range doc.Files { // a database may come with its journal
@@ -199,6 +268,7 @@ func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
 		fmt.Fprintf(w, "nothing to restore: %s has these contents already\n", r.shown(doc.Path))
 	case doc.Directory:
 		fmt.Fprintf(w, "nothing to restore in %s as of %s\n", r.shown(doc.Path), localTime(r.ask.At))
+		fmt.Fprintln(w, "note: files and folders that were moved out of it are found only if a snapshot has them")
 	default:
 		fmt.Fprintf(w, "nothing to restore: %s is as it was at %s\n", r.shown(doc.Path), localTime(r.ask.At))
 	}

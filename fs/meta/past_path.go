@@ -25,19 +25,34 @@ func (v *Image) snapshotPath(ino Ino) (string, error) {
 		return "", err
 	}
 	s := all[slices.IndexFunc(all, func(s Snapshot) bool { return s.Number == upto })]
-	below := ""
+	below, there, err := r.pathIn(s, ino)
+	if !there {
+		return "", err
+	}
+	return path.Join(s.Path, SnapshotsName, s.Name, below), nil
+}
+
+// PathIn returns the path that a live inode has below the top of s, if s contains it.
+func (v *Image) PathIn(s Snapshot, ino Ino) (below string, there bool, err error) {
+	if s.Omits(ino) {
+		return "", false, nil
+	}
+	return newReach(v.r, nil).pathIn(s, ino)
+}
+
+func (r *reach) pathIn(s Snapshot, ino Ino) (below string, there bool, _ error) {
 	for depth := 0; ino != s.Dir; depth++ {
-		n, _, err := getInode(past{v.r, s.Number}, ino)
-		if err != nil {
-			return "", err
+		n, there, err := getInode(past{r.r, s.Number}, ino)
+		if err != nil || !there {
+			return "", false, err
 		}
 		name, _, err := r.nameIn(s, &n)
 		if err != nil || name.Dir == 0 || depth == depthMax {
-			return "", err
+			return "", false, err
 		}
 		below, ino = path.Join(name.Name, below), name.Dir
 	}
-	return path.Join(s.Path, SnapshotsName, s.Name, below), nil
+	return below, true, nil
 }
 
 // fileOf returns the file of a shadow, and the number of its snapshot. Both are 0 if the shadow is gone.

@@ -2,6 +2,7 @@ package trash
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -179,6 +180,29 @@ func (h *history) chooseLast(top Item) (err error) {
 		h.choose(last)
 	}
 	return err
+}
+
+// RemovalBegan returns when the removal began that Restore would undo for the entry of a directory.
+func (b *Bin) RemovalBegan(ctx context.Context, top Item) (meta.Time, error) {
+	var items []Item
+	err := b.Each(ctx, top.Path, func(it Item) error {
+		items = append(items, it)
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	h, err := b.historyOf(top, Ask{Path: top.Path}, items)
+	if err == nil {
+		err = h.chooseLast(top)
+	}
+	began := cmp.Or(h.first.Time, top.Time)
+	for _, l := range h.losses {
+		if h.chosen[l.Removal] {
+			began = min(began, l.Time)
+		}
+	}
+	return began, err
 }
 
 // missing returns the number of names that the trash has dropped since the chosen removals began, or at all.

@@ -94,7 +94,7 @@ func (p place) needFile() error {
 	switch {
 	case p.isFolder():
 		return fault.Advise(fault.New("versions", fault.IsDir, "%q is a folder; only files have versions", p.path),
-			`dfsctl restore DIR --at "1 hour ago" --dry-run shows the files that have changed`)
+			"dfsctl restore DIR")
 	case p.had(meta.File):
 		return nil
 	case p.now.Ino != 0:
@@ -108,6 +108,9 @@ func (p place) needFile() error {
 // Find returns the version of a path that has an ID. Errors: fault.NotExist, Permission, Invalid.
 func (h *History) Find(ctx context.Context, at, id string) (Version, error) {
 	_, v, err := h.find(ctx, at, id)
+	if err == nil && v.Type != meta.File {
+		return Version{}, fault.New("versions", fault.NotExist, "%q was no regular file", at)
+	}
 	return v, err
 }
 
@@ -131,11 +134,17 @@ func (h *History) find(ctx context.Context, at, id string) (p place, v Version, 
 	if p, err = h.placeOf(at); err != nil {
 		return p, v, err
 	}
+	inSnapshot := func(v Version) bool { return v.Ino != 0 && v.ID() == id }
+	if h.bin == nil && p.now.Ino == 0 && !slices.ContainsFunc(p.snapshots, inSnapshot) {
+		if p, err = h.load(ctx, at, math.MaxInt64); err != nil { // the way may lead through removed directories
+			return p, v, err
+		}
+	}
 	if p.isFolder() {
 		return p, v, p.needFile()
 	}
 	for _, v := range slices.Concat(p.kept, p.snapshots) {
-		if v.Type != meta.File || v.ID() != id {
+		if (v.Type != meta.File && v.Type != meta.Symlink) || v.ID() != id {
 			continue
 		}
 		readable, err := h.mayRead(ctx, p, v)

@@ -1,6 +1,7 @@
 package versions
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -28,6 +29,8 @@ type Ask struct {
 	ID   string    // of a version of a file
 	At   meta.Time // without an ID
 	To   string    // a new path, or a directory that takes the file; "": Path
+
+	Newest bool // in place of ID and At: Path is missing, and comes from the newest snapshot that has it
 }
 
 // Plan is the way to restore a file or a folder. Restorer turns it into the result.
@@ -38,9 +41,13 @@ type Plan struct {
 	LeftOut []string // directories that keep no history
 
 	Unchanged, Newer int // files that stay
+
+	units [][]*Step // each is restored wholly or not at all
 }
 
-// Step restores one file.
+func (p *Plan) size() int { return len(p.Steps) + len(p.Skips) }
+
+// Step restores one file, symbolic link or missing directory.
 type Step struct {
 	Path     string
 	From     Version
@@ -48,9 +55,20 @@ type Step struct {
 	Aside    string     // the new name of that file, if it does not go to the trash
 	Narrowed bool       // fewer people may read it, because they could not read the version
 
-	in         *directory
+	in         *directory // for a directory, itself
 	attributes attributes
-	movedHere  bool // Over is no later save, but another file of that time
+	movedHere  bool     // Over is no later save, but another file of that time
+	hidden     string   // its name until its unit is whole
+	made       meta.Ino // 0 until it is done
+}
+
+// entry returns the name under which a step that replaces nothing creates its inode.
+func (s *Step) entry() meta.Entry {
+	in := s.in
+	if s.From.Type == meta.Dir {
+		in = in.up
+	}
+	return meta.Entry{Dir: in.ino, Name: cmp.Or(s.hidden, path.Base(s.Path))}
 }
 
 // directory is one that gets restored files.
@@ -80,11 +98,17 @@ type planner struct {
 	plan     Plan
 	dirs     map[string]*directory
 	excluded []meta.Ino
+	moved    map[meta.Ino]bool // directories that were found at other paths
+	losses   map[meta.Ino][]meta.Loss
+	madeUp   int // names that only snapshots have; see noteDropped
 }
 
 // Plan plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
 func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
-	pl := &planner{History: h, Ask: ask, dirs: map[string]*directory{}}
+	pl := &planner{History: h, Ask: ask, dirs: map[string]*directory{}, moved: map[meta.Ino]bool{}}
+	if ask.Newest {
+		return &pl.plan, pl.newest(ctx)
+	}
 	if ask.ID != "" {
 		p, v, err := h.find(ctx, ask.Path, ask.ID)
 		if err != nil {
@@ -108,15 +132,27 @@ func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
 		return &pl.plan, pl.skip(p.path, err)
 	}
 	if v.Ino == 0 {
-		return nil, fault.Advise(fault.New("restore", fault.NotExist, "%q did not exist at that time", p.path),
-			"dfsctl versions FILE")
+		return &pl.plan, pl.absent(ctx, p)
 	}
 	return &pl.plan, pl.single(ctx, p, v)
 }
 
+// absent explains why nothing is known of a path at the time of the restore.
+func (pl *planner) absent(ctx context.Context, p place) error {
+	dir, err := pl.placeOf(path.Dir(p.path))
+	if err != nil {
+		return err
+	}
+	if _, err := pl.noteMove(ctx, dir); err != nil || len(pl.plan.Skips) > 0 {
+		return err
+	}
+	return fault.Advise(fault.New("restore", fault.NotExist, "%q did not exist at that time", p.path),
+		"the same command without --at")
+}
+
 // skip notes the error of one path, unless it ends the whole plan.
 func (pl *planner) skip(path string, err error) error {
-	if err == nil || endsRestore(err) || errors.Is(err, fault.TooBig) {
+	if err == nil || endsPlan(err) {
 		return err
 	}
 	pl.plan.Skips = append(pl.plan.Skips, skipFor(path, err))
@@ -193,24 +229,25 @@ func (pl *planner) top(ctx context.Context, p place) (err error) {
 	if _, err := pl.target(p); err != nil {
 		return err
 	}
-	for at := path.Dir(p.path); at != "/"; at = path.Dir(at) {
-		above, err := pl.placeOf(at)
-		if err != nil {
-			return err
-		}
-		unit, err := pl.unitOf(above)
-		if err != nil {
-			return err
-		}
-		if unit != "" {
-			return pl.skip(p.path, unit)
-		}
+	if err := pl.checkInNoUnit(p); err != nil {
+		return pl.skip(p.path, err)
 	}
-	return pl.folder(ctx, p)
+	pl.losses = map[meta.Ino][]meta.Loss{}
+	err = pl.View.EachLoss(func(dir meta.Ino, l meta.Loss) { pl.losses[dir] = append(pl.losses[dir], l) })
+	if err != nil {
+		return err
+	}
+	if err := pl.folder(ctx, p); err != nil || p.now.Ino != 0 || pl.plan.size() > 0 {
+		return err
+	}
+	return pl.absent(ctx, p)
 }
 
-// folder plans the files below a directory. It names a database or a repository only if that has changed.
+// folder plans the files below a directory.
 func (pl *planner) folder(ctx context.Context, dir place) error {
+	if away, err := pl.noteMove(ctx, dir); err != nil || away {
+		return err
+	}
 	names, err := pl.namesIn(dir)
 	if err != nil {
 		return err
@@ -219,12 +256,26 @@ func (pl *planner) folder(ctx context.Context, dir place) error {
 	if err != nil {
 		return err
 	}
+	madeUp := pl.madeUp
+	if dir.now.Ino == 0 {
+		err = pl.missingFolder(ctx, dir, names, unit)
+	} else {
+		err = pl.presentFolder(ctx, dir, names, unit)
+	}
+	if err != nil || unit != "" {
+		return err
+	}
+	return pl.noteDropped(dir, madeUp)
+}
+
+// presentFolder names a database or a repository only if that has changed.
+func (pl *planner) presentFolder(ctx context.Context, dir place, names []string, unit Cause) error {
 	before := pl.plan
 	for _, name := range names {
 		if err := pl.skip(path.Join(dir.path, name), pl.name(ctx, dir, name)); err != nil {
 			return err
 		}
-		if unit != "" && len(pl.plan.Steps)+len(pl.plan.Skips) > len(before.Steps)+len(before.Skips) {
+		if unit != "" && pl.plan.size() > before.size() {
 			pl.plan = before
 			return pl.skip(dir.path, unit)
 		}
@@ -235,51 +286,73 @@ func (pl *planner) folder(ctx context.Context, dir place) error {
 // namesIn returns the sorted names that a directory has or had.
 func (pl *planner) namesIn(dir place) ([]string, error) {
 	names := slices.Collect(maps.Keys(pl.entries[dir.path]))
-	for _, v := range dir.all() {
+	for _, v := range append(dir.all(), dir.seconds...) {
 		if v.Type != meta.Dir || v.Entry != nil {
 			continue
 		}
-		err := pl.need(v.Inode, acl.MayRead|acl.MaySearch, dir.path)
+		more, err := pl.listNames(v, dir.path)
 		if errors.Is(err, fault.Permission) && v.Snapshot != nil {
 			continue
-		}
-		for after, more := meta.Cursor(0), true; more && err == nil; {
-			var list []meta.Dentry
-			list, err = pl.View.ListBare(v.Ino, after, page)
-			for _, e := range list {
-				names, after = append(names, e.Name), e.Cursor
-			}
-			more = len(list) == page
 		}
 		if err != nil {
 			return nil, err
 		}
+		names = append(names, more...)
 	}
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), trash.Internal), nil
 }
 
-// name plans one name of a folder. It may have been a file at one time, and a directory at another.
-func (pl *planner) name(ctx context.Context, dir place, name string) error {
-	switch {
-	case ctx.Err() != nil:
+// listNames returns the names of a directory in the tree or in a snapshot, if the user may list it.
+func (h *History) listNames(dir Version, at string) (names []string, _ error) {
+	err := h.need(dir.Inode, acl.MayRead|acl.MaySearch, at)
+	for after, more := meta.Cursor(0), true; more && err == nil; {
+		var list []meta.Dentry
+		list, err = h.View.ListBare(dir.Ino, after, page)
+		for _, e := range list {
+			names, after = append(names, e.Name), e.Cursor
+		}
+		more = len(list) == page
+	}
+	return names, err
+}
+
+func (pl *planner) checkLimits(ctx context.Context, p place) error {
+	if ctx.Err() != nil {
 		return fault.Because("restore", fault.EndOf(ctx), ctx.Err())
-	case len(pl.plan.Steps)+len(pl.plan.Skips) >= stepsMax:
+	}
+	return checkSize(pl.plan.size(), p)
+}
+
+func checkSize(files int, p place) error {
+	switch {
+	case files >= stepsMax:
 		return fault.Advise(fault.New("restore", fault.TooBig, "more than %d files have changed", stepsMax),
 			"restore the folders in it one by one, or use dfsctl snapshot restore")
-	case len(dir.path) > pathMax:
+	case len(p.path) > pathMax:
 		return fault.New("restore", fault.NameTooLong, "its path has over %d bytes", pathMax)
+	}
+	return nil
+}
+
+// name plans one name of a folder. It may have been a file at one time, and a directory at another.
+func (pl *planner) name(ctx context.Context, dir place, name string) error {
+	if err := pl.checkLimits(ctx, dir); err != nil {
+		return err
 	}
 	p, err := pl.child(dir, name)
 	if err != nil {
 		return err
 	}
 	isExcluded := func(v Version) bool { return slices.Contains(pl.excluded, meta.Live(v.Ino)) }
-	if slices.ContainsFunc(p.all(), isExcluded) {
+	if !pl.Newest && slices.ContainsFunc(p.all(), isExcluded) {
 		pl.plan.LeftOut = append(pl.plan.LeftOut, p.path)
 		return nil
 	}
-	if p.had(meta.Dir) && !pl.movedAway(p) {
+	if p.onlyInSnapshots() {
+		pl.madeUp++
+	}
+	if p.had(meta.Dir) {
 		if err := pl.folder(ctx, p); err != nil {
 			return err
 		}
@@ -287,17 +360,9 @@ func (pl *planner) name(ctx context.Context, dir place, name string) error {
 	return pl.file(ctx, dir, p)
 }
 
-// movedAway reports whether the directory at p has only got another path. Its entries of the trash have followed it.
-func (pl *planner) movedAway(p place) bool {
-	return p.now.Ino == 0 && len(p.kept) == 0 && slices.ContainsFunc(p.all(), func(v Version) bool {
-		live, err := pl.View.Stat(meta.Live(v.Ino))
-		return err == nil && !live.Orphan()
-	})
-}
-
 // file plans a file of a folder.
 func (pl *planner) file(ctx context.Context, dir, p place) error {
-	v, err := pl.chooseReadable(ctx, p, pl.At)
+	v, err := pl.version(ctx, p)
 	switch {
 	case v.Type == meta.Dir:
 		return nil
@@ -343,9 +408,12 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 		return err
 	case !readable:
 		return denied(p.path)
+	case s.Over.Ino == 0 && v.Type == meta.Dir && pl.plan.Folder:
+		return pl.directoryStep(p, s)
+	case s.Over.Ino == 0 && v.Type == meta.Symlink:
 	case v.Type != meta.File || (s.Over.Ino != 0 && s.Over.Type != meta.File):
 		return OtherType
-	case s.Over.Nlink > 1 || (!isCopy && s.Over.Ino == 0 && v.Nlink+v.TrashEntries() > 1):
+	case s.Over.Nlink > 1:
 		return HardLinks
 	}
 	way, err := pl.wayTo(v.dir, v.Snapshot)
@@ -354,6 +422,9 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	}
 	if s.in, err = pl.directory(path.Dir(s.Path), way); err != nil {
 		return err
+	}
+	if !isCopy && !pl.Newest && s.Over.Ino == 0 && s.in.up == nil && v.hasOtherNames() {
+		return HardLinks
 	}
 	if s.Over.Ino != 0 {
 		s.movedHere = pl.ID == "" && p.movedHereAfter(pl.At)
@@ -373,6 +444,8 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	pl.plan.Steps = append(pl.plan.Steps, s)
 	return nil
 }
+
+func (v Version) hasOtherNames() bool { return v.Type == meta.File && v.Nlink+v.TrashEntries() > 1 }
 
 // copyOf returns the path of the copy of a file, of its journal, or of a file in a folder.
 func (pl *planner) copyOf(at string) string {

@@ -39,6 +39,8 @@ func (h *History) addNoReaders(ctx context.Context, p place, s *Step) error {
 		switch {
 		case file.UID != h.Who.UID && !ownerReads(*file, was.file), s.Narrowed && !h.owns(file.UID):
 			return Readers
+		case s.Narrowed && s.From.Type == meta.Symlink: // its mode protects nothing
+			return Readers
 		case shared != 0 && shared != guard.Shared && file.Mode&groupReads == 0: // the folder would open it again
 			return Readers
 		}
@@ -62,7 +64,7 @@ func (h *History) guardsOf(ctx context.Context, p place, v Version) ([]Version, 
 			guards = append(guards, Version{Inode: file, dir: file.FirstDir()})
 		}
 	}
-	return slices.DeleteFunc(guards, func(g Version) bool { return g.Type != meta.File }), nil
+	return slices.DeleteFunc(guards, func(g Version) bool { return g.Type != v.Type }), nil
 }
 
 // ownerReads reports whether the owner of f, who is taken for a member of its group, may read another file.

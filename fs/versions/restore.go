@@ -38,9 +38,9 @@ type Restorer struct {
 
 	// Undelegate returns when none of the inodes is delegated.
 	Undelegate func(context.Context, ...meta.Ino) error
-	// Writers returns the files that are open for writing, and the peers that do not answer. Afterwards the state has
-	// all writes to the other files.
-	Writers func(context.Context, []meta.Ino) (open map[meta.Ino]bool, silent []string, err error)
+	// Writers returns the files that are open for writing, and for each file that may be, the name of a peer that does
+	// not answer. Afterwards the state has all writes to the other files, except those of absent peers.
+	Writers func(context.Context, []meta.Ino) (open map[meta.Ino]bool, unsure map[meta.Ino]string, err error)
 }
 
 // Review skips the files that are being written, and sets those aside that must not go to the trash.
@@ -129,21 +129,24 @@ func (r *Restorer) findWriters(ctx context.Context, steps []*Step, failures []er
 			files = append(files, s.Over.Ino)
 		}
 	}
-	open, silent, err := r.Writers(ctx, files)
+	open, unsure, err := r.Writers(ctx, files)
 	for i, s := range steps {
 		switch {
 		case open[s.Over.Ino]:
 			failures[i] = Open
-		case s.Over.Ino != 0 && len(silent) > 0:
-			failures[i] = fmt.Errorf("%w: %s", MaybeOpen, strings.Join(silent, ", "))
+		case unsure[s.Over.Ino] != "":
+			failures[i] = fmt.Errorf("%w: %s", MaybeOpen, unsure[s.Over.Ino])
 		}
 	}
 	return err
 }
 
-// Run carries out a reviewed plan. Each file is restored wholly or not at all. Afterwards the plan has only the steps
-// that are done, also after an error.
+// Run carries out a reviewed plan. Each file and each unit is restored wholly or not at all. Afterwards the plan has
+// only the steps that are done, also after an error.
 func (r *Restorer) Run(ctx context.Context, p *Plan) error {
+	p.hideUnits()
+	defer r.finishUnits(ctx, p)
+	linked := map[meta.Ino]*Step{}
 	return p.each(atOnce, func(steps []*Step, failures []error) error {
 		if err := r.findWriters(ctx, steps, failures); err != nil {
 			return err
@@ -153,7 +156,11 @@ func (r *Restorer) Run(ctx context.Context, p *Plan) error {
 			if failures[i] == nil {
 				failures[i] = r.create(ctx, s.in)
 			}
-			if failures[i] == nil {
+			switch {
+			case failures[i] != nil:
+			case s.Over.Ino == 0 && s.From.hasOtherNames():
+				failures[i] = r.restoreLinked(ctx, s, linked)
+			default:
 				running.Go(func() { failures[i] = r.restore(ctx, s) })
 			}
 		}
@@ -235,8 +242,40 @@ func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a attributes
 	return nil
 }
 
-// restore fills a file without a name, and then puts it in place.
+// restoreLinked gives a further name to a file that an earlier step has restored with the same rights. Otherwise it
+// makes a copy. done has those steps by their versions.
+func (r *Restorer) restoreLinked(ctx context.Context, s *Step, done map[meta.Ino]*Step) error {
+	first := done[s.From.Ino]
+	if first != nil && first.in.existing.Ino == s.in.existing.Ino && first.attributes.Mode == s.attributes.Mode {
+		return r.name(ctx, s, first.made)
+	}
+	err := r.restore(ctx, s)
+	if err == nil {
+		done[s.From.Ino] = s
+	}
+	return err
+}
+
+// restore carries out a step whose directory exists.
 func (r *Restorer) restore(ctx context.Context, s *Step) error {
+	switch s.From.Type {
+	case meta.Dir:
+		s.made = s.in.ino
+		return nil
+	case meta.Symlink:
+		e, a := s.entry(), s.attributes
+		link, err := r.apply(ctx, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.Symlink, Target: s.From.Target,
+			Mode: s.From.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}, e.Dir)
+		if err == nil {
+			s.made = link.Inode.Ino
+		}
+		return err
+	}
+	return r.restoreFile(ctx, s)
+}
+
+// restoreFile fills a file without a name, and then puts it in place.
+func (r *Restorer) restoreFile(ctx context.Context, s *Step) error {
 	if err := r.Undelegate(ctx, s.in.ino, meta.Live(s.From.Ino)); err != nil {
 		return err
 	}
@@ -256,20 +295,24 @@ func (r *Restorer) restore(ctx context.Context, s *Step) error {
 
 // name gives the draft its path. The path always has one of the two files.
 func (r *Restorer) name(ctx context.Context, s *Step, draft meta.Ino) error {
-	dir, first := s.in.ino, path.Base(s.Path)
+	dir, first := s.in.ino, s.entry().Name
 	if s.Over.Ino != 0 {
 		first = cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
 	}
 	_, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: first, Time: r.Now()}, dir)
-	if err != nil || s.Over.Ino == 0 {
+	if err != nil {
 		return err
 	}
-	err = r.replace(ctx, s, meta.Rename{OldDir: dir, OldName: first, NewDir: dir, NewName: path.Base(s.Path),
-		Ino: draft, Over: s.Over.Ino})
+	if s.Over.Ino != 0 {
+		err = r.replace(ctx, s, meta.Rename{OldDir: dir, OldName: first, NewDir: dir, NewName: path.Base(s.Path),
+			Ino: draft, Over: s.Over.Ino})
+	}
 	if err != nil { // if this fails too, only a copy is left
 		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: first, Ino: draft, Time: r.Now()}, dir)
+		return err
 	}
-	return err
+	s.made = draft
+	return nil
 }
 
 // replace renames the draft over the present file, unless that has changed since the plan.

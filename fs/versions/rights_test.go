@@ -34,6 +34,7 @@ func newSchool(t *testing.T) *school {
 	_, err = s.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	s.must(err)
 	s.do(meta.SetTrash{Dir: meta.Root, Keep: trash.Default})
+	s.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetUID, UID: teacher})
 	s.create("/out", meta.Dir, 0o777)
 	return s
 }

@@ -23,6 +23,9 @@ const (
 	Temporary  Cause = "temporary"
 	NoRoom     Cause = "room"
 	Changed    Cause = "changed"
+	Moved      Cause = "moved"
+	Dropped    Cause = "dropped"
+	OtherTime  Cause = "other-time"
 	Failed     Cause = "failed"
 )
 
@@ -40,21 +43,26 @@ var reasons = map[Cause]string{
 	Temporary:  "a program has removed it like a temporary file",
 	NoRoom:     "the drive or the quota has no room for both versions",
 	Changed:    "it or its version has changed meanwhile",
+	Moved:      "it was moved to a place that you may not see",
+	Dropped:    "the trash has dropped files that were removed from it after that time",
+	OtherTime:  "it comes back as a whole, but from another time",
 }
 
 func (c Cause) Error() string { return reasons[c] }
 
-// Skip is a file or directory that stays as it is.
+// Skip is a file or directory that does not become what it was.
 type Skip struct {
 	Path   string
 	Cause  Cause
 	Reason string
+	Move   *Move // with the cause Moved
 }
 
 // skipFor describes the error of one file.
 func skipFor(path string, err error) Skip {
 	if cause, ok := errors.AsType[Cause](err); ok {
-		return Skip{path, cause, err.Error()}
+		move, _ := errors.AsType[*Move](err)
+		return Skip{path, cause, err.Error(), move}
 	}
 	switch fault.KindOf(err) {
 	case fault.Permission:
@@ -64,8 +72,10 @@ func skipFor(path string, err error) Skip {
 	case fault.Conflict, fault.Exist, fault.NotExist, fault.Stale, fault.Delegated:
 		return skipFor(path, Changed)
 	}
-	return Skip{path, Failed, fault.Text(err)}
+	return Skip{path, Failed, fault.Text(err), nil}
 }
+
+func endsPlan(err error) bool { return endsRestore(err) || errors.Is(err, fault.TooBig) }
 
 // endsRestore reports whether an error would also hit all further files.
 func endsRestore(err error) bool {

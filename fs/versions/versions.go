@@ -86,6 +86,7 @@ type place struct {
 	now       Version
 	kept      []Version // by the trash, the oldest first
 	snapshots []Version // one for each snapshot that covers the path, the oldest first
+	seconds   []Version // the other one, where a snapshot has two; see follow
 }
 
 // all returns the inodes of p, the present one first.
@@ -99,8 +100,8 @@ func (p place) had(t meta.Type) bool {
 	return slices.ContainsFunc(p.all(), func(v Version) bool { return v.Type == t })
 }
 
-// load reads the entries of the trash at a path and below it, and returns its place. Of the entries up to the given
-// time, it keeps only the last of each name.
+// load reads the entries of the trash at a path, below it and on the way to it, and returns its place. Of the entries
+// up to the given time, it keeps only the last of each name.
 func (h *History) load(ctx context.Context, at string, since meta.Time) (_ place, err error) {
 	if h.bin, err = trash.Open(ctx, h.View, h.Who); err != nil {
 		return place{}, err
@@ -122,7 +123,7 @@ func within(dir, at string) bool {
 	return ok && (rest == "" || rest[0] == '/')
 }
 
-// pathFor returns the path at p or below it of which an entry is a version, or "".
+// pathFor returns the path of which an entry is a version, or "" if it does not concern p.
 func (h *History) pathFor(p *place, it trash.Item) (string, error) {
 	if p.now.Type == meta.File && it.Document == p.now.Document() && within(h.Within, it.Path) {
 		return p.path, nil
@@ -132,7 +133,7 @@ func (h *History) pathFor(p *place, it trash.Item) (string, error) {
 			return document, err
 		}
 	}
-	if within(p.path, it.Path) {
+	if within(p.path, it.Path) || (it.Type == meta.Dir && within(it.Path, p.path)) {
 		return it.Path, nil
 	}
 	return "", nil
@@ -159,6 +160,8 @@ func (h *History) add(p *place, it trash.Item, since meta.Time) error {
 	return nil
 }
 
+func isSlash(r rune) bool { return r == '/' }
+
 // placeOf walks from the root to a path.
 func (h *History) placeOf(at string) (p place, err error) {
 	p.path = "/"
@@ -168,7 +171,7 @@ func (h *History) placeOf(at string) (p place, err error) {
 	if err := h.addSnapshotsOf(&p); err != nil {
 		return p, err
 	}
-	for name := range strings.FieldsFuncSeq(at, func(r rune) bool { return r == '/' }) {
+	for name := range strings.FieldsFuncSeq(at, isSlash) {
 		if p.now.Type == meta.Dir {
 			if err := h.need(p.now.Inode, acl.MaySearch, p.path); err != nil {
 				return p, err
@@ -195,7 +198,7 @@ func (h *History) child(dir place, name string) (p place, err error) {
 		if p.now.Type == meta.Dir && then.Snapshot.Omits(p.now.Ino) { // it says nothing about the files there
 			continue
 		}
-		v, err := h.lookup(then, name)
+		v, err := h.lookupThen(dir, then, name)
 		if err != nil {
 			return p, err
 		}
@@ -231,7 +234,7 @@ func (h *History) lookup(dir Version, name string) (v Version, err error) {
 	return v, err
 }
 
-// addSnapshotsOf adds the snapshots that were taken of p itself.
+// addSnapshotsOf adds the snapshots that were taken of p itself, or have its directory elsewhere.
 func (h *History) addSnapshotsOf(p *place) error {
 	for i := range h.Snapshots {
 		s := &h.Snapshots[i]
@@ -243,6 +246,9 @@ func (h *History) addSnapshotsOf(p *place) error {
 			return err
 		}
 		p.snapshots = append(p.snapshots, Version{Inode: top, Snapshot: s})
+	}
+	if err := h.follow(p); err != nil {
+		return err
 	}
 	slices.SortStableFunc(p.snapshots, func(a, b Version) int {
 		return cmp.Compare(a.Snapshot.Number, b.Snapshot.Number)
@@ -269,5 +275,6 @@ func (h *History) dateBackups(dir place, p *place) error {
 			p.kept[i].Replaced = min(v.Replaced, births[next])
 		}
 	}
+	slices.SortStableFunc(p.kept, func(a, b Version) int { return cmp.Compare(a.Replaced, b.Replaced) })
 	return err
 }

@@ -293,6 +293,10 @@ func (s Stub) Snapshots(_ context.Context, path string) (admin.Snapshots, error)
 	return result[admin.Snapshots](s, "Snapshots", path)
 }
 
+func (s Stub) Sources(_ context.Context, ask admin.VersionAsk) (admin.Sources, error) {
+	return result[admin.Sources](s, "Sources", ask)
+}
+
 func (s Stub) Stat(_ context.Context, path string) (admin.FileStat, error) {
 	return result[admin.FileStat](s, "Stat", path)
 }

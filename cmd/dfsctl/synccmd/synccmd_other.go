@@ -22,3 +22,6 @@ func withVerbs(c *cobra.Command, _ Progress) *cobra.Command {
 
 // ReadOverview returns no folders.
 func ReadOverview(context.Context) Overview { return Overview{} }
+
+// OnDrive returns "".
+func OnDrive(string) string { return "" }

@@ -43,6 +43,21 @@ func body(p Progress, run func(c call, args []string) error) func(*cobra.Command
 	}
 }
 
+// OnDrive returns the path in the mount that belongs to an absolute path in a synced folder of this user, or "".
+func OnDrive(local string) string {
+	store, err := keeper.UserStore()
+	if err != nil {
+		return ""
+	}
+	folders, _ := store.Folders() // dfsctl sync list tells of unreadable ones
+	for _, f := range folders {
+		if below, err := filepath.Rel(f.Local, local); err == nil && filepath.IsLocal(below) {
+			return filepath.Join(f.Drive, below)
+		}
+	}
+	return ""
+}
+
 // ReadOverview returns the state of this user's folders.
 func ReadOverview(ctx context.Context) (s Overview) {
 	store, err := keeper.UserStore()

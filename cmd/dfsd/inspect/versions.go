@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
 	"dfs/fs/versions"
@@ -75,7 +76,8 @@ func describeVersion(v versions.Version) admin.FileVersion {
 
 // Versions implements admin.Node.
 func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.FileVersions, error) {
-	doc := admin.FileVersions{Path: admin.Path(cleanPath(ask.Path)), Versions: []admin.FileVersion{}}
+	doc := admin.FileVersions{Path: admin.Path(cleanPath(ask.Path)), Versions: []admin.FileVersion{},
+		OldPeer: in.Machine.Level() < level.NoSurprises}
 	err := in.inFlushedHistory(ctx, ask, func(h *versions.History) error {
 		now, earlier, err := h.List(ctx, string(doc.Path))
 		if err != nil {
@@ -93,6 +95,38 @@ func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.
 		return err
 	})
 	return doc, err
+}
+
+// Sources implements admin.Node.
+func (in *Inspector) Sources(ctx context.Context, ask admin.VersionAsk) (doc admin.Sources, err error) {
+	var s versions.Sources
+	err = in.inFlushedHistory(ctx, ask, func(h *versions.History) (err error) {
+		s, err = h.Sources(ctx, cleanPath(ask.Path))
+		return err
+	})
+	last := s.Last()
+	doc = admin.Sources{Type: typeText[cmp.Or(s.Present.Type, last.Type)], Missing: s.Present.Ino == 0,
+		Move: describeMove(s.Move)}
+	if last.Entry != nil {
+		doc.Trash = new(describeVersion(last))
+		doc.Trash.Replaced = timeOf(cmp.Or(s.RemovalBegan, last.Replaced))
+	}
+	if v := s.InSnapshot; v.Ino != 0 {
+		doc.Snapshot, doc.Taken = new(describeVersion(v)), timeOf(v.Snapshot.Time)
+		doc.PathThen = admin.Path(s.PathThen)
+	}
+	for _, c := range s.Changes {
+		doc.Changes = append(doc.Changes, admin.FolderChange{Began: timeOf(c.Began), Removal: c.Removal,
+			Count: c.Count, Example: admin.Path(c.Example)})
+	}
+	return doc, err
+}
+
+func describeMove(m *versions.Move) *admin.Move {
+	if m == nil {
+		return nil
+	}
+	return &admin.Move{To: admin.Path(m.To), Removed: m.Removed}
 }
 
 // ReadVersion implements admin.Node.
@@ -151,10 +185,10 @@ func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (pla
 	if in.FS == nil {
 		return nil, errNoMount
 	}
-	if (ask.ID == "") == ask.At.IsZero() {
+	if !ask.Newest && (ask.ID == "") == ask.At.IsZero() {
 		return nil, fault.New("restore", fault.Invalid, "give either a time or an ID")
 	}
-	what := versions.Ask{Path: cleanPath(ask.Path), ID: ask.ID}
+	what := versions.Ask{Path: cleanPath(ask.Path), ID: ask.ID, Newest: ask.Newest}
 	what.At = meta.TimeAt(ask.At.Unix(), int64(ask.At.Nanosecond()))
 	if ask.To != "" {
 		what.To = cleanPath(ask.To)
@@ -172,7 +206,7 @@ func (in *Inspector) restorer() *versions.Restorer {
 		Space: func(w placement.Layout) placement.Space {
 			return in.Store.SpaceWithoutTrash(in.Flushes.Mounted.Pool.View(), w)
 		},
-		Writers: func(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, []string, error) {
+		Writers: func(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, map[meta.Ino]string, error) {
 			if err := in.Store.Barrier(ctx); err != nil {
 				return nil, nil, err
 			}
@@ -184,15 +218,56 @@ func (in *Inspector) restorer() *versions.Restorer {
 			for _, ino := range unflushed {
 				open[ino] = true
 			}
-			return open, silent, cmp.Or(err, in.Store.Barrier(ctx))
+			if err := cmp.Or(err, in.Store.Barrier(ctx)); err != nil || len(silent) == 0 {
+				return open, nil, err
+			}
+			unsure, err := in.mayBeOpenOn(silent, files)
+			return open, unsure, err
 		},
 	}
+}
+
+// mayBeOpenOn returns the files that the named peers, which have not answered, may be writing. An absent peer counts
+// only for the files that it has locked: it will rescue its other bytes as late ones. A slow peer would not.
+func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
+	var sessions []state.Session
+	err := in.Store.Facts(func(v state.View) (err error) {
+		sessions, err = v.Sessions()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	v, err := in.Store.NewestImage()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	unsure := map[meta.Ino]string{}
+	for _, s := range sessions {
+		name := in.Roster.NameOf(s.Peer)
+		if !slices.Contains(peers, name) {
+			continue
+		}
+		locks, err := v.HeldBy(s.ID)
+		if err != nil {
+			return nil, err
+		}
+		absent := in.silent(s.Peer)
+		for _, ino := range files {
+			if !absent || len(locks[ino]) > 0 {
+				unsure[ino] = name
+			}
+		}
+	}
+	return unsure, nil
 }
 
 // describePlan counts all files, and names as many as fit into an answer.
 func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
 	doc.Directory, doc.Unchanged, doc.Newer = plan.Folder, plan.Unchanged, plan.Newer
-	doc.Restored, doc.Skipped = len(plan.Steps), len(plan.Skips)
+	files := slices.DeleteFunc(slices.Clone(plan.Steps), func(s *versions.Step) bool { return s.From.Type == meta.Dir })
+	doc.Restored, doc.Directories, doc.Skipped = len(files), len(plan.Steps)-len(files), len(plan.Skips)
 	doc.Files, doc.Skips = []admin.RestoredFile{}, []admin.SkippedFile{}
 	room := listBytes
 	fits := func(i int, path string) bool {
@@ -203,11 +278,11 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
 	}
 	for i, s := range plan.Skips {
 		if fits(i, s.Path) {
-			doc.Skips = append(doc.Skips,
-				admin.SkippedFile{Path: admin.Path(s.Path), Cause: string(s.Cause), Reason: s.Reason})
+			doc.Skips = append(doc.Skips, admin.SkippedFile{Path: admin.Path(s.Path), Cause: string(s.Cause),
+				Reason: s.Reason, Move: describeMove(s.Move)})
 		}
 	}
-	for i, s := range plan.Steps {
+	for i, s := range files {
 		doc.Bytes += s.From.Size
 		file := admin.RestoredFile{Path: admin.Path(s.Path), Version: describeVersion(s.From), New: s.Over.Ino == 0,
 			Narrowed: s.Narrowed}

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/net/fault"
+)
+
+// offeredVersions is the number of versions that fit on the screen with the question.
+const offeredVersions = 15
+
+var versionID = regexp.MustCompile(`^(@\d{1,8}|\w+\.\w+)$`)
+
+// askForVersion lets the user choose a version of a present file.
+func (r restoring) askForVersion() error {
+	doc, err := r.client.Versions(r.c.Context(), r.ask)
+	if err != nil {
+		return err
+	}
+	all := doc.Versions
+	doc.Versions = all[:min(len(all), offeredVersions)]
+	if err := r.show(func(w io.Writer) { fileVersionsText(w, r.drivePath, doc) }); err != nil {
+		return err
+	}
+	if len(all) == 0 {
+		return cli.Hint(fault.New("restore", fault.NotExist, "there is no earlier version"), "%s", r.backupAdvice())
+	}
+	answer, err := r.question("Restore which version? [y for the newest, an ID, or a time]", "--id "+all[0].ID)
+	if err != nil {
+		return err
+	}
+	if isYes(answer) {
+		r.ask.ID = all[0].ID
+	} else if versionID.MatchString(answer) {
+		r.ask.ID = answer
+	} else if r.ask.At, err = parseRestoreTime(answer); err != nil {
+		return err
+	}
+	return r.run()
+}
+
+// askForTime lets the user choose the time for a present folder.
+func (r restoring) askForTime(s admin.Sources) error {
+	if err := r.show(func(w io.Writer) { r.changesText(w, s) }); err != nil {
+		return err
+	}
+	before := func(c admin.FolderChange) time.Time { return c.Began.Add(-time.Nanosecond) }
+	question, example := "Go back to which time?", `"10 minutes ago"`
+	if len(s.Changes) > 0 {
+		question, example = "Go back to before which change? [its number, or any time]", exactly(before(s.Changes[0]))
+	}
+	answer, err := r.question(question, "--at "+example)
+	if err != nil {
+		return err
+	}
+	typed, err := parseRestoreTime(answer)
+	r.ask.At = typed
+	for i, c := range s.Changes { // the end of the second in the table would be too late
+		if answer == strconv.Itoa(i+1) || localTime(typed) == localTime(c.Began) {
+			r.ask.At, err = before(c), nil
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return r.run()
+}
+
+func (r restoring) changesText(w io.Writer, s admin.Sources) {
+	if len(s.Changes) == 0 {
+		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.shown(r.ask.Path))
+	} else {
+		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.shown(r.ask.Path))
+	}
+	for i, c := range s.Changes {
+		what := "replaced"
+		if c.Removal {
+			what = "removed"
+		}
+		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\n", i+1, localTime(c.Began), c.Count, what, r.shown(c.Example))
+	}
+	if s.Snapshot != nil {
+		fmt.Fprintf(w, "its newest snapshot is %s, of %s\n", cli.Printable(s.Snapshot.Snapshot), localTime(s.Taken))
+	}
+}
+
+// exactly writes a time for --at.
+func exactly(t time.Time) string { return t.Local().Format(time.RFC3339Nano) }
+
+// show prints the choices, which only people get.
+func (r restoring) show(text func(io.Writer)) error {
+	if r.x.json {
+		return nil
+	}
+	return r.x.answer(r.c, nil, text)
+}
+
+// question returns the user's answer, unless that is no. flag is an example of the answer for scripts.
+func (r restoring) question(text, flag string) (string, error) {
+	next := cli.Retyped(r.c, r.c.CommandPath(), r.local(r.ask.Path)) + " " + flag
+	ask := restoreQuestions(r.c)
+	if ask == nil || r.x.json {
+		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,
+			"%s exists, so use a terminal, or give either --at or --id", r.shown(r.ask.Path))), "%s", next)
+	}
+	answer, _ := ask(r.c.Context(), text) // no answer means no
+	if answer == "" || human.Word(answer) == "n" || human.IsOff(answer) {
+		return "", cli.Hint(fault.New("restore", fault.Refused, "nothing has changed"), "%s", next)
+	}
+	return answer, nil
+}

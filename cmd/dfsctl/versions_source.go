@@ -1,0 +1,164 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// Values of admin.SkippedFile.Cause.
+const (
+	causeMoved     = "moved"
+	causeDropped   = "dropped"
+	causeOtherTime = "other-time"
+	causeDenied    = "denied"
+	causeChanged   = "changed"
+)
+
+// findSource is a restore without a time or an ID.
+func (r restoring) findSource() error {
+	s, err := r.client.Sources(r.c.Context(), r.ask)
+	switch {
+	case err != nil:
+		return err
+	case s.Missing:
+		return r.missing(s)
+	case s.Type == "directory":
+		return r.askForTime(s)
+	}
+	return r.askForVersion()
+}
+
+// missing brings a path back. If it was only moved, an older copy would stand in the way of moving it back.
+func (r restoring) missing(s admin.Sources) error {
+	if r.ask.To == "" || s.Type == "" {
+		if e := r.inDesktopTrash(); e != nil && (s.Trash == nil || s.Move != nil || e.Time.After(s.Trash.Replaced)) {
+			return r.errInDesktopTrash(e, cli.Degraded)
+		}
+		if s.Move != nil && !s.Move.Removed {
+			doc := r.newResult(s)
+			return r.finish(doc, func(w io.Writer) {
+				r.skipsText(w, doc)
+				fmt.Fprintln(w, "for an earlier copy: the same command with --to NEW")
+			})
+		}
+	}
+	if s.Trash != nil {
+		if err := r.fromTrash(s); s.Snapshot == nil || !errors.Is(err, fault.Permission) {
+			return err
+		}
+	}
+	if s.Snapshot != nil {
+		return r.fromSnapshot(s)
+	}
+	return r.withDesktopTrash(r.c.Context(), cli.Hint(fault.New("restore", fault.NotExist,
+		"neither the trash nor a snapshot has %s, or you may not see it", r.shown(r.ask.Path)),
+		"check the name with dfsctl trash list, or %s", r.backupAdvice()))
+}
+
+// backupAdvice names the backup of the path, if the user may know of it.
+func (r restoring) backupAdvice() string {
+	doc, _ := r.client.Backups(r.c.Context()) // ordinary users get no list
+	for _, b := range doc.Backups {
+		if b.LastGood != nil && (b.Path == "/" || strings.HasPrefix(r.path+"/", string(b.Path)+"/")) {
+			return fmt.Sprintf("look in the backup on %s: dfsctl backup restore NEW --from %s --missing-from %s",
+				cli.Printable(b.Peer), cli.Quoted(string(b.Repository)), cli.Quoted(r.local(b.Path)))
+		}
+	}
+	return "look in a backup: dfsctl backup list"
+}
+
+// newResult returns the result of a restore that has done nothing yet.
+func (r restoring) newResult(s admin.Sources) admin.VersionsRestored {
+	doc := admin.VersionsRestored{Schema: admin.Schema, Path: r.ask.Path, Directory: s.Type == "directory",
+		DryRun: r.dryRun, Began: time.Now().UTC(), Files: []admin.RestoredFile{}, Skips: []admin.SkippedFile{}}
+	r.addMove(&doc, s.Move)
+	return doc
+}
+
+// addMove names the move of the path itself, unless the daemon has done so.
+func (r restoring) addMove(doc *admin.VersionsRestored, m *admin.Move) {
+	named := func(f admin.SkippedFile) bool { return f.Move != nil && f.Path == doc.Path }
+	if m != nil && !slices.ContainsFunc(doc.Skips, named) {
+		doc.Skipped++
+		doc.Skips = append(doc.Skips,
+			admin.SkippedFile{Path: doc.Path, Cause: causeMoved, Reason: "it " + r.moveText(*m), Move: m})
+	}
+}
+
+// copyFromTrash serves --to. Moving the entry there could add readers.
+func (r restoring) copyFromTrash(s admin.Sources) error {
+	if s.Type == "directory" {
+		r.ask.At, r.yes = s.Trash.Replaced.Add(-time.Nanosecond), true
+	} else {
+		r.ask.ID = s.Trash.ID
+	}
+	return r.run()
+}
+
+func (r restoring) fromTrash(s admin.Sources) error {
+	if r.ask.To != "" {
+		return r.copyFromTrash(s)
+	}
+	doc := r.newResult(s)
+	moves := doc
+	if r.dryRun {
+		return r.finish(doc, func(w io.Writer) {
+			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.shown(doc.Path),
+				localTime(s.Trash.Replaced))
+			r.skipsText(w, moves)
+		})
+	}
+	done, err := r.client.RestoreTrash(r.c.Context(), admin.TrashAsk{Path: r.ask.Path})
+	if err != nil {
+		return err
+	}
+	addTrashResult(&doc, done)
+	return r.finish(doc, func(w io.Writer) {
+		restoredText(w, done, r.x.shownIn(r.client))
+		r.skipsText(w, moves)
+		switch {
+		case done.Missing == 0:
+		case s.Snapshot == nil:
+			fmt.Fprintf(w, "no snapshot has it; %s\n", r.backupAdvice())
+		default:
+			fmt.Fprintf(w, "the snapshot %s may have the rest: dfsctl snapshot restore %s %s --to NEW\n",
+				cli.Printable(s.Snapshot.Snapshot), cli.Quoted(r.local(s.PathThen)), s.Snapshot.ID)
+		}
+	})
+}
+
+func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
+	doc.Trash, doc.Restored, doc.Directories, doc.Bytes = &done, done.Files, done.Directories, done.Bytes
+	doc.Skipped += done.Skipped
+	for _, left := range done.Examples {
+		skip := admin.SkippedFile{Path: admin.Path(left.Path), Cause: causeChanged, Reason: left.Cause}
+		if left.Cause == admin.SkippedDenied {
+			skip.Cause = causeDenied
+		}
+		doc.Skips = append(doc.Skips, skip)
+	}
+	if done.Missing > 0 {
+		doc.Skipped++
+		doc.Skips = append(doc.Skips, admin.SkippedFile{Path: doc.Path, Cause: causeDropped,
+			Reason: "the trash had dropped " + cli.Count(done.Missing, "name")})
+	}
+}
+
+func (r restoring) fromSnapshot(s admin.Sources) error {
+	r.ask.Newest, r.ask.DryRun = true, r.dryRun
+	doc, err := r.client.RestoreVersions(r.c.Context(), r.ask)
+	if err != nil {
+		return err
+	}
+	r.addMove(&doc, s.Move)
+	r.ask.At = s.Taken
+	return r.finish(doc, func(w io.Writer) { restoreReport{r.drivePath, r.ask, plannedFiles}.write(w, doc) })
+}

@@ -1,0 +1,197 @@
+package versions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"path"
+	"slices"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// Nothing in a missing folder can be damaged. So it also gets its empty directories, hard links and units.
+
+// newest plans a missing path from the newest snapshot that has it.
+func (pl *planner) newest(ctx context.Context) error {
+	p, err := pl.load(ctx, pl.Path, math.MaxInt64)
+	if err != nil {
+		return err
+	}
+	v := p.newestInSnapshot()
+	switch {
+	case p.now.Ino != 0:
+		return fault.Advise(fault.New("restore", fault.Exist, "%q", p.path), "the same command again")
+	case v.Ino == 0:
+		return fault.Advise(fault.New("restore", fault.NotExist, "no snapshot has %q", p.path), "dfsctl snapshot list")
+	}
+	pl.At = v.Snapshot.Time
+	if v.Type == meta.Dir {
+		pl.Snapshots, p.snapshots, p.seconds = nil, []Version{v}, nil
+		return pl.top(ctx, p)
+	}
+	if err := pl.checkInNoUnit(p); err != nil {
+		return pl.skip(p.path, err)
+	}
+	return pl.single(ctx, p, v)
+}
+
+// version is chooseReadable for the time or the snapshot of the plan.
+func (pl *planner) version(ctx context.Context, p place) (Version, error) {
+	if pl.Newest {
+		return p.newestInSnapshot(), nil
+	}
+	return pl.chooseReadable(ctx, p, pl.At)
+}
+
+// directoriesAt returns the versions of the directory that p had at the time of the plan. The one with the latest
+// rights is first.
+func (pl *planner) directoriesAt(p place) (list []Version) {
+	removed := meta.Time(math.MinInt64)
+	for _, v := range p.kept {
+		if v.Replaced <= pl.At {
+			removed = v.Replaced
+		} else if v.Type == meta.Dir && v.Btime <= pl.At {
+			list = append(list, v)
+		}
+	}
+	for _, v := range slices.Backward(p.snapshots) {
+		if v.Type == meta.Dir && (pl.Newest || (v.Btime <= pl.At && v.Snapshot.Time > removed)) {
+			list = append(list, v)
+		}
+		if v.Snapshot.Time <= pl.At {
+			break
+		}
+	}
+	return list
+}
+
+// missingFolder plans a directory that is gone, with all that it had.
+func (pl *planner) missingFolder(ctx context.Context, dir place, names []string, unit Cause) error {
+	versions := pl.directoriesAt(dir)
+	if unit != "" {
+		if len(versions) == 0 {
+			return nil
+		}
+		return pl.skip(dir.path, pl.whole(ctx, unit, dir))
+	}
+	var refused error
+	for _, v := range versions {
+		if refused = pl.step(ctx, dir, v); refused == nil {
+			break
+		}
+	}
+	before := pl.plan.size()
+	done := map[string]bool{}
+	for _, name := range names {
+		if done[name] {
+			continue
+		}
+		files, err := pl.databaseAt(ctx, dir, name, names)
+		for _, p := range files {
+			done[path.Base(p.path)] = true
+		}
+		if len(files) > 0 {
+			err = pl.whole(ctx, Database, files...)
+		} else if err == nil {
+			err = pl.name(ctx, dir, name)
+		}
+		if err := pl.skip(path.Join(dir.path, name), err); err != nil {
+			return err
+		}
+	}
+	if pl.plan.size() > before { // the files tell of the refusal
+		refused = nil
+	}
+	return cmp.Or(pl.skip(dir.path, refused), pl.noteOmitted(dir))
+}
+
+// directoryStep plans a missing directory, which may stay empty.
+func (pl *planner) directoryStep(p place, s *Step) error {
+	if err := pl.need(s.From.Inode, acl.MayRead|acl.MaySearch, p.path); err != nil {
+		return err
+	}
+	way, err := pl.wayTo(s.From.Ino, s.From.Snapshot)
+	if err != nil {
+		return err
+	}
+	if s.in, err = pl.directory(s.Path, way); err != nil {
+		return err
+	}
+	pl.plan.Steps = append(pl.plan.Steps, s)
+	return nil
+}
+
+// noteOmitted names the directories that the snapshots of dir leave out.
+func (pl *planner) noteOmitted(dir place) error {
+	for _, v := range dir.snapshots {
+		names, err := pl.omittedFrom(v)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			if at := path.Join(dir.path, name); !slices.Contains(pl.plan.LeftOut, at) {
+				pl.plan.LeftOut = append(pl.plan.LeftOut, at)
+			}
+		}
+	}
+	return nil
+}
+
+// omittedFrom returns the names that a snapshot leaves out of a directory, if the user may list that.
+func (h *History) omittedFrom(dir Version) (names []string, _ error) {
+	if dir.Type != meta.Dir || len(dir.Snapshot.Excluded()) == 0 {
+		return nil, nil
+	}
+	if ok, err := h.may(dir.Inode, acl.MayRead); !ok {
+		return nil, err
+	}
+	own, _, err := h.View.PathIn(dir.Snapshot.Snapshot, meta.Live(dir.Ino))
+	if err != nil {
+		return nil, err
+	}
+	omitted, err := h.View.ExcludedPaths(dir.Snapshot.Snapshot)
+	for _, at := range omitted {
+		if path.Dir(at) == path.Clean(own) {
+			names = append(names, path.Base(at))
+		}
+	}
+	return names, err
+}
+
+// droppedFrom returns how many of the names that were removed from a directory after a time have left the trash.
+func (pl *planner) droppedFrom(dir meta.Ino, after meta.Time) (names int) {
+	for _, l := range pl.losses[dir] {
+		if l.Time > after {
+			names += int(l.Names)
+		}
+	}
+	return names
+}
+
+// onlyInSnapshots reports whether the inode that a snapshot has at p is gone without an entry in the trash.
+func (p place) onlyInSnapshots() bool {
+	v := p.newestInSnapshot()
+	return v.Ino != 0 && meta.Live(v.Ino) != p.now.Ino && !p.now.EverReplaced() &&
+		!slices.ContainsFunc(p.kept, func(kept Version) bool { return !kept.Entry.Origin.Replaced() })
+}
+
+// noteDropped names a directory if the trash has dropped more of its names than snapshots have made up for. The trash
+// knows only their number. before is the value of pl.madeUp before the directory was planned.
+func (pl *planner) noteDropped(dir place, before int) error {
+	dropped := 0
+	for _, v := range append([]Version{dir.now}, dir.kept...) {
+		dropped += pl.droppedFrom(v.Ino, pl.At)
+	}
+	lacking := dropped - (pl.madeUp - before)
+	if dir.lastDirectory() != 0 { // otherwise its losses have passed to its parent
+		pl.madeUp = before
+	}
+	if lacking <= 0 || pl.Newest {
+		return nil
+	}
+	return pl.skip(dir.path, fmt.Errorf("%w (%d)", Dropped, lacking))
+}

@@ -1,0 +1,144 @@
+package versions
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+// tree creates some paths. Those of directories end with a slash.
+func (s *school) tree(paths string) {
+	for at := range strings.FieldsSeq(paths) {
+		if dir, is := strings.CutSuffix(at, "/"); is {
+			s.create(dir, meta.Dir, 0o755)
+		} else {
+			s.save(at, "first")
+		}
+	}
+}
+
+// removeTree undoes tree in one removal.
+func (s *school) removeTree(paths string) {
+	origin := meta.Origin{Removal: 1, Kind: meta.Deliberate}
+	for _, at := range slices.Backward(strings.Fields(paths)) {
+		dir, name := s.stat(path.Dir(path.Clean(at))).Ino, path.Base(at)
+		if strings.HasSuffix(at, "/") {
+			s.do(meta.Rmdir{Dir: dir, Name: name, Time: s.tick(), Origin: origin})
+		} else {
+			s.do(meta.Unlink{Dir: dir, Name: name, Time: s.tick(), Origin: origin})
+		}
+	}
+}
+
+func (s *school) drop(at string) {
+	h := s.as(0)
+	bin, err := trash.Open(s.t.Context(), h.View, h.Who)
+	s.must(err)
+	op := meta.DropTrash{Time: s.tick()}
+	s.must(bin.Each(s.t.Context(), at, func(it trash.Item) error {
+		op.Keys = append(op.Keys, it.Key)
+		return nil
+	}))
+	s.do(op)
+}
+
+func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
+	for _, unit := range []struct{ tree, top, part, cause string }{
+		{"/p/ /p/.git/ /p/.git/HEAD /p/.git/index", "/p/.git", "/p/.git/index", "git"},
+		{"/p/ /p/a.db /p/a.db-wal", "/p/a.db", "/p/a.db-wal", "database"},
+	} {
+		fromTrash := strings.ReplaceAll(unit.tree, "/ ", " ")
+		fromSnapshot := "/p " + strings.Join(strings.Fields(fromTrash)[1:], "@1 ") + "@1"
+		otherTime, skipped := " "+unit.top+":other-time", "/p "+unit.top+":"+unit.cause
+		lacking := map[string]string{"git": skipped, "database": skipped + " /p:dropped"}[unit.cause]
+		for story, want := range map[string]string{
+			"then rm":                       fromTrash,
+			"snapshot write then rm":        fromTrash,
+			"then write rm":                 fromTrash + otherTime,
+			"snapshot then write rm":        fromSnapshot,
+			"then snapshot write rm":        fromSnapshot,
+			"snapshot write then write rm":  fromTrash + otherTime,
+			"snapshot then rm drop":         fromSnapshot,
+			"then write snapshot rm drop":   fromSnapshot + otherTime,
+			"then rm drop":                  lacking,
+			"then write-during-the-removal": skipped,
+		} {
+			t.Run(unit.cause+" "+story, func(t *testing.T) {
+				s, ask := newSchool(t), Ask{Path: "/p"}
+				s.tree(unit.tree)
+				for event := range strings.FieldsSeq(story) {
+					switch event {
+					case "then":
+						ask.At = s.tick()
+					case "snapshot":
+						s.snapshot()
+					case "write":
+						s.save(unit.part, "later")
+					case "rm":
+						s.removeTree(unit.tree)
+					case "drop":
+						s.drop(unit.part)
+					default:
+						rest := strings.TrimSuffix(unit.tree, " "+unit.part)
+						s.removeTree(unit.part)
+						s.save(rest[strings.LastIndex(rest, " ")+1:], "later")
+						s.removeTree(rest)
+					}
+				}
+				s.plans(teacher, ask, want)
+			})
+		}
+	}
+}
+
+func TestDroppedNamesAreCountedUnlessASnapshotHasThem(t *testing.T) {
+	s := newSchool(t)
+	s.tree("/p/ /p/d/ /p/d/old")
+	s.snapshot()
+	s.tree("/p/new")
+	ask := Ask{Path: "/p", At: s.tick()}
+	s.removeTree("/p/ /p/d/ /p/d/old /p/new")
+	s.drop("/p/d")
+	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p/new")
+	s.drop("/p/new")
+	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p:dropped")
+}
+
+func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
+	s := newSchool(t)
+	s.tree("/p/ /p/f")
+	s.move("/p/f", "/p/f~")
+	s.save("/p/f", "later")
+	then := s.tick()
+	s.removeTree("/p/ /p/f~ /p/f")
+	s.plans(teacher, Ask{Path: "/p", At: then}, "/p /p/f")
+}
+
+func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
+	const all = "/home/p/ /home/p/.git/ /home/p/.git/a /home/p/.git/b /home/p/f"
+	s := newSchool(t)
+	s.do(meta.SetTrash{Dir: meta.Root})
+	s.tree("/home/ " + all)
+	s.chmod("/home/p/.git/b", 0o600)
+	s.snapshot()
+	s.removeTree("/home/p/.git/a")
+	s.plans(teacher, Ask{Path: "/home/p/.git/a", Newest: true}, "/home/p/.git/a:git")
+	s.tree("/home/p/.git/a")
+	s.removeTree(all)
+	s.plans(pupil, Ask{Path: "/home/p", Newest: true, To: "/out/p"}, "/out/p@1 /out/p/f@1 /home/p/.git:denied")
+
+	s = newSchool(t)
+	s.do(meta.SetTrash{Dir: meta.Root})
+	s.create("/home", meta.Dir, 0o700)
+	s.tree("/home/f")
+	s.snapshot()
+	s.remove("/home/f")
+	s.chmod("/home", 0o755)
+	if plan := s.plans(0, Ask{Path: "/home/f", Newest: true}, "/home/f@1"); !plan.Steps[0].Narrowed {
+		t.Error("everybody may read the file")
+	}
+}

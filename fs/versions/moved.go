@@ -1,0 +1,199 @@
+package versions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/net/fault"
+)
+
+// The drive records no renames. But an inode keeps its number, so a snapshot shows where it was.
+
+// lastDirectory returns the directory at p, or else the last one that was removed there, or 0.
+func (p place) lastDirectory() meta.Ino {
+	if p.now.Type == meta.Dir {
+		return p.now.Ino
+	}
+	for _, v := range slices.Backward(p.kept) {
+		if v.Type == meta.Dir {
+			return v.Ino
+		}
+	}
+	return 0
+}
+
+// follow adds the snapshots that have the directory of p under another path. Such a snapshot may also have another
+// directory at p. That one comes first if it was removed, because no other path leads to its versions.
+func (h *History) follow(p *place) error {
+	dir := p.lastDirectory()
+	if dir == 0 {
+		return nil
+	}
+	byNumber := map[uint64]int{}
+	for i, v := range p.snapshots {
+		byNumber[v.Snapshot.Number] = i
+	}
+	for n := range h.Snapshots {
+		s := &h.Snapshots[n]
+		i, covers := byNumber[s.Number]
+		if covers && meta.Live(p.snapshots[i].Ino) == dir {
+			continue
+		}
+		v, err := h.inSnapshot(s, dir)
+		switch {
+		case err != nil:
+			return err
+		case v.Ino == 0:
+		case !covers:
+			byNumber[s.Number] = len(p.snapshots)
+			p.snapshots = append(p.snapshots, v)
+		default:
+			other, err := h.liveInode(p.snapshots[i])
+			if err != nil {
+				return err
+			}
+			if p.snapshots[i].Type != meta.Dir || other.Nlink > 0 {
+				p.snapshots[i], v = v, p.snapshots[i]
+			}
+			p.seconds = append(p.seconds, v)
+		}
+	}
+	return nil
+}
+
+// inSnapshot returns a directory as s has it. It is absent unless the user may reach it by its path in s.
+func (h *History) inSnapshot(s *Snapshot, dir meta.Ino) (v Version, _ error) {
+	below, there, err := h.View.PathIn(s.Snapshot, dir)
+	if err != nil || !there || !within(h.Within, path.Join(s.Top, below)) {
+		return v, err
+	}
+	v.Snapshot = s
+	v.Inode, err = h.View.Stat(s.Root())
+	for name := range strings.FieldsFuncSeq(below, isSlash) {
+		if err == nil {
+			v, err = h.lookup(v, name)
+		}
+	}
+	return v, err
+}
+
+// lookupThen is lookup in one of dir.snapshots, and then in the followed directory that this one hides.
+func (h *History) lookupThen(dir place, then Version, name string) (Version, error) {
+	v, err := h.lookup(then, name)
+	if err != nil || v.Ino != 0 {
+		return v, err
+	}
+	for _, second := range dir.seconds {
+		if second.Snapshot.Number == then.Snapshot.Number && meta.Live(second.Ino) == dir.lastDirectory() {
+			return h.lookup(second, name)
+		}
+	}
+	return v, nil
+}
+
+// liveInode returns the present state of the inode of v. It is absent unless the tree or the trash has it.
+func (h *History) liveInode(v Version) (none meta.Inode, _ error) {
+	if v.Ino == 0 {
+		return none, nil
+	}
+	n, err := h.View.Stat(meta.Live(v.Ino))
+	if errors.Is(err, fault.NotExist) || (err == nil && n.Orphan()) {
+		return none, nil
+	}
+	return n, err
+}
+
+// movedDirectory returns a directory that a snapshot has at p, and that has another path in the tree or in the trash.
+func (h *History) movedDirectory(p place) (none meta.Inode, _ error) {
+	for _, v := range slices.Backward(slices.Concat(p.seconds, p.snapshots)) {
+		if v.Type != meta.Dir || meta.Live(v.Ino) == p.lastDirectory() {
+			continue
+		}
+		n, err := h.liveInode(v)
+		if err != nil {
+			return none, err
+		}
+		if n.Ino == 0 {
+			continue
+		}
+		if at, err := h.bin.PathOf(n.Ino); err != nil || at != p.path {
+			return n, err
+		}
+	}
+	return none, nil
+}
+
+// Move says where a file or directory has gone. As an error it has the cause Moved.
+type Move struct {
+	To      string // "" if the user may not see it there
+	Removed bool   // To is in the trash
+}
+
+func (m *Move) Unwrap() error { return Moved }
+
+func (m *Move) Error() string {
+	switch {
+	case m.To == "":
+		return Moved.Error()
+	case m.Removed:
+		return fmt.Sprintf("it was moved to %q, and removed there", m.To)
+	}
+	return fmt.Sprintf("it was moved to %q", m.To)
+}
+
+// moveOf returns where an inode of the tree or of the trash is.
+func (h *History) moveOf(ctx context.Context, n meta.Inode) (*Move, error) {
+	m := &Move{Removed: n.Nlink == 0}
+	if m.Removed {
+		return m, h.bin.Each(ctx, h.Within, func(it trash.Item) error {
+			if it.Ino == n.Ino {
+				m.To = it.Path
+			}
+			return nil
+		})
+	}
+	at, err := h.View.Path(n.Ino)
+	if err != nil || !within(h.Within, at) {
+		return m, err
+	}
+	way, err := h.wayTo(n.FirstDir(), nil)
+	for _, dir := range way {
+		if ok, err := h.may(dir, acl.MayRead|acl.MaySearch); !ok {
+			return m, err
+		}
+	}
+	m.To = at
+	return m, err
+}
+
+// noteMove names a directory that may have left p after the time of the restore. away says that p has no other one,
+// and that the moved one needs no restore here.
+func (pl *planner) noteMove(ctx context.Context, p place) (away bool, _ error) {
+	if pl.Newest && pl.To != "" {
+		return false, nil
+	}
+	n, err := pl.movedDirectory(p)
+	if err != nil || n.Ino == 0 {
+		return false, err
+	}
+	vacant, late := p.lastDirectory() == 0, n.Ctime > pl.At
+	away = vacant && (n.Nlink > 0 || !late)
+	withParent := pl.moved[n.Parent]
+	pl.moved[n.Ino] = true
+	asked := vacant && within(p.path, pl.Path)
+	if withParent || (!late && !asked) {
+		return away, nil
+	}
+	m, err := pl.moveOf(ctx, n)
+	if err != nil {
+		return away, err
+	}
+	return away, pl.skip(p.path, m)
+}

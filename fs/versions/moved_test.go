@@ -1,0 +1,116 @@
+package versions
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"testing"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+func (s *school) move(from, to string) {
+	s.do(meta.Rename{OldDir: s.stat(path.Dir(from)).Ino, OldName: path.Base(from), NewDir: s.stat(path.Dir(to)).Ino,
+		NewName: path.Base(to), Time: s.tick()})
+}
+
+// plans compares a plan with a text that has PATH for an entry of the trash, PATH@N for a snapshot, and PATH:CAUSE.
+func (s *school) plans(uid uint32, ask Ask, want string) *Plan {
+	s.t.Helper()
+	plan, err := s.as(uid).Plan(s.t.Context(), ask)
+	s.must(err)
+	var got []string
+	for _, step := range plan.Steps {
+		if step.From.Snapshot != nil {
+			got = append(got, step.Path+step.From.ID())
+		} else {
+			got = append(got, step.Path)
+		}
+	}
+	for _, skip := range plan.Skips {
+		got = append(got, fmt.Sprint(skip.Path, ":", string(skip.Cause)))
+	}
+	if strings.Join(got, " ") != want {
+		s.t.Fatalf("%+v: %v, want %s; %+v", ask, got, want, plan.Skips)
+	}
+	return plan
+}
+
+func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
+	for mode, want := range map[uint32]bool{0o755: true, 0o700: false} {
+		afterSaveAndRemoval(t, func(s *school, discard func(string)) {
+			s.do(meta.SetTrash{Dir: meta.Root})
+			s.create("/home", meta.Dir, mode)
+			s.create("/home/exam", meta.Dir, 0o755)
+			s.save("/home/exam/f", "answers")
+			s.snapshot()
+			then := s.tick()
+			discard("/home/exam/f")
+			s.move("/home/exam", "/out/final")
+			s.chmod("/home", 0o755)
+			s.gets(teacher, "/out/final/f", then, true)
+			plan := s.plans(teacher, Ask{Path: "/out/final", At: then}, "/out/final/f@1")
+			if plan.Steps[0].Narrowed == want {
+				s.t.Errorf("a version from a home with the mode %o gets %o", mode, plan.Steps[0].attributes.Mode)
+			}
+			if _, err := s.as(pupil).Find(s.t.Context(), "/out/final/f", "@1"); (err == nil) != want {
+				s.t.Errorf("a pupil asks for a version from a home with the mode %o: %v", mode, err)
+			}
+			confined := s.as(teacher)
+			confined.Within = "/out"
+			if _, err := confined.Find(s.t.Context(), "/out/final/f", "@1"); !errors.Is(err, fault.NotExist) {
+				s.t.Errorf("a version from outside of the scope: %v", err)
+			}
+		})
+	}
+}
+
+func TestMovedFoldersAreNamed(t *testing.T) {
+	s := newSchool(t)
+	s.tree("/a/ /a/sub/ /a/sub/f /a/g /home/")
+	s.chmod("/home", 0o711)
+	s.snapshot()
+	then := s.tick()
+	s.move("/a/sub", "/home/secret")
+	for uid, want := range map[uint32]string{teacher: "/home/secret", pupil: ""} {
+		if plan := s.plans(uid, Ask{Path: "/a", At: then}, "/a/sub:moved"); plan.Skips[0].Move.To != want {
+			t.Errorf("user %d: %+v", uid, plan.Skips)
+		}
+	}
+	s.plans(teacher, Ask{Path: "/a", At: s.tick()}, "")
+	s.move("/a", "/b")
+	s.plans(teacher, Ask{Path: "/a", At: then}, "/a:moved")
+	s.plans(teacher, Ask{Path: "/a/g", At: then}, "/a:moved")
+	s.plans(teacher, Ask{Path: "/b", At: then}, "/b/sub:moved")
+}
+
+func TestAFolderTakesTheNameOfAnother(t *testing.T) {
+	for removed, want := range map[bool]string{true: "/a/f@1 /a/g@1", false: "/a/g@1 /a:moved"} {
+		s := newSchool(t)
+		s.do(meta.SetTrash{Dir: meta.Root})
+		s.tree("/a/ /a/f /b/ /b/g")
+		s.snapshot()
+		then := s.tick()
+		if removed {
+			s.removeTree("/a/ /a/f")
+		} else {
+			s.move("/a", "/old")
+		}
+		s.move("/b", "/a")
+		s.remove("/a/g")
+		s.plans(teacher, Ask{Path: "/a", At: then}, want)
+	}
+}
+
+func TestSnapshotsFollowARemovedFolder(t *testing.T) {
+	s := newSchool(t)
+	s.tree("/a/ /a/f")
+	s.snapshot()
+	s.move("/a", "/b")
+	s.removeTree("/b/ /b/f")
+	s.drop("/b/f")
+	s.plans(teacher, Ask{Path: "/b/f", ID: "@1"}, "/b/f@1")
+	s.plans(teacher, Ask{Path: "/b/f", Newest: true}, "/b/f@1")
+}

@@ -1,0 +1,159 @@
+package versions
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+const (
+	changesMax  = 10
+	changePause = meta.Time(2 * time.Second) // ends a Change
+)
+
+// Sources says from where a path can be restored.
+type Sources struct {
+	Present meta.Inode
+	Changes []Change // below a present directory, the newest first
+
+	// The last inodes at the path. Each may be absent.
+	InTrash, InSnapshot Version
+	Move                *Move     // of the later one, if the path is missing
+	PathThen            string    // of InSnapshot, if that is a directory
+	RemovalBegan        meta.Time // of InTrash, likewise
+}
+
+// Change is a series of saves, or of removals.
+type Change struct {
+	Began   meta.Time
+	Removal bool
+	Count   int
+	Example string // its last path
+
+	ended meta.Time
+}
+
+// Sources looks for a path in the tree, the trash and the snapshots. Errors: fault.Permission.
+func (h *History) Sources(ctx context.Context, at string) (s Sources, _ error) {
+	p, err := h.placeOf(at)
+	if err == nil && p.now.Ino == 0 {
+		p, err = h.load(ctx, at, math.MinInt64)
+	}
+	if err != nil {
+		return s, err
+	}
+	s.Present, s.InSnapshot = p.now.Inode, p.newestInSnapshot()
+	if v := s.InSnapshot; v.Type == meta.Dir {
+		below, there, err := h.View.PathIn(v.Snapshot.Snapshot, meta.Live(v.Ino))
+		if err != nil {
+			return s, err
+		}
+		s.PathThen = at
+		if there {
+			s.PathThen = path.Join(v.Snapshot.Top, below)
+		}
+	}
+	for _, v := range p.kept {
+		if v.Entry.Path == at {
+			s.InTrash = v
+		}
+	}
+	if s.InTrash.Type == meta.Dir {
+		if s.RemovalBegan, err = h.bin.RemovalBegan(ctx, *s.InTrash.Entry); err != nil {
+			return s, err
+		}
+	}
+	if p.now.Type == meta.Dir {
+		s.Changes, err = h.changesBelow(ctx, at)
+	} else if p.now.Ino == 0 {
+		s.Move, err = h.moveFrom(ctx, at, s.Last())
+	}
+	return s, err
+}
+
+// Last returns the version that had the path last.
+func (s Sources) Last() Version {
+	if s.InTrash.Ino == 0 || s.InSnapshot.Ino == 0 {
+		return cmp.Or(s.InTrash, s.InSnapshot)
+	}
+	if meta.Live(s.InSnapshot.Ino) != s.InTrash.Ino && s.InSnapshot.lastSeen() > s.InTrash.lastSeen() {
+		return s.InSnapshot
+	}
+	return s.InTrash
+}
+
+func (p place) newestInSnapshot() (none Version) {
+	for _, v := range slices.Backward(p.snapshots) {
+		if v.Ino != 0 {
+			return v
+		}
+	}
+	return none
+}
+
+// moveFrom returns where the file or directory of the last version of a missing path has gone, or nil.
+func (h *History) moveFrom(ctx context.Context, at string, last Version) (_ *Move, err error) {
+	var n meta.Inode
+	switch {
+	case last.Entry != nil:
+		n, err = h.bin.FileOf(ctx, *last.Entry)
+		if n.Nlink > 0 && !n.WasMoved() { // that is a further hard link
+			return nil, err
+		}
+	case last.Type == meta.Dir || last.Nlink == 1:
+		n, err = h.liveInode(last)
+	}
+	if err != nil || n.Orphan() {
+		return nil, err
+	}
+	m, err := h.moveOf(ctx, n)
+	if m.To == at || (m.Removed && m.To == "") {
+		return nil, err
+	}
+	return m, err
+}
+
+// changesBelow returns the last changes that the trash shows below a directory.
+func (h *History) changesBelow(ctx context.Context, dir string) (list []Change, _ error) {
+	bin, err := trash.Open(ctx, h.View, h.Who)
+	if err != nil {
+		return nil, err
+	}
+	err = bin.Each(ctx, dir, func(it trash.Item) error {
+		if it.Origin.Temporary() || trash.Internal(it.Name) {
+			return nil
+		}
+		began := h.changeBegan(it)
+		removal := !it.Origin.Replaced()
+		i := slices.IndexFunc(list, func(c Change) bool { return c.Removal == removal })
+		if i < 0 || began-list[i].ended > changePause {
+			i, list = 0, slices.Insert(list[:min(len(list), changesMax-1)], 0, Change{Began: began, Removal: removal})
+		}
+		c := &list[i]
+		c.Began, c.ended, c.Example = min(c.Began, began), it.Time, it.Path
+		c.Count++
+		return nil
+	})
+	return list, err
+}
+
+// changeBegan returns the time of an entry, or the birth of the file that a save has written in order to replace it.
+func (h *History) changeBegan(it trash.Item) meta.Time {
+	if it.Origin.Kind != meta.Superseded || it.Successor == 0 {
+		return it.Time
+	}
+	old, oldErr := h.View.Stat(it.Ino)
+	next, nextErr := h.View.Stat(it.Successor) // it may have left the trash
+	oneSave := it.Time-next.Btime <= changePause || strings.HasSuffix(it.LastName(), trash.BackupSuffix)
+	if oldErr != nil || nextErr != nil || !oneSave || next.Btime <= (Version{Inode: old}).lastWritten() {
+		return it.Time
+	}
+	return min(it.Time, next.Btime)
+}

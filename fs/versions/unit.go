@@ -1,0 +1,309 @@
+package versions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/net/fault"
+)
+
+// A unit is a repository, the directory of a database, or a database's file with its journals. A missing one comes back
+// from one source, as it was at one moment, or not at all.
+
+// unitState is a unit at one moment.
+type unitState struct {
+	members []member // a directory comes before its entries
+	exact   bool     // nothing shows that the unit was different at the time of the restore
+	when    string   // for people
+}
+
+type member struct {
+	place
+	Version
+}
+
+// whole plans a missing unit from the best state that the user can restore. tops is its directory, or its files with
+// the database first.
+func (pl *planner) whole(ctx context.Context, cause Cause, tops ...place) error {
+	states, err := pl.statesOf(tops)
+	if err != nil {
+		return err
+	}
+	var refused error
+	for _, state := range states {
+		before := pl.plan
+		err := pl.planState(ctx, state)
+		switch {
+		case err == nil && !state.exact:
+			return fmt.Errorf("%w: as it was %s", OtherTime, state.when)
+		case err == nil || endsPlan(err):
+			return err
+		}
+		pl.plan, refused = before, cmp.Or(refused, err)
+	}
+	return cmp.Or(refused, fmt.Errorf("%w, and no whole state of it is kept that you may read", cause))
+}
+
+func (pl *planner) planState(ctx context.Context, state unitState) error {
+	top, first, madeUp := state.members[0], len(pl.plan.Steps), 0
+	for _, m := range state.members {
+		if m.Type != meta.File && m.Type != meta.Dir && m.Type != meta.Symlink { // a server's socket has no data
+			continue
+		}
+		if err := cmp.Or(pl.checkLimits(ctx, m.place), pl.step(ctx, m.place, m.Version)); err != nil {
+			return err
+		}
+		counted := m.Type == meta.Dir && m.path == top.path
+		if !counted && m.onlyInSnapshots() && top.lastDirectory() == 0 {
+			madeUp++
+		}
+	}
+	pl.madeUp += madeUp
+	pl.plan.units = append(pl.plan.units, slices.Clone(pl.plan.Steps[first:]))
+	return nil
+}
+
+// statesOf returns the whole states of a unit, the best first.
+func (pl *planner) statesOf(tops []place) (states []unitState, _ error) {
+	removed := remains{planner: pl, quiet: pl.At}
+	if !pl.Newest {
+		if err := removed.read(tops); err != nil {
+			return nil, err
+		}
+		states = append(states, removed.state())
+	}
+	for _, top := range slices.Backward(tops[0].snapshots) {
+		if top.Type != meta.Dir && top.Type != meta.File {
+			continue
+		}
+		s := top.Snapshot
+		state := unitState{when: fmt.Sprintf("in the snapshot %q", s.Name)}
+		err := pl.addFromSnapshot(&state, top, tops)
+		if errors.Is(err, fault.Permission) || errors.Is(err, NoVersion) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if s.Time > pl.At {
+			state.exact = !slices.ContainsFunc(state.members, func(m member) bool { return m.Ctime > pl.At })
+		} else {
+			state.exact = !removed.changedBetween(s.Time, pl.At)
+		}
+		states = append(states, state)
+	}
+	var exact, others []unitState
+	for _, state := range states {
+		if state.exact {
+			exact = append(exact, state)
+		} else if len(state.members) > 0 {
+			others = append(others, state)
+		}
+	}
+	return append(exact, others...), nil
+}
+
+func (pl *planner) addFromSnapshot(state *unitState, first Version, tops []place) error {
+	for _, p := range tops {
+		i := slices.IndexFunc(p.snapshots, func(v Version) bool {
+			return v.dir == first.dir && v.Snapshot == first.Snapshot && v.Ino != 0
+		})
+		if i < 0 {
+			continue
+		}
+		if err := pl.addTree(state, member{p, p.snapshots[i]}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addTree adds a file or a tree of a snapshot. It returns NoVersion if the snapshot leaves out a part.
+func (pl *planner) addTree(state *unitState, top member) error {
+	state.members = append(state.members, top)
+	if err := checkSize(len(state.members), top.place); err != nil || top.Type != meta.Dir {
+		return err
+	}
+	if omitted, err := pl.omittedFrom(top.Version); err != nil || len(omitted) > 0 {
+		return cmp.Or[error](err, NoVersion)
+	}
+	names, err := pl.listNames(top.Version, top.path)
+	slices.Sort(names)
+	for _, name := range slices.DeleteFunc(names, trash.Internal) {
+		p, err := pl.child(top.place, name)
+		if err != nil {
+			return err
+		}
+		v, err := pl.lookup(top.Version, name)
+		if err != nil {
+			return err
+		}
+		if err := pl.addTree(state, member{p, v}); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// remains are the entries of a unit in the trash. Writes in place leave no versions, so the earliest state that they
+// surely show is the one after the last write.
+type remains struct {
+	*planner
+	last    []member    // the last entry of each name
+	dirs    []meta.Ino  // from which they were removed
+	quiet   meta.Time   // that of the restore, or of a later write
+	changes []meta.Time // of saves and births
+	unknown bool        // the user does not see all entries, or the trash is off for some
+}
+
+func (r *remains) read(tops []place) error {
+	i := slices.IndexFunc(tops[0].kept, func(v Version) bool { return v.Replaced > r.At })
+	if i < 0 {
+		return nil
+	}
+	first := tops[0].kept[i]
+	if first.Type == meta.Dir {
+		return r.add(member{tops[0], first})
+	}
+	r.dirs = append(r.dirs, first.dir)
+	for _, p := range tops {
+		if err := r.addName(p, first.dir); err != nil || len(r.last) == 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+// addName adds the entries that a name has in one directory.
+func (r *remains) addName(p place, dir meta.Ino) error {
+	entries := slices.DeleteFunc(slices.Clone(p.kept), func(v Version) bool {
+		return v.dir != dir || v.Entry.Path != p.path || trash.Internal(v.Entry.Name) ||
+			(v.Type != meta.Dir && v.Entry.Origin.Temporary())
+	})
+	for i, v := range entries {
+		if i == len(entries)-1 && !v.Entry.Origin.Replaced() {
+			return r.add(member{p, v})
+		}
+		r.noteChanges(v.Replaced)
+	}
+	return nil
+}
+
+func (r *remains) add(m member) error {
+	r.last = append(r.last, m)
+	r.noteChanges(m.Btime, m.lastWritten())
+	if err := checkSize(len(r.last), m.place); err != nil || m.Type != meta.Dir {
+		return err
+	}
+	listable, err := r.may(m.Inode, acl.MayRead|acl.MaySearch)
+	if err != nil {
+		return err
+	}
+	keep, _, err := r.View.TrashRule(m.Inode)
+	if err != nil {
+		return err
+	}
+	r.dirs, r.unknown = append(r.dirs, m.Ino), r.unknown || !listable || keep == 0
+	for _, name := range slices.Sorted(maps.Keys(r.entries[m.path])) {
+		p, err := r.child(m.place, name)
+		if err != nil {
+			return err
+		}
+		if err := r.addName(p, m.Ino); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *remains) noteChanges(times ...meta.Time) {
+	r.changes, r.quiet = append(r.changes, times...), max(r.quiet, slices.Max(times))
+}
+
+// lastWritten returns the last time at which an entry is known to have got contents.
+func (v Version) lastWritten() meta.Time {
+	if v.Type == meta.File && v.writtenBetween(v.ContentsBegan(), v.Ctime) {
+		return v.Mtime
+	}
+	return v.ContentsBegan()
+}
+
+// changedBetween reports whether the entries tell of a change in (from, to].
+func (r *remains) changedBetween(from, to meta.Time) bool {
+	return slices.ContainsFunc(r.changes, func(t meta.Time) bool { return from < t && t <= to })
+}
+
+// state returns the unit after its last write. It has no members if the trash lacks some, or if the removal had begun
+// by then.
+func (r *remains) state() (none unitState) {
+	lacks := func(dir meta.Ino) bool { return r.droppedFrom(dir, r.quiet) > 0 }
+	if len(r.last) == 0 || r.unknown || slices.ContainsFunc(r.dirs, lacks) {
+		return none
+	}
+	state := unitState{exact: r.quiet == r.At, when: "before its removal"}
+	for _, m := range r.last {
+		if m.Replaced > r.quiet {
+			state.members = append(state.members, m)
+		} else if m.Entry.Origin.Removal == r.last[0].Entry.Origin.Removal {
+			return none
+		}
+	}
+	return state
+}
+
+// databaseAt returns the places of a database and of its journals, if a name of a missing directory had one. names are
+// the sorted names of that directory.
+func (pl *planner) databaseAt(ctx context.Context, dir place, name string, names []string) (files []place, _ error) {
+	p, err := pl.child(dir, name)
+	if err != nil {
+		return nil, err
+	}
+	v, err := pl.version(ctx, p)
+	if err != nil && !errors.Is(err, NoVersion) {
+		return nil, err
+	}
+	if v.Type != meta.File || p.had(meta.Dir) {
+		return nil, nil
+	}
+	_, hasLog := slices.BinarySearch(names, name+"-wal")
+	if is, err := pl.isDatabase(ctx, name, v); err != nil || (!is && !hasLog) {
+		return nil, err
+	}
+	files = append(files, p)
+	for _, suffix := range journalSuffixes {
+		if _, has := slices.BinarySearch(names, name+suffix); !has {
+			continue
+		}
+		journal, err := pl.child(dir, name+suffix)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, journal)
+	}
+	return files, nil
+}
+
+// checkInNoUnit returns the cause against restoring p, if it is a part of a unit. A copy from one snapshot has none.
+func (pl *planner) checkInNoUnit(p place) error {
+	if pl.Newest && pl.To != "" {
+		return nil
+	}
+	for at := path.Dir(p.path); at != "/"; at = path.Dir(at) {
+		above, err := pl.placeOf(at)
+		if err != nil {
+			return err
+		}
+		if unit, err := pl.unitOf(above); err != nil || unit != "" {
+			return cmp.Or[error](err, unit)
+		}
+	}
+	return nil
+}
