@@ -43,7 +43,7 @@ func unlessDenied(err error) error { return except(except(err, fault.NotExist), 
 
 func (s *study) readVersion(uid uint32, p *paper, id string) (data []byte, err error) {
 	err = s.command(uid, func(ctx context.Context, n *node.Node) error {
-		r, _, err := admin.OpenVersion(ctx, n, admin.VersionAsk{Path: admin.Path(p.path), ID: id})
+		r, _, err := admin.OpenVersion(ctx, n, admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"})
 		if err == nil {
 			data, err = io.ReadAll(r)
 		}
@@ -55,7 +55,7 @@ func (s *study) readVersion(uid uint32, p *paper, id string) (data []byte, err e
 func (s *study) versions(uid uint32, p *paper) (shown []shownVersion) {
 	var list admin.FileVersions
 	s.Must(unlessDenied(s.command(uid, func(ctx context.Context, n *node.Node) (err error) {
-		list, err = n.Versions(ctx, admin.VersionAsk{Path: admin.Path(p.path)})
+		list, err = n.Versions(ctx, admin.VersionAsk{Path: admin.Path(p.path), Within: "/"})
 		return err
 	})))
 	for _, v := range list.Versions {
@@ -152,6 +152,7 @@ func (s *study) checkVersions(uid uint32, p *paper) []shownVersion {
 
 // restore runs the command, and enters the files that it names into the model. All others must be as before.
 func (s *study) restore(uid uint32, ask admin.VersionAsk) (done admin.VersionsRestored) {
+	ask.Within = "/"
 	began := time.Now()
 	err := s.command(uid, func(ctx context.Context, n *node.Node) (err error) {
 		done, err = n.RestoreVersions(ctx, ask)
@@ -179,7 +180,7 @@ func (s *study) noteRestored(uid uint32, p *paper, f admin.RestoredFile, during 
 		s.mismatch("%s: user %d must not get that", p.path, uid)
 	}
 	stranger := annID + bobID - p.owner
-	addsReader := p.allows(stranger, st.Mode) && !(p.allowsNow(stranger) && p.mayShowBytes(stranger, data))
+	addsReader := p.allows(stranger, st.Mode) && !(p.allowsNow(stranger) && p.mayPublish(stranger, data))
 	if addsReader || st.Mode&0o600 != 0o600 {
 		s.mismatch("%s has the mode %o now", p.path, st.Mode)
 	}

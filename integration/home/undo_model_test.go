@@ -76,6 +76,8 @@ type paper struct {
 	born    time.Time
 	created time.Time // its present file
 	drafts  []*draft
+
+	readOnly bool // only its owner may change its directory
 }
 
 // present returns nil if the paper is gone.
@@ -146,6 +148,9 @@ func (p *paper) snapshotShows(uid uint32, d *draft) bool {
 }
 
 func (p *paper) trashMustShow(uid uint32, d *draft) bool {
+	if !p.reachesTrash(uid) {
+		return false
+	}
 	for _, later := range p.drafts[slices.Index(p.drafts, d):] {
 		if later.fate == unlinked && !p.allows(uid, later.mode) { // in the trash, the file still exists
 			return false
@@ -159,7 +164,7 @@ func (p *paper) mustShow(uid uint32, d *draft) bool {
 }
 
 func (p *paper) mayShow(uid uint32, d *draft) bool {
-	inTrash := d.inTrash && p.allows(uid, d.mode) && (d.fate == unlinked || p.allowsNow(uid))
+	inTrash := d.inTrash && p.reachesTrash(uid) && p.allows(uid, d.mode) && (d.fate == unlinked || p.allowsNow(uid))
 	return d.fate != stillThere && (inTrash || p.snapshotShows(uid, d))
 }
 

@@ -68,6 +68,7 @@ func newStudy(h *Home, d dice, capacity int64) *study {
 		return cmp.Or(m.Mkdir("/study"), m.Chmod("/study", 0o777),
 			m.As(annID).Mkdir("/study/ann"), m.Chmod("/study/ann", 0o700))
 	})
+	s.addNotice()
 	s.pause()
 	for _, style := range styles[:3] { // while the directory is new
 		s.save(s.papers[0], style)
@@ -82,6 +83,7 @@ func (s *study) shuffledSteps() (steps []func()) {
 	for _, style := range styles {
 		add(5, func() { s.save(pick(s.dice, s.papers...), style) })
 	}
+	add(3, s.renameFolder, s.hideOrPublish, s.restoreAsReader)
 	add(6, s.restoreByID, s.restoreFile, s.restoreFolder, s.chmod, s.changeDesk)
 	add(4, s.remove, s.takeSnapshot)
 	add(2, s.dropSnapshot, s.restart, s.restoreInUse, func() { s.idle(settled) })
@@ -187,7 +189,7 @@ func (s *study) takeSnapshot() {
 	s.taken = append(s.taken, name)
 	for _, p := range s.papers {
 		if d := p.present(); d != nil {
-			d.snapshots[name] = d.mode
+			d.snapshots[name] = p.modeOnPath(d.mode)
 		}
 	}
 }
