@@ -155,6 +155,10 @@ const (
 	//   - Tasks can be meant for the peers of `dfsd dev` that lack a sandbox: plane.ForTrusting.
 	//   - Tasks wait for a chosen peer (plane.RunOptions.Peer), and root's avoid squashed peers. Both have their own
 	//     lists of ready tasks. A planned absence costs no attempt: plane.Excuse. Take notes each member's turn.
+	//   - Versions of all saves have an index with their sizes. One of each minute and the last before a pause get the
+	//     full time (meta.Prolong), and their bytes get no far copy (meta.KeepNear).
+	//   - The state counts how often data was given up: state.CountLoss.
+	//   - The leader's gossip report names a mount for which changes keep waiting.
 	Everyday uint32 = 23
 
 	Newest = Everyday // the highest level that this program understands
