@@ -34,6 +34,8 @@ func TestYesComesFirst(t *testing.T) {
 		{"the leader gives way last", "ayyy", []byte{1, 2, 3}, []byte{2, 3, 4}, 1},
 		{"a silent server gets no vote", "aaaaaY", five, five, 0},
 		{"a rebooting server keeps its vote", "yyYy", []byte{1, 2, 3}, []byte{1, 2, 3}, 0},
+		{"a witness does not take the only vote", "aAw", []byte{1}, []byte{1}, 0},
+		{"the only vote stays until three can vote", "aAy", []byte{1}, []byte{1}, 0},
 	} {
 		l := officeOf(c.members, c.votes...)
 		l.pass(time.Second)

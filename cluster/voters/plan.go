@@ -68,7 +68,7 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 	switch away := len(without(voters, able...)); {
 	case len(voters) == 2 || len(voters) > 0 && 2*away >= len(voters):
 		voters = slices.Clone(st.Voters)
-	case Same(voters, st.Voters):
+	case len(voters) > 1 && Same(voters, st.Voters): // the only vote has its own rules, see Situation.Heir
 		if next, ok := promote(peers, voters, able, st.Self); ok {
 			voters = next
 		} else if away == 0 {
