@@ -99,7 +99,8 @@ func TestEachJobHasAChore(t *testing.T) {
 	})
 }
 
-var plainServer = Hardware{Capacity: 90 * miB, Link: memnet.Link{Rate: 100 * mbit, Delay: time.Millisecond}}
+// A plainServer is small, but has the 64 MiB of room that logged extents need beside its reserves and an album.
+var plainServer = Hardware{Capacity: 99 * miB, Link: memnet.Link{Rate: 100 * mbit, Delay: time.Millisecond}}
 
 // work returns how much each job has worked in the present daemons.
 func (s *story) work() map[string]int64 {
