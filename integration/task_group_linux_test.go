@@ -146,7 +146,7 @@ func TestATaskForEachInput(t *testing.T) {
 	out := ann.types(`cd ann; rm a*.out two*.out; find -name '*.in' -print0 |
 		TMPDIR=$PWD dfsctl run --each -j 2 -- cmp {} {.}.out`, 2, "failed: ./a b.in")
 	_, out, _ = strings.Cut(out, "3 of 5 done, 2 failed\n")
-	_, repeat, _ := strings.Cut(out, "\nto repeat only the rest: ")
+	_, repeat, _ := strings.Cut(out, "to repeat only the rest: ")
 	ann.types(`cd ann; for f in ./*.in; do cp "$f" "${f%in}out"; done; `+repeat, 0, "2 of 2 done")
 	ann.types("cd ann; seq 450 | dfsctl run --each -- echo | sort -u | wc -l", 0, "450 of 450 done\n450\n")
 
