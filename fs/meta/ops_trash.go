@@ -369,7 +369,7 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 			bytes -= n.storedBytes() // skipped entries must not keep a repeated op from its end
 			continue
 		}
-		more, err := lost.add(a, e)
+		more, err := lost.add(a, e, &n.Inode)
 		if bytes += more; err != nil {
 			return Result{}, err
 		}

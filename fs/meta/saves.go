@@ -44,6 +44,14 @@ func (n *Inode) ContentsBegan() Time { return cmp.Or(n.saves.emptied, n.Btime) }
 // EverReplaced is HasReplaced for any name that the file has had.
 func (n *Inode) EverReplaced() bool { return n.saves.replaces || n.HasReplaced() }
 
+// FirstBirth returns the birth of n, or 0 if it continues a file of unknown age.
+func (n *Inode) FirstBirth() Time {
+	if n.EverReplaced() {
+		return 0
+	}
+	return n.Btime
+}
+
 // Save links an entry of the trash to the file that has replaced its contents. It is zero for other entries.
 type Save struct {
 	Successor Ino    // after a truncation, the truncated file

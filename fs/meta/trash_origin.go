@@ -78,12 +78,14 @@ type Loss struct {
 	Names   uint64
 	Last    TrashKey // of the name that was removed last
 	Time    Time     // of that removal
+	Born    Time     // since level.Everyday: none of the files or their predecessors is older; 0: unknown
 }
 
 // A directory remembers the losses of its newest removals. The limits are part of the format.
 const (
 	lossesMax = 32
 	lossBytes = 32 // approximate size of one
+	bornBytes = 9  // and of its field Born
 )
 
 func lossKey(dir Ino) []byte { return be(prefix('Z'), uint64(dir)) }
@@ -97,11 +99,17 @@ func (l *losses) fields(f *wire.Fields) {
 		trashKeyFields(f, &x.Last)
 		wire.Ints(f, &x.Time)
 	})
+	if f.More(slices.ContainsFunc(*l, func(x Loss) bool { return x.Born != 0 })) {
+		for i := range *l {
+			wire.Ints(f, &(*l)[i].Born)
+		}
+	}
 }
 
 func (l losses) with(x Loss) losses {
 	if i := slices.IndexFunc(l, func(y Loss) bool { return y.Removal == x.Removal }); i >= 0 {
-		if x.Names += l[i].Names; l[i].Last.Compare(x.Last) > 0 {
+		x.Names, x.Born = x.Names+l[i].Names, min(x.Born, l[i].Born)
+		if l[i].Last.Compare(x.Last) > 0 {
 			x.Last, x.Time = l[i].Last, l[i].Time
 		}
 		l = slices.Delete(l, i, i+1)
@@ -141,7 +149,15 @@ func (c changedLosses) of(r reader, dir Ino) (losses, error) {
 
 // add counts a dropped entry, and returns about how many more bytes the op will write. A directory passes its own
 // losses on. That is also the end of their key, because a directory that had entries in the trash goes there itself.
-func (c changedLosses) add(a *apply, e Trashed) (bytes int, err error) {
+func (c changedLosses) add(a *apply, e Trashed, n *Inode) (bytes int, err error) {
+	now, err := a.form.levelIn(a.tx)
+	if err != nil {
+		return 0, err
+	}
+	own, size := Loss{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}, lossBytes
+	if now >= level.Everyday {
+		own.Born, size = n.FirstBirth(), lossBytes+bornBytes
+	}
 	var more losses
 	if e.Type == Dir {
 		if more, err = c.of(a.tx, e.Ino); len(more) > 0 {
@@ -149,7 +165,7 @@ func (c changedLosses) add(a *apply, e Trashed) (bytes int, err error) {
 		}
 	}
 	if e.Origin.Kind == Deliberate {
-		more = append(more, Loss{e.Origin.Removal, 1, e.Key, e.Time})
+		more = append(more, own)
 	}
 	if err != nil || len(more) == 0 {
 		return 0, err
@@ -165,7 +181,7 @@ func (c changedLosses) add(a *apply, e Trashed) (bytes int, err error) {
 		list = list.with(l)
 	}
 	c[e.Dir] = list
-	return (len(list) - before) * lossBytes, err
+	return (len(list) - before) * size, err
 }
 
 func (c changedLosses) write(a *apply) (err error) {

@@ -162,20 +162,21 @@ func (h *History) omittedFrom(dir Version) (names []string, _ error) {
 	return names, err
 }
 
-// droppedFrom returns how many of the names that were removed from a directory after a time have left the trash.
-func (pl *planner) droppedFrom(dir meta.Ino, after meta.Time) (names int) {
+// droppedFrom returns how many of the names that a directory may have had at a time have left the trash.
+func (pl *planner) droppedFrom(dir meta.Ino, at meta.Time) (names int) {
 	for _, l := range pl.losses[dir] {
-		if l.Time > after {
+		if l.Born <= at && at < l.Time {
 			names += int(l.Names)
 		}
 	}
 	return names
 }
 
-// onlyInSnapshots reports whether the inode that a snapshot has at p is gone without an entry in the trash.
-func (p place) onlyInSnapshots() bool {
+// onlyInSnapshots reports whether the inode that a snapshot has at p is gone without an entry in the trash, and may
+// have existed at a time.
+func (p place) onlyInSnapshots(at meta.Time) bool {
 	v := p.newestInSnapshot()
-	return v.Ino != 0 && meta.Live(v.Ino) != p.now.Ino && !p.now.EverReplaced() &&
+	return v.Ino != 0 && v.FirstBirth() <= at && meta.Live(v.Ino) != p.now.Ino && !p.now.EverReplaced() &&
 		!slices.ContainsFunc(p.kept, func(kept Version) bool { return !kept.Entry.Origin.Replaced() })
 }
 

@@ -108,6 +108,31 @@ func TestDroppedNamesAreCountedUnlessASnapshotHasThem(t *testing.T) {
 	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p:dropped")
 }
 
+func TestDroppedFilesOfALaterTimeAreNotMissed(t *testing.T) {
+	const project, scratch = "/p/ /p/.git/ /p/.git/HEAD /p/a.db /p/f", "/p/tmp /p/.git/tmp"
+	s := newSchool(t)
+	s.tree(project)
+	ask := Ask{Path: "/p", At: s.tick()}
+	s.tree(scratch)
+	s.removeTree(project + " " + scratch)
+	s.drop("/p/tmp")
+	s.drop("/p/.git/tmp")
+	s.plans(teacher, ask, "/p /p/.git /p/.git/HEAD /p/a.db /p/f")
+	s.drop("/p/.git/HEAD")
+	s.plans(teacher, ask, "/p /p/a.db /p/f /p/.git:git")
+}
+
+func TestADroppedLaterSaveIsMissed(t *testing.T) {
+	s := newSchool(t)
+	s.tree("/p/ /p/f")
+	ask := Ask{Path: "/p", At: s.tick()}
+	s.tree("/p/new")
+	s.move("/p/new", "/p/f")
+	s.removeTree("/p/ /p/f")
+	s.drop("/p/f")
+	s.plans(teacher, ask, "/p /p:dropped")
+}
+
 func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
 	s := newSchool(t)
 	s.tree("/p/ /p/f")

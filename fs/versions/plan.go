@@ -349,7 +349,7 @@ func (pl *planner) name(ctx context.Context, dir place, name string) error {
 		pl.plan.LeftOut = append(pl.plan.LeftOut, p.path)
 		return nil
 	}
-	if p.onlyInSnapshots() {
+	if p.onlyInSnapshots(pl.At) {
 		pl.madeUp++
 	}
 	if p.had(meta.Dir) {

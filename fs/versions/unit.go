@@ -62,7 +62,7 @@ func (pl *planner) planState(ctx context.Context, state unitState) error {
 			return err
 		}
 		counted := m.Type == meta.Dir && m.path == top.path
-		if !counted && m.onlyInSnapshots() && top.lastDirectory() == 0 {
+		if !counted && m.onlyInSnapshots(pl.At) && top.lastDirectory() == 0 {
 			madeUp++
 		}
 	}
