@@ -20,7 +20,7 @@ func TestRestoreFindsItsSource(t *testing.T) {
 	}{
 		{"project", undoing.project}, {"partial", undoing.partial}, {"room", undoing.unitWithoutRoom},
 		{"questions", undoing.questions}, {"renamed", undoing.renamed}, {"desktop", undoing.desktop},
-		{"copy", undoing.copyOfMissing},
+		{"copy", undoing.copyOfMissing}, {"database", undoing.namedDatabase},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			must(t, os.Mkdir(c.Peer(2).Path(part.name), 0o755))
@@ -50,6 +50,13 @@ func (u undoing) project() {
 	u.ctl(1, 0, "", "trash", "empty", u.path(""), "--yes")
 	comesBack("snapshot s")
 	u.shows("cd p; git fsck; git log --format=%s; sqlite3 notes 'select * from t'", "first 42")
+}
+
+func (u undoing) namedDatabase() {
+	u.do(`sqlite3 notes '.dbconfig no_ckpt_on_close on' 'pragma journal_mode=wal; create table t as select 42'`)
+	u.do("rm notes*")
+	u.ctl(1, 0, "notes-wal", "restore", u.path("notes"))
+	u.shows("sqlite3 notes 'select * from t'", "42")
 }
 
 func (u undoing) partial() {

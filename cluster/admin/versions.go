@@ -116,6 +116,7 @@ type Sources struct {
 	Snapshot *FileVersion `json:"snapshot,omitempty"`  // the newest one with the path
 	Taken    time.Time    `json:"taken,omitzero"`      // the time of that snapshot
 	PathThen Path         `json:"path_then,omitempty"` // the path in that snapshot
+	Journal  bool         `json:"journal,omitempty"`   // Trash was removed with its journal
 	Move     *Move        `json:"moved,omitempty"`
 
 	Changes []FolderChange `json:"changes,omitempty"` // the last ones below a present directory, the newest first

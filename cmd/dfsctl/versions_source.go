@@ -93,7 +93,7 @@ func (r restoring) addMove(doc *admin.VersionsRestored, m *admin.Move) {
 	}
 }
 
-// copyFromTrash serves --to. Moving the entry there could add readers.
+// copyFromTrash serves --to, where moving the entry could add readers. It also brings the journal of a database.
 func (r restoring) copyFromTrash(s admin.Sources) error {
 	if s.Type == "directory" {
 		r.ask.At, r.yes = s.Trash.Replaced.Add(-time.Nanosecond), true
@@ -104,7 +104,7 @@ func (r restoring) copyFromTrash(s admin.Sources) error {
 }
 
 func (r restoring) fromTrash(s admin.Sources) error {
-	if r.ask.To != "" {
+	if r.ask.To != "" || s.Journal {
 		return r.copyFromTrash(s)
 	}
 	doc := r.newResult(s)

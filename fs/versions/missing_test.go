@@ -1,6 +1,7 @@
 package versions
 
 import (
+	"errors"
 	"path"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/trash"
+	"dfs/net/fault"
 )
 
 // tree creates some paths. Those of directories end with a slash.
@@ -131,6 +133,27 @@ func TestADroppedLaterSaveIsMissed(t *testing.T) {
 	s.removeTree("/p/ /p/f")
 	s.drop("/p/f")
 	s.plans(teacher, ask, "/p /p:dropped")
+}
+
+func TestANamedDatabaseGetsItsJournal(t *testing.T) {
+	const files = "/a.db /a.db-wal /travel /travel-journal"
+	s := newSchool(t)
+	s.tree(files)
+	s.snapshot()
+	s.save("/a.db", "later")
+	between := s.tick()
+	s.save("/a.db-wal", "last")
+	last := s.tick()
+	s.removeTree(files)
+	s.plans(teacher, Ask{Path: "/a.db", At: last}, "/a.db /a.db-wal")
+	s.plans(teacher, Ask{Path: "/a.db", At: last, To: "/b.db"}, "/b.db /b.db-wal")
+	s.plans(teacher, Ask{Path: "/a.db", At: between}, "/a.db /a.db-wal /a.db:other-time")
+	s.plans(teacher, Ask{Path: "/a.db", Newest: true}, "/a.db@1 /a.db-wal@1")
+	s.plans(teacher, Ask{Path: "/travel", At: last}, "/travel")
+	s.tree("/a.db-wal")
+	if _, err := s.as(teacher).Plan(t.Context(), Ask{Path: "/a.db", At: last}); !errors.Is(err, fault.Refused) {
+		t.Errorf("beside a newer journal: %v", err)
+	}
 }
 
 func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {

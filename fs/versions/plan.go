@@ -165,6 +165,13 @@ func (pl *planner) single(ctx context.Context, p place, v Version) error {
 	if err != nil {
 		return err
 	}
+	journals, err := pl.missingJournals(ctx, p, v)
+	if err != nil {
+		return err
+	}
+	if len(journals) > 0 {
+		return pl.withJournals(ctx, to, member{p, v}, journals)
+	}
 	if err := pl.checkNoJournal(ctx, to, v); err != nil {
 		return err
 	}

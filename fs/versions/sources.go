@@ -28,6 +28,7 @@ type Sources struct {
 	Move                *Move     // of the later one, if the path is missing
 	PathThen            string    // of InSnapshot, if that is a directory
 	RemovalBegan        meta.Time // of InTrash, likewise
+	Journal             bool      // InTrash may be a database that was removed with its journal
 }
 
 // Change is a series of saves, or of removals.
@@ -70,6 +71,11 @@ func (h *History) Sources(ctx context.Context, at string) (s Sources, _ error) {
 			return s, err
 		}
 	}
+	journals, err := h.journalsRemovedWith(ctx, s.InTrash)
+	if err != nil {
+		return s, err
+	}
+	s.Journal = len(journals) > 0
 	if p.now.Type == meta.Dir {
 		s.Changes, err = h.changesBelow(ctx, at)
 	} else if p.now.Ino == 0 {

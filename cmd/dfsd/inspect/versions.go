@@ -106,7 +106,7 @@ func (in *Inspector) Sources(ctx context.Context, ask admin.VersionAsk) (doc adm
 	})
 	last := s.Last()
 	doc = admin.Sources{Type: typeText[cmp.Or(s.Present.Type, last.Type)], Missing: s.Present.Ino == 0,
-		Move: describeMove(s.Move)}
+		Move: describeMove(s.Move), Journal: s.Journal}
 	if last.Entry != nil {
 		doc.Trash = new(describeVersion(last))
 		doc.Trash.Replaced = timeOf(cmp.Or(s.RemovalBegan, last.Replaced))

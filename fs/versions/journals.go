@@ -1,0 +1,96 @@
+package versions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+// A user names only the file of a missing database, but its last transactions may lie in a journal.
+
+// journalsRemovedWith returns the files with the names of journals that the removal of v has taken too.
+func (h *History) journalsRemovedWith(ctx context.Context, v Version) (list []member, err error) {
+	if v.Type != meta.File || v.Entry == nil || v.Entry.Origin.Kind != meta.Deliberate {
+		return nil, nil
+	}
+	if h.bin, err = trash.Open(ctx, h.View, h.Who); err != nil { // after trash.Find it knows only v
+		return nil, err
+	}
+	err = h.bin.Each(ctx, path.Dir(v.Entry.Path), func(it trash.Item) error {
+		suffix, related := strings.CutPrefix(it.Path, v.Entry.Path)
+		if !related || !slices.Contains(journalSuffixes, suffix) || it.Dir != v.dir || it.Origin != v.Entry.Origin {
+			return nil
+		}
+		file, err := h.View.Stat(it.Ino)
+		if err != nil || file.Type != meta.File || v.lastWritten() > it.Time { // it would be stale
+			return err
+		}
+		p, err := h.placeOf(it.Path)
+		list = append(list, member{p, Version{Inode: file, Entry: &it, Replaced: it.Time, dir: it.Dir}})
+		return err
+	})
+	return list, err
+}
+
+// journalsInSnapshot returns the files with the names of journals that lie beside v in its snapshot.
+func (h *History) journalsInSnapshot(p place, v Version) (list []member, _ error) {
+	for _, suffix := range journalSuffixes {
+		if len(path.Base(p.path)+suffix) > meta.NameMax {
+			continue
+		}
+		beside, err := h.placeOf(p.path + suffix)
+		if err != nil {
+			return nil, err
+		}
+		for _, then := range beside.snapshots {
+			if then.Type == meta.File && then.Snapshot == v.Snapshot && then.dir == v.dir {
+				list = append(list, member{beside, then})
+			}
+		}
+	}
+	return list, nil
+}
+
+// missingJournals returns the journals that belong to the version of a missing database.
+func (pl *planner) missingJournals(ctx context.Context, p place, v Version) (list []member, err error) {
+	switch {
+	case p.now.Ino != 0 || v.Type != meta.File:
+	case pl.Newest:
+		list, err = pl.journalsInSnapshot(p, v)
+	default:
+		list, err = pl.journalsRemovedWith(ctx, v)
+	}
+	isLog := func(m member) bool { return m.path == p.path+"-wal" }
+	if err != nil || len(list) == 0 || slices.ContainsFunc(list, isLog) {
+		return list, err
+	}
+	if is, err := pl.isDatabase(ctx, path.Base(p.path), v); !is {
+		return nil, err
+	}
+	return list, nil
+}
+
+// withJournals plans a missing database and its journals as a unit at the place to.
+func (pl *planner) withJournals(ctx context.Context, to place, database member, journals []member) error {
+	alone := Version{Inode: database.Inode} // so only present journals are in the way
+	if err := pl.checkNoJournal(ctx, to, alone); err != nil {
+		return err
+	}
+	err := pl.planState(ctx, unitState{members: append([]member{database}, journals...)})
+	taken := func(s *Step) bool { return s.Over.Ino != 0 }
+	if err != nil || slices.ContainsFunc(pl.plan.Steps, taken) {
+		pl.plan = Plan{}
+		return pl.skip(database.path, cmp.Or[error](err, Database))
+	}
+	later := func(m member) bool { return m.lastWritten() > pl.At }
+	if pl.ID == "" && !pl.Newest && slices.ContainsFunc(journals, later) {
+		return pl.skip(database.path, fmt.Errorf("%w: as it was before its removal", OtherTime))
+	}
+	return nil
+}
