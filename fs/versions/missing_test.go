@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
 	"dfs/net/fault"
@@ -189,4 +191,17 @@ func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 	if plan := s.plans(0, Ask{Path: "/home/f", Newest: true}, "/home/f@1"); !plan.Steps[0].Narrowed {
 		t.Error("everybody may read the file")
 	}
+}
+
+func TestLossesOfAnOlderLevelHaveNoBirth(t *testing.T) {
+	s := newSchoolAt(t, level.Everyday-1)
+	s.tree("/p/")
+	ask := Ask{Path: "/p", At: s.tick()}
+	s.tree("/p/a /p/b")
+	s.removeTree("/p/ /p/a /p/b")
+	s.drop("/p/a")
+	_, err := s.Propose(state.Encode(state.SetLevel{Level: level.Everyday}))
+	s.must(err)
+	s.drop("/p/b")
+	s.plans(teacher, ask, "/p /p:dropped")
 }

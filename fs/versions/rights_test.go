@@ -27,11 +27,13 @@ type school struct {
 	now meta.Time
 }
 
-func newSchool(t *testing.T) *school {
+func newSchool(t *testing.T) *school { return newSchoolAt(t, level.Newest) }
+
+func newSchoolAt(t *testing.T, format uint32) *school {
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 	s := &school{Local: local, t: t}
 	s.must(err)
-	_, err = s.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	_, err = s.Propose(state.Encode(state.SetLevel{Level: format}))
 	s.must(err)
 	s.do(meta.SetTrash{Dir: meta.Root, Keep: trash.Default})
 	s.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetUID, UID: teacher})
