@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -106,6 +107,35 @@ func TestKeptPeers(t *testing.T) {
 	for _, further := range [][]string{nil, {disk}} {
 		if got := keptPeers(mounts, further...); !slices.Equal(got, []string{disk + "/peer"}) {
 			t.Error(got)
+		}
+	}
+}
+
+func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
+	for _, c := range []struct {
+		options string
+		parent  os.FileMode
+		planted bool
+	}{
+		{"rw", 0o755, false},
+		{"rw,nosuid,nodev", 0o755, true},
+		{"rw", 0o777, true},
+	} {
+		disk := t.TempDir()
+		data := filepath.Join(disk, "peer")
+		if err := errors.Join(os.Mkdir(data, 0o700), os.Chmod(disk, c.parent)); err != nil {
+			t.Fatal(err)
+		}
+		if got := mayBePlanted([]mountinfo.Mount{{Point: "/", Options: c.options}}, data); got != c.planted {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+	s := settled()
+	s.member, s.running, s.data, s.kept = false, false, "", []string{"/media/ann/stick"}
+	s.untrusted = s.kept
+	for _, typed := range []string{"", s.kept[0]} {
+		if p, screen := play(t, s, nil, strings.Fields(typed)...); p.data != typed || p.creates {
+			t.Errorf("after %q:\n%s", typed, screen)
 		}
 	}
 }

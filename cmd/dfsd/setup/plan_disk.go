@@ -35,13 +35,7 @@ var askDisk = &question{flag: "data", parse: func(text string) (string, error) {
 
 // furtherDisks returns one mount point for each local disk, except the disk of data. It leaves out passing ones.
 func furtherDisks(mounts []mountinfo.Mount, data string) (points []string) {
-	var own mountinfo.Mount
-	for _, m := range mounts {
-		if (m.Point == "/" || isBelow(data, m.Point)) && len(m.Point) >= len(own.Point) {
-			own = m
-		}
-	}
-	seen := map[string]bool{own.Device: true}
+	seen := map[string]bool{mountOf(mounts, data).Device: true}
 	for _, m := range mounts {
 		fit := isLocalDisk(m) && !isPassing(m.Point) && strings.HasPrefix(m.Options, "rw")
 		if fit && !seen[m.Device] && !isBelow(m.Point, "/boot") {
@@ -49,6 +43,17 @@ func furtherDisks(mounts []mountinfo.Mount, data string) (points []string) {
 		}
 	}
 	return points
+}
+
+// mountOf returns the mount that holds data.
+func mountOf(mounts []mountinfo.Mount, data string) mountinfo.Mount {
+	var own mountinfo.Mount
+	for _, m := range mounts {
+		if (m.Point == "/" || isBelow(data, m.Point)) && len(m.Point) >= len(own.Point) {
+			own = m
+		}
+	}
+	return own
 }
 
 func isLocalDisk(m mountinfo.Mount) bool {
@@ -67,6 +72,7 @@ func (s *state) readPlaces() {
 	s.places, s.checkData = []place{{s.data, freeBytes(peerconf.Existing(s.data))}}, checkData
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
 	s.kept = keptPeers(mounts, "/srv")
+	s.untrusted = slices.DeleteFunc(slices.Clone(s.kept), func(data string) bool { return !mayBePlanted(mounts, data) })
 	for _, point := range furtherDisks(mounts, peerconf.RealMount(s.data)) {
 		if data := filepath.Join(point, dataFolder); peerconf.CheckData(data) == nil {
 			s.places = append(s.places, place{data, freeBytes(point)})

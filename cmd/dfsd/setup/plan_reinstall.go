@@ -60,6 +60,27 @@ func isPrivate(info os.FileInfo) bool {
 	return info.IsDir() && int(folderOf(info).uid) == os.Geteuid() && info.Mode()&0o022 == 0
 }
 
+// mayBePlanted reports whether another user could have made a private directory, or could replace it. Owners prove
+// nothing on a stick or an image that a user has mounted, and such mounts are always nosuid.
+func mayBePlanted(mounts []mountinfo.Mount, data string) bool {
+	data, err := filepath.EvalSymlinks(data)
+	if err != nil || slices.Contains(strings.Split(mountOf(mounts, data).Options, ","), "nosuid") {
+		return true
+	}
+	for dir := data; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		info, err := os.Lstat(dir)
+		if err != nil {
+			return true
+		}
+		owner := int(folderOf(info).uid)
+		open := info.Mode()&0o022 != 0 && info.Mode()&os.ModeSticky == 0
+		if open || (owner != 0 && owner != os.Geteuid()) {
+			return true
+		}
+	}
+	return false
+}
+
 func hasStoppedMember(data string) bool {
 	_, err := os.Lstat(filepath.Join(peerdir.Identity(data).Path, "cluster.json")) // a start reports any damage
 	return err == nil && !peerdir.Runs(data) && !wasRemoved(data)
@@ -77,6 +98,9 @@ func (p *planner) planKeptPeer() {
 	p.say("\nThis machine has the data of a drive already, as after a reinstall:")
 	for _, data := range p.kept {
 		p.say("  %s", cli.Printable(data))
+		if slices.Contains(p.untrusted, data) {
+			p.say("    Another user may have put it there. Use it only if you know it: its settings can run commands.")
+		}
 	}
 	if !p.present() {
 		if p.flag(askJoin) == "" && p.flag(askToken) == "" {
@@ -86,7 +110,7 @@ func (p *planner) planKeptPeer() {
 		return
 	}
 	usual := ""
-	if len(p.kept) == 1 { // of several, one may be an outdated copy
+	if len(p.kept) == 1 && len(p.untrusted) == 0 { // of several, one may be an outdated copy
 		usual = p.kept[0]
 	}
 	data, _ := p.ask(prompt{askKept, "Answer none to begin anew, or if another machine runs with a copy of it.\n" +

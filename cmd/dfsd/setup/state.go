@@ -26,6 +26,8 @@ type state struct {
 	places []place  // for the data of a new peer, the usual one first; nil: the user has named one
 	kept   []string // with places: the data directories of members that do not run
 
+	untrusted []string // those of kept that another user may have planted
+
 	checkMount  func(data, point string) error // for a new peer
 	checkData   func(data string, typed bool) error
 	checkBackup func(to backup.Repository, own ...string) error
