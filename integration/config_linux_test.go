@@ -117,10 +117,13 @@ func TestConfigLetsAPeerReadThatIsCutOff(t *testing.T) {
 	y.Must(t, `os.closerange(f, f+1)`)
 	until(t, "the kernel has released the file, and the setting is accepted", func() bool {
 		out, code := p.Dfsd("config", "set", "when-cut-off", "read")
-		return code == 0 && strings.Contains(out, "does not serve yet")
+		return code == 0 && strings.Contains(out, "is not ready yet")
 	})
 	until(t, "it reads", func() bool { text, _ := os.ReadFile(p.Path("f")); return string(text) == "a" })
 	if out, _ := p.Ctl("status"); p.Status().Self.Ready || !strings.Contains(out, "outdated files: its state is ") {
+		t.Error(out)
+	}
+	if out, _ := p.Dfsd("doctor"); !strings.Contains(out, "it can only read") {
 		t.Error(out)
 	}
 }

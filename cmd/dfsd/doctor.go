@@ -184,6 +184,10 @@ func checkPeer(ctx context.Context, data string) finding {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	st, err := admin.NewClient(data).Status(ctx)
+	unready := "it does not serve"
+	if st.Self.ReadsLastState {
+		unready = "it can only read"
+	}
 	switch {
 	case err != nil:
 		return bad("peer", "look into its log; or end it, then dfsd up", "it runs and does not answer: %v", err)
@@ -194,10 +198,10 @@ func checkPeer(ctx context.Context, data string) finding {
 		if st.Self.Next != "" {
 			next += "; if they are lost for good: " + st.Self.Next
 		}
-		return bad("peer", next, "it does not serve: %s", st.Self.Reason)
+		return bad("peer", next, "%s: %s", unready, st.Self.Reason)
 	case !st.Self.Ready:
 		return bad("peer", cmp.Or(st.Self.Next, "start the machines that it waits for; it serves once they answer"),
-			"it does not serve: %s", st.Self.Reason)
+			"%s: %s", unready, st.Self.Reason)
 	case slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.DiskTrouble != "" }):
 		return bad("peer", "dfsctl disk list", "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
 	case st.Cluster.Health != admin.Healthy:

@@ -80,12 +80,15 @@ func (m manager) report(ctx context.Context, client *admin.Client, served <-chan
 
 // StatusText says in one line whether the peer serves, or why not.
 func StatusText(self admin.SelfStatus) string {
-	text := "serving"
+	text, unready := "serving", "not serving: "
+	if self.ReadsLastState {
+		unready = "read-only: "
+	}
 	switch {
 	case !self.Ready && self.Next != "":
-		text = "not serving: " + self.Reason + "; next: " + self.Next
+		text = unready + self.Reason + "; next: " + self.Next
 	case !self.Ready:
-		text = "not serving: " + self.Reason
+		text = unready + self.Reason
 	case self.Mount != "":
 		text += " " + self.Mount
 	}

@@ -65,7 +65,7 @@ func AwaitReload(ctx context.Context, out io.Writer, data string, ask ReloadRequ
 			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s\n", cli.Printable(data), done.Version)
 			return nil
 		case err == nil:
-			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s; it does not serve yet\nnext: dfsctl status\n",
+			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s; it is not ready yet\nnext: dfsctl status\n",
 				cli.Printable(data), done.Version)
 			return nil
 		case !peerdir.Runs(data):
