@@ -13,6 +13,7 @@ import base64
 import contextlib
 import json
 import os
+import re
 import socket
 import struct
 import sys
@@ -29,11 +30,32 @@ class Error(Exception):
         self.kind, self.next = answer["kind"], answer.get("next", "")
 
 
+def service_data(units, target):
+    """Returns the data directory that an enabled service in a directory of systemd names, or None."""
+    if not os.path.lexists(os.path.join(units, target + ".wants/dfsd.service")):
+        return None
+    try:
+        with open(os.path.join(units, "dfsd.service"), "rb") as file:
+            named = re.search(r'^RequiresMountsFor=("?)(.*)\1$', os.fsdecode(file.read()), re.MULTILINE)
+    except OSError:  # the unit of a package names the usual directory
+        return None
+    return named and re.sub(r"\\(.)", r"\1", named.group(2)).replace("%%", "%")
+
+
+def data_directories():
+    """Returns the places in which this machine's peer may be, the user's own first."""
+    if os.environ.get("DFS_DATA"):
+        return [os.environ["DFS_DATA"]]
+    home = os.environ.get("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")
+    config = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
+    places = [home + "/dfs", service_data(config + "/systemd/user", "default.target"),
+              service_data("/etc/systemd/system", "multi-user.target"), "/var/lib/dfs"]
+    return [place for place in places if place]
+
+
 def read_token():
     """Returns the token of this machine's peer, "" if there is none: the port may be open to all."""
-    home = os.environ.get("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")
-    places = [os.environ.get("DFS_DATA")] if os.environ.get("DFS_DATA") else [home + "/dfs", "/var/lib/dfs"]
-    for place in places:
+    for place in data_directories():
         try:
             with open(os.path.join(place, "plane.token")) as file:
                 return file.read().strip()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -86,6 +87,30 @@ func TestPythonClientShowsFailedPrograms(t *testing.T) {
 		if sorted(out) != sorted(x.out) || code != x.code {
 			t.Errorf("%v: %q, exit code %d", x.answer, out, code)
 		}
+	}
+}
+
+func TestPythonClientFindsTheTokenOfAMovedService(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has systemd")
+	}
+	home := t.TempDir()
+	t.Setenv("DFS_DATA", "")
+	t.Setenv("XDG_DATA_HOME", home)
+	t.Setenv("XDG_CONFIG_HOME", home)
+	for name, text := range map[string]string{
+		`100% "new"/plane.token`:                         "moved",
+		"systemd/user/dfsd.service":                      `RequiresMountsFor="` + home + `/100%% \"new\""`,
+		"systemd/user/default.target.wants/dfsd.service": "",
+	} {
+		path := filepath.Join(home, name)
+		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if out, err := python(t, "", "-c", "import dfs; print(dfs.read_token())"); out != "moved\n" {
+		t.Errorf("%q, %v", out, err)
 	}
 }
 
