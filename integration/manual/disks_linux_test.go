@@ -15,11 +15,15 @@ func TestDataDirectoryMoves(t *testing.T) {
 	storage := pageNamed(t, "docs/storage.md")
 	steps := strings.Split(find(t, storage, "Move the data directory(?s:.*?)```sh\n([^`]*)\n"), "\n")
 	last := len(steps) - 1
-	m.run(`dfsd setup --yes; mkdir /mnt/ssd /srv/disk; mount -t tmpfs none /mnt/ssd; seq 999999 >/dfs/film
+	m.run(`dfsd setup --yes; mkdir /srv/disk; seq 999999 >/dfs/film
 		dfsctl disk add /srv/disk:1G; seq 999999 >/dfs/other`)
+	pasted := "(" + strings.Join(steps, "\n") + "\n) || true; test -d /var/lib/dfs; cmp /dfs/film /dfs/other"
+	m.run(pasted) // without the disk
+	m.run("mkdir /mnt/ssd; mount -t tmpfs none /mnt/ssd")
 	for _, step := range steps[:last] {
-		m.run(step)
+		m.run(strings.TrimSuffix(step, " &&"))
 	}
+	m.run(pasted) // the old copy must not overwrite the new one
 
 	// No command may use the old copy.
 	m.run(`touch /tmp/moved; dfsd config set cache 50M; grep 50M /mnt/ssd/dfs/flags.json
