@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"strings"
 	"testing"
 
 	"dfs/integration/harness"
@@ -15,6 +16,9 @@ func TestDrainKeepsTheSecondCopy(t *testing.T) {
 	b.ctl(1, 4, "too few", "peer", "drain", old.Name(), "--wait")
 	b.ctl(1, 0, "dfsctl peer undrain "+old.Name(), "peer", "drain", old.Name())
 	b.ctl(1, 6, old.Name()+" is being drained", "status")
+	if out, _ := p.Dfsd("doctor"); !strings.Contains(out, "peer undrain") {
+		t.Error(out)
+	}
 	b.save(p.Path("new"), content(2, mib))
 
 	b.AddWithFlags()

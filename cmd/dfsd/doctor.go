@@ -205,8 +205,11 @@ func checkPeer(ctx context.Context, data string) finding {
 	case slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.DiskTrouble != "" }):
 		return bad("peer", "dfsctl disk list", "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
 	case st.Cluster.Health != admin.Healthy:
-		return bad("peer", "start the machines that are missing, or dfsctl peer remove those that are gone for good",
-			"the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
+		next := "start the machines that are missing, or dfsctl peer remove those that are gone for good"
+		if slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.State == "draining" }) {
+			next += "; if a drain cannot end, add a peer, or dfsctl peer undrain"
+		}
+		return bad("peer", next, "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
 	}
 	return good("peer", "%s of cluster %s runs", st.Self.Name, st.Cluster.Name)
 }
