@@ -157,6 +157,8 @@ const (
 	//     lists of ready tasks. A planned absence costs no attempt: plane.Excuse. Take notes each member's turn.
 	//   - Versions of all saves have an index with their sizes. One of each minute and the last before a pause get the
 	//     full time (meta.Prolong), and their bytes get no far copy (meta.KeepNear).
+	//   - Young files that are removed with an old directory get the trash's full time. The trash's losses record the
+	//     oldest birth among their files: meta.Loss.Born.
 	//   - The state counts how often data was given up: state.CountLoss.
 	//   - The leader's gossip report names a mount for which changes keep waiting.
 	Everyday uint32 = 23
