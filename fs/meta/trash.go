@@ -22,7 +22,7 @@ type Keep uint32
 func (k Keep) Duration() time.Duration { return time.Duration(k) * time.Second }
 
 // A file that has lived less than BriefLife is kept for BriefKeep at most, unless it is part of an older document
-// (saves.go). Both are part of the format.
+// (saves.go) or tree (Prolong). Both are part of the format.
 const (
 	BriefLife      = Time(time.Minute)
 	BriefKeep Keep = 600
@@ -31,7 +31,7 @@ const (
 // trashMarks are the fields of an inode that concern the trash.
 type trashMarks struct {
 	entries  uint32 // of the trash that name the inode
-	longest  Keep   // of a directory: the longest Keep of a name that was removed from it
+	longest  Keep   // of a directory: the longest Keep of a name that was removed from it; see also prolongKey
 	restores uint32 // of a directory: how often it was restored
 }
 

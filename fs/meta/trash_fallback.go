@@ -201,7 +201,7 @@ func (a *apply) sparesFallback(e Trashed, cause DropCause) (stays bool, bytes in
 	case f == nil:
 		return false, 0, err
 	case cause == Expired:
-		stays, err = a.prolong(e)
+		stays, err = a.prolong(&e)
 	case cause != Emptied && f.State == SaveRuns: // the save has begun since the leader's choice
 		return true, 0, nil
 	}

@@ -5,10 +5,11 @@ import (
 	"dfs/net/wire"
 )
 
-// Only later events show that a briefly kept version matters: its save fails, or no further save follows. Its entry
-// then moves to the queue with the full time.
+// Only later events show that a briefly kept entry matters: its save fails, no further save follows, or its removal
+// goes on to an old directory. The entry then moves to the queue with the full time.
 
-// Prolong gives versions the time of a removed file. It skips entries that are gone.
+// Prolong gives briefly kept entries the full time, in order. It skips entries that are gone. No entry outlives its
+// directory, so the key of a removed directory must come first, even if that has the full time already.
 type Prolong struct {
 	Keys []TrashKey // at most ProlongMax
 }
@@ -19,17 +20,13 @@ const ProlongMax = 128
 func (Prolong) kind() *kind { return prolongOp }
 
 var prolongOp = describe(spec[Prolong]{
-	number: 165, name: "prolong versions", level: level.Everyday, Traits: upkeep, sender: admins,
+	number: 165, name: "prolong entries", level: level.Everyday, Traits: upkeep, sender: admins,
 	fields: func(f *wire.Fields, o *Prolong) {
 		wire.List(f, &o.Keys, ProlongMax, func(k *TrashKey) { trashKeyFields(f, k) })
 	},
 	apply: plain(func(a *apply, o Prolong) error {
 		for _, key := range o.Keys {
-			e, there, err := getTrashed(a.tx, key)
-			if there && e.IsVersion() {
-				_, err = a.prolong(e)
-			}
-			if err != nil {
+			if err := a.prolongKey(key); err != nil {
 				return err
 			}
 		}
@@ -37,8 +34,20 @@ var prolongOp = describe(spec[Prolong]{
 	}),
 })
 
-// prolong gives a version the time of a removed file, and reports whether that is longer.
-func (a *apply) prolong(e Trashed) (bool, error) {
+func (a *apply) prolongKey(key TrashKey) error {
+	e, there, err := getTrashed(a.tx, key)
+	if there && key.Keep == BriefKeep {
+		_, err = a.prolong(&e)
+	}
+	if err != nil || !there || e.Type != Dir {
+		return err
+	}
+	// The names in a directory cannot find its entry, so its inode tells them how long they may stay.
+	return a.amend(e.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep })
+}
+
+// prolong gives e the full time, and reports whether that is longer.
+func (a *apply) prolong(e *Trashed) (bool, error) {
 	dir, err := a.peek(e.Dir)
 	if err != nil || dir.Orphan() {
 		return false, err
@@ -50,18 +59,18 @@ func (a *apply) prolong(e Trashed) (bool, error) {
 	if err != nil || keep <= e.Key.Keep {
 		return false, err
 	}
-	version, err := a.peek(e.Ino)
+	n, err := a.peek(e.Ino)
 	if err != nil {
 		return false, err
 	}
-	if err := a.moveFallback(e, keep); err != nil {
+	if err := a.moveFallback(*e, keep); err != nil {
 		return false, err
 	}
-	if err := a.deleteEntry(e); err != nil {
+	if err := a.deleteEntry(*e); err != nil {
 		return false, err
 	}
 	e.Key.Keep = keep
-	return true, a.storeEntry(&dir, e, version.Blocks)
+	return true, a.storeEntry(&dir, *e, n.Blocks)
 }
 
 // prolonged returns the entry that had a key before it was prolonged. An op may have been planned before that.
@@ -78,5 +87,5 @@ func (a *apply) prolonged(key TrashKey) (e Trashed, there bool, err error) {
 			e, there, err = getTrashed(a.tx, key)
 		}
 	}
-	return e, there && e.IsVersion(), err
+	return e, there, err
 }

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -20,10 +21,11 @@ type pauses struct {
 	judged  uint64        // log index
 	noted   uint64        // the log index at notedAt
 	notedAt time.Duration // by the clock Running
+	trees   uint64        // the log index up to which removed directories were judged (trees.go)
 }
 
-// prolongBeforePauses judges the entries that are old enough. That includes all in due, which are about to expire.
-func (pg *Purger) prolongBeforePauses(ctx context.Context, due []meta.Trashed) error {
+// prolong judges the entries that are old enough. That includes all in due, which are about to expire.
+func (pg *Purger) prolong(ctx context.Context, due []meta.Trashed) error {
 	next := pg.pauses
 	ripe := pg.running-next.notedAt >= pause
 	for _, e := range due {
@@ -42,11 +44,13 @@ func (pg *Purger) prolongBeforePauses(ctx context.Context, due []meta.Trashed) e
 		next = pauses{judged: max(next.judged, next.noted), noted: v.Index(), notedAt: pg.running}
 	}
 	last, err := lastBeforePauses(ctx, v, pg.pauses.judged, next.judged)
+	young, treesErr := youngInOldTrees(ctx, v, pg.pauses.trees)
+	next.trees = v.Index()
 	v.Close()
-	if err != nil {
+	if err = cmp.Or(err, treesErr); err != nil {
 		return err
 	}
-	for some := range slices.Chunk(last, meta.ProlongMax) {
+	for some := range slices.Chunk(append(young, last...), meta.ProlongMax) {
 		var op meta.Prolong
 		for _, e := range some {
 			op.Keys = append(op.Keys, e.Key)

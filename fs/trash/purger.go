@@ -96,7 +96,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	}
 	v.Close()
 	if err == nil && t.Entries > 0 {
-		err = pg.prolongBeforePauses(ctx, due)
+		err = pg.prolong(ctx, due)
 	}
 	if err == nil && pg.uptime-t.Uptime >= uptimeEvery {
 		_, err = pg.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: pg.uptime})

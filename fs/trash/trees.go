@@ -1,0 +1,83 @@
+package trash
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// A tree without its newest files may be useless, like a repository without the objects of its last commit. So young
+// entries get the full time if their removal also took an old directory above them.
+
+// youngInOldTrees returns those entries, for the old directories that were removed after a log index. The list also
+// has the directories on their way, each before its entries, as meta.Prolong needs them.
+func youngInOldTrees(ctx context.Context, v *meta.Image, after uint64) ([]meta.Trashed, error) {
+	if can, err := v.ThinsVersions(); err != nil || !can {
+		return nil, err
+	}
+	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefKeep}, 1)
+	if err != nil || len(first) == 0 {
+		return nil, err
+	}
+	old, err := oldDirectories(ctx, v, max(after+1, first[0].Key.Index))
+	if err != nil || len(old) == 0 {
+		return nil, err
+	}
+	var young []meta.Trashed
+	dirs := map[meta.Ino]meta.Trashed{}
+	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.Trashed) (bool, error) {
+		if e.Type == meta.Dir {
+			dirs[e.Ino] = e
+		}
+		if e.Key.Keep == meta.BriefKeep && partOfRemoval(e) && old[e.Origin.Removal] != nil {
+			young = append(young, e)
+		}
+		return true, nil
+	})
+	found := map[meta.TrashKey]meta.Trashed{}
+	for _, e := range young {
+		for _, step := range wayUp(e, dirs, old[e.Origin.Removal]) {
+			found[step.Key] = step
+		}
+	}
+	return slices.SortedFunc(maps.Values(found), func(a, b meta.Trashed) int { return b.Key.Compare(a.Key) }), err
+}
+
+// partOfRemoval is false for replaced files and journals, which would otherwise count for the removal 0.
+func partOfRemoval(e meta.Trashed) bool {
+	return !e.Origin.Replaced() && e.Origin.Kind != meta.SideFile
+}
+
+// oldDirectories returns, by removal, the directories from a log index on that had lasted for meta.BriefLife.
+func oldDirectories(ctx context.Context, v *meta.Image, from uint64) (map[uint32]map[meta.Ino]bool, error) {
+	old := map[uint32]map[meta.Ino]bool{}
+	return old, oldestFirst(ctx, v, from, func(e meta.Trashed) (bool, error) {
+		if e.Type != meta.Dir || e.Key.Keep <= meta.BriefKeep || !partOfRemoval(e) {
+			return true, nil
+		}
+		st, err := v.Stat(e.Ino)
+		if err != nil || time.Duration(e.Time-st.Btime).Abs() < time.Duration(meta.BriefLife) {
+			return true, err
+		}
+		if old[e.Origin.Removal] == nil {
+			old[e.Origin.Removal] = map[meta.Ino]bool{}
+		}
+		old[e.Origin.Removal][e.Ino] = true
+		return true, nil
+	})
+}
+
+// wayUp returns e and the removed directories above it, up to the nearest of tops. It returns nil if there is none.
+func wayUp(e meta.Trashed, dirs map[meta.Ino]meta.Trashed, tops map[meta.Ino]bool) []meta.Trashed {
+	way := []meta.Trashed{e}
+	for dir, removed := dirs[e.Dir]; removed; dir, removed = dirs[dir.Dir] {
+		way = append(way, dir)
+		if tops[dir.Ino] {
+			return way
+		}
+	}
+	return nil
+}
