@@ -121,7 +121,7 @@ func (c *Core) noteLogged(m *pb.Message) {
 // once it has also synced the entry, unless it is a bystander. The leader records its own acknowledgement directly.
 func (c *Core) sendPrepared() {
 	e := c.prepared
-	if !e.kernelAcked || !c.preparedLogged && !c.leading || c.leader.IsZero() {
+	if !e.kernelAcked || (!c.preparedLogged && !c.leading) || c.leader.IsZero() {
 		return
 	}
 	m, ok := c.holder.Prepared(c.now, e.Index, e.Term)
