@@ -191,8 +191,8 @@ func TestHeaderOfAFilmCostsLittle(t *testing.T) { clocktest.Run(t, testHeaderOfA
 
 func testHeaderOfAFilm(t *testing.T) {
 	for name, requests := range map[string][]int{ // in KiB, as Linux sends them
-		"root, reads of 4 KiB":  {16, 64, 128, 256, 512, 960, 960},
-		"root, reads of 64 KiB": {128, 256, 512, 960, 960},
+		"root, reads of 4 KiB":  {16, 64, 128, 256, 384, 384, 384},
+		"root, reads of 64 KiB": {128, 256, 384, 384, 384},
 		"user":                  {128, 128, 128, 128, 128, 128, 128, 128, 128, 128},
 	} {
 		for _, holder := range []cluster.PeerID{{1}, {9}} {

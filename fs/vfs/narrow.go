@@ -21,7 +21,7 @@ import (
 // narrowBytes is the largest request of a narrow reader: POSIX_FADV_SEQUENTIAL doubles the 128 KiB.
 const narrowBytes = 256 << 10
 
-// With large requests, the kernel reads 2 MiB after each seek, and the program waits for much of that. So readers of a
+// With large requests, the kernel reads two windows after each seek, and the program waits for them. So readers of a
 // file of distantBytes or more are made narrow if its peers are distantTrip away.
 const (
 	distantBytes = 16 << 20

@@ -45,9 +45,9 @@ const (
 	Subtype = "dfs"
 	// requestBytes is the size of the largest READ and WRITE.
 	requestBytes = 1 << 20
-	// readaheadBytes is the kernel's window. The kernel reads up to two windows beyond a program, whose first MiB thus
-	// costs less than 3 MiB. Package vfs reads further ahead once the program has gone on.
-	readaheadBytes = 960 << 10
+	// readaheadBytes is the kernel's window. The kernel reads a whole one around each page that a memory map misses,
+	// but smaller ones slow sequential readers. Package vfs reads further ahead once the program has gone on.
+	readaheadBytes = 384 << 10
 	// expiryMinor is the first minor protocol version with FUSE_NOTIFY_INC_EPOCH.
 	expiryMinor = 44
 )
