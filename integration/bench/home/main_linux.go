@@ -93,6 +93,7 @@ var costRows = []row{
 	{"save", "the laptop saves a document in place", mounted, savesFromAfar},
 	{"small", "the laptop reads 1,000 small files in a row", mounted, smallFilesFromAfar},
 	{"seek", "the laptop seeks in a video at 40 ms", mounted, seeksFromAfar},
+	{"scattered", "the laptop samples a mapped file, and tags a song", mounted, scatteredReads},
 	{"cipher", "a peer without AES instructions reads a PC's new file", nil, readsWithoutAES},
 }
 
