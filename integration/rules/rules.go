@@ -1,5 +1,5 @@
 // Package rules tests the rules of the tree: which package may import which others and which libraries, that every
-// package explains itself, that names have a meaning, and that files are formatted.
+// package explains itself, that large ones have tests, that names have a meaning, and that files are formatted.
 //
 // The tests read the source files without building them, so they cover the files of all platforms.
 package rules
