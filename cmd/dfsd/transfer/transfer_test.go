@@ -1,0 +1,216 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/iotest"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
+	"dfs/cluster/roster"
+	"dfs/cluster/state/statetest"
+	"dfs/fs/acl"
+	"dfs/fs/drive"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newTree returns the file system of a request, on an empty drive.
+func newTree(t *testing.T) (tree, *fstest.Drive) {
+	d := fstest.NewDrive(t, vfs.Options{})
+	return tree{d.Bare(vfs.Options{}), t.Context()}, d
+}
+
+// newKeeper returns the Keeper of a serving peer. It has no cluster to visit.
+func newKeeper(t *testing.T, role cluster.Role) *Keeper {
+	self, started := statetest.Member(0), new(atomic.Bool)
+	self.Role = role
+	started.Store(true)
+	return New(&drive.Mount{Parts: drive.Parts{Data: &datadir.Dir{Path: t.TempDir()}, Started: started,
+		Roster: roster.New(self.ID, []cluster.Member{self}), Log: slog.New(slog.DiscardHandler)}})
+}
+
+// uploadOf returns an upload of /f.
+func uploadOf(files tree, replace bool) *upload {
+	return &upload{tree: files, ask: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root, name: "f",
+		draft: "upload"}
+}
+
+func wantText(t *testing.T, files tree, path, text string) {
+	t.Helper()
+	file, err := files.walk(t.Context(), path, nil)
+	must(t, err)
+	open, err := files.Open(t.Context(), file.Ino, vfs.Mode{Read: true})
+	must(t, err)
+	defer files.Release(open.Handle)
+	got := make([]byte, file.Size)
+	if err := files.readPiece(t.Context(), file.Ino, open.Handle, 0, got); err != nil || string(got) != text {
+		t.Errorf("%s has %q, want %q: %v", path, got, text, err)
+	}
+}
+
+// atEnd is an empty source, which calls itself when it is read.
+type atEnd func()
+
+func (fn atEnd) Read([]byte) (int, error) {
+	fn()
+	return 0, io.EOF
+}
+
+func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
+	must(t, newKeeper(t, cluster.Admin).admit(admin.WithCaller(t.Context(), admin.Caller{UID: fstest.Me.UID})))
+	refused := map[cluster.Role]uint32{cluster.Admin: fstest.Me.UID + 1, cluster.User: 0, cluster.Reader: 0}
+	for role, uid := range refused {
+		k, ctx := newKeeper(t, role), admin.WithCaller(t.Context(), admin.Caller{UID: uid})
+		_, listed := k.ListFiles(ctx, "/")
+		for verb, err := range map[string]error{
+			"list":   listed,
+			"get":    k.GetFile(ctx, "/f", nil, nil),
+			"put":    k.PutFile(ctx, admin.FileAsk{Path: "/f"}, nil),
+			"remove": k.RemoveFile(ctx, "/f"),
+			"mkdir":  k.MakePrivateDir(ctx, "/d"),
+		} {
+			if !errors.Is(err, fault.Permission) {
+				t.Errorf("%s by user %d on a peer with the role %s: %v", verb, uid, role, err)
+			}
+		}
+	}
+}
+
+func TestAFailedUploadLeavesTheOldFile(t *testing.T) {
+	for _, cause := range []string{"broken source", "full drive", "client gone"} {
+		t.Run(cause, func(t *testing.T) {
+			files, d := newTree(t)
+			put(t, files.FS, 0, 0o644, "old")
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			var from io.Reader = strings.NewReader("new")
+			switch cause {
+			case "broken source":
+				from = io.MultiReader(from, iotest.ErrReader(io.ErrUnexpectedEOF))
+			case "full drive":
+				d.Blocks.OnWrite = func([]byte) error { return fault.New("write", fault.NoSpace, "") }
+			case "client gone":
+				from = io.MultiReader(from, atEnd(cancel))
+			}
+			if uploadOf(files, true).store(ctx, from) == nil {
+				t.Error("the upload has succeeded")
+			}
+			wantText(t, files, "/f", "old")
+		})
+	}
+}
+
+func TestAnUploadIsPrivateUntilItIsDurable(t *testing.T) {
+	files, d := newTree(t)
+	u := uploadOf(files, false)
+	must(t, u.store(t.Context(), io.MultiReader(strings.NewReader("text"), atEnd(func() {
+		list, err := files.list(t.Context(), meta.Root)
+		if err != nil || len(list) != 1 || string(list[0].Name) != u.draft || list[0].Mode != 0o600 {
+			t.Errorf("during the upload the directory has %v: %v", list, err)
+		}
+	}))))
+	d.Blocks.Cut()
+	wantText(t, tree{FS: d.Bare(vfs.Options{})}, "/f", "text")
+}
+
+func TestAFileThatAppearsDuringAnUploadIsNotReplaced(t *testing.T) {
+	files, _ := newTree(t)
+	rival := atEnd(func() { put(t, files.FS, 0, 0o644, "rival") })
+	if err := uploadOf(files, false).store(t.Context(), rival); !errors.Is(err, fault.Exist) {
+		t.Errorf("the upload ends with %v", err)
+	}
+	wantText(t, files, "/f", "rival")
+}
+
+func TestAReplacedFileKeepsItsACLAndGainsNone(t *testing.T) {
+	list := acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 4, ID: 9},
+		{Tag: acl.GroupObj, ID: acl.NoID}, {Tag: acl.Mask, Perm: 4, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID},
+	}.Append(nil)
+	for name, want := range map[string][]byte{meta.AccessACL: list, meta.DefaultACL: nil} {
+		files, _ := newTree(t)
+		ino := put(t, files.FS, fstest.Me.UID, 0o640, "old").Ino
+		if name == meta.DefaultACL {
+			ino = meta.Root
+		}
+		must(t, files.Setxattr(t.Context(), fstest.Me, ino, meta.SetXattr{Name: name, Value: list}))
+		got, err := files.Getxattr(t.Context(), put(t, files.FS, 0, 0o666, "new").Ino, meta.AccessACL)
+		if !slices.Equal(got, want) {
+			t.Errorf("with %s, the new file has the ACL %x, want %x: %v", name, got, want, err)
+		}
+	}
+}
+
+func TestADownloadNoticesThatItsFileIsGoneOrShorter(t *testing.T) {
+	for name, change := range map[string]func(fstest.Tree) error{
+		"removed":   func(p fstest.Tree) error { return p.Remove("f") },
+		"shortened": func(p fstest.Tree) error { return p.Truncate("f", 2) },
+	} {
+		files, _ := newTree(t)
+		file := put(t, files.FS, 0, 0o644, "text")
+		open, err := files.Open(t.Context(), file.Ino, vfs.Mode{Read: true})
+		must(t, err, change(fstest.Paths(files.FS)))
+		err = files.readPiece(t.Context(), file.Ino, open.Handle, 0, make([]byte, file.Size))
+		if !errors.Is(err, fault.Conflict) {
+			t.Errorf("the read of a %s file: %v", name, err)
+		}
+		files.Release(open.Handle)
+	}
+}
+
+func TestLinksAreFollowedOnlyWithinTheDrive(t *testing.T) {
+	files, _ := newTree(t)
+	put(t, files.FS, 0, 0o644, "text")
+	p := fstest.Paths(files.FS)
+	must(t, p.Mkdir("d"), p.Symlink("../f", "d/inside"))
+	wantText(t, files, "/d/inside", "text")
+	for name, target := range map[string]string{"absolute": "/f", "above": "../f", "circle": "circle"} {
+		must(t, p.Symlink(target, name))
+		if file, err := files.walk(t.Context(), name, nil); err == nil {
+			t.Errorf("a link to %s leads to inode %d", target, file.Ino)
+		}
+	}
+}
+
+func TestASweepRemovesOnlyAbandonedDraftsOfItsPeer(t *testing.T) {
+	files, _ := newTree(t)
+	p := fstest.Paths(files.FS)
+	draft := func(k *Keeper) string {
+		name, err := k.newDraft(meta.Root)
+		put(t, files.FS, 0, 0o600, "text")
+		must(t, err, p.Rename("f", name))
+		return name
+	}
+	crashed := newKeeper(t, cluster.Admin)
+	abandoned := draft(crashed)
+	must(t, p.Rename(draft(crashed), "published"), p.Link(draft(crashed), "linked"))
+	k := New(crashed.drive)
+	running, foreign := draft(k), draft(newKeeper(t, cluster.Admin))
+
+	k.sweep(t.Context(), files.FS)
+	for _, name := range []string{"published", "linked", running, foreign} {
+		wantText(t, files, name, "text")
+	}
+	if _, err := files.walk(t.Context(), abandoned, nil); !errors.Is(err, fault.NotExist) {
+		t.Errorf("the abandoned draft: %v", err)
+	}
+	if got := k.recorded(); !slices.Equal(got, []string{running}) {
+		t.Errorf("the records are %q, want only %s", got, running)
+	}
+}
