@@ -1,0 +1,117 @@
+package supervisor
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"os"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/fs/drive"
+	"dfs/fs/mount/ledger"
+	"dfs/net/fault"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newSupervisor returns a supervisor with stored settings, which has started no process.
+func newSupervisor(t *testing.T) *Supervisor {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	c, data := &cobra.Command{}, t.TempDir()
+	peerconf.Flags(c.Flags())
+	must(t, peerconf.Remember(data, map[string]string{"mount": t.TempDir(), "plane": "off", "capacity": "10G"}))
+	cfg, _, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
+	must(t, err)
+	store := func(in *peerconf.Sources, ch peerconf.Change) (upsocket.ChangeOutcome, peerconf.Edits, error) {
+		edits, err := in.Apply(ch)
+		must(t, err, edits.Do())
+		var done upsocket.ChangeOutcome
+		done.Values = in.Values()
+		return done, edits, nil
+	}
+	s, err := New(c, cfg, store, slog.New(slog.DiscardHandler))
+	must(t, err)
+	return s
+}
+
+// After this check the old daemon ends, so a later refusal would cost programs their open files.
+func TestTheNewProgramRefusesAPeerThatItCannotContinue(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer taken.Close()
+	s, protocol := newSupervisor(t), drive.Protocol()
+	for _, c := range []struct {
+		flag             string
+		ledger           int
+		protocol         string
+		refused, restart bool
+	}{
+		{"--capacity=20G", ledger.Format, protocol, false, false},
+		{"--capacity=20G", 1000, protocol, true, true},
+		{"--capacity=20G", ledger.Format, "unknown", true, true},
+		{"--mount=" + t.TempDir(), ledger.Format, protocol, true, true},
+		{fmt.Sprint("--allow-other=", !s.cfg.AllowOther), ledger.Format, protocol, true, true},
+		{"--listen=" + taken.Addr().String(), ledger.Format, protocol, true, false},
+	} {
+		question, err := json.Marshal(reloadCheck{s.cfg, c.ledger, c.protocol})
+		check, answer := ReloadCheckCommands()[0], new(bytes.Buffer)
+		check.SetArgs([]string{c.flag})
+		check.SetIn(bytes.NewReader(question))
+		check.SetOut(answer)
+		var v reloadVerdict
+		must(t, err, check.Execute(), json.NewDecoder(answer).Decode(&v))
+		if (v.Refusal != "") != c.refused || v.Restart != c.restart {
+			t.Errorf("%+v: the verdict is %+v", c, v)
+		}
+	}
+}
+
+func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
+	for program, stays := range map[string]bool{
+		`echo '{"Refusal": "no", "Restart": true}'`: true,
+		fmt.Sprint("exit ", cli.Usage):              true, // a version without reloads
+		`echo '{"Refusal": "no"}'`:                  false,
+		"echo nonsense":                             false,
+		"echo {}; exit 1":                           false,
+	} {
+		s := newSupervisor(t)
+		s.reloader.path = t.TempDir() + "/dfsd"
+		before, err := peerconf.Remembered(s.cfg.Data)
+		must(t, err, os.WriteFile(s.reloader.path, []byte("#!/bin/sh\n"+program), 0o700))
+		change := peerconf.Change{Set: map[string]string{"zone": "attic"}}
+		done, refusal := s.changeSettings(t.Context(), upsocket.ChangeRequest{Change: change})
+		after, err := peerconf.Remembered(s.cfg.Data)
+		must(t, err)
+		if maps.Equal(before, after) == stays || (refusal == nil) != stays || (done.Restart != "") != stays {
+			t.Errorf("%s: the settings are %v, the restart is for %q: %v", program, after, done.Restart, refusal)
+		}
+		if s.reloader.due() {
+			t.Errorf("%s: the peer reloads", program)
+		}
+	}
+}
+
+func TestAPeerDoesNotReloadBeforeItHasJoinedOrTwiceAtOnce(t *testing.T) {
+	joining, reloading := newSupervisor(t), newSupervisor(t)
+	joining.fresh = true // a reload would lose its token
+	reloading.reloader.next.Store(&upsocket.ReloadRequest{})
+	for name, s := range map[string]*Supervisor{"joining": joining, "reloading": reloading} {
+		if err := s.mayReload(t.Context()); !errors.Is(err, fault.Busy) {
+			t.Errorf("a %s peer: %v", name, err)
+		}
+	}
+}
