@@ -1,0 +1,156 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+)
+
+// twoVersions returns an earlier and a present directory, and the options that restore the first over the second.
+func twoVersions(t *testing.T) (from, to string, o Options) {
+	o = Options{InPlace: true, Mount: t.TempDir()}
+	from, to = t.TempDir(), o.Mount+"/d"
+	for _, name := range []string{"/f", "/sub/g"} {
+		write(t, from+name, "then")
+		write(t, to+name, "now")
+	}
+	write(t, to+"/new/h", "now")
+	return from, to, o
+}
+
+// listing describes a tree, with its attributes and contents.
+func listing(t *testing.T, top string) (text string) {
+	t.Helper()
+	must(t, filepath.Walk(top, func(path string, info fs.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		var contents []byte
+		if info.Mode().IsRegular() {
+			contents, err = os.ReadFile(path)
+		}
+		target, _ := os.Readlink(path)
+		st := info.Sys().(*syscall.Stat_t)
+		text += fmt.Sprintf("%q %v %d:%d %d links %v %d bytes %q %s\n", path[len(top):], info.Mode(), st.Uid, st.Gid,
+			st.Nlink, st.Mtim, len(contents), strings.TrimRight(string(contents), "\x00"), target)
+		return err
+	}))
+	return text
+}
+
+func wantListing(t *testing.T, top, text string) {
+	t.Helper()
+	if got := listing(t, top); got != text {
+		t.Errorf("%s has\n%swant\n%s", top, got, text)
+	}
+}
+
+func TestBothVersionsOfATreeKeepTheirBytesAndRights(t *testing.T) {
+	from, to, o := twoVersions(t)
+	must(t, os.Chmod(from, 0o750), os.Chmod(to, 0o710), os.Chmod(from+"/f", 0o440), os.Link(from+"/f", from+"/sub/f"),
+		os.Symlink("sub", from+"/link"), syscall.Mkfifo(from+"/pipe", 0o600), os.Truncate(from+"/sub/g", 1<<20),
+		os.Chtimes(from+"/sub", time.Time{}, time.Unix(1e9, 0)))
+	_ = os.Chown(from+"/f", 7, 8) // only root can
+	then, now := listing(t, from), listing(t, to)
+	o.Progress = func(Result) {
+		stages, _ := filepath.Glob(to + "/" + stagePrefix + "*")
+		if info, err := os.Stat(stages[0]); err != nil || info.Mode().Perm() != 0o700 {
+			t.Errorf("the stage is not private: %v", err)
+		}
+	}
+	r, err := Run(t.Context(), from, to, o)
+	must(t, err)
+	wantListing(t, to, then)
+	wantListing(t, r.Aside, now)
+}
+
+func TestRepeatedRestoresOverwriteNothing(t *testing.T) {
+	from, to, o := twoVersions(t)
+	for _, name := range []string{"/f", "/" + strings.Repeat("n", nameMax)} {
+		asides := map[string]string{}
+		for _, text := range []string{"first", "second"} {
+			write(t, to+name, text)
+			r, err := Run(t.Context(), from+"/f", to+name, o)
+			must(t, err)
+			want(t, to+name, "then")
+			asides[text] = r.Aside
+		}
+		for text, path := range asides {
+			want(t, path, text)
+		}
+	}
+}
+
+func TestAFailedRestoreChangesNothing(t *testing.T) {
+	interrupted, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	for _, c := range []struct {
+		ctx   context.Context
+		below string
+		o     Options
+		want  error
+	}{
+		{interrupted, "", Options{InPlace: true, Progress: func(Result) { interrupt() }}, context.Canceled},
+		{t.Context(), "", Options{}, fs.ErrExist},
+		{t.Context(), "/f", Options{}, fs.ErrExist},
+		{t.Context(), "", Options{InPlace: true, Ino: ^uint64(0)}, ErrHidden},
+		{t.Context(), "", Options{InPlace: true, Excluded: []admin.Path{"."}}, ErrExcluded},
+		{t.Context(), "", Options{InPlace: true, Excluded: []admin.Path{"sub"}}, ErrExcluded},
+	} {
+		from, to, o := twoVersions(t)
+		c.o.Mount = o.Mount
+		before := listing(t, o.Mount)
+		if _, err := Run(c.ctx, from+c.below, to+c.below, c.o); !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v, want %v", c.o, err, c.want)
+		}
+		wantListing(t, o.Mount, before)
+	}
+}
+
+func TestExcludedDirectoriesStayInPlace(t *testing.T) {
+	from, to, o := twoVersions(t)
+	write(t, to+"/sub/cache/f", "now")
+	o.Excluded = []admin.Path{"new", "sub/cache"}
+	r, err := Run(t.Context(), from, to, o)
+	must(t, err)
+	want(t, to+"/new/h", "now")
+	want(t, to+"/sub/cache/f", "now")
+	want(t, to+"/sub/g", "then")
+	want(t, r.Aside+"/sub/g", "now")
+}
+
+func TestARemadeDirectoryIsAsPrivateAsItWas(t *testing.T) {
+	from, to, o := twoVersions(t)
+	must(t, os.Chmod(from+"/sub", 0o710), os.RemoveAll(to+"/sub"))
+	o.Depth = 1
+	_, err := Run(t.Context(), from+"/sub/g", to+"/sub/g", o)
+	must(t, err)
+	wantListing(t, to+"/sub", listing(t, from+"/sub"))
+}
+
+func TestWithoutRoomOnlyEqualFilesAreSpared(t *testing.T) {
+	from, to, o := twoVersions(t)
+	for name, now := range map[string]string{"/equal": "then", "/edited": "them", "/opened": "then"} {
+		for path, text := range map[string]string{from + name: "then", to + name: now} {
+			write(t, path, text)
+			must(t, os.Chmod(path, 0o600), os.Chtimes(path, time.Time{}, time.Unix(1e9, 0)))
+		}
+	}
+	must(t, os.Chmod(to+"/opened", 0o666))
+	c := &copier{Options: o, ctx: t.Context(), Result: Result{Sparing: true, Unset: map[string]int{}}}
+	must(t, c.run(from, to))
+	wantListing(t, to, listing(t, from))
+	want(t, c.Aside+"/edited", "them")
+	if !missing(c.Aside + "/equal") {
+		t.Error("an equal file takes its room twice")
+	}
+}
