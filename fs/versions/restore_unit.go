@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // A unit is built under hidden names, so that no program finds a part of it after a failure.
@@ -30,8 +31,8 @@ func (p *Plan) hideUnits() {
 	}
 }
 
-// finishUnits gives the complete units their names, and removes the others. A unit stays if its rename fails, because
-// that may still take effect.
+// finishUnits gives the complete units their names, and removes the others. It also removes a unit if one of its names
+// is taken. After any other error the unit stays, because its rename may still take effect.
 func (r *Restorer) finishUnits(ctx context.Context, p *Plan) {
 	ctx = context.WithoutCancel(ctx)
 	undone := func(s *Step) bool { return s.made == 0 }
@@ -41,6 +42,8 @@ func (r *Restorer) finishUnits(ctx context.Context, p *Plan) {
 			r.discard(ctx, unit)
 		} else if err = r.reveal(ctx, unit); err == nil {
 			continue
+		} else if errors.Is(err, fault.Exist) {
+			r.discard(ctx, unit)
 		}
 		p.Skips = append(p.Skips, skipFor(unit[0].Path, err))
 		for _, s := range unit {
@@ -54,21 +57,46 @@ func (r *Restorer) finishUnits(ctx context.Context, p *Plan) {
 func (r *Restorer) reveal(ctx context.Context, unit []*Step) error {
 	ctx, cancel := context.WithTimeout(ctx, namingWithin)
 	defer cancel()
-	for _, s := range slices.Backward(unit) {
-		if s.hidden == "" {
-			continue
+	tops := slices.DeleteFunc(slices.Clone(unit), func(s *Step) bool { return s.hidden == "" })
+	for _, s := range tops { // a database that was created since the plan would replay the old journal
+		if err := r.checkNameFree(ctx, s); err != nil {
+			return err
 		}
+	}
+	for _, s := range slices.Backward(tops) {
 		e := s.entry()
 		_, err := r.apply(ctx, meta.Rename{OldDir: e.Dir, OldName: e.Name, NewDir: e.Dir, NewName: path.Base(s.Path),
 			Ino: s.made, Flags: meta.RenameNoReplace, Time: r.Now()}, e.Dir)
 		if err != nil {
 			return err
 		}
+		s.hidden = ""
 	}
 	return nil
 }
 
-// discard removes the copies that were made for a unit. If that fails, they stay under their hidden names.
+// checkNameFree returns fault.Exist if the path of a step is taken.
+func (r *Restorer) checkNameFree(ctx context.Context, s *Step) error {
+	dir := s.entry().Dir
+	if err := r.Undelegate(ctx, dir); err != nil {
+		return err
+	}
+	v, err := r.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	_, err = v.Lookup(dir, path.Base(s.Path))
+	switch {
+	case err == nil:
+		return fault.New("restore", fault.Exist, "%q", s.Path)
+	case errors.Is(err, fault.NotExist):
+		return nil
+	}
+	return err
+}
+
+// discard removes the copies that were made for a unit. If that fails, the rest of them stay.
 func (r *Restorer) discard(ctx context.Context, unit []*Step) {
 	ctx, cancel := context.WithTimeout(ctx, namingWithin)
 	defer cancel()

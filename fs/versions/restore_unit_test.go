@@ -1,0 +1,99 @@
+package versions
+
+import (
+	"context"
+	"testing"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// restore carries out a plan, and calls before ahead of each op.
+func (s *school) restore(plan *Plan, before func(meta.Op)) {
+	s.t.Helper()
+	r := Restorer{
+		FS: fstest.NewFS(s.Machine(), s.Local, fstest.NewBlocks(), coherencetest.SingleMount{Store: s.Local},
+			vfs.Options{Session: s.Session()}),
+		View: func() (*meta.Image, error) { return meta.NewView(s.Machine().At(0)), nil },
+		Apply: func(ctx context.Context, op meta.Op) (meta.Result, error) {
+			before(op)
+			return s.Apply(ctx, op)
+		},
+		Now:        func() meta.Time { return s.now },
+		Undelegate: func(context.Context, ...meta.Ino) error { return nil },
+		Writers: func(context.Context, []meta.Ino) (map[meta.Ino]bool, map[meta.Ino]string, error) {
+			return nil, nil, nil
+		},
+	}
+	s.must(r.Run(s.t.Context(), plan))
+}
+
+// planDatabase removes a database with its journal, and plans their restore.
+func (s *school) planDatabase() *Plan {
+	const files = "/a.db /a.db-wal"
+	s.tree(files)
+	ask := Ask{Path: "/a.db", At: s.tick()}
+	s.removeTree(files)
+	return s.plans(teacher, ask, files)
+}
+
+func (s *school) skipsAll(plan *Plan, want Cause) {
+	s.t.Helper()
+	if len(plan.Steps) > 0 || len(plan.Skips) != 1 || plan.Skips[0].Cause != want {
+		s.t.Errorf("%d steps are done, and the skips are %+v", len(plan.Steps), plan.Skips)
+	}
+}
+
+func (s *school) lacksJournal() {
+	s.t.Helper()
+	if s.stat("/a.db-wal").Ino != 0 {
+		s.t.Error("the old journal lies beside the new database")
+	}
+}
+
+func namesDatabase(op meta.Op) bool {
+	rename, is := op.(meta.Rename)
+	return is && rename.NewName == "a.db"
+}
+
+func TestADatabaseAppearsAfterItsJournal(t *testing.T) {
+	s := newSchool(t)
+	plan := s.planDatabase()
+	var journal meta.Inode
+	s.restore(plan, func(op meta.Op) {
+		if namesDatabase(op) {
+			journal = s.stat("/a.db-wal")
+		}
+	})
+	if journal.Size == 0 || s.stat("/a.db").Size == 0 || len(plan.Skips) > 0 {
+		t.Errorf("the journal had %d bytes, and the skips are %+v", journal.Size, plan.Skips)
+	}
+}
+
+func TestAUnitNeverReplacesANewFile(t *testing.T) {
+	s := newSchool(t)
+	plan := s.planDatabase()
+	var created meta.Ino
+	s.restore(plan, func(op meta.Op) {
+		if namesDatabase(op) {
+			s.save("/a.db", "new")
+			created = s.stat("/a.db").Ino
+		}
+	})
+	if s.stat("/a.db").Ino != created {
+		t.Error("the new database is gone")
+	}
+	s.lacksJournal()
+	s.skipsAll(plan, Changed)
+}
+
+func TestANewDatabaseGetsNoOldJournal(t *testing.T) {
+	s := newSchool(t)
+	plan := s.planDatabase()
+	s.save("/a.db", "new")
+	s.restore(plan, func(meta.Op) { s.lacksJournal() })
+	s.lacksJournal()
+	s.skipsAll(plan, Changed)
+}
