@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"dfs/cluster/state"
 	"dfs/fs/extent"
 )
 
@@ -39,5 +40,29 @@ func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 		if must(v.StaysNear(ino, e.End())) {
 			t.Fatalf("%+v gets no far copy", e)
 		}
+	}
+}
+
+func TestSnapshotsAndRemovedFilesStillGetFarCopies(t *testing.T) {
+	d := newTrashDrive(t)
+	d.fact(state.SetMember{ID: d.peers[2], Mask: state.SetCopyLater, CopyLater: 1 << 20})
+	ino, later := d.file("f"), d.extent(1, 1, 2)
+	d.write(ino, d.extent(0, 1, 2))
+	d.snapshot(Root, "s")
+	d.write(ino, later)
+	d.write(d.file("new"), d.extent(0, 1, 2))
+	d.do(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
+	want := []VersionRecord{{d.trashed()[0].Key, later.End()}}
+	d.do(Unlink{Dir: Root, Name: "f"})
+
+	v := d.view()
+	defer v.Close()
+	recordsOf := must(v.ToKeepNear())
+	var near []VersionRecord
+	for _, e := range d.trashed() {
+		near = append(near, must(recordsOf(e))...)
+	}
+	if len(d.trashed()) != 2 || !slices.Equal(near, want) {
+		t.Errorf("of %d entries, %+v stay near, want %+v", len(d.trashed()), near, want)
 	}
 }
