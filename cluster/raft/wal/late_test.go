@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"math/rand/v2"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -75,5 +76,19 @@ func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestBatchAmongLateOnesSurvivesAPowerCut(t *testing.T) {
+	for seed := range uint64(30) {
+		d := disktest.NewMemory()
+		batches := []Batch{lateEntry(1), lateEntry(2), lateEntry(3)}
+		durable := 1 + seed%3
+		batches[durable-1].SyncLater = false
+		mustSave(t, mustOpen(t, d), batches...)
+		d.Cut(rand.New(rand.NewPCG(seed, 0)))
+		if last := mustOpen(t, d).Last(); last < durable {
+			t.Fatalf("seed %d: the log ends at %d, although entry %d was saved with a sync", seed, last, durable)
+		}
 	}
 }
