@@ -134,3 +134,32 @@ func survives(v cluster.View, g Goal, on []cluster.PeerID) (s struct{ host, zone
 	}
 	return s
 }
+
+func TestDrainedMembersAreNeededUntilOthersCanReplaceThem(t *testing.T) {
+	replicas := func(on ...int) Location { return Location{Data: 1, Peers: idsOf(on...)} }
+	coded, stripe := Layout{Data: 2, Parity: 1}, Location{Data: 2, Parity: 1, Peers: idsOf(1, 2, 3)}
+	for _, c := range []struct {
+		name, members string
+		drained       int // so many of the first members
+		layout        Layout
+		at            Location
+		needed        bool
+	}{
+		{"one member stays", "/a /b", 1, Layout{}, replicas(1, 2), true},
+		{"two members stay", "/a /b /c", 1, Layout{}, replicas(1, 2), false},
+		{"one of them is dead", "/a /b /c!", 1, Layout{}, replicas(1, 2), true},
+		{"three copies", "/a /b /c", 1, Layout{Copies: 3}, replicas(1, 2, 3), true},
+		{"one copy is enough", "/a /b", 1, Layout{Copies: 1}, replicas(1, 2), false},
+		{"the only copy may move", "/a /b", 1, Layout{}, replicas(1), false},
+		{"two replicas are as safe as the stripe", "/a /b /c", 1, coded, stripe, false},
+		{"one replica is not", "/a /b /c", 2, coded, stripe, true},
+	} {
+		peers := peersIn(c.members)
+		for i := range c.drained {
+			peers[i].State = cluster.Draining
+		}
+		if got := JudgeOf(view(peers...)).NeedsDrained(c.layout, c.at); got != c.needed {
+			t.Errorf("%s: needed is %v", c.name, got)
+		}
+	}
+}
