@@ -102,3 +102,23 @@ func openLosses(o *Options) *loss.Book {
 		}
 	})
 }
+
+// dropUnflushed drops the bytes that were written to a file under locks that have ended.
+func (f *FS) dropUnflushed(ino meta.Ino) {
+	n := f.files.pinExisting(ino)
+	if n == nil {
+		return
+	}
+	defer f.files.unpin(n)
+	f.lockNode(n)
+	dropped := n.file.LoseLocks(lockLost(ino))
+	if dropped {
+		f.losses.Record(ino, loss.NextSync, nil)
+		n.progress.Send()
+	}
+	f.unlockNode(n)
+	if dropped {
+		f.breakHandles(ino)
+		f.reportDropped(ino, "the locks under which they were written have ended")
+	}
+}

@@ -118,18 +118,6 @@ func (fc *fences) stakeOf(id Handle) stake {
 	return fc.stakes[id]
 }
 
-// dirOf returns the directory of a file, or 0 if it has no name.
-func (f *FS) dirOf(ino meta.Ino) (dir meta.Ino) {
-	_ = f.newest(func(v meta.View) error { // it fails for a deleted file
-		st, err := v.Stat(ino)
-		if st.Nlink > 0 {
-			dir = st.FirstDir()
-		}
-		return err
-	})
-	return dir
-}
-
 // raise gives fences to the handles of an owner that has an exclusive lock on ino. The lock has lasted at least until
 // the given index. The caller holds locks.mu, unless locks.files lacks the owner.
 func (fc *fences) raise(ino meta.Ino, owner *lockOwner, index uint64) (raised []*fence) {

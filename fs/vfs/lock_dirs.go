@@ -52,17 +52,6 @@ func (f *FS) LockedIn(dir meta.Ino) bool {
 	return d.counts[dir] > 0
 }
 
-// changedBesideLock reports whether n is a changed file in a new directory that has an exclusively locked file. The log
-// has its truncation or its name already. So after an early answer to its close, the lock's next holder might find it
-// empty.
-func (f *FS) changedBesideLock(n *node) bool {
-	if !f.locks.dirs.some.Load() || !f.inNewDir(n) || !n.edited() {
-		return false
-	}
-	dirs, err := f.dirsOf(n.ino)
-	return err != nil || slices.ContainsFunc(dirs, f.LockedIn)
-}
-
 // dirsOf returns the directories in which a file has names.
 func (f *FS) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
 	err = f.newest(func(v meta.View) error {
@@ -152,4 +141,16 @@ func (d *lockedDirs) moveLocked(ino meta.Ino, dirs []meta.Ino) {
 	for _, dir := range dirs {
 		d.counts[dir]++
 	}
+}
+
+// dirOf returns the directory of a file, or 0 if it has no name.
+func (f *FS) dirOf(ino meta.Ino) (dir meta.Ino) {
+	_ = f.newest(func(v meta.View) error { // it fails for a deleted file
+		st, err := v.Stat(ino)
+		if st.Nlink > 0 {
+			dir = st.FirstDir()
+		}
+		return err
+	})
+	return dir
 }

@@ -10,7 +10,6 @@ import (
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/vfs/loss"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -382,25 +381,5 @@ func (lk *locker) lose(selected func(meta.Ino) bool, since uint64) {
 		}
 		delete(lk.files, ino)
 		lk.dirs.set(ino, false)
-	}
-}
-
-// dropUnflushed drops the bytes that were written to a file under locks that have ended.
-func (f *FS) dropUnflushed(ino meta.Ino) {
-	n := f.files.pinExisting(ino)
-	if n == nil {
-		return
-	}
-	defer f.files.unpin(n)
-	f.lockNode(n)
-	dropped := n.file.LoseLocks(lockLost(ino))
-	if dropped {
-		f.losses.Record(ino, loss.NextSync, nil)
-		n.progress.Send()
-	}
-	f.unlockNode(n)
-	if dropped {
-		f.breakHandles(ino)
-		f.reportDropped(ino, "the locks under which they were written have ended")
 	}
 }

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -34,16 +33,6 @@ func (p *processSet) add(process uint32) {
 		return
 	}
 	*p = append(*p, process)
-}
-
-// callerOf returns the process that has made a request. If the kernel names no thread, as for mapped pages, it returns
-// the process "likely".
-func (f *FS) callerOf(ctx context.Context, likely uint32) uint32 {
-	thread := threadOf(ctx)
-	if thread == 0 || thread == likely {
-		return likely
-	}
-	return cmp.Or(f.origins.ProcessOf(thread), thread)
 }
 
 // section is a critical section: the time since an owner has got an exclusive lock. The zero value is none.

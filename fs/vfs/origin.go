@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 
 	"dfs/fs/meta"
@@ -51,4 +52,14 @@ func (f *FS) wayUp(dir meta.Ino) []meta.Ino {
 		return nil
 	})
 	return way
+}
+
+// callerOf returns the process that has made a request. If the kernel names no thread, as for mapped pages, it returns
+// the process "likely".
+func (f *FS) callerOf(ctx context.Context, likely uint32) uint32 {
+	thread := threadOf(ctx)
+	if thread == 0 || thread == likely {
+		return likely
+	}
+	return cmp.Or(f.origins.ProcessOf(thread), thread)
 }

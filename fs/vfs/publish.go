@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"slices"
 
 	"dfs/fs/meta"
 )
@@ -34,4 +35,15 @@ func (f *FS) beforeNewName(ctx context.Context, ino meta.Ino) {
 		defer f.files.unpin(n)
 		f.tryPublish(ctx, n)
 	}
+}
+
+// changedBesideLock reports whether n is a changed file in a new directory that has an exclusively locked file. The log
+// has its truncation or its name already. So after an early answer to its close, the lock's next holder might find it
+// empty.
+func (f *FS) changedBesideLock(n *node) bool {
+	if !f.locks.dirs.some.Load() || !f.inNewDir(n) || !n.edited() {
+		return false
+	}
+	dirs, err := f.dirsOf(n.ino)
+	return err != nil || slices.ContainsFunc(dirs, f.LockedIn)
 }

@@ -1,0 +1,116 @@
+package vfs
+
+import (
+	"maps"
+	"slices"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/trash/origin"
+)
+
+// A mount ends if a crash has lost something that a program saw succeed. Its programs live on, and may reach the next
+// mount by path. So that mount takes over their exclusive locks.
+//
+// Such a lock is an orphan. It hangs on a handle that no kernel knows, and which is released when the lock's process
+// ends. Until then it is inherited, regained and evicted like any other lock.
+
+// firstOrphan is the number of the first such handle.
+const firstOrphan = 1 << 63
+
+// bequeathLocks enters into the ledger of a new mount the exclusive locks and fences that outlive an ended one.
+func bequeathLocks(ended, next *ledger.Ledger) {
+	bequeathFences(ended, next)
+	openers, adopted := lockOpeners(ended), map[holder]bool{}
+	for _, e := range ended.All(ledger.Lock) {
+		opener, open := openers[holderOf(e)]
+		if !open || !e.Has(exclusive) {
+			continue
+		}
+		if next.Add(e); adopted[holderOf(e)] {
+			continue
+		}
+		id, kind := firstOrphan+uint64(len(adopted)), e.Flags&wholeFile
+		adopted[holderOf(e)] = true
+		next.Add(ledger.Entry{Kind: ledger.Locker, Flags: kind, Ino: e.Ino, ID: e.ID, Count: id})
+		orphan := next.Add(ledger.Entry{Kind: ledger.Orphan, Flags: kind, Ino: e.Ino, ID: id, PID: e.PID})
+		if e.Has(wholeFile) { // in `exec 9>file; flock 9`, the lock belongs to the shell
+			orphan.SetCount(uint64(origin.Describe(opener).ID))
+		}
+	}
+}
+
+// lockOpeners returns the holders of locks whose file is still open, each with the thread that has opened it.
+func lockOpeners(l *ledger.Ledger) map[holder]uint32 {
+	threads, openers := map[uint64]uint32{}, map[holder]uint32{}
+	for _, e := range l.All(ledger.Handle) {
+		threads[e.ID] = e.PID
+	}
+	for _, e := range l.All(ledger.Orphan) {
+		threads[e.ID] = uint32(e.Count)
+	}
+	for _, e := range l.All(ledger.Closed) {
+		if e.Flags == 0 { // a RELEASE
+			delete(threads, e.ID)
+		}
+	}
+	for _, e := range l.All(ledger.Locker) {
+		if thread, open := threads[e.Count]; open {
+			openers[holderOf(e)] = thread
+		}
+	}
+	return openers
+}
+
+// ownerless reports whether the processes of an orphan have ended. A process outside the daemon's namespace has the
+// number 0, and is never known to have ended.
+func ownerless(orphan ledger.Entry) bool {
+	return orphan.PID != 0 && processEnded(int(orphan.PID)) && (orphan.Count == 0 || processEnded(int(orphan.Count)))
+}
+
+// endOrphansFor ends the orphans that must not block a request for l. The range locks of one process never conflict, so
+// a program that opens its database again gets rid of its old ones. The number 0 may stand for any process.
+func (f *FS) endOrphansFor(ino meta.Ino, l lock.Lock) {
+	f.endOrphans(func(e ledger.Entry) bool {
+		own := l.PID != 0 && e.PID == l.PID
+		return meta.Ino(e.Ino) == ino && (own && !l.Whole && !e.Has(wholeFile) || ownerless(e))
+	})
+}
+
+// endOrphans gives up the selected orphans.
+func (f *FS) endOrphans(over func(ledger.Entry) bool) {
+	if len(f.inherited.liveOrphans()) == 0 {
+		return
+	}
+	f.inherited.ending.Lock() // a second caller must not return before the locks are free
+	defer f.inherited.ending.Unlock()
+	for _, e := range f.inherited.liveOrphans() {
+		if over(e) {
+			f.Release(Handle(e.ID))
+			f.inherited.mu.Lock()
+			delete(f.inherited.orphans, Handle(e.ID))
+			f.inherited.mu.Unlock()
+		}
+	}
+}
+
+// liveOrphans returns the orphans, but none before InheritLocks.
+func (i *inheritance) liveOrphans() []ledger.Entry {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.locks != nil || len(i.orphans) == 0 {
+		return nil
+	}
+	return slices.Collect(maps.Values(i.orphans))
+}
+
+// orphaned reports whether the locks of x are from an ended mount.
+func (x *lockOwner) orphaned() bool {
+	for id := range x.through {
+		if id >= firstOrphan {
+			return true
+		}
+	}
+	return false
+}
