@@ -226,9 +226,9 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 				must(t, err)
 				defer r.fs.Release(db.Handle)
 				l := lock.Lock{Owner: lock.Owner{ID: 1}, Write: state != "shared", End: 1}
-				must(t, r.fs.Lock(ctx, db.Handle, l, false, nil))
+				must(t, r.fs.Locks().Lock(ctx, db.Handle, l, false, nil))
 				if state == "released" {
-					must(t, r.fs.Unlock(ctx, db.Handle, l))
+					must(t, r.fs.Locks().Unlock(ctx, db.Handle, l))
 				}
 				r.fs.FlushAll(ctx)
 				r.log.freeze()
@@ -256,7 +256,8 @@ func TestCloseBesideALockReachesTheLog(t *testing.T) {
 			holder, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.Mode{Read: true})
 			must(t, err)
 			defer r.fs.Release(holder.Handle)
-			must(t, r.fs.Lock(ctx, holder.Handle, lock.Lock{Owner: lock.Owner{ID: 1}, Write: true, End: 1}, false, nil))
+			l := lock.Lock{Owner: lock.Owner{ID: 1}, Write: true, End: 1}
+			must(t, r.fs.Locks().Lock(ctx, holder.Handle, l, false, nil))
 			counter, err := r.fs.Open(ctx, inoOf(t, tree, "counter"), vfs.Mode{Write: true, Trunc: true})
 			must(t, err)
 			defer r.fs.Release(counter.Handle)

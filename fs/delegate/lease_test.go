@@ -290,7 +290,7 @@ func closedBesideALock(t *testing.T, first bool) {
 	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.Mode{Read: true, Write: true})
 	must(t, err)
 	l := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
-	must(t, r.fs.Lock(t.Context(), o.Handle, l, false, nil))
+	must(t, r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil))
 	if first {
 		overwrite(t, tree, "f", "closed", 0) // another program, without a lock
 	}
@@ -318,12 +318,12 @@ func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
 	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.Mode{Read: true, Write: true})
 	must(t, err)
 	l := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
-	if err := r.fs.Lock(t.Context(), o.Handle, l, false, nil); !errors.Is(err, fault.NoSpace) {
+	if err := r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil); !errors.Is(err, fault.NoSpace) {
 		t.Errorf("the lock gave %v", err)
 	}
-	r.fs.LoseLocks()
+	r.fs.Locks().LoseLocks()
 	room.Store(true)
-	must(t, r.fs.Lock(t.Context(), o.Handle, l, false, nil))
+	must(t, r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil))
 	if got := text(t, tree, "f"); got != closed {
 		t.Errorf("close succeeded, and the file has %d bytes", len(got))
 	}

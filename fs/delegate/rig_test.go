@@ -290,7 +290,7 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 			Overtaken: func(ctx context.Context, file meta.Label, cs []meta.Commit, wait bool, done func()) {
 				r.fs.Overtaken(ctx, file, cs, wait, done)
 			},
-			LockedIn: func(dir meta.Ino) bool { return r.fs.LockedIn(dir) },
+			LockedIn: func(dir meta.Ino) bool { return r.fs.Locks().LockedIn(dir) },
 			Undone:   func(paths []string) { r.events.add(paths...) },
 			Rescued:  func(meta.Ino, bool) { r.events.add("rescued") },
 			Now:      l.now})

@@ -125,7 +125,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		GID:       d.Config.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))),
 
 		// A cycle: the file system is built on the delegations.
-		LockedIn: func(dir meta.Ino) bool { return d.FS.LockedIn(dir) },
+		LockedIn: func(dir meta.Ino) bool { return d.FS.Locks().LockedIn(dir) },
 		InUse:    func(ino meta.Ino) bool { return d.FS.InUse(ino) },
 		Refused:  func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
 		Overtaken: func(ctx context.Context, file meta.Label, cs []meta.Commit, wait bool, done func()) {
@@ -153,14 +153,16 @@ func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
 
 func (d *Mount) newFS() *vfs.FS {
 	o := d.files
-	o.Session, o.Past, o.MayReserve = d.Store.Session.ID.Load(), d.Store, d.mayReserve
-	o.DatabaseInUse, o.Labels, o.Rescued = d.databaseEvents(), d.Delegations, d.rescued
+	o.Session, o.Labels, o.Rescued = d.Store.Session.ID.Load(), d.Delegations, d.rescued
 	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
 	o.Dropped = d.droppedEvents()
 	o.Journal, o.Ledger = d.Journal, d.Early.ledger()
-	o.FinishCloses, o.SetNoWriters, o.CutOff = d.Recalls.finishCloses, d.Store.setNoWriters, d.cutOffErr
-	o.Processes = mount.Processes{Point: d.Config.Mount}
-	o.Cached, o.FenceRefused = d.Blocks.cached, d.fenceEvents()
+	o.SetNoWriters, o.CutOff, o.Cached = d.Store.setNoWriters, d.cutOffErr, d.Blocks.cached
+	o.Locks = vfs.LockOptions{
+		Past: d.Store, MayReserve: d.mayReserve, FinishCloses: d.Recalls.finishCloses,
+		Processes:     mount.Processes{Point: d.Config.Mount},
+		DatabaseInUse: d.databaseEvents(), FenceRefused: d.fenceEvents(),
+	}
 	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {
 		o.FlushTimeout = Forever

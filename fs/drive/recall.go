@@ -102,7 +102,7 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 		return nil, fault.New("recall", fault.Stale, "session %x is not this daemon's", m.Session)
 	}
 	if m.Closes {
-		d.FS.FinishCloses(ctx, m.Ino)
+		d.FS.Locks().FinishCloses(ctx, m.Ino)
 		return &message.Recalled{}, nil
 	}
 	defer progress.Follow(ctx, d.Net.Moves)() // the file's bytes may wait behind those of others

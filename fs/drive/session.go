@@ -89,7 +89,7 @@ func (d *Mount) regainLocks(ctx context.Context) {
 	if d.FS == nil {
 		return
 	}
-	lost := d.FS.RegainLocks(ctx)
+	lost := d.FS.Locks().RegainLocks(ctx)
 	if lost.Why == nil {
 		return
 	}
@@ -115,7 +115,7 @@ func (d *Mount) namesOfLocked(files []meta.Ino) string {
 func (d *Mount) lossOfLocks(while string) string {
 	text := "programs on this machine have lost their file locks while " + while + "; restart them"
 	var names []string
-	for _, p := range d.FS.AnnounceFenced() {
+	for _, p := range d.FS.Locks().AnnounceFenced() {
 		names = append(names, fmt.Sprintf("%q (process %d)", p.Name, p.ID))
 	}
 	if len(names) > 0 {

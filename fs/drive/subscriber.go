@@ -44,7 +44,7 @@ func (f *Subscriber) Applied(e state.Applied) {
 		case *state.Facts:
 			if session := f.Store.Session.ID.Load(); f.Mounted.FS != nil && slices.Contains(what.Ended, session) {
 				// Other mounts may have the locks now. This mount must know that before it can get a lease again.
-				f.Mounted.FS.SessionEnded(session)
+				f.Mounted.FS.Locks().SessionEnded(session)
 			}
 			if what.DataKeys {
 				f.Keys.Changed()
@@ -116,7 +116,7 @@ func (f *Subscriber) OnReset(index uint64) {
 	if session := f.Store.Session.ID.Load(); f.Mounted.FS != nil && f.Store.Session.Begun.Load() {
 		err := f.Store.Facts(func(v state.View) error { _, err := v.Session(session); return err })
 		if errors.Is(err, fault.NotExist) {
-			f.Mounted.FS.SessionEnded(session)
+			f.Mounted.FS.Locks().SessionEnded(session)
 		}
 	}
 	f.Mounted.Driver.Reset(index)

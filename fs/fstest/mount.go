@@ -40,7 +40,7 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 		Session: o.Session, Journal: o.Journal, Peer: d.Blocks.Peer, Recall: o.Recall, Log: o.Log, Rescued: o.Rescued,
 		UID: Me.UID, GID: Me.GID,
 
-		LockedIn:    func(dir meta.Ino) bool { return m.fs.LockedIn(dir) },
+		LockedIn:    func(dir meta.Ino) bool { return m.fs.Locks().LockedIn(dir) },
 		InUse:       func(ino meta.Ino) bool { return m.fs.InUse(ino) },
 		Refused:     func(ino meta.Ino, err error) { m.fs.Refused(ino, err) },
 		FlushClosed: func() { m.fs.FlushClosed() },
@@ -71,8 +71,8 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 }
 
 func (d *Drive) setDefaults(o *vfs.Options) {
-	if o.MayReserve == nil {
-		o.MayReserve = func() bool { return true }
+	if o.Locks.MayReserve == nil {
+		o.Locks.MayReserve = func() bool { return true }
 	}
 	if o.Recall == nil {
 		o.Recall = d.mounts.recall

@@ -162,7 +162,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 	// If ino is a directory, the kernel keeps it locked during this request. Hold tells fs/coherence of that lock, so
 	// that it can avoid a deadlock. For a file the call has no effect.
 	defer f.coh.Hold(true, ino)()
-	if err := f.fences.admit(ctx, edit{ino: ino}); err != nil {
+	if err := f.locks.CheckChange(ctx, ino); err != nil {
 		return Attr{}, err
 	}
 	n := f.files.pin(ino)
@@ -196,7 +196,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 				return Attr{}, err
 			}
 		}
-		if _, err := f.fences.apply(ctx, s); err != nil {
+		if _, err := f.locks.Apply(ctx, s); err != nil {
 			return Attr{}, asStale(err)
 		}
 	}
@@ -317,7 +317,7 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 	f.observe(n, st) // the op hides who has written last
 	var res meta.Result
 	if err == nil || errors.Is(err, fault.NotExist) { // if the file is gone, the op reports that
-		res, err = f.locks.applyUnreleased(ctx, *s, h)
+		res, err = f.locks.ApplyLockedUnreleased(ctx, *s, h.forLocks())
 		err = asStale(err)
 	}
 	at := f.lockNode(n)

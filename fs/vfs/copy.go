@@ -51,10 +51,11 @@ func (f *FS) CopyRange(
 	if err := f.Writable(); err != nil {
 		return 0, err
 	}
-	if err := f.fences.admitWrite(ctx, dst); err != nil {
+	if err := f.locks.CheckWrite(ctx, &dst.locks); err != nil {
 		return 0, err
 	}
-	c := copying{f: f, from: from, to: to, ends: []*handle{src, dst}, src: src.n, dst: dst.n, killPriv: killPriv}
+	c := copying{f: f, from: from, to: to, src: src.n, dst: dst.n, killPriv: killPriv,
+		ends: []*OpenFile{&src.locks, &dst.locks}}
 	n, err := c.copy(ctx, fromOff, toOff, size)
 	if n == 0 {
 		return 0, err
@@ -93,7 +94,7 @@ func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
 type copying struct {
 	f        *FS
 	from, to Handle
-	ends     []*handle // both handles
+	ends     []*OpenFile // both handles
 	src, dst *node
 	killPriv bool
 }
@@ -169,7 +170,7 @@ func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done i
 		if err != nil || op.N == 0 {
 			return done, err
 		}
-		res, err := c.f.locks.applyUnder(ctx, op, c.ends...)
+		res, err := c.f.locks.ApplyLocked(ctx, op, c.ends...)
 		switch {
 		case err == nil:
 			c.f.files.withNode(c.dst.ino, func(n *node) { n.file.Cloned(res.Inode.Size) })

@@ -52,7 +52,7 @@ func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegatio
 // now. The flush of a file with locks (flock, fcntl) is never delayed. If this mount lost the locks, it would drop the
 // file's uncommitted bytes, although close had already reported success for them.
 func (d *delayedFlushes) add(n *node) bool {
-	if d.fs.o.Journal == nil || !d.fs.inNewDir(n) || d.fs.locks.any(n.ino) || d.fs.flushesInline(n) ||
+	if d.fs.o.Journal == nil || !d.fs.inNewDir(n) || d.fs.locks.HasLocks(n.ino) || d.fs.flushesInline(n) ||
 		d.fs.nearlyFull(n.ino) {
 		return false
 	}

@@ -134,7 +134,7 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 		// instead of leaving them to a delayed flush.
 		f.delegations.Ending(ino)
 	}
-	if err := cmp.Or(f.reserved.untie(ctx, ino), f.reserved.handOverAll(ctx, ino)); err != nil {
+	if err := f.locks.Recall(ctx, ino); err != nil {
 		return err
 	}
 	n := f.files.pinExisting(ino)
@@ -207,7 +207,7 @@ func (f *FS) LoseDelegations() {
 
 // Renew is called when this mount has a new session. The delegations of the old session have ended.
 func (f *FS) Renew(session uint64) {
-	f.SessionEnded(f.session.Load()) // before any op of the new session
+	f.locks.SessionEnded(f.session.Load()) // before any op of the new session
 	f.sessions.Store(session, nil)
 	f.session.Store(session)
 	f.LoseDelegations()

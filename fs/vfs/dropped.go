@@ -29,41 +29,10 @@ func (f *FS) reportDropped(ino meta.Ino, why string) {
 	}
 }
 
-// breakHandles makes the open handles of ino fail for good. The files of a mapped database fail together, because its
-// map describes the others. The caller holds no lock.
+// breakHandles makes the open handles of ino fail for good. The caller holds no lock.
 func (f *FS) breakHandles(ino meta.Ino) {
-	f.locks.fenceHolders(ino)
-	for _, files := range f.locks.mappedDatabases() {
-		if slices.Contains(files, ino) {
-			f.locks.brokenMaps.Store(files[0], nil)
-			for _, file := range files {
-				f.losses.Record(file, loss.ForGood, nil)
-			}
-		}
-	}
+	f.locks.BytesLost(ino)
 	f.losses.Record(ino, loss.ForGood, nil)
-}
-
-func (of *openFiles) anyBroken(ids []Handle) bool {
-	return slices.ContainsFunc(ids, func(id Handle) bool {
-		h, err := of.handle(id)
-		return err == nil && h.loss.Broken()
-	})
-}
-
-// dropUnclosed drops the unflushed bytes of files, unless a close has confirmed them. Those go into a conflict copy if
-// they come too late.
-func (f *FS) dropUnclosed(inos ...meta.Ino) {
-	for _, ino := range inos {
-		if n := f.files.pinExisting(ino); n != nil {
-			n.mu.Lock()
-			unclosed := n.file.AtRisk()
-			n.mu.Unlock()
-			if f.files.unpin(n); unclosed {
-				f.dropUnflushed(ino)
-			}
-		}
-	}
 }
 
 // dropIfOpen is called when bytes of ino have gone into a conflict copy. For a program that is still writing the file,
@@ -101,24 +70,4 @@ func openLosses(o *Options) *loss.Book {
 			o.Log.Warn("cannot store whether a file has lost bytes", "ino", ino, "err", err)
 		}
 	})
-}
-
-// dropUnflushed drops the bytes that were written to a file under locks that have ended.
-func (f *FS) dropUnflushed(ino meta.Ino) {
-	n := f.files.pinExisting(ino)
-	if n == nil {
-		return
-	}
-	defer f.files.unpin(n)
-	f.lockNode(n)
-	dropped := n.file.LoseLocks(lockLost(ino))
-	if dropped {
-		f.losses.Record(ino, loss.NextSync, nil)
-		n.progress.Send()
-	}
-	f.unlockNode(n)
-	if dropped {
-		f.breakHandles(ino)
-		f.reportDropped(ino, "the locks under which they were written have ended")
-	}
 }

@@ -29,8 +29,8 @@ func fsyncAnew(t *testing.T, fs *vfs.FS, ino meta.Ino) error {
 func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 	for name, drop := range map[string]func(*mates, meta.Ino, vfs.Handle){
 		"lost locks": func(m *mates, _ meta.Ino, h vfs.Handle) {
-			must(t, m.a.Lock(bg, h, excl(1), false, nil))
-			m.a.LoseLocks()
+			must(t, m.a.Locks().Lock(bg, h, excl(1), false, nil))
+			m.a.Locks().LoseLocks()
 		},
 		"a conflict copy": func(m *mates, ino meta.Ino, _ vfs.Handle) {
 			m.a.Overtaken(bg, meta.Label{}, []meta.Commit{{Ino: ino}}, true, func() {})
@@ -43,8 +43,8 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 			must(t, m.a.Fsync(bg, h))
 			o, err := m.a.Open(bg, ino, update)
 			must(t, err)
-			must(t, m.a.Lock(bg, o.Handle, excl(1), false, nil))
-			m.a.LoseLocks()
+			must(t, m.a.Locks().Lock(bg, o.Handle, excl(1), false, nil))
+			m.a.Locks().LoseLocks()
 			_, err = m.a.WriteMapped(bg, o.Handle, 0, []byte("x"), false)
 			isKind(t, err, fault.Ended)
 		},
@@ -87,7 +87,7 @@ func withMappedDatabase(t *testing.T) (*mates, meta.Ino, vfs.Handle) {
 	_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
 	must(t, err)
 	ino, h := create(t, m.a, "db-shm")
-	must(t, m.a.Lock(bg, h, presence(shar(1)), false, nil))
+	must(t, m.a.Locks().Lock(bg, h, presence(shar(1)), false, nil))
 	return m, ino, h
 }
 
@@ -99,11 +99,11 @@ func TestNoBytesOutliveTheirLock(t *testing.T) {
 			ino, first, next := m.shared(t, name)
 			if name == "locked" {
 				locked = first
-				must(t, m.a.Lock(bg, locked, excl(1), false, nil))
+				must(t, m.a.Locks().Lock(bg, locked, excl(1), false, nil))
 			}
 			put(t, m.a, first, 0, strings.Repeat("1", 4096))
 			m.blocks.OnWrite = func([]byte) error { return refusal }
-			if err := m.a.Closed(bg, locked, 1); !errors.Is(err, refusal) {
+			if err := m.a.Locks().Closed(bg, locked, 1); !errors.Is(err, refusal) {
 				t.Errorf("%s: the unlock gave %v, want %v", name, err, refusal)
 			}
 			m.blocks.OnWrite = nil
@@ -118,11 +118,11 @@ func TestNoBytesOutliveTheirLock(t *testing.T) {
 
 func TestBytesStayWhileAProgramIsPresent(t *testing.T) {
 	m, _, shared := withMappedDatabase(t)
-	must(t, m.a.Lock(bg, shared, presence(shar(2)), false, nil))
+	must(t, m.a.Locks().Lock(bg, shared, presence(shar(2)), false, nil))
 	_, log, _ := m.shared(t, "db-wal")
 	put(t, m.a, log, 0, strings.Repeat("1", 4096))
 	m.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	isKind(t, m.a.Closed(bg, shared, 2), fault.NoSpace)
+	isKind(t, m.a.Locks().Closed(bg, shared, 2), fault.NoSpace)
 	if !strings.HasPrefix(read(t, m.a, log), "1") {
 		t.Error("the end of a reader has dropped the bytes of the writer")
 	}
@@ -131,8 +131,8 @@ func TestBytesStayWhileAProgramIsPresent(t *testing.T) {
 func TestNoJournalIsRemovedWithoutItsLock(t *testing.T) {
 	m := newMates(t)
 	ino, h := create(t, m.a, "db")
-	must(t, m.a.Lock(bg, h, excl(1), false, nil))
-	m.a.LoseLocks()
+	must(t, m.a.Locks().Lock(bg, h, excl(1), false, nil))
+	m.a.Locks().LoseLocks()
 	m.shared(t, "db-journal")
 	isKind(t, m.a.Unlink(bg, meta.Root, "db-journal"), fault.Ended)
 	_, err := m.a.Open(bg, ino, update)
@@ -152,14 +152,15 @@ func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
 
 		next, err := m.a.Open(bg, ino, update)
 		must(t, err)
-		if held, _, err := m.a.Locked(bg, next.Handle, presence(excl(2))); err != nil || !held.Write {
+		if held, _, err := m.a.Locks().Locked(bg, next.Handle, presence(excl(2))); err != nil || !held.Write {
 			t.Errorf("after a loss in %s, the newcomer is told of %+v, %v", loser, held, err)
 		}
-		isKind(t, m.a.Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked)
+		isKind(t, m.a.Locks().Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked)
 		m.a.Release(idle)
-		isKind(t, m.a.Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked) // it may have seen that one
-		must(t, m.a.Lock(bg, next.Handle, presence(excl(2)), false, nil))
-		must(t, m.a.Lock(bg, next.Handle, presence(shar(2)), false, nil))
+		// It may have seen that one.
+		isKind(t, m.a.Locks().Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked)
+		must(t, m.a.Locks().Lock(bg, next.Handle, presence(excl(2)), false, nil))
+		must(t, m.a.Locks().Lock(bg, next.Handle, presence(shar(2)), false, nil))
 	}
 }
 
@@ -196,11 +197,11 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 		_, data := create(t, m.a, "keys")
 		first, then := excl(1), shar(1)
 		first.End, then.End = 1, 1
-		must(t, m.a.Lock(bg, shared, first, false, nil))
+		must(t, m.a.Locks().Lock(bg, shared, first, false, nil))
 		_, err := m.a.Fsetattr(bg, shared, meta.SetAttr{Mask: meta.SetSize, Size: size})
 		must(t, err)
-		must(t, m.a.Lock(bg, shared, then, false, nil))
-		m.a.LoseLocks()
+		must(t, m.a.Locks().Lock(bg, shared, then, false, nil))
+		m.a.Locks().LoseLocks()
 		if _, err := m.a.Write(bg, data, 0, []byte("late"), false); !errors.Is(err, want) {
 			t.Errorf("beside a lock file of %d bytes, a write gave %v", size, err)
 		}
@@ -211,9 +212,9 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 func TestDataFailsWithAMapThatHasLostItsName(t *testing.T) {
 	m, _, shared := withMappedDatabase(t)
 	_, log, _ := m.shared(t, "db-wal")
-	must(t, m.a.Lock(bg, shared, presence(shar(2)), false, nil))
+	must(t, m.a.Locks().Lock(bg, shared, presence(shar(2)), false, nil))
 	must(t, m.b.Unlink(bg, meta.Root, "db-shm"))
-	m.a.LoseLocks()
+	m.a.Locks().LoseLocks()
 	_, err := m.a.Write(bg, log, 0, []byte("late"), false)
 	isKind(t, err, fault.Ended)
 }

@@ -47,7 +47,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 	if err := f.Writable(); err != nil {
 		return err
 	}
-	if err := f.fences.admitWrite(ctx, h); err != nil {
+	if err := f.locks.CheckWrite(ctx, &h.locks); err != nil {
 		return err
 	}
 	if what != Punch {
@@ -140,8 +140,8 @@ func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
 		}
 	}
 	for more := from < to; more; {
-		res, err := f.locks.applyUnder(ctx, meta.Punch{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(),
-			Time: f.now()}, h)
+		res, err := f.locks.ApplyLocked(ctx, meta.Punch{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(),
+			Time: f.now()}, h.forLocks())
 		if err != nil {
 			return asStale(err)
 		}

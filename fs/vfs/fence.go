@@ -11,7 +11,6 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
-	"dfs/fs/vfs/loss"
 )
 
 // A program may lock one file to protect a whole directory, and never use that descriptor again. So a handle that loses
@@ -20,8 +19,9 @@ import (
 
 // fences has the fences of a mount.
 type fences struct {
-	fs    *FS
-	armed atomic.Bool // there are stakes or fences
+	manager *Manager
+	mount   *Mount
+	armed   atomic.Bool // there are stakes or fences
 
 	mu        sync.Mutex // taken last; it also guards the maps of each fence
 	stakes    map[Handle]stake
@@ -34,7 +34,7 @@ type fences struct {
 type stake struct {
 	dir    meta.Ino      // 0: the file had no name
 	opener uint32        // the process
-	asked  time.Duration // the last request, on the clock Options.Boot
+	asked  time.Duration // the last request, on the clock Mount.Boot
 }
 
 // moment is a log index, and a time of this machine.
@@ -87,7 +87,7 @@ func (fc *fences) list() []*fence {
 }
 
 func (fc *fences) now() moment {
-	return moment{time: fc.fs.now(), index: fc.fs.o.Applied()}
+	return moment{time: meta.Time(fc.mount.Now().UnixNano()), index: fc.mount.AppliedIndex()}
 }
 
 // confirm records that the session of the locks has lasted beyond m.
@@ -98,14 +98,14 @@ func (fc *fences) confirm(m moment) {
 }
 
 // prepare is called before a handle gets an exclusive lock.
-func (fc *fences) prepare(id Handle, h *handle) {
+func (fc *fences) prepare(id Handle, h *OpenFile) {
 	fc.mu.Lock()
 	s, known := fc.stakes[id]
 	fc.mu.Unlock()
 	if !known {
-		s.dir, s.opener = fc.fs.dirOf(h.n.ino), processOf(h.mode.PID)
+		s.dir, s.opener = fc.manager.dirOf(h.Ino), processOf(h.Opener)
 	}
-	s.asked = fc.fs.o.Boot()
+	s.asked = fc.mount.Boot()
 	fc.mu.Lock()
 	defer fc.mu.Unlock()
 	fc.stakes[id] = s
@@ -134,45 +134,45 @@ func (fc *fences) raise(ino meta.Ino, owner *lockOwner, index uint64) (raised []
 		}
 		x := &fence{stake: s, handle: id, ino: ino, locker: owner.table.Held[i].PID,
 			since: moment{max(index, fc.confirmed.index), fc.confirmed.time}}
-		x.enter(fc.fs.o.Ledger)
+		x.enter(fc.mount.Ledger)
 		fc.all, raised = append(slices.Clone(fc.all), x), append(raised, x)
 	}
 	return raised
 }
 
 // fenceHolders raises the fences for the exclusive locks on ino, whose handles fail now.
-func (lk *locker) fenceHolders(ino meta.Ino) {
-	index := lk.fs.fences.now().index
-	lk.mu.Lock()
-	defer lk.mu.Unlock()
-	for _, x := range lk.files[ino] {
-		lk.fs.fences.raise(ino, x, index)
+func (m *Manager) fenceHolders(ino meta.Ino) {
+	index := m.fences.now().index
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, x := range m.files[ino] {
+		m.fences.raise(ino, x, index)
 	}
 }
 
 // failOwner makes the handles of an owner fail, which has lost a lock although the session lives.
-func (lk *locker) failOwner(h holder) {
-	lk.mu.Lock()
-	if x := lk.files[h.ino][h.ownerOf]; x != nil {
-		lk.fs.fences.raise(h.ino, x, 0)
+func (m *Manager) failOwner(h holder) {
+	m.mu.Lock()
+	if x := m.files[h.ino][h.ownerOf]; x != nil {
+		m.fences.raise(h.ino, x, 0)
 	}
-	lk.mu.Unlock()
-	lk.fs.files.failHandles(lk.handlesOf(h.ino, h.ownerOf))
+	m.mu.Unlock()
+	m.data.FailHandles(m.handlesOf(h.ino, h.ownerOf))
 }
 
 // stopWriters applies new fences to the bytes that their processes have written before the loss was known.
 func (fc *fences) stopWriters(raised []*fence) {
-	f := fc.fs
-	for _, h := range f.files.writers() {
+	m := fc.manager
+	for _, h := range m.mount.Writers() {
 		for _, x := range raised {
-			if !fc.covers(x, cmp.Or(h.writer.Load(), h.mode.PID)) {
+			if !fc.covers(x, cmp.Or(h.writer.Load(), h.Opener)) {
 				continue
 			}
-			removed := f.namelessInLog(h.n.ino) || f.dirOf(h.n.ino) == 0
-			if removed && h.n.known.Load() != nil { // nobody would read the bytes
-				f.losses.Record(h.n.ino, loss.ForGood, nil)
-			} else if j, err := fc.judge(x, edit{ino: h.n.ino}); err != nil || j.refused {
-				f.files.withNode(h.n.ino, divertUnclosed)
+			removed := m.mount.NamelessInLog(h.Ino) || m.dirOf(h.Ino) == 0
+			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
+				m.data.FailFile(h.Ino)
+			} else if j, err := fc.judge(x, edit{ino: h.Ino}); err != nil || j.refused {
+				m.data.DivertUnclosed(h.Ino) // the file may be a document that only lies beside the locked one
 			} else {
 				fc.noteChanged(x, j.below)
 			}
@@ -180,16 +180,9 @@ func (fc *fences) stopWriters(raised []*fence) {
 	}
 }
 
-// divertUnclosed sends the changes of n to a conflict copy, unless a close has confirmed them all. The file may be a
-// document that only lies beside the locked one. The caller holds n.mu.
-func divertUnclosed(n *node) {
-	if n.file.AtRisk() {
-		n.file.MarkOvertaken()
-	}
-}
-
-// release forgets a handle that has ended.
-func (fc *fences) release(id Handle) {
+// Unfence forgets the stake and the fence of a handle that has ended.
+func (m *Manager) Unfence(id Handle) {
+	fc := &m.fences
 	if !fc.armed.Load() {
 		return
 	}
@@ -198,9 +191,9 @@ func (fc *fences) release(id Handle) {
 	delete(fc.stakes, id)
 	if i := slices.IndexFunc(fc.all, func(x *fence) bool { return x.handle == id }); i >= 0 {
 		x := fc.all[i]
-		fc.fs.o.Ledger.Remove(x.record)
+		fc.mount.Ledger.Remove(x.record)
 		for _, n := range x.notes {
-			fc.fs.o.Ledger.Remove(n.record)
+			fc.mount.Ledger.Remove(n.record)
 		}
 		x.notes, fc.all = nil, slices.Delete(slices.Clone(fc.all), i, i+1)
 	}
@@ -209,8 +202,8 @@ func (fc *fences) release(id Handle) {
 
 // AnnounceFenced returns the running processes that have lost an exclusive lock through a handle that is still open.
 // The caller must name them in an event.
-func (f *FS) AnnounceFenced() (all []origin.Process) {
-	for _, x := range f.fences.list() {
+func (m *Manager) AnnounceFenced() (all []origin.Process) {
+	for _, x := range m.fences.list() {
 		x.named.Store(true)
 		for _, id := range []uint32{x.locker, x.opener} {
 			if id != 0 && !processEnded(int(id)) {
@@ -226,8 +219,8 @@ func (f *FS) AnnounceFenced() (all []origin.Process) {
 // reportRefusal tells people why a process and its descendants get errors. A fence that a failed flush has raised has
 // had no event yet.
 func (fc *fences) reportRefusal(x *fence, process uint32) {
-	o := &fc.fs.o
-	o.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,
+	o := &fc.manager.o
+	fc.mount.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,
 		"ino", x.ino)
 	if named := x.named.Load() && (process == x.locker || process == x.opener); !named && o.FenceRefused != nil {
 		o.FenceRefused(origin.Process{ID: process, Name: origin.Describe(process).Name}, x.ino)

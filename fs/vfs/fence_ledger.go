@@ -23,7 +23,7 @@ func (fc *fences) note(x *fence, kind ledger.Flags, id, value uint64) {
 		if x.notes == nil || len(x.notes) >= notesMax {
 			return
 		}
-		n.record = fc.fs.o.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(x.handle), Ino: id})
+		n.record = fc.mount.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(x.handle), Ino: id})
 	}
 	n.record.SetCount(value)
 	x.notes[noteKey{kind, id}] = note{value, n.record}
@@ -42,7 +42,7 @@ func (fc *fences) forgetChanged(x *fence, inos []meta.Ino) {
 	defer fc.mu.Unlock()
 	for _, ino := range inos {
 		key := noteKey{notedChanged, uint64(ino)}
-		fc.fs.o.Ledger.Remove(x.notes[key].record)
+		fc.mount.Ledger.Remove(x.notes[key].record)
 		delete(x.notes, key)
 	}
 }
@@ -51,7 +51,7 @@ func (fc *fences) forgetChanged(x *fence, inos []meta.Ino) {
 func (fc *fences) inherit(l *ledger.Ledger) {
 	byHandle := map[uint64]*fence{}
 	for r, e := range l.All(ledger.Fence) {
-		if _, err := fc.fs.files.handle(Handle(e.ID)); err != nil {
+		if _, err := fc.mount.OpenFile(Handle(e.ID)); err != nil {
 			l.Remove(r)
 			continue
 		}

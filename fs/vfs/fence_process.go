@@ -94,7 +94,7 @@ func (fc *fences) relocked(ino meta.Ino, id Handle, locker uint32) {
 		}
 		for _, process := range []uint32{locker, fc.stakeOf(id).opener} {
 			if !fc.held(x, process) && fc.keeperOf(x, process, false) != 0 {
-				fc.note(x, notedRelocked, uint64(process), uint64(fc.fs.o.Boot()))
+				fc.note(x, notedRelocked, uint64(process), uint64(fc.mount.Boot()))
 				fc.mu.Lock()
 				clear(x.verdicts)
 				fc.mu.Unlock()
@@ -103,9 +103,9 @@ func (fc *fences) relocked(ino meta.Ino, id Handle, locker uint32) {
 	}
 }
 
-// ranAt reports whether a process had its number already at a time of the clock Options.Boot.
+// ranAt reports whether a process had its number already at a time of the clock Mount.Boot.
 func (fc *fences) ranAt(process uint32, at time.Duration) bool {
-	return fc.fs.o.Processes == nil || fc.fs.o.Processes.Started(process) <= at
+	return fc.manager.o.Processes == nil || fc.manager.o.Processes.Started(process) <= at
 }
 
 // held reports whether a process has opened or locked the handle of x.
@@ -115,10 +115,10 @@ func (fc *fences) held(x *fence, process uint32) bool {
 
 // keepsOpen reports whether a thread of a process has a descriptor of the handle of x.
 func (fc *fences) keepsOpen(x *fence, thread, process uint32) bool {
-	if _, err := fc.fs.files.handle(x.handle); err != nil {
+	if _, err := fc.mount.OpenFile(x.handle); err != nil {
 		return false
 	}
-	holder, system := fc.held(x, process), fc.fs.o.Processes
+	holder, system := fc.held(x, process), fc.manager.o.Processes
 	if system == nil {
 		return holder
 	}
@@ -137,9 +137,9 @@ func (fc *fences) keepsOpen(x *fence, thread, process uint32) bool {
 // opened the file.
 func (fc *fences) inherits(x *fence, process uint32) bool {
 	others, alone := map[uint32]bool{}, true
-	for id, h := range fc.fs.files.handlesOf(x.ino) {
+	for id, h := range fc.mount.OpenFilesOf(x.ino) {
 		if id != x.handle {
-			others[cmp.Or(fc.stakeOf(id).opener, processOf(h.mode.PID))], alone = true, false
+			others[cmp.Or(fc.stakeOf(id).opener, processOf(h.Opener))], alone = true, false
 		}
 	}
 	for i := 0; !alone && i < ancestorsMax && process != 0 && !others[process]; i++ {
@@ -147,5 +147,6 @@ func (fc *fences) inherits(x *fence, process uint32) bool {
 			return true
 		}
 	}
-	return alone || !others[process] && !fc.fs.locks.any(x.ino) // a daemon has no ancestors, but may be the next holder
+	// A daemon has no ancestors, but may be the next holder.
+	return alone || !others[process] && !fc.manager.HasLocks(x.ino)
 }

@@ -86,7 +86,7 @@ func (fc *fences) judge(x *fence, e edit) (j judgement, err error) {
 	if e.opens && e.ino == x.ino { // the program may want to read, or to ask for the lock
 		return j, nil
 	}
-	err = fc.fs.newest(func(v meta.View) error {
+	err = fc.mount.Newest(func(v meta.View) error {
 		subjects, dirs, err := e.inodes(v)
 		exempt := e.exclusive || len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
 			_, created := fc.noted(x, notedCreated, uint64(st.Ino))
@@ -133,7 +133,7 @@ func (fc *fences) changedByOthers(x *fence, st meta.Inode) bool {
 	written := st.Type == meta.File && st.DataGen > x.since.index
 	switch {
 	case own && st.Type == meta.File:
-		return written && !writtenHere && st.Writer != 0 && st.Writer != fc.fs.session.Load()
+		return written && !writtenHere && st.Writer != 0 && st.Writer != fc.mount.Session()
 	case own:
 		return st.Ctime != meta.Time(ctime)
 	case written:
@@ -146,9 +146,9 @@ func (fc *fences) changedByOthers(x *fence, st meta.Inode) bool {
 
 // noteChanged records that a covered process has changed inodes.
 func (fc *fences) noteChanged(x *fence, inos []meta.Ino) {
-	fc.note(x, notedSession, fc.fs.session.Load(), 0)
+	fc.note(x, notedSession, fc.mount.Session(), 0)
 	for _, ino := range inos {
-		_ = fc.fs.newest(func(v meta.View) error { // without a note, the next change is refused
+		_ = fc.mount.Newest(func(v meta.View) error { // without a note, the next change is refused
 			st, err := v.Stat(ino)
 			if err == nil {
 				fc.note(x, notedChanged, uint64(ino), uint64(st.Ctime))
@@ -209,13 +209,15 @@ func (fc *fences) done(p permit, e edit, made meta.Ino) {
 }
 
 // admit returns nil if the caller may make an edit that needs no op of its own.
-func (fc *fences) admit(ctx context.Context, e edit) error { return fc.admitFor(ctx, threadOf(ctx), e) }
+func (fc *fences) admit(ctx context.Context, e edit) error {
+	return fc.admitFor(ctx, fc.mount.Thread(ctx), e)
+}
 
 func (fc *fences) admitFor(ctx context.Context, thread uint32, e edit) error {
 	if !fc.armed.Load() || thread == 0 {
 		return nil
 	}
-	if err := fc.fs.locks.awaitConfirmed(ctx); err != nil {
+	if err := fc.manager.awaitConfirmed(ctx); err != nil {
 		return err
 	}
 	p, err := fc.check(ctx, thread, e)
@@ -223,44 +225,4 @@ func (fc *fences) admitFor(ctx context.Context, thread uint32, e edit) error {
 		fc.done(p, e, 0)
 	}
 	return err
-}
-
-// skipsTruncation reports whether a covered caller opens the empty file of the lost lock. Scripts do that with O_TRUNC
-// before they take the lock anew, and the truncation would be refused.
-func (fc *fences) skipsTruncation(ctx context.Context, st meta.Inode) bool {
-	return st.Size == 0 && fc.armed.Load() &&
-		slices.ContainsFunc(fc.list(), func(x *fence) bool { return x.ino == st.Ino && fc.covers(x, threadOf(ctx)) })
-}
-
-// admitWrite is admit for a change of bytes through h.
-func (fc *fences) admitWrite(ctx context.Context, h *handle) error {
-	if fc.armed.Load() && h.writer.Load() == 0 {
-		h.writer.Store(processOf(threadOf(ctx)))
-	}
-	return fc.admit(ctx, edit{ino: h.n.ino})
-}
-
-// admitMapped is admit for mapped pages. The kernel names no thread for them, so they count as the opener's.
-func (fc *fences) admitMapped(ctx context.Context, id Handle) error {
-	h, err := fc.fs.files.handle(id)
-	if err != nil || h.n == nil {
-		return err
-	}
-	return fc.admitFor(ctx, cmp.Or(h.writer.Load(), h.mode.PID), edit{ino: h.n.ino})
-}
-
-// apply is Store.Apply for the op of a program.
-func (fc *fences) apply(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return fc.applyCreate(ctx, false, op)
-}
-
-// applyCreate is apply for an op that may create a file with O_EXCL. While programs have exclusive locks, the op is
-// bound to its session. Otherwise a machine that wakes would repeat it in the next one, before it has any fence.
-func (fc *fences) applyCreate(ctx context.Context, exclusive bool, op meta.Op) (meta.Result, error) {
-	if !fc.armed.Load() || threadOf(ctx) == 0 {
-		return fc.fs.store.Apply(ctx, op)
-	}
-	e := editOf(op)
-	e.exclusive = e.exclusive || exclusive
-	return fc.fs.locks.applyReleased(ctx, op, e)
 }

@@ -109,17 +109,19 @@ func newFenced(t *testing.T, exclusive bool) *fenced {
 	m.sub = m.mkdir(m.db, "sub")
 	must(t, m.save(m.a, sleeper, m.db, "data", false))
 	_, m.lock = m.open(m.db, "LOCK")
-	must(t, m.a.Lock(sleeper, m.lock, bytesLock(1, 5, 6, exclusive), false, nil))
+	must(t, m.a.Locks().Lock(sleeper, m.lock, bytesLock(1, 5, 6, exclusive), false, nil))
 	return m
 }
 
 func (m *fenced) reload() {
 	m.memory = slices.Clone(m.memory)
 	m.a = fstest.NewFS(m.am.Machine(), queueStore{m.am, &m.queued}, m.blocks, coherencetest.SingleMount{Store: m.am},
-		vfs.Options{Session: m.am.Session(), Ledger: ledger.Open(m.memory), Processes: m, Proposer: m, Past: m,
-			FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) }})
+		vfs.Options{Session: m.am.Session(), Ledger: ledger.Open(m.memory), Proposer: m, Locks: vfs.LockOptions{
+			Processes: m, Past: m,
+			FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) },
+		}})
 	m.a.OpenPagesDropped()
-	m.a.InheritLocks(m.logged)
+	m.a.Locks().InheritLocks(m.logged)
 }
 
 func (m *fenced) mountAnew() {
@@ -165,7 +167,7 @@ func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
 	m := newFenced(t, true)
 	ino, h := m.open(m.db, "data")
 	must(t, m.save(m.a, sleeper, meta.Root, "outside", false))
-	m.a.LoseLocks()
+	m.a.Locks().LoseLocks()
 	m.reload()
 	f, c := m.a, vfs.Caller{}
 	for i, err := range []error{
@@ -201,10 +203,10 @@ func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
 
 func TestFenceFollowsEachKindOfLoss(t *testing.T) {
 	for name, lose := range map[string]func(*fenced){
-		"during the call":      func(m *fenced) { m.during = m.a.LoseLocks },
+		"during the call":      func(m *fenced) { m.during = m.a.Locks().LoseLocks },
 		"with the mount":       (*fenced).mountAnew,
-		"before the mount":     func(m *fenced) { m.a.LoseLocks(); m.mountAnew(); m.mountAnew() },
-		"with the locked file": func(m *fenced) { must(t, m.b.Unlink(bg, m.db, "LOCK")); m.a.LoseLocks() },
+		"before the mount":     func(m *fenced) { m.a.Locks().LoseLocks(); m.mountAnew(); m.mountAnew() },
+		"with the locked file": func(m *fenced) { must(t, m.b.Unlink(bg, m.db, "LOCK")); m.a.Locks().LoseLocks() },
 		"of bytes":             func(m *fenced) { m.a.WriteMapped(bg, m.lock, meta.SizeMax, []byte("x"), false) },
 	} {
 		t.Log(name)
@@ -222,7 +224,7 @@ func TestFenceFollowsEachKindOfLoss(t *testing.T) {
 
 func TestFenceSparesExclusiveFiles(t *testing.T) {
 	m := newFenced(t, true)
-	m.a.LoseLocks()
+	m.a.Locks().LoseLocks()
 	must(t, m.save(m.a, sleeper, m.db, "draft", true))
 	must(t, m.save(m.a, bystander, m.db, "theirs", true))
 	m.reload()
@@ -243,7 +245,7 @@ func TestFenceProtectsOnlyChangesOfOthersFurtherDown(t *testing.T) {
 		}
 		rival("old")
 		rival("theirs")
-		m.a.LoseLocks()
+		m.a.Locks().LoseLocks()
 		rival("theirs")
 		for _, name := range []string{"first", "second"} {
 			isKind(t, m.save(m.a, sleeper, m.sub, "theirs", false), fault.Ended)
@@ -270,7 +272,7 @@ func TestFenceStopsBufferedWrites(t *testing.T) {
 	for _, h := range []vfs.Handle{near, deep, removed} {
 		must(t, errorOf(m.a.Write(sleeper, h, vfs.AtEnd, []byte("late"), false)))
 	}
-	m.a.LoseLocks()
+	m.a.Locks().LoseLocks()
 	isKind(t, m.a.Fsync(sleeper, near), fault.Ended)
 	isKind(t, m.a.Fsync(sleeper, removed), fault.Ended)
 	must(t, m.a.Fsync(sleeper, deep))
@@ -291,7 +293,7 @@ func TestFenceSeesARemovalBehindAQueuedCommit(t *testing.T) {
 	must(t, err)
 	must(t, m.b.Unlink(bg, m.db, "log"))
 	m.queued = before.Inode
-	m.a.LoseLocks()
+	m.a.Locks().LoseLocks()
 	m.queued = meta.Inode{}
 	isKind(t, m.a.Fsync(sleeper, log), fault.Ended)
 	isKind(t, errorOf(m.a.Write(sleeper, log, 0, []byte("more"), false)), fault.Ended)
@@ -300,8 +302,8 @@ func TestFenceSeesARemovalBehindAQueuedCommit(t *testing.T) {
 func TestFenceNamesItsProcessOnce(t *testing.T) {
 	for _, announced := range []bool{false, true} {
 		m := newFenced(t, true)
-		if m.a.LoseLocks(); announced {
-			m.named = m.a.AnnounceFenced()
+		if m.a.Locks().LoseLocks(); announced {
+			m.named = m.a.Locks().AnnounceFenced()
 		}
 		for range 2 {
 			isKind(t, m.a.Unlink(sleeper, m.db, "data"), fault.Ended)

@@ -46,7 +46,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 	if opts.endDelegation {
 		// This mount may have granted locks on the file without an op. Enter them in the log before the delegation
 		// ends, so that other mounts respect them.
-		if err := f.reserved.handOverAll(ctx, n.ino); err != nil {
+		if err := f.locks.ReturnDelegation(ctx, n.ino); err != nil {
 			return err
 		}
 	}

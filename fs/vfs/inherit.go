@@ -3,12 +3,10 @@ package vfs
 import (
 	"cmp"
 	"context"
-	"sync"
 
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/loss"
-	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -39,14 +37,9 @@ const (
 type inheritance struct {
 	fresh    chan struct{}               // closed by OpenPagesDropped; nil if nothing was inherited
 	allFresh chan struct{}               // closed by AllPagesDropped; likewise
-	ending   clock.Mutex                 // held while orphans are given up
 	spools   map[meta.Ino]*ledger.Record // the records of the files that were spooled; never changed
 
 	lost, late []uint64 // see FS.LostFiles
-
-	mu      sync.Mutex
-	locks   map[holder]*lockOwner // until InheritLocks
-	orphans map[Handle]ledger.Entry
 }
 
 func (h *handle) entry(id Handle) ledger.Entry {
@@ -98,16 +91,13 @@ func (f *FS) inherit() {
 	for r, e := range l.All(ledger.File) {
 		f.inheritFile(r, e)
 	}
-	f.inherited.orphans = map[Handle]ledger.Entry{}
 	for r, e := range l.All(ledger.Orphan) {
-		f.inherited.orphans[Handle(e.ID)] = e
-		h := &handle{n: f.files.pin(meta.Ino(e.Ino)), record: r, mode: Mode{PID: uint32(e.Count)}}
+		h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), Mode{PID: uint32(e.Count)})
+		h.record = r
 		h.n.opens.Add(1)
 		f.files.handles[Handle(e.ID)] = h
 		f.losses.Open(&h.loss, r, ledger.Entry{Ino: e.Ino})
 	}
-	f.inherited.locks = f.locks.recorded()
-	f.fences.inherit(l)
 	for r, e := range l.All(ledger.Append) {
 		if e.Count == 0 {
 			f.files.failHandles([]Handle{Handle(e.ID)})
@@ -117,17 +107,16 @@ func (f *FS) inherit() {
 }
 
 func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
-	h := &handle{record: r, mode: Mode{Read: e.Has(reads), Write: e.Has(writes),
-		Append: e.Has(appends), Sync: e.Has(syncs), NoAtime: e.Has(noAtime), Uncached: e.Has(uncached), PID: e.PID}}
-	f.files.handles[Handle(e.ID)] = h
 	if e.Has(isDir) {
-		h.dir = meta.Ino(e.Ino)
+		f.files.handles[Handle(e.ID)] = &handle{record: r, dir: meta.Ino(e.Ino)}
 		return
 	}
-	h.n = f.files.pin(meta.Ino(e.Ino))
+	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), Mode{Read: e.Has(reads), Write: e.Has(writes),
+		Append: e.Has(appends), Sync: e.Has(syncs), NoAtime: e.Has(noAtime), Uncached: e.Has(uncached), PID: e.PID})
+	f.files.handles[Handle(e.ID)], h.record = h, r
 	h.n.addHandle(h.mode)
 	f.losses.Open(&h.loss, r, e)
-	h.overwrites.Store(h.mode.Write)
+	h.locks.Overwrites.Store(h.mode.Write)
 }
 
 func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
@@ -151,21 +140,22 @@ func (f *FS) Resume(ctx context.Context) error {
 	}
 	f.saves.inherits.Store(f.delegations != nil)
 	f.repeatSpools(ctx)
-	f.endOrphans(ownerless)
-	// The shared locks of an ended mount must be gone. SQLite would take them as proof that its index is valid.
-	for f.locks.sendUnlocks(ctx) != nil {
-		if !clock.Sleep(ctx, statePoll) {
-			return ctx.Err()
-		}
-	}
-	return nil
+	return f.locks.Resume(ctx)
 }
 
 // OpenPagesDropped reports that the kernel has no page of an inherited handle's file from before this daemon. Requests
 // for locks wait for that. Call it once, if the ledger is inherited.
 func (f *FS) OpenPagesDropped() { close(f.inherited.fresh) }
 
-// AllPagesDropped reports the same of all files. Until then, each open drops the pages of its file.
+// awaitOldPages waits for OpenPagesDropped.
+func (f *FS) awaitOldPages(ctx context.Context) error {
+	if !pending(f.inherited.fresh) {
+		return nil
+	}
+	return await(ctx, f.inherited.fresh)
+}
+
+// AllPagesDropped is OpenPagesDropped for all files. Until then, each open drops the pages of its file.
 func (f *FS) AllPagesDropped() { close(f.inherited.allFresh) }
 
 // pending reports whether a channel of the inheritance is still open.
@@ -183,10 +173,7 @@ func pending(c chan struct{}) bool {
 func (f *FS) Settle(ctx context.Context) error {
 	var err error
 	if f.o.CutOff() == nil {
-		err = f.LogAll(ctx)
-		for _, k := range f.reserved.kinds() {
-			err = cmp.Or(err, f.reserved.handOver(ctx, k))
-		}
+		err = cmp.Or(f.LogAll(ctx), f.locks.RecallAll(ctx))
 	}
 	if f.AnyUnflushed() || len(f.Uncopied()) > 0 {
 		return fault.New("flush", fault.Busy, "written bytes are not stored yet")

@@ -2,21 +2,55 @@ package vfs
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
 // The ledger has the locks on which programs count. The op that opens the next daemon's session gives it the locks that
 // the log has (state.OpenSession). InheritLocks compares the two. The log may have more, because of calls that the
 // crash has ended; these locks are given up. If it has fewer, the mount must end.
+
+// recovery has the locks of the last daemon.
+type recovery struct {
+	ending clock.Mutex // held while orphans are given up
+
+	mu      sync.Mutex
+	locks   map[holder]*lockOwner // until InheritLocks
+	orphans map[Handle]ledger.Entry
+}
+
+// readLedger restores the locks and fences of the inherited handles.
+func (m *Manager) readLedger() {
+	m.recovery.orphans = map[Handle]ledger.Entry{}
+	for _, e := range m.mount.Ledger.All(ledger.Orphan) {
+		m.recovery.orphans[Handle(e.ID)] = e
+	}
+	m.recovery.locks = m.recorded()
+	m.fences.inherit(m.mount.Ledger)
+}
+
+// Resume gives up the locks of the last daemon on which no program counts. Call it before the mount is served.
+func (m *Manager) Resume(ctx context.Context) error {
+	m.endOrphans(ownerless)
+	// The shared locks of an ended mount must be gone. SQLite would take them as proof that its index is valid.
+	for m.sendUnlocks(ctx) != nil {
+		if !clock.Sleep(ctx, statePoll) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
 
 // Flags of ledger.Lock and ledger.Locker.
 const (
@@ -61,17 +95,17 @@ func (k *locks) unrecord(x *lockOwner) {
 
 // UnlockFailed makes a handle fail, because its program got an error for an unlock between two daemons. SQLite ignores
 // that error. It would go on with a lock that blocks its checkpoints, or count on one that is gone.
-func (f *FS) UnlockFailed(id Handle) { f.files.failHandles([]Handle{id}) }
+func (m *Manager) UnlockFailed(id Handle) { m.data.FailHandles([]Handle{id}) }
 
 // holderOf returns the holder in a record of ledger.Lock or ledger.Locker.
 func holderOf(e ledger.Entry) holder { return holder{meta.Ino(e.Ino), ownerOf{e.ID, e.Has(wholeFile)}} }
 
 // recorded returns the owners in the ledger that still have an open handle.
-func (lk *locker) recorded() map[holder]*lockOwner {
+func (m *Manager) recorded() map[holder]*lockOwner {
 	owners := map[holder]*lockOwner{}
-	for r, e := range lk.fs.o.Ledger.All(ledger.Locker) {
-		if lk.fs.files.handles[Handle(e.Count)] == nil {
-			lk.fs.o.Ledger.Remove(r)
+	for r, e := range m.mount.Ledger.All(ledger.Locker) {
+		if _, err := m.mount.OpenFile(Handle(e.Count)); err != nil {
+			m.mount.Ledger.Remove(r)
 			continue
 		}
 		if owners[holderOf(e)] == nil {
@@ -80,19 +114,19 @@ func (lk *locker) recorded() map[holder]*lockOwner {
 		}
 		owners[holderOf(e)].through[Handle(e.Count)] = r
 	}
-	for r, e := range lk.fs.o.Ledger.All(ledger.Lock) {
+	for r, e := range m.mount.Ledger.All(ledger.Lock) {
 		l := lock.Lock{Owner: lock.Owner{ID: e.ID}, PID: e.PID, Whole: e.Has(wholeFile), Write: e.Has(exclusive),
 			From: e.Count, End: e.End}
 		if x := owners[holderOf(e)]; x != nil {
 			x.take(l)
 			x.records[l] = r
 		} else {
-			lk.fs.o.Ledger.Remove(r)
+			m.mount.Ledger.Remove(r)
 		}
 	}
 	for h, x := range owners {
 		if !x.holds {
-			lk.unrecord(x)
+			m.unrecord(x)
 			delete(owners, h)
 		}
 	}
@@ -100,17 +134,17 @@ func (lk *locker) recorded() map[holder]*lockOwner {
 }
 
 // InheritsLocks reports whether programs count on locks that the last daemon has granted.
-func (f *FS) InheritsLocks() bool {
-	f.inherited.mu.Lock()
-	defer f.inherited.mu.Unlock()
-	return len(f.inherited.locks) > 0
+func (m *Manager) InheritsLocks() bool {
+	m.recovery.mu.Lock()
+	defer m.recovery.mu.Unlock()
+	return len(m.recovery.locks) > 0
 }
 
 // LacksLocks reports whether programs on this mount count on locks of the last daemon that are not among logged.
-func (f *FS) LacksLocks(logged map[meta.Ino][]lock.Lock) bool {
-	f.inherited.mu.Lock()
-	defer f.inherited.mu.Unlock()
-	for h, x := range f.inherited.locks {
+func (m *Manager) LacksLocks(logged map[meta.Ino][]lock.Lock) bool {
+	m.recovery.mu.Lock()
+	defer m.recovery.mu.Unlock()
+	for h, x := range m.recovery.locks {
 		if !x.orphaned() && !covered(x.table.Held, logged[h.ino], false) {
 			return true
 		}
@@ -120,46 +154,46 @@ func (f *FS) LacksLocks(logged map[meta.Ino][]lock.Lock) bool {
 
 // InheritLocks continues the locks of the last daemon, unless LacksLocks. logged has the locks with which this daemon's
 // first session has begun. It reports whether locks from an ended mount are lost.
-func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
-	f.inherited.mu.Lock()
-	defer f.inherited.mu.Unlock()
-	owners := f.inherited.locks
-	f.inherited.locks = nil
+func (m *Manager) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
+	m.recovery.mu.Lock()
+	defer m.recovery.mu.Unlock()
+	owners := m.recovery.locks
+	m.recovery.locks = nil
 	for h, x := range owners {
 		for id := range x.through {
-			if open, err := f.files.handle(id); err == nil && slices.ContainsFunc(x.table.Held, isExclusive) {
-				f.fences.prepare(id, open)
+			if open, err := m.mount.OpenFile(id); err == nil && slices.ContainsFunc(x.table.Held, isExclusive) {
+				m.fences.prepare(id, open)
 			}
 		}
 		if !covered(x.table.Held, logged[h.ino], true) {
-			f.fences.raise(h.ino, x, 0)
+			m.fences.raise(h.ino, x, 0)
 		}
 		if x.orphaned() && !covered(x.table.Held, logged[h.ino], true) {
 			lost = true
-			f.locks.unrecord(x)
+			m.unrecord(x)
 			delete(owners, h)
 			continue
 		}
 		if !covered(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancel
-			f.files.failHandles(slices.Collect(maps.Keys(x.through)))
+			m.data.FailHandles(slices.Collect(maps.Keys(x.through)))
 		}
 		if slices.ContainsFunc(x.table.Held, meta.MayBePresence) {
-			f.locks.rememberData(h.ino)
+			m.rememberData(h.ino)
 		}
-		f.locks.adopt(h, x)
-		f.inheritRelocks(h.ino, x)
-		if f.files.anyBroken(f.locks.handlesOf(h.ino, h.ownerOf)) {
-			f.locks.fenceHolders(h.ino)
-			if data, err := f.locks.mappedData(h.ino); len(data) > 0 || err != nil {
-				f.locks.brokenMaps.Store(h.ino, nil)
+		m.adopt(h, x)
+		m.inheritRelocks(h.ino, x)
+		if m.anyBroken(m.handlesOf(h.ino, h.ownerOf)) {
+			m.fenceHolders(h.ino)
+			if data, err := m.mappedData(h.ino); len(data) > 0 || err != nil {
+				m.brokenMaps.Store(h.ino, nil)
 			}
 		}
 	}
-	f.fences.confirm(f.fences.now())
+	m.fences.confirm(m.fences.now())
 	for ino, held := range logged {
 		for _, l := range held {
 			if l.Owner.ID == lock.Reservation {
-				f.reserved.inherit(lockKind{ino, l.Whole}, owners)
+				m.reserved.inherit(lockKind{ino, l.Whole}, owners)
 				continue
 			}
 			var wanted []lock.Lock
@@ -167,7 +201,7 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 				wanted = x.table.Held
 			}
 			for _, l := range without(l, wanted) {
-				f.locks.queueUnlock(meta.Unlock{Ino: ino, Owner: l.Owner.ID, Whole: l.Whole, From: l.From, End: l.End})
+				m.queueUnlock(meta.Unlock{Ino: ino, Owner: l.Owner.ID, Whole: l.Whole, From: l.From, End: l.End})
 			}
 		}
 	}
@@ -175,11 +209,11 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 }
 
 // inheritRelocks calls fences.relocked for the intact exclusive locks of an owner, because 0.6.0 has no such notes.
-func (f *FS) inheritRelocks(ino meta.Ino, x *lockOwner) {
+func (m *Manager) inheritRelocks(ino meta.Ino, x *lockOwner) {
 	i := slices.IndexFunc(x.table.Held, isExclusive)
 	for id := range x.through {
-		if h, err := f.files.handle(id); i >= 0 && err == nil && !h.loss.Failed() {
-			f.fences.relocked(ino, id, x.table.Held[i].PID)
+		if h, err := m.mount.OpenFile(id); i >= 0 && err == nil && !h.Health.Failed() {
+			m.fences.relocked(ino, id, x.table.Held[i].PID)
 		}
 	}
 }
@@ -217,14 +251,14 @@ func (k *locks) adopt(h holder, x *lockOwner) {
 	k.record(h.ino, x)
 }
 
-// inherit restores a reservation. Run replaces it.
+// inherit restores a reservation. Tick replaces it.
 func (rs *reservations) inherit(k lockKind, owners map[holder]*lockOwner) {
-	r := &reservation{session: rs.fs.session.Load(), leaving: true}
+	r := &reservation{session: rs.mount.Session(), leaving: true}
 	for h, x := range owners {
 		if h.ino == k.ino && h.whole == k.whole {
 			for _, l := range x.table.Held {
 				if ok, _ := r.Take(l); !ok { // the ledger lacks a call that made another owner's lock shared
-					rs.fs.files.failHandles(slices.Collect(maps.Keys(x.through)))
+					rs.manager.data.FailHandles(slices.Collect(maps.Keys(x.through)))
 				}
 			}
 		}
@@ -235,9 +269,9 @@ func (rs *reservations) inherit(k lockKind, owners map[holder]*lockOwner) {
 }
 
 // CanPassLocks returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.
-func (f *FS) CanPassLocks() error {
+func (m *Manager) CanPassLocks() error {
 	const op = "file locks"
-	k, n := &f.locks, 0
+	k, n := &m.locks, 0
 	k.mu.Lock()
 	for _, owners := range k.files {
 		for _, x := range owners {
@@ -248,36 +282,36 @@ func (f *FS) CanPassLocks() error {
 	switch {
 	case n == 0:
 		return nil
-	case f.o.Past == nil || !f.o.Past.CanRegain():
+	case m.o.Past == nil || !m.o.Past.CanRegain():
 		return fault.New(op, fault.Unsupported, "programs can keep them only when all peers run this version")
 	case n > meta.InheritMax:
 		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", n, meta.InheritMax)
-	case k.unconfirmed.Load() != nil || f.o.CutOff() != nil:
+	case k.unconfirmed.Load() != nil || m.mount.CutOff() != nil:
 		return fault.New(op, fault.CutOff, "programs cannot keep them while this peer is cut off, so first close %s",
-			f.lockingPrograms())
+			m.lockingPrograms())
 	}
 	return nil
 }
 
 // lockingPrograms names some of the programs that hold locks.
-func (f *FS) lockingPrograms() string {
+func (m *Manager) lockingPrograms() string {
 	const shown = 8
 	lockers := map[uint32][]Handle{}
-	f.locks.mu.Lock()
-	for _, owners := range f.locks.files {
+	m.mu.Lock()
+	for _, owners := range m.files {
 		for _, x := range owners {
 			if len(x.table.Held) > 0 {
 				lockers[x.table.Held[0].PID] = slices.Collect(maps.Keys(x.through))
 			}
 		}
 	}
-	f.locks.mu.Unlock()
+	m.mu.Unlock()
 	var names []string
 	for locker, handles := range lockers {
 		p := origin.Describe(locker)
 		for _, id := range handles {
-			if h, err := f.files.handle(id); err == nil && p.ID == 0 { // flock(1) ends, and its shell keeps the lock
-				p = origin.Describe(h.mode.PID)
+			if h, err := m.mount.OpenFile(id); err == nil && p.ID == 0 { // flock(1) ends, and its shell keeps the lock
+				p = origin.Describe(h.Opener)
 			}
 		}
 		if p.ID != 0 {
@@ -293,8 +327,15 @@ func (f *FS) lockingPrograms() string {
 }
 
 // LockWaits returns the number of requests that are queued for a lock.
-func (f *FS) LockWaits() int { return int(f.locks.queued.Load()) }
+func (m *Manager) LockWaits() int { return int(m.queued.Load()) }
 
 // GrantNoMore makes these requests wait on even if the log grants them, because the kernel may keep old pages from now
 // on. The next daemon gives such locks up.
-func (f *FS) GrantNoMore() { f.locks.retired.Store(true) }
+func (m *Manager) GrantNoMore() { m.retired.Store(true) }
+
+func (m *Manager) anyBroken(ids []Handle) bool {
+	return slices.ContainsFunc(ids, func(id Handle) bool {
+		h, err := m.mount.OpenFile(id)
+		return err == nil && h.Health.Broken()
+	})
+}

@@ -38,7 +38,7 @@ func (d *heirs) crash(t *testing.T) bool {
 	d.memory = slices.Clone(d.memory)
 	d.FS = d.Bare(vfs.Options{Ledger: ledger.Open(d.memory)})
 	d.FS.OpenPagesDropped()
-	return d.FS.LacksLocks(d.logged(t)) || d.FS.InheritLocks(d.logged(t))
+	return d.FS.Locks().LacksLocks(d.logged(t)) || d.FS.Locks().InheritLocks(d.logged(t))
 }
 
 // mountAnew is a crash that ends the mount.
@@ -63,7 +63,7 @@ func bytesLock(owner, from, end uint64, write bool) lock.Lock {
 func TestLocksOfCallsThatACrashHasEndedAreGivenUp(t *testing.T) {
 	d := newHeirs(t)
 	ino, h := create(t, d.FS, "f")
-	must(t, d.FS.Lock(bg, h, bytesLock(1, 10, 20, true), false, nil))
+	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 10, 20, true), false, nil))
 	want := d.logged(t)[ino]
 	d.inFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(1, 0, 30, true)})
 	d.inFlight(t, meta.Lock{Ino: ino, ID: 2, Lock: bytesLock(2, 40, 50, false)})
@@ -84,7 +84,7 @@ func TestLocksThatTheLogLacksAfterACrash(t *testing.T) {
 	d := newHeirs(t)
 	ino, h := create(t, d.FS, "f")
 	_, other := create(t, d.FS, "other")
-	must(t, d.FS.Lock(bg, h, bytesLock(1, 0, 20, true), false, nil))
+	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 0, 20, true), false, nil))
 	d.inFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(1, 0, 20, false)})
 	d.crash(t)
 	_, err := d.FS.Write(bg, h, 0, []byte("x"), false)
@@ -103,9 +103,9 @@ func TestConflictingLocksUnderAnInheritedReservation(t *testing.T) {
 	ino, first := create(t, d.FS, "f")
 	second, err := d.FS.Open(bg, ino, update)
 	must(t, err)
-	must(t, d.FS.Lock(bg, first, bytesLock(1, 0, 20, true), false, nil))
+	must(t, d.FS.Locks().Lock(bg, first, bytesLock(1, 0, 20, true), false, nil))
 	d.inFlight(t, meta.Unlock{Ino: ino, Owner: 1, End: 20})
-	must(t, d.FS.Lock(bg, second.Handle, bytesLock(2, 0, 20, false), false, nil))
+	must(t, d.FS.Locks().Lock(bg, second.Handle, bytesLock(2, 0, 20, false), false, nil))
 	d.inFlight(t, meta.Unlock{Ino: ino, Owner: 2, End: 20})
 	d.inFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(lock.Reservation, 0, lock.EndOfAll, true)})
 	if d.crash(t) {
@@ -170,9 +170,9 @@ func TestAFlushThatFailedOnceBreaksNoInheritedHandle(t *testing.T) {
 func TestLossesAndExclusiveLocksOutliveTheirMount(t *testing.T) {
 	d := newHeirs(t)
 	ino, h := create(t, d.FS, "f")
-	must(t, d.FS.Lock(bg, h, bytesLock(1, 0, 1, true), false, nil))
+	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 0, 1, true), false, nil))
 	want := d.logged(t)[ino]
-	must(t, d.FS.Lock(bg, h, bytesLock(1, 5, 6, false), false, nil))
+	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 5, 6, false), false, nil))
 	put(t, d.FS, h, 0, "lost")
 	if !vfs.LostWrites(ledger.Open(d.memory)) {
 		t.Error("the loss is not noticed")
@@ -189,17 +189,17 @@ func TestLossesAndExclusiveLocksOutliveTheirMount(t *testing.T) {
 
 	stranger := bytesLock(2, 0, 1, true)
 	stranger.PID++
-	isKind(t, d.FS.Lock(bg, again.Handle, stranger, false, nil), fault.Locked)
-	must(t, d.FS.Lock(bg, again.Handle, bytesLock(3, 0, 1, true), false, nil))
+	isKind(t, d.FS.Locks().Lock(bg, again.Handle, stranger, false, nil), fault.Locked)
+	must(t, d.FS.Locks().Lock(bg, again.Handle, bytesLock(3, 0, 1, true), false, nil))
 }
 
 func TestClosedFilesLeaveTheLedger(t *testing.T) {
 	d := newHeirs(t)
 	ino, h := create(t, d.FS, "f")
 	for i := range uint64(200) { // more than the ledger has room for
-		must(t, d.FS.Lock(bg, h, bytesLock(i+1, 0, 9, true), false, nil))
+		must(t, d.FS.Locks().Lock(bg, h, bytesLock(i+1, 0, 9, true), false, nil))
 		put(t, d.FS, h, 0, "x")
-		must(t, d.FS.Unlock(bg, h, bytesLock(i+1, 3, 4, true)))
+		must(t, d.FS.Locks().Unlock(bg, h, bytesLock(i+1, 3, 4, true)))
 		d.FS.Release(h)
 		o, err := d.FS.Open(bg, ino, update)
 		must(t, err)

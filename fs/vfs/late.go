@@ -19,6 +19,19 @@ type heard struct {
 	to   atomic.Uint64 // 0: nothing was heard yet
 }
 
+// Applied tells the FS of the changes of a log entry. Call it in log order, after the state and the Coherence have got
+// these changes. It does not block.
+func (f *FS) Applied(cs ...meta.Change) {
+	f.hear(cs)
+	f.locks.Applied(cs...)
+}
+
+// Reset reports that a snapshot has replaced the state.
+func (f *FS) Reset() {
+	f.heard.to.Store(0)
+	f.locks.Reset()
+}
+
 // hear passes the writes of one log entry to the nodes.
 func (f *FS) hear(cs []meta.Change) {
 	var index uint64

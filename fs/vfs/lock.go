@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"dfs/fs/coherence"
@@ -44,13 +43,6 @@ const (
 	lockRepeats = 3
 )
 
-// locker takes and frees the file locks of this mount through the log, and regains them after an absence.
-type locker struct {
-	locks
-	fs    *FS
-	drain atomic.Pointer[func(context.Context, meta.Ino)] // see FS.SetCloseQueue
-}
-
 // Lock takes a lock on the handle's file for l.Owner.ID in this mount's session. With wait it waits until the lock is
 // granted or interrupt is closed (nil: until ctx ends). It replaces the locks that the owner has on these bytes, also
 // an exclusive lock by a shared one. If a flock cannot be converted to the other mode, the owner loses the old lock, as
@@ -58,68 +50,66 @@ type locker struct {
 //
 // Errors: fault.Locked (with wait only for a mapped database), fault.Deadlock, fault.TooManyLocks, fault.Canceled
 // (interrupted), and fault.Ended if the handle has lost locks.
-func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interrupt <-chan struct{}) error {
-	h, err := f.locks.lockable(id)
+func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interrupt <-chan struct{}) error {
+	h, err := m.lockable(id)
 	if err != nil {
 		return err
 	}
-	f.coh.Wake(ctx)
-	if pending(f.inherited.fresh) {
-		if err := await(ctx, f.inherited.fresh); err != nil {
-			return err
-		}
+	m.mount.Wake(ctx)
+	if err := m.mount.AwaitOldPages(ctx); err != nil {
+		return err
 	}
-	f.endOrphansFor(h.n.ino, l)
+	m.endOrphansFor(h.Ino, l)
 	if l.Write && l.PID != 0 {
-		f.fences.prepare(id, h)
+		m.fences.prepare(id, h)
 	}
-	if o := (ownerOf{l.Owner.ID, l.Whole}); !l.Write && f.locks.has(h.n.ino, o) { // it becomes shared: others may read
-		if err := f.locks.publishFor(ctx, h.n, o, l.End); err != nil {
+	if o := (ownerOf{l.Owner.ID, l.Whole}); !l.Write && m.has(h.Ino, o) { // it becomes shared: others may read
+		if err := m.publishFor(ctx, h.Ino, o, l.End); err != nil {
 			return err
 		}
-		if err := f.locks.leaveSection(ctx, h.n.ino, o, l.From, l.End); err != nil {
+		if err := m.leaveSection(ctx, h.Ino, o, l.From, l.End); err != nil {
 			return err
 		}
 	}
 	for try := 0; ; try++ {
-		began := f.fences.now()
-		a, err := f.locks.newRequest(ctx, h, id, l, interrupt)
+		began := m.fences.now()
+		a, err := m.newRequest(ctx, h, id, l, interrupt)
 		if err != nil {
 			return err
 		}
 		if try == 0 && !a.offline {
-			err = f.commitClosed(ctx, h.n, l)
+			err = m.commitClosed(ctx, h.Ino, l)
 		}
 		if err == nil {
-			err = f.locks.checkRivals(ctx, id, a.ino, l, wait)
+			err = m.checkRivals(ctx, id, a.ino, l, wait)
 		}
 		if err == nil {
-			err = f.locks.request(ctx, a, wait, interrupt)
+			err = m.request(ctx, a, wait, interrupt)
 		}
-		if f.locks.retired.Load() {
+		if m.retired.Load() {
 			return await(ctx, nil)
 		}
-		if kept := f.locks.end(a, err == nil); !kept && err == nil {
+		if kept := m.end(a, err == nil); !kept && err == nil {
 			err = errLockAgain // the session that got the lock has ended
 		}
 		if err == nil && l.Write {
-			f.fences.confirm(began)
-			f.fences.relocked(a.ino, id, l.PID)
+			m.fences.confirm(began)
+			m.fences.relocked(a.ino, id, l.PID)
 		}
 		if err == nil && meta.MayBePresence(l) {
-			f.locks.rememberData(a.ino)
+			m.rememberData(a.ino)
 		}
-		if err == nil && l.Write && !h.loss.Failed() && f.locks.brokenMap(a.ino, l) {
-			f.locks.brokenMaps.Delete(a.ino)
+		if err == nil && l.Write && !h.Health.Failed() && m.brokenMap(a.ino, l) {
+			m.brokenMaps.Delete(a.ino)
 		}
 		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first
-			_ = f.locks.unlock(ctx, h.n, ownerOf{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
+			_ = m.unlock(ctx, h.Ino, ownerOf{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
 		}
 		switch {
 		case err == errLockAgain:
-			f.locks.queueUnlock(meta.Unlock{Ino: a.ino, Owner: l.Owner.ID, Cancel: a.id})
+			m.queueUnlock(meta.Unlock{Ino: a.ino, Owner: l.Owner.ID, Cancel: a.id})
 			continue
-		case !a.offline && !l.Write && errors.Is(err, fault.ReadOnly) && f.locks.grantsOffline(): // cut off meanwhile
+		case !a.offline && !l.Write && errors.Is(err, fault.ReadOnly) && m.grantsOffline(): // cut off meanwhile
 			continue
 		}
 		return err
@@ -130,44 +120,42 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 // Otherwise a loss of the lock would drop these bytes, although their close had reported success.
 // So no lock is granted while that flush fails. Nor is an exclusive one on an unlocked file with stuck bytes, because
 // its unlock would drop them.
-func (f *FS) commitClosed(ctx context.Context, n *node, l lock.Lock) error {
-	n.mu.Lock()
-	closed, stuck := n.file.Recorded(), n.file.Stuck()
-	n.mu.Unlock()
-	endangered := stuck && l.Write && !f.locks.anyHolds(n.ino, func(lock.Lock) bool { return true })
-	if !closed && !endangered {
+func (m *Manager) commitClosed(ctx context.Context, ino meta.Ino, l lock.Lock) error {
+	file := m.mount.Status(ino)
+	endangered := file.Stuck && l.Write && !m.anyHolds(ino, func(lock.Lock) bool { return true })
+	if !file.Journaled && !endangered {
 		return nil
 	}
-	return f.flushNode(ctx, n, flushOptions{skipRelease: true})
+	return m.data.Commit(ctx, ino)
 }
 
 // Locked returns a lock that keeps l's owner from getting l now. Its PID is 0 if the program runs on another mount.
-func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock, locked bool, err error) {
-	h, err := f.locks.lockable(id)
+func (m *Manager) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock, locked bool, err error) {
+	h, err := m.lockable(id)
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
 	defer func() { // SQLite trusts a map whose holder has a shared lock, so report it as exclusive
-		held.Write = held.Write || locked && f.locks.brokenMap(h.n.ino, l)
+		held.Write = held.Write || locked && m.brokenMap(h.Ino, l)
 	}()
-	held, locked, here := f.reserved.locked(h.n.ino, l)
+	held, locked, here := m.reserved.locked(h.Ino, l)
 	if locked {
-		f.FinishCloses(ctx, h.n.ino)
-		held, locked, here = f.reserved.locked(h.n.ino, l)
+		m.FinishCloses(ctx, h.Ino)
+		held, locked, here = m.reserved.locked(h.Ino, l)
 	}
 	if here {
 		return held, locked, nil
 	}
-	if err = f.locks.awaitConfirmed(ctx); err == nil && !f.locks.grantsOffline() {
-		err = f.o.Barrier(ctx)
+	if err = m.awaitConfirmed(ctx); err == nil && !m.grantsOffline() {
+		err = m.mount.Barrier(ctx)
 	}
-	if err == nil || f.locks.grantsOffline() {
-		if rival, found, err := f.locks.rivalOf(ctx, h.n.ino, l); found || err != nil {
+	if err == nil || m.grantsOffline() {
+		if rival, found, err := m.rivalOf(ctx, h.Ino, l); found || err != nil {
 			return rival, found, err
 		}
 	}
-	if f.locks.grantsOffline() {
-		list, _, err := f.locks.blockersOffline(h.n.ino, l)
+	if m.grantsOffline() {
+		list, _, err := m.blockersOffline(h.Ino, l)
 		if err != nil || len(list) == 0 {
 			return lock.Lock{}, false, err
 		}
@@ -176,20 +164,20 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
-	list, err := f.locks.openBlockers(ctx, h.n.ino, l)
+	list, err := m.openBlockers(ctx, h.Ino, l)
 	if err != nil || len(list) == 0 {
 		return lock.Lock{}, false, err
 	}
-	if held = list[0]; held.Owner.Session != f.session.Load() {
+	if held = list[0]; held.Owner.Session != m.mount.Session() {
 		held.PID = 0
 	}
 	return held, true, nil
 }
 
 // lockable returns the handle if it is a file's.
-func (lk *locker) lockable(id Handle) (*handle, error) {
-	h, err := lk.fs.files.handle(id)
-	if err == nil && h.n == nil {
+func (m *Manager) lockable(id Handle) (*OpenFile, error) {
+	h, err := m.mount.OpenFile(id)
+	if err == nil && h.Ino == 0 {
 		err = fault.New("vfs lock", fault.Invalid, "handle %d is not a file's", id)
 	}
 	return h, err
@@ -199,23 +187,23 @@ func (lk *locker) lockable(id Handle) (*handle, error) {
 var errLockAgain = errors.New("ask again")
 
 // newRequest registers a request as soon as no unlock of the same owner is pending.
-func (lk *locker) newRequest(
-	ctx context.Context, h *handle, id Handle, l lock.Lock, interrupt <-chan struct{},
+func (m *Manager) newRequest(
+	ctx context.Context, h *OpenFile, id Handle, l lock.Lock, interrupt <-chan struct{},
 ) (*lockRequest, error) {
 	for {
-		session := lk.fs.session.Load() // read it first: the locks become unconfirmed before the next session
-		err := cmp.Or(lk.fs.o.CutOff(), lk.awaitConfirmed(ctx))
-		if h.loss.Failed() {
-			return nil, lockLost(h.n.ino)
+		session := m.mount.Session() // read it first: the locks become unconfirmed before the next session
+		err := cmp.Or(m.mount.CutOff(), m.awaitConfirmed(ctx))
+		if h.Health.Failed() {
+			return nil, lockLost(h.Ino)
 		}
-		if err == nil && lk.unlockQueued(h.n.ino, l) {
-			err = lk.sendUnlocks(ctx)
+		if err == nil && m.unlockQueued(h.Ino, l) {
+			err = m.sendUnlocks(ctx)
 		}
-		offline := !l.Write && lk.grantsDespite(err)
+		offline := !l.Write && m.grantsDespite(err)
 		if err != nil && !offline {
 			return nil, err
 		}
-		a, before := lk.begin(h.n.ino, id, l, offline)
+		a, before := m.begin(h.Ino, id, l, offline)
 		if a != nil {
 			a.under = session
 			return a, nil
@@ -233,16 +221,16 @@ func (lk *locker) newRequest(
 func interrupted() error { return fault.New("vfs lock", fault.Canceled, "interrupted") }
 
 // request sends one request, and returns when the lock is granted.
-func (lk *locker) request(ctx context.Context, a *lockRequest, wait bool, interrupt <-chan struct{}) error {
+func (m *Manager) request(ctx context.Context, a *lockRequest, wait bool, interrupt <-chan struct{}) error {
 	if a.offline {
-		return lk.lockOffline(a)
+		return m.lockOffline(a)
 	}
-	res, here, err := lk.decide(ctx, a, wait)
+	res, here, err := m.decide(ctx, a, wait)
 	for range lockRepeats {
-		if !errors.Is(err, fault.Locked) || !lk.freeAfterRecall(ctx, a) {
+		if !errors.Is(err, fault.Locked) || !m.freeAfterRecall(ctx, a) {
 			break
 		}
-		res, here, err = lk.decide(ctx, a, wait)
+		res, here, err = m.decide(ctx, a, wait)
 	}
 	if here || err != nil {
 		return err
@@ -250,50 +238,50 @@ func (lk *locker) request(ctx context.Context, a *lockRequest, wait bool, interr
 	index := res.Index
 	if res.More {
 		if !a.lock.Whole { // if this recall fails, the holder of a reservation learns of the request from the log
-			lk.fs.tasks.run(func() { _, _ = lk.blockers(lk.fs.chores, a.ino, a.lock) })
+			m.mount.Go(func() { _, _ = m.blockers(m.mount.Chores, a.ino, a.lock) })
 		}
-		if index, err = lk.await(ctx, a, interrupt); err != nil {
+		if index, err = m.await(ctx, a, interrupt); err != nil {
 			return err
 		}
 	}
-	if err := lk.caughtUp(ctx, a.ino, index); err != nil {
-		lk.cancel(a)
+	if err := m.caughtUp(ctx, a.ino, index); err != nil {
+		m.cancel(a)
 		return err
 	}
 	return nil
 }
 
 // decide grants, refuses or queues a request, here or in the log.
-func (lk *locker) decide(ctx context.Context, a *lockRequest, wait bool) (res meta.Result, here bool, err error) {
-	rs, k := &lk.fs.reserved, lockKind{a.ino, a.lock.Whole}
+func (m *Manager) decide(ctx context.Context, a *lockRequest, wait bool) (res meta.Result, here bool, err error) {
+	rs, k := &m.reserved, lockKind{a.ino, a.lock.Whole}
 	for {
 		if here, err = rs.lock(ctx, a, wait); !here && wait {
 			err = rs.beforeQueue(ctx, a)
 		}
-		if here || err != nil || rs.unlessReserved(k, func() { res, err = lk.propose(ctx, a, wait) }) {
+		if here || err != nil || rs.unlessReserved(k, func() { res, err = m.propose(ctx, a, wait) }) {
 			return res, here, err
 		}
 	}
 }
 
 // propose sends a request to the log.
-func (lk *locker) propose(ctx context.Context, a *lockRequest, wait bool) (meta.Result, error) {
+func (m *Manager) propose(ctx context.Context, a *lockRequest, wait bool) (meta.Result, error) {
 	if a.hadLocks && !a.lock.Whole {
-		t, err := lk.table(a.ino)
+		t, err := m.Table(a.ino)
 		if err != nil {
 			return meta.Result{}, err
 		}
-		mine := lock.Owner{Session: lk.fs.session.Load(), ID: a.lock.Owner.ID}
+		mine := lock.Owner{Session: m.mount.Session(), ID: a.lock.Owner.ID}
 		a.held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
 			return l.Owner != mine || l.Whole || l.End <= a.lock.From || a.lock.End <= l.From
 		})
 	}
-	res, err := lk.fs.proposer.ApplyUnder(ctx, a.under, meta.Lock{Ino: a.ino, Lock: a.lock, Wait: wait, ID: a.id})
+	res, err := m.mount.ApplyUnder(ctx, a.under, meta.Lock{Ino: a.ino, Lock: a.lock, Wait: wait, ID: a.id})
 	if errors.Is(err, fault.Conflict) {
 		return res, errLockAgain
 	}
 	if err != nil && !refused(err) {
-		lk.cancel(a)
+		m.cancel(a)
 	}
 	return res, err
 }
@@ -308,9 +296,9 @@ func refused(err error) bool {
 }
 
 // await waits until a queued request is granted, and returns the index of the op that granted it.
-func (lk *locker) await(ctx context.Context, a *lockRequest, interrupt <-chan struct{}) (index uint64, err error) {
-	lk.queued.Add(1)
-	defer lk.queued.Add(-1)
+func (m *Manager) await(ctx context.Context, a *lockRequest, interrupt <-chan struct{}) (index uint64, err error) {
+	m.queued.Add(1)
+	defer m.queued.Add(-1)
 	var over <-chan struct{}
 	if interrupt == nil {
 		over = ctx.Done() // with interrupt, ctx need not be watched, which is expensive
@@ -326,15 +314,15 @@ func (lk *locker) await(ctx context.Context, a *lockRequest, interrupt <-chan st
 	case <-over:
 		err = fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
 	}
-	if interrupt == nil { // otherwise the end of ctx asks for an answer at once, and Run withdraws the request
+	if interrupt == nil { // otherwise the end of ctx asks for an answer at once, and Tick withdraws the request
 		ctx = context.WithoutCancel(ctx)
 	}
-	work, cancel := context.WithTimeout(ctx, lk.fs.o.Stretch(lockTry))
+	work, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockTry))
 	defer cancel()
-	res, cerr := lk.fs.proposer.ApplyUnreleased(work, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
+	res, cerr := m.mount.ApplyUnreleased(work, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
 	switch {
 	case cerr != nil:
-		lk.cancel(a)
+		m.cancel(a)
 	case !res.More:
 		select {
 		case index, ok := <-a.granted: // it was granted before the request was withdrawn
@@ -350,53 +338,52 @@ func (lk *locker) await(ctx context.Context, a *lockRequest, interrupt <-chan st
 // caughtUp returns when this mount's kernel has dropped everything about the file that is older than the state at
 // index, and everything that released changes of other files have outdated. A release does not wait for a mount without
 // a lease, so it proves nothing by itself. With index 0, no release is awaited.
-func (lk *locker) caughtUp(ctx context.Context, ino meta.Ino, index uint64) error {
-	if index != 0 && lk.mayBeUnreleased(ino) {
-		if err := lk.fs.proposer.Released(ctx, index); err != nil {
+func (m *Manager) caughtUp(ctx context.Context, ino meta.Ino, index uint64) error {
+	if index != 0 && m.mayBeUnreleased(ino) {
+		if err := m.mount.Released(ctx, index); err != nil {
 			return err
 		}
 	}
-	if err := lk.fs.coh.AwaitFresh(ctx); err != nil {
-		return cmp.Or(lk.fs.o.CutOff(), err) // only the first error tells whether the mount is read-only
+	if err := m.mount.AwaitFresh(ctx); err != nil {
+		return cmp.Or(m.mount.CutOff(), err) // only the first error tells whether the mount is read-only
 	}
 	return nil
 }
 
 // mayBeUnreleased reports whether a change of the file may still be unreleased.
-func (lk *locker) mayBeUnreleased(ino meta.Ino) bool {
-	if lk.fs.delegations != nil && lk.fs.delegations.Delegated(ino) {
+func (m *Manager) mayBeUnreleased(ino meta.Ino) bool {
+	if m.mount.Delegated(ino) {
 		return false
 	}
-	return !lk.fs.coh.Clean(coherence.Attr(ino)) || !lk.fs.coh.Clean(coherence.Bytes(ino))
+	return !m.mount.Clean(coherence.Attr(ino)) || !m.mount.Clean(coherence.Bytes(ino))
 }
 
-// table returns the locks on a file in the newest applied state.
-func (lk *locker) table(ino meta.Ino) (t lock.Table, err error) {
-	own := lock.Owner{Session: lk.fs.session.Load(), ID: lock.Reservation}
+// Table returns the locks on a file as this mount knows them: those in the newest state, and those granted here.
+func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
+	own := lock.Owner{Session: m.mount.Session(), ID: lock.Reservation}
 	for range 2 { // the reservation may be replaced between the two steps
-		err = lk.fs.newest(func(v meta.View) (err error) {
+		err = m.mount.Newest(func(v meta.View) (err error) {
 			t, err = v.Locks(ino)
 			return err
 		})
-		if lk.fs.reserved.merge(&t, ino, own.Session); !t.Holds(own, false) {
+		if m.reserved.merge(&t, ino, own.Session); !t.Holds(own, false) {
 			break
 		}
 	}
 	return t, err
 }
 
-// Applied tells the FS of the changes of a log entry. Call it in log order, after the state and the Coherence have got
-// these changes. It does not block.
-func (f *FS) Applied(cs ...meta.Change) {
-	f.hear(cs)
+// Applied tells the Manager of the changes of a log entry. Call it in log order, after the state and the Coherence
+// have got these changes. It does not block.
+func (m *Manager) Applied(cs ...meta.Change) {
 	for _, c := range cs {
-		f.locks.dirs.applied(c)
+		m.dirs.applied(c)
 		for _, w := range c.Woken {
-			f.locks.grant(w, c.Index)
+			m.grant(w, c.Index)
 		}
 		for _, ino := range c.Locked {
-			if c.Session != f.session.Load() {
-				f.reserved.contend(lockKind{ino: ino})
+			if c.Session != m.mount.Session() {
+				m.reserved.contend(lockKind{ino: ino})
 			}
 		}
 	}
@@ -404,21 +391,20 @@ func (f *FS) Applied(cs ...meta.Change) {
 
 // Reset reports that a snapshot has replaced the state. Each waiting request checks in the new state whether its lock
 // was granted.
-func (f *FS) Reset() {
-	f.heard.to.Store(0)
-	f.locks.dirs.reset()
-	for _, k := range f.reserved.kinds() {
-		f.reserved.contend(k) // another mount may have begun to wait
+func (m *Manager) Reset() {
+	m.dirs.reset()
+	for _, k := range m.reserved.kinds() {
+		m.reserved.contend(k) // another mount may have begun to wait
 	}
-	for _, a := range f.locks.allRequests() {
-		t, err := f.locks.table(a.ino)
+	for _, a := range m.allRequests() {
+		t, err := m.Table(a.ino)
 		if err != nil {
-			f.o.Log.Error("cannot read the locks of a file", "ino", a.ino, "err", err)
+			m.mount.Log.Error("cannot read the locks of a file", "ino", a.ino, "err", err)
 			continue
 		}
 		if slices.ContainsFunc(t.Waits, func(w lock.Wait) bool { return w.ID == a.id }) {
 			continue
 		}
-		f.locks.retry(a)
+		m.retry(a)
 	}
 }

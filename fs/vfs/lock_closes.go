@@ -11,18 +11,18 @@ import (
 // before a lock counts as an obstacle, its holder's mount carries out the closes that have already returned there.
 
 // SetCloseQueue sets a function that waits until Release was called for each close of ino that has returned.
-func (f *FS) SetCloseQueue(drain func(ctx context.Context, ino meta.Ino)) {
-	f.locks.drain.Store(&drain)
+func (m *Manager) SetCloseQueue(drain func(ctx context.Context, ino meta.Ino)) {
+	m.drain.Store(&drain)
 }
 
 // FinishCloses waits until the closes of ino that have returned on this mount have ended their locks.
-func (f *FS) FinishCloses(ctx context.Context, ino meta.Ino) {
-	ctx, cancel := context.WithTimeout(ctx, f.o.Stretch(lockRecallWait))
+func (m *Manager) FinishCloses(ctx context.Context, ino meta.Ino) {
+	ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockRecallWait))
 	defer cancel()
-	if drain := f.locks.drain.Load(); drain != nil {
+	if drain := m.drain.Load(); drain != nil {
 		(*drain)(ctx, ino)
 	}
-	for _, over := range f.locks.unlocksOf(ino) {
+	for _, over := range m.unlocksOf(ino) {
 		_ = await(ctx, over) // after a time-out the lock still counts
 	}
 }
@@ -40,26 +40,26 @@ func (k *locks) unlocksOf(ino meta.Ino) (all []chan struct{}) {
 }
 
 // openBlockers is blockers, but the first lock of the result has outlasted FinishCloses, or its mount does not answer.
-func (lk *locker) openBlockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
+func (m *Manager) openBlockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
 	for asked := map[uint64]bool{}; ; {
-		list, err := lk.blockers(ctx, ino, l)
+		list, err := m.blockers(ctx, ino, l)
 		if err != nil || len(list) == 0 {
 			return list, err
 		}
 		owner := list[0].Owner
-		if asked[owner.Session] || owner.ID == lock.Reservation || !lk.finishClosesOf(ctx, owner.Session, ino) {
+		if asked[owner.Session] || owner.ID == lock.Reservation || !m.finishClosesOf(ctx, owner.Session, ino) {
 			return list, nil
 		}
 		asked[owner.Session] = true
 	}
 }
 
-func (lk *locker) finishClosesOf(ctx context.Context, session uint64, ino meta.Ino) (answered bool) {
-	if session == lk.fs.session.Load() {
-		lk.fs.FinishCloses(ctx, ino)
+func (m *Manager) finishClosesOf(ctx context.Context, session uint64, ino meta.Ino) (answered bool) {
+	if session == m.mount.Session() {
+		m.FinishCloses(ctx, ino)
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, lk.fs.o.Stretch(lockRecallWait))
+	ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockRecallWait))
 	defer cancel()
-	return lk.fs.o.FinishCloses != nil && lk.fs.o.FinishCloses(ctx, session, ino) == nil
+	return m.o.FinishCloses != nil && m.o.FinishCloses(ctx, session, ino) == nil
 }

@@ -13,32 +13,31 @@ import (
 // are unconfirmed until the mount is back (lock_regain.go).
 
 // grantsOffline reports whether this mount now grants shared locks by itself.
-func (lk *locker) grantsOffline() bool { return lk.grantsDespite(lk.fs.o.CutOff()) }
+func (m *Manager) grantsOffline() bool { return m.grantsDespite(m.mount.CutOff()) }
 
 // grantsDespite is grantsOffline for a request that the log cannot get because of err.
-func (lk *locker) grantsDespite(err error) bool {
-	return errors.Is(err, fault.ReadOnly) && lk.fs.o.Past != nil && lk.fs.o.Past.CanRegain()
+func (m *Manager) grantsDespite(err error) bool {
+	return errors.Is(err, fault.ReadOnly) && m.o.Past != nil && m.o.Past.CanRegain()
 }
 
 // blockersOffline returns the locks that conflict with l: those of programs here, and the last known ones of other
 // mounts. It also returns the index of that knowledge.
-func (lk *locker) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, index uint64, err error) {
+func (m *Manager) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, index uint64, err error) {
 	var t lock.Table
-	err = lk.fs.newest(func(v meta.View) (err error) {
+	err = m.mount.Newest(func(v meta.View) (err error) {
 		index = v.Index()
 		t, err = v.Locks(ino)
 		return err
 	})
 	t.Held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
-		_, own := lk.fs.sessions.Load(l.Owner.Session)
-		return own
+		return m.mount.OwnSession(l.Owner.Session)
 	})
 	for i := range t.Held {
 		t.Held[i].PID = 0
 	}
-	lk.mu.Lock()
-	defer lk.mu.Unlock()
-	for _, x := range lk.files[ino] {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, x := range m.files[ino] {
 		t.Held = append(t.Held, x.table.Held...)
 	}
 	l.Owner.Session = 0
@@ -46,24 +45,24 @@ func (lk *locker) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, 
 }
 
 // lockOffline grants a shared lock without the log. It never waits, because the holder of a lock may be out of reach.
-func (lk *locker) lockOffline(a *lockRequest) error {
-	blockers, index, err := lk.blockersOffline(a.ino, a.lock)
+func (m *Manager) lockOffline(a *lockRequest) error {
+	blockers, index, err := m.blockersOffline(a.ino, a.lock)
 	if err != nil {
 		return err
 	}
 	if len(blockers) > 0 {
 		return fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
 	}
-	writers := lk.fs.files.writers()
-	lk.mu.Lock()
-	defer lk.mu.Unlock()
-	if a.session != lk.sessions {
+	writers := m.mount.Writers()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if a.session != m.sessions {
 		return errLockAgain
 	}
-	if u := lk.unconfirmLocked(writers); u.shown[a.ino] == 0 {
+	if u := m.unconfirmLocked(writers); u.shown[a.ino] == 0 {
 		u.shown[a.ino] = index
 	}
-	lk.files[a.ino][ownerOf{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no attempt lacks it
+	m.files[a.ino][ownerOf{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no attempt lacks it
 	return nil
 }
 

@@ -29,8 +29,8 @@ func newLockedDirs() lockedDirs {
 
 // LockedIn reports whether a program of this mount holds an exclusive lock on a file of dir. It also returns true if it
 // cannot tell. It may read the newest state.
-func (f *FS) LockedIn(dir meta.Ino) bool {
-	d := &f.locks.dirs
+func (m *Manager) LockedIn(dir meta.Ino) bool {
+	d := &m.dirs
 	if !d.some.Load() {
 		return false
 	}
@@ -38,7 +38,7 @@ func (f *FS) LockedIn(dir meta.Ino) bool {
 	stale := maps.Clone(d.stale)
 	d.mu.Unlock()
 	for ino, mark := range stale {
-		dirs, err := f.dirsOf(ino)
+		dirs, err := m.dirsOf(ino)
 		if err != nil {
 			return true
 		}
@@ -52,9 +52,18 @@ func (f *FS) LockedIn(dir meta.Ino) bool {
 	return d.counts[dir] > 0
 }
 
+// LockedBeside is LockedIn for the directories of a file.
+func (m *Manager) LockedBeside(ino meta.Ino) bool {
+	if !m.dirs.some.Load() {
+		return false
+	}
+	dirs, err := m.dirsOf(ino)
+	return err != nil || slices.ContainsFunc(dirs, m.LockedIn)
+}
+
 // dirsOf returns the directories in which a file has names.
-func (f *FS) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
-	err = f.newest(func(v meta.View) error {
+func (m *Manager) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
+	err = m.mount.Newest(func(v meta.View) error {
 		st, err := v.Stat(ino)
 		if err != nil || st.Nlink == 0 {
 			return err
@@ -144,8 +153,8 @@ func (d *lockedDirs) moveLocked(ino meta.Ino, dirs []meta.Ino) {
 }
 
 // dirOf returns the directory of a file, or 0 if it has no name.
-func (f *FS) dirOf(ino meta.Ino) (dir meta.Ino) {
-	_ = f.newest(func(v meta.View) error { // it fails for a deleted file
+func (m *Manager) dirOf(ino meta.Ino) (dir meta.Ino) {
+	_ = m.mount.Newest(func(v meta.View) error { // it fails for a deleted file
 		st, err := v.Stat(ino)
 		if st.Nlink > 0 {
 			dir = st.FirstDir()

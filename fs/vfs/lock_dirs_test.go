@@ -13,7 +13,7 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 	want := func(when string, dirs ...meta.Ino) {
 		t.Helper()
 		for _, dir := range []meta.Ino{meta.Root, m.db, m.sub} {
-			if got := m.a.LockedIn(dir); got != slices.Contains(dirs, dir) {
+			if got := m.a.Locks().LockedIn(dir); got != slices.Contains(dirs, dir) {
 				t.Errorf("%s: directory %d has a lock: %v", when, dir, got)
 			}
 		}
@@ -21,7 +21,7 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 	want("shared")
 	ino, _ := m.open(m.db, "LOCK")
 	l := bytesLock(1, 5, 6, true)
-	must(t, m.a.Lock(sleeper, m.lock, l, false, nil))
+	must(t, m.a.Locks().Lock(sleeper, m.lock, l, false, nil))
 	want("exclusive", m.db)
 	must(t, m.b.Rename(bg, m.db, "LOCK", m.sub, "LOCK", 0))
 	want("moved", m.sub)
@@ -32,9 +32,9 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 	m.logged = map[meta.Ino][]lock.Lock{ino: {l}}
 	m.reload()
 	want("inherited", meta.Root)
-	must(t, m.a.Unlock(sleeper, m.lock, l))
+	must(t, m.a.Locks().Unlock(sleeper, m.lock, l))
 	want("unlocked")
-	must(t, m.a.Lock(sleeper, m.lock, l, false, nil))
-	m.a.LoseLocks()
+	must(t, m.a.Locks().Lock(sleeper, m.lock, l, false, nil))
+	m.a.Locks().LoseLocks()
 	want("lost")
 }

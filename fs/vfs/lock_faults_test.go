@@ -16,18 +16,18 @@ func TestLocksLostWithTheSession(t *testing.T) {
 	m := newMates(t)
 	ino, a, b := m.shared(t, "f")
 	two, a2, b2 := m.shared(t, "g")
-	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
 	put(t, m.b, b, 0, "late")
-	must(t, m.a.Lock(bg, a2, excl(1), false, nil))
-	waiting := begin(func() error { return m.b.Lock(bg, b2, excl(1), true, nil) })
+	must(t, m.a.Locks().Lock(bg, a2, excl(1), false, nil))
+	waiting := begin(func() error { return m.b.Locks().Lock(bg, b2, excl(1), true, nil) })
 	m.queued(t, two, 1)
 
 	next, err := m.am.Join(mateSession+1, 1) // ends the one before
 	must(t, err)
 	m.queued(t, two, 0)
-	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
 	put(t, m.a, a, 0, "mine")
-	must(t, m.a.Unlock(bg, a, excl(1)))
+	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
 	*m.bm = *next
 	m.b.Renew(mateSession + 1)
 	isKind(t, m.b.Flush(bg, b), fault.Ended)
@@ -40,7 +40,7 @@ func TestLocksLostWithTheSession(t *testing.T) {
 	isKind(t, m.b.Fallocate(bg, b, vfs.Punch, 0, 4, true, false), fault.Ended)
 	_, err = m.b.CopyRange(bg, b2, 0, b, 0, 4, false)
 	isKind(t, err, fault.Ended)
-	isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Ended)
+	isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Ended)
 	if s := content(t, m.b, ino); s != "mine" {
 		t.Fatalf("%q", s)
 	}
@@ -48,7 +48,7 @@ func TestLocksLostWithTheSession(t *testing.T) {
 
 	running(t, m.b) // it withdraws a request that was repeated too early, while the locks were being given up
 	m.queued(t, two, 1)
-	must(t, m.a.Unlock(bg, a2, excl(1)))
+	must(t, m.a.Locks().Unlock(bg, a2, excl(1)))
 	must(t, <-waiting)
 	if held := m.table(t, two).Held; len(held) != 1 || held[0].Owner.Session != mateSession+1 {
 		t.Fatalf("%+v", held)
@@ -59,11 +59,11 @@ func TestLocksLostWithTheSession(t *testing.T) {
 func TestLocksAreLostAtOnce(t *testing.T) {
 	m := newMates(t)
 	ino, _, b := m.shared(t, "f")
-	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
 	put(t, m.b, b, 0, "late")
 	next, err := m.am.Join(mateSession+1, 1)
 	must(t, err)
-	m.b.LoseLocks()
+	m.b.Locks().LoseLocks()
 	_, err = m.b.Read(bg, b, 0, make([]byte, 10))
 	isKind(t, err, fault.Ended)
 	isKind(t, m.b.Flush(bg, b), fault.Ended)
@@ -86,11 +86,11 @@ func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
 		m.b.Renew(mateSession + 1)
 		return nil
 	}))
-	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
 	if held := m.table(t, ino).Held; len(held) != 1 || held[0].Owner.Session != mateSession+1 {
 		t.Fatalf("%+v", held)
 	}
-	must(t, m.b.Unlock(bg, b, excl(1)))
+	must(t, m.b.Locks().Unlock(bg, b, excl(1)))
 	if !emptyTable(m, t, ino) {
 		t.Error("it cannot be given up")
 	}
@@ -101,7 +101,7 @@ func TestUnknownOutcomes(t *testing.T) {
 	m := newMates(t)
 	ino, _, b := m.shared(t, "f")
 	m.refuse.Store(new(func() error { return fault.Timeout }))
-	isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Timeout)
+	isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
 	if tab := m.table(t, ino); len(tab.Held) != 1 {
 		t.Fatalf("%+v", tab)
 	}
@@ -122,22 +122,22 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 	m := newMates(t)
 	ino, a, b := m.shared(t, "f")
 	running(t, m.b)
-	must(t, m.b.Lock(bg, b, part(shar(1), 10, 20), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, part(shar(1), 10, 20), false, nil))
 	m.refuse.Store(new(func() error { return fault.Timeout }))
-	isKind(t, m.b.Lock(bg, b, part(excl(1), 0, 30), false, nil), fault.Timeout)
+	isKind(t, m.b.Locks().Lock(bg, b, part(excl(1), 0, 30), false, nil), fault.Timeout)
 	m.refuse.Store(nil)
 	for tab := m.table(t, ino); len(tab.Held) != 1 || tab.Held[0].From != 10 ||
 		tab.Held[0].End != 20; tab = m.table(t, ino) {
 		runtime.Gosched()
 	}
-	isKind(t, m.a.Lock(bg, a, part(excl(2), 15, 16), false, nil), fault.Locked)
+	isKind(t, m.a.Locks().Lock(bg, a, part(excl(2), 15, 16), false, nil), fault.Locked)
 	if _, err := m.b.Read(bg, b, 0, make([]byte, 1)); err != nil {
 		t.Errorf("a handle whose locks are as they were: %v", err)
 	}
 
-	must(t, m.b.Lock(bg, b, part(excl(1), 10, 20), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, part(excl(1), 10, 20), false, nil))
 	m.refuse.Store(new(func() error { return fault.Timeout }))
-	isKind(t, m.b.Lock(bg, b, part(shar(1), 10, 20), false, nil), fault.Timeout)
+	isKind(t, m.b.Locks().Lock(bg, b, part(shar(1), 10, 20), false, nil), fault.Timeout)
 	m.refuse.Store(nil)
 	_, err := m.b.Read(bg, b, 0, make([]byte, 1))
 	isKind(t, err, fault.Ended)
@@ -150,15 +150,15 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
 	m := newMates(t)
 	ino, _, b := m.shared(t, "f")
-	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
 	m.refuse.Store(new(func() error { return fault.Timeout }))
-	must(t, m.b.Unlock(bg, b, excl(1)))
+	must(t, m.b.Locks().Unlock(bg, b, excl(1)))
 	m.refuse.Store(nil)
 
-	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
 	put(t, m.b, b, 0, "unflushed")
 	m.refuse.Store(new(func() error { return fault.Timeout }))
-	isKind(t, m.b.Unlock(bg, b, excl(1)), fault.Timeout)
+	isKind(t, m.b.Locks().Unlock(bg, b, excl(1)), fault.Timeout)
 	m.refuse.Store(nil)
 	_, err := m.b.Read(bg, b, 0, make([]byte, 1))
 	isKind(t, err, fault.Ended)
@@ -171,11 +171,11 @@ func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
 func TestWaitersLookAfterASnapshot(t *testing.T) {
 	m := newMates(t)
 	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Lock(bg, a, excl(1), false, nil))
-	got := begin(func() error { return m.b.Lock(bg, b, excl(1), true, nil) })
+	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
+	got := begin(func() error { return m.b.Locks().Lock(bg, b, excl(1), true, nil) })
 	m.queued(t, ino, 1)
 	m.deaf.Store(true)
-	must(t, m.a.Unlock(bg, a, excl(1)))
+	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
 	m.b.Reset()
 	must(t, <-got)
 }
@@ -185,10 +185,10 @@ func TestNoLockWithoutALease(t *testing.T) {
 		m := newMates(t)
 		m.tying.Store(reserved)
 		_, _, b := m.shared(t, "f")
-		must(t, m.b.Lock(bg, b, shar(2), false, nil))
+		must(t, m.b.Locks().Lock(bg, b, shar(2), false, nil))
 		m.leaseless.Store(true)
-		isKind(t, m.b.Lock(bg, b, excl(2), false, nil), fault.CutOff)
+		isKind(t, m.b.Locks().Lock(bg, b, excl(2), false, nil), fault.CutOff)
 		m.leaseless.Store(false)
-		must(t, m.b.Lock(bg, b, excl(2), false, nil))
+		must(t, m.b.Locks().Lock(bg, b, excl(2), false, nil))
 	}
 }

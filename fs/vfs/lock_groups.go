@@ -46,9 +46,9 @@ func (p partition) join(a, b member) {
 
 // groups divides the files of c. The result others has those that no lock may protect. If the mount cannot tell who
 // uses a file, or where it is, all files are one group.
-func (lk *locker) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
-	uses, p := lk.uses(c), partition{}
-	if !p.joinByProcess(uses) || !lk.joinByDirectory(p, uses) {
+func (m *Manager) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
+	uses, p := m.uses(c), partition{}
+	if !p.joinByProcess(uses) || !m.joinByDirectory(p, uses) {
 		return [][]meta.FileLocks{c.Files}, nil
 	}
 	sets, locked := map[member][]meta.FileLocks{}, map[member]bool{}
@@ -68,20 +68,20 @@ func (lk *locker) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.F
 }
 
 // uses lists the reasons for the files of c.
-func (lk *locker) uses(c *attempt) (all []fileUse) {
+func (m *Manager) uses(c *attempt) (all []fileUse) {
 	for id, h := range c.writers {
-		_, err := lk.fs.files.handle(id)
-		opener, writer := h.mode.PID, h.writer.Load()
+		_, err := m.mount.OpenFile(id)
+		opener, writer := h.Opener, h.writer.Load()
 		left := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
-		all = append(all, fileUse{ino: h.n.ino, threads: []uint32{opener, writer}, over: err != nil || left})
+		all = append(all, fileUse{ino: h.Ino, threads: []uint32{opener, writer}, over: err != nil || left})
 	}
 	for _, owner := range c.owners {
 		u := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, over: true}
 		for _, id := range owner.handles {
-			if h, err := lk.fs.files.handle(id); err == nil {
-				s := lk.fs.fences.stakeOf(id)
+			if h, err := m.mount.OpenFile(id); err == nil {
+				s := m.fences.stakeOf(id)
 				u.dirs = append(u.dirs, s.dir)
-				u.threads = append(u.threads, h.mode.PID, s.opener)
+				u.threads = append(u.threads, h.Opener, s.opener)
 				u.over = false
 			}
 		}
@@ -122,9 +122,9 @@ func (p partition) joinByProcess(uses []fileUse) bool {
 }
 
 // joinByDirectory joins each file with its directories. It returns false if it cannot read them.
-func (lk *locker) joinByDirectory(p partition, uses []fileUse) bool {
+func (m *Manager) joinByDirectory(p partition, uses []fileUse) bool {
 	for _, u := range uses {
-		dirs, err := lk.fs.dirsOf(u.ino)
+		dirs, err := m.dirsOf(u.ino)
 		if err != nil {
 			return false
 		}
@@ -134,7 +134,7 @@ func (lk *locker) joinByDirectory(p partition, uses []fileUse) bool {
 			}
 		}
 	}
-	for _, database := range lk.mappedDatabases() { // others may have moved some of its files
+	for _, database := range m.mappedDatabases() { // others may have moved some of its files
 		for _, ino := range database[1:] {
 			p.join(member{ino: ino}, member{ino: database[0]})
 		}

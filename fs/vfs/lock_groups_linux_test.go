@@ -42,7 +42,7 @@ func (m *fenced) lockAs(who callOf, dir meta.Ino, name string) usedFile {
 	f := m.openAs(who, dir, name)
 	l := flock(uint64(f.h))
 	l.PID = who.thread
-	must(m.t, m.a.Lock(who, f.h, l, false, nil))
+	must(m.t, m.a.Locks().Lock(who, f.h, l, false, nil))
 	return f
 }
 
@@ -53,7 +53,7 @@ func (m *fenced) write(f usedFile) error {
 // overtake ends the session of a, and lets b write to a file.
 func (m *fenced) overtake(dir meta.Ino, name string) {
 	m.ended = m.am.Machine().Applied() + 1
-	m.a.SessionEnded(1)
+	m.a.Locks().SessionEnded(1)
 	must(m.t, m.save(m.b, bg, dir, name, false))
 }
 
@@ -93,7 +93,7 @@ func TestLocksReturnInGroups(t *testing.T) {
 		tc.also()
 		must(t, m.write(second))
 		m.overtake(m.db, "lock")
-		files := m.a.RegainLocks(bg).Files
+		files := m.a.Locks().RegainLocks(bg).Files
 		isKind(t, m.write(lost), fault.Ended)
 		for what, harmed := range map[string]bool{
 			"named":   slices.Contains(files, second.ino),
@@ -113,7 +113,7 @@ func TestOvertakenFileOfNoGroupCostsNoLock(t *testing.T) {
 	locked, letter := m.lockAs(m.child(), m.db, "lock"), m.openAs(m.child(), m.sub, "letter")
 	must(t, m.write(letter))
 	m.overtake(m.sub, "letter")
-	must(t, m.a.RegainLocks(bg).Why)
+	must(t, m.a.Locks().RegainLocks(bg).Why)
 	must(t, m.write(locked))
 	isKind(t, m.write(letter), fault.Ended)
 }
@@ -130,7 +130,7 @@ func TestGroupsReturnInSeveralAttempts(t *testing.T) {
 		}
 		m.overtake(m.db, "lock")
 		m.spared, m.during = answered, func() {}
-		named := slices.Concat(m.a.RegainLocks(bg).Files, m.a.RegainLocks(bg).Files)
+		named := slices.Concat(m.a.Locks().RegainLocks(bg).Files, m.a.Locks().RegainLocks(bg).Files)
 		if !slices.Equal(named, []meta.Ino{lost.ino}) || m.during != nil {
 			t.Errorf("after %d answers, the locks of %v are lost", answered, named)
 		}
@@ -147,7 +147,7 @@ func TestFenceCoversChildrenUntilTheyLock(t *testing.T) {
 	early := m.child()
 	buffered := m.openAs(early, m.db, "log")
 	must(t, m.write(buffered))
-	m.a.LoseLocks()
+	m.a.Locks().LoseLocks()
 	isKind(t, m.a.Fsync(early, buffered.h), fault.Ended)
 	late := m.child()
 	save := func(who callOf) error { return m.save(m.a, who, m.db, "data", false) }

@@ -13,16 +13,24 @@ import (
 // NAME-journal under its lock on NAME. If it has lost that lock, it would remove the journal of the next holder, and
 // take its own transaction for committed.
 
+// ApplyUnlink is Apply for the removal of a name.
+func (m *Manager) ApplyUnlink(ctx context.Context, op meta.Unlink) (meta.Result, error) {
+	if database := m.databaseOf(ctx, op.Dir, op.Name); database != nil {
+		return m.ApplyLocked(ctx, op, database)
+	}
+	return m.Apply(ctx, op)
+}
+
 // databaseOf returns the newest handle of the database to which a name belongs, if the caller is process 0. Otherwise
 // it returns nil.
-func (lk *locker) databaseOf(ctx context.Context, dir meta.Ino, name string) *handle {
+func (m *Manager) databaseOf(ctx context.Context, dir meta.Ino, name string) *OpenFile {
 	dash := strings.LastIndexByte(name, '-')
-	if dash <= 0 || threadOf(ctx) != 0 {
+	if dash <= 0 || m.mount.Thread(ctx) != 0 {
 		return nil
 	}
-	handles := lk.fs.files.handlesOf(lk.fs.inoOf(dir, name[:dash]))
+	handles := m.mount.OpenFilesOf(m.mount.Lookup(dir, name[:dash]))
 	for _, id := range slices.Backward(slices.Sorted(maps.Keys(handles))) {
-		if h := handles[id]; h.mode.Write && h.mode.PID == 0 {
+		if h := handles[id]; h.Writable && h.Opener == 0 {
 			return h
 		}
 	}

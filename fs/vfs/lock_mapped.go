@@ -18,26 +18,25 @@ import (
 
 // rivalOf returns the lock by which another mount keeps l's program out of a mapped database, and reports that mount to
 // Options.DatabaseInUse. The lock is described as exclusive, so that SQLite does not go on to the shared lock.
-func (lk *locker) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
+func (m *Manager) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
 	look := func(v meta.View) (err error) {
-		l.Owner.Session = lk.fs.session.Load()
+		l.Owner.Session = m.mount.Session()
 		if rival, found, err = v.Rival(ino, l); found {
-			_, own := lk.fs.sessions.Load(rival.Owner.Session)
-			found = !own
+			found = !m.mount.OwnSession(rival.Owner.Session)
 		}
 		return err
 	}
-	err = lk.fs.newest(look)
-	if found && !lk.grantsOffline() {
-		if err = lk.fs.o.Barrier(ctx); err == nil { // the rival may just have left
-			err = lk.fs.newest(look)
+	err = m.mount.Newest(look)
+	if found && !m.grantsOffline() {
+		if err = m.mount.Barrier(ctx); err == nil { // the rival may just have left
+			err = m.mount.Newest(look)
 		}
 	}
 	if err != nil || !found {
 		return lock.Lock{}, false, err
 	}
-	if lk.fs.o.DatabaseInUse != nil {
-		lk.fs.o.DatabaseInUse(ino, rival)
+	if m.o.DatabaseInUse != nil {
+		m.o.DatabaseInUse(ino, rival)
 	}
 	rival.Write, rival.PID = true, 0
 	return rival, true, nil
@@ -54,11 +53,10 @@ func (k *locks) brokenMap(ino meta.Ino, l lock.Lock) bool {
 }
 
 // mappedData returns the data files of a map file, and none for other files.
-func (lk *locker) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
-	var here meta.Inode // the state shows a new map as empty until its first flush
-	lk.fs.files.withNode(ino, func(n *node) { n.file.Stat(0, &here) })
-	err = lk.fs.newest(func(v meta.View) (err error) {
-		data, err = v.MappedData(ino, here.Size > 0)
+func (m *Manager) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
+	size := m.mount.BufferedSize(ino) // the state shows a new map as empty until its first flush
+	err = m.mount.Newest(func(v meta.View) (err error) {
+		data, err = v.MappedData(ino, size > 0)
 		return err
 	})
 	return data, err
@@ -66,47 +64,44 @@ func (lk *locker) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
 
 // rememberData notes the data files of a map file at a presence lock. By the time that this lock is lost, another
 // machine may have renamed or removed some of the files.
-func (lk *locker) rememberData(ino meta.Ino) {
-	if data, err := lk.mappedData(ino); err == nil { // otherwise mappedDatabases goes by the later names
-		lk.fs.files.withNode(ino, func(n *node) { n.mapped = data })
+func (m *Manager) rememberData(ino meta.Ino) {
+	if data, err := m.mappedData(ino); err == nil { // otherwise mappedDatabases goes by the later names
+		m.mount.SetMappedData(ino, data)
 	}
 }
 
 // flushMappedData flushes and returns the data files, if an unlock of [from, end) ends a presence lock. SQLite closes
 // them only afterwards, when the next machine may already be writing to them.
-func (lk *locker) flushMappedData(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) ([]meta.Ino, error) {
-	if !lk.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && from < l.End && l.End <= end }) {
+func (m *Manager) flushMappedData(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) ([]meta.Ino, error) {
+	if !m.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && from < l.End && l.End <= end }) {
 		return nil, nil
 	}
-	data, err := lk.mappedData(ino)
+	data, err := m.mappedData(ino)
 	for _, file := range data {
-		if n := lk.fs.files.pinExisting(file); n != nil {
-			err = cmp.Or(err, lk.fs.flushNode(ctx, n, flushOptions{}))
-			lk.fs.files.unpin(n)
-		}
+		err = cmp.Or(err, m.data.Flush(ctx, file))
 	}
 	return data, err
 }
 
-// publishFor is publish before o changes its locks below the offset end. A map may wait for room as long as o's
+// publishFor is Flusher.Publish before o changes its locks below the offset end. A map may wait for room as long as o's
 // presence lock keeps other machines out. SQLite changes such locks for every query.
-func (lk *locker) publishFor(ctx context.Context, n *node, o ownerOf, end uint64) error {
-	if n.waitsForRoom() && lk.staysPresent(n.ino, o, end) {
+func (m *Manager) publishFor(ctx context.Context, ino meta.Ino, o ownerOf, end uint64) error {
+	if m.mount.Status(ino).WaitsForRoom && m.staysPresent(ino, o, end) {
 		return nil
 	}
-	err := lk.fs.publish(ctx, n)
-	if errors.Is(err, fault.NoSpace) && lk.staysPresent(n.ino, o, end) {
+	err := m.data.Publish(ctx, ino)
+	if errors.Is(err, fault.NoSpace) && m.staysPresent(ino, o, end) {
 		return nil
 	}
 	return err
 }
 
 // staysPresent reports whether ino is a map file on which o has a presence lock that begins at end or later.
-func (lk *locker) staysPresent(ino meta.Ino, o ownerOf, end uint64) bool {
-	if !lk.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && end <= l.From }) {
+func (m *Manager) staysPresent(ino meta.Ino, o ownerOf, end uint64) bool {
+	if !m.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && end <= l.From }) {
 		return false
 	}
-	data, err := lk.mappedData(ino)
+	data, err := m.mappedData(ino)
 	return err == nil && len(data) > 0
 }
 
@@ -131,19 +126,19 @@ func (k *locks) anyHoldsLocked(ino meta.Ino, fits func(lock.Lock) bool) bool {
 
 // checkRivals returns fault.Locked if the request would let its program trust the map of another machine, or a broken
 // one. LMDB tries an exclusive lock, and then waits for a shared one.
-func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {
+func (m *Manager) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {
 	if !meta.MayBePresence(l) {
 		return nil
 	}
-	_, met := lk.metRival.LoadAndDelete(id)
+	_, met := m.metRival.LoadAndDelete(id)
 	if l.Write && wait {
 		return nil
 	}
-	_, found, err := lk.rivalOf(ctx, ino, l)
+	_, found, err := m.rivalOf(ctx, ino, l)
 	if found && l.Write {
-		lk.metRival.Store(id, nil)
+		m.metRival.Store(id, nil)
 	}
-	if found || met && wait || !l.Write && lk.brokenMap(ino, l) {
+	if found || met && wait || !l.Write && m.brokenMap(ino, l) {
 		return fault.New("vfs lock", fault.Locked, "the database of inode %d is in use", ino)
 	}
 	return err
@@ -151,37 +146,51 @@ func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 
 // breakMaps marks the selected maps as broken, and returns the handles that can write to their databases. Their
 // programs count on the presence lock, and would overwrite whatever the next machine writes.
-func (lk *locker) breakMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle {
+func (m *Manager) breakMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle {
 	var files []meta.Ino
-	for _, database := range lk.mappedDatabases() {
+	for _, database := range m.mappedDatabases() {
 		if selected(database[0]) {
-			lk.brokenMaps.Store(database[0], nil)
+			m.brokenMaps.Store(database[0], nil)
 			files = append(files, database...)
 		}
 	}
 	handles := map[meta.Ino][]Handle{}
-	for id, h := range lk.fs.files.writers() {
-		if slices.Contains(files, h.n.ino) {
-			handles[h.n.ino] = append(handles[h.n.ino], id)
+	for id, h := range m.mount.Writers() {
+		if slices.Contains(files, h.Ino) {
+			handles[h.Ino] = append(handles[h.Ino], id)
 		}
 	}
 	return handles
 }
 
 // mappedDatabases returns the files of each mapped database that has locks here, the map file first.
-func (lk *locker) mappedDatabases() (all [][]meta.Ino) {
-	lk.mu.Lock()
-	locked := slices.Collect(maps.Keys(lk.files))
-	lk.mu.Unlock()
+func (m *Manager) mappedDatabases() (all [][]meta.Ino) {
+	m.mu.Lock()
+	locked := slices.Collect(maps.Keys(m.files))
+	m.mu.Unlock()
 	for _, ino := range locked {
-		data, err := lk.mappedData(ino)
+		data, err := m.mappedData(ino)
 		if err != nil {
-			lk.fs.o.Log.Error("cannot tell whether a lock protects a database", "ino", ino, "err", err)
+			m.mount.Log.Error("cannot tell whether a lock protects a database", "ino", ino, "err", err)
 		}
-		lk.fs.files.withNode(ino, func(n *node) { data = append(data, n.mapped...) })
+		data = append(data, m.mount.Status(ino).MappedData...)
 		if len(data) > 0 {
 			all = append(all, slices.Insert(data, 0, ino))
 		}
 	}
 	return all
+}
+
+// BytesLost reports that written bytes of ino are lost, and that its handles are about to fail. The holders of its
+// exclusive locks are fenced. The files of a mapped database fail together, because its map describes the others.
+func (m *Manager) BytesLost(ino meta.Ino) {
+	m.fenceHolders(ino)
+	for _, files := range m.mappedDatabases() {
+		if slices.Contains(files, ino) {
+			m.brokenMaps.Store(files[0], nil)
+			for _, file := range files {
+				m.data.FailFile(file)
+			}
+		}
+	}
 }

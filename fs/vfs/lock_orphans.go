@@ -71,38 +71,38 @@ func ownerless(orphan ledger.Entry) bool {
 
 // endOrphansFor ends the orphans that must not block a request for l. The range locks of one process never conflict, so
 // a program that opens its database again gets rid of its old ones. The number 0 may stand for any process.
-func (f *FS) endOrphansFor(ino meta.Ino, l lock.Lock) {
-	f.endOrphans(func(e ledger.Entry) bool {
+func (m *Manager) endOrphansFor(ino meta.Ino, l lock.Lock) {
+	m.endOrphans(func(e ledger.Entry) bool {
 		own := l.PID != 0 && e.PID == l.PID
 		return meta.Ino(e.Ino) == ino && (own && !l.Whole && !e.Has(wholeFile) || ownerless(e))
 	})
 }
 
 // endOrphans gives up the selected orphans.
-func (f *FS) endOrphans(over func(ledger.Entry) bool) {
-	if len(f.inherited.liveOrphans()) == 0 {
+func (m *Manager) endOrphans(over func(ledger.Entry) bool) {
+	if len(m.recovery.liveOrphans()) == 0 {
 		return
 	}
-	f.inherited.ending.Lock() // a second caller must not return before the locks are free
-	defer f.inherited.ending.Unlock()
-	for _, e := range f.inherited.liveOrphans() {
+	m.recovery.ending.Lock() // a second caller must not return before the locks are free
+	defer m.recovery.ending.Unlock()
+	for _, e := range m.recovery.liveOrphans() {
 		if over(e) {
-			f.Release(Handle(e.ID))
-			f.inherited.mu.Lock()
-			delete(f.inherited.orphans, Handle(e.ID))
-			f.inherited.mu.Unlock()
+			m.data.CloseOrphan(Handle(e.ID))
+			m.recovery.mu.Lock()
+			delete(m.recovery.orphans, Handle(e.ID))
+			m.recovery.mu.Unlock()
 		}
 	}
 }
 
 // liveOrphans returns the orphans, but none before InheritLocks.
-func (i *inheritance) liveOrphans() []ledger.Entry {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.locks != nil || len(i.orphans) == 0 {
+func (r *recovery) liveOrphans() []ledger.Entry {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.locks != nil || len(r.orphans) == 0 {
 		return nil
 	}
-	return slices.Collect(maps.Values(i.orphans))
+	return slices.Collect(maps.Values(r.orphans))
 }
 
 // orphaned reports whether the locks of x are from an ended mount.

@@ -30,21 +30,21 @@ type Past interface {
 
 // unconfirmed says why the locks of a mount are unconfirmed. locks.mu guards it.
 type unconfirmed struct {
-	ended   []uint64            // sessions that have ended since the log had the locks
-	shown   map[meta.Ino]uint64 // files that were locked while cut off, and the index of the state at that time
-	writers map[Handle]*handle  // those that could write at the beginning; never changed
-	written []meta.Ino          // their files
-	changes int                 // counts the additions to ended and shown
+	ended   []uint64             // sessions that have ended since the log had the locks
+	shown   map[meta.Ino]uint64  // files that were locked while cut off, and the index of the state at that time
+	writers map[Handle]*OpenFile // those that could write at the beginning; never changed
+	written []meta.Ino           // their files
+	changes int                  // counts the additions to ended and shown
 	decided chan struct{}
 }
 
 // unconfirmLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason.
-func (k *locks) unconfirmLocked(writers map[Handle]*handle) *unconfirmed {
+func (k *locks) unconfirmLocked(writers map[Handle]*OpenFile) *unconfirmed {
 	u := k.unconfirmed.Load()
 	if u == nil {
 		u = &unconfirmed{shown: map[meta.Ino]uint64{}, writers: writers, decided: make(chan struct{})}
 		for _, h := range writers {
-			u.written = append(u.written, h.n.ino)
+			u.written = append(u.written, h.Ino)
 		}
 		k.unconfirmed.Store(u)
 	}
@@ -61,31 +61,32 @@ func (k *locks) decideLocked() {
 
 // SessionEnded reports that a session of this mount has ended, and its locks with it. It does not block, and may be
 // repeated.
-func (f *FS) SessionEnded(session uint64) {
-	if f.o.Past == nil {
-		f.LoseLocks()
+func (m *Manager) SessionEnded(session uint64) {
+	if m.o.Past == nil {
+		m.LoseLocks()
 		return
 	}
-	f.reserved.lose()
-	writers, k := f.files.writers(), &f.locks
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.restartRequestsLocked(); len(k.files) > 0 {
-		u := k.unconfirmLocked(writers)
+	m.reserved.lose()
+	writers := m.mount.Writers()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.restartRequestsLocked()
+	if len(m.files) > 0 {
+		u := m.unconfirmLocked(writers)
 		u.ended = slices.Compact(append(u.ended, session))
 	}
 }
 
 // awaitConfirmed returns when the locks are no longer unconfirmed. They may be lost then.
-func (lk *locker) awaitConfirmed(ctx context.Context) error {
-	u := lk.unconfirmed.Load()
+func (m *Manager) awaitConfirmed(ctx context.Context) error {
+	u := m.unconfirmed.Load()
 	if u == nil {
 		return nil
 	}
 	tick := clock.NewTicker(ctx, statePoll)
 	defer tick.Stop()
 	for {
-		if err := lk.fs.o.CutOff(); err != nil {
+		if err := m.mount.CutOff(); err != nil {
 			return err
 		}
 		select {
@@ -98,6 +99,18 @@ func (lk *locker) awaitConfirmed(ctx context.Context) error {
 	}
 }
 
+// Confirmed reports whether the log has all locks on which programs count.
+func (m *Manager) Confirmed() bool { return m.unconfirmed.Load() == nil }
+
+// AwaitRegain waits while unconfirmed locks may protect the unflushed bytes of a file. The locks may be lost then, and
+// the bytes with them.
+func (m *Manager) AwaitRegain(ctx context.Context, ino meta.Ino) error {
+	if !m.protects(ino) {
+		return nil
+	}
+	return m.awaitConfirmed(ctx)
+}
+
 // protects reports whether unconfirmed locks may protect the unflushed bytes of a file.
 func (k *locks) protects(ino meta.Ino) bool {
 	k.mu.Lock()
@@ -106,32 +119,12 @@ func (k *locks) protects(ino meta.Ino) bool {
 	return u != nil && (len(k.files[ino]) > 0 || slices.Contains(u.written, ino))
 }
 
-// mayShow returns nil if a read through h may return the bytes of st.
-func (lk *locker) mayShow(ctx context.Context, h *handle, st *meta.Inode) error {
-	if lk.unconfirmed.Load() != nil {
-		lk.mu.Lock()
-		u := lk.unconfirmed.Load()
-		waits := u != nil && len(lk.files[st.Ino]) > 0 && st.DataGen > u.shown[st.Ino] &&
-			(len(u.ended) > 0 || u.shown[st.Ino] > 0)
-		lk.mu.Unlock()
-		if waits {
-			if err := lk.awaitConfirmed(ctx); err != nil {
-				return fault.Because("vfs read", fault.CutOff, err)
-			}
-		}
-	}
-	if h.loss.Failed() {
-		return lockLost(st.Ino)
-	}
-	return nil
-}
-
 // attempt is one try to regain the locks.
 type attempt struct {
 	meta.Regain
 	ended   []uint64
 	changes int
-	writers map[Handle]*handle
+	writers map[Handle]*OpenFile
 	owners  []attemptOwner
 	loss    LostLocks
 }
@@ -185,34 +178,34 @@ func (k *locks) attempt() (c attempt, ok bool) {
 
 // RegainLocks decides on unconfirmed locks. Call it regularly, from one goroutine, while the session is open. If the
 // log does not answer, the remaining locks stay unconfirmed.
-func (f *FS) RegainLocks(ctx context.Context) LostLocks {
-	if f.locks.unconfirmed.Load() == nil || f.o.CutOff() != nil {
+func (m *Manager) RegainLocks(ctx context.Context) LostLocks {
+	if m.unconfirmed.Load() == nil || m.mount.CutOff() != nil {
 		return LostLocks{}
 	}
-	c, ok := f.locks.attempt()
+	c, ok := m.attempt()
 	if !ok {
 		return LostLocks{}
 	}
-	if err := f.locks.regain(ctx, &c); err != nil {
-		f.o.Log.Info("cannot regain the locks yet", "err", err)
+	if err := m.regain(ctx, &c); err != nil {
+		m.mount.Log.Info("cannot regain the locks yet", "err", err)
 		return c.loss
 	}
 	if c.loss.Why == nil {
-		f.o.Log.Info("regained the locks of this machine's programs", "files", len(c.Files))
+		m.mount.Log.Info("regained the locks of this machine's programs", "files", len(c.Files))
 	}
-	f.locks.mu.Lock()
-	defer f.locks.mu.Unlock()
-	if u := f.locks.unconfirmed.Load(); u != nil && u.changes == c.changes {
-		f.locks.decideLocked()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if u := m.unconfirmed.Load(); u != nil && u.changes == c.changes {
+		m.decideLocked()
 	}
 	return c.loss
 }
 
 // regain completes c and carries it out. If it returns nil, each lock is regained or lost.
-func (lk *locker) regain(ctx context.Context, c *attempt) error {
+func (m *Manager) regain(ctx context.Context, c *attempt) error {
 	evicted := false
 	for i, session := range c.ended {
-		index, silent, err := lk.fs.o.Past.SessionEnd(session)
+		index, silent, err := m.o.Past.SessionEnd(session)
 		if err != nil {
 			return err
 		}
@@ -224,49 +217,49 @@ func (lk *locker) regain(ctx context.Context, c *attempt) error {
 	}
 	if evicted {
 		why := fault.New("regain locks", fault.Locked, "the session was evicted, or ended long ago or before an update")
-		lk.loseGroup(c, c.Files, why)
+		m.loseGroup(c, c.Files, why)
 		return nil
 	}
-	for _, k := range lk.fs.reserved.kinds() {
-		if err := lk.fs.reserved.handOver(ctx, k); err != nil {
+	for _, k := range m.reserved.kinds() {
+		if err := m.reserved.handOver(ctx, k); err != nil {
 			return err
 		}
 	}
-	if err := lk.sendUnlocks(ctx); err != nil {
+	if err := m.sendUnlocks(ctx); err != nil {
 		return err
 	}
-	if err := lk.proposeRegain(ctx, c.Since, c.Files); !cannotRegain(err) {
+	if err := m.proposeRegain(ctx, c.Since, c.Files); !cannotRegain(err) {
 		return err
 	}
-	groups, others := lk.groups(c)
-	lk.stopOvertaken(others, c.Since)
-	return lk.regainGroups(ctx, c, groups)
+	groups, others := m.groups(c)
+	m.stopOvertaken(others, c.Since)
+	return m.regainGroups(ctx, c, groups)
 }
 
 // regainGroups finds the lost groups by bisection, so that many intact ones need few ops.
-func (lk *locker) regainGroups(ctx context.Context, c *attempt, groups [][]meta.FileLocks) error {
-	err := lk.proposeRegain(ctx, c.Since, groups...)
+func (m *Manager) regainGroups(ctx context.Context, c *attempt, groups [][]meta.FileLocks) error {
+	err := m.proposeRegain(ctx, c.Since, groups...)
 	if !cannotRegain(err) {
 		return err
 	}
 	if len(groups) <= 1 {
-		lk.loseGroup(c, slices.Concat(groups...), err)
+		m.loseGroup(c, slices.Concat(groups...), err)
 		return nil
 	}
 	half := len(groups) / 2
-	if err := lk.regainGroups(ctx, c, groups[:half]); err != nil {
+	if err := m.regainGroups(ctx, c, groups[:half]); err != nil {
 		return err
 	}
-	return lk.regainGroups(ctx, c, groups[half:])
+	return m.regainGroups(ctx, c, groups[half:])
 }
 
 // proposeRegain asks the log for all locks of some groups, or none.
-func (lk *locker) proposeRegain(ctx context.Context, since uint64, groups ...[]meta.FileLocks) error {
-	files := slices.DeleteFunc(slices.Concat(groups...), func(f meta.FileLocks) bool { return lk.wasTemporary(f.Ino) })
+func (m *Manager) proposeRegain(ctx context.Context, since uint64, groups ...[]meta.FileLocks) error {
+	files := slices.DeleteFunc(slices.Concat(groups...), func(f meta.FileLocks) bool { return m.wasTemporary(f.Ino) })
 	if len(files) > meta.RegainMax {
 		return fault.New("regain locks", fault.TooManyLocks, "%d files are locked or open for writing", len(files))
 	}
-	_, err := lk.fs.proposer.ApplyUnder(ctx, lk.fs.session.Load(), meta.Regain{Since: since, Files: files})
+	_, err := m.mount.ApplyUnder(ctx, m.mount.Session(), meta.Regain{Since: since, Files: files})
 	return err
 }
 
@@ -276,15 +269,15 @@ func cannotRegain(err error) bool {
 }
 
 // loseGroup gives up the locks of a group, and notes that in c.
-func (lk *locker) loseGroup(c *attempt, files []meta.FileLocks, why error) {
+func (m *Manager) loseGroup(c *attempt, files []meta.FileLocks, why error) {
 	c.loss.Why = cmp.Or(c.loss.Why, why)
 	for _, file := range files {
 		if len(file.Held) > 0 {
 			c.loss.Files = append(c.loss.Files, file.Ino)
 		}
 	}
-	lk.lose(among(files), c.Since)
-	lk.stopOvertaken(files, c.Since)
+	m.lose(among(files), c.Since)
+	m.stopOvertaken(files, c.Since)
 }
 
 // among returns a function that reports whether an inode is one of files.
@@ -297,89 +290,84 @@ func among(files []meta.FileLocks) func(meta.Ino) bool {
 }
 
 // wasTemporary reports whether a file had no name before the absence, and was deleted because the session ended.
-func (lk *locker) wasTemporary(ino meta.Ino) bool {
-	n := lk.fs.files.pinExisting(ino)
-	if n == nil {
-		return false
-	}
-	defer lk.fs.files.unpin(n)
-	return n.nameless.Load() && lk.fs.gone(ino)
+func (m *Manager) wasTemporary(ino meta.Ino) bool {
+	return m.mount.Status(ino).Unlinked && m.mount.Gone(ino)
 }
 
 // stopOvertaken fails the handles through which programs would overwrite bytes that another mount has written to one of
 // files after the index since. A lock may have protected such a file, as those of SQLite protect its write-ahead log.
 // But it may also be a document, so its unflushed bytes go into a conflict copy.
-func (lk *locker) stopOvertaken(files []meta.FileLocks, since uint64) {
+func (m *Manager) stopOvertaken(files []meta.FileLocks, since uint64) {
 	listed := among(files)
-	for id, h := range lk.fs.files.writers() {
+	for id, h := range m.mount.Writers() {
 		var st meta.Inode
-		err := lk.fs.newest(func(v meta.View) (err error) {
-			st, err = v.Stat(h.n.ino)
+		err := m.mount.Newest(func(v meta.View) (err error) {
+			st, err = v.Stat(h.Ino)
 			return err
 		})
-		_, own := lk.fs.sessions.Load(st.Writer)
-		if err == nil && !own && st.DataGen > since && listed(st.Ino) && h.overwrites.Load() {
-			lk.fs.o.Log.Warn("an open file fails: another machine has changed it during an absence", "ino", st.Ino)
-			lk.fs.files.failHandles([]Handle{id})
-			lk.fs.files.withNode(st.Ino, func(n *node) { n.file.MarkOvertaken() })
+		own := m.mount.OwnSession(st.Writer)
+		if err == nil && !own && st.DataGen > since && listed(st.Ino) && h.Overwrites.Load() {
+			m.mount.Log.Warn("an open file fails: another machine has changed it during an absence", "ino", st.Ino)
+			m.data.FailHandles([]Handle{id})
+			m.data.DivertUnflushed(st.Ino)
 		}
 	}
 }
 
 // LoseLocks gives up all locks. Their handles fail from now on, and the bytes that were written under them are dropped.
-func (f *FS) LoseLocks() {
-	f.locks.lose(func(meta.Ino) bool { return true }, f.fences.now().index)
-	f.locks.mu.Lock()
-	defer f.locks.mu.Unlock()
-	f.locks.decideLocked()
+func (m *Manager) LoseLocks() {
+	m.lose(func(meta.Ino) bool { return true }, m.fences.now().index)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.decideLocked()
 }
 
 // lose is LoseLocks for the selected files. Their locks have lasted until the index since.
-func (lk *locker) lose(selected func(meta.Ino) bool, since uint64) {
-	for _, k := range lk.fs.reserved.kinds() {
+func (m *Manager) lose(selected func(meta.Ino) bool, since uint64) {
+	for _, k := range m.reserved.kinds() {
 		if selected(k.ino) {
-			lk.queueUnlock(unreserve(k))
-			lk.fs.reserved.forget(k)
+			m.queueUnlock(unreserve(k))
+			m.reserved.forget(k)
 		}
 	}
-	failing := lk.breakMaps(selected)
+	failing := m.breakMaps(selected)
 	dropping := slices.Collect(maps.Keys(failing))
 	var raised []*fence
-	lk.mu.Lock()
-	for _, a := range lk.requests { // first, or an unlock below could grant one
-		lk.unlocks = append(lk.unlocks, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
+	m.mu.Lock()
+	for _, a := range m.requests { // first, or an unlock below could grant one
+		m.unlocks = append(m.unlocks, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
 	}
-	lk.restartRequestsLocked()
-	for ino, owners := range lk.files {
+	m.restartRequestsLocked()
+	for ino, owners := range m.files {
 		if !selected(ino) {
 			continue
 		}
 		for o, x := range owners {
 			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(x.through))
-			raised = append(raised, lk.fs.fences.raise(ino, x, since)...)
+			raised = append(raised, m.fences.raise(ino, x, since)...)
 			if x.writable {
 				dropping = append(dropping, ino)
 			}
 			// The session may live, and have some of the locks.
-			lk.unlocks = append(lk.unlocks, meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, End: lock.EndOfAll})
+			m.unlocks = append(m.unlocks, meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, End: lock.EndOfAll})
 		}
 	}
-	lk.mu.Unlock()
+	m.mu.Unlock()
 	for _, handles := range failing {
-		lk.fs.files.failHandles(handles)
+		m.data.FailHandles(handles)
 	}
 	for _, ino := range dropping {
-		lk.fs.dropUnflushed(ino)
+		m.data.DropUnflushed(ino)
 	}
-	lk.fs.fences.stopWriters(raised)
-	lk.mu.Lock()
-	defer lk.mu.Unlock()
-	lk.restartRequestsLocked()
+	m.fences.stopWriters(raised)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.restartRequestsLocked()
 	for ino := range failing {
-		for _, x := range lk.files[ino] {
-			lk.unrecord(x)
+		for _, x := range m.files[ino] {
+			m.unrecord(x)
 		}
-		delete(lk.files, ino)
-		lk.dirs.set(ino, false)
+		delete(m.files, ino)
+		m.dirs.set(ino, false)
 	}
 }

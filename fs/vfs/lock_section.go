@@ -61,26 +61,30 @@ func (s *section) mayInvolve(process uint32) bool {
 	return s.heldBy(0) || len(line) == 0 || slices.ContainsFunc(line, s.heldBy)
 }
 
-// authors says when and by whom the unflushed changes of a file were made.
-type authors struct {
+// WriteStamp says when and by whom the unflushed changes of a file were made. The file's mutex guards it.
+type WriteStamp struct {
 	section   uint64 // locks.sections at the last change
 	processes processSet
 }
 
-// noteAuthor is called before a process changes n. The caller holds n.mu.
-func (lk *locker) noteAuthor(n *node, process uint32) {
-	if n.file.Idle() {
-		n.authors.processes = n.authors.processes[:0]
+// Clone returns a copy that needs no mutex.
+func (w *WriteStamp) Clone() WriteStamp { return WriteStamp{w.section, slices.Clone(w.processes)} }
+
+// Stamp is called before a process changes a file. clean says that the file has no unflushed changes so far. Stamp
+// takes no mutex.
+func (m *Manager) Stamp(w *WriteStamp, process uint32, clean bool) {
+	if clean {
+		w.processes = w.processes[:0]
 	}
-	n.authors.section = lk.sections.Load()
-	n.authors.processes.add(process)
+	w.section = m.sections.Load()
+	w.processes.add(process)
 }
 
 // sectionOf returns the section of an owner that has an exclusive lock in [from, end), and none otherwise.
-func (lk *locker) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s section) {
-	lk.mu.Lock()
-	defer lk.mu.Unlock()
-	x := lk.files[ino][o]
+func (m *Manager) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s section) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	x := m.files[ino][o]
 	if x == nil {
 		return s
 	}
@@ -90,7 +94,7 @@ func (lk *locker) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s sectio
 	}
 	s = section{x.section, processSet{x.table.Held[i].PID}}
 	for id := range x.through {
-		if opener := lk.fs.fences.stakeOf(id).opener; opener != 0 {
+		if opener := m.fences.stakeOf(id).opener; opener != 0 {
 			s.holders.add(opener)
 		}
 	}
@@ -99,16 +103,16 @@ func (lk *locker) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s sectio
 
 // leaveSection is called before an owner gives up its locks on [from, end), or makes them shared. It fails only if ctx
 // ends.
-func (lk *locker) leaveSection(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) error {
-	s := lk.sectionOf(ino, o, from, end)
+func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) error {
+	s := m.sectionOf(ino, o, from, end)
 	if s.none() {
 		return nil
 	}
-	s.holders.add(lk.fs.callerOf(ctx, s.holders[0]))
-	if lk.fs.reserved.change(lockKind{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
+	s.holders.add(m.mount.Process(ctx, s.holders[0]))
+	if m.reserved.change(lockKind{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
 		return nil
 	}
-	if flushed := lk.flushSection(ino, s); flushed != nil {
+	if flushed := m.flushSection(ino, s); flushed != nil {
 		return await(ctx, flushed)
 	}
 	return nil
@@ -116,12 +120,12 @@ func (lk *locker) leaveSection(ctx context.Context, ino meta.Ino, o ownerOf, fro
 
 // flushReserved is called before each try to replace a reservation. All tries wait for the same flushes. It fails only
 // if ctx ends.
-func (lk *locker) flushReserved(ctx context.Context, ino meta.Ino, x *reservation) error {
-	if lk.unconfirmed.Load() != nil { // commits wait until the locks are regained, which needs this replacement
+func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, x *reservation) error {
+	if m.unconfirmed.Load() != nil { // commits wait until the locks are regained, which needs this replacement
 		return nil
 	}
 	if !x.unflushed.none() {
-		x.flushed, x.unflushed = lk.flushSection(ino, x.unflushed), section{}
+		x.flushed, x.unflushed = m.flushSection(ino, x.unflushed), section{}
 	}
 	if x.flushed == nil {
 		return nil
@@ -131,31 +135,28 @@ func (lk *locker) flushReserved(ctx context.Context, ino meta.Ino, x *reservatio
 
 // flushSection begins to publish the files that were changed in s, except for the locked one. The channel is closed
 // when each has had its try. It is nil if there is nothing to wait for.
-func (lk *locker) flushSection(locked meta.Ino, s section) <-chan struct{} {
-	if lk.fs.o.CutOff() != nil {
+func (m *Manager) flushSection(locked meta.Ino, s section) <-chan struct{} {
+	if m.mount.CutOff() != nil {
 		return nil
 	}
-	var changed []*node
-	for _, n := range lk.fs.files.pinAll() {
-		if n.ino != locked && lk.changedIn(n, s) {
-			changed = append(changed, n)
-		} else {
-			lk.fs.files.unpin(n)
+	var changed []meta.Ino
+	for _, file := range m.mount.DirtyFiles() {
+		if file.Ino != locked && m.changedIn(file, s) {
+			changed = append(changed, file.Ino)
 		}
 	}
 	if len(changed) == 0 {
 		return nil
 	}
 	done := make(chan struct{})
-	lk.fs.tasks.run(func() {
+	m.mount.Go(func() {
 		defer close(done)
 		var flushes sync.WaitGroup
 		slots := make(chan struct{}, sectionFlushes)
-		for _, n := range changed {
+		for _, ino := range changed {
 			slots <- struct{}{}
 			flushes.Go(func() {
-				lk.fs.tryPublish(context.Background(), n)
-				lk.fs.files.unpin(n)
+				m.data.TryPublish(context.Background(), ino)
 				<-slots
 			})
 		}
@@ -164,17 +165,11 @@ func (lk *locker) flushSection(locked meta.Ino, s section) <-chan struct{} {
 	return done
 }
 
-// changedIn reports whether n has unpublished changes that the lock of s may protect.
-func (lk *locker) changedIn(n *node, s section) bool {
-	n.mu.Lock()
-	changed := !n.file.Idle() && n.authors.section >= s.number
-	var bulkWriters processSet
-	if changed && n.file.Cost() > bulkBytes {
-		bulkWriters = slices.Clone(n.authors.processes)
-	}
-	n.mu.Unlock()
-	if !changed || lk.fs.inNewDir(n) {
+// changedIn reports whether a file has unpublished changes that the lock of s may protect.
+func (m *Manager) changedIn(file DirtyFile, s section) bool {
+	if file.Stamp.section < s.number || m.mount.InNewDir(file.Ino) {
 		return false
 	}
-	return len(bulkWriters) == 0 || slices.ContainsFunc(bulkWriters, s.mayInvolve)
+	writers := file.Stamp.processes
+	return file.Bytes <= bulkBytes || len(writers) == 0 || slices.ContainsFunc(writers, s.mayInvolve)
 }

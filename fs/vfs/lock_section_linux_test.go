@@ -17,8 +17,8 @@ import (
 
 func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 	for name, end := range map[string]func(*vfs.FS, meta.Ino, vfs.Handle) error{
-		"unlock":    func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Unlock(bg, h, excl(1)) },
-		"close":     func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Closed(bg, h, 1) },
+		"unlock":    func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Locks().Unlock(bg, h, excl(1)) },
+		"close":     func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Locks().Closed(bg, h, 1) },
 		"release":   func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { f.Release(h); return nil },
 		"downgrade": downgradeAndRecall,
 	} {
@@ -29,8 +29,8 @@ func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 			earlier, e, _ := m.shared(t, "earlier")
 			counter, c, _ := m.shared(t, "counter")
 			put(t, m.a, e, 0, "unprotected")
-			must(t, m.a.Lock(bg, lockFile, shar(1), false, nil))
-			must(t, m.a.Lock(bg, lockFile, excl(1), false, nil))
+			must(t, m.a.Locks().Lock(bg, lockFile, shar(1), false, nil))
+			must(t, m.a.Locks().Lock(bg, lockFile, excl(1), false, nil))
 			put(t, m.a, c, 0, "1")
 			must(t, end(m.a, locked, lockFile))
 			if got := content(t, m.b, counter); got != "1" {
@@ -44,7 +44,7 @@ func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 }
 
 func downgradeAndRecall(f *vfs.FS, ino meta.Ino, h vfs.Handle) error {
-	if err := f.Lock(bg, h, shar(1), false, nil); err != nil {
+	if err := f.Locks().Lock(bg, h, shar(1), false, nil); err != nil {
 		return err
 	}
 	return f.AnswerRecall(bg, ino)
@@ -60,10 +60,10 @@ func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
 		return fault.NoSpace
 	}
 	text := strings.Repeat("x", 5000)
-	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
 	put(t, m.a, d, 0, text)
-	must(t, m.a.Unlock(bg, a, excl(1)))
-	must(t, m.b.Lock(bg, b, excl(2), false, nil))
+	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
+	must(t, m.b.Locks().Lock(bg, b, excl(2), false, nil))
 	if tries != 1 {
 		t.Errorf("%d tries", tries)
 	}
@@ -108,8 +108,8 @@ func TestRepeatedRecallsShareOneFlush(t *testing.T) {
 			time.Sleep(250 * time.Millisecond)
 			return nil
 		}
-		must(t, cmp.Or(m.a.Lock(bg, h, shar(1), false, nil), m.a.Lock(bg, h, excl(1), false, nil),
-			m.a.Lock(bg, h, shar(1), false, nil)))
+		must(t, cmp.Or(m.a.Locks().Lock(bg, h, shar(1), false, nil), m.a.Locks().Lock(bg, h, excl(1), false, nil),
+			m.a.Locks().Lock(bg, h, shar(1), false, nil)))
 		for try := range 3 {
 			put(t, m.a, log, 0, strings.Repeat("x", 5000))
 			ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
@@ -128,19 +128,19 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 		m := newFenced(t, false)
 		var cutOff error
 		m.a = fstest.NewFS(m.am.Machine(), m.am, m.blocks, coherencetest.SingleMount{Store: m.am}, vfs.Options{
-			Session: m.am.Session(), Proposer: m, Past: m,
-			CutOff: func() error { return cutOff }, MayReserve: func() bool { return true },
+			Session: m.am.Session(), Proposer: m, CutOff: func() error { return cutOff },
+			Locks: vfs.LockOptions{Past: m, MayReserve: func() bool { return true }},
 		})
 		_, h, _ := m.shared(t, "lock")
 		_, log, _ := m.shared(t, "log")
-		must(t, cmp.Or(m.a.Lock(bg, h, shar(1), false, nil), m.a.Lock(bg, h, excl(1), false, nil)))
+		must(t, cmp.Or(m.a.Locks().Lock(bg, h, shar(1), false, nil), m.a.Locks().Lock(bg, h, excl(1), false, nil)))
 		put(t, m.a, log, 0, "record")
-		must(t, m.a.Lock(bg, h, shar(1), false, nil))
+		must(t, m.a.Locks().Lock(bg, h, shar(1), false, nil))
 		cutOff = fault.ReadOnly
-		must(t, m.a.Lock(bg, h, shar(2), false, nil))
+		must(t, m.a.Locks().Lock(bg, h, shar(2), false, nil))
 		cutOff = nil
 		began := time.Now()
-		must(t, m.a.RegainLocks(bg).Why)
+		must(t, m.a.Locks().RegainLocks(bg).Why)
 		must(t, m.a.Fsync(bg, log))
 		if waited := time.Since(began); waited > 0 {
 			t.Errorf("the locks have returned only after %v", waited)

@@ -25,21 +25,21 @@ import (
 func TestALockShowsWritesOfTheLastHolder(t *testing.T) {
 	m := newMates(t)
 	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Lock(bg, a, excl(1), true, nil))
-	isKind(t, m.b.Lock(bg, b, shar(1), false, nil), fault.Locked)
-	got := begin(func() error { return m.b.Lock(bg, b, shar(1), true, nil) })
+	must(t, m.a.Locks().Lock(bg, a, excl(1), true, nil))
+	isKind(t, m.b.Locks().Lock(bg, b, shar(1), false, nil), fault.Locked)
+	got := begin(func() error { return m.b.Locks().Lock(bg, b, shar(1), true, nil) })
 	m.queued(t, ino, 1)
 	put(t, m.a, a, 0, "written under the lock")
-	must(t, m.a.Unlock(bg, a, excl(1)))
+	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
 	must(t, <-got)
 	if s := read(t, m.b, b); s != "written under the lock" {
 		t.Fatalf("%q", s)
 	}
 	// The same by an exclusive lock that becomes a shared one.
-	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
 	put(t, m.b, b, 0, "WRITTEN")
-	must(t, m.b.Lock(bg, b, shar(1), false, nil))
-	must(t, m.a.Lock(bg, a, shar(5), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, shar(1), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, shar(5), false, nil))
 	if s := read(t, m.a, a); s != "WRITTEN under the lock" {
 		t.Fatalf("%q", s)
 	}
@@ -49,9 +49,9 @@ func TestALockShowsWritesOfTheLastHolder(t *testing.T) {
 func TestUnlockOfADelegatedFileCostsOneOp(t *testing.T) {
 	m := newMates(t)
 	ino, h := create(t, m.b, "f")
-	must(t, m.b.Lock(bg, h, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, h, excl(1), false, nil))
 	put(t, m.b, h, 0, "bytes")
-	must(t, m.b.Unlock(bg, h, excl(1)))
+	must(t, m.b.Locks().Unlock(bg, h, excl(1)))
 	if m.b.Dirty() == 0 {
 		t.Fatal("flushed")
 	}
@@ -67,28 +67,28 @@ func TestUnlockOfADelegatedFileCostsOneOp(t *testing.T) {
 func TestInterruptedWaits(t *testing.T) {
 	m := newMates(t)
 	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
 	stop := make(chan struct{})
-	got := begin(func() error { return m.b.Lock(bg, b, excl(1), true, stop) })
+	got := begin(func() error { return m.b.Locks().Lock(bg, b, excl(1), true, stop) })
 	m.queued(t, ino, 1)
 	close(stop)
 	isKind(t, <-got, fault.Canceled)
 	if tab := m.table(t, ino); len(tab.Waits) != 0 {
 		t.Fatalf("%+v", tab)
 	}
-	must(t, m.a.Unlock(bg, a, excl(1)))
-	must(t, m.b.Lock(bg, b, excl(1), true, stop)) // it is free: there is nothing to interrupt
+	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
+	must(t, m.b.Locks().Lock(bg, b, excl(1), true, stop)) // it is free: there is nothing to interrupt
 }
 
 // If a lock was granted before the interrupt, the waiter has it.
 func TestGrantedBeforeTheInterrupt(t *testing.T) {
 	m := newMates(t)
 	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
 	stop := make(chan struct{})
-	got := begin(func() error { return m.b.Lock(bg, b, excl(1), true, stop) })
+	got := begin(func() error { return m.b.Locks().Lock(bg, b, excl(1), true, stop) })
 	m.queued(t, ino, 1)
-	must(t, m.a.Unlock(bg, a, excl(1)))
+	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
 	close(stop)
 	must(t, <-got)
 	if tab := m.table(t, ino); len(tab.Held) != 1 || tab.Held[0].Owner != (lock.Owner{Session: mateSession, ID: 1}) {
@@ -105,9 +105,9 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 		runtime.Gosched() // until Run runs
 	}
 	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
 	put(t, m.a, a, 0, "last words")
-	must(t, m.a.Lock(bg, other, excl(1), false, nil)) // it does not protect those bytes
+	must(t, m.a.Locks().Lock(bg, other, excl(1), false, nil)) // it does not protect those bytes
 	placing, placed := make(chan struct{}), make(chan struct{})
 	place := sync.OnceFunc(func() { close(placed) })
 	t.Cleanup(place)
@@ -117,16 +117,16 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 		return nil
 	}
 	dying, die := context.WithCancel(bg)
-	closed := begin(func() error { return m.a.Closed(dying, a, 1) })
+	closed := begin(func() error { return m.a.Locks().Closed(dying, a, 1) })
 	<-placing
 	die()
 	isKind(t, <-closed, fault.Canceled)
-	must(t, m.a.Closed(dying, other, 1))
+	must(t, m.a.Locks().Closed(dying, other, 1))
 	for !emptyTable(m, t, quiet) {
 		runtime.Gosched() // until the queued unlocks were sent
 	}
-	isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Locked)
-	got := begin(func() error { return m.b.Lock(bg, b, excl(1), true, nil) })
+	isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Locked)
+	got := begin(func() error { return m.b.Locks().Lock(bg, b, excl(1), true, nil) })
 	m.queued(t, ino, 1)
 	place()
 	must(t, <-got)
@@ -139,12 +139,12 @@ func TestDeadlockAcrossMounts(t *testing.T) {
 	m := newMates(t)
 	_, a1, b1 := m.shared(t, "f")
 	two, a2, b2 := m.shared(t, "g")
-	must(t, m.a.Lock(bg, a1, excl(1), false, nil))
-	must(t, m.b.Lock(bg, b2, excl(1), false, nil))
-	got := begin(func() error { return m.a.Lock(bg, a2, excl(1), true, nil) })
+	must(t, m.a.Locks().Lock(bg, a1, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, b2, excl(1), false, nil))
+	got := begin(func() error { return m.a.Locks().Lock(bg, a2, excl(1), true, nil) })
 	m.queued(t, two, 1)
-	isKind(t, m.b.Lock(bg, b1, excl(1), true, nil), fault.Deadlock)
-	must(t, m.b.Unlock(bg, b2, excl(1)))
+	isKind(t, m.b.Locks().Lock(bg, b1, excl(1), true, nil), fault.Deadlock)
+	must(t, m.b.Locks().Unlock(bg, b2, excl(1)))
 	must(t, <-got)
 }
 
@@ -159,10 +159,10 @@ func TestClosesEndLocks(t *testing.T) {
 	part.From, part.End = 10, 20
 	low := excl(1)
 	low.End = 10
-	must(t, m.a.Lock(bg, a, low, false, nil))
-	must(t, m.a.Lock(bg, a, part, false, nil))
-	must(t, m.a.Lock(bg, a, flock(3), false, nil))
-	must(t, m.a.Closed(bg, other.Handle, 1))
+	must(t, m.a.Locks().Lock(bg, a, low, false, nil))
+	must(t, m.a.Locks().Lock(bg, a, part, false, nil))
+	must(t, m.a.Locks().Lock(bg, a, flock(3), false, nil))
+	must(t, m.a.Locks().Closed(bg, other.Handle, 1))
 	if tab := m.table(t, ino); len(tab.Held) != 2 ||
 		slices.ContainsFunc(tab.Held, func(l lock.Lock) bool { return l.Owner.ID == 1 }) {
 		t.Fatalf("%+v", tab)
@@ -188,11 +188,11 @@ func TestQuietOpens(t *testing.T) {
 		return o
 	}
 	before, others := open(1001), open(4242)
-	must(t, m.a.Lock(bg, a, flock(9), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, flock(9), false, nil))
 	if !before.NoFlush || !open(1).NoFlush {
 		t.Fatal("closes are told though nobody locked a range")
 	}
-	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
 	if open(1).NoFlush {
 		t.Fatal("quiet after a range was locked")
 	}
@@ -213,12 +213,12 @@ func TestOpensThatEndLate(t *testing.T) {
 	ino, a, b := m.shared(t, "f")
 	old, err := m.a.Open(bg, ino, vfs.Mode{Read: true, PID: 1001})
 	must(t, err)
-	must(t, m.a.Lock(bg, old.Handle, shar(1), false, nil)) // and closed, which is not told
-	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	must(t, m.a.Locks().Lock(bg, old.Handle, shar(1), false, nil)) // and closed, which is not told
+	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
 	m.a.Release(old.Handle)
-	isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Locked)
+	isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Locked)
 	m.a.Release(a)
-	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
 }
 
 // No program waits for the end of an open, and the kernel may soon reuse the owner's number. Locks that the new owner
@@ -229,7 +229,7 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 		ino, _, b := m.shared(t, "f")
 		next, err := m.b.Open(bg, ino, update)
 		must(t, err)
-		must(t, m.b.Lock(bg, b, flock(1), false, nil))
+		must(t, m.b.Locks().Lock(bg, b, flock(1), false, nil))
 		end := make(chan struct{})
 		m.hold = func(op meta.Op) {
 			if _, ok := op.(meta.Unlock); ok {
@@ -238,7 +238,7 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 		}
 		released := begin(func() error { m.b.Release(b); return nil })
 		synctest.Wait()
-		got := begin(func() error { return m.b.Lock(bg, next.Handle, flock(1), false, nil) })
+		got := begin(func() error { return m.b.Locks().Lock(bg, next.Handle, flock(1), false, nil) })
 		synctest.Wait()
 		close(end)
 		must(t, errors.Join(<-released, <-got))
@@ -254,12 +254,12 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := newMates(t)
 		ino, _, b := m.shared(t, "f")
-		must(t, m.b.Lock(bg, b, excl(1), false, nil))
+		must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
 		m.refuse.Store(new(func() error { return fault.Timeout }))
-		must(t, m.b.Unlock(bg, b, excl(1)))
-		isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Timeout)
+		must(t, m.b.Locks().Unlock(bg, b, excl(1)))
+		isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
 		m.refuse.Store(nil)
-		must(t, m.b.Lock(bg, b, excl(1), false, nil))
+		must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
 		running(t, m.b)
 		time.Sleep(time.Minute) // all that is owed is paid by now
 		if tab := m.table(t, ino); len(tab.Held) != 1 {
@@ -275,10 +275,10 @@ func TestAConversionThatFails(t *testing.T) {
 	_, a, b := m.shared(t, "f")
 	shared := flock(1)
 	shared.Write = false
-	must(t, m.a.Lock(bg, a, shared, false, nil))
-	must(t, m.b.Lock(bg, b, shared, false, nil))
-	isKind(t, m.a.Lock(bg, a, flock(1), false, nil), fault.Locked)
-	must(t, m.b.Lock(bg, b, flock(1), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, shared, false, nil))
+	must(t, m.b.Locks().Lock(bg, b, shared, false, nil))
+	isKind(t, m.a.Locks().Lock(bg, a, flock(1), false, nil), fault.Locked)
+	must(t, m.b.Locks().Lock(bg, b, flock(1), false, nil))
 }
 
 func TestWhoHoldsALock(t *testing.T) {
@@ -286,9 +286,9 @@ func TestWhoHoldsALock(t *testing.T) {
 	_, a, b := m.shared(t, "f")
 	l := shar(4)
 	l.From, l.End = 100, 200
-	must(t, m.a.Lock(bg, a, l, false, nil))
+	must(t, m.a.Locks().Lock(bg, a, l, false, nil))
 	ask := func(fs *vfs.FS, h vfs.Handle, q lock.Lock) (lock.Lock, bool) {
-		held, locked, err := fs.Locked(bg, h, q)
+		held, locked, err := fs.Locks().Locked(bg, h, q)
 		must(t, err)
 		return held, locked
 	}
@@ -310,7 +310,7 @@ func TestWhoHoldsALock(t *testing.T) {
 func TestTheQueueIsFair(t *testing.T) {
 	m := newMates(t)
 	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Lock(bg, a, excl(100), false, nil))
+	must(t, m.a.Locks().Lock(bg, a, excl(100), false, nil))
 	var order []uint64
 	var all []<-chan error
 	for i := range uint64(10) {
@@ -318,10 +318,10 @@ func TestTheQueueIsFair(t *testing.T) {
 		if i%2 == 0 {
 			fs, h = m.b, b
 		}
-		all = append(all, begin(func() error { return fs.Lock(bg, h, excl(i), true, nil) }))
+		all = append(all, begin(func() error { return fs.Locks().Lock(bg, h, excl(i), true, nil) }))
 		m.queued(t, ino, int(i)+1)
 	}
-	must(t, m.a.Unlock(bg, a, excl(100)))
+	must(t, m.a.Locks().Unlock(bg, a, excl(100)))
 	for i := range uint64(10) {
 		must(t, <-all[i])
 		held := m.table(t, ino).Held
@@ -330,7 +330,7 @@ func TestTheQueueIsFair(t *testing.T) {
 		if i%2 == 0 {
 			fs, h = m.b, b
 		}
-		must(t, fs.Unlock(bg, h, excl(i)))
+		must(t, fs.Locks().Unlock(bg, h, excl(i)))
 	}
 	if !slices.IsSorted(order) {
 		t.Fatalf("order %v", order)
@@ -362,7 +362,7 @@ func TestRandomLocks(t *testing.T) {
 			stop := make(chan struct{})
 			wait := r.IntN(3) > 0
 			patience := time.AfterFunc(time.Duration(r.IntN(3000))*time.Microsecond, func() { close(stop) })
-			err := fs.Lock(bg, o.Handle, l, wait, stop)
+			err := fs.Locks().Lock(bg, o.Handle, l, wait, stop)
 			patience.Stop()
 			switch fault.KindOf(err) {
 			case fault.Locked, fault.Canceled, fault.Deadlock:
@@ -388,16 +388,17 @@ func TestRandomLocks(t *testing.T) {
 				}
 			}
 			if r.IntN(4) == 0 {
-				err = fs.Closed(bg, o.Handle, id)
+				err = fs.Locks().Closed(bg, o.Handle, id)
 			} else {
-				err = fs.Unlock(bg, o.Handle, l)
+				err = fs.Locks().Unlock(bg, o.Handle, l)
 			}
 			if err != nil {
 				return err
 			}
 		}
 		// for Release to give up
-		return fs.Lock(bg, o.Handle, lock.Lock{Owner: lock.Owner{ID: id}, From: 100 + id, End: 101 + id}, false, nil)
+		l := lock.Lock{Owner: lock.Owner{ID: id}, From: 100 + id, End: 101 + id}
+		return fs.Locks().Lock(bg, o.Handle, l, false, nil)
 	}
 	var all []<-chan error
 	for id := range uint64(8) {

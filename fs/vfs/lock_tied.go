@@ -27,14 +27,14 @@ const (
 // mayTie reports whether a request is a reason for a tied reservation.
 func (rs *reservations) mayTie(a *lockRequest) bool {
 	fits := func(l lock.Lock) bool { return !l.Whole && (a.lock.Write || meta.MayBePresence(l)) }
-	return !a.lock.Whole && rs.fs.locks.anyHolds(a.ino, fits) && rs.fs.o.MayReserve() && !rs.fs.locks.anyUnlocks()
+	return !a.lock.Whole && rs.manager.anyHolds(a.ino, fits) && rs.manager.o.MayReserve() && !rs.manager.anyUnlocks()
 }
 
 // tie replaces this mount's locks in the log by the reservation x. It reports whether the log may have x.
 func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *lockRequest, wait bool) bool {
 	var t lock.Table
 	var presence lock.Lock
-	err := rs.fs.newest(func(v meta.View) (err error) {
+	err := rs.mount.Newest(func(v meta.View) (err error) {
 		if t, err = v.Locks(k.ino); err == nil {
 			presence, _, err = v.Rival(k.ino, lock.Lock{End: lock.EndOfAll})
 		}
@@ -49,7 +49,7 @@ func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *
 	}
 	l.Owner.Session = x.session
 	if !l.Write && !presence.Valid() || len(op.Held) >= tiedMax || wait && len(t.Blockers(l)) > 0 ||
-		rs.fs.locks.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
+		rs.manager.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
 		rs.contend(k)
 		return false
 	}
@@ -59,7 +59,7 @@ func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *
 		x.Take(l)
 	}
 	rs.mu.Unlock()
-	res, err := rs.fs.proposer.ApplyUnder(ctx, x.session, op)
+	res, err := rs.mount.ApplyUnder(ctx, x.session, op)
 	if refused(err) || errors.Is(err, fault.Conflict) {
 		rs.contend(k)
 		return false
@@ -98,7 +98,7 @@ func (rs *reservations) isTied(k lockKind) bool {
 func (rs *reservations) beforeQueue(ctx context.Context, a *lockRequest) error {
 	a.mayQueue.Store(true)
 	for _, k := range rs.kinds() {
-		if rs.fs.locks.has(k.ino, ownerOf{id: a.lock.Owner.ID}) {
+		if rs.manager.has(k.ino, ownerOf{id: a.lock.Owner.ID}) {
 			if err := rs.untie(ctx, k.ino); err != nil {
 				return err
 			}
@@ -116,25 +116,25 @@ func (k *locks) anyMayQueue(held []lock.Lock) bool {
 }
 
 // blockers returns the locks that conflict with l. It first recalls another mount's reservation among them.
-func (lk *locker) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
-	l.Owner.Session = lk.fs.session.Load()
-	for r := (recaller{limit: lockRecallWait}); ; {
-		t, err := lk.table(ino)
+func (m *Manager) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
+	l.Owner.Session = m.mount.Session()
+	for recall := m.mount.NewRecall(ino, lockRecallWait); ; {
+		t, err := m.Table(ino)
 		list := t.Blockers(l)
 		i := slices.IndexFunc(list, func(b lock.Lock) bool {
 			return b.Owner.ID == lock.Reservation && b.Owner.Session != l.Owner.Session
 		})
-		if i < 0 || r.recall(ctx, lk.fs, meta.Inode{Ino: ino, DelegatedTo: list[i].Owner.Session}) != nil {
+		if i < 0 || recall(ctx, list[i].Owner.Session) != nil {
 			return list, err
 		}
 	}
 }
 
 // freeAfterRecall reports whether a refused lock is free once reservations are recalled and closes are finished.
-func (lk *locker) freeAfterRecall(ctx context.Context, a *lockRequest) bool {
-	if list, err := lk.openBlockers(ctx, a.ino, a.lock); err != nil || len(list) > 0 {
+func (m *Manager) freeAfterRecall(ctx context.Context, a *lockRequest) bool {
+	if list, err := m.openBlockers(ctx, a.ino, a.lock); err != nil || len(list) > 0 {
 		return false
 	}
-	_, found, err := lk.rivalOf(ctx, a.ino, a.lock)
+	_, found, err := m.rivalOf(ctx, a.ino, a.lock)
 	return err == nil && !found
 }

@@ -44,7 +44,8 @@ func (m *mates) isReserved(t *testing.T, ino meta.Ino) bool {
 func (m *mates) tied(t *testing.T, name string) (ino meta.Ino, a, b vfs.Handle) {
 	t.Helper()
 	ino, a, b = m.shared(t, name)
-	must(t, cmp.Or(m.b.Lock(bg, b, part(1, 0, 1), false, nil), m.b.Lock(bg, b, part(1, 1, 2), false, nil)))
+	must(t, m.b.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
+	must(t, m.b.Locks().Lock(bg, b, part(1, 1, 2), false, nil))
 	if !m.isReserved(t, ino) {
 		t.Fatalf("not reserved: %+v", m.table(t, ino))
 	}
@@ -74,14 +75,15 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 					l.From, l.End = 0, lock.EndOfAll
 				}
 				model.Release(l.Owner, false, l.From, l.End)
-				must(t, fs.Unlock(bg, h, l))
+				must(t, fs.Locks().Unlock(bg, h, l))
 			case 2:
-				if _, locked, err := fs.Locked(bg, h, l); err != nil || locked != (len(model.Blockers(l)) > 0) {
+				if _, locked, err := fs.Locks().Locked(bg, h, l); err != nil || locked != (len(model.Blockers(l)) > 0) {
 					t.Fatalf("step %d: %+v is locked: %v, %v; the model has %+v", step, l, locked, err, model)
 				}
 			default:
 				free, _ := model.Take(l)
-				if err := fs.Lock(bg, h, l, false, nil); free && err != nil || !free && !errors.Is(err, fault.Locked) {
+				err := fs.Locks().Lock(bg, h, l, false, nil)
+				if (free && err != nil) || (!free && !errors.Is(err, fault.Locked)) {
 					t.Fatalf("step %d: %+v: %v; the model has %+v", step, l, err, model)
 				}
 			}
@@ -106,15 +108,15 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 		var inside atomic.Int32
 		work := func(fs *vfs.FS, h vfs.Handle, owner uint64, wait bool) {
 			for range 4 {
-				own := fs.Lock(bg, h, part(owner, owner, owner+1), false, nil)
-				if fs.Lock(bg, h, part(owner, 0, 1), wait, nil) == nil {
+				own := fs.Locks().Lock(bg, h, part(owner, owner, owner+1), false, nil)
+				if fs.Locks().Lock(bg, h, part(owner, 0, 1), wait, nil) == nil {
 					if inside.Add(1) > 1 {
 						t.Error("two programs have the lock")
 					}
 					runtime.Gosched()
 					inside.Add(-1)
 				}
-				if err := cmp.Or(own, fs.Unlock(bg, h, excl(owner))); err != nil {
+				if err := cmp.Or(own, fs.Locks().Unlock(bg, h, excl(owner))); err != nil {
 					t.Error(err)
 				}
 			}
@@ -149,8 +151,8 @@ func TestUnusedTiedReservationEnds(t *testing.T) {
 func TestFileThatOthersLockIsNotReserved(t *testing.T) {
 	withTies(t, func(t *testing.T, m *mates) {
 		ino, a, b := m.shared(t, "f")
-		must(t, cmp.Or(m.a.Lock(bg, a, excl(1), false, nil), m.a.Unlock(bg, a, excl(1))))
-		must(t, cmp.Or(m.b.Lock(bg, b, shar(1), false, nil), m.b.Lock(bg, b, excl(1), false, nil)))
+		must(t, cmp.Or(m.a.Locks().Lock(bg, a, excl(1), false, nil), m.a.Locks().Unlock(bg, a, excl(1))))
+		must(t, cmp.Or(m.b.Locks().Lock(bg, b, shar(1), false, nil), m.b.Locks().Lock(bg, b, excl(1), false, nil)))
 		if m.isReserved(t, ino) || m.ops.Load() != 2 {
 			t.Fatalf("%d ops: %+v", m.ops.Load(), m.table(t, ino))
 		}
@@ -161,11 +163,11 @@ func TestDeadlockThroughATiedReservation(t *testing.T) {
 	withTies(t, func(t *testing.T, m *mates) {
 		_, af, bf := m.tied(t, "f")
 		_, ag, bg2 := m.shared(t, "g")
-		must(t, m.a.Lock(bg, ag, excl(2), false, nil))
-		got := begin(func() error { return m.b.Lock(bg, bg2, excl(1), true, nil) })
+		must(t, m.a.Locks().Lock(bg, ag, excl(2), false, nil))
+		got := begin(func() error { return m.b.Locks().Lock(bg, bg2, excl(1), true, nil) })
 		synctest.Wait()
-		isKind(t, m.a.Lock(bg, af, excl(2), true, nil), fault.Deadlock)
-		must(t, cmp.Or(m.a.Unlock(bg, ag, excl(2)), <-got, m.b.Unlock(bg, bf, excl(1))))
+		isKind(t, m.a.Locks().Lock(bg, af, excl(2), true, nil), fault.Deadlock)
+		must(t, cmp.Or(m.a.Locks().Unlock(bg, ag, excl(2)), <-got, m.b.Locks().Unlock(bg, bf, excl(1))))
 	})
 }
 
@@ -173,9 +175,9 @@ func TestDeadlockThroughATiedReservation(t *testing.T) {
 func TestUnknownOutcomeOfATiedReservation(t *testing.T) {
 	withTies(t, func(t *testing.T, m *mates) {
 		ino, _, b := m.shared(t, "f")
-		must(t, m.b.Lock(bg, b, part(1, 0, 1), false, nil))
+		must(t, m.b.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
 		m.refuse.Store(new(func() error { return fault.Timeout }))
-		isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Timeout)
+		isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
 		m.refuse.Store(nil)
 		time.Sleep(time.Second)
 		if held := m.table(t, ino).Held; len(held) != 1 || held[0].End != 1 {

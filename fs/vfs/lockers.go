@@ -13,17 +13,17 @@ import (
 )
 
 // rangeLockedMax limits the inodes in locks.rangeLocked. Beyond it, all files count as range-locked, so the kernel must
-// report every close (see Opened.NoFlush).
+// report every close (see vfs.Opened.NoFlush).
 const rangeLockedMax = 1 << 16
 
 // locks knows which programs of this mount may have locks, so that closing a file that nobody locked costs nothing.
 type locks struct {
 	sending     chan struct{}               // a lock: its holder sends the queued unlocks
 	unconfirmed atomic.Pointer[unconfirmed] // nil while the log has all locks; changed under mu
-	queued      atomic.Int32                // see FS.LockWaits
+	queued      atomic.Int32                // see Manager.LockWaits
 	sections    atomic.Uint64               // number of the newest section
-	retired     atomic.Bool                 // see FS.GrantNoMore
-	metRival    sync.Map                    // has handles as keys; see locker.checkRivals
+	retired     atomic.Bool                 // see Manager.GrantNoMore
+	metRival    sync.Map                    // has handles as keys; see Manager.checkRivals
 	brokenMaps  sync.Map                    // has inodes as keys; see locks.brokenMap
 	ledger      *ledger.Ledger
 	dirs        lockedDirs
@@ -258,11 +258,11 @@ func (k *locks) state(ino meta.Ino, o ownerOf) (granted uint64, has bool) {
 	return x.granted, true
 }
 
-// any reports whether programs may have locks on ino.
-func (k *locks) any(ino meta.Ino) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return len(k.files[ino]) > 0
+// HasLocks reports whether programs may have locks on ino.
+func (m *Manager) HasLocks(ino meta.Ino) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.files[ino]) > 0
 }
 
 func (k *locks) has(ino meta.Ino, o ownerOf) bool {
@@ -323,12 +323,12 @@ func (k *locks) endUnlock(h holder) {
 	}
 }
 
-// neverRangeLocked reports whether no range of ino was ever locked here.
-func (k *locks) neverRangeLocked(ino meta.Ino) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	_, told := k.rangeLocked[ino]
-	return !told && !k.allRangeLocked
+// NeverRangeLocked reports whether no range of ino was ever locked here.
+func (m *Manager) NeverRangeLocked(ino meta.Ino) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, told := m.rangeLocked[ino]
+	return !told && !m.allRangeLocked
 }
 
 // grant wakes the request that w names.

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -57,7 +58,8 @@ type reservation struct {
 
 // reservations are those of one mount.
 type reservations struct {
-	fs *FS
+	manager *Manager
+	mount   *Mount
 
 	mu        sync.Mutex
 	all       map[lockKind]*reservation
@@ -66,9 +68,9 @@ type reservations struct {
 	sent      clock.Signal           // the last of them for some file has returned
 }
 
-func newReservations(f *FS) reservations {
-	return reservations{fs: f, all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{},
-		sending: map[lockKind]int{}}
+func newReservations(m *Manager) reservations {
+	return reservations{manager: m, mount: &m.mount, all: map[lockKind]*reservation{},
+		contended: map[lockKind]time.Time{}, sending: map[lockKind]int{}}
 }
 
 // contend notes that k is not worth a reservation for a while.
@@ -78,7 +80,7 @@ func (rs *reservations) contend(k lockKind) {
 	if len(rs.contended) >= reservedMax {
 		clear(rs.contended)
 	}
-	rs.contended[k] = rs.fs.o.Now()
+	rs.contended[k] = rs.mount.Now()
 	if x := rs.all[k]; x != nil && x.tied {
 		x.leaving = true
 	}
@@ -144,7 +146,7 @@ func (rs *reservations) get(ctx context.Context, k lockKind) (*reservation, erro
 func (rs *reservations) make(k lockKind, session uint64, tied bool) *reservation {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if rs.fs.o.Now().Sub(rs.contended[k]) < contendedFor || rs.all[k] != nil || len(rs.all) >= reservedMax {
+	if rs.mount.Now().Sub(rs.contended[k]) < contendedFor || rs.all[k] != nil || len(rs.all) >= reservedMax {
 		return nil
 	}
 	x := &reservation{session: session, tied: tied, changing: make(chan struct{})}
@@ -225,9 +227,9 @@ func (rs *reservations) merge(t *lock.Table, ino meta.Ino, session uint64) {
 // usable reports whether this mount may now answer from a reservation of k.
 func (rs *reservations) usable(k lockKind, tied bool) bool {
 	if tied {
-		return rs.fs.o.MayReserve() && rs.fs.locks.unconfirmed.Load() == nil
+		return rs.manager.o.MayReserve() && rs.manager.unconfirmed.Load() == nil
 	}
-	return rs.fs.delegations != nil && rs.fs.delegations.InNewDir(k.ino)
+	return rs.mount.InNewDir(k.ino)
 }
 
 // lock decides a request here if the file is reserved, or can be. If decided is false, the log must decide, and has all
@@ -243,7 +245,7 @@ func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (de
 			return false, nil
 		}
 	}
-	if err := rs.fs.locks.caughtUp(ctx, a.ino, x.index); err != nil {
+	if err := rs.manager.caughtUp(ctx, a.ino, x.index); err != nil {
 		return true, err
 	}
 	l, granted := a.lock, false
@@ -252,7 +254,7 @@ func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (de
 		rs.change(k, func(now *reservation) {
 			if decided = now == x && x.session == a.under && (!x.tied || x.Len() < tiedMax); decided {
 				granted, _ = x.Take(l)
-				x.used = rs.fs.o.Now()
+				x.used = rs.mount.Now()
 			}
 		})
 	}
@@ -279,7 +281,7 @@ func (rs *reservations) reserve(ctx context.Context, k lockKind, a *lockRequest,
 		return nil
 	}
 	done := rs.awaitSent(ctx, k) && (tied && rs.tie(ctx, k, x, a, wait) || !tied && rs.reserveUnlocked(ctx, k, a))
-	if rs.end(k, x, done, rs.fs.o.Now()); !done {
+	if rs.end(k, x, done, rs.mount.Now()); !done {
 		return nil
 	}
 	return x
@@ -287,15 +289,15 @@ func (rs *reservations) reserve(ctx context.Context, k lockKind, a *lockRequest,
 
 // reserveUnlocked enters the reservation of a file without locks in the log, and reports whether it could.
 func (rs *reservations) reserveUnlocked(ctx context.Context, k lockKind, a *lockRequest) bool {
-	t, err := rs.fs.locks.table(k.ino)
+	t, err := rs.manager.Table(k.ino)
 	l := reservationOf(k, a.lock.PID, true)
 	same := func(l lock.Lock) bool { return l.Whole == k.whole }
-	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || rs.fs.locks.unlockQueued(k.ino, l) {
+	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || rs.manager.unlockQueued(k.ino, l) {
 		return false // locks of the file are in the log
 	}
-	_, err = rs.fs.proposer.ApplyUnder(ctx, a.under, meta.Lock{Ino: k.ino, Lock: l, ID: rs.fs.locks.number()})
+	_, err = rs.mount.ApplyUnder(ctx, a.under, meta.Lock{Ino: k.ino, Lock: l, ID: rs.manager.number()})
 	if err != nil && !refused(err) {
-		rs.fs.locks.queueUnlock(unreserve(k))
+		rs.manager.queueUnlock(unreserve(k))
 	}
 	return err == nil
 }
@@ -322,7 +324,7 @@ func (rs *reservations) handOver(ctx context.Context, k lockKind) error {
 		if err = rs.replace(ctx, k, x); errors.Is(err, fault.Conflict) {
 			err = nil // the reservation has ended with its session
 		}
-		rs.end(k, x, err != nil, rs.fs.o.Now())
+		rs.end(k, x, err != nil, rs.mount.Now())
 		return err
 	}
 }
@@ -336,32 +338,32 @@ func (rs *reservations) handOver(ctx context.Context, k lockKind) error {
 // reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
 // are in the log. This mount then treats its locks as lost. A tied reservation always uses meta.Regain.
 func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation) error {
-	if err := rs.fs.locks.flushReserved(ctx, k.ino, x); err != nil {
+	if err := rs.manager.flushReserved(ctx, k.ino, x); err != nil {
 		return err
 	}
 	session, held := x.session, x.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
-	if len(held) > 0 && (x.tied || !shared && rs.fs.o.Past != nil && rs.fs.o.Past.CanRegain()) {
+	if len(held) > 0 && (x.tied || !shared && rs.manager.o.Past != nil && rs.manager.o.Past.CanRegain()) {
 		op := meta.Regain{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
-		if _, err := rs.fs.proposer.ApplyUnder(ctx, session, op); !refused(err) {
+		if _, err := rs.mount.ApplyUnder(ctx, session, op); !refused(err) {
 			return err
 		}
 	}
 	if shared {
-		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: rs.fs.locks.number()}
-		if _, err := rs.fs.proposer.ApplyUnder(ctx, session, op); err != nil && !refused(err) {
+		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: rs.manager.number()}
+		if _, err := rs.mount.ApplyUnder(ctx, session, op); err != nil && !refused(err) {
 			return err
 		}
-	} else if _, err := rs.fs.proposer.ApplyUnder(ctx, session, unreserve(k)); err != nil && !refused(err) {
+	} else if _, err := rs.mount.ApplyUnder(ctx, session, unreserve(k)); err != nil && !refused(err) {
 		return err
 	}
 	for _, l := range held {
-		_, err := rs.fs.proposer.ApplyUnder(ctx, session, meta.Lock{Ino: k.ino, Lock: l, ID: rs.fs.locks.number()})
+		_, err := rs.mount.ApplyUnder(ctx, session, meta.Lock{Ino: k.ino, Lock: l, ID: rs.manager.number()})
 		switch {
 		case err == nil, errors.Is(err, fault.Stale): // Stale: the file is gone
 		case refused(err):
-			rs.fs.o.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
-			rs.fs.locks.failOwner(holder{k.ino, ownerOf{l.Owner.ID, l.Whole}})
+			rs.mount.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
+			rs.manager.failOwner(holder{k.ino, ownerOf{l.Owner.ID, l.Whole}})
 		default:
 			return err
 		}
@@ -369,24 +371,37 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation)
 	if !shared {
 		return nil
 	}
-	_, err := rs.fs.proposer.ApplyUnder(ctx, session, unreserve(k))
+	_, err := rs.mount.ApplyUnder(ctx, session, unreserve(k))
 	if refused(err) {
 		return nil
 	}
 	return err
 }
 
-// handOverAll replaces the reservations that depend on the delegation of an inode.
-func (rs *reservations) handOverAll(ctx context.Context, ino meta.Ino) error {
+// ReturnDelegation replaces the reservations that depend on the delegation of an inode.
+func (m *Manager) ReturnDelegation(ctx context.Context, ino meta.Ino) error {
 	for _, k := range []lockKind{{ino, false}, {ino, true}} {
-		if rs.isTied(k) {
+		if m.reserved.isTied(k) {
 			continue
 		}
-		if err := rs.handOver(ctx, k); err != nil {
+		if err := m.reserved.handOver(ctx, k); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Recall replaces all reservations of an inode, because another mount needs the file.
+func (m *Manager) Recall(ctx context.Context, ino meta.Ino) error {
+	return cmp.Or(m.reserved.untie(ctx, ino), m.ReturnDelegation(ctx, ino))
+}
+
+// RecallAll replaces every reservation, so that the log has all locks. It returns the first error.
+func (m *Manager) RecallAll(ctx context.Context) (err error) {
+	for _, k := range m.reserved.kinds() {
+		err = cmp.Or(err, m.reserved.handOver(ctx, k))
+	}
+	return err
 }
 
 // unlock gives up locks that were granted here. If it returns false, they are in the log.
@@ -397,7 +412,7 @@ func (rs *reservations) unlock(ctx context.Context, op meta.Unlock) (done bool, 
 	}
 	done = rs.change(k, func(x *reservation) {
 		x.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
-		x.used, x.leaving = rs.fs.o.Now(), x.loose() || x.tied && x.Len() > tiedMax
+		x.used, x.leaving = rs.mount.Now(), x.loose() || x.tied && x.Len() > tiedMax
 		stays = !x.leaving
 	})
 	if stays {
@@ -427,7 +442,7 @@ func (rs *reservations) over(k lockKind) bool {
 	if x == nil || x.changing != nil {
 		return false
 	}
-	unused := rs.fs.o.Now().Sub(x.used) >= reservedFor
+	unused := rs.mount.Now().Sub(x.used) >= reservedFor
 	if x.tied {
 		return x.leaving || x.loose() || unused && !x.presence.Valid()
 	}
@@ -436,24 +451,24 @@ func (rs *reservations) over(k lockKind) bool {
 
 // expire replaces the reservations that are over.
 func (rs *reservations) expire() {
-	if rs.fs.o.CutOff() != nil {
+	if rs.mount.CutOff() != nil {
 		return
 	}
 	for _, k := range rs.kinds() {
 		if !rs.over(k) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), rs.fs.o.Stretch(lockTry))
+		ctx, cancel := context.WithTimeout(context.Background(), rs.mount.Stretch(lockTry))
 		if err := rs.handOver(ctx, k); err != nil {
-			rs.fs.o.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
+			rs.mount.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
 		}
 		cancel()
 	}
 }
 
-// has reports whether there is a reservation of an inode.
-func (rs *reservations) has(ino meta.Ino) bool {
-	return rs.hasKind(lockKind{ino, false}) || rs.hasKind(lockKind{ino, true})
+// Reserved reports whether there is a reservation of an inode. The caller may hold any mutex of the mount.
+func (m *Manager) Reserved(ino meta.Ino) bool {
+	return m.reserved.hasKind(lockKind{ino, false}) || m.reserved.hasKind(lockKind{ino, true})
 }
 
 func (rs *reservations) hasKind(k lockKind) bool {
@@ -461,6 +476,3 @@ func (rs *reservations) hasKind(k lockKind) bool {
 	defer rs.mu.Unlock()
 	return rs.all[k] != nil
 }
-
-// Locks returns the locks on an inode as this mount knows them: those in the log, and those granted here.
-func (f *FS) Locks(ino meta.Ino) (lock.Table, error) { return f.locks.table(ino) }

@@ -70,33 +70,33 @@ func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 	m, _ := loneMates(t)
 	ino, h := create(t, m.b, "f")
 	for range 10 {
-		must(t, m.b.Lock(bg, h, excl(1), false, nil))
-		must(t, m.b.Lock(bg, h, flock(7), true, nil))
-		isKind(t, m.b.Lock(bg, h, part(2, 5, 6), false, nil), fault.Locked)
-		if held, locked, err := m.b.Locked(bg, h, shar(2)); err != nil || !locked || held.PID != 1001 {
+		must(t, m.b.Locks().Lock(bg, h, excl(1), false, nil))
+		must(t, m.b.Locks().Lock(bg, h, flock(7), true, nil))
+		isKind(t, m.b.Locks().Lock(bg, h, part(2, 5, 6), false, nil), fault.Locked)
+		if held, locked, err := m.b.Locks().Locked(bg, h, shar(2)); err != nil || !locked || held.PID != 1001 {
 			t.Fatalf("%+v, %v, %v", held, locked, err)
 		}
-		must(t, m.b.Unlock(bg, h, excl(1)))
-		must(t, m.b.Unlock(bg, h, flock(7)))
+		must(t, m.b.Locks().Unlock(bg, h, excl(1)))
+		must(t, m.b.Locks().Unlock(bg, h, flock(7)))
 	}
-	must(t, m.b.Lock(bg, h, part(1, 0, 10), false, nil))
+	must(t, m.b.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
 	some := part(2, 20, 30)
 	some.Write = false
-	must(t, m.b.Lock(bg, h, some, false, nil))
+	must(t, m.b.Locks().Lock(bg, h, some, false, nil))
 	if n := m.ops.Load(); n != 2 {
 		t.Errorf("%d ops for two kinds of locks", n)
 	}
-	here, err := m.b.Locks(ino)
+	here, err := m.b.Locks().Table(ino)
 	must(t, err)
 	o, err := m.a.Open(bg, ino, update)
 	must(t, err)
 	if tab := m.table(t, ino); len(tab.Held) != 2 || !slices.Equal(tab.Held, here.Held) {
 		t.Fatalf("in the log are %+v, and there were %+v", tab.Held, here.Held)
 	}
-	isKind(t, m.a.Lock(bg, o.Handle, part(1, 9, 12), false, nil), fault.Locked)
-	must(t, m.a.Lock(bg, o.Handle, part(1, 10, 20), false, nil))
-	must(t, m.b.Unlock(bg, h, excl(1)))
-	must(t, m.a.Lock(bg, o.Handle, part(1, 0, 12), false, nil))
+	isKind(t, m.a.Locks().Lock(bg, o.Handle, part(1, 9, 12), false, nil), fault.Locked)
+	must(t, m.a.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
+	must(t, m.b.Locks().Unlock(bg, h, excl(1)))
+	must(t, m.a.Locks().Lock(bg, o.Handle, part(1, 0, 12), false, nil))
 }
 
 // Programs on one machine that have to wait for each other find their deadlocks, too.
@@ -104,12 +104,12 @@ func TestWaitsForLocksGrantedHere(t *testing.T) {
 	m, _ := loneMates(t)
 	_, f := create(t, m.b, "f")
 	two, g := create(t, m.b, "g")
-	must(t, m.b.Lock(bg, f, excl(1), false, nil))
-	must(t, m.b.Lock(bg, g, excl(2), false, nil))
-	got := begin(func() error { return m.b.Lock(bg, g, excl(1), true, nil) })
+	must(t, m.b.Locks().Lock(bg, f, excl(1), false, nil))
+	must(t, m.b.Locks().Lock(bg, g, excl(2), false, nil))
+	got := begin(func() error { return m.b.Locks().Lock(bg, g, excl(1), true, nil) })
 	m.queued(t, two, 1)
-	isKind(t, m.b.Lock(bg, f, excl(2), true, nil), fault.Deadlock)
-	must(t, m.b.Unlock(bg, g, excl(2)))
+	isKind(t, m.b.Locks().Lock(bg, f, excl(2), true, nil), fault.Deadlock)
+	must(t, m.b.Locks().Unlock(bg, g, excl(2)))
 	must(t, <-got)
 }
 
@@ -118,18 +118,18 @@ func TestLocksGrantedHereOutlastTheDelegation(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m, l := loneMates(t)
 		ino, h := create(t, m.b, "f")
-		must(t, m.b.Lock(bg, h, part(1, 0, 10), false, nil))
+		must(t, m.b.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
 		l.Ending(ino)
 		must(t, l.GiveUp(bg, ino)) // as the leader does when the lease is over
 		o, err := m.a.Open(bg, ino, update)
 		must(t, err)
-		isKind(t, m.a.Lock(bg, o.Handle, excl(1), false, nil), fault.Locked)
+		isKind(t, m.a.Locks().Lock(bg, o.Handle, excl(1), false, nil), fault.Locked)
 		running(t, m.b)
 		time.Sleep(2 * time.Second)
-		must(t, m.a.Lock(bg, o.Handle, part(1, 10, 20), false, nil))
-		isKind(t, m.a.Lock(bg, o.Handle, part(1, 9, 10), false, nil), fault.Locked)
-		must(t, m.b.Unlock(bg, h, excl(1)))
-		must(t, m.a.Lock(bg, o.Handle, excl(1), false, nil))
+		must(t, m.a.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
+		isKind(t, m.a.Locks().Lock(bg, o.Handle, part(1, 9, 10), false, nil), fault.Locked)
+		must(t, m.b.Locks().Unlock(bg, h, excl(1)))
+		must(t, m.a.Locks().Lock(bg, o.Handle, excl(1), false, nil))
 	})
 }
 
@@ -137,11 +137,11 @@ func TestLocksGrantedHereOutlastTheDelegation(t *testing.T) {
 func TestLocksGrantedHereEndWithTheSession(t *testing.T) {
 	m, _ := loneMates(t)
 	ino, h := create(t, m.b, "f")
-	must(t, m.b.Lock(bg, h, excl(1), false, nil))
-	m.b.LoseLocks()
+	must(t, m.b.Locks().Lock(bg, h, excl(1), false, nil))
+	m.b.Locks().LoseLocks()
 	_, err := m.b.Write(bg, h, 0, []byte("late"), false)
 	isKind(t, err, fault.Ended)
-	if tab, err := m.b.Locks(ino); err != nil ||
+	if tab, err := m.b.Locks().Table(ino); err != nil ||
 		slices.ContainsFunc(tab.Held, func(l lock.Lock) bool { return l.Owner.ID == 1 }) {
 		t.Fatalf("%+v, %v", tab, err)
 	}
@@ -153,12 +153,12 @@ func TestReservationsEnd(t *testing.T) {
 		m, _ := loneMates(t)
 		running(t, m.b)
 		ino, h := create(t, m.b, "f")
-		must(t, m.b.Lock(bg, h, excl(1), false, nil))
+		must(t, m.b.Locks().Lock(bg, h, excl(1), false, nil))
 		time.Sleep(time.Minute)
 		if tab := m.table(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("a lock is held: %+v", tab)
 		}
-		must(t, m.b.Unlock(bg, h, excl(1)))
+		must(t, m.b.Locks().Unlock(bg, h, excl(1)))
 		time.Sleep(2 * time.Second)
 		if tab := m.table(t, ino); !tab.Empty() {
 			t.Fatalf("%+v", tab)
@@ -186,15 +186,15 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 			if q.Whole {
 				q.From, q.End = 0, lock.EndOfAll
 			}
-			do := func(h vfs.Handle) error { return m.b.Unlock(bg, h, q) }
+			do := func(h vfs.Handle) error { return m.b.Locks().Unlock(bg, h, q) }
 			if r.IntN(3) > 0 {
-				do = func(h vfs.Handle) error { return m.b.Lock(bg, h, q, false, nil) }
+				do = func(h vfs.Handle) error { return m.b.Locks().Lock(bg, h, q, false, nil) }
 			}
 			if here, there := do(x), do(y); fault.KindOf(here) != fault.KindOf(there) ||
 				(here == nil) != (there == nil) {
 				t.Fatalf("step %d, %+v: %v here, %v in the log", n, q, here, there)
 			}
-			a, err := m.b.Locks(alone)
+			a, err := m.b.Locks().Table(alone)
 			must(t, err)
 			if b := m.table(t, shared); !slices.Equal(a.Held, b.Held) {
 				t.Fatalf("step %d, %+v: %+v here, %+v in the log", n, q, a.Held, b.Held)

@@ -143,9 +143,9 @@ func TestRenameOfAFileWithLostBytes(t *testing.T) {
 		},
 		fault.Ended: func(d *fstest.Drive) {
 			_, h := create(t, d.FS, "new")
-			must(t, d.FS.Lock(bg, h, excl(1), false, nil))
+			must(t, d.FS.Locks().Lock(bg, h, excl(1), false, nil))
 			put(t, d.FS, h, 0, "new")
-			d.FS.LoseLocks()
+			d.FS.Locks().LoseLocks()
 		},
 	} {
 		for _, r := range []meta.Rename{

@@ -115,7 +115,7 @@ func (f *FS) Create(
 	defer f.endOpen(m)
 	for try := 0; ; try++ {
 		f.endings.beginCreate()
-		res, err := f.fences.applyCreate(ctx, m.Excl, meta.Create{
+		res, err := f.locks.ApplyCreate(ctx, m.Excl, meta.Create{
 			Dir: dir, Name: name, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
 			Time: f.now(), Delegate: true,
 		})
@@ -146,7 +146,7 @@ func (f *FS) Tmpfile(
 	}
 	defer f.endOpen(m)
 	f.endings.beginCreate()
-	res, err := f.fences.apply(ctx, meta.Create{
+	res, err := f.locks.Apply(ctx, meta.Create{
 		Dir: dir, Name: meta.Nameless, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
 		Time: f.now(), Delegate: true,
 	})
@@ -252,7 +252,7 @@ func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target s
 func (f *FS) create(ctx context.Context, op meta.Create, refs Refs) (Entry, error) {
 	defer f.coh.Hold(true, op.Dir)()
 	op.Time = f.now()
-	res, err := f.fences.apply(ctx, op)
+	res, err := f.locks.Apply(ctx, op)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -281,7 +281,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 	}
 	f.beforeNewName(ctx, ino)
 	add(refs, ino)
-	res, err := f.fences.apply(ctx, meta.Link{Ino: ino, Dir: dir, Name: name, Time: f.now()})
+	res, err := f.locks.Apply(ctx, meta.Link{Ino: ino, Dir: dir, Name: name, Time: f.now()})
 	if err != nil {
 		drop(refs, ino)
 		return Entry{}, err
@@ -306,12 +306,7 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o}
 	f.removals.Add(1)
 	defer f.removals.Add(-1)
-	var res meta.Result
-	if database := f.locks.databaseOf(ctx, dir, name); database != nil {
-		res, err = f.locks.applyUnder(ctx, op, database)
-	} else {
-		res, err = f.fences.apply(ctx, op)
-	}
+	res, err := f.locks.ApplyUnlink(ctx, op)
 	if err == nil && res.Inode.Nlink == 0 {
 		f.removedHere(res.Inode.Ino)
 		f.unlinks.made.Add(1)
@@ -329,7 +324,7 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	})
 	defer f.coh.Hold(true, alsoDir([]meta.Ino{dir}, st)...)()
 	o, done := f.removing(ctx, origin.Name{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
-	_, err := f.fences.apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
+	_, err := f.locks.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
 	if done(err); errors.Is(err, fault.NotEmpty) {
 		f.origins.NotEmpty(threadOf(ctx), st.Ino)
 	}
@@ -395,7 +390,7 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	op.Time = f.now()
 	f.removals.Add(1)
 	defer f.removals.Add(-1)
-	_, err := f.fences.apply(ctx, op)
+	_, err := f.locks.Apply(ctx, op)
 	if err == nil && target.Nlink == 1 && target.Ino != source.Ino && op.Flags&meta.RenameExchange == 0 {
 		f.removedHere(target.Ino)
 	}

@@ -40,8 +40,8 @@ type node struct {
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
-	mapped    []meta.Ino     // see locker.rememberData
-	authors   authors
+	mapped    []meta.Ino     // see FileStatus.MappedData
+	stamp     WriteStamp
 	charged   usage
 	progress  clock.Signal // signalled when a flush ends, begins to wait, or gets the answer to its op
 	tickets   []ticket     // the file's journal records that are still needed, in order

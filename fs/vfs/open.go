@@ -55,12 +55,24 @@ type handle struct {
 	loss   loss.Handle
 	save   atomic.Pointer[save] // that it has begun; see joinSave
 
-	wrote      atomic.Bool
-	overwrites atomic.Bool   // it has written at an offset, and not only appended
-	sibling    atomic.Bool   // FS.siblings has counted its read
-	writer     atomic.Uint32 // the first process that wrote through it while fences.armed was set
+	sibling atomic.Bool // FS.siblings has counted its read
+	locks   OpenFile
 
 	record *ledger.Record
+}
+
+func newFileHandle(n *node, m Mode) *handle {
+	h := &handle{n: n, mode: m}
+	h.locks = OpenFile{Ino: n.ino, Opener: m.PID, Writable: m.Write, Health: &h.loss}
+	return h
+}
+
+// forLocks returns the part of h that the lock manager knows, or nil if h is nil.
+func (h *handle) forLocks() *OpenFile {
+	if h == nil {
+		return nil
+	}
+	return &h.locks
 }
 
 // Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. It may fail with
@@ -85,7 +97,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		}
 	})
 	if err == nil && m.Write {
-		err = f.fences.admit(ctx, edit{ino: ino, opens: true})
+		err = f.locks.CheckOpen(ctx, ino)
 	}
 	if err == nil && (m.Write || n.unflushed()) && f.observe(n, a.Inode) {
 		err = f.flushNode(ctx, n, flushOptions{skipRelease: true})
@@ -97,7 +109,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		f.files.unpin(n)
 		return Opened{}, err
 	}
-	if m.Trunc && !f.fences.skipsTruncation(ctx, a.Inode) {
+	if m.Trunc && !f.locks.SkipsTruncation(ctx, a.Inode) {
 		n.emptying.Add(1)
 		defer n.emptying.Add(-1)
 		s := meta.SetAttr{Mask: meta.SetSize, Time: f.now()}
@@ -169,14 +181,14 @@ func (f *FS) opened(n *node, m Mode) Opened {
 	if m.Write && m.PID != 0 { // the thread may end long before the handle
 		m.PID = cmp.Or(f.origins.ProcessOf(m.PID), m.PID)
 	}
-	h := &handle{n: n, mode: m}
+	h := newFileHandle(n, m)
 	n.mu.Lock()
 	n.addHandle(m)
 	n.mu.Unlock()
 	if m.Trunc && m.Write {
 		h.joinSave(f.saves.of(n.ino))
 	}
-	return Opened{Handle: f.files.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.neverRangeLocked(n.ino)}
+	return Opened{Handle: f.files.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.NeverRangeLocked(n.ino)}
 }
 
 // Flush implements close(2). It can be called several times for one handle, because dup and fork make descriptors that
@@ -216,7 +228,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		// Keep the delegation. The commit of a delegated file needs no release. flushNode learns that from the result
 		// of the op, and does not wait.
 		if err = f.flushNode(ctx, n, flushOptions{}); err == nil && !clean && h.mode.Write {
-			err = f.locks.mayAcknowledge(ctx, h)
+			err = f.locks.CheckAck(ctx, &h.locks)
 		}
 		return report(err)
 	}
@@ -243,7 +255,7 @@ func (f *FS) awaitLogged(ctx context.Context, h *handle) error {
 	if err := f.delegations.WaitLogged(ctx); err != nil {
 		return err
 	}
-	return f.locks.mayAcknowledge(ctx, h)
+	return f.locks.CheckAck(ctx, &h.locks)
 }
 
 // Fsync flushes the file now and syncs its bytes on their peers, including bytes that other mounts have written. It
@@ -268,7 +280,7 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 		err = f.secureNames(ctx, h.n.ino)
 	}
 	if err == nil {
-		err = f.locks.mayAcknowledge(ctx, h)
+		err = f.locks.CheckAck(ctx, &h.locks)
 	}
 	return f.losses.Report(loss.Sync, h.n.ino, &h.loss, err)
 }
@@ -284,7 +296,7 @@ func (f *FS) Release(id Handle) {
 	if h == nil {
 		return
 	}
-	f.fences.release(id)
+	f.locks.Unfence(id)
 	f.losses.Release(&h.loss)
 	f.o.Ledger.Remove(h.record)
 	n := h.n
@@ -299,7 +311,7 @@ func (f *FS) Release(id Handle) {
 	if h.mode.mappable() {
 		f.releaseMappable(n)
 	}
-	f.locks.closeLocks(id, h)
+	f.locks.Release(id, &h.locks)
 	if h.mode.Write {
 		n.mu.Lock()
 		n.countWriters(-1)
@@ -345,7 +357,7 @@ func (f *FS) OpenOrphans() []meta.Ino {
 		for _, n := range nodes {
 			f.findMissingName(v, n)
 			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 && !f.files.forgetIfUnused(n) {
-				n.nameless.CompareAndSwap(false, f.locks.unconfirmed.Load() == nil)
+				n.nameless.CompareAndSwap(false, f.locks.Confirmed())
 				out = append(out, n.ino)
 			}
 		}

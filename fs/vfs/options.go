@@ -12,10 +12,8 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate/journal"
-	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
-	"dfs/fs/trash/origin"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 )
@@ -99,18 +97,8 @@ type Options struct {
 	Pusher coherence.Pusher
 	// Cached reports whether Blocks can read a span from a cache on this machine. nil: never.
 	Cached func(blockstore.Span) bool
-	// FinishCloses makes that mount call FS.FinishCloses, and waits until the state here has its unlocks. May be nil.
-	FinishCloses func(ctx context.Context, session uint64, ino meta.Ino) error
-	// Past lets the mount regain its locks after an absence. nil: they end with their session.
-	Past Past
-	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
-	Processes Processes
-	// FenceRefused is called at the first refusal of a fence, unless AnnounceFenced has listed p. nil: no calls.
-	FenceRefused func(p origin.Process, locked meta.Ino)
-	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
-	MayReserve func() bool
-	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
-	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
+	// Locks has the parts that only file locks need.
+	Locks LockOptions
 
 	// The following settings are optional.
 
@@ -184,8 +172,5 @@ func (o *Options) setDefaults() {
 	}
 	if o.Boot == nil {
 		o.Boot = clock.Boot
-	}
-	if o.MayReserve == nil {
-		o.MayReserve = func() bool { return false }
 	}
 }

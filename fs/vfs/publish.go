@@ -2,7 +2,6 @@ package vfs
 
 import (
 	"context"
-	"slices"
 
 	"dfs/fs/meta"
 )
@@ -22,7 +21,12 @@ func (f *FS) publish(ctx context.Context, n *node) error {
 
 // tryPublish is publish for a call that may hand the file over to another machine, but must not fail because of its
 // bytes. Their writer gets the error. Stuck bytes are not tried again, because that can take long.
-func (f *FS) tryPublish(ctx context.Context, n *node) {
+func (f *FS) tryPublish(ctx context.Context, ino meta.Ino) {
+	n := f.files.pinExisting(ino)
+	if n == nil {
+		return
+	}
+	defer f.files.unpin(n)
 	if !n.isStuck() && !f.inNewDir(n) {
 		_ = f.publish(ctx, n)
 	}
@@ -30,20 +34,11 @@ func (f *FS) tryPublish(ctx context.Context, n *node) {
 
 // beforeNewName is tryPublish before a file gets a name that was free. Programs announce a finished file in that way. A
 // linker writes through a memory map after its close, so nothing else has flushed its bytes yet.
-func (f *FS) beforeNewName(ctx context.Context, ino meta.Ino) {
-	if n := f.files.pinExisting(ino); n != nil {
-		defer f.files.unpin(n)
-		f.tryPublish(ctx, n)
-	}
-}
+func (f *FS) beforeNewName(ctx context.Context, ino meta.Ino) { f.tryPublish(ctx, ino) }
 
 // changedBesideLock reports whether n is a changed file in a new directory that has an exclusively locked file. The log
 // has its truncation or its name already. So after an early answer to its close, the lock's next holder might find it
 // empty.
 func (f *FS) changedBesideLock(n *node) bool {
-	if !f.locks.dirs.some.Load() || !f.inNewDir(n) || !n.edited() {
-		return false
-	}
-	dirs, err := f.dirsOf(n.ino)
-	return err != nil || slices.ContainsFunc(dirs, f.LockedIn)
+	return f.inNewDir(n) && n.edited() && f.locks.LockedBeside(n.ino)
 }

@@ -92,7 +92,8 @@ func (ps *pushing) push(s stretch) {
 	}
 	defer ps.putBuffer(buf)
 	ps.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
-		h := &handle{n: n, mode: Mode{Read: true, NoAtime: true}, seq: sequence{next: math.MinInt64 / 2}}
+		h := newFileHandle(n, Mode{Read: true, NoAtime: true})
+		h.seq.next = math.MinInt64 / 2
 		got, err := ps.fs.readUnder(ctx, h, s.n*pushBytes, buf, nil)
 		return s.n * pushBytes, buf[:got-got%ps.fs.o.PageBytes], err
 	})

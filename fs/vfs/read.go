@@ -92,7 +92,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		if err != nil {
 			return 0, asStale(err)
 		}
-		if err := f.locks.mayShow(ctx, h, &st); err != nil {
+		if err := f.locks.CheckRead(ctx, &h.locks, &st); err != nil {
 			return 0, err
 		}
 		over, err := f.overlayOf(ctx, n, at, st, off, int64(len(p)))

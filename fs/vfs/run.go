@@ -2,7 +2,6 @@ package vfs
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -39,15 +38,7 @@ func (f *FS) Run(ctx context.Context) error {
 			f.flushIdle(f.o.Now())
 			f.checkSpace()
 			f.charges.checkNameless()
-			if f.locks.anyUnlocks() {
-				f.tasks.run(f.locks.sendQueuedUnlocks)
-			}
-			if len(f.reserved.kinds()) > 0 {
-				f.tasks.run(f.reserved.expire)
-			}
-			if slices.ContainsFunc(f.inherited.liveOrphans(), ownerless) && f.o.CutOff() == nil {
-				f.tasks.run(func() { f.endOrphans(ownerless) })
-			}
+			f.locks.Tick()
 			if f.saves.due(f.o.Now(), f.shortage.some.Load()) {
 				f.tasks.run(f.endSaves)
 			}

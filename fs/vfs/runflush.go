@@ -112,10 +112,8 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
 // mayCommit waits while the locks are unconfirmed. If the bytes may no longer land, it returns fault.Conflict, and the
 // next try ends the flush.
 func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
-	if f.locks.protects(t.n.ino) {
-		if err := f.locks.awaitConfirmed(ctx); err != nil {
-			return err
-		}
+	if err := f.locks.AwaitRegain(ctx, t.n.ino); err != nil {
+		return err
 	}
 	t.n.mu.Lock()
 	defer t.n.mu.Unlock()

@@ -138,7 +138,7 @@ func (ss *saves) replace(ino meta.Ino, old, s *save) bool {
 // beginSave prepares a truncation of n to size 0, and returns further bits for its mask. h may be nil. The caller holds
 // node.turn, and has raised node.emptying.
 func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, err error) {
-	if h != nil && h.wrote.Load() { // the program is reusing a journal or a scratch file
+	if h != nil && h.locks.Wrote.Load() { // the program is reusing a journal or a scratch file
 		return 0, nil
 	}
 	if f.keepsVersion(ctx, n) {

@@ -120,7 +120,7 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 				must(t, s.fs.Fsync(bg, h))
 			}
 			must(t, s.fs.AnswerRecall(bg, ino)) // its delegation would have ended with the lease
-			must(t, s.fs.Lock(bg, h, excl(1), false, nil))
+			must(t, s.fs.Locks().Lock(bg, h, excl(1), false, nil))
 			s.ended = d.Meta.Session()
 			isKind(t, change(s.fs, h, other), fault.Ended)
 			if got := content(t, s.fs, ino); got != strings.Repeat("a", size) {

@@ -140,7 +140,7 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 	})
 	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && f.foreign(st.Writer)
 	f.observe(n, st)
-	for h := (&handle{n: n}); err == nil && len(spool) >= pairBytes; {
+	for h := newFileHandle(n, Mode{}); err == nil && len(spool) >= pairBytes; {
 		off, size := pair()
 		if size > uint64(len(spool)) { // the crash has ended this write, and its program got an error
 			break

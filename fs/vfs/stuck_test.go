@@ -166,10 +166,10 @@ func TestALaterLockDropsNoStuckBytes(t *testing.T) {
 		ino := d.strand(t, dir, "f", essay)
 		o, err := d.FS.Open(bg, ino, appending)
 		must(t, err)
-		isKind(t, d.FS.Lock(bg, o.Handle, excl(1), false, nil), fault.NoSpace)
-		must(t, d.FS.Closed(bg, o.Handle, 1))
+		isKind(t, d.FS.Locks().Lock(bg, o.Handle, excl(1), false, nil), fault.NoSpace)
+		must(t, d.FS.Locks().Closed(bg, o.Handle, 1))
 		d.leave(plenty)
-		must(t, d.FS.Lock(bg, o.Handle, excl(1), false, nil))
+		must(t, d.FS.Locks().Lock(bg, o.Handle, excl(1), false, nil))
 		if content(t, d.Join(vfs.Options{}), ino) != essay || len(d.dropped) > 0 {
 			t.Error("the bytes have not arrived")
 		}
@@ -226,9 +226,9 @@ func TestDroppedBytesAreReportedByName(t *testing.T) {
 		_, err := d.FS.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)
 		isKind(t, err, fault.TooBig)
 		_, h = create(t, d.FS, "locked")
-		must(t, d.FS.Lock(bg, h, excl(1), false, nil))
+		must(t, d.FS.Locks().Lock(bg, h, excl(1), false, nil))
 		put(t, d.FS, h, 0, essay)
-		d.FS.LoseLocks()
+		d.FS.Locks().LoseLocks()
 		for _, want := range []string{"removed elsewhere", "mapped", "locked"} {
 			if len(d.dropped) == 0 || <-d.dropped != want {
 				t.Fatalf("%q is not reported", want)

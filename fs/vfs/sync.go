@@ -63,7 +63,7 @@ func (f *FS) checkWhole(ctx context.Context, st meta.Inode) error {
 			return err
 		}
 	}
-	f.tryPublish(ctx, n) // a background flush may have committed the bytes, and its release is still missing
+	f.tryPublish(ctx, n.ino) // a background flush may have committed the bytes, and its release is still missing
 	return f.losses.Report(loss.Sync, n.ino, nil, f.syncCommitted(ctx, n.ino))
 }
 

@@ -38,7 +38,7 @@ func (f *FS) AllUnflushed() map[meta.Ino]bool {
 func (f *FS) InUse(ino meta.Ino) bool {
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
-	return f.files.nodes[ino] != nil || f.reserved.has(ino)
+	return f.files.nodes[ino] != nil || f.locks.Reserved(ino)
 }
 
 // Tracked returns the files for which this mount keeps a state. Besides the open ones, these are closed files that it

@@ -243,9 +243,7 @@ type FS struct {
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters
 	heard      heard
-	locks      locker
-	reserved   reservations
-	fences     fences
+	locks      *Manager
 	accessed   accessed
 	origins    *origin.Tracker
 	inherited  inheritance
@@ -266,10 +264,6 @@ func New(m Store, b Blocks, c Coherence, o Options) *FS {
 	f.chores, f.endChores = context.WithCancel(context.Background())
 	f.accessed.fs, f.delayed.fs, f.pushing.fs = f, f, f
 	f.files, f.charges = newOpenFiles(f), newCharges(f)
-	f.locks = locker{fs: f, locks: newLocks()}
-	f.locks.ledger = o.Ledger
-	f.reserved = newReservations(f)
-	f.fences.fs, f.fences.stakes = f, map[Handle]stake{}
 	f.sessions.Store(o.Session, nil)
 	f.session.Store(o.Session)
 	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons
@@ -280,6 +274,7 @@ func New(m Store, b Blocks, c Coherence, o Options) *FS {
 	f.noWriters.turn = make(chan struct{}, 1)
 	f.losses = openLosses(&f.o)
 	f.inherit()
+	f.locks = f.newLockManager()
 	return f
 }
 

@@ -46,7 +46,7 @@ func (f *FS) WriteMaybeMapped(ctx context.Context, id Handle, off int64, p []byt
 // error the kernel drops the pages. It sends them through any handle that has mapped the file, so they may be another
 // program's.
 func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
-	n, err := 0, f.fences.admitMapped(ctx, id)
+	n, err := 0, f.locks.CheckMappedWrite(ctx, id)
 	if err == nil {
 		n, err = f.writeHandle(ctx, id, off, p, killPriv, true)
 	}
@@ -97,15 +97,15 @@ func (f *FS) writeTo(
 	if len(p) == 0 {
 		return 0, nil
 	}
-	h.wrote.Store(true)
+	h.locks.Wrote.Store(true)
 	if off != AtEnd {
-		h.overwrites.Store(true)
+		h.locks.Overwrites.Store(true)
 	}
 	f.coh.Wake(ctx)
 	if err := f.o.CutOff(); err != nil {
 		return 0, err
 	}
-	if err := f.fences.admitWrite(ctx, h); err != nil {
+	if err := f.locks.CheckWrite(ctx, &h.locks); err != nil {
 		return 0, err
 	}
 	if !mapped {
@@ -159,7 +159,7 @@ func (f *FS) put(ctx context.Context, h *handle, off int64, p []byte, mapped boo
 		return err
 	}
 	defer f.charges.written(n.ino, charged)
-	if err := f.fences.admit(ctx, edit{ino: n.ino}); err != nil { // a lock may have ended during these waits
+	if err := f.locks.CheckChange(ctx, n.ino); err != nil { // a lock may have ended during these waits
 		return err
 	}
 	if err := f.buffer(ctx, h, off, p); err != nil {
@@ -198,7 +198,7 @@ func (f *FS) change(ctx context.Context, h *handle, fn func(writeback.EventConte
 			f.unlockNode(n)
 			return lockLost(n.ino)
 		}
-		f.locks.noteAuthor(n, author)
+		f.locks.Stamp(&n.stamp, author, n.file.Idle())
 		done := fn(at)
 		f.unlockNode(n)
 		if done {

@@ -131,7 +131,7 @@ func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now met
 		return err
 	}
 	defer f.coh.Hold(true, ino)() // the kernel has locked a directory meanwhile; for files this has no effect
-	if err := f.fences.admit(ctx, edit{ino: ino}); err != nil {
+	if err := f.locks.CheckChange(ctx, ino); err != nil {
 		return err
 	}
 	n := f.files.pin(ino)
@@ -144,7 +144,7 @@ func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now met
 			return err
 		}
 	}
-	if _, err := f.fences.apply(ctx, op); err != nil {
+	if _, err := f.locks.Apply(ctx, op); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -223,7 +223,7 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 		return err
 	}
 	defer f.coh.Hold(true, ino)()
-	if err := f.fences.admit(ctx, edit{ino: ino}); err != nil {
+	if err := f.locks.CheckChange(ctx, ino); err != nil {
 		return err
 	}
 	if err := f.giveUp(ctx, ino); err != nil { // directories with commit=close are not delegated
@@ -234,6 +234,6 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 			return asStale(err)
 		}
 	}
-	_, err = f.fences.apply(ctx, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w, Time: f.now()})
+	_, err = f.locks.Apply(ctx, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w, Time: f.now()})
 	return asStale(err)
 }

@@ -318,12 +318,12 @@ func (f File) Lock() error { return f.lock(true) }
 
 // TryLockAt locks one byte, and does not wait.
 func (f File) TryLockAt(off uint64, write bool) error {
-	return f.m.call().fs.Lock(f.m.ctx, f.handle, f.byteAt(off, write), false, nil)
+	return f.m.call().fs.Locks().Lock(f.m.ctx, f.handle, f.byteAt(off, write), false, nil)
 }
 
 // UnlockAt gives up the lock on one byte.
 func (f File) UnlockAt(off uint64) error {
-	return f.m.call().fs.Unlock(f.m.ctx, f.handle, f.byteAt(off, false))
+	return f.m.call().fs.Locks().Unlock(f.m.ctx, f.handle, f.byteAt(off, false))
 }
 
 func (f File) byteAt(off uint64, write bool) lock.Lock {
@@ -335,10 +335,11 @@ func (f File) LockShared() error { return f.lock(false) }
 
 func (f File) lock(write bool) error {
 	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, End: math.MaxInt64, PID: f.m.processID()}
-	return f.m.call().fs.Lock(f.m.ctx, f.handle, all, true, nil)
+	return f.m.call().fs.Locks().Lock(f.m.ctx, f.handle, all, true, nil)
 }
 
 func (f File) close() error {
 	defer f.m.d.fs.Release(f.handle)
-	return cmp.Or(f.m.call().fs.Flush(f.m.ctx, f.handle), f.m.call().fs.Closed(f.m.ctx, f.handle, uint64(f.handle)))
+	err := f.m.call().fs.Flush(f.m.ctx, f.handle)
+	return cmp.Or(err, f.m.call().fs.Locks().Closed(f.m.ctx, f.handle, uint64(f.handle)))
 }

@@ -113,7 +113,7 @@ func (in *Inspector) ungranted(
 			cancel()
 		}
 		var err error
-		if t, err = in.FS.Locks(ino); err != nil {
+		if t, err = in.FS.Locks().Table(ino); err != nil {
 			return t, err
 		}
 	}

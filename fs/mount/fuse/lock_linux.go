@@ -47,7 +47,7 @@ func (r *raw) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Stat
 	if !ok {
 		return fuse.EINVAL
 	}
-	held, locked, err := r.fs.Locked(ctx, vfs.Handle(in.Fh), l)
+	held, locked, err := r.fs.Locks().Locked(ctx, vfs.Handle(in.Fh), l)
 	switch {
 	case err != nil:
 		return r.status(err)
@@ -91,9 +91,9 @@ func (r *raw) setLock(ctx *call, in *fuse.LkIn, wait bool, interrupt <-chan stru
 	case !ok:
 		return fuse.EINVAL
 	case in.Lk.Typ == syscall.F_UNLCK:
-		return r.status(r.fs.Unlock(ctx, vfs.Handle(in.Fh), l))
+		return r.status(r.fs.Locks().Unlock(ctx, vfs.Handle(in.Fh), l))
 	}
-	err := r.fs.Lock(ctx, vfs.Handle(in.Fh), l, wait, interrupt)
+	err := r.fs.Locks().Lock(ctx, vfs.Handle(in.Fh), l, wait, interrupt)
 	if err == nil {
 		r.pushSizes(ctx)
 	} else if ctx.Err() != nil {
@@ -106,7 +106,7 @@ func (r *raw) setLock(ctx *call, in *fuse.LkIn, wait bool, interrupt <-chan stru
 // closed handles close(2) of a descriptor after its bytes were flushed. The POSIX locks of the owner end, even if the
 // flush failed.
 func (r *raw) closed(ctx context.Context, in *fuse.FlushIn, flushed error) error {
-	if err := r.fs.Closed(ctx, vfs.Handle(in.Fh), in.LockOwner); flushed == nil {
+	if err := r.fs.Locks().Closed(ctx, vfs.Handle(in.Fh), in.LockOwner); flushed == nil {
 		return err
 	}
 	return flushed

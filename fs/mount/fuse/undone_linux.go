@@ -78,9 +78,9 @@ func (r *raw) finishCloses(ctx context.Context) {
 	for record, e := range r.ledger.All(ledger.Closed) {
 		switch {
 		case e.Has(flushOnly):
-			_ = r.fs.Closed(ctx, vfs.Handle(e.ID), e.Count) // a failed unlock is queued
+			_ = r.fs.Locks().Closed(ctx, vfs.Handle(e.ID), e.Count) // a failed unlock is queued
 		case e.Has(unlockOnly):
-			r.fs.UnlockFailed(vfs.Handle(e.ID))
+			r.fs.Locks().UnlockFailed(vfs.Handle(e.ID))
 		default:
 			r.release(e.ID)
 		}

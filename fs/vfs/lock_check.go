@@ -1,0 +1,89 @@
+package vfs
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// The mount asks these questions for the calls of programs that need no op of their own. Each may wait while the locks
+// are unconfirmed, and returns fault.Ended if the call depends on a lost lock. Every write asks, so CheckWrite and
+// CheckChange take no mutex and allocate nothing until a program here has asked for an exclusive lock.
+
+// CheckOpen returns nil if the caller may open a file for writing.
+func (m *Manager) CheckOpen(ctx context.Context, ino meta.Ino) error {
+	return m.fences.admit(ctx, edit{ino: ino, opens: true})
+}
+
+// CheckChange returns nil if the caller may change an inode.
+func (m *Manager) CheckChange(ctx context.Context, ino meta.Ino) error {
+	return m.fences.admit(ctx, edit{ino: ino})
+}
+
+// SkipsTruncation reports whether a covered caller opens the empty file of the lost lock. Scripts do that with O_TRUNC
+// before they take the lock anew, and the truncation would be refused.
+func (m *Manager) SkipsTruncation(ctx context.Context, st meta.Inode) bool {
+	return st.Size == 0 && m.fences.armed.Load() && slices.ContainsFunc(m.fences.list(), func(x *fence) bool {
+		return x.ino == st.Ino && m.fences.covers(x, m.mount.Thread(ctx))
+	})
+}
+
+// CheckWrite is CheckChange for a change of bytes through h.
+func (m *Manager) CheckWrite(ctx context.Context, h *OpenFile) error {
+	if m.fences.armed.Load() && h.writer.Load() == 0 {
+		h.writer.Store(processOf(m.mount.Thread(ctx)))
+	}
+	return m.fences.admit(ctx, edit{ino: h.Ino})
+}
+
+// CheckMappedWrite is CheckChange for mapped pages. The kernel names no thread for them, so they count as the opener's.
+func (m *Manager) CheckMappedWrite(ctx context.Context, id Handle) error {
+	h, err := m.mount.OpenFile(id)
+	if err != nil || h.Ino == 0 {
+		return err
+	}
+	return m.fences.admitFor(ctx, cmp.Or(h.writer.Load(), h.Opener), edit{ino: h.Ino})
+}
+
+// CheckRead returns nil if a read through h may return the bytes of st.
+func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) error {
+	if m.unconfirmed.Load() != nil {
+		m.mu.Lock()
+		u := m.unconfirmed.Load()
+		waits := u != nil && len(m.files[st.Ino]) > 0 && st.DataGen > u.shown[st.Ino] &&
+			(len(u.ended) > 0 || u.shown[st.Ino] > 0)
+		m.mu.Unlock()
+		if waits {
+			if err := m.awaitConfirmed(ctx); err != nil {
+				return fault.Because("vfs read", fault.CutOff, err)
+			}
+		}
+	}
+	if h.Health.Failed() {
+		return lockLost(st.Ino)
+	}
+	return nil
+}
+
+// CheckAck returns nil if a call that has waited for the log may report success for the bytes of h's file. A
+// queued commit also reaches the log after the end of its session, when the lock's next holder has gone on without it.
+func (m *Manager) CheckAck(ctx context.Context, h *OpenFile) error {
+	wrote := h.Wrote.Load()
+	if wrote {
+		if err := m.AwaitRegain(ctx, h.Ino); err != nil {
+			return err
+		}
+	}
+	if wrote && h.Health.Failed() {
+		return lockLost(h.Ino)
+	}
+	return m.fences.admit(ctx, edit{ino: h.Ino, acknowledges: true})
+}
+
+// lockLost returns the error of a call through a handle that has lost locks or written bytes.
+func lockLost(ino meta.Ino) error {
+	return fault.New("vfs lock", fault.Ended, "locks or written bytes of inode %d were lost", ino)
+}

@@ -1,0 +1,74 @@
+package vfs
+
+import (
+	"context"
+
+	"dfs/fs/meta"
+)
+
+// Data has all that locks can do to the written bytes of programs: flush them early, drop them, divert them into a
+// conflict copy, and make handles fail. The Manager reaches buffers and handles in no other way, except to read them.
+// Besides, it can delay or refuse a program's call (lock_check.go, lock_under.go), and the program then gets an error.
+// It never changes committed bytes by itself.
+//
+//	event                                          effect
+//	a request, after a delayed or stuck flush      Commit; if that fails, no lock is granted
+//	an unlock, or a lock becomes shared            Publish
+//	  of an exclusive lock                         TryPublish of the other files that were changed meanwhile
+//	  of a mapped database's presence lock         Flush of its data files
+//	an unlock whose Publish or Flush fails         FailHandles, if it is the explicit unlock of a range
+//	  while its owner has an exclusive lock        DropUnclosed
+//	  and ends the mount's last presence lock      DropUnclosed of the database's files
+//	locks are lost with their session              FailHandles, DropUnflushed; both for a whole mapped database
+//	  and another mount has changed an open file   FailHandles and DivertUnflushed, unless programs only append
+//	  and a fenced process has a file open         DivertUnclosed if it is protected; FailFile if it was removed
+//	a lock is lost or in doubt in a live session   FailHandles
+//	a file of a mapped database loses bytes        FailFile of all its files
+//	the process of an orphaned lock ends           CloseOrphan
+//
+// The Manager holds none of its mutexes during these calls, except recovery.ending, and recovery.mu for FailHandles.
+// So the methods may call the Manager. They do nothing for a file that is neither open nor has unflushed changes.
+type Data interface {
+	Flusher
+	Discarder
+	Revoker
+}
+
+// Flusher moves written bytes to the peers. Its methods wait for the network. A failed flush keeps its bytes.
+type Flusher interface {
+	// Commit flushes a file, and returns when this mount's state has the bytes.
+	Commit(ctx context.Context, ino meta.Ino) error
+	// Flush flushes a file, and returns when every mount sees the bytes.
+	Flush(ctx context.Context, ino meta.Ino) error
+	// Publish is Flush, but skips a delegated file whose flushes work. Another mount recalls it before it looks.
+	Publish(ctx context.Context, ino meta.Ino) error
+	// TryPublish is Publish, but skips stuck bytes, and leaves an error to the file's writer.
+	TryPublish(ctx context.Context, ino meta.Ino)
+	// Background is Mount.Go for work on an open file. The file's FileStatus lasts until fn has returned.
+	Background(ino meta.Ino, fn func(context.Context))
+}
+
+// Discarder keeps written bytes out of their file, where they would overwrite those of the lock's next holder. Its
+// methods do not wait for the network.
+type Discarder interface {
+	// DropUnflushed destroys the unflushed bytes of a file. If there were any, its handles and its next fsync fail, and
+	// an event names it.
+	DropUnflushed(ino meta.Ino)
+	// DropUnclosed is DropUnflushed, but spares a file if a close has confirmed all its bytes. Those go into a conflict
+	// copy if they come too late.
+	DropUnclosed(inos ...meta.Ino)
+	// DivertUnflushed makes the next flush put the unflushed bytes of a file into a conflict copy.
+	DivertUnflushed(ino meta.Ino)
+	// DivertUnclosed is DivertUnflushed, but spares a file if a close has confirmed all its bytes.
+	DivertUnclosed(ino meta.Ino)
+}
+
+// Revoker takes handles away from programs. Only CloseOrphan waits.
+type Revoker interface {
+	// FailHandles makes reads, writes and locks through these handles fail for good.
+	FailHandles(ids []Handle)
+	// FailFile does that for all open handles of a file. Their close and fsync fail too.
+	FailFile(ino meta.Ino)
+	// CloseOrphan ends the handle of an orphaned lock, as a last close would.
+	CloseOrphan(id Handle)
+}

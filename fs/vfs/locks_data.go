@@ -1,0 +1,91 @@
+package vfs
+
+import (
+	"context"
+
+	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
+)
+
+// lockData carries out the lock manager's decisions about written bytes. Its interface describes the methods.
+type lockData struct{ fs *FS }
+
+var _ Data = lockData{}
+
+// pinned calls fn with the node of ino, if there is one.
+func (d lockData) pinned(ino meta.Ino, fn func(*node) error) error {
+	n := d.fs.files.pinExisting(ino)
+	if n == nil {
+		return nil
+	}
+	defer d.fs.files.unpin(n)
+	return fn(n)
+}
+
+func (d lockData) Commit(ctx context.Context, ino meta.Ino) error {
+	return d.pinned(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{skipRelease: true}) })
+}
+
+func (d lockData) Flush(ctx context.Context, ino meta.Ino) error {
+	return d.pinned(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{}) })
+}
+
+func (d lockData) Publish(ctx context.Context, ino meta.Ino) error {
+	return d.pinned(ino, func(n *node) error { return d.fs.publish(ctx, n) })
+}
+
+func (d lockData) TryPublish(ctx context.Context, ino meta.Ino) { d.fs.tryPublish(ctx, ino) }
+
+func (d lockData) Background(ino meta.Ino, fn func(context.Context)) {
+	n := d.fs.files.pin(ino)
+	defer d.fs.files.unpin(n)
+	d.fs.background(n, fn)
+}
+
+func (d lockData) DropUnflushed(ino meta.Ino) {
+	f := d.fs
+	n := f.files.pinExisting(ino)
+	if n == nil {
+		return
+	}
+	defer f.files.unpin(n)
+	f.lockNode(n)
+	dropped := n.file.LoseLocks(lockLost(ino))
+	if dropped {
+		f.losses.Record(ino, loss.NextSync, nil)
+		n.progress.Send()
+	}
+	f.unlockNode(n)
+	if dropped {
+		f.breakHandles(ino)
+		f.reportDropped(ino, "the locks under which they were written have ended")
+	}
+}
+
+func (d lockData) DropUnclosed(inos ...meta.Ino) {
+	for _, ino := range inos {
+		unclosed := false
+		d.fs.files.withNode(ino, func(n *node) { unclosed = n.file.AtRisk() })
+		if unclosed {
+			d.DropUnflushed(ino)
+		}
+	}
+}
+
+func (d lockData) DivertUnflushed(ino meta.Ino) {
+	d.fs.files.withNode(ino, func(n *node) { n.file.MarkOvertaken() })
+}
+
+func (d lockData) DivertUnclosed(ino meta.Ino) {
+	d.fs.files.withNode(ino, func(n *node) {
+		if n.file.AtRisk() {
+			n.file.MarkOvertaken()
+		}
+	})
+}
+
+func (d lockData) FailHandles(ids []Handle) { d.fs.files.failHandles(ids) }
+
+func (d lockData) FailFile(ino meta.Ino) { d.fs.losses.Record(ino, loss.ForGood, nil) }
+
+func (d lockData) CloseOrphan(id Handle) { d.fs.Release(id) }
