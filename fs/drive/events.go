@@ -38,7 +38,7 @@ func (t *toldFiles) due(ino meta.Ino) bool {
 	return !told
 }
 
-// databaseEvents returns a vfs.Options.DatabaseInUse that raises events.
+// databaseEvents returns a locking.Options.DatabaseInUse that raises events.
 func (d *Mount) databaseEvents() func(meta.Ino, lock.Lock) {
 	told := toldFiles{at: map[meta.Ino]time.Time{}}
 	return func(ino meta.Ino, holder lock.Lock) {

@@ -23,6 +23,7 @@ import (
 	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/locking"
 	"dfs/net/clock"
 	"dfs/net/peer"
 )
@@ -158,7 +159,7 @@ func (d *Mount) newFS() *vfs.FS {
 	o.Dropped = d.droppedEvents()
 	o.Journal, o.Ledger = d.Journal, d.Early.ledger()
 	o.SetNoWriters, o.CutOff, o.Cached = d.Store.setNoWriters, d.cutOffErr, d.Blocks.cached
-	o.Locks = vfs.LockOptions{
+	o.Locks = locking.Options{
 		Past: d.Store, MayReserve: d.mayReserve, FinishCloses: d.Recalls.finishCloses,
 		Processes:     mount.Processes{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(), FenceRefused: d.fenceEvents(),

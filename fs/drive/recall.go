@@ -45,7 +45,7 @@ func (r *Recalls) Recall(ctx context.Context, session uint64, ino meta.Ino) erro
 	return r.Net.Call(ctx, to, m, &message.Recalled{})
 }
 
-// finishCloses implements vfs.Options.FinishCloses.
+// finishCloses implements locking.Options.FinishCloses.
 func (r *Recalls) finishCloses(ctx context.Context, session uint64, ino meta.Ino) error {
 	to, err := r.holderOf(session)
 	if err != nil || to == r.Self || r.Net.Silent(to) || r.Store.Machine.Level() < level.OnlyCopy {

@@ -14,7 +14,7 @@ import (
 	"dfs/fs/drive/message"
 	"dfs/fs/meta"
 	"dfs/fs/trash/origin"
-	"dfs/fs/vfs"
+	"dfs/fs/vfs/locking"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -125,7 +125,7 @@ func (d *Mount) lossOfLocks(while string) string {
 	return text
 }
 
-// fenceEvents returns vfs.Options.FenceRefused.
+// fenceEvents returns locking.Options.FenceRefused.
 func (d *Mount) fenceEvents() func(origin.Process, meta.Ino) {
 	told := toldFiles{at: map[meta.Ino]time.Time{}}
 	return func(p origin.Process, locked meta.Ino) {
@@ -136,15 +136,15 @@ func (d *Mount) fenceEvents() func(origin.Process, meta.Ino) {
 	}
 }
 
-// mayReserve implements vfs.Options.MayReserve.
+// mayReserve implements locking.Options.MayReserve.
 func (d *Mount) mayReserve() bool {
 	_, leased := d.Driver.LeaseUntil()
 	return leased && d.Store.Machine.Level() >= level.Programs && d.Roster.Role() != cluster.Reader
 }
 
-var _ vfs.Past = (*Store)(nil)
+var _ locking.Past = (*Store)(nil)
 
-// SessionEnd implements vfs.Past.
+// SessionEnd implements locking.Past.
 func (s *Store) SessionEnd(session uint64) (index uint64, silent bool, err error) {
 	err = s.Facts(func(v state.View) (err error) {
 		index, silent, err = v.SessionEnd(session)
@@ -153,7 +153,7 @@ func (s *Store) SessionEnd(session uint64) (index uint64, silent bool, err error
 	return index, silent, err
 }
 
-// CanRegain implements vfs.Past.
+// CanRegain implements locking.Past.
 func (s *Store) CanRegain() bool { return s.Machine.Level() >= level.Homes }
 
 // Note returns this peer's report to the leader. It reads the mount's progress before the list of open files, so that

@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
@@ -144,7 +145,7 @@ func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, err
 	case h.n == nil:
 		return f.setattr(ctx, h.dir, nil, s)
 	case h.loss.Failed():
-		return Attr{}, lockLost(h.n.ino)
+		return Attr{}, locking.LostError(h.n.ino)
 	}
 	f.coh.Wake(ctx)
 	return f.setattr(ctx, h.n.ino, h, s)

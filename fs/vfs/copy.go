@@ -7,6 +7,7 @@ import (
 	"dfs/blockstore"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
@@ -55,7 +56,7 @@ func (f *FS) CopyRange(
 		return 0, err
 	}
 	c := copying{f: f, from: from, to: to, src: src.n, dst: dst.n, killPriv: killPriv,
-		ends: []*OpenFile{&src.locks, &dst.locks}}
+		ends: []*locking.OpenFile{&src.locks, &dst.locks}}
 	n, err := c.copy(ctx, fromOff, toOff, size)
 	if n == 0 {
 		return 0, err
@@ -84,7 +85,7 @@ func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
 	}
 	for _, h := range []*handle{src, dst} {
 		if h.loss.Failed() {
-			return nil, nil, lockLost(h.n.ino)
+			return nil, nil, locking.LostError(h.n.ino)
 		}
 	}
 	return src, dst, nil
@@ -94,7 +95,7 @@ func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
 type copying struct {
 	f        *FS
 	from, to Handle
-	ends     []*OpenFile // both handles
+	ends     []*locking.OpenFile // both handles
 	src, dst *node
 	killPriv bool
 }

@@ -6,6 +6,7 @@ import (
 	"dfs/blockstore"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
@@ -41,7 +42,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 	case off > meta.SizeMax-size:
 		return fault.New("vfs fallocate", fault.TooBig, "%d bytes at %d", size, off)
 	case h.loss.Failed():
-		return lockLost(n.ino)
+		return locking.LostError(n.ino)
 	}
 	f.coh.Wake(ctx)
 	if err := f.Writable(); err != nil {

@@ -18,6 +18,7 @@ import (
 	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/locking"
 	"dfs/net/fault"
 )
 
@@ -116,7 +117,7 @@ func newFenced(t *testing.T, exclusive bool) *fenced {
 func (m *fenced) reload() {
 	m.memory = slices.Clone(m.memory)
 	m.a = fstest.NewFS(m.am.Machine(), queueStore{m.am, &m.queued}, m.blocks, coherencetest.SingleMount{Store: m.am},
-		vfs.Options{Session: m.am.Session(), Ledger: ledger.Open(m.memory), Proposer: m, Locks: vfs.LockOptions{
+		vfs.Options{Session: m.am.Session(), Ledger: ledger.Open(m.memory), Proposer: m, Locks: locking.Options{
 			Processes: m, Past: m,
 			FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) },
 		}})

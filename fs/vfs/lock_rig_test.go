@@ -16,6 +16,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/locking"
 	"dfs/net/fault"
 )
 
@@ -54,9 +55,9 @@ func newMatesWith(t *testing.T, alone func(*mates) vfs.Delegations) *mates {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
 	m.a = fstest.NewFS(am.Machine(), am, blocks, coherencetest.SingleMount{Store: am},
-		vfs.Options{Session: am.Session(), Recall: recall(&m.b), Locks: vfs.LockOptions{MayReserve: m.tying.Load},
+		vfs.Options{Session: am.Session(), Recall: recall(&m.b), Locks: locking.Options{MayReserve: m.tying.Load},
 			Now: func() time.Time { return time.Now().Add(time.Duration(m.skipped.Load())) }})
-	o := vfs.Options{Session: mateSession, Recall: recall(&m.a), Locks: vfs.LockOptions{MayReserve: m.tying.Load}}
+	o := vfs.Options{Session: mateSession, Recall: recall(&m.a), Locks: locking.Options{MayReserve: m.tying.Load}}
 	if alone != nil {
 		o.Delegations = alone(m)
 	}

@@ -11,6 +11,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/locking"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
@@ -129,7 +130,7 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 		var cutOff error
 		m.a = fstest.NewFS(m.am.Machine(), m.am, m.blocks, coherencetest.SingleMount{Store: m.am}, vfs.Options{
 			Session: m.am.Session(), Proposer: m, CutOff: func() error { return cutOff },
-			Locks: vfs.LockOptions{Past: m, MayReserve: func() bool { return true }},
+			Locks: locking.Options{Past: m, MayReserve: func() bool { return true }},
 		})
 		_, h, _ := m.shared(t, "lock")
 		_, log, _ := m.shared(t, "log")

@@ -5,14 +5,15 @@ import (
 	"time"
 
 	"dfs/fs/meta"
+	"dfs/fs/vfs/locking"
 )
 
 // Locks returns the manager of this mount's file locks.
-func (f *FS) Locks() *Manager { return f.locks }
+func (f *FS) Locks() *locking.Manager { return f.locks }
 
-func (f *FS) newLockManager() *Manager {
+func (f *FS) newLockManager() *locking.Manager {
 	view := lockView{f}
-	return newManager(Mount{
+	return locking.New(locking.Mount{
 		Handles: view, Buffers: view, State: view, Sessions: view, Proposer: f.proposer, Coherence: f.coh,
 		Ledger: f.o.Ledger, Log: f.o.Log,
 		Apply: f.store.Apply, Barrier: f.o.Barrier, CutOff: f.o.CutOff, AwaitOldPages: f.awaitOldPages,
@@ -26,34 +27,34 @@ func (f *FS) newLockManager() *Manager {
 type lockView struct{ fs *FS }
 
 var (
-	_ Handles  = lockView{}
-	_ Buffers  = lockView{}
-	_ State    = lockView{}
-	_ Sessions = lockView{}
+	_ locking.Handles  = lockView{}
+	_ locking.Buffers  = lockView{}
+	_ locking.State    = lockView{}
+	_ locking.Sessions = lockView{}
 )
 
-func (v lockView) OpenFile(id Handle) (*OpenFile, error) {
+func (v lockView) OpenFile(id Handle) (*locking.OpenFile, error) {
 	h, err := v.fs.files.handle(id)
 	return h.forLocks(), err
 }
 
-func (v lockView) OpenFilesOf(ino meta.Ino) map[Handle]*OpenFile {
+func (v lockView) OpenFilesOf(ino meta.Ino) map[Handle]*locking.OpenFile {
 	return forLocks(v.fs.files.handlesOf(ino))
 }
 
-func (v lockView) Writers() map[Handle]*OpenFile { return forLocks(v.fs.files.writers()) }
+func (v lockView) Writers() map[Handle]*locking.OpenFile { return forLocks(v.fs.files.writers()) }
 
-func forLocks(handles map[Handle]*handle) map[Handle]*OpenFile {
-	files := make(map[Handle]*OpenFile, len(handles))
+func forLocks(handles map[Handle]*handle) map[Handle]*locking.OpenFile {
+	files := make(map[Handle]*locking.OpenFile, len(handles))
 	for id, h := range handles {
 		files[id] = &h.locks
 	}
 	return files
 }
 
-func (v lockView) Status(ino meta.Ino) (s FileStatus) {
+func (v lockView) Status(ino meta.Ino) (s locking.FileStatus) {
 	v.fs.files.withNode(ino, func(n *node) {
-		s = FileStatus{
+		s = locking.FileStatus{
 			Journaled: n.file.Recorded(), Stuck: n.file.Stuck(), WaitsForRoom: n.file.WaitsForRoom(),
 			HadName: n.known.Load() != nil, Unlinked: n.nameless.Load(), MappedData: n.mapped,
 		}
@@ -67,11 +68,11 @@ func (v lockView) BufferedSize(ino meta.Ino) int64 {
 	return st.Size
 }
 
-func (v lockView) DirtyFiles() (files []DirtyFile) {
+func (v lockView) DirtyFiles() (files []locking.DirtyFile) {
 	for _, n := range v.fs.files.pinAll() {
 		n.mu.Lock()
 		if !n.file.Idle() {
-			files = append(files, DirtyFile{Ino: n.ino, Bytes: n.file.Cost(), Stamp: n.stamp.Clone()})
+			files = append(files, locking.DirtyFile{Ino: n.ino, Bytes: n.file.Cost(), Stamp: n.stamp.Clone()})
 		}
 		n.mu.Unlock()
 		v.fs.files.unpin(n)

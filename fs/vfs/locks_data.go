@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"dfs/fs/meta"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
 )
 
 // lockData carries out the lock manager's decisions about written bytes. Its interface describes the methods.
 type lockData struct{ fs *FS }
 
-var _ Data = lockData{}
+var _ locking.Data = lockData{}
 
 // pinned calls fn with the node of ino, if there is one.
 func (d lockData) pinned(ino meta.Ino, fn func(*node) error) error {
@@ -50,7 +51,7 @@ func (d lockData) DropUnflushed(ino meta.Ino) {
 	}
 	defer f.files.unpin(n)
 	f.lockNode(n)
-	dropped := n.file.LoseLocks(lockLost(ino))
+	dropped := n.file.LoseLocks(locking.LostError(ino))
 	if dropped {
 		f.losses.Record(ino, loss.NextSync, nil)
 		n.progress.Send()

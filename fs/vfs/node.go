@@ -11,6 +11,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
 	"dfs/fs/vfs/refill"
 	"dfs/fs/writeback"
@@ -40,8 +41,8 @@ type node struct {
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
-	mapped    []meta.Ino     // see FileStatus.MappedData
-	stamp     WriteStamp
+	mapped    []meta.Ino     // see locking.FileStatus.MappedData
+	stamp     locking.WriteStamp
 	charged   usage
 	progress  clock.Signal // signalled when a flush ends, begins to wait, or gets the answer to its op
 	tickets   []ticket     // the file's journal records that are still needed, in order

@@ -10,12 +10,13 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
 	"dfs/net/fault"
 )
 
 // Handle identifies one open file or directory. Numbers are never reused.
-type Handle uint64
+type Handle = locking.Handle
 
 // Mode says how a file is opened. It replaces the flags of open(2), which differ between operating systems.
 type Mode struct {
@@ -56,19 +57,19 @@ type handle struct {
 	save   atomic.Pointer[save] // that it has begun; see joinSave
 
 	sibling atomic.Bool // FS.siblings has counted its read
-	locks   OpenFile
+	locks   locking.OpenFile
 
 	record *ledger.Record
 }
 
 func newFileHandle(n *node, m Mode) *handle {
 	h := &handle{n: n, mode: m}
-	h.locks = OpenFile{Ino: n.ino, Opener: m.PID, Writable: m.Write, Health: &h.loss}
+	h.locks = locking.OpenFile{Ino: n.ino, Opener: m.PID, Writable: m.Write, Health: &h.loss}
 	return h
 }
 
 // forLocks returns the part of h that the lock manager knows, or nil if h is nil.
-func (h *handle) forLocks() *OpenFile {
+func (h *handle) forLocks() *locking.OpenFile {
 	if h == nil {
 		return nil
 	}

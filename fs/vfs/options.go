@@ -14,6 +14,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs/locking"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 )
@@ -98,7 +99,7 @@ type Options struct {
 	// Cached reports whether Blocks can read a span from a cache on this machine. nil: never.
 	Cached func(blockstore.Span) bool
 	// Locks has the parts that only file locks need.
-	Locks LockOptions
+	Locks locking.Options
 
 	// The following settings are optional.
 

@@ -11,6 +11,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
@@ -37,7 +38,7 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 		return 0, fault.New("vfs read", fault.Invalid, "handle %d is not open for reading", id)
 	}
 	if h.loss.Failed() {
-		return 0, lockLost(n.ino)
+		return 0, locking.LostError(n.ino)
 	}
 	if off < 0 || len(p) == 0 || off > meta.SizeMax {
 		return 0, nil

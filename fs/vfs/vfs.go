@@ -36,19 +36,20 @@
 //     Such delayed flushes of many files share their requests to the peers (flushbatch.go).
 //
 // FS has the calls of the mount. Parts with a state of their own have their own types: openFiles (nodes and handles),
-// locker and reservations (file locks), charges (quotas), accessed (atimes), delayedFlushes, ahead and pushing.
+// charges (quotas), accessed (atimes), delayedFlushes, ahead and pushing. File locks are in package locking, which
+// changes buffers and handles only through locks_data.go.
 //
-// The tree shows the lock order, outer first. A turn is a channel with one slot, so that a wait for it can be canceled.
-// Of those named mu, only inheritance.mu may be held during a call of meta.Store, Blocks or Coherence.
+// The tree shows the lock order, outer first; package locking adds its own mutexes to it. A turn is a channel with one
+// slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store, Blocks or
+// Coherence.
 //
-//	charges.turn, fsyncs.turn, noWriters.turn, inheritance.ending
+//	charges.turn, fsyncs.turn, noWriters.turn
 //	  node.turn             orders the flushes and truncations of one file
-//	    inheritance.mu, delayedFlushes.mu, sequence.mu
+//	    delayedFlushes.mu, sequence.mu
 //	      openFiles.mu      tables of nodes and handles
 //	        node.mu         one file's state
-//	          ahead.mu, endings.mu, locks.mu, pushing.mu, siblings.mu
-//	            accessed.mu, backlog.mu, charges.mu, fences.mu, Loan.mu, lockedDirs.mu, reservations.mu, tasks.mu,
-//	            loss's mu
+//	          ahead.mu, endings.mu, pushing.mu, siblings.mu
+//	            accessed.mu, backlog.mu, bursts.mu, charges.mu, Loan.mu, saves.mu, tasks.mu, loss's mu
 package vfs
 
 import (
@@ -67,6 +68,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/trash/origin"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -243,7 +245,7 @@ type FS struct {
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters
 	heard      heard
-	locks      *Manager
+	locks      *locking.Manager
 	accessed   accessed
 	origins    *origin.Tracker
 	inherited  inheritance

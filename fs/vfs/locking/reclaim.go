@@ -1,4 +1,4 @@
-package vfs
+package locking
 
 import (
 	"cmp"
@@ -15,9 +15,9 @@ import (
 )
 
 // Programs may count on locks that the log does not have. Their session may have ended while the machine slept, or the
-// mount may have granted them while it was cut off (lock_cutoff.go). Then all locks of the mount are unconfirmed, until
+// mount may have granted them while it was cut off (cutoff.go). Then all locks of the mount are unconfirmed, until
 // meta.Regain has entered them in the log or has failed. Meanwhile requests for locks wait, and so do reads and
-// commits that may depend on the locks. It is all or none for each group of files (lock_groups.go).
+// commits that may depend on the locks. It is all or none for each group of files (groups.go).
 
 // Past answers what a mount must know to regain its locks.
 type Past interface {

@@ -1,4 +1,4 @@
-package vfs
+package locking
 
 import (
 	"cmp"
@@ -55,7 +55,7 @@ func (m *Manager) applyEdit(ctx context.Context, op meta.Op, e edit, through []*
 		}
 		for _, h := range through {
 			if h != nil && h.Health.Failed() {
-				return meta.Result{}, lockLost(h.Ino)
+				return meta.Result{}, LostError(h.Ino)
 			}
 		}
 		p, refusal := fences.check(ctx, m.mount.Thread(ctx), e)

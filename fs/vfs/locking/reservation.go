@@ -1,4 +1,4 @@
-package vfs
+package locking
 
 import (
 	"cmp"
@@ -25,7 +25,7 @@ import (
 // Before another mount may look at the file, the locks granted here replace the reservation in the log. The same
 // happens when a program here has to wait for a lock, because the log has the queue and finds deadlocks.
 //
-// Files in other directories have reservations with stricter rules (lock_tied.go).
+// Files in other directories have reservations with stricter rules (reservation_tied.go).
 
 const (
 	reservedFor = time.Second // an unused reservation ends after so long

@@ -1,4 +1,4 @@
-package vfs
+package locking
 
 import (
 	"cmp"
@@ -63,7 +63,7 @@ func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) er
 		}
 	}
 	if h.Health.Failed() {
-		return lockLost(st.Ino)
+		return LostError(st.Ino)
 	}
 	return nil
 }
@@ -78,12 +78,12 @@ func (m *Manager) CheckAck(ctx context.Context, h *OpenFile) error {
 		}
 	}
 	if wrote && h.Health.Failed() {
-		return lockLost(h.Ino)
+		return LostError(h.Ino)
 	}
 	return m.fences.admit(ctx, edit{ino: h.Ino, acknowledges: true})
 }
 
-// lockLost returns the error of a call through a handle that has lost locks or written bytes.
-func lockLost(ino meta.Ino) error {
+// LostError returns the error of a call through a handle that has lost locks or written bytes.
+func LostError(ino meta.Ino) error {
 	return fault.New("vfs lock", fault.Ended, "locks or written bytes of inode %d were lost", ino)
 }

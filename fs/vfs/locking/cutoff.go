@@ -1,4 +1,4 @@
-package vfs
+package locking
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 )
 
 // A mount that is cut off and read-only grants shared locks by itself, because databases take one for every query. They
-// are unconfirmed until the mount is back (lock_regain.go).
+// are unconfirmed until the mount is back (reclaim.go).
 
 // grantsOffline reports whether this mount now grants shared locks by itself.
 func (m *Manager) grantsOffline() bool { return m.grantsDespite(m.mount.CutOff()) }

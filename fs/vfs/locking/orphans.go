@@ -1,4 +1,4 @@
-package vfs
+package locking
 
 import (
 	"maps"
@@ -19,8 +19,8 @@ import (
 // firstOrphan is the number of the first such handle.
 const firstOrphan = 1 << 63
 
-// bequeathLocks enters into the ledger of a new mount the exclusive locks and fences that outlive an ended one.
-func bequeathLocks(ended, next *ledger.Ledger) {
+// Bequeath enters into the ledger of a new mount the exclusive locks and fences that outlive an ended one.
+func Bequeath(ended, next *ledger.Ledger) {
 	bequeathFences(ended, next)
 	openers, adopted := lockOpeners(ended), map[holder]bool{}
 	for _, e := range ended.All(ledger.Lock) {

@@ -1,4 +1,4 @@
-package vfs
+package locking
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 )
@@ -48,6 +49,9 @@ type Mount struct {
 	Stretch      func(time.Duration) time.Duration // lengthens time limits on slow machines and links
 	FlushTimeout time.Duration
 }
+
+// Handle identifies one open file or directory of the mount.
+type Handle uint64
 
 // OpenFile is the part of a handle that locks need. POSIX calls it an open file description.
 type OpenFile struct {
@@ -134,4 +138,18 @@ type Sessions interface {
 	// NewRecall returns a function that asks a session to give up ino. After a success, look at the state, and call it
 	// again if necessary. It fails when the holder has made no progress for the time limit.
 	NewRecall(ino meta.Ino, limit time.Duration) func(ctx context.Context, session uint64) error
+}
+
+// Proposer changes the metadata without waiting for the release. vfs.Proposer describes the methods.
+type Proposer interface {
+	ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error)
+	ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
+	Released(ctx context.Context, index uint64) error
+}
+
+// Coherence knows whether the kernel's cache is current. vfs.Coherence describes the methods.
+type Coherence interface {
+	Clean(obj coherence.Object) bool
+	Wake(ctx context.Context)
+	AwaitFresh(ctx context.Context) error
 }

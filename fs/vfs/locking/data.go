@@ -1,4 +1,4 @@
-package vfs
+package locking
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 
 // Data has all that locks can do to the written bytes of programs: flush them early, drop them, divert them into a
 // conflict copy, and make handles fail. The Manager reaches buffers and handles in no other way, except to read them.
-// Besides, it can delay or refuse a program's call (lock_check.go, lock_under.go), and the program then gets an error.
+// Besides, it can delay or refuse a program's call (check.go, apply.go), and the program then gets an error.
 // It never changes committed bytes by itself.
 //
 //	event                                          effect

@@ -1,4 +1,4 @@
-package vfs
+package locking
 
 import (
 	"cmp"
@@ -12,27 +12,6 @@ import (
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
-
-// Locks of programs on files (fs/lock) are part of the metadata. Each peer decides who has a lock, and who waits, when
-// it applies the log, so all peers decide alike. Taking a free lock costs one round of the log. So does giving it up.
-// Asking who holds it needs a majority's answer, but no entry. A waiting request costs one round when it begins. It
-// ends as soon as the op that grants it is applied here.
-//
-// Whoever gets a lock sees what others wrote while they held it. Before this mount gives up a lock, or turns an
-// exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. An exclusive lock
-// also covers other files (lock_section.go). A lock is granted only under a lease, and after this mount's kernel has
-// dropped everything older than the grant.
-//
-// A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
-// delegation first.
-//
-// If the flush of an unlock fails, the bytes that the lock has protected are dropped. A later flush would write them
-// over those of the next holder.
-//
-// The locks of a session end with the session. Programs may outlive it, if the daemon was frozen or cut off. The mount
-// then tries to regain their locks (lock_regain.go). If that fails, unflushed bytes that were written under the locks
-// are dropped, and the handles through which the locks were taken fail with fault.Ended. The holders of exclusive
-// locks are also kept from the files around them (fence.go).
 
 const (
 	// conflictAgain is a pause for the kernel's RELEASE request, which comes after close has returned.
@@ -194,7 +173,7 @@ func (m *Manager) newRequest(
 		session := m.mount.Session() // read it first: the locks become unconfirmed before the next session
 		err := cmp.Or(m.mount.CutOff(), m.awaitConfirmed(ctx))
 		if h.Health.Failed() {
-			return nil, lockLost(h.Ino)
+			return nil, LostError(h.Ino)
 		}
 		if err == nil && m.unlockQueued(h.Ino, l) {
 			err = m.sendUnlocks(ctx)

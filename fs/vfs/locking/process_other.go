@@ -1,6 +1,6 @@
 //go:build !linux
 
-package vfs
+package locking
 
 // processEnded returns false. Only on Linux do locks outlive their mount.
 func processEnded(int) bool { return false }

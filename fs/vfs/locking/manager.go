@@ -1,0 +1,125 @@
+// Package locking is the lock manager of a mount. It implements flock and fcntl locks across machines, and fences the
+// programs that have lost one. Package vfs owns the handles and buffers. data.go lists all that locks can do to them,
+// and mount.go all that locks know of them. DESIGN.md has the rules for particular cases.
+//
+// Locks of programs on files (fs/lock) are part of the metadata. Each peer decides who has a lock, and who waits, when
+// it applies the log, so all peers decide alike. Taking a free lock costs one round of the log. So does giving it up.
+// Asking who holds it needs a majority's answer, but no entry. A waiting request costs one round when it begins. It
+// ends as soon as the op that grants it is applied here.
+//
+// Whoever gets a lock sees what others wrote while they held it. Before this mount gives up a lock, or turns an
+// exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. An exclusive lock
+// also covers other files (section.go). A lock is granted only under a lease, and after this mount's kernel has
+// dropped everything older than the grant.
+//
+// A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
+// delegation first.
+//
+// If the flush of an unlock fails, the bytes that the lock has protected are dropped. A later flush would write them
+// over those of the next holder.
+//
+// The locks of a session end with the session. Programs may outlive it, if the daemon was frozen or cut off. The mount
+// then tries to regain their locks (reclaim.go). If that fails, unflushed bytes that were written under the locks
+// are dropped, and the handles through which the locks were taken fail with fault.Ended. The holders of exclusive
+// locks are also kept from the files around them (fence.go).
+//
+// The tree shows the lock order, outer first. It includes the mutexes of package vfs. A caller of the Manager may hold
+// a turn of vfs, but none of its mutexes, unless the method allows that.
+//
+//	recovery.ending         held while orphans are given up
+//	  the turns of vfs
+//	    recovery.mu         may be held while the state is read
+//	      openFiles.mu and node.mu of vfs
+//	        locks.mu
+//	          fences.mu, lockedDirs.mu, reservations.mu
+package locking
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
+	"dfs/net/fault"
+)
+
+// Options are the optional parts of a Manager.
+type Options struct {
+	// FinishCloses makes the mount with the given session call Manager.FinishCloses, and waits until the state here
+	// has its unlocks. nil: only the closes of this mount are awaited.
+	FinishCloses func(ctx context.Context, session uint64, ino meta.Ino) error
+	// Past lets the mount regain its locks after an absence. nil: they end with their session.
+	Past Past
+	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
+	Processes Processes
+	// FenceRefused is called at the first refusal of a fence, unless AnnounceFenced has listed p. nil: no calls.
+	FenceRefused func(p origin.Process, locked meta.Ino)
+	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
+	MayReserve func() bool
+	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
+	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
+}
+
+// Manager has the file locks and fences of one mount. All methods are safe for concurrent use.
+type Manager struct {
+	locks
+	o     Options
+	mount Mount
+	data  Data
+
+	reserved reservations
+	fences   fences
+	recovery recovery
+	drain    atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseQueue
+}
+
+// New returns the Manager of a mount. The mount must have restored the handles of its ledger.
+func New(mount Mount, data Data, o Options) *Manager {
+	if o.MayReserve == nil {
+		o.MayReserve = func() bool { return false }
+	}
+	m := &Manager{locks: newLocks(), o: o, mount: mount, data: data}
+	m.ledger = mount.Ledger
+	m.reserved = newReservations(m)
+	m.fences = fences{manager: m, mount: &m.mount, stakes: map[Handle]stake{}}
+	m.readLedger()
+	return m
+}
+
+// Tick starts the background work that is due: it sends queued unlocks, and ends unused reservations and the orphans
+// of ended processes. Call it several times a second.
+func (m *Manager) Tick() {
+	if m.anyUnlocks() {
+		m.mount.Go(m.sendQueuedUnlocks)
+	}
+	if len(m.reserved.kinds()) > 0 {
+		m.mount.Go(m.reserved.expire)
+	}
+	if slices.ContainsFunc(m.recovery.liveOrphans(), ownerless) && m.mount.CutOff() == nil {
+		m.mount.Go(func() { m.endOrphans(ownerless) })
+	}
+}
+
+// Idle reports whether the mount has no locks, requests, queued unlocks or reservations.
+func (m *Manager) Idle() bool {
+	m.mu.Lock()
+	inUse := len(m.files) + len(m.requests) + len(m.unlocks)
+	m.mu.Unlock()
+	return inUse == 0 && len(m.reserved.kinds()) == 0
+}
+
+// statePoll is the pause between two checks of a condition that gives no signal.
+const statePoll = 20 * time.Millisecond
+
+// await waits until signal is closed or ctx ends.
+func await(ctx context.Context, signal <-chan struct{}) error {
+	select {
+	case <-signal:
+		return nil
+	case <-ctx.Done():
+		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
+	}
+}
