@@ -1,7 +1,6 @@
 package vfs_test
 
 import (
-	"context"
 	"testing"
 
 	"dfs/fs/fstest"
@@ -38,18 +37,5 @@ func TestContractUnreleased(t *testing.T) {
 		fs, _, _, _ := two(t, vfs.Options{DirtyBytes: 64 << 10, FileBytes: 32 << 10})
 		running(t, fs)
 		return fstest.Paths(fs)
-	})
-}
-
-// running runs fs until the test ends.
-func running(t *testing.T, fs *vfs.FS) {
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() { ended <- fs.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
 	})
 }

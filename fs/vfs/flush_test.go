@@ -14,47 +14,11 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
 	"dfs/fs/writeback"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
-
-var (
-	bg     = context.Background()
-	update = vfs.Mode{Read: true, Write: true}
-)
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// create creates and opens a file in the root.
-func create(t *testing.T, fs *vfs.FS, name string) (meta.Ino, vfs.Handle) {
-	t.Helper()
-	e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, name, 0o644, update, nil)
-	must(t, err)
-	return e.Inode.Ino, o.Handle
-}
-
-func put(t *testing.T, fs *vfs.FS, h vfs.Handle, off int64, s string) {
-	t.Helper()
-	_, err := fs.Write(bg, h, off, []byte(s), false)
-	must(t, err)
-}
-
-func content(t *testing.T, fs *vfs.FS, ino meta.Ino) string {
-	t.Helper()
-	o, err := fs.Open(bg, ino, vfs.Mode{Read: true})
-	must(t, err)
-	defer fs.Release(o.Handle)
-	p := make([]byte, 1<<20)
-	n, err := fs.Read(bg, o.Handle, 0, p)
-	must(t, err)
-	return string(p[:n])
-}
 
 // A failed flush is reported once for each open, and the bytes stay in the buffer until a later flush succeeds.
 func TestErrorsStick(t *testing.T) {
@@ -171,19 +135,19 @@ func TestDelegationRecalled(t *testing.T) {
 // On a full drive other mounts can look at and remove a new file whose bytes found no room, while its creator has it
 // open. They see what was committed, with the mode that was set.
 func TestAFileWithoutRoomIsRecalled(t *testing.T) {
-	m := newMates(t)
-	ino, h := create(t, m.a, "f")
-	put(t, m.a, h, 0, "too much")
-	m.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	isKind(t, m.a.Flush(bg, h), fault.NoSpace)
-	_, err := m.a.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o640})
+	m := vfstest.NewMates(t)
+	ino, h := create(t, m.A, "f")
+	put(t, m.A, h, 0, "too much")
+	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	isKind(t, m.A.Flush(bg, h), fault.NoSpace)
+	_, err := m.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o640})
 	must(t, err)
-	a, err := m.b.Getattr(bg, ino)
+	a, err := m.B.Getattr(bg, ino)
 	if err != nil || a.Inode.Size != 0 || a.Inode.Mode != 0o640 {
 		t.Errorf("the other mount sees %+v, %v", a.Inode, err)
 	}
-	must(t, m.b.Unlink(bg, meta.Root, "f"))
-	if e, err := m.a.Lookup(bg, meta.Root, "f", nil); err != nil || e.Inode.Ino != 0 {
+	must(t, m.B.Unlink(bg, meta.Root, "f"))
+	if e, err := m.A.Lookup(bg, meta.Root, "f", nil); err != nil || e.Inode.Ino != 0 {
 		t.Errorf("it was removed, and is found: %+v, %v", e, err)
 	}
 }
@@ -318,14 +282,14 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 // A reader that waits for the outcome of a flush's op is answered as soon as the op is refused.
 func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newMates(t)
-		ino, h := create(t, m.b, "f")
-		put(t, m.b, h, 0, strings.Repeat("0", 1024))
-		m.b.FlushAll(bg)
-		put(t, m.b, h, 0, "b") // a part of a block
+		m := vfstest.NewMates(t)
+		ino, h := create(t, m.B, "f")
+		put(t, m.B, h, 0, strings.Repeat("0", 1024))
+		m.B.FlushAll(bg)
+		put(t, m.B, h, 0, "b") // a part of a block
 		proposed, goOn, slow := make(chan struct{}), make(chan struct{}), make(chan struct{})
 		first := true
-		m.hold = func(op meta.Op) {
+		m.Hold = func(op meta.Op) {
 			if _, ok := op.(meta.Commit); ok && first {
 				first = false
 				close(proposed)
@@ -333,14 +297,14 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 			}
 		}
 		flushed, read := make(chan error, 1), make(chan error, 2)
-		go func() { flushed <- m.b.Flush(bg, h) }()
+		go func() { flushed <- m.B.Flush(bg, h) }()
 		<-proposed
-		o, err := m.a.Open(bg, ino, update)
+		o, err := m.A.Open(bg, ino, update)
 		must(t, err)
-		put(t, m.a, o.Handle, 1, "a")
-		must(t, m.a.Flush(bg, o.Handle)) // comes first: b's op will be refused
-		m.blocks.OnWrite = func([]byte) error { <-slow; return nil }
-		look := func() { _, err := m.b.Read(bg, h, 0, make([]byte, 1024)); read <- err }
+		put(t, m.A, o.Handle, 1, "a")
+		must(t, m.A.Flush(bg, o.Handle)) // comes first: b's op will be refused
+		m.Blocks.OnWrite = func([]byte) error { <-slow; return nil }
+		look := func() { _, err := m.B.Read(bg, h, 0, make([]byte, 1024)); read <- err }
 		go look()
 		synctest.Wait()
 		close(goOn)
@@ -361,23 +325,23 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 // The commit of a full window with new bytes removes the setuid bit.
 func TestAWindowRemovesSetuid(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newMates(t)
-		running(t, m.a)
-		ino, h := create(t, m.a, "su")
-		put(t, m.a, h, 0, "root's program")
-		must(t, m.a.Flush(bg, h))
-		m.a.Release(h)
-		m.a.FlushAll(bg)
-		_, err := m.a.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o4777})
+		m := vfstest.NewMates(t)
+		running(t, m.A)
+		ino, h := create(t, m.A, "su")
+		put(t, m.A, h, 0, "root's program")
+		must(t, m.A.Flush(bg, h))
+		m.A.Release(h)
+		m.A.FlushAll(bg)
+		_, err := m.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o4777})
 		must(t, err)
-		o, err := m.a.Open(bg, ino, update)
+		o, err := m.A.Open(bg, ino, update)
 		must(t, err)
-		_, err = m.a.Write(bg, o.Handle, 0, []byte(strings.Repeat("evil", writeback.WindowBytes/4)), true)
+		_, err = m.A.Write(bg, o.Handle, 0, []byte(strings.Repeat("evil", writeback.WindowBytes/4)), true)
 		must(t, err)
-		for !strings.HasPrefix(content(t, m.b, ino), "evil") {
+		for !strings.HasPrefix(content(t, m.B, ino), "evil") {
 			time.Sleep(time.Millisecond)
 		}
-		if a, err := m.b.Getattr(bg, ino); err != nil || a.Inode.Mode&0o4000 != 0 {
+		if a, err := m.B.Getattr(bg, ino); err != nil || a.Inode.Mode&0o4000 != 0 {
 			t.Errorf("another mount shows the new bytes with mode %o, %v", a.Inode.Mode, err)
 		}
 	})

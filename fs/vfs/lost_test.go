@@ -17,6 +17,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
@@ -556,19 +557,19 @@ func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 // Bytes for which there was no room do not replace those that another mount has written since. Their writer got an
 // error.
 func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
-	m := newMates(t)
-	ino, h := create(t, m.a, "f")
-	put(t, m.a, h, 0, "too much")
-	m.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	isKind(t, m.a.Flush(bg, h), fault.NoSpace)
-	m.a.Release(h)
-	o, err := m.b.Open(bg, ino, update) // recalls it
+	m := vfstest.NewMates(t)
+	ino, h := create(t, m.A, "f")
+	put(t, m.A, h, 0, "too much")
+	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	isKind(t, m.A.Flush(bg, h), fault.NoSpace)
+	m.A.Release(h)
+	o, err := m.B.Open(bg, ino, update) // recalls it
 	must(t, err)
-	m.blocks.OnWrite = nil // there is room again
-	put(t, m.b, o.Handle, 0, "B's bytes")
-	must(t, m.b.Fsync(bg, o.Handle))
-	m.a.FlushAll(bg) // as Run does by itself
-	if got := content(t, m.b, ino); got != "B's bytes" {
+	m.Blocks.OnWrite = nil // there is room again
+	put(t, m.B, o.Handle, 0, "B's bytes")
+	must(t, m.B.Fsync(bg, o.Handle))
+	m.A.FlushAll(bg) // as Run does by itself
+	if got := content(t, m.B, ino); got != "B's bytes" {
 		t.Errorf("b has synced its bytes, and reads %q", got)
 	}
 }

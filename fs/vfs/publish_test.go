@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
 	"dfs/net/fault"
 )
 
@@ -16,16 +17,16 @@ func TestNewNameTriesToPublishItsFile(t *testing.T) {
 		"link":   func(f *vfs.FS, ino meta.Ino) error { return errorOf(f.Link(bg, ino, meta.Root, "done", nil)) },
 	} {
 		for _, failure := range []error{nil, fault.NoSpace} {
-			m := newMates(t)
-			ino, h, _ := m.shared(t, "tmp")
-			m.blocks.OnWrite = func([]byte) error { return failure }
-			put(t, m.a, h, 0, text)
-			must(t, name(m.a, ino))
+			m := vfstest.NewMates(t)
+			ino, h, _ := m.OpenOnBoth(t, "tmp")
+			m.Blocks.OnWrite = func([]byte) error { return failure }
+			put(t, m.A, h, 0, text)
+			must(t, name(m.A, ino))
 			if failure != nil {
-				m.blocks.OnWrite = nil
-				m.a.FlushAll(bg)
+				m.Blocks.OnWrite = nil
+				m.A.FlushAll(bg)
 			}
-			if got := content(t, m.b, ino); got != text {
+			if got := content(t, m.B, ino); got != text {
 				t.Errorf("%s, flush: %v: the other mount reads %d bytes", call, failure, len(got))
 			}
 		}

@@ -123,21 +123,6 @@ func two(t *testing.T, o vfs.Options) (fs, other *vfs.FS, s *slow, c *pinned) {
 	return d.BareOn(s, d.Blocks, c, o), other, s, c
 }
 
-// begin runs fn in a goroutine and returns a channel with its result.
-func begin(fn func() error) <-chan error {
-	done := make(chan error, 1)
-	go func() { done <- fn() }()
-	return done
-}
-
-func read(t *testing.T, fs *vfs.FS, h vfs.Handle) string {
-	t.Helper()
-	p := make([]byte, 100)
-	n, err := fs.Read(bg, h, 0, p)
-	must(t, err)
-	return string(p[:n])
-}
-
 // The kernel locks pages during a WRITE, and another mount's release may need the same pages. So neither a WRITE nor
 // its flushes wait for a release, even while a close does.
 func TestOnlyCloseWaitsForTheRelease(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
 	"dfs/net/testenv"
 )
 
@@ -101,14 +102,15 @@ func TestRepeatedWriteSparesAnAppendOfAnotherMount(t *testing.T) {
 }
 
 func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
-	m, memory, theirs := newMates(t), make([]byte, 2<<20), strings.Repeat("t", size)
-	_, err := m.am.Propose(state.Encode(state.SetLevel{Level: format}))
+	m, memory, theirs := vfstest.NewMates(t), make([]byte, 2<<20), strings.Repeat("t", size)
+	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: format}))
 	must(t, err)
-	ino, h := create(t, m.a, "log")
-	must(t, m.a.AnswerRecall(bg, ino))
+	ino, h := create(t, m.A, "log")
+	must(t, m.A.AnswerRecall(bg, ino))
 	start := func(l *ledger.Ledger, dies func() bool) *vfs.FS {
-		fs := fstest.NewFS(m.bm.Machine(), &mortal{m.bm, dies}, m.blocks, coherencetest.SingleMount{Store: m.bm},
-			vfs.Options{Session: mateSession, Ledger: l})
+		store := &mortal{m.MetaB, dies}
+		fs := fstest.NewFS(m.MetaB.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaB},
+			vfs.Options{Session: vfstest.SessionOfB, Ledger: l})
 		must(t, fs.Resume(bg))
 		return fs
 	}
@@ -122,11 +124,11 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 
 	l := ledger.Open(slices.Clone(memory))
 	start(l, sync.OnceValue(func() bool {
-		put(t, m.a, h, vfs.AtEnd, theirs)
-		must(t, m.a.Fsync(bg, h))
+		put(t, m.A, h, vfs.AtEnd, theirs)
+		must(t, m.A.Fsync(bg, h))
 		return false
 	}))
-	if got := string(whole(t, m.a, ino, 2*size)); got != theirs || l.Valid() {
+	if got := string(whole(t, m.A, ino, 2*size)); got != theirs || l.Valid() {
 		t.Errorf("level %d, %d bytes: the file begins with %.5q; the mount goes on: %v", format, size, got, l.Valid())
 	}
 }
@@ -134,16 +136,16 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 // Another mount overwrites the same blocks, after the next daemon has looked for other writers.
 func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 	const size = 4096
-	m, memory, theirs := newMates(t), make([]byte, 2<<20), strings.Repeat("t", size)
-	_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+	m, memory, theirs := vfstest.NewMates(t), make([]byte, 2<<20), strings.Repeat("t", size)
+	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
 	must(t, err)
-	ino, h := create(t, m.a, "f")
-	put(t, m.a, h, 0, strings.Repeat("o", size))
-	must(t, m.a.AnswerRecall(bg, ino))
+	ino, h := create(t, m.A, "f")
+	put(t, m.A, h, 0, strings.Repeat("o", size))
+	must(t, m.A.AnswerRecall(bg, ino))
 	start := func(l *ledger.Ledger, atCommit func()) *vfs.FS {
-		store := &mortal{m.bm, func() bool { atCommit(); return false }}
-		fs := fstest.NewFS(m.bm.Machine(), store, m.blocks, coherencetest.SingleMount{Store: m.bm},
-			vfs.Options{Session: mateSession, Ledger: l})
+		store := &mortal{m.MetaB, func() bool { atCommit(); return false }}
+		fs := fstest.NewFS(m.MetaB.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaB},
+			vfs.Options{Session: vfstest.SessionOfB, Ledger: l})
 		must(t, fs.Resume(bg))
 		return fs
 	}
@@ -154,10 +156,10 @@ func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 
 	l := ledger.Open(slices.Clone(memory))
 	start(l, sync.OnceFunc(func() {
-		put(t, m.a, h, 0, theirs)
-		must(t, m.a.Fsync(bg, h))
+		put(t, m.A, h, 0, theirs)
+		must(t, m.A.Fsync(bg, h))
 	}))
-	if got := string(whole(t, m.a, ino, size)); got != theirs || l.Valid() {
+	if got := string(whole(t, m.A, ino, size)); got != theirs || l.Valid() {
 		t.Errorf("the file begins with %.5q; the mount goes on: %v", got, l.Valid())
 	}
 }

@@ -35,7 +35,7 @@ var pitfalls = []struct {
 	{"inodes of listings stay in memory forever",
 		[]string{"fs/mount/fuse TestListedInodesAreForgotten", "fs/mount/fuse TestReferencesForgotten"}},
 	{"locks work on one machine only, and databases break", []string{
-		"fs/mount/fuse TestLocksOfPrograms", "fs/vfs TestALockShowsWritesOfTheLastHolder",
+		"fs/mount/fuse TestLocksOfPrograms", "fs/vfs/locking TestALockShowsWritesOfTheLastHolder",
 		"integration TestLocksAcrossMounts"}},
 	{"du counts holes", []string{"fs/fstest/cases/attr.txt holes have no blocks", "fs/vfs TestBlocksAreCountedOnce",
 		"fs/meta TestBlocksOfATruncatedFile"}},

@@ -1,4 +1,4 @@
-package vfs_test
+package locking_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
@@ -18,7 +19,7 @@ import (
 
 // lone are the delegations of a mount that has every file until it is recalled.
 type lone struct {
-	m     *mates
+	m     *vfstest.Mates
 	mu    sync.Mutex
 	ended map[meta.Ino]bool
 }
@@ -43,15 +44,15 @@ func (l *lone) Ending(ino meta.Ino) {
 }
 
 func (l *lone) GiveUp(ctx context.Context, ino meta.Ino) error {
-	_, err := l.m.bm.Apply(ctx, meta.EndDelegation{Session: mateSession, Inos: []meta.Ino{ino}})
+	_, err := l.m.MetaB.Apply(ctx, meta.EndDelegation{Session: vfstest.SessionOfB, Inos: []meta.Ino{ino}})
 	return err
 }
 
 // loneMates are two mounts, of which b has every file that it creates to itself until a looks.
-func loneMates(t *testing.T) (*mates, *lone) {
+func loneMates(t *testing.T) (*vfstest.Mates, *lone) {
 	t.Helper()
 	var l *lone
-	m := newMatesWith(t, func(m *mates) vfs.Delegations {
+	m := vfstest.NewMatesWith(t, func(m *vfstest.Mates) vfs.Delegations {
 		l = &lone{m: m, ended: map[meta.Ino]bool{}}
 		return l
 	})
@@ -68,48 +69,48 @@ func part(owner, from, end uint64) lock.Lock {
 // before another mount sees the file.
 func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 	m, _ := loneMates(t)
-	ino, h := create(t, m.b, "f")
+	ino, h := create(t, m.B, "f")
 	for range 10 {
-		must(t, m.b.Locks().Lock(bg, h, excl(1), false, nil))
-		must(t, m.b.Locks().Lock(bg, h, flock(7), true, nil))
-		isKind(t, m.b.Locks().Lock(bg, h, part(2, 5, 6), false, nil), fault.Locked)
-		if held, locked, err := m.b.Locks().Locked(bg, h, shar(2)); err != nil || !locked || held.PID != 1001 {
+		must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
+		must(t, m.B.Locks().Lock(bg, h, flock(7), true, nil))
+		isKind(t, m.B.Locks().Lock(bg, h, part(2, 5, 6), false, nil), fault.Locked)
+		if held, locked, err := m.B.Locks().Locked(bg, h, shar(2)); err != nil || !locked || held.PID != 1001 {
 			t.Fatalf("%+v, %v, %v", held, locked, err)
 		}
-		must(t, m.b.Locks().Unlock(bg, h, excl(1)))
-		must(t, m.b.Locks().Unlock(bg, h, flock(7)))
+		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
+		must(t, m.B.Locks().Unlock(bg, h, flock(7)))
 	}
-	must(t, m.b.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
+	must(t, m.B.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
 	some := part(2, 20, 30)
 	some.Write = false
-	must(t, m.b.Locks().Lock(bg, h, some, false, nil))
-	if n := m.ops.Load(); n != 2 {
+	must(t, m.B.Locks().Lock(bg, h, some, false, nil))
+	if n := m.Ops.Load(); n != 2 {
 		t.Errorf("%d ops for two kinds of locks", n)
 	}
-	here, err := m.b.Locks().Table(ino)
+	here, err := m.B.Locks().Table(ino)
 	must(t, err)
-	o, err := m.a.Open(bg, ino, update)
+	o, err := m.A.Open(bg, ino, update)
 	must(t, err)
-	if tab := m.table(t, ino); len(tab.Held) != 2 || !slices.Equal(tab.Held, here.Held) {
+	if tab := m.Table(t, ino); len(tab.Held) != 2 || !slices.Equal(tab.Held, here.Held) {
 		t.Fatalf("in the log are %+v, and there were %+v", tab.Held, here.Held)
 	}
-	isKind(t, m.a.Locks().Lock(bg, o.Handle, part(1, 9, 12), false, nil), fault.Locked)
-	must(t, m.a.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
-	must(t, m.b.Locks().Unlock(bg, h, excl(1)))
-	must(t, m.a.Locks().Lock(bg, o.Handle, part(1, 0, 12), false, nil))
+	isKind(t, m.A.Locks().Lock(bg, o.Handle, part(1, 9, 12), false, nil), fault.Locked)
+	must(t, m.A.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
+	must(t, m.B.Locks().Unlock(bg, h, excl(1)))
+	must(t, m.A.Locks().Lock(bg, o.Handle, part(1, 0, 12), false, nil))
 }
 
 // Programs on one machine that have to wait for each other find their deadlocks, too.
 func TestWaitsForLocksGrantedHere(t *testing.T) {
 	m, _ := loneMates(t)
-	_, f := create(t, m.b, "f")
-	two, g := create(t, m.b, "g")
-	must(t, m.b.Locks().Lock(bg, f, excl(1), false, nil))
-	must(t, m.b.Locks().Lock(bg, g, excl(2), false, nil))
-	got := begin(func() error { return m.b.Locks().Lock(bg, g, excl(1), true, nil) })
-	m.queued(t, two, 1)
-	isKind(t, m.b.Locks().Lock(bg, f, excl(2), true, nil), fault.Deadlock)
-	must(t, m.b.Locks().Unlock(bg, g, excl(2)))
+	_, f := create(t, m.B, "f")
+	two, g := create(t, m.B, "g")
+	must(t, m.B.Locks().Lock(bg, f, excl(1), false, nil))
+	must(t, m.B.Locks().Lock(bg, g, excl(2), false, nil))
+	got := begin(func() error { return m.B.Locks().Lock(bg, g, excl(1), true, nil) })
+	m.AwaitQueue(t, two, 1)
+	isKind(t, m.B.Locks().Lock(bg, f, excl(2), true, nil), fault.Deadlock)
+	must(t, m.B.Locks().Unlock(bg, g, excl(2)))
 	must(t, <-got)
 }
 
@@ -117,31 +118,31 @@ func TestWaitsForLocksGrantedHere(t *testing.T) {
 func TestLocksGrantedHereOutlastTheDelegation(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m, l := loneMates(t)
-		ino, h := create(t, m.b, "f")
-		must(t, m.b.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
+		ino, h := create(t, m.B, "f")
+		must(t, m.B.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
 		l.Ending(ino)
 		must(t, l.GiveUp(bg, ino)) // as the leader does when the lease is over
-		o, err := m.a.Open(bg, ino, update)
+		o, err := m.A.Open(bg, ino, update)
 		must(t, err)
-		isKind(t, m.a.Locks().Lock(bg, o.Handle, excl(1), false, nil), fault.Locked)
-		running(t, m.b)
+		isKind(t, m.A.Locks().Lock(bg, o.Handle, excl(1), false, nil), fault.Locked)
+		running(t, m.B)
 		time.Sleep(2 * time.Second)
-		must(t, m.a.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
-		isKind(t, m.a.Locks().Lock(bg, o.Handle, part(1, 9, 10), false, nil), fault.Locked)
-		must(t, m.b.Locks().Unlock(bg, h, excl(1)))
-		must(t, m.a.Locks().Lock(bg, o.Handle, excl(1), false, nil))
+		must(t, m.A.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
+		isKind(t, m.A.Locks().Lock(bg, o.Handle, part(1, 9, 10), false, nil), fault.Locked)
+		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
+		must(t, m.A.Locks().Lock(bg, o.Handle, excl(1), false, nil))
 	})
 }
 
 // When the session has ended, others have the locks, and the handles fail.
 func TestLocksGrantedHereEndWithTheSession(t *testing.T) {
 	m, _ := loneMates(t)
-	ino, h := create(t, m.b, "f")
-	must(t, m.b.Locks().Lock(bg, h, excl(1), false, nil))
-	m.b.Locks().LoseLocks()
-	_, err := m.b.Write(bg, h, 0, []byte("late"), false)
+	ino, h := create(t, m.B, "f")
+	must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
+	m.B.Locks().LoseLocks()
+	_, err := m.B.Write(bg, h, 0, []byte("late"), false)
 	isKind(t, err, fault.Ended)
-	if tab, err := m.b.Locks().Table(ino); err != nil ||
+	if tab, err := m.B.Locks().Table(ino); err != nil ||
 		slices.ContainsFunc(tab.Held, func(l lock.Lock) bool { return l.Owner.ID == 1 }) {
 		t.Fatalf("%+v, %v", tab, err)
 	}
@@ -151,16 +152,16 @@ func TestLocksGrantedHereEndWithTheSession(t *testing.T) {
 func TestReservationsEnd(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m, _ := loneMates(t)
-		running(t, m.b)
-		ino, h := create(t, m.b, "f")
-		must(t, m.b.Locks().Lock(bg, h, excl(1), false, nil))
+		running(t, m.B)
+		ino, h := create(t, m.B, "f")
+		must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
 		time.Sleep(time.Minute)
-		if tab := m.table(t, ino); len(tab.Held) != 1 {
+		if tab := m.Table(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("a lock is held: %+v", tab)
 		}
-		must(t, m.b.Locks().Unlock(bg, h, excl(1)))
+		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
 		time.Sleep(2 * time.Second)
-		if tab := m.table(t, ino); !tab.Empty() {
+		if tab := m.Table(t, ino); !tab.Empty() {
 			t.Fatalf("%+v", tab)
 		}
 	})
@@ -173,30 +174,30 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	for range 50 {
 		m, l := loneMates(t)
-		alone, x := create(t, m.b, "alone")
-		shared, y := create(t, m.b, "shared")
+		alone, x := create(t, m.B, "alone")
+		shared, y := create(t, m.B, "shared")
 		l.Ending(shared)
 		look := r.IntN(60)
 		for n := range 60 {
 			if n == look {
-				content(t, m.a, alone)
+				content(t, m.A, alone)
 			}
 			q := part(1+r.Uint64N(4), r.Uint64N(20), 0)
 			q.End, q.Write, q.Whole = q.From+1+r.Uint64N(20), r.IntN(2) == 0, r.IntN(4) == 0
 			if q.Whole {
 				q.From, q.End = 0, lock.EndOfAll
 			}
-			do := func(h vfs.Handle) error { return m.b.Locks().Unlock(bg, h, q) }
+			do := func(h vfs.Handle) error { return m.B.Locks().Unlock(bg, h, q) }
 			if r.IntN(3) > 0 {
-				do = func(h vfs.Handle) error { return m.b.Locks().Lock(bg, h, q, false, nil) }
+				do = func(h vfs.Handle) error { return m.B.Locks().Lock(bg, h, q, false, nil) }
 			}
 			if here, there := do(x), do(y); fault.KindOf(here) != fault.KindOf(there) ||
 				(here == nil) != (there == nil) {
 				t.Fatalf("step %d, %+v: %v here, %v in the log", n, q, here, there)
 			}
-			a, err := m.b.Locks().Table(alone)
+			a, err := m.B.Locks().Table(alone)
 			must(t, err)
-			if b := m.table(t, shared); !slices.Equal(a.Held, b.Held) {
+			if b := m.Table(t, shared); !slices.Equal(a.Held, b.Held) {
 				t.Fatalf("step %d, %+v: %+v here, %+v in the log", n, q, a.Held, b.Held)
 			}
 		}

@@ -1,4 +1,4 @@
-package vfs_test
+package locking_test
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/locking"
+	"dfs/fs/vfs/vfstest"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
@@ -24,20 +25,20 @@ func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 		"downgrade": downgradeAndRecall,
 	} {
 		for _, reserved := range []bool{false, true} {
-			m := newMates(t)
-			m.tying.Store(reserved)
-			locked, lockFile, _ := m.shared(t, "lock")
-			earlier, e, _ := m.shared(t, "earlier")
-			counter, c, _ := m.shared(t, "counter")
-			put(t, m.a, e, 0, "unprotected")
-			must(t, m.a.Locks().Lock(bg, lockFile, shar(1), false, nil))
-			must(t, m.a.Locks().Lock(bg, lockFile, excl(1), false, nil))
-			put(t, m.a, c, 0, "1")
-			must(t, end(m.a, locked, lockFile))
-			if got := content(t, m.b, counter); got != "1" {
+			m := vfstest.NewMates(t)
+			m.Tying.Store(reserved)
+			locked, lockFile, _ := m.OpenOnBoth(t, "lock")
+			earlier, e, _ := m.OpenOnBoth(t, "earlier")
+			counter, c, _ := m.OpenOnBoth(t, "counter")
+			put(t, m.A, e, 0, "unprotected")
+			must(t, m.A.Locks().Lock(bg, lockFile, shar(1), false, nil))
+			must(t, m.A.Locks().Lock(bg, lockFile, excl(1), false, nil))
+			put(t, m.A, c, 0, "1")
+			must(t, end(m.A, locked, lockFile))
+			if got := content(t, m.B, counter); got != "1" {
 				t.Errorf("%s, reserved: %v: the next holder reads %q", name, reserved, got)
 			}
-			if !m.a.Unflushed(earlier) {
+			if !m.A.Unflushed(earlier) {
 				t.Errorf("%s, reserved: %v: it has waited for bytes from before the lock", name, reserved)
 			}
 		}
@@ -52,25 +53,25 @@ func downgradeAndRecall(f *vfs.FS, ino meta.Ino, h vfs.Handle) error {
 }
 
 func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
-	m := newMates(t)
-	_, a, b := m.shared(t, "lock")
-	data, d, _ := m.shared(t, "data")
+	m := vfstest.NewMates(t)
+	_, a, b := m.OpenOnBoth(t, "lock")
+	data, d, _ := m.OpenOnBoth(t, "data")
 	tries := 0
-	m.blocks.OnWrite = func([]byte) error {
+	m.Blocks.OnWrite = func([]byte) error {
 		tries++
 		return fault.NoSpace
 	}
 	text := strings.Repeat("x", 5000)
-	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
-	put(t, m.a, d, 0, text)
-	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
-	must(t, m.b.Locks().Lock(bg, b, excl(2), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
+	put(t, m.A, d, 0, text)
+	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
+	must(t, m.B.Locks().Lock(bg, b, excl(2), false, nil))
 	if tries != 1 {
 		t.Errorf("%d tries", tries)
 	}
-	m.blocks.OnWrite = nil
-	m.a.FlushAll(bg)
-	if content(t, m.b, data) != text {
+	m.Blocks.OnWrite = nil
+	m.A.FlushAll(bg)
+	if content(t, m.B, data) != text {
 		t.Error("the bytes are lost")
 	}
 }
@@ -92,9 +93,9 @@ func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
 		{"a hidden holder", hidden, second, 1 << 20, true},
 	} {
 		data, locked := m.openAs(tc.writer, m.db, tc.name), m.lockAs(tc.holder, m.db, "lock")
-		must(t, errorOf(m.a.Write(tc.writer, data.h, 0, make([]byte, tc.bytes), false)))
-		m.a.Release(locked.h)
-		if flushed := !m.a.Unflushed(data.ino); flushed != tc.flushed {
+		must(t, errorOf(m.A.Write(tc.writer, data.h, 0, make([]byte, tc.bytes), false)))
+		m.A.Release(locked.h)
+		if flushed := !m.A.Unflushed(data.ino); flushed != tc.flushed {
 			t.Errorf("%s: flushed: %v", tc.name, flushed)
 		}
 	}
@@ -102,21 +103,21 @@ func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
 
 // Each flush takes longer than a recall waits, and the file gets new bytes all the time.
 func TestRepeatedRecallsShareOneFlush(t *testing.T) {
-	withTies(t, func(t *testing.T, m *mates) {
-		locked, h, _ := m.shared(t, "lock")
-		_, log, _ := m.shared(t, "log")
-		m.blocks.OnWrite = func([]byte) error {
+	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+		locked, h, _ := m.OpenOnBoth(t, "lock")
+		_, log, _ := m.OpenOnBoth(t, "log")
+		m.Blocks.OnWrite = func([]byte) error {
 			time.Sleep(250 * time.Millisecond)
 			return nil
 		}
-		must(t, cmp.Or(m.a.Locks().Lock(bg, h, shar(1), false, nil), m.a.Locks().Lock(bg, h, excl(1), false, nil),
-			m.a.Locks().Lock(bg, h, shar(1), false, nil)))
+		must(t, cmp.Or(m.A.Locks().Lock(bg, h, shar(1), false, nil), m.A.Locks().Lock(bg, h, excl(1), false, nil),
+			m.A.Locks().Lock(bg, h, shar(1), false, nil)))
 		for try := range 3 {
-			put(t, m.a, log, 0, strings.Repeat("x", 5000))
+			put(t, m.A, log, 0, strings.Repeat("x", 5000))
 			ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
-			err := m.a.AnswerRecall(ctx, locked)
+			err := m.A.AnswerRecall(ctx, locked)
 			cancel()
-			if m.isReserved(t, locked) != (try < 2) {
+			if isReserved(t, m, locked) != (try < 2) {
 				t.Fatalf("try %d: %v", try, err)
 			}
 		}
@@ -128,21 +129,21 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := newFenced(t, false)
 		var cutOff error
-		m.a = fstest.NewFS(m.am.Machine(), m.am, m.blocks, coherencetest.SingleMount{Store: m.am}, vfs.Options{
-			Session: m.am.Session(), Proposer: m, CutOff: func() error { return cutOff },
+		m.A = fstest.NewFS(m.MetaA.Machine(), m.MetaA, m.Blocks, coherencetest.SingleMount{Store: m.MetaA}, vfs.Options{
+			Session: m.MetaA.Session(), Proposer: m, CutOff: func() error { return cutOff },
 			Locks: locking.Options{Past: m, MayReserve: func() bool { return true }},
 		})
-		_, h, _ := m.shared(t, "lock")
-		_, log, _ := m.shared(t, "log")
-		must(t, cmp.Or(m.a.Locks().Lock(bg, h, shar(1), false, nil), m.a.Locks().Lock(bg, h, excl(1), false, nil)))
-		put(t, m.a, log, 0, "record")
-		must(t, m.a.Locks().Lock(bg, h, shar(1), false, nil))
+		_, h, _ := m.OpenOnBoth(t, "lock")
+		_, log, _ := m.OpenOnBoth(t, "log")
+		must(t, cmp.Or(m.A.Locks().Lock(bg, h, shar(1), false, nil), m.A.Locks().Lock(bg, h, excl(1), false, nil)))
+		put(t, m.A, log, 0, "record")
+		must(t, m.A.Locks().Lock(bg, h, shar(1), false, nil))
 		cutOff = fault.ReadOnly
-		must(t, m.a.Locks().Lock(bg, h, shar(2), false, nil))
+		must(t, m.A.Locks().Lock(bg, h, shar(2), false, nil))
 		cutOff = nil
 		began := time.Now()
-		must(t, m.a.Locks().RegainLocks(bg).Why)
-		must(t, m.a.Fsync(bg, log))
+		must(t, m.A.Locks().RegainLocks(bg).Why)
+		must(t, m.A.Fsync(bg, log))
 		if waited := time.Since(began); waited > 0 {
 			t.Errorf("the locks have returned only after %v", waited)
 		}

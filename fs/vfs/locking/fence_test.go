@@ -1,4 +1,4 @@
-package vfs_test
+package locking_test
 
 import (
 	"context"
@@ -19,6 +19,7 @@ import (
 	"dfs/fs/trash/origin"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/locking"
+	"dfs/fs/vfs/vfstest"
 	"dfs/net/fault"
 )
 
@@ -33,7 +34,7 @@ var sleeper, bystander = callOf{bg, uint32(os.Getpid())}, callOf{bg, 1 << 30}
 
 // fenced are mates. On a, the sleeper has locked db/LOCK.
 type fenced struct {
-	*mates
+	*vfstest.Mates
 	t       *testing.T
 	memory  []byte
 	db, sub meta.Ino
@@ -86,7 +87,7 @@ func (m *fenced) Started(process uint32) time.Duration {
 }
 
 func (m *fenced) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return m.am.Apply(ctx, op)
+	return m.MetaA.Apply(ctx, op)
 }
 
 func (m *fenced) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
@@ -97,32 +98,33 @@ func (m *fenced) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Res
 		end()
 		return meta.Result{}, fault.Conflict
 	}
-	return m.am.Apply(ctx, op)
+	return m.MetaA.Apply(ctx, op)
 }
 
 func newFenced(t *testing.T, exclusive bool) *fenced {
-	m := &fenced{mates: newMates(t), t: t, memory: make([]byte, ledger.Bytes(300))}
-	_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	m := &fenced{Mates: vfstest.NewMates(t), t: t, memory: make([]byte, ledger.Bytes(300))}
+	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	must(t, err)
 	ledger.New(m.memory, ledger.Terms{})
 	m.reload()
 	m.db = m.mkdir(meta.Root, "db")
 	m.sub = m.mkdir(m.db, "sub")
-	must(t, m.save(m.a, sleeper, m.db, "data", false))
+	must(t, m.save(m.A, sleeper, m.db, "data", false))
 	_, m.lock = m.open(m.db, "LOCK")
-	must(t, m.a.Locks().Lock(sleeper, m.lock, bytesLock(1, 5, 6, exclusive), false, nil))
+	must(t, m.A.Locks().Lock(sleeper, m.lock, bytesLock(1, 5, 6, exclusive), false, nil))
 	return m
 }
 
 func (m *fenced) reload() {
 	m.memory = slices.Clone(m.memory)
-	m.a = fstest.NewFS(m.am.Machine(), queueStore{m.am, &m.queued}, m.blocks, coherencetest.SingleMount{Store: m.am},
-		vfs.Options{Session: m.am.Session(), Ledger: ledger.Open(m.memory), Proposer: m, Locks: locking.Options{
+	store := queueStore{m.MetaA, &m.queued}
+	m.A = fstest.NewFS(m.MetaA.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaA},
+		vfs.Options{Session: m.MetaA.Session(), Ledger: ledger.Open(m.memory), Proposer: m, Locks: locking.Options{
 			Processes: m, Past: m,
 			FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) },
 		}})
-	m.a.OpenPagesDropped()
-	m.a.Locks().InheritLocks(m.logged)
+	m.A.OpenPagesDropped()
+	m.A.Locks().InheritLocks(m.logged)
 }
 
 func (m *fenced) mountAnew() {
@@ -133,14 +135,14 @@ func (m *fenced) mountAnew() {
 }
 
 func (m *fenced) mkdir(dir meta.Ino, name string) meta.Ino {
-	e, err := m.a.Mkdir(sleeper, vfs.Caller{}, dir, name, 0o755, nil)
+	e, err := m.A.Mkdir(sleeper, vfs.Caller{}, dir, name, 0o755, nil)
 	must(m.t, err)
 	return e.Inode.Ino
 }
 
 func (m *fenced) open(dir meta.Ino, name string) (meta.Ino, vfs.Handle) {
 	mode := vfs.Mode{Read: true, Write: true, PID: sleeper.thread}
-	e, o, err := m.a.Create(sleeper, vfs.Caller{}, dir, name, 0o644, mode, nil)
+	e, o, err := m.A.Create(sleeper, vfs.Caller{}, dir, name, 0o644, mode, nil)
 	must(m.t, err)
 	return e.Inode.Ino, o.Handle
 }
@@ -162,15 +164,13 @@ func (m *fenced) save(fs *vfs.FS, ctx context.Context, dir meta.Ino, name string
 	return errors.Join(err, fs.Flush(ctx, o.Handle))
 }
 
-func errorOf[T any](_ T, err error) error { return err }
-
 func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
 	m := newFenced(t, true)
 	ino, h := m.open(m.db, "data")
-	must(t, m.save(m.a, sleeper, meta.Root, "outside", false))
-	m.a.Locks().LoseLocks()
+	must(t, m.save(m.A, sleeper, meta.Root, "outside", false))
+	m.A.Locks().LoseLocks()
 	m.reload()
-	f, c := m.a, vfs.Caller{}
+	f, c := m.A, vfs.Caller{}
 	for i, err := range []error{
 		m.save(f, sleeper, m.db, "new", false),
 		errorOf(f.Open(sleeper, ino, update)),
@@ -204,62 +204,62 @@ func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
 
 func TestFenceFollowsEachKindOfLoss(t *testing.T) {
 	for name, lose := range map[string]func(*fenced){
-		"during the call":      func(m *fenced) { m.during = m.a.Locks().LoseLocks },
+		"during the call":      func(m *fenced) { m.during = m.A.Locks().LoseLocks },
 		"with the mount":       (*fenced).mountAnew,
-		"before the mount":     func(m *fenced) { m.a.Locks().LoseLocks(); m.mountAnew(); m.mountAnew() },
-		"with the locked file": func(m *fenced) { must(t, m.b.Unlink(bg, m.db, "LOCK")); m.a.Locks().LoseLocks() },
-		"of bytes":             func(m *fenced) { m.a.WriteMapped(bg, m.lock, meta.SizeMax, []byte("x"), false) },
+		"before the mount":     func(m *fenced) { m.A.Locks().LoseLocks(); m.mountAnew(); m.mountAnew() },
+		"with the locked file": func(m *fenced) { must(t, m.B.Unlink(bg, m.db, "LOCK")); m.A.Locks().LoseLocks() },
+		"of bytes":             func(m *fenced) { m.A.WriteMapped(bg, m.lock, meta.SizeMax, []byte("x"), false) },
 	} {
 		t.Log(name)
 		m := newFenced(t, false)
 		lose(m)
-		must(t, m.a.Unlink(sleeper, m.db, "data"))
+		must(t, m.A.Unlink(sleeper, m.db, "data"))
 
 		m = newFenced(t, true)
 		lose(m)
-		isKind(t, m.a.Unlink(sleeper, m.db, "data"), fault.Ended)
+		isKind(t, m.A.Unlink(sleeper, m.db, "data"), fault.Ended)
 		m.reused = sleeper.thread
-		must(t, m.a.Unlink(sleeper, m.db, "data"))
+		must(t, m.A.Unlink(sleeper, m.db, "data"))
 	}
 }
 
 func TestFenceSparesExclusiveFiles(t *testing.T) {
 	m := newFenced(t, true)
-	m.a.Locks().LoseLocks()
-	must(t, m.save(m.a, sleeper, m.db, "draft", true))
-	must(t, m.save(m.a, bystander, m.db, "theirs", true))
+	m.A.Locks().LoseLocks()
+	must(t, m.save(m.A, sleeper, m.db, "draft", true))
+	must(t, m.save(m.A, bystander, m.db, "theirs", true))
 	m.reload()
-	isKind(t, m.a.Rename(sleeper, m.db, "draft", m.db, "theirs", 0), fault.Ended)
-	must(t, m.a.Rename(sleeper, m.db, "draft", m.db, "copy", 0))
-	must(t, m.save(m.a, sleeper, m.db, "copy", false))
-	must(t, m.a.Unlink(sleeper, m.db, "copy"))
-	e, _, err := m.a.Tmpfile(sleeper, vfs.Caller{}, m.db, 0o644, update, nil)
+	isKind(t, m.A.Rename(sleeper, m.db, "draft", m.db, "theirs", 0), fault.Ended)
+	must(t, m.A.Rename(sleeper, m.db, "draft", m.db, "copy", 0))
+	must(t, m.save(m.A, sleeper, m.db, "copy", false))
+	must(t, m.A.Unlink(sleeper, m.db, "copy"))
+	e, _, err := m.A.Tmpfile(sleeper, vfs.Caller{}, m.db, 0o644, update, nil)
 	must(t, err)
-	must(t, errorOf(m.a.Link(sleeper, e.Inode.Ino, m.db, "upload", nil)))
+	must(t, errorOf(m.A.Link(sleeper, e.Inode.Ino, m.db, "upload", nil)))
 }
 
 func TestFenceProtectsOnlyChangesOfOthersFurtherDown(t *testing.T) {
 	for _, here := range []bool{false, true} {
 		m := newFenced(t, true)
 		rival := func(name string) {
-			must(t, m.save(map[bool]*vfs.FS{true: m.a, false: m.b}[here], bystander, m.sub, name, false))
+			must(t, m.save(map[bool]*vfs.FS{true: m.A, false: m.B}[here], bystander, m.sub, name, false))
 		}
 		rival("old")
 		rival("theirs")
-		m.a.Locks().LoseLocks()
+		m.A.Locks().LoseLocks()
 		rival("theirs")
 		for _, name := range []string{"first", "second"} {
-			isKind(t, m.save(m.a, sleeper, m.sub, "theirs", false), fault.Ended)
-			isKind(t, m.a.Unlink(sleeper, m.sub, "theirs"), fault.Ended)
-			must(t, m.save(m.a, sleeper, m.sub, "old", false))
-			must(t, m.save(m.a, sleeper, m.mkdir(m.sub, name), "new", false))
+			isKind(t, m.save(m.A, sleeper, m.sub, "theirs", false), fault.Ended)
+			isKind(t, m.A.Unlink(sleeper, m.sub, "theirs"), fault.Ended)
+			must(t, m.save(m.A, sleeper, m.sub, "old", false))
+			must(t, m.save(m.A, sleeper, m.mkdir(m.sub, name), "new", false))
 			m.reload()
 		}
 		rival("old")
-		isKind(t, m.save(m.a, sleeper, m.sub, "old", false), fault.Ended)
+		isKind(t, m.save(m.A, sleeper, m.sub, "old", false), fault.Ended)
 		rival("added")
-		must(t, m.save(m.a, sleeper, m.sub, "draft", true))
-		isKind(t, m.a.Rename(sleeper, m.sub, "first", m.sub, "moved", 0), fault.Ended)
+		must(t, m.save(m.A, sleeper, m.sub, "draft", true))
+		isKind(t, m.A.Rename(sleeper, m.sub, "first", m.sub, "moved", 0), fault.Ended)
 	}
 }
 
@@ -269,20 +269,20 @@ func TestFenceStopsBufferedWrites(t *testing.T) {
 	ino, near := m.open(m.db, "data")
 	_, deep := m.open(m.sub, "data")
 	_, removed := m.open(m.db, "log")
-	must(t, m.b.Unlink(bg, m.db, "log"))
+	must(t, m.B.Unlink(bg, m.db, "log"))
 	for _, h := range []vfs.Handle{near, deep, removed} {
-		must(t, errorOf(m.a.Write(sleeper, h, vfs.AtEnd, []byte("late"), false)))
+		must(t, errorOf(m.A.Write(sleeper, h, vfs.AtEnd, []byte("late"), false)))
 	}
-	m.a.Locks().LoseLocks()
-	isKind(t, m.a.Fsync(sleeper, near), fault.Ended)
-	isKind(t, m.a.Fsync(sleeper, removed), fault.Ended)
-	must(t, m.a.Fsync(sleeper, deep))
-	must(t, errorOf(m.a.Write(sleeper, deep, vfs.AtEnd, []byte("more"), false)))
-	if got := content(t, m.b, ino); got != "saved" {
+	m.A.Locks().LoseLocks()
+	isKind(t, m.A.Fsync(sleeper, near), fault.Ended)
+	isKind(t, m.A.Fsync(sleeper, removed), fault.Ended)
+	must(t, m.A.Fsync(sleeper, deep))
+	must(t, errorOf(m.A.Write(sleeper, deep, vfs.AtEnd, []byte("more"), false)))
+	if got := content(t, m.B, ino); got != "saved" {
 		t.Errorf("the file has %q", got)
 	}
-	e, err := m.b.Lookup(bg, m.db, "data.conflict-1", nil)
-	if must(t, err); e.Inode.Ino == 0 || content(t, m.b, e.Inode.Ino) != "late" {
+	e, err := m.B.Lookup(bg, m.db, "data.conflict-1", nil)
+	if must(t, err); e.Inode.Ino == 0 || content(t, m.B, e.Inode.Ino) != "late" {
 		t.Error("no conflict copy has the bytes")
 	}
 }
@@ -290,24 +290,24 @@ func TestFenceStopsBufferedWrites(t *testing.T) {
 func TestFenceSeesARemovalBehindAQueuedCommit(t *testing.T) {
 	m := newFenced(t, true)
 	ino, log := m.open(m.db, "log")
-	before, err := m.a.Getattr(bg, ino)
+	before, err := m.A.Getattr(bg, ino)
 	must(t, err)
-	must(t, m.b.Unlink(bg, m.db, "log"))
+	must(t, m.B.Unlink(bg, m.db, "log"))
 	m.queued = before.Inode
-	m.a.Locks().LoseLocks()
+	m.A.Locks().LoseLocks()
 	m.queued = meta.Inode{}
-	isKind(t, m.a.Fsync(sleeper, log), fault.Ended)
-	isKind(t, errorOf(m.a.Write(sleeper, log, 0, []byte("more"), false)), fault.Ended)
+	isKind(t, m.A.Fsync(sleeper, log), fault.Ended)
+	isKind(t, errorOf(m.A.Write(sleeper, log, 0, []byte("more"), false)), fault.Ended)
 }
 
 func TestFenceNamesItsProcessOnce(t *testing.T) {
 	for _, announced := range []bool{false, true} {
 		m := newFenced(t, true)
-		if m.a.Locks().LoseLocks(); announced {
-			m.named = m.a.Locks().AnnounceFenced()
+		if m.A.Locks().LoseLocks(); announced {
+			m.named = m.A.Locks().AnnounceFenced()
 		}
 		for range 2 {
-			isKind(t, m.a.Unlink(sleeper, m.db, "data"), fault.Ended)
+			isKind(t, m.A.Unlink(sleeper, m.db, "data"), fault.Ended)
 		}
 		if len(m.named) != 1 || m.named[0].ID != sleeper.thread {
 			t.Errorf("announced %v: the events name %v", announced, m.named)

@@ -1,4 +1,4 @@
-package vfs_test
+package locking_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
@@ -23,156 +24,157 @@ import (
 
 // A program that gets a lock sees what the last holder has written on another mount, without a close.
 func TestALockShowsWritesOfTheLastHolder(t *testing.T) {
-	m := newMates(t)
-	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Locks().Lock(bg, a, excl(1), true, nil))
-	isKind(t, m.b.Locks().Lock(bg, b, shar(1), false, nil), fault.Locked)
-	got := begin(func() error { return m.b.Locks().Lock(bg, b, shar(1), true, nil) })
-	m.queued(t, ino, 1)
-	put(t, m.a, a, 0, "written under the lock")
-	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
+	m := vfstest.NewMates(t)
+	ino, a, b := m.OpenOnBoth(t, "f")
+	must(t, m.A.Locks().Lock(bg, a, excl(1), true, nil))
+	isKind(t, m.B.Locks().Lock(bg, b, shar(1), false, nil), fault.Locked)
+	got := begin(func() error { return m.B.Locks().Lock(bg, b, shar(1), true, nil) })
+	m.AwaitQueue(t, ino, 1)
+	put(t, m.A, a, 0, "written under the lock")
+	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
 	must(t, <-got)
-	if s := read(t, m.b, b); s != "written under the lock" {
+	if s := read(t, m.B, b); s != "written under the lock" {
 		t.Fatalf("%q", s)
 	}
 	// The same by an exclusive lock that becomes a shared one.
-	must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
-	put(t, m.b, b, 0, "WRITTEN")
-	must(t, m.b.Locks().Lock(bg, b, shar(1), false, nil))
-	must(t, m.a.Locks().Lock(bg, a, shar(5), false, nil))
-	if s := read(t, m.a, a); s != "WRITTEN under the lock" {
+	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+	put(t, m.B, b, 0, "WRITTEN")
+	must(t, m.B.Locks().Lock(bg, b, shar(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, shar(5), false, nil))
+	if s := read(t, m.A, a); s != "WRITTEN under the lock" {
 		t.Fatalf("%q", s)
 	}
 }
 
 // An unlock does not flush a delegated file, because other mounts recall it before they look.
 func TestUnlockOfADelegatedFileCostsOneOp(t *testing.T) {
-	m := newMates(t)
-	ino, h := create(t, m.b, "f")
-	must(t, m.b.Locks().Lock(bg, h, excl(1), false, nil))
-	put(t, m.b, h, 0, "bytes")
-	must(t, m.b.Locks().Unlock(bg, h, excl(1)))
-	if m.b.Dirty() == 0 {
+	m := vfstest.NewMates(t)
+	ino, h := create(t, m.B, "f")
+	must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
+	put(t, m.B, h, 0, "bytes")
+	must(t, m.B.Locks().Unlock(bg, h, excl(1)))
+	if m.B.Dirty() == 0 {
 		t.Fatal("flushed")
 	}
-	if n := m.ops.Load(); n != 2 {
+	if n := m.Ops.Load(); n != 2 {
 		t.Fatalf("%d ops", n)
 	}
-	if s := content(t, m.a, ino); s != "bytes" {
+	if s := content(t, m.A, ino); s != "bytes" {
 		t.Fatalf("%q", s)
 	}
 }
 
 // An interrupt ends one wait and nothing else.
 func TestInterruptedWaits(t *testing.T) {
-	m := newMates(t)
-	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
+	m := vfstest.NewMates(t)
+	ino, a, b := m.OpenOnBoth(t, "f")
+	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	stop := make(chan struct{})
-	got := begin(func() error { return m.b.Locks().Lock(bg, b, excl(1), true, stop) })
-	m.queued(t, ino, 1)
+	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, stop) })
+	m.AwaitQueue(t, ino, 1)
 	close(stop)
 	isKind(t, <-got, fault.Canceled)
-	if tab := m.table(t, ino); len(tab.Waits) != 0 {
+	if tab := m.Table(t, ino); len(tab.Waits) != 0 {
 		t.Fatalf("%+v", tab)
 	}
-	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
-	must(t, m.b.Locks().Lock(bg, b, excl(1), true, stop)) // it is free: there is nothing to interrupt
+	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
+	must(t, m.B.Locks().Lock(bg, b, excl(1), true, stop)) // it is free: there is nothing to interrupt
 }
 
 // If a lock was granted before the interrupt, the waiter has it.
 func TestGrantedBeforeTheInterrupt(t *testing.T) {
-	m := newMates(t)
-	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
+	m := vfstest.NewMates(t)
+	ino, a, b := m.OpenOnBoth(t, "f")
+	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	stop := make(chan struct{})
-	got := begin(func() error { return m.b.Locks().Lock(bg, b, excl(1), true, stop) })
-	m.queued(t, ino, 1)
-	must(t, m.a.Locks().Unlock(bg, a, excl(1)))
+	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, stop) })
+	m.AwaitQueue(t, ino, 1)
+	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
 	close(stop)
 	must(t, <-got)
-	if tab := m.table(t, ino); len(tab.Held) != 1 || tab.Held[0].Owner != (lock.Owner{Session: mateSession, ID: 1}) {
+	waiter := lock.Owner{Session: vfstest.SessionOfB, ID: 1}
+	if tab := m.Table(t, ino); len(tab.Held) != 1 || tab.Held[0].Owner != waiter {
 		t.Fatalf("%+v", tab)
 	}
 }
 
 // If a program is killed while its close flushes, its lock lasts until the flush has ended.
 func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
-	m := newMates(t)
-	running(t, m.a)
-	quiet, other := create(t, m.a, "other")
-	for put(t, m.a, other, 0, "x"); m.a.Dirty() > 0; {
+	m := vfstest.NewMates(t)
+	running(t, m.A)
+	quiet, other := create(t, m.A, "other")
+	for put(t, m.A, other, 0, "x"); m.A.Dirty() > 0; {
 		runtime.Gosched() // until Run runs
 	}
-	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
-	put(t, m.a, a, 0, "last words")
-	must(t, m.a.Locks().Lock(bg, other, excl(1), false, nil)) // it does not protect those bytes
+	ino, a, b := m.OpenOnBoth(t, "f")
+	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
+	put(t, m.A, a, 0, "last words")
+	must(t, m.A.Locks().Lock(bg, other, excl(1), false, nil)) // it does not protect those bytes
 	placing, placed := make(chan struct{}), make(chan struct{})
 	place := sync.OnceFunc(func() { close(placed) })
 	t.Cleanup(place)
-	m.blocks.OnWrite = func([]byte) error {
+	m.Blocks.OnWrite = func([]byte) error {
 		close(placing)
 		<-placed
 		return nil
 	}
 	dying, die := context.WithCancel(bg)
-	closed := begin(func() error { return m.a.Locks().Closed(dying, a, 1) })
+	closed := begin(func() error { return m.A.Locks().Closed(dying, a, 1) })
 	<-placing
 	die()
 	isKind(t, <-closed, fault.Canceled)
-	must(t, m.a.Locks().Closed(dying, other, 1))
+	must(t, m.A.Locks().Closed(dying, other, 1))
 	for !emptyTable(m, t, quiet) {
 		runtime.Gosched() // until the queued unlocks were sent
 	}
-	isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Locked)
-	got := begin(func() error { return m.b.Locks().Lock(bg, b, excl(1), true, nil) })
-	m.queued(t, ino, 1)
+	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Locked)
+	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, nil) })
+	m.AwaitQueue(t, ino, 1)
 	place()
 	must(t, <-got)
-	if s := read(t, m.b, b); s != "last words" {
+	if s := read(t, m.B, b); s != "last words" {
 		t.Fatalf("%q", s)
 	}
 }
 
 func TestDeadlockAcrossMounts(t *testing.T) {
-	m := newMates(t)
-	_, a1, b1 := m.shared(t, "f")
-	two, a2, b2 := m.shared(t, "g")
-	must(t, m.a.Locks().Lock(bg, a1, excl(1), false, nil))
-	must(t, m.b.Locks().Lock(bg, b2, excl(1), false, nil))
-	got := begin(func() error { return m.a.Locks().Lock(bg, a2, excl(1), true, nil) })
-	m.queued(t, two, 1)
-	isKind(t, m.b.Locks().Lock(bg, b1, excl(1), true, nil), fault.Deadlock)
-	must(t, m.b.Locks().Unlock(bg, b2, excl(1)))
+	m := vfstest.NewMates(t)
+	_, a1, b1 := m.OpenOnBoth(t, "f")
+	two, a2, b2 := m.OpenOnBoth(t, "g")
+	must(t, m.A.Locks().Lock(bg, a1, excl(1), false, nil))
+	must(t, m.B.Locks().Lock(bg, b2, excl(1), false, nil))
+	got := begin(func() error { return m.A.Locks().Lock(bg, a2, excl(1), true, nil) })
+	m.AwaitQueue(t, two, 1)
+	isKind(t, m.B.Locks().Lock(bg, b1, excl(1), true, nil), fault.Deadlock)
+	must(t, m.B.Locks().Unlock(bg, b2, excl(1)))
 	must(t, <-got)
 }
 
 // Closing any descriptor of a file ends its owner's range locks. The end of an open ends the locks that were taken
 // through it.
 func TestClosesEndLocks(t *testing.T) {
-	m := newMates(t)
-	ino, a, _ := m.shared(t, "f")
-	other, err := m.a.Open(bg, ino, update)
+	m := vfstest.NewMates(t)
+	ino, a, _ := m.OpenOnBoth(t, "f")
+	other, err := m.A.Open(bg, ino, update)
 	must(t, err)
 	part := excl(2)
 	part.From, part.End = 10, 20
 	low := excl(1)
 	low.End = 10
-	must(t, m.a.Locks().Lock(bg, a, low, false, nil))
-	must(t, m.a.Locks().Lock(bg, a, part, false, nil))
-	must(t, m.a.Locks().Lock(bg, a, flock(3), false, nil))
-	must(t, m.a.Locks().Closed(bg, other.Handle, 1))
-	if tab := m.table(t, ino); len(tab.Held) != 2 ||
+	must(t, m.A.Locks().Lock(bg, a, low, false, nil))
+	must(t, m.A.Locks().Lock(bg, a, part, false, nil))
+	must(t, m.A.Locks().Lock(bg, a, flock(3), false, nil))
+	must(t, m.A.Locks().Closed(bg, other.Handle, 1))
+	if tab := m.Table(t, ino); len(tab.Held) != 2 ||
 		slices.ContainsFunc(tab.Held, func(l lock.Lock) bool { return l.Owner.ID == 1 }) {
 		t.Fatalf("%+v", tab)
 	}
-	m.a.Release(other.Handle)
-	if tab := m.table(t, ino); len(tab.Held) != 2 {
+	m.A.Release(other.Handle)
+	if tab := m.Table(t, ino); len(tab.Held) != 2 {
 		t.Fatalf("%+v", tab)
 	}
-	m.a.Release(a)
-	if tab := m.table(t, ino); !tab.Empty() {
+	m.A.Release(a)
+	if tab := m.Table(t, ino); !tab.Empty() {
 		t.Fatalf("%+v", tab)
 	}
 }
@@ -180,28 +182,28 @@ func TestClosesEndLocks(t *testing.T) {
 // The kernel need not report closes of files that are open only for reading, until somebody locks ranges. Earlier opens
 // of such files are remembered.
 func TestQuietOpens(t *testing.T) {
-	m := newMates(t)
-	ino, a, _ := m.shared(t, "f")
+	m := vfstest.NewMates(t)
+	ino, a, _ := m.OpenOnBoth(t, "f")
 	open := func(pid uint32) vfs.Opened {
-		o, err := m.a.Open(bg, ino, vfs.Mode{Read: true, PID: pid})
+		o, err := m.A.Open(bg, ino, vfs.Mode{Read: true, PID: pid})
 		must(t, err)
 		return o
 	}
 	before, others := open(1001), open(4242)
-	must(t, m.a.Locks().Lock(bg, a, flock(9), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, flock(9), false, nil))
 	if !before.NoFlush || !open(1).NoFlush {
 		t.Fatal("closes are told though nobody locked a range")
 	}
-	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	if open(1).NoFlush {
 		t.Fatal("quiet after a range was locked")
 	}
-	m.a.Release(others.Handle)
-	if tab := m.table(t, ino); len(tab.Held) != 2 {
+	m.A.Release(others.Handle)
+	if tab := m.Table(t, ino); len(tab.Held) != 2 {
 		t.Fatalf("another process's close ended a lock: %+v", tab)
 	}
-	m.a.Release(before.Handle)
-	if tab := m.table(t, ino); len(tab.Held) != 2 {
+	m.A.Release(before.Handle)
+	if tab := m.Table(t, ino); len(tab.Held) != 2 {
 		t.Fatalf("the lock was taken after that close, for all that is known: %+v", tab)
 	}
 }
@@ -209,40 +211,40 @@ func TestQuietOpens(t *testing.T) {
 // An open may end long after its last close, because of a memory map or a child process. That does not end locks that
 // the program has taken through another open since.
 func TestOpensThatEndLate(t *testing.T) {
-	m := newMates(t)
-	ino, a, b := m.shared(t, "f")
-	old, err := m.a.Open(bg, ino, vfs.Mode{Read: true, PID: 1001})
+	m := vfstest.NewMates(t)
+	ino, a, b := m.OpenOnBoth(t, "f")
+	old, err := m.A.Open(bg, ino, vfs.Mode{Read: true, PID: 1001})
 	must(t, err)
-	must(t, m.a.Locks().Lock(bg, old.Handle, shar(1), false, nil)) // and closed, which is not told
-	must(t, m.a.Locks().Lock(bg, a, excl(1), false, nil))
-	m.a.Release(old.Handle)
-	isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Locked)
-	m.a.Release(a)
-	must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, old.Handle, shar(1), false, nil)) // and closed, which is not told
+	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
+	m.A.Release(old.Handle)
+	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Locked)
+	m.A.Release(a)
+	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
 }
 
 // No program waits for the end of an open, and the kernel may soon reuse the owner's number. Locks that the new owner
 // takes meanwhile stay.
 func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newMates(t)
-		ino, _, b := m.shared(t, "f")
-		next, err := m.b.Open(bg, ino, update)
+		m := vfstest.NewMates(t)
+		ino, _, b := m.OpenOnBoth(t, "f")
+		next, err := m.B.Open(bg, ino, update)
 		must(t, err)
-		must(t, m.b.Locks().Lock(bg, b, flock(1), false, nil))
+		must(t, m.B.Locks().Lock(bg, b, flock(1), false, nil))
 		end := make(chan struct{})
-		m.hold = func(op meta.Op) {
+		m.Hold = func(op meta.Op) {
 			if _, ok := op.(meta.Unlock); ok {
 				<-end
 			}
 		}
-		released := begin(func() error { m.b.Release(b); return nil })
+		released := begin(func() error { m.B.Release(b); return nil })
 		synctest.Wait()
-		got := begin(func() error { return m.b.Locks().Lock(bg, next.Handle, flock(1), false, nil) })
+		got := begin(func() error { return m.B.Locks().Lock(bg, next.Handle, flock(1), false, nil) })
 		synctest.Wait()
 		close(end)
 		must(t, errors.Join(<-released, <-got))
-		if tab := m.table(t, ino); len(tab.Held) != 1 {
+		if tab := m.Table(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("%+v", tab)
 		}
 	})
@@ -252,17 +254,17 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 // since.
 func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newMates(t)
-		ino, _, b := m.shared(t, "f")
-		must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
-		m.refuse.Store(new(func() error { return fault.Timeout }))
-		must(t, m.b.Locks().Unlock(bg, b, excl(1)))
-		isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
-		m.refuse.Store(nil)
-		must(t, m.b.Locks().Lock(bg, b, excl(1), false, nil))
-		running(t, m.b)
+		m := vfstest.NewMates(t)
+		ino, _, b := m.OpenOnBoth(t, "f")
+		must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+		m.Refuse.Store(new(func() error { return fault.Timeout }))
+		must(t, m.B.Locks().Unlock(bg, b, excl(1)))
+		isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
+		m.Refuse.Store(nil)
+		must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+		running(t, m.B)
 		time.Sleep(time.Minute) // all that is owed is paid by now
-		if tab := m.table(t, ino); len(tab.Held) != 1 {
+		if tab := m.Table(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("%+v", tab)
 		}
 	})
@@ -271,36 +273,36 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 // A flock that cannot be made exclusive at once is lost, as on Linux. So if two programs hold one and keep trying, one
 // succeeds.
 func TestAConversionThatFails(t *testing.T) {
-	m := newMates(t)
-	_, a, b := m.shared(t, "f")
+	m := vfstest.NewMates(t)
+	_, a, b := m.OpenOnBoth(t, "f")
 	shared := flock(1)
 	shared.Write = false
-	must(t, m.a.Locks().Lock(bg, a, shared, false, nil))
-	must(t, m.b.Locks().Lock(bg, b, shared, false, nil))
-	isKind(t, m.a.Locks().Lock(bg, a, flock(1), false, nil), fault.Locked)
-	must(t, m.b.Locks().Lock(bg, b, flock(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, shared, false, nil))
+	must(t, m.B.Locks().Lock(bg, b, shared, false, nil))
+	isKind(t, m.A.Locks().Lock(bg, a, flock(1), false, nil), fault.Locked)
+	must(t, m.B.Locks().Lock(bg, b, flock(1), false, nil))
 }
 
 func TestWhoHoldsALock(t *testing.T) {
-	m := newMates(t)
-	_, a, b := m.shared(t, "f")
+	m := vfstest.NewMates(t)
+	_, a, b := m.OpenOnBoth(t, "f")
 	l := shar(4)
 	l.From, l.End = 100, 200
-	must(t, m.a.Locks().Lock(bg, a, l, false, nil))
+	must(t, m.A.Locks().Lock(bg, a, l, false, nil))
 	ask := func(fs *vfs.FS, h vfs.Handle, q lock.Lock) (lock.Lock, bool) {
 		held, locked, err := fs.Locks().Locked(bg, h, q)
 		must(t, err)
 		return held, locked
 	}
-	if held, locked := ask(m.b, b, excl(4)); !locked || held.From != 100 || held.End != 200 ||
+	if held, locked := ask(m.B, b, excl(4)); !locked || held.From != 100 || held.End != 200 ||
 		held.Write || held.PID != 0 {
 		t.Fatalf("%+v, %v", held, locked)
 	}
-	if held, locked := ask(m.a, a, excl(5)); !locked || held.PID != 1004 {
+	if held, locked := ask(m.A, a, excl(5)); !locked || held.PID != 1004 {
 		t.Fatalf("%+v, %v", held, locked)
 	}
 	for _, q := range []lock.Lock{shar(5), excl(4), flock(5)} {
-		if held, locked := ask(m.a, a, q); locked {
+		if held, locked := ask(m.A, a, q); locked {
 			t.Fatalf("%+v is in the way of %+v", held, q)
 		}
 	}
@@ -308,27 +310,27 @@ func TestWhoHoldsALock(t *testing.T) {
 
 // Requests for the same bytes are granted in their order, on whichever mount they wait.
 func TestTheQueueIsFair(t *testing.T) {
-	m := newMates(t)
-	ino, a, b := m.shared(t, "f")
-	must(t, m.a.Locks().Lock(bg, a, excl(100), false, nil))
+	m := vfstest.NewMates(t)
+	ino, a, b := m.OpenOnBoth(t, "f")
+	must(t, m.A.Locks().Lock(bg, a, excl(100), false, nil))
 	var order []uint64
 	var all []<-chan error
 	for i := range uint64(10) {
-		fs, h := m.a, a
+		fs, h := m.A, a
 		if i%2 == 0 {
-			fs, h = m.b, b
+			fs, h = m.B, b
 		}
 		all = append(all, begin(func() error { return fs.Locks().Lock(bg, h, excl(i), true, nil) }))
-		m.queued(t, ino, int(i)+1)
+		m.AwaitQueue(t, ino, int(i)+1)
 	}
-	must(t, m.a.Locks().Unlock(bg, a, excl(100)))
+	must(t, m.A.Locks().Unlock(bg, a, excl(100)))
 	for i := range uint64(10) {
 		must(t, <-all[i])
-		held := m.table(t, ino).Held
+		held := m.Table(t, ino).Held
 		order = append(order, held[0].Owner.ID)
-		fs, h := m.a, a
+		fs, h := m.A, a
 		if i%2 == 0 {
-			fs, h = m.b, b
+			fs, h = m.B, b
 		}
 		must(t, fs.Locks().Unlock(bg, h, excl(i)))
 	}
@@ -340,12 +342,12 @@ func TestTheQueueIsFair(t *testing.T) {
 // Programs on two mounts lock, wait, are interrupted and close at random. Conflicting locks are never held at the same
 // time. When all files are closed, neither the metadata nor the mounts have any locks left.
 func TestRandomLocks(t *testing.T) {
-	m := newMates(t)
-	running(t, m.a)
-	running(t, m.b)
-	ino, a, b := m.shared(t, "f")
-	m.a.Release(a)
-	m.b.Release(b)
+	m := vfstest.NewMates(t)
+	running(t, m.A)
+	running(t, m.B)
+	ino, a, b := m.OpenOnBoth(t, "f")
+	m.A.Release(a)
+	m.B.Release(b)
 	const slots = 6
 	var writers, readers [slots]atomic.Int32
 	seed := testenv.Seed(t)
@@ -402,9 +404,9 @@ func TestRandomLocks(t *testing.T) {
 	}
 	var all []<-chan error
 	for id := range uint64(8) {
-		fs := m.a
+		fs := m.A
 		if id%2 == 0 {
-			fs = m.b
+			fs = m.B
 		}
 		all = append(all, begin(func() error { return program(fs, id+1) }))
 	}
@@ -413,7 +415,7 @@ func TestRandomLocks(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if tab := m.table(t, ino); !tab.Empty() {
+	if tab := m.Table(t, ino); !tab.Empty() {
 		t.Errorf("%+v", tab)
 	}
 }

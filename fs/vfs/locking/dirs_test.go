@@ -1,4 +1,4 @@
-package vfs_test
+package locking_test
 
 import (
 	"slices"
@@ -13,7 +13,7 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 	want := func(when string, dirs ...meta.Ino) {
 		t.Helper()
 		for _, dir := range []meta.Ino{meta.Root, m.db, m.sub} {
-			if got := m.a.Locks().LockedIn(dir); got != slices.Contains(dirs, dir) {
+			if got := m.A.Locks().LockedIn(dir); got != slices.Contains(dirs, dir) {
 				t.Errorf("%s: directory %d has a lock: %v", when, dir, got)
 			}
 		}
@@ -21,20 +21,20 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 	want("shared")
 	ino, _ := m.open(m.db, "LOCK")
 	l := bytesLock(1, 5, 6, true)
-	must(t, m.a.Locks().Lock(sleeper, m.lock, l, false, nil))
+	must(t, m.A.Locks().Lock(sleeper, m.lock, l, false, nil))
 	want("exclusive", m.db)
-	must(t, m.b.Rename(bg, m.db, "LOCK", m.sub, "LOCK", 0))
+	must(t, m.B.Rename(bg, m.db, "LOCK", m.sub, "LOCK", 0))
 	want("moved", m.sub)
-	must(t, errorOf(m.b.Link(bg, ino, meta.Root, "link", nil)))
+	must(t, errorOf(m.B.Link(bg, ino, meta.Root, "link", nil)))
 	want("linked", m.sub, meta.Root)
-	must(t, m.b.Unlink(bg, m.sub, "LOCK"))
+	must(t, m.B.Unlink(bg, m.sub, "LOCK"))
 	want("unlinked", meta.Root)
 	m.logged = map[meta.Ino][]lock.Lock{ino: {l}}
 	m.reload()
 	want("inherited", meta.Root)
-	must(t, m.a.Locks().Unlock(sleeper, m.lock, l))
+	must(t, m.A.Locks().Unlock(sleeper, m.lock, l))
 	want("unlocked")
-	must(t, m.a.Locks().Lock(sleeper, m.lock, l, false, nil))
-	m.a.Locks().LoseLocks()
+	must(t, m.A.Locks().Lock(sleeper, m.lock, l, false, nil))
+	m.A.Locks().LoseLocks()
 	want("lost")
 }

@@ -1,4 +1,4 @@
-package vfs_test
+package locking_test
 
 import (
 	"cmp"
@@ -17,37 +17,38 @@ import (
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 )
 
 // withTies runs a test on a fake clock, with two mounts that may tie reservations.
-func withTies(t *testing.T, test func(*testing.T, *mates)) {
+func withTies(t *testing.T, test func(*testing.T, *vfstest.Mates)) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newMates(t)
-		_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+		m := vfstest.NewMates(t)
+		_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
 		must(t, err)
-		m.tying.Store(true)
-		running(t, m.a)
-		running(t, m.b)
+		m.Tying.Store(true)
+		running(t, m.A)
+		running(t, m.B)
 		synctest.Wait() // until Run has begun, callers do the background work themselves
 		test(t, m)
 	})
 }
 
-func (m *mates) isReserved(t *testing.T, ino meta.Ino) bool {
-	return slices.ContainsFunc(m.table(t, ino).Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
+func isReserved(t *testing.T, m *vfstest.Mates, ino meta.Ino) bool {
+	return slices.ContainsFunc(m.Table(t, ino).Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
 }
 
 // tied returns a file that b has reserved. Its owner 1 has locked the bytes 0 and 1.
-func (m *mates) tied(t *testing.T, name string) (ino meta.Ino, a, b vfs.Handle) {
+func tied(t *testing.T, m *vfstest.Mates, name string) (ino meta.Ino, a, b vfs.Handle) {
 	t.Helper()
-	ino, a, b = m.shared(t, name)
-	must(t, m.b.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
-	must(t, m.b.Locks().Lock(bg, b, part(1, 1, 2), false, nil))
-	if !m.isReserved(t, ino) {
-		t.Fatalf("not reserved: %+v", m.table(t, ino))
+	ino, a, b = m.OpenOnBoth(t, name)
+	must(t, m.B.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
+	must(t, m.B.Locks().Lock(bg, b, part(1, 1, 2), false, nil))
+	if !isReserved(t, m, ino) {
+		t.Fatalf("not reserved: %+v", m.Table(t, ino))
 	}
 	return ino, a, b
 }
@@ -55,8 +56,8 @@ func (m *mates) tied(t *testing.T, name string) (ino meta.Ino, a, b vfs.Handle) 
 // Two mounts answer as one table does, and the log is empty whenever that table is.
 func TestTiedReservationsAgainstOneTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 2))
-	withTies(t, func(t *testing.T, m *mates) {
-		ino, a, b := m.shared(t, "f")
+	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+		ino, a, b := m.OpenOnBoth(t, "f")
 		var model lock.Table
 		side, reserved := 0, 0
 		for step := range testenv.ByTier(1000, 5000, 100000) {
@@ -65,8 +66,8 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 			} else if r.IntN(10) == 0 {
 				time.Sleep(11 * time.Second)
 			}
-			m.tying.Store(r.IntN(30) > 0)
-			fs, h := []*vfs.FS{m.a, m.b}[side], []vfs.Handle{a, b}[side]
+			m.Tying.Store(r.IntN(30) > 0)
+			fs, h := []*vfs.FS{m.A, m.B}[side], []vfs.Handle{a, b}[side]
 			l := part(1+r.Uint64N(2), r.Uint64N(20), 0)
 			l.End, l.Write, l.Owner.Session = l.From+1+r.Uint64N(6), r.IntN(3) > 0, uint64(side)
 			switch r.IntN(6) {
@@ -88,9 +89,9 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 				}
 			}
 			if model.Empty() != emptyTable(m, t, ino) {
-				t.Fatalf("step %d: the log has %+v, and the model %+v", step, m.table(t, ino), model)
+				t.Fatalf("step %d: the log has %+v, and the model %+v", step, m.Table(t, ino), model)
 			}
-			if m.isReserved(t, ino) {
+			if isReserved(t, m, ino) {
 				reserved++
 			}
 		}
@@ -102,9 +103,9 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 
 // Reservations begin and end while other requests are on their way to the log.
 func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
-	withTies(t, func(t *testing.T, m *mates) {
-		ino, a, b := m.shared(t, "f")
-		m.hold = func(meta.Op) { runtime.Gosched() }
+	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+		ino, a, b := m.OpenOnBoth(t, "f")
+		m.Hold = func(meta.Op) { runtime.Gosched() }
 		var inside atomic.Int32
 		work := func(fs *vfs.FS, h vfs.Handle, owner uint64, wait bool) {
 			for range 4 {
@@ -124,14 +125,14 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 		for round := range testenv.ByTier(40, 300, 3000) {
 			var all sync.WaitGroup
 			for owner := range uint64(3) {
-				all.Go(func() { work(m.b, b, 1+owner, round%3 == 0) })
+				all.Go(func() { work(m.B, b, 1+owner, round%3 == 0) })
 			}
 			for range round % 40 {
 				runtime.Gosched()
 			}
-			work(m.a, a, 9, round%2 == 0)
+			work(m.A, a, 9, round%2 == 0)
 			if all.Wait(); !emptyTable(m, t, ino) {
-				t.Fatalf("round %d has left %+v", round, m.table(t, ino))
+				t.Fatalf("round %d has left %+v", round, m.Table(t, ino))
 			}
 			time.Sleep(11 * time.Second)
 		}
@@ -139,48 +140,48 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 }
 
 func TestUnusedTiedReservationEnds(t *testing.T) {
-	withTies(t, func(t *testing.T, m *mates) {
-		ino, _, _ := m.tied(t, "f")
+	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+		ino, _, _ := tied(t, m, "f")
 		time.Sleep(2 * time.Second)
-		if held := m.table(t, ino).Held; len(held) != 1 || held[0].End != 2 {
+		if held := m.Table(t, ino).Held; len(held) != 1 || held[0].End != 2 {
 			t.Fatalf("%+v", held)
 		}
 	})
 }
 
 func TestFileThatOthersLockIsNotReserved(t *testing.T) {
-	withTies(t, func(t *testing.T, m *mates) {
-		ino, a, b := m.shared(t, "f")
-		must(t, cmp.Or(m.a.Locks().Lock(bg, a, excl(1), false, nil), m.a.Locks().Unlock(bg, a, excl(1))))
-		must(t, cmp.Or(m.b.Locks().Lock(bg, b, shar(1), false, nil), m.b.Locks().Lock(bg, b, excl(1), false, nil)))
-		if m.isReserved(t, ino) || m.ops.Load() != 2 {
-			t.Fatalf("%d ops: %+v", m.ops.Load(), m.table(t, ino))
+	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+		ino, a, b := m.OpenOnBoth(t, "f")
+		must(t, cmp.Or(m.A.Locks().Lock(bg, a, excl(1), false, nil), m.A.Locks().Unlock(bg, a, excl(1))))
+		must(t, cmp.Or(m.B.Locks().Lock(bg, b, shar(1), false, nil), m.B.Locks().Lock(bg, b, excl(1), false, nil)))
+		if isReserved(t, m, ino) || m.Ops.Load() != 2 {
+			t.Fatalf("%d ops: %+v", m.Ops.Load(), m.Table(t, ino))
 		}
 	})
 }
 
 func TestDeadlockThroughATiedReservation(t *testing.T) {
-	withTies(t, func(t *testing.T, m *mates) {
-		_, af, bf := m.tied(t, "f")
-		_, ag, bg2 := m.shared(t, "g")
-		must(t, m.a.Locks().Lock(bg, ag, excl(2), false, nil))
-		got := begin(func() error { return m.b.Locks().Lock(bg, bg2, excl(1), true, nil) })
+	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+		_, af, bf := tied(t, m, "f")
+		_, ag, bg2 := m.OpenOnBoth(t, "g")
+		must(t, m.A.Locks().Lock(bg, ag, excl(2), false, nil))
+		got := begin(func() error { return m.B.Locks().Lock(bg, bg2, excl(1), true, nil) })
 		synctest.Wait()
-		isKind(t, m.a.Locks().Lock(bg, af, excl(2), true, nil), fault.Deadlock)
-		must(t, cmp.Or(m.a.Locks().Unlock(bg, ag, excl(2)), <-got, m.b.Locks().Unlock(bg, bf, excl(1))))
+		isKind(t, m.A.Locks().Lock(bg, af, excl(2), true, nil), fault.Deadlock)
+		must(t, cmp.Or(m.A.Locks().Unlock(bg, ag, excl(2)), <-got, m.B.Locks().Unlock(bg, bf, excl(1))))
 	})
 }
 
 // The owner keeps exactly the locks that it had.
 func TestUnknownOutcomeOfATiedReservation(t *testing.T) {
-	withTies(t, func(t *testing.T, m *mates) {
-		ino, _, b := m.shared(t, "f")
-		must(t, m.b.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
-		m.refuse.Store(new(func() error { return fault.Timeout }))
-		isKind(t, m.b.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
-		m.refuse.Store(nil)
+	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+		ino, _, b := m.OpenOnBoth(t, "f")
+		must(t, m.B.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
+		m.Refuse.Store(new(func() error { return fault.Timeout }))
+		isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
+		m.Refuse.Store(nil)
 		time.Sleep(time.Second)
-		if held := m.table(t, ino).Held; len(held) != 1 || held[0].End != 1 {
+		if held := m.Table(t, ino).Held; len(held) != 1 || held[0].End != 1 {
 			t.Fatalf("%+v", held)
 		}
 	})

@@ -1,4 +1,4 @@
-package vfs_test
+package locking_test
 
 import (
 	"fmt"
@@ -27,12 +27,12 @@ type usedFile struct {
 
 func (m *fenced) openAs(who callOf, dir meta.Ino, name string) usedFile {
 	m.t.Helper()
-	if e, _ := m.a.Lookup(bg, dir, name, nil); e.Inode.Ino == 0 {
-		must(m.t, m.save(m.b, bg, dir, name, false))
+	if e, _ := m.A.Lookup(bg, dir, name, nil); e.Inode.Ino == 0 {
+		must(m.t, m.save(m.B, bg, dir, name, false))
 	}
-	e, err := m.a.Lookup(bg, dir, name, nil)
+	e, err := m.A.Lookup(bg, dir, name, nil)
 	must(m.t, err)
-	o, err := m.a.Open(who, e.Inode.Ino, vfs.Mode{Write: true, PID: who.thread})
+	o, err := m.A.Open(who, e.Inode.Ino, vfs.Mode{Write: true, PID: who.thread})
 	must(m.t, err)
 	return usedFile{e.Inode.Ino, o.Handle}
 }
@@ -42,19 +42,19 @@ func (m *fenced) lockAs(who callOf, dir meta.Ino, name string) usedFile {
 	f := m.openAs(who, dir, name)
 	l := flock(uint64(f.h))
 	l.PID = who.thread
-	must(m.t, m.a.Locks().Lock(who, f.h, l, false, nil))
+	must(m.t, m.A.Locks().Lock(who, f.h, l, false, nil))
 	return f
 }
 
 func (m *fenced) write(f usedFile) error {
-	return errorOf(m.a.Write(bg, f.h, 0, []byte("mine"), false))
+	return errorOf(m.A.Write(bg, f.h, 0, []byte("mine"), false))
 }
 
 // overtake ends the session of a, and lets b write to a file.
 func (m *fenced) overtake(dir meta.Ino, name string) {
-	m.ended = m.am.Machine().Applied() + 1
-	m.a.Locks().SessionEnded(1)
-	must(m.t, m.save(m.b, bg, dir, name, false))
+	m.ended = m.MetaA.Machine().Applied() + 1
+	m.A.Locks().SessionEnded(1)
+	must(m.t, m.save(m.B, bg, dir, name, false))
 }
 
 // One process has locked a file in db, which b overwrites. Another has locked one in sub.
@@ -79,7 +79,7 @@ func TestLocksReturnInGroups(t *testing.T) {
 			m.openAs(sleeper, m.sub, "f")
 		}},
 		{"a hard link", true, func() {
-			must(t, errorOf(m.b.Link(bg, m.openAs(loser, m.db, "f").ino, m.sub, "f", nil)))
+			must(t, errorOf(m.B.Link(bg, m.openAs(loser, m.db, "f").ino, m.sub, "f", nil)))
 		}},
 		{"a holder outside the namespace", true, func() { m.lockAs(callOf{bg, 0}, meta.Root, "f") }},
 		{"a hidden writer", true, func() { m.openAs(callOf{bg, 0}, meta.Root, "f") }},
@@ -87,18 +87,18 @@ func TestLocksReturnInGroups(t *testing.T) {
 		{"a holder that has ended", true, func() { m.lockAs(bystander, meta.Root, "f") }},
 	} {
 		m = newFenced(t, false)
-		m.a.Release(m.lock)
+		m.A.Release(m.lock)
 		loser, other = m.child(), m.child()
 		lost, second := m.lockAs(loser, m.db, "lock"), m.lockAs(other, m.sub, "lock")
 		tc.also()
 		must(t, m.write(second))
 		m.overtake(m.db, "lock")
-		files := m.a.Locks().RegainLocks(bg).Files
+		files := m.A.Locks().RegainLocks(bg).Files
 		isKind(t, m.write(lost), fault.Ended)
 		for what, harmed := range map[string]bool{
 			"named":   slices.Contains(files, second.ino),
-			"dropped": m.a.Fsync(other, second.h) != nil || content(t, m.b, second.ino) != "mined",
-			"fenced":  m.save(m.a, other, m.sub, "new", false) != nil,
+			"dropped": m.A.Fsync(other, second.h) != nil || content(t, m.B, second.ino) != "mined",
+			"fenced":  m.save(m.A, other, m.sub, "new", false) != nil,
 		} {
 			if harmed != tc.joined {
 				t.Errorf("%s: %s: %v", tc.name, what, harmed)
@@ -109,11 +109,11 @@ func TestLocksReturnInGroups(t *testing.T) {
 
 func TestOvertakenFileOfNoGroupCostsNoLock(t *testing.T) {
 	m := newFenced(t, false)
-	m.a.Release(m.lock)
+	m.A.Release(m.lock)
 	locked, letter := m.lockAs(m.child(), m.db, "lock"), m.openAs(m.child(), m.sub, "letter")
 	must(t, m.write(letter))
 	m.overtake(m.sub, "letter")
-	must(t, m.a.Locks().RegainLocks(bg).Why)
+	must(t, m.A.Locks().RegainLocks(bg).Why)
 	must(t, m.write(locked))
 	isKind(t, m.write(letter), fault.Ended)
 }
@@ -122,7 +122,7 @@ func TestOvertakenFileOfNoGroupCostsNoLock(t *testing.T) {
 func TestGroupsReturnInSeveralAttempts(t *testing.T) {
 	for answered := range 6 {
 		m := newFenced(t, false)
-		m.a.Release(m.lock)
+		m.A.Release(m.lock)
 		lost := m.lockAs(m.child(), m.db, "lock")
 		var kept []usedFile
 		for i := range 3 {
@@ -130,13 +130,13 @@ func TestGroupsReturnInSeveralAttempts(t *testing.T) {
 		}
 		m.overtake(m.db, "lock")
 		m.spared, m.during = answered, func() {}
-		named := slices.Concat(m.a.Locks().RegainLocks(bg).Files, m.a.Locks().RegainLocks(bg).Files)
+		named := slices.Concat(m.A.Locks().RegainLocks(bg).Files, m.A.Locks().RegainLocks(bg).Files)
 		if !slices.Equal(named, []meta.Ino{lost.ino}) || m.during != nil {
 			t.Errorf("after %d answers, the locks of %v are lost", answered, named)
 		}
 		for _, f := range kept {
 			must(t, m.write(f))
-			must(t, m.a.Fsync(bg, f.h))
+			must(t, m.A.Fsync(bg, f.h))
 		}
 	}
 }
@@ -147,16 +147,16 @@ func TestFenceCoversChildrenUntilTheyLock(t *testing.T) {
 	early := m.child()
 	buffered := m.openAs(early, m.db, "log")
 	must(t, m.write(buffered))
-	m.a.Locks().LoseLocks()
-	isKind(t, m.a.Fsync(early, buffered.h), fault.Ended)
+	m.A.Locks().LoseLocks()
+	isKind(t, m.A.Fsync(early, buffered.h), fault.Ended)
 	late := m.child()
-	save := func(who callOf) error { return m.save(m.a, who, m.db, "data", false) }
+	save := func(who callOf) error { return m.save(m.A, who, m.db, "data", false) }
 	isKind(t, save(late), fault.Ended)
 	if len(m.named) != 1 || m.named[0].ID != sleeper.thread {
 		t.Errorf("the event names %v", m.named)
 	}
 	for _, who := range []callOf{late, sleeper} {
-		m.a.Release(m.lockAs(who, m.db, "LOCK").h)
+		m.A.Release(m.lockAs(who, m.db, "LOCK").h)
 	}
 	for range 2 {
 		must(t, save(late))

@@ -1,0 +1,195 @@
+package locking_test
+
+import (
+	"runtime"
+	"testing"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
+	"dfs/net/fault"
+)
+
+// When a mount's session ends, its locks are lost, bytes written under them are dropped, and their handles fail.
+// Waiting requests start again.
+func TestLocksLostWithTheSession(t *testing.T) {
+	m := vfstest.NewMates(t)
+	ino, a, b := m.OpenOnBoth(t, "f")
+	two, a2, b2 := m.OpenOnBoth(t, "g")
+	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+	put(t, m.B, b, 0, "late")
+	must(t, m.A.Locks().Lock(bg, a2, excl(1), false, nil))
+	waiting := begin(func() error { return m.B.Locks().Lock(bg, b2, excl(1), true, nil) })
+	m.AwaitQueue(t, two, 1)
+
+	next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1) // ends the one before
+	must(t, err)
+	m.AwaitQueue(t, two, 0)
+	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
+	put(t, m.A, a, 0, "mine")
+	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
+	*m.MetaB = *next
+	m.B.Renew(vfstest.SessionOfB + 1)
+	isKind(t, m.B.Flush(bg, b), fault.Ended)
+	_, err = m.B.Write(bg, b, 0, []byte("later"), false)
+	isKind(t, err, fault.Ended)
+	_, err = m.B.Read(bg, b, 0, make([]byte, 10))
+	isKind(t, err, fault.Ended)
+	_, err = m.B.Fsetattr(bg, b, meta.SetAttr{Mask: meta.SetSize})
+	isKind(t, err, fault.Ended)
+	isKind(t, m.B.Fallocate(bg, b, vfs.Punch, 0, 4, true, false), fault.Ended)
+	_, err = m.B.CopyRange(bg, b2, 0, b, 0, 4, false)
+	isKind(t, err, fault.Ended)
+	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Ended)
+	if s := content(t, m.B, ino); s != "mine" {
+		t.Fatalf("%q", s)
+	}
+	m.B.Release(b)
+
+	running(t, m.B) // it withdraws a request that was repeated too early, while the locks were being given up
+	m.AwaitQueue(t, two, 1)
+	must(t, m.A.Locks().Unlock(bg, a2, excl(1)))
+	must(t, <-waiting)
+	if held := m.Table(t, two).Held; len(held) != 1 || held[0].Owner.Session != vfstest.SessionOfB+1 {
+		t.Fatalf("%+v", held)
+	}
+}
+
+// After a lock is lost, nothing is read or written under it, even before the mount's next session begins.
+func TestLocksAreLostAtOnce(t *testing.T) {
+	m := vfstest.NewMates(t)
+	ino, _, b := m.OpenOnBoth(t, "f")
+	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+	put(t, m.B, b, 0, "late")
+	next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1)
+	must(t, err)
+	m.B.Locks().LoseLocks()
+	_, err = m.B.Read(bg, b, 0, make([]byte, 10))
+	isKind(t, err, fault.Ended)
+	isKind(t, m.B.Flush(bg, b), fault.Ended)
+	*m.MetaB = *next
+	m.B.Renew(vfstest.SessionOfB + 1)
+	if s := content(t, m.B, ino); s != "" {
+		t.Errorf("%q was written under a lock that was lost", s)
+	}
+}
+
+// If the session ends between the grant of a lock and its answer, the lock is lost, and the request starts again.
+func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
+	m := vfstest.NewMates(t)
+	ino, _, b := m.OpenOnBoth(t, "f")
+	m.Refuse.Store(new(func() error {
+		m.Refuse.Store(nil)
+		next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1)
+		must(t, err)
+		*m.MetaB = *next
+		m.B.Renew(vfstest.SessionOfB + 1)
+		return nil
+	}))
+	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+	if held := m.Table(t, ino).Held; len(held) != 1 || held[0].Owner.Session != vfstest.SessionOfB+1 {
+		t.Fatalf("%+v", held)
+	}
+	must(t, m.B.Locks().Unlock(bg, b, excl(1)))
+	if !emptyTable(m, t, ino) {
+		t.Error("it cannot be given up")
+	}
+}
+
+// A lock with an unknown outcome is given up as soon as possible.
+func TestUnknownOutcomes(t *testing.T) {
+	m := vfstest.NewMates(t)
+	ino, _, b := m.OpenOnBoth(t, "f")
+	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
+	if tab := m.Table(t, ino); len(tab.Held) != 1 {
+		t.Fatalf("%+v", tab)
+	}
+	m.Refuse.Store(nil)
+	running(t, m.B)
+	for !emptyTable(m, t, ino) {
+		runtime.Gosched()
+	}
+}
+
+// If the outcome of a request for a larger or exclusive lock is unknown, the owner keeps exactly the locks that it had.
+// If it is unknown whether a lock became shared, the owner loses it, and its handles fail.
+func TestUnknownOutcomesOfASecondLock(t *testing.T) {
+	part := func(l lock.Lock, from, end uint64) lock.Lock {
+		l.From, l.End = from, end
+		return l
+	}
+	m := vfstest.NewMates(t)
+	ino, a, b := m.OpenOnBoth(t, "f")
+	running(t, m.B)
+	must(t, m.B.Locks().Lock(bg, b, part(shar(1), 10, 20), false, nil))
+	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	isKind(t, m.B.Locks().Lock(bg, b, part(excl(1), 0, 30), false, nil), fault.Timeout)
+	m.Refuse.Store(nil)
+	for tab := m.Table(t, ino); len(tab.Held) != 1 || tab.Held[0].From != 10 ||
+		tab.Held[0].End != 20; tab = m.Table(t, ino) {
+		runtime.Gosched()
+	}
+	isKind(t, m.A.Locks().Lock(bg, a, part(excl(2), 15, 16), false, nil), fault.Locked)
+	if _, err := m.B.Read(bg, b, 0, make([]byte, 1)); err != nil {
+		t.Errorf("a handle whose locks are as they were: %v", err)
+	}
+
+	must(t, m.B.Locks().Lock(bg, b, part(excl(1), 10, 20), false, nil))
+	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	isKind(t, m.B.Locks().Lock(bg, b, part(shar(1), 10, 20), false, nil), fault.Timeout)
+	m.Refuse.Store(nil)
+	_, err := m.B.Read(bg, b, 0, make([]byte, 1))
+	isKind(t, err, fault.Ended)
+	for !emptyTable(m, t, ino) {
+		runtime.Gosched()
+	}
+}
+
+// SQLite takes a failed unlock to mean that it still has the lock.
+func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
+	m := vfstest.NewMates(t)
+	ino, _, b := m.OpenOnBoth(t, "f")
+	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	must(t, m.B.Locks().Unlock(bg, b, excl(1)))
+	m.Refuse.Store(nil)
+
+	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+	put(t, m.B, b, 0, "unflushed")
+	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	isKind(t, m.B.Locks().Unlock(bg, b, excl(1)), fault.Timeout)
+	m.Refuse.Store(nil)
+	_, err := m.B.Read(bg, b, 0, make([]byte, 1))
+	isKind(t, err, fault.Ended)
+	if !emptyTable(m, t, ino) {
+		t.Error("the lock has stayed")
+	}
+}
+
+// A snapshot reports no grants, so waiting requests look into the new state.
+func TestWaitersLookAfterASnapshot(t *testing.T) {
+	m := vfstest.NewMates(t)
+	ino, a, b := m.OpenOnBoth(t, "f")
+	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
+	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, nil) })
+	m.AwaitQueue(t, ino, 1)
+	m.Deaf.Store(true)
+	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
+	m.B.Reset()
+	must(t, <-got)
+}
+
+func TestNoLockWithoutALease(t *testing.T) {
+	for _, reserved := range []bool{false, true} {
+		m := vfstest.NewMates(t)
+		m.Tying.Store(reserved)
+		_, _, b := m.OpenOnBoth(t, "f")
+		must(t, m.B.Locks().Lock(bg, b, shar(2), false, nil))
+		m.Leaseless.Store(true)
+		isKind(t, m.B.Locks().Lock(bg, b, excl(2), false, nil), fault.CutOff)
+		m.Leaseless.Store(false)
+		must(t, m.B.Locks().Lock(bg, b, excl(2), false, nil))
+	}
+}

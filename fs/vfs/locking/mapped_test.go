@@ -1,0 +1,133 @@
+package locking_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
+	"dfs/net/fault"
+)
+
+func presence(l lock.Lock) lock.Lock {
+	l.From, l.End = 128, 129
+	return l
+}
+
+// withMappedDatabase returns mates of which a has the presence lock on db-shm.
+func withMappedDatabase(t *testing.T) (*vfstest.Mates, meta.Ino, vfs.Handle) {
+	m := vfstest.NewMates(t)
+	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+	must(t, err)
+	ino, h := create(t, m.A, "db-shm")
+	must(t, m.A.Locks().Lock(bg, h, presence(shar(1)), false, nil))
+	return m, ino, h
+}
+
+// The bytes are flushed with the unlock, or never.
+func TestNoBytesOutliveTheirLock(t *testing.T) {
+	for _, name := range []string{"locked", "db-wal", "db"} {
+		for _, refusal := range []error{nil, fault.NoSpace} {
+			m, _, locked := withMappedDatabase(t)
+			ino, first, next := m.OpenOnBoth(t, name)
+			if name == "locked" {
+				locked = first
+				must(t, m.A.Locks().Lock(bg, locked, excl(1), false, nil))
+			}
+			put(t, m.A, first, 0, strings.Repeat("1", 4096))
+			m.Blocks.OnWrite = func([]byte) error { return refusal }
+			if err := m.A.Locks().Closed(bg, locked, 1); !errors.Is(err, refusal) {
+				t.Errorf("%s: the unlock gave %v, want %v", name, err, refusal)
+			}
+			m.Blocks.OnWrite = nil
+			put(t, m.B, next, 0, strings.Repeat("2", 4096))
+			must(t, m.B.Fsync(bg, next))
+			if strings.Contains(content(t, m.A, ino), "1") {
+				t.Errorf("%s, %v: older bytes hide those of the next holder", name, refusal)
+			}
+		}
+	}
+}
+
+func TestBytesStayWhileAProgramIsPresent(t *testing.T) {
+	m, _, shared := withMappedDatabase(t)
+	must(t, m.A.Locks().Lock(bg, shared, presence(shar(2)), false, nil))
+	_, log, _ := m.OpenOnBoth(t, "db-wal")
+	put(t, m.A, log, 0, strings.Repeat("1", 4096))
+	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	isKind(t, m.A.Locks().Closed(bg, shared, 2), fault.NoSpace)
+	if !strings.HasPrefix(read(t, m.A, log), "1") {
+		t.Error("the end of a reader has dropped the bytes of the writer")
+	}
+}
+
+func TestNoJournalIsRemovedWithoutItsLock(t *testing.T) {
+	m := vfstest.NewMates(t)
+	ino, h := create(t, m.A, "db")
+	must(t, m.A.Locks().Lock(bg, h, excl(1), false, nil))
+	m.A.Locks().LoseLocks()
+	m.OpenOnBoth(t, "db-journal")
+	isKind(t, m.A.Unlink(bg, meta.Root, "db-journal"), fault.Ended)
+	_, err := m.A.Open(bg, ino, update)
+	must(t, err)
+	must(t, m.A.Unlink(bg, meta.Root, "db-journal"))
+}
+
+// SQLite would trust the outdated index, and write over committed frames.
+func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
+	for _, loser := range []string{"db-shm", "db-wal"} {
+		m, ino, idle := withMappedDatabase(t)
+		_, log := create(t, m.A, "db-wal")
+		lost := map[string]vfs.Handle{"db-shm": idle, "db-wal": log}[loser]
+		_, err := m.A.WriteMapped(bg, lost, meta.SizeMax, []byte("x"), false)
+		isKind(t, err, fault.TooBig)
+		isKind(t, m.A.Flush(bg, log), fault.Ended)
+
+		next, err := m.A.Open(bg, ino, update)
+		must(t, err)
+		if held, _, err := m.A.Locks().Locked(bg, next.Handle, presence(excl(2))); err != nil || !held.Write {
+			t.Errorf("after a loss in %s, the newcomer is told of %+v, %v", loser, held, err)
+		}
+		isKind(t, m.A.Locks().Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked)
+		m.A.Release(idle)
+		// It may have seen that one.
+		isKind(t, m.A.Locks().Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked)
+		must(t, m.A.Locks().Lock(bg, next.Handle, presence(excl(2)), false, nil))
+		must(t, m.A.Locks().Lock(bg, next.Handle, presence(shar(2)), false, nil))
+	}
+}
+
+// Only its size tells the map of LMDB from an ordinary lock file, and a delegated file keeps that from the state.
+func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
+	for size, want := range map[int64]error{0: nil, 8192: fault.Ended} {
+		m, _, _ := withMappedDatabase(t)
+		_, shared := create(t, m.A, "keys-lock")
+		_, data := create(t, m.A, "keys")
+		first, then := excl(1), shar(1)
+		first.End, then.End = 1, 1
+		must(t, m.A.Locks().Lock(bg, shared, first, false, nil))
+		_, err := m.A.Fsetattr(bg, shared, meta.SetAttr{Mask: meta.SetSize, Size: size})
+		must(t, err)
+		must(t, m.A.Locks().Lock(bg, shared, then, false, nil))
+		m.A.Locks().LoseLocks()
+		if _, err := m.A.Write(bg, data, 0, []byte("late"), false); !errors.Is(err, want) {
+			t.Errorf("beside a lock file of %d bytes, a write gave %v", size, err)
+		}
+	}
+}
+
+// Somebody takes the map of a sleeper for a stale lock file.
+func TestDataFailsWithAMapThatHasLostItsName(t *testing.T) {
+	m, _, shared := withMappedDatabase(t)
+	_, log, _ := m.OpenOnBoth(t, "db-wal")
+	must(t, m.A.Locks().Lock(bg, shared, presence(shar(2)), false, nil))
+	must(t, m.B.Unlink(bg, meta.Root, "db-shm"))
+	m.A.Locks().LoseLocks()
+	_, err := m.A.Write(bg, log, 0, []byte("late"), false)
+	isKind(t, err, fault.Ended)
+}

@@ -1,0 +1,50 @@
+package locking_test
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
+	"dfs/net/fault"
+)
+
+// All processes outside the daemon's namespace have the number 0.
+func TestUnknownProcessGetsNoOrphanedLock(t *testing.T) {
+	d := vfstest.NewHeirs(t)
+	ino, h := create(t, d.FS, "f")
+	held, wanted := bytesLock(1, 0, 1, true), bytesLock(2, 0, 1, true)
+	held.PID, wanted.PID = 0, 0
+	must(t, d.FS.Locks().Lock(bg, h, held, false, nil))
+	d.MountAnew(t)
+	again, err := d.FS.Open(bg, ino, update)
+	must(t, err)
+	isKind(t, d.FS.Locks().Lock(bg, again.Handle, wanted, false, nil), fault.Locked)
+}
+
+func TestLossesAndExclusiveLocksOutliveTheirMount(t *testing.T) {
+	d := vfstest.NewHeirs(t)
+	ino, h := create(t, d.FS, "f")
+	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 0, 1, true), false, nil))
+	want := d.Logged(t)[ino]
+	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 5, 6, false), false, nil))
+	put(t, d.FS, h, 0, "lost")
+	if !vfs.LostWrites(ledger.Open(d.Memory)) {
+		t.Error("the loss is not noticed")
+	}
+	d.MountAnew(t)
+	d.MountAnew(t)
+	if got := d.Logged(t)[ino]; !slices.Equal(got, want) {
+		t.Errorf("locks %v, want %v", got, want)
+	}
+	again, err := d.FS.Open(bg, ino, update)
+	must(t, err)
+	isKind(t, d.FS.Fsync(bg, again.Handle), fault.Ended)
+	must(t, d.FS.Fsync(bg, again.Handle))
+
+	stranger := bytesLock(2, 0, 1, true)
+	stranger.PID++
+	isKind(t, d.FS.Locks().Lock(bg, again.Handle, stranger, false, nil), fault.Locked)
+	must(t, d.FS.Locks().Lock(bg, again.Handle, bytesLock(3, 0, 1, true), false, nil))
+}

@@ -1,0 +1,29 @@
+package vfs_test
+
+import (
+	"context"
+
+	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
+)
+
+var (
+	bg     = context.Background()
+	update = vfs.Mode{Read: true, Write: true}
+)
+
+// Shorthands.
+var (
+	must      = vfstest.Must
+	create    = vfstest.Create
+	put       = vfstest.Put
+	content   = vfstest.Content
+	read      = vfstest.Read
+	running   = vfstest.Running
+	begin     = vfstest.Begin
+	isKind    = vfstest.IsKind
+	excl      = vfstest.Exclusive
+	bytesLock = vfstest.RangeLock
+)
+
+func errorOf[T any](_ T, err error) error { return err }

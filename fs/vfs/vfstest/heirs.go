@@ -1,0 +1,56 @@
+package vfstest
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/fs/fstest"
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs"
+)
+
+// Heirs is a drive whose FS can crash. Its successor has the same session, and so the locks that the log has.
+type Heirs struct {
+	*fstest.Drive
+	Memory []byte // of the ledger
+}
+
+// NewHeirs returns a drive with a ledger.
+func NewHeirs(t *testing.T) *Heirs {
+	memory := make([]byte, ledger.Bytes(100))
+	return &Heirs{fstest.NewDrive(t, vfs.Options{Ledger: ledger.New(memory, ledger.Terms{})}), memory}
+}
+
+// Logged returns the locks of the session in the log.
+func (d *Heirs) Logged(t *testing.T) map[meta.Ino][]lock.Lock {
+	v := meta.NewView(d.Meta.Machine().At(0))
+	defer v.Close()
+	held, err := v.HeldBy(d.Meta.Session())
+	Must(t, err)
+	return held
+}
+
+// Crash reports whether the locks were lost.
+func (d *Heirs) Crash(t *testing.T) bool {
+	d.Memory = slices.Clone(d.Memory)
+	d.FS = d.Bare(vfs.Options{Ledger: ledger.Open(d.Memory)})
+	d.FS.OpenPagesDropped()
+	return d.FS.Locks().LacksLocks(d.Logged(t)) || d.FS.Locks().InheritLocks(d.Logged(t))
+}
+
+// MountAnew is a crash that ends the mount.
+func (d *Heirs) MountAnew(t *testing.T) {
+	ended := ledger.Open(d.Memory)
+	d.Memory = make([]byte, len(d.Memory))
+	vfs.Bequeath(ended, ledger.New(d.Memory, ledger.Terms{}))
+	d.Crash(t)
+	Must(t, d.FS.Resume(bg))
+}
+
+// InFlight applies the op of a call that the crash ends.
+func (d *Heirs) InFlight(t *testing.T, op meta.Op) {
+	_, err := d.Meta.Apply(bg, op)
+	Must(t, err)
+}

@@ -1,0 +1,151 @@
+package vfstest
+
+import (
+	"context"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster/state"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+	"dfs/fs/vfs"
+	"dfs/fs/vfs/locking"
+	"dfs/net/fault"
+)
+
+// Mates are two mounts of one drive with a session each.
+type Mates struct {
+	A, B         *vfs.FS
+	MetaA, MetaB *metatest.Local
+	Blocks       *fstest.Blocks
+	Ops          atomic.Int32                 // locks and unlocks that B asked for
+	Deaf         atomic.Bool                  // applied changes are not reported
+	Tying        atomic.Bool                  // see locking.Options.MayReserve
+	Hold         func(meta.Op)                // of B's store: comes before each op
+	Refuse       atomic.Pointer[func() error] // its ops happen, and this is what is heard of them
+
+	Leaseless atomic.Bool  // B gets no lease
+	Skipped   atomic.Int64 // A's clock is so many nanoseconds ahead
+}
+
+// SessionOfB is the session of Mates.B.
+const SessionOfB = 77
+
+// NewMates returns two mounts without delegations.
+func NewMates(t *testing.T) *Mates { return NewMatesWith(t, nil) }
+
+// NewMatesWith gives B delegations. nil: it has none.
+func NewMatesWith(t *testing.T, alone func(*Mates) vfs.Delegations) *Mates {
+	t.Helper()
+	am, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
+	Must(t, err)
+	m := &Mates{MetaA: am}
+	am.Machine().Subscribe(m)
+	m.MetaB, err = am.Join(SessionOfB, 1)
+	Must(t, err)
+	blocks := fstest.NewBlocks()
+	blocks.Peer = am.Peers()[0]
+	m.Blocks = blocks
+	recall := func(fs **vfs.FS) func(context.Context, uint64, meta.Ino) error {
+		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
+	}
+	m.A = fstest.NewFS(am.Machine(), am, blocks, coherencetest.SingleMount{Store: am},
+		vfs.Options{Session: am.Session(), Recall: recall(&m.B), Locks: locking.Options{MayReserve: m.Tying.Load},
+			Now: func() time.Time { return time.Now().Add(time.Duration(m.Skipped.Load())) }})
+	o := vfs.Options{Session: SessionOfB, Recall: recall(&m.A), Locks: locking.Options{MayReserve: m.Tying.Load}}
+	if alone != nil {
+		o.Delegations = alone(m)
+	}
+	m.B = fstest.NewFS(m.MetaB.Machine(), m.StoreOfB(), blocks,
+		mateLease{coherencetest.SingleMount{Store: m.MetaB}, m}, o)
+	return m
+}
+
+// mateLease is B's coherence.
+type mateLease struct {
+	coherencetest.SingleMount
+	m *Mates
+}
+
+func (c mateLease) AwaitFresh(context.Context) error {
+	if c.m.Leaseless.Load() {
+		return fault.CutOff
+	}
+	return nil
+}
+
+// StoreOfB returns the store that obeys Hold and Refuse.
+func (m *Mates) StoreOfB() meta.Store { return mate{m.MetaB, m} }
+
+type mate struct {
+	*metatest.Local
+	m *Mates
+}
+
+func (s mate) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	switch op.(type) {
+	case meta.Lock, meta.Unlock, meta.ReserveLocks, meta.Regain:
+		s.m.Ops.Add(1)
+	}
+	if s.m.Hold != nil {
+		s.m.Hold(op)
+	}
+	r, err := s.Local.Apply(ctx, op)
+	if f := s.m.Refuse.Load(); f != nil && err == nil {
+		err = (*f)()
+	}
+	return r, err
+}
+
+// Applied implements state.Subscriber.
+func (m *Mates) Applied(a state.Applied) {
+	for _, c := range a.Changes {
+		if ch, ok := c.What.(*meta.Change); ok && m.B != nil && !m.Deaf.Load() {
+			m.A.Applied(*ch)
+			m.B.Applied(*ch)
+		}
+	}
+}
+
+// Reset implements state.Subscriber.
+func (m *Mates) Reset(uint64) {
+	m.A.Reset()
+	m.B.Reset()
+}
+
+// OpenOnBoth creates a file that both mounts have open.
+func (m *Mates) OpenOnBoth(t *testing.T, name string) (ino meta.Ino, a, b vfs.Handle) {
+	t.Helper()
+	ino, a = Create(t, m.A, name)
+	Must(t, m.A.Flush(bg, a))
+	o, err := m.B.Open(bg, ino, update)
+	Must(t, err)
+	return ino, a, o.Handle
+}
+
+// AwaitQueue waits until n requests for locks on ino are waiting.
+func (m *Mates) AwaitQueue(t *testing.T, ino meta.Ino, n int) {
+	t.Helper()
+	for began := time.Now(); len(m.Table(t, ino).Waits) != n; runtime.Gosched() {
+		if time.Since(began) > time.Minute {
+			t.Fatalf("want %d requests: %+v", n, m.Table(t, ino))
+		}
+	}
+}
+
+// Table returns the locks on a file in the log.
+func (m *Mates) Table(t *testing.T, ino meta.Ino) lock.Table {
+	t.Helper()
+	v, err := m.MetaA.At(0)
+	Must(t, err)
+	defer v.Close()
+	tab, err := v.Locks(ino)
+	Must(t, err)
+	return tab
+}
