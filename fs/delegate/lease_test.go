@@ -321,7 +321,7 @@ func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
 	if err := r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil); !errors.Is(err, fault.NoSpace) {
 		t.Errorf("the lock gave %v", err)
 	}
-	r.fs.Locks().LoseLocks()
+	r.fs.Locks().RevokeAll()
 	room.Store(true)
 	must(t, r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil))
 	if got := text(t, tree, "f"); got != closed {

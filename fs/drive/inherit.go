@@ -86,16 +86,16 @@ func (d *Mount) inherit() error {
 // InheritsLocks reports whether the first session must get the locks of the last daemon. InheritLocks must follow.
 // After fault.Timeout, ask again.
 func (d *Mount) InheritsLocks(ctx context.Context) (bool, error) {
-	if d.FS == nil || !d.FS.Locks().InheritsLocks() {
+	if d.FS == nil || !d.FS.Locks().NeedsRecovery() {
 		return false, nil
 	}
-	if !d.Store.CanRegain() { // this daemon may have an older state than the last one had
+	if !d.Store.CanReclaim() { // this daemon may have an older state than the last one had
 		if err := d.Store.Barrier(ctx); err != nil {
 			clock.Sleep(ctx, time.Second)
 			return false, fault.New("catch up", fault.Timeout, "%v", err)
 		}
 	}
-	return d.Store.CanRegain(), nil
+	return d.Store.CanReclaim(), nil
 }
 
 // InheritLocks decides on the locks of the last daemon, when the first session has been opened.
@@ -112,9 +112,9 @@ func (d *Mount) InheritLocks(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case d.FS.Locks().LacksLocks(held):
+	case d.FS.Locks().Unrecoverable(held):
 		return d.giveUp("programs have lost their file locks")
-	case d.FS.Locks().InheritLocks(held):
+	case d.FS.Locks().Recover(held):
 		loss := d.lossOfLocks("its daemon was down")
 		d.Log.Warn(loss)
 		d.Events.Add("locks lost", loss)
@@ -165,7 +165,7 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 		}
 	}
 	unsent := d.FS.HasSpools() || d.continues() && d.Unsent() != (delegate.Unsent{})
-	if unsent || d.FS.Locks().LacksLocks(nil) || !d.Early.ledger().Valid() {
+	if unsent || d.FS.Locks().Unrecoverable(nil) || !d.Early.ledger().Valid() {
 		return false, d.giveUp("its changes and locks cannot be restored while this peer is cut off")
 	}
 	return true, nil
@@ -192,12 +192,12 @@ func (d *Mount) settle(ctx context.Context) error {
 		return fault.New("mount", fault.Unsupported, "it cannot outlive this daemon")
 	}
 	if !d.Early.Redone() {
-		return d.FS.Locks().CanPassLocks() // programs have changed nothing yet
+		return d.FS.Locks().CheckHandover() // programs have changed nothing yet
 	}
 	if d.owes() && !d.Driver.Serves() && d.Driver.Ready(ctx) != nil {
 		return fault.New("flush", fault.CutOff, "this peer is cut off, and has written bytes that are not stored yet")
 	}
-	locks, flush := d.FS.Locks().CanPassLocks(), d.FS.Settle(ctx)
+	locks, flush := d.FS.Locks().CheckHandover(), d.FS.Settle(ctx)
 	if files := d.stuckFiles(); files != "" {
 		flush = fault.New("flush", fault.Busy, "written bytes are not stored yet, in %s; %s", files, StuckAdvice)
 	}

@@ -166,7 +166,7 @@ func (l *Leader) expire(ctx context.Context, all []state.Session, lockers []uint
 		if !ends {
 			continue
 		}
-		if _, err := l.Store.Propose(ctx, state.EndSession{Session: s.ID, Silent: l.Store.CanRegain()}); err != nil {
+		if _, err := l.Store.Propose(ctx, state.EndSession{Session: s.ID, Silent: l.Store.CanReclaim()}); err != nil {
 			return err
 		}
 	}

@@ -160,7 +160,7 @@ func (d *Mount) newFS() *vfs.FS {
 	o.Journal, o.Ledger = d.Journal, d.Early.ledger()
 	o.SetNoWriters, o.CutOff, o.Cached = d.Store.setNoWriters, d.cutOffErr, d.Blocks.cached
 	o.Locks = locking.Options{
-		Past: d.Store, MayReserve: d.mayReserve, FinishCloses: d.Recalls.finishCloses,
+		History: d.Store, MayReserve: d.mayReserve, DrainCloses: d.Recalls.drainCloses,
 		Processes:     mount.Processes{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(), FenceRefused: d.fenceEvents(),
 	}

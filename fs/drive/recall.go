@@ -45,8 +45,8 @@ func (r *Recalls) Recall(ctx context.Context, session uint64, ino meta.Ino) erro
 	return r.Net.Call(ctx, to, m, &message.Recalled{})
 }
 
-// finishCloses implements locking.Options.FinishCloses.
-func (r *Recalls) finishCloses(ctx context.Context, session uint64, ino meta.Ino) error {
+// drainCloses implements locking.Options.DrainCloses.
+func (r *Recalls) drainCloses(ctx context.Context, session uint64, ino meta.Ino) error {
 	to, err := r.holderOf(session)
 	if err != nil || to == r.Self || r.Net.Silent(to) || r.Store.Machine.Level() < level.OnlyCopy {
 		return err
@@ -102,7 +102,7 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 		return nil, fault.New("recall", fault.Stale, "session %x is not this daemon's", m.Session)
 	}
 	if m.Closes {
-		d.FS.Locks().FinishCloses(ctx, m.Ino)
+		d.FS.Locks().DrainCloses(ctx, m.Ino)
 		return &message.Recalled{}, nil
 	}
 	defer progress.Follow(ctx, d.Net.Moves)() // the file's bytes may wait behind those of others

@@ -89,7 +89,7 @@ func (d *Mount) regainLocks(ctx context.Context) {
 	if d.FS == nil {
 		return
 	}
-	lost := d.FS.Locks().RegainLocks(ctx)
+	lost := d.FS.Locks().Reclaim(ctx)
 	if lost.Why == nil {
 		return
 	}
@@ -115,7 +115,7 @@ func (d *Mount) namesOfLocked(files []meta.Ino) string {
 func (d *Mount) lossOfLocks(while string) string {
 	text := "programs on this machine have lost their file locks while " + while + "; restart them"
 	var names []string
-	for _, p := range d.FS.Locks().AnnounceFenced() {
+	for _, p := range d.FS.Locks().ReportFenced() {
 		names = append(names, fmt.Sprintf("%q (process %d)", p.Name, p.ID))
 	}
 	if len(names) > 0 {
@@ -142,9 +142,9 @@ func (d *Mount) mayReserve() bool {
 	return leased && d.Store.Machine.Level() >= level.Programs && d.Roster.Role() != cluster.Reader
 }
 
-var _ locking.Past = (*Store)(nil)
+var _ locking.History = (*Store)(nil)
 
-// SessionEnd implements locking.Past.
+// SessionEnd implements locking.History.
 func (s *Store) SessionEnd(session uint64) (index uint64, silent bool, err error) {
 	err = s.Facts(func(v state.View) (err error) {
 		index, silent, err = v.SessionEnd(session)
@@ -153,8 +153,8 @@ func (s *Store) SessionEnd(session uint64) (index uint64, silent bool, err error
 	return index, silent, err
 }
 
-// CanRegain implements locking.Past.
-func (s *Store) CanRegain() bool { return s.Machine.Level() >= level.Homes }
+// CanReclaim implements locking.History.
+func (s *Store) CanReclaim() bool { return s.Machine.Level() >= level.Homes }
 
 // Note returns this peer's report to the leader. It reads the mount's progress before the list of open files, so that
 // the list is complete as of that progress.

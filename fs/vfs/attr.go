@@ -145,7 +145,7 @@ func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, err
 	case h.n == nil:
 		return f.setattr(ctx, h.dir, nil, s)
 	case h.loss.Failed():
-		return Attr{}, locking.LostError(h.n.ino)
+		return Attr{}, locking.RevokedError(h.n.ino)
 	}
 	f.coh.Wake(ctx)
 	return f.setattr(ctx, h.n.ino, h, s)

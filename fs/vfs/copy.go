@@ -85,7 +85,7 @@ func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
 	}
 	for _, h := range []*handle{src, dst} {
 		if h.loss.Failed() {
-			return nil, nil, locking.LostError(h.n.ino)
+			return nil, nil, locking.RevokedError(h.n.ino)
 		}
 	}
 	return src, dst, nil

@@ -31,7 +31,7 @@ func (f *FS) reportDropped(ino meta.Ino, why string) {
 
 // breakHandles makes the open handles of ino fail for good. The caller holds no lock.
 func (f *FS) breakHandles(ino meta.Ino) {
-	f.locks.BytesLost(ino)
+	f.locks.WritesLost(ino)
 	f.losses.Record(ino, loss.ForGood, nil)
 }
 

@@ -26,7 +26,7 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 	for name, drop := range map[string]func(*vfstest.Mates, meta.Ino, vfs.Handle){
 		"lost locks": func(m *vfstest.Mates, _ meta.Ino, h vfs.Handle) {
 			must(t, m.A.Locks().Lock(bg, h, excl(1), false, nil))
-			m.A.Locks().LoseLocks()
+			m.A.Locks().RevokeAll()
 		},
 		"a conflict copy": func(m *vfstest.Mates, ino meta.Ino, _ vfs.Handle) {
 			m.A.Overtaken(bg, meta.Label{}, []meta.Commit{{Ino: ino}}, true, func() {})
@@ -40,7 +40,7 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 			o, err := m.A.Open(bg, ino, update)
 			must(t, err)
 			must(t, m.A.Locks().Lock(bg, o.Handle, excl(1), false, nil))
-			m.A.Locks().LoseLocks()
+			m.A.Locks().RevokeAll()
 			_, err = m.A.WriteMapped(bg, o.Handle, 0, []byte("x"), false)
 			isKind(t, err, fault.Ended)
 		},

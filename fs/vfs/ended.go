@@ -60,7 +60,7 @@ func NoteLoss(l *ledger.Ledger, ino meta.Ino) {
 // Bequeath enters into the ledger of a new mount the records that outlive an ended one.
 func Bequeath(ended, next *ledger.Ledger) {
 	bequeathLosses(ended, next)
-	locking.Bequeath(ended, next)
+	locking.AdoptOrphans(ended, next)
 }
 
 // bequeathLosses enters one record for each file whose next fsync must fail.

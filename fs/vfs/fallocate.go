@@ -42,7 +42,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 	case off > meta.SizeMax-size:
 		return fault.New("vfs fallocate", fault.TooBig, "%d bytes at %d", size, off)
 	case h.loss.Failed():
-		return locking.LostError(n.ino)
+		return locking.RevokedError(n.ino)
 	}
 	f.coh.Wake(ctx)
 	if err := f.Writable(); err != nil {

@@ -51,7 +51,7 @@ func (d lockData) DropUnflushed(ino meta.Ino) {
 	}
 	defer f.files.unpin(n)
 	f.lockNode(n)
-	dropped := n.file.LoseLocks(locking.LostError(ino))
+	dropped := n.file.LoseLocks(locking.RevokedError(ino))
 	if dropped {
 		f.losses.Record(ino, loss.NextSync, nil)
 		n.progress.Send()

@@ -145,7 +145,7 @@ func TestRenameOfAFileWithLostBytes(t *testing.T) {
 			_, h := create(t, d.FS, "new")
 			must(t, d.FS.Locks().Lock(bg, h, excl(1), false, nil))
 			put(t, d.FS, h, 0, "new")
-			d.FS.Locks().LoseLocks()
+			d.FS.Locks().RevokeAll()
 		},
 	} {
 		for _, r := range []meta.Rename{

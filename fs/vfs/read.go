@@ -38,7 +38,7 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 		return 0, fault.New("vfs read", fault.Invalid, "handle %d is not open for reading", id)
 	}
 	if h.loss.Failed() {
-		return 0, locking.LostError(n.ino)
+		return 0, locking.RevokedError(n.ino)
 	}
 	if off < 0 || len(p) == 0 || off > meta.SizeMax {
 		return 0, nil

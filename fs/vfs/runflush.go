@@ -112,7 +112,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
 // mayCommit waits while the locks are unconfirmed. If the bytes may no longer land, it returns fault.Conflict, and the
 // next try ends the flush.
 func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
-	if err := f.locks.AwaitRegain(ctx, t.n.ino); err != nil {
+	if err := f.locks.AwaitReclaim(ctx, t.n.ino); err != nil {
 		return err
 	}
 	t.n.mu.Lock()

@@ -167,7 +167,7 @@ func TestALaterLockDropsNoStuckBytes(t *testing.T) {
 		o, err := d.FS.Open(bg, ino, appending)
 		must(t, err)
 		isKind(t, d.FS.Locks().Lock(bg, o.Handle, excl(1), false, nil), fault.NoSpace)
-		must(t, d.FS.Locks().Closed(bg, o.Handle, 1))
+		must(t, d.FS.Locks().UnlockOnClose(bg, o.Handle, 1))
 		d.leave(plenty)
 		must(t, d.FS.Locks().Lock(bg, o.Handle, excl(1), false, nil))
 		if content(t, d.Join(vfs.Options{}), ino) != essay || len(d.dropped) > 0 {
@@ -228,7 +228,7 @@ func TestDroppedBytesAreReportedByName(t *testing.T) {
 		_, h = create(t, d.FS, "locked")
 		must(t, d.FS.Locks().Lock(bg, h, excl(1), false, nil))
 		put(t, d.FS, h, 0, essay)
-		d.FS.Locks().LoseLocks()
+		d.FS.Locks().RevokeAll()
 		for _, want := range []string{"removed elsewhere", "mapped", "locked"} {
 			if len(d.dropped) == 0 || <-d.dropped != want {
 				t.Fatalf("%q is not reported", want)

@@ -87,7 +87,7 @@ func (f *FS) writeTo(
 		return 0, fault.New("vfs write", fault.Invalid, "handle %d is not open for writing", id)
 	}
 	if h.loss.Failed() {
-		return 0, locking.LostError(n.ino)
+		return 0, locking.RevokedError(n.ino)
 	}
 	if h.mode.Append {
 		off = AtEnd
@@ -197,7 +197,7 @@ func (f *FS) change(ctx context.Context, h *handle, fn func(writeback.EventConte
 		at := f.lockNode(n)
 		if h.loss.Failed() { // the call may have waited for the very flush that failed the handle
 			f.unlockNode(n)
-			return locking.LostError(n.ino)
+			return locking.RevokedError(n.ino)
 		}
 		f.locks.Stamp(&n.stamp, author, n.file.Idle())
 		done := fn(at)

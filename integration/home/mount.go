@@ -341,5 +341,5 @@ func (f File) lock(write bool) error {
 func (f File) close() error {
 	defer f.m.d.fs.Release(f.handle)
 	err := f.m.call().fs.Flush(f.m.ctx, f.handle)
-	return cmp.Or(err, f.m.call().fs.Locks().Closed(f.m.ctx, f.handle, uint64(f.handle)))
+	return cmp.Or(err, f.m.call().fs.Locks().UnlockOnClose(f.m.ctx, f.handle, uint64(f.handle)))
 }

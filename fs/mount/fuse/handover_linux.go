@@ -57,7 +57,7 @@ func (s *Server) quiesce(ctx context.Context, h *halt, within time.Duration, set
 	if !soon(func() bool {
 		s.endReplays()
 		workers := s.loop.readers.count()
-		return int(h.parked.Load())+s.raw.fs.Locks().LockWaits() == workers && s.loop.readers.count() == workers
+		return int(h.parked.Load())+s.raw.fs.Locks().Waiters() == workers && s.loop.readers.count() == workers
 	}) {
 		return fault.New("mount", fault.Busy, "calls of programs are still waiting for the drive")
 	}
@@ -68,7 +68,7 @@ func (s *Server) quiesce(ctx context.Context, h *halt, within time.Duration, set
 	if err := s.endLongNames(); err != nil {
 		return err
 	}
-	if !soon(func() bool { return s.notifier.stop(s.raw.fs.Locks().GrantNoMore) }) {
+	if !soon(func() bool { return s.notifier.stop(s.raw.fs.Locks().StopGranting) }) {
 		return fault.New("mount", fault.Busy, "the kernel is still dropping its caches")
 	}
 	return nil

@@ -47,7 +47,7 @@ func (r *raw) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Stat
 	if !ok {
 		return fuse.EINVAL
 	}
-	held, locked, err := r.fs.Locks().Locked(ctx, vfs.Handle(in.Fh), l)
+	held, locked, err := r.fs.Locks().TestLock(ctx, vfs.Handle(in.Fh), l)
 	switch {
 	case err != nil:
 		return r.status(err)
@@ -106,7 +106,7 @@ func (r *raw) setLock(ctx *call, in *fuse.LkIn, wait bool, interrupt <-chan stru
 // closed handles close(2) of a descriptor after its bytes were flushed. The POSIX locks of the owner end, even if the
 // flush failed.
 func (r *raw) closed(ctx context.Context, in *fuse.FlushIn, flushed error) error {
-	if err := r.fs.Locks().Closed(ctx, vfs.Handle(in.Fh), in.LockOwner); flushed == nil {
+	if err := r.fs.Locks().UnlockOnClose(ctx, vfs.Handle(in.Fh), in.LockOwner); flushed == nil {
 		return err
 	}
 	return flushed

@@ -282,7 +282,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.raw.ledger.Inherited() {
 		s.resume(looking, &s.raw.forgetting)
 	}
-	s.raw.fs.Locks().SetCloseQueue(s.loop.drainCloses)
+	s.raw.fs.Locks().SetCloseDrain(s.loop.drainCloses)
 	served := make(chan struct{})
 	go func() {
 		defer close(served)

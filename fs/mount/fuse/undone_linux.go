@@ -78,7 +78,7 @@ func (r *raw) finishCloses(ctx context.Context) {
 	for record, e := range r.ledger.All(ledger.Closed) {
 		switch {
 		case e.Has(flushOnly):
-			_ = r.fs.Locks().Closed(ctx, vfs.Handle(e.ID), e.Count) // a failed unlock is queued
+			_ = r.fs.Locks().UnlockOnClose(ctx, vfs.Handle(e.ID), e.Count) // a failed unlock is queued
 		case e.Has(unlockOnly):
 			r.fs.Locks().UnlockFailed(vfs.Handle(e.ID))
 		default:

@@ -55,7 +55,7 @@ func (m *Manager) applyEdit(ctx context.Context, op meta.Op, e edit, through []*
 		}
 		for _, h := range through {
 			if h != nil && h.Health.Failed() {
-				return meta.Result{}, LostError(h.Ino)
+				return meta.Result{}, RevokedError(h.Ino)
 			}
 		}
 		p, refusal := fences.check(ctx, m.mount.Thread(ctx), e)

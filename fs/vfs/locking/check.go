@@ -63,7 +63,7 @@ func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) er
 		}
 	}
 	if h.Health.Failed() {
-		return LostError(st.Ino)
+		return RevokedError(st.Ino)
 	}
 	return nil
 }
@@ -73,17 +73,17 @@ func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) er
 func (m *Manager) CheckAck(ctx context.Context, h *OpenFile) error {
 	wrote := h.Wrote.Load()
 	if wrote {
-		if err := m.AwaitRegain(ctx, h.Ino); err != nil {
+		if err := m.AwaitReclaim(ctx, h.Ino); err != nil {
 			return err
 		}
 	}
 	if wrote && h.Health.Failed() {
-		return LostError(h.Ino)
+		return RevokedError(h.Ino)
 	}
 	return m.fences.admit(ctx, edit{ino: h.Ino, acknowledges: true})
 }
 
-// LostError returns the error of a call through a handle that has lost locks or written bytes.
-func LostError(ino meta.Ino) error {
+// RevokedError returns the error of a call through a handle that has lost locks or written bytes.
+func RevokedError(ino meta.Ino) error {
 	return fault.New("vfs lock", fault.Ended, "locks or written bytes of inode %d were lost", ino)
 }

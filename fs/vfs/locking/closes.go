@@ -10,13 +10,13 @@ import (
 // The lock of an open file ends with its last close, but the kernel reports that close only after it has returned. So
 // before a lock counts as an obstacle, its holder's mount carries out the closes that have already returned there.
 
-// SetCloseQueue sets a function that waits until Release was called for each close of ino that has returned.
-func (m *Manager) SetCloseQueue(drain func(ctx context.Context, ino meta.Ino)) {
+// SetCloseDrain sets a function that waits until Release was called for each close of ino that has returned.
+func (m *Manager) SetCloseDrain(drain func(ctx context.Context, ino meta.Ino)) {
 	m.drain.Store(&drain)
 }
 
-// FinishCloses waits until the closes of ino that have returned on this mount have ended their locks.
-func (m *Manager) FinishCloses(ctx context.Context, ino meta.Ino) {
+// DrainCloses waits until the closes of ino that have returned on this mount have ended their locks.
+func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
 	ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockRecallWait))
 	defer cancel()
 	if drain := m.drain.Load(); drain != nil {
@@ -39,7 +39,7 @@ func (k *locks) unlocksOf(ino meta.Ino) (all []chan struct{}) {
 	return all
 }
 
-// openBlockers is blockers, but the first lock of the result has outlasted FinishCloses, or its mount does not answer.
+// openBlockers is blockers, but the first lock of the result has outlasted DrainCloses, or its mount does not answer.
 func (m *Manager) openBlockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
 	for asked := map[uint64]bool{}; ; {
 		list, err := m.blockers(ctx, ino, l)
@@ -47,19 +47,19 @@ func (m *Manager) openBlockers(ctx context.Context, ino meta.Ino, l lock.Lock) (
 			return list, err
 		}
 		owner := list[0].Owner
-		if asked[owner.Session] || owner.ID == lock.Reservation || !m.finishClosesOf(ctx, owner.Session, ino) {
+		if asked[owner.Session] || owner.ID == lock.Reservation || !m.drainClosesOf(ctx, owner.Session, ino) {
 			return list, nil
 		}
 		asked[owner.Session] = true
 	}
 }
 
-func (m *Manager) finishClosesOf(ctx context.Context, session uint64, ino meta.Ino) (answered bool) {
+func (m *Manager) drainClosesOf(ctx context.Context, session uint64, ino meta.Ino) (answered bool) {
 	if session == m.mount.Session() {
-		m.FinishCloses(ctx, ino)
+		m.DrainCloses(ctx, ino)
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockRecallWait))
 	defer cancel()
-	return m.o.FinishCloses != nil && m.o.FinishCloses(ctx, session, ino) == nil
+	return m.o.DrainCloses != nil && m.o.DrainCloses(ctx, session, ino) == nil
 }

@@ -17,7 +17,7 @@ func (m *Manager) grantsOffline() bool { return m.grantsDespite(m.mount.CutOff()
 
 // grantsDespite is grantsOffline for a request that the log cannot get because of err.
 func (m *Manager) grantsDespite(err error) bool {
-	return errors.Is(err, fault.ReadOnly) && m.o.Past != nil && m.o.Past.CanRegain()
+	return errors.Is(err, fault.ReadOnly) && m.o.History != nil && m.o.History.CanReclaim()
 }
 
 // blockersOffline returns the locks that conflict with l: those of programs here, and the last known ones of other

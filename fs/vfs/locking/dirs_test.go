@@ -35,6 +35,6 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 	must(t, m.A.Locks().Unlock(sleeper, m.lock, l))
 	want("unlocked")
 	must(t, m.A.Locks().Lock(sleeper, m.lock, l, false, nil))
-	m.A.Locks().LoseLocks()
+	m.A.Locks().RevokeAll()
 	want("lost")
 }

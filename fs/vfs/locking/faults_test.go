@@ -64,7 +64,7 @@ func TestLocksAreLostAtOnce(t *testing.T) {
 	put(t, m.B, b, 0, "late")
 	next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1)
 	must(t, err)
-	m.B.Locks().LoseLocks()
+	m.B.Locks().RevokeAll()
 	_, err = m.B.Read(bg, b, 0, make([]byte, 10))
 	isKind(t, err, fault.Ended)
 	isKind(t, m.B.Flush(bg, b), fault.Ended)

@@ -51,7 +51,7 @@ type fence struct {
 	since  moment // later changes may be those of the lock's next holder
 
 	logged   sync.Once   // the first refusal
-	named    atomic.Bool // by AnnounceFenced
+	named    atomic.Bool // by ReportFenced
 	record   *ledger.Record
 	notes    map[noteKey]note  // nil when the fence has ended
 	verdicts map[uint32]uint32 // see fences.keeperOf
@@ -200,9 +200,9 @@ func (m *Manager) Unfence(id Handle) {
 	fc.armed.Store(len(fc.stakes)+len(fc.all) > 0)
 }
 
-// AnnounceFenced returns the running processes that have lost an exclusive lock through a handle that is still open.
+// ReportFenced returns the running processes that have lost an exclusive lock through a handle that is still open.
 // The caller must name them in an event.
-func (m *Manager) AnnounceFenced() (all []origin.Process) {
+func (m *Manager) ReportFenced() (all []origin.Process) {
 	for _, x := range m.fences.list() {
 		x.named.Store(true)
 		for _, id := range []uint32{x.locker, x.opener} {

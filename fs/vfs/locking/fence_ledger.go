@@ -73,8 +73,8 @@ func (fc *fences) inherit(l *ledger.Ledger) {
 	}
 }
 
-// bequeathFences hangs the fences of an ended mount on orphans, because their processes may go on by path.
-func bequeathFences(ended, next *ledger.Ledger) {
+// adoptFences hangs the fences of an ended mount on orphans, because their processes may go on by path.
+func adoptFences(ended, next *ledger.Ledger) {
 	const first = firstOrphan + 1<<32 // above the orphans that have locks
 	fences := map[uint64]ledger.Entry{}
 	for _, e := range ended.All(ledger.Fence) {

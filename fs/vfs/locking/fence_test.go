@@ -76,7 +76,7 @@ func (v queueView) Stat(ino meta.Ino) (meta.Inode, error) {
 
 func (m *fenced) HasOpen(uint32, uint64) (open, known bool) { return false, false }
 func (m *fenced) SessionEnd(uint64) (uint64, bool, error)   { return m.ended, true, nil }
-func (m *fenced) CanRegain() bool                           { return true }
+func (m *fenced) CanReclaim() bool                          { return true }
 func (m *fenced) Released(context.Context, uint64) error    { return nil }
 
 func (m *fenced) Started(process uint32) time.Duration {
@@ -120,11 +120,11 @@ func (m *fenced) reload() {
 	store := queueStore{m.MetaA, &m.queued}
 	m.A = fstest.NewFS(m.MetaA.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaA},
 		vfs.Options{Session: m.MetaA.Session(), Ledger: ledger.Open(m.memory), Proposer: m, Locks: locking.Options{
-			Processes: m, Past: m,
+			Processes: m, History: m,
 			FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) },
 		}})
 	m.A.OpenPagesDropped()
-	m.A.Locks().InheritLocks(m.logged)
+	m.A.Locks().Recover(m.logged)
 }
 
 func (m *fenced) mountAnew() {
@@ -168,7 +168,7 @@ func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
 	m := newFenced(t, true)
 	ino, h := m.open(m.db, "data")
 	must(t, m.save(m.A, sleeper, meta.Root, "outside", false))
-	m.A.Locks().LoseLocks()
+	m.A.Locks().RevokeAll()
 	m.reload()
 	f, c := m.A, vfs.Caller{}
 	for i, err := range []error{
@@ -204,10 +204,10 @@ func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
 
 func TestFenceFollowsEachKindOfLoss(t *testing.T) {
 	for name, lose := range map[string]func(*fenced){
-		"during the call":      func(m *fenced) { m.during = m.A.Locks().LoseLocks },
+		"during the call":      func(m *fenced) { m.during = m.A.Locks().RevokeAll },
 		"with the mount":       (*fenced).mountAnew,
-		"before the mount":     func(m *fenced) { m.A.Locks().LoseLocks(); m.mountAnew(); m.mountAnew() },
-		"with the locked file": func(m *fenced) { must(t, m.B.Unlink(bg, m.db, "LOCK")); m.A.Locks().LoseLocks() },
+		"before the mount":     func(m *fenced) { m.A.Locks().RevokeAll(); m.mountAnew(); m.mountAnew() },
+		"with the locked file": func(m *fenced) { must(t, m.B.Unlink(bg, m.db, "LOCK")); m.A.Locks().RevokeAll() },
 		"of bytes":             func(m *fenced) { m.A.WriteMapped(bg, m.lock, meta.SizeMax, []byte("x"), false) },
 	} {
 		t.Log(name)
@@ -225,7 +225,7 @@ func TestFenceFollowsEachKindOfLoss(t *testing.T) {
 
 func TestFenceSparesExclusiveFiles(t *testing.T) {
 	m := newFenced(t, true)
-	m.A.Locks().LoseLocks()
+	m.A.Locks().RevokeAll()
 	must(t, m.save(m.A, sleeper, m.db, "draft", true))
 	must(t, m.save(m.A, bystander, m.db, "theirs", true))
 	m.reload()
@@ -246,7 +246,7 @@ func TestFenceProtectsOnlyChangesOfOthersFurtherDown(t *testing.T) {
 		}
 		rival("old")
 		rival("theirs")
-		m.A.Locks().LoseLocks()
+		m.A.Locks().RevokeAll()
 		rival("theirs")
 		for _, name := range []string{"first", "second"} {
 			isKind(t, m.save(m.A, sleeper, m.sub, "theirs", false), fault.Ended)
@@ -273,7 +273,7 @@ func TestFenceStopsBufferedWrites(t *testing.T) {
 	for _, h := range []vfs.Handle{near, deep, removed} {
 		must(t, errorOf(m.A.Write(sleeper, h, vfs.AtEnd, []byte("late"), false)))
 	}
-	m.A.Locks().LoseLocks()
+	m.A.Locks().RevokeAll()
 	isKind(t, m.A.Fsync(sleeper, near), fault.Ended)
 	isKind(t, m.A.Fsync(sleeper, removed), fault.Ended)
 	must(t, m.A.Fsync(sleeper, deep))
@@ -294,7 +294,7 @@ func TestFenceSeesARemovalBehindAQueuedCommit(t *testing.T) {
 	must(t, err)
 	must(t, m.B.Unlink(bg, m.db, "log"))
 	m.queued = before.Inode
-	m.A.Locks().LoseLocks()
+	m.A.Locks().RevokeAll()
 	m.queued = meta.Inode{}
 	isKind(t, m.A.Fsync(sleeper, log), fault.Ended)
 	isKind(t, errorOf(m.A.Write(sleeper, log, 0, []byte("more"), false)), fault.Ended)
@@ -303,8 +303,8 @@ func TestFenceSeesARemovalBehindAQueuedCommit(t *testing.T) {
 func TestFenceNamesItsProcessOnce(t *testing.T) {
 	for _, announced := range []bool{false, true} {
 		m := newFenced(t, true)
-		if m.A.Locks().LoseLocks(); announced {
-			m.named = m.A.Locks().AnnounceFenced()
+		if m.A.Locks().RevokeAll(); announced {
+			m.named = m.A.Locks().ReportFenced()
 		}
 		for range 2 {
 			isKind(t, m.A.Unlink(sleeper, m.db, "data"), fault.Ended)

@@ -8,7 +8,7 @@ import (
 )
 
 // A program may lock one file to protect others. So the files that are locked or open for writing form groups, whose
-// locks are regained or lost together. Two files are in one group if they share a directory, or if a holder of a lock
+// locks are reclaimed or lost together. Two files are in one group if they share a directory, or if a holder of a lock
 // and its descendants use both. Groups with a common file are one.
 
 // fileUse is one reason why a file is in an attempt: an owner of locks, or a handle that can write.

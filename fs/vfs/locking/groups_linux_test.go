@@ -93,7 +93,7 @@ func TestLocksReturnInGroups(t *testing.T) {
 		tc.also()
 		must(t, m.write(second))
 		m.overtake(m.db, "lock")
-		files := m.A.Locks().RegainLocks(bg).Files
+		files := m.A.Locks().Reclaim(bg).Files
 		isKind(t, m.write(lost), fault.Ended)
 		for what, harmed := range map[string]bool{
 			"named":   slices.Contains(files, second.ino),
@@ -113,7 +113,7 @@ func TestOvertakenFileOfNoGroupCostsNoLock(t *testing.T) {
 	locked, letter := m.lockAs(m.child(), m.db, "lock"), m.openAs(m.child(), m.sub, "letter")
 	must(t, m.write(letter))
 	m.overtake(m.sub, "letter")
-	must(t, m.A.Locks().RegainLocks(bg).Why)
+	must(t, m.A.Locks().Reclaim(bg).Why)
 	must(t, m.write(locked))
 	isKind(t, m.write(letter), fault.Ended)
 }
@@ -130,7 +130,7 @@ func TestGroupsReturnInSeveralAttempts(t *testing.T) {
 		}
 		m.overtake(m.db, "lock")
 		m.spared, m.during = answered, func() {}
-		named := slices.Concat(m.A.Locks().RegainLocks(bg).Files, m.A.Locks().RegainLocks(bg).Files)
+		named := slices.Concat(m.A.Locks().Reclaim(bg).Files, m.A.Locks().Reclaim(bg).Files)
 		if !slices.Equal(named, []meta.Ino{lost.ino}) || m.during != nil {
 			t.Errorf("after %d answers, the locks of %v are lost", answered, named)
 		}
@@ -147,7 +147,7 @@ func TestFenceCoversChildrenUntilTheyLock(t *testing.T) {
 	early := m.child()
 	buffered := m.openAs(early, m.db, "log")
 	must(t, m.write(buffered))
-	m.A.Locks().LoseLocks()
+	m.A.Locks().RevokeAll()
 	isKind(t, m.A.Fsync(early, buffered.h), fault.Ended)
 	late := m.child()
 	save := func(who callOf) error { return m.save(m.A, who, m.db, "data", false) }

@@ -108,8 +108,9 @@ func (m *Manager) commitClosed(ctx context.Context, ino meta.Ino, l lock.Lock) e
 	return m.data.Commit(ctx, ino)
 }
 
-// Locked returns a lock that keeps l's owner from getting l now. Its PID is 0 if the program runs on another mount.
-func (m *Manager) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock, locked bool, err error) {
+// TestLock returns a lock that keeps l's owner from getting l now, like F_GETLK. Its PID is 0 if the program runs on
+// another mount.
+func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock, locked bool, err error) {
 	h, err := m.lockable(id)
 	if err != nil {
 		return lock.Lock{}, false, err
@@ -119,7 +120,7 @@ func (m *Manager) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock
 	}()
 	held, locked, here := m.reserved.locked(h.Ino, l)
 	if locked {
-		m.FinishCloses(ctx, h.Ino)
+		m.DrainCloses(ctx, h.Ino)
 		held, locked, here = m.reserved.locked(h.Ino, l)
 	}
 	if here {
@@ -173,7 +174,7 @@ func (m *Manager) newRequest(
 		session := m.mount.Session() // read it first: the locks become unconfirmed before the next session
 		err := cmp.Or(m.mount.CutOff(), m.awaitConfirmed(ctx))
 		if h.Health.Failed() {
-			return nil, LostError(h.Ino)
+			return nil, RevokedError(h.Ino)
 		}
 		if err == nil && m.unlockQueued(h.Ino, l) {
 			err = m.sendUnlocks(ctx)

@@ -119,11 +119,11 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 		return nil
 	}
 	dying, die := context.WithCancel(bg)
-	closed := begin(func() error { return m.A.Locks().Closed(dying, a, 1) })
+	closed := begin(func() error { return m.A.Locks().UnlockOnClose(dying, a, 1) })
 	<-placing
 	die()
 	isKind(t, <-closed, fault.Canceled)
-	must(t, m.A.Locks().Closed(dying, other, 1))
+	must(t, m.A.Locks().UnlockOnClose(dying, other, 1))
 	for !emptyTable(m, t, quiet) {
 		runtime.Gosched() // until the queued unlocks were sent
 	}
@@ -164,7 +164,7 @@ func TestClosesEndLocks(t *testing.T) {
 	must(t, m.A.Locks().Lock(bg, a, low, false, nil))
 	must(t, m.A.Locks().Lock(bg, a, part, false, nil))
 	must(t, m.A.Locks().Lock(bg, a, flock(3), false, nil))
-	must(t, m.A.Locks().Closed(bg, other.Handle, 1))
+	must(t, m.A.Locks().UnlockOnClose(bg, other.Handle, 1))
 	if tab := m.Table(t, ino); len(tab.Held) != 2 ||
 		slices.ContainsFunc(tab.Held, func(l lock.Lock) bool { return l.Owner.ID == 1 }) {
 		t.Fatalf("%+v", tab)
@@ -290,7 +290,7 @@ func TestWhoHoldsALock(t *testing.T) {
 	l.From, l.End = 100, 200
 	must(t, m.A.Locks().Lock(bg, a, l, false, nil))
 	ask := func(fs *vfs.FS, h vfs.Handle, q lock.Lock) (lock.Lock, bool) {
-		held, locked, err := fs.Locks().Locked(bg, h, q)
+		held, locked, err := fs.Locks().TestLock(bg, h, q)
 		must(t, err)
 		return held, locked
 	}
@@ -390,7 +390,7 @@ func TestRandomLocks(t *testing.T) {
 				}
 			}
 			if r.IntN(4) == 0 {
-				err = fs.Locks().Closed(bg, o.Handle, id)
+				err = fs.Locks().UnlockOnClose(bg, o.Handle, id)
 			} else {
 				err = fs.Locks().Unlock(bg, o.Handle, l)
 			}

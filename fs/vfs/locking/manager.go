@@ -19,9 +19,12 @@
 // over those of the next holder.
 //
 // The locks of a session end with the session. Programs may outlive it, if the daemon was frozen or cut off. The mount
-// then tries to regain their locks (reclaim.go). If that fails, unflushed bytes that were written under the locks
+// then tries to reclaim their locks (reclaim.go). If that fails, unflushed bytes that were written under the locks
 // are dropped, and the handles through which the locks were taken fail with fault.Ended. The holders of exclusive
 // locks are also kept from the files around them (fence.go).
+//
+// As in NFS, a mount reclaims its locks after an absence (the op is meta.Regain), and those that it cannot reclaim are
+// revoked. The next daemon of the same mount recovers the locks from the ledger (recover.go).
 //
 // The tree shows the lock order, outer first. It includes the mutexes of package vfs. A caller of the Manager may hold
 // a turn of vfs, but none of its mutexes, unless the method allows that.
@@ -48,14 +51,14 @@ import (
 
 // Options are the optional parts of a Manager.
 type Options struct {
-	// FinishCloses makes the mount with the given session call Manager.FinishCloses, and waits until the state here
+	// DrainCloses makes the mount with the given session call Manager.DrainCloses, and waits until the state here
 	// has its unlocks. nil: only the closes of this mount are awaited.
-	FinishCloses func(ctx context.Context, session uint64, ino meta.Ino) error
-	// Past lets the mount regain its locks after an absence. nil: they end with their session.
-	Past Past
+	DrainCloses func(ctx context.Context, session uint64, ino meta.Ino) error
+	// History lets the mount reclaim its locks after an absence. nil: they end with their session.
+	History History
 	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
 	Processes Processes
-	// FenceRefused is called at the first refusal of a fence, unless AnnounceFenced has listed p. nil: no calls.
+	// FenceRefused is called at the first refusal of a fence, unless ReportFenced has listed p. nil: no calls.
 	FenceRefused func(p origin.Process, locked meta.Ino)
 	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
 	MayReserve func() bool
@@ -73,7 +76,7 @@ type Manager struct {
 	reserved reservations
 	fences   fences
 	recovery recovery
-	drain    atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseQueue
+	drain    atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseDrain
 }
 
 // New returns the Manager of a mount. The mount must have restored the handles of its ledger.

@@ -181,9 +181,9 @@ func (m *Manager) mappedDatabases() (all [][]meta.Ino) {
 	return all
 }
 
-// BytesLost reports that written bytes of ino are lost, and that its handles are about to fail. The holders of its
+// WritesLost reports that written bytes of ino are lost, and that its handles are about to fail. The holders of its
 // exclusive locks are fenced. The files of a mapped database fail together, because its map describes the others.
-func (m *Manager) BytesLost(ino meta.Ino) {
+func (m *Manager) WritesLost(ino meta.Ino) {
 	m.fenceHolders(ino)
 	for _, files := range m.mappedDatabases() {
 		if slices.Contains(files, ino) {

@@ -41,7 +41,7 @@ func TestNoBytesOutliveTheirLock(t *testing.T) {
 			}
 			put(t, m.A, first, 0, strings.Repeat("1", 4096))
 			m.Blocks.OnWrite = func([]byte) error { return refusal }
-			if err := m.A.Locks().Closed(bg, locked, 1); !errors.Is(err, refusal) {
+			if err := m.A.Locks().UnlockOnClose(bg, locked, 1); !errors.Is(err, refusal) {
 				t.Errorf("%s: the unlock gave %v, want %v", name, err, refusal)
 			}
 			m.Blocks.OnWrite = nil
@@ -60,7 +60,7 @@ func TestBytesStayWhileAProgramIsPresent(t *testing.T) {
 	_, log, _ := m.OpenOnBoth(t, "db-wal")
 	put(t, m.A, log, 0, strings.Repeat("1", 4096))
 	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	isKind(t, m.A.Locks().Closed(bg, shared, 2), fault.NoSpace)
+	isKind(t, m.A.Locks().UnlockOnClose(bg, shared, 2), fault.NoSpace)
 	if !strings.HasPrefix(read(t, m.A, log), "1") {
 		t.Error("the end of a reader has dropped the bytes of the writer")
 	}
@@ -70,7 +70,7 @@ func TestNoJournalIsRemovedWithoutItsLock(t *testing.T) {
 	m := vfstest.NewMates(t)
 	ino, h := create(t, m.A, "db")
 	must(t, m.A.Locks().Lock(bg, h, excl(1), false, nil))
-	m.A.Locks().LoseLocks()
+	m.A.Locks().RevokeAll()
 	m.OpenOnBoth(t, "db-journal")
 	isKind(t, m.A.Unlink(bg, meta.Root, "db-journal"), fault.Ended)
 	_, err := m.A.Open(bg, ino, update)
@@ -90,7 +90,7 @@ func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
 
 		next, err := m.A.Open(bg, ino, update)
 		must(t, err)
-		if held, _, err := m.A.Locks().Locked(bg, next.Handle, presence(excl(2))); err != nil || !held.Write {
+		if held, _, err := m.A.Locks().TestLock(bg, next.Handle, presence(excl(2))); err != nil || !held.Write {
 			t.Errorf("after a loss in %s, the newcomer is told of %+v, %v", loser, held, err)
 		}
 		isKind(t, m.A.Locks().Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked)
@@ -114,7 +114,7 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 		_, err := m.A.Fsetattr(bg, shared, meta.SetAttr{Mask: meta.SetSize, Size: size})
 		must(t, err)
 		must(t, m.A.Locks().Lock(bg, shared, then, false, nil))
-		m.A.Locks().LoseLocks()
+		m.A.Locks().RevokeAll()
 		if _, err := m.A.Write(bg, data, 0, []byte("late"), false); !errors.Is(err, want) {
 			t.Errorf("beside a lock file of %d bytes, a write gave %v", size, err)
 		}
@@ -127,7 +127,7 @@ func TestDataFailsWithAMapThatHasLostItsName(t *testing.T) {
 	_, log, _ := m.OpenOnBoth(t, "db-wal")
 	must(t, m.A.Locks().Lock(bg, shared, presence(shar(2)), false, nil))
 	must(t, m.B.Unlink(bg, meta.Root, "db-shm"))
-	m.A.Locks().LoseLocks()
+	m.A.Locks().RevokeAll()
 	_, err := m.A.Write(bg, log, 0, []byte("late"), false)
 	isKind(t, err, fault.Ended)
 }

@@ -14,14 +14,14 @@ import (
 // mount by path. So that mount takes over their exclusive locks.
 //
 // Such a lock is an orphan. It hangs on a handle that no kernel knows, and which is released when the lock's process
-// ends. Until then it is inherited, regained and evicted like any other lock.
+// ends. Until then it is inherited, reclaimed and evicted like any other lock.
 
 // firstOrphan is the number of the first such handle.
 const firstOrphan = 1 << 63
 
-// Bequeath enters into the ledger of a new mount the exclusive locks and fences that outlive an ended one.
-func Bequeath(ended, next *ledger.Ledger) {
-	bequeathFences(ended, next)
+// AdoptOrphans enters into the ledger of a new mount the exclusive locks and fences that outlive an ended one.
+func AdoptOrphans(ended, next *ledger.Ledger) {
+	adoptFences(ended, next)
 	openers, adopted := lockOpeners(ended), map[holder]bool{}
 	for _, e := range ended.All(ledger.Lock) {
 		opener, open := openers[holderOf(e)]
@@ -95,7 +95,7 @@ func (m *Manager) endOrphans(over func(ledger.Entry) bool) {
 	}
 }
 
-// liveOrphans returns the orphans, but none before InheritLocks.
+// liveOrphans returns the orphans, but none before Recover.
 func (r *recovery) liveOrphans() []ledger.Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()

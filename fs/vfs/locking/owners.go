@@ -20,9 +20,9 @@ const rangeLockedMax = 1 << 16
 type locks struct {
 	sending     chan struct{}               // a lock: its holder sends the queued unlocks
 	unconfirmed atomic.Pointer[unconfirmed] // nil while the log has all locks; changed under mu
-	queued      atomic.Int32                // see Manager.LockWaits
+	queued      atomic.Int32                // see Manager.Waiters
 	sections    atomic.Uint64               // number of the newest section
-	retired     atomic.Bool                 // see Manager.GrantNoMore
+	retired     atomic.Bool                 // see Manager.StopGranting
 	metRival    sync.Map                    // has handles as keys; see Manager.checkRivals
 	brokenMaps  sync.Map                    // has inodes as keys; see locks.brokenMap
 	ledger      *ledger.Ledger

@@ -19,13 +19,13 @@ import (
 // meta.Regain has entered them in the log or has failed. Meanwhile requests for locks wait, and so do reads and
 // commits that may depend on the locks. It is all or none for each group of files (groups.go).
 
-// Past answers what a mount must know to regain its locks.
-type Past interface {
+// History answers what a mount must know to reclaim its locks.
+type History interface {
 	// SessionEnd returns the log index at which a session ended, and whether its silence was the reason. It returns
 	// 0 and false for a session that is forgotten.
 	SessionEnd(session uint64) (index uint64, silent bool, err error)
-	// CanRegain reports whether the format level allows meta.Regain.
-	CanRegain() bool
+	// CanReclaim reports whether the format level allows meta.Regain.
+	CanReclaim() bool
 }
 
 // unconfirmed says why the locks of a mount are unconfirmed. locks.mu guards it.
@@ -62,8 +62,8 @@ func (k *locks) decideLocked() {
 // SessionEnded reports that a session of this mount has ended, and its locks with it. It does not block, and may be
 // repeated.
 func (m *Manager) SessionEnded(session uint64) {
-	if m.o.Past == nil {
-		m.LoseLocks()
+	if m.o.History == nil {
+		m.RevokeAll()
 		return
 	}
 	m.reserved.lose()
@@ -102,9 +102,9 @@ func (m *Manager) awaitConfirmed(ctx context.Context) error {
 // Confirmed reports whether the log has all locks on which programs count.
 func (m *Manager) Confirmed() bool { return m.unconfirmed.Load() == nil }
 
-// AwaitRegain waits while unconfirmed locks may protect the unflushed bytes of a file. The locks may be lost then, and
+// AwaitReclaim waits while unconfirmed locks may protect the unflushed bytes of a file. The locks may be lost then, and
 // the bytes with them.
-func (m *Manager) AwaitRegain(ctx context.Context, ino meta.Ino) error {
+func (m *Manager) AwaitReclaim(ctx context.Context, ino meta.Ino) error {
 	if !m.protects(ino) {
 		return nil
 	}
@@ -119,14 +119,14 @@ func (k *locks) protects(ino meta.Ino) bool {
 	return u != nil && (len(k.files[ino]) > 0 || slices.Contains(u.written, ino))
 }
 
-// attempt is one try to regain the locks.
+// attempt is one try to reclaim the locks.
 type attempt struct {
 	meta.Regain
 	ended   []uint64
 	changes int
 	writers map[Handle]*OpenFile
 	owners  []attemptOwner
-	loss    LostLocks
+	loss    Revocation
 }
 
 // attemptOwner describes a lockOwner at the beginning of an attempt.
@@ -136,8 +136,8 @@ type attemptOwner struct {
 	lockers []uint32 // processes
 }
 
-// LostLocks names the files whose locks a mount could not regain.
-type LostLocks struct {
+// Revocation names the files whose locks a mount could not reclaim.
+type Revocation struct {
 	Files []meta.Ino
 	Why   error // the first reason; nil if no lock was lost
 }
@@ -176,17 +176,17 @@ func (k *locks) attempt() (c attempt, ok bool) {
 	return c, true
 }
 
-// RegainLocks decides on unconfirmed locks. Call it regularly, from one goroutine, while the session is open. If the
+// Reclaim decides on unconfirmed locks. Call it regularly, from one goroutine, while the session is open. If the
 // log does not answer, the remaining locks stay unconfirmed.
-func (m *Manager) RegainLocks(ctx context.Context) LostLocks {
+func (m *Manager) Reclaim(ctx context.Context) Revocation {
 	if m.unconfirmed.Load() == nil || m.mount.CutOff() != nil {
-		return LostLocks{}
+		return Revocation{}
 	}
 	c, ok := m.attempt()
 	if !ok {
-		return LostLocks{}
+		return Revocation{}
 	}
-	if err := m.regain(ctx, &c); err != nil {
+	if err := m.reclaim(ctx, &c); err != nil {
 		m.mount.Log.Info("cannot regain the locks yet", "err", err)
 		return c.loss
 	}
@@ -201,11 +201,11 @@ func (m *Manager) RegainLocks(ctx context.Context) LostLocks {
 	return c.loss
 }
 
-// regain completes c and carries it out. If it returns nil, each lock is regained or lost.
-func (m *Manager) regain(ctx context.Context, c *attempt) error {
+// reclaim completes c and carries it out. If it returns nil, each lock is reclaimed or lost.
+func (m *Manager) reclaim(ctx context.Context, c *attempt) error {
 	evicted := false
 	for i, session := range c.ended {
-		index, silent, err := m.o.Past.SessionEnd(session)
+		index, silent, err := m.o.History.SessionEnd(session)
 		if err != nil {
 			return err
 		}
@@ -217,7 +217,7 @@ func (m *Manager) regain(ctx context.Context, c *attempt) error {
 	}
 	if evicted {
 		why := fault.New("regain locks", fault.Locked, "the session was evicted, or ended long ago or before an update")
-		m.loseGroup(c, c.Files, why)
+		m.revokeGroup(c, c.Files, why)
 		return nil
 	}
 	for _, k := range m.reserved.kinds() {
@@ -228,33 +228,33 @@ func (m *Manager) regain(ctx context.Context, c *attempt) error {
 	if err := m.sendUnlocks(ctx); err != nil {
 		return err
 	}
-	if err := m.proposeRegain(ctx, c.Since, c.Files); !cannotRegain(err) {
+	if err := m.proposeReclaim(ctx, c.Since, c.Files); !cannotReclaim(err) {
 		return err
 	}
 	groups, others := m.groups(c)
 	m.stopOvertaken(others, c.Since)
-	return m.regainGroups(ctx, c, groups)
+	return m.reclaimGroups(ctx, c, groups)
 }
 
-// regainGroups finds the lost groups by bisection, so that many intact ones need few ops.
-func (m *Manager) regainGroups(ctx context.Context, c *attempt, groups [][]meta.FileLocks) error {
-	err := m.proposeRegain(ctx, c.Since, groups...)
-	if !cannotRegain(err) {
+// reclaimGroups finds the lost groups by bisection, so that many intact ones need few ops.
+func (m *Manager) reclaimGroups(ctx context.Context, c *attempt, groups [][]meta.FileLocks) error {
+	err := m.proposeReclaim(ctx, c.Since, groups...)
+	if !cannotReclaim(err) {
 		return err
 	}
 	if len(groups) <= 1 {
-		m.loseGroup(c, slices.Concat(groups...), err)
+		m.revokeGroup(c, slices.Concat(groups...), err)
 		return nil
 	}
 	half := len(groups) / 2
-	if err := m.regainGroups(ctx, c, groups[:half]); err != nil {
+	if err := m.reclaimGroups(ctx, c, groups[:half]); err != nil {
 		return err
 	}
-	return m.regainGroups(ctx, c, groups[half:])
+	return m.reclaimGroups(ctx, c, groups[half:])
 }
 
-// proposeRegain asks the log for all locks of some groups, or none.
-func (m *Manager) proposeRegain(ctx context.Context, since uint64, groups ...[]meta.FileLocks) error {
+// proposeReclaim asks the log for all locks of some groups, or none.
+func (m *Manager) proposeReclaim(ctx context.Context, since uint64, groups ...[]meta.FileLocks) error {
 	files := slices.DeleteFunc(slices.Concat(groups...), func(f meta.FileLocks) bool { return m.wasTemporary(f.Ino) })
 	if len(files) > meta.RegainMax {
 		return fault.New("regain locks", fault.TooManyLocks, "%d files are locked or open for writing", len(files))
@@ -263,20 +263,20 @@ func (m *Manager) proposeRegain(ctx context.Context, since uint64, groups ...[]m
 	return err
 }
 
-// cannotRegain reports whether an error of proposeRegain is final.
-func cannotRegain(err error) bool {
+// cannotReclaim reports whether an error of proposeReclaim is final.
+func cannotReclaim(err error) bool {
 	return refused(err) || errors.Is(err, fault.TooBig) || errors.Is(err, fault.Permission)
 }
 
-// loseGroup gives up the locks of a group, and notes that in c.
-func (m *Manager) loseGroup(c *attempt, files []meta.FileLocks, why error) {
+// revokeGroup gives up the locks of a group, and notes that in c.
+func (m *Manager) revokeGroup(c *attempt, files []meta.FileLocks, why error) {
 	c.loss.Why = cmp.Or(c.loss.Why, why)
 	for _, file := range files {
 		if len(file.Held) > 0 {
 			c.loss.Files = append(c.loss.Files, file.Ino)
 		}
 	}
-	m.lose(among(files), c.Since)
+	m.revoke(among(files), c.Since)
 	m.stopOvertaken(files, c.Since)
 }
 
@@ -314,16 +314,16 @@ func (m *Manager) stopOvertaken(files []meta.FileLocks, since uint64) {
 	}
 }
 
-// LoseLocks gives up all locks. Their handles fail from now on, and the bytes that were written under them are dropped.
-func (m *Manager) LoseLocks() {
-	m.lose(func(meta.Ino) bool { return true }, m.fences.now().index)
+// RevokeAll gives up all locks. Their handles fail from now on, and the bytes that were written under them are dropped.
+func (m *Manager) RevokeAll() {
+	m.revoke(func(meta.Ino) bool { return true }, m.fences.now().index)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.decideLocked()
 }
 
-// lose is LoseLocks for the selected files. Their locks have lasted until the index since.
-func (m *Manager) lose(selected func(meta.Ino) bool, since uint64) {
+// revoke is RevokeAll for the selected files. Their locks have lasted until the index since.
+func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	for _, k := range m.reserved.kinds() {
 		if selected(k.ino) {
 			m.queueUnlock(unreserve(k))

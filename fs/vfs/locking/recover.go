@@ -18,7 +18,7 @@ import (
 )
 
 // The ledger has the locks on which programs count. The op that opens the next daemon's session gives it the locks that
-// the log has (state.OpenSession). InheritLocks compares the two. The log may have more, because of calls that the
+// the log has (state.OpenSession). Recover compares the two. The log may have more, because of calls that the
 // crash has ended; these locks are given up. If it has fewer, the mount must end.
 
 // recovery has the locks of the last daemon.
@@ -26,7 +26,7 @@ type recovery struct {
 	ending clock.Mutex // held while orphans are given up
 
 	mu      sync.Mutex
-	locks   map[holder]*lockOwner // until InheritLocks
+	locks   map[holder]*lockOwner // until Recover
 	orphans map[Handle]ledger.Entry
 }
 
@@ -133,15 +133,15 @@ func (m *Manager) recorded() map[holder]*lockOwner {
 	return owners
 }
 
-// InheritsLocks reports whether programs count on locks that the last daemon has granted.
-func (m *Manager) InheritsLocks() bool {
+// NeedsRecovery reports whether programs count on locks that the last daemon has granted.
+func (m *Manager) NeedsRecovery() bool {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
 	return len(m.recovery.locks) > 0
 }
 
-// LacksLocks reports whether programs on this mount count on locks of the last daemon that are not among logged.
-func (m *Manager) LacksLocks(logged map[meta.Ino][]lock.Lock) bool {
+// Unrecoverable reports whether programs on this mount count on locks of the last daemon that are not among logged.
+func (m *Manager) Unrecoverable(logged map[meta.Ino][]lock.Lock) bool {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
 	for h, x := range m.recovery.locks {
@@ -152,9 +152,9 @@ func (m *Manager) LacksLocks(logged map[meta.Ino][]lock.Lock) bool {
 	return false
 }
 
-// InheritLocks continues the locks of the last daemon, unless LacksLocks. logged has the locks with which this daemon's
+// Recover continues the locks of the last daemon, unless Unrecoverable. logged has the locks with which this daemon's
 // first session has begun. It reports whether locks from an ended mount are lost.
-func (m *Manager) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
+func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
 	owners := m.recovery.locks
@@ -268,8 +268,8 @@ func (rs *reservations) inherit(k lockKind, owners map[holder]*lockOwner) {
 	rs.all[k] = r
 }
 
-// CanPassLocks returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.
-func (m *Manager) CanPassLocks() error {
+// CheckHandover returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.
+func (m *Manager) CheckHandover() error {
 	const op = "file locks"
 	k, n := &m.locks, 0
 	k.mu.Lock()
@@ -282,7 +282,7 @@ func (m *Manager) CanPassLocks() error {
 	switch {
 	case n == 0:
 		return nil
-	case m.o.Past == nil || !m.o.Past.CanRegain():
+	case m.o.History == nil || !m.o.History.CanReclaim():
 		return fault.New(op, fault.Unsupported, "programs can keep them only when all peers run this version")
 	case n > meta.InheritMax:
 		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", n, meta.InheritMax)
@@ -326,12 +326,12 @@ func (m *Manager) lockingPrograms() string {
 	return cmp.Or(strings.Join(names, ", "), "the programs that use the drive")
 }
 
-// LockWaits returns the number of requests that are queued for a lock.
-func (m *Manager) LockWaits() int { return int(m.queued.Load()) }
+// Waiters returns the number of requests that are queued for a lock.
+func (m *Manager) Waiters() int { return int(m.queued.Load()) }
 
-// GrantNoMore makes these requests wait on even if the log grants them, because the kernel may keep old pages from now
-// on. The next daemon gives such locks up.
-func (m *Manager) GrantNoMore() { m.retired.Store(true) }
+// StopGranting makes queued requests wait on even if the log grants them, because the kernel may keep old pages from
+// now on. The next daemon gives such locks up.
+func (m *Manager) StopGranting() { m.retired.Store(true) }
 
 func (m *Manager) anyBroken(ids []Handle) bool {
 	return slices.ContainsFunc(ids, func(id Handle) bool {

@@ -343,7 +343,7 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation)
 	}
 	session, held := x.session, x.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
-	if len(held) > 0 && (x.tied || !shared && rs.manager.o.Past != nil && rs.manager.o.Past.CanRegain()) {
+	if len(held) > 0 && (x.tied || !shared && rs.manager.o.History != nil && rs.manager.o.History.CanReclaim()) {
 		op := meta.Regain{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
 		if _, err := rs.mount.ApplyUnder(ctx, session, op); !refused(err) {
 			return err

@@ -74,7 +74,7 @@ func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 		must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
 		must(t, m.B.Locks().Lock(bg, h, flock(7), true, nil))
 		isKind(t, m.B.Locks().Lock(bg, h, part(2, 5, 6), false, nil), fault.Locked)
-		if held, locked, err := m.B.Locks().Locked(bg, h, shar(2)); err != nil || !locked || held.PID != 1001 {
+		if held, locked, err := m.B.Locks().TestLock(bg, h, shar(2)); err != nil || !locked || held.PID != 1001 {
 			t.Fatalf("%+v, %v, %v", held, locked, err)
 		}
 		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
@@ -139,7 +139,7 @@ func TestLocksGrantedHereEndWithTheSession(t *testing.T) {
 	m, _ := loneMates(t)
 	ino, h := create(t, m.B, "f")
 	must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
-	m.B.Locks().LoseLocks()
+	m.B.Locks().RevokeAll()
 	_, err := m.B.Write(bg, h, 0, []byte("late"), false)
 	isKind(t, err, fault.Ended)
 	if tab, err := m.B.Locks().Table(ino); err != nil ||

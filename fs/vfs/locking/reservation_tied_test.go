@@ -78,7 +78,8 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 				model.Release(l.Owner, false, l.From, l.End)
 				must(t, fs.Locks().Unlock(bg, h, l))
 			case 2:
-				if _, locked, err := fs.Locks().Locked(bg, h, l); err != nil || locked != (len(model.Blockers(l)) > 0) {
+				_, locked, err := fs.Locks().TestLock(bg, h, l)
+				if err != nil || locked != (len(model.Blockers(l)) > 0) {
 					t.Fatalf("step %d: %+v is locked: %v, %v; the model has %+v", step, l, locked, err, model)
 				}
 			default:

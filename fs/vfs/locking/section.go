@@ -121,7 +121,7 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerOf, fro
 // flushReserved is called before each try to replace a reservation. All tries wait for the same flushes. It fails only
 // if ctx ends.
 func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, x *reservation) error {
-	if m.unconfirmed.Load() != nil { // commits wait until the locks are regained, which needs this replacement
+	if m.unconfirmed.Load() != nil { // commits wait until the locks are reclaimed, which needs this replacement
 		return nil
 	}
 	if !x.unflushed.none() {

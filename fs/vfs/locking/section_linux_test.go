@@ -20,7 +20,7 @@ import (
 func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 	for name, end := range map[string]func(*vfs.FS, meta.Ino, vfs.Handle) error{
 		"unlock":    func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Locks().Unlock(bg, h, excl(1)) },
-		"close":     func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Locks().Closed(bg, h, 1) },
+		"close":     func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Locks().UnlockOnClose(bg, h, 1) },
 		"release":   func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { f.Release(h); return nil },
 		"downgrade": downgradeAndRecall,
 	} {
@@ -131,7 +131,7 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 		var cutOff error
 		m.A = fstest.NewFS(m.MetaA.Machine(), m.MetaA, m.Blocks, coherencetest.SingleMount{Store: m.MetaA}, vfs.Options{
 			Session: m.MetaA.Session(), Proposer: m, CutOff: func() error { return cutOff },
-			Locks: locking.Options{Past: m, MayReserve: func() bool { return true }},
+			Locks: locking.Options{History: m, MayReserve: func() bool { return true }},
 		})
 		_, h, _ := m.OpenOnBoth(t, "lock")
 		_, log, _ := m.OpenOnBoth(t, "log")
@@ -142,7 +142,7 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 		must(t, m.A.Locks().Lock(bg, h, shar(2), false, nil))
 		cutOff = nil
 		began := time.Now()
-		must(t, m.A.Locks().RegainLocks(bg).Why)
+		must(t, m.A.Locks().Reclaim(bg).Why)
 		must(t, m.A.Fsync(bg, log))
 		if waited := time.Since(began); waited > 0 {
 			t.Errorf("the locks have returned only after %v", waited)

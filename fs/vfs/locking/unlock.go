@@ -31,9 +31,9 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 	return err
 }
 
-// Closed records that owner has closed a descriptor of the handle's file. As POSIX demands, all its range locks on the
-// file end.
-func (m *Manager) Closed(ctx context.Context, id Handle, owner uint64) error {
+// UnlockOnClose records that owner has closed a descriptor of the handle's file. As POSIX demands, all its range locks
+// on the file end.
+func (m *Manager) UnlockOnClose(ctx context.Context, id Handle, owner uint64) error {
 	h, err := m.mount.OpenFile(id)
 	if err != nil || h.Ino == 0 || !m.has(h.Ino, ownerOf{id: owner}) {
 		return err

@@ -37,7 +37,7 @@ func (d *Heirs) Crash(t *testing.T) bool {
 	d.Memory = slices.Clone(d.Memory)
 	d.FS = d.Bare(vfs.Options{Ledger: ledger.Open(d.Memory)})
 	d.FS.OpenPagesDropped()
-	return d.FS.Locks().LacksLocks(d.Logged(t)) || d.FS.Locks().InheritLocks(d.Logged(t))
+	return d.FS.Locks().Unrecoverable(d.Logged(t)) || d.FS.Locks().Recover(d.Logged(t))
 }
 
 // MountAnew is a crash that ends the mount.
