@@ -110,6 +110,25 @@ func TestImportsPointOneWay(t *testing.T) {
 	}
 }
 
+// The lock manager reaches buffers only through locking.Data, so that one file says what locks can do to data.
+func TestLocksCannotReachBuffers(t *testing.T) {
+	checked := 0
+	for _, f := range tree(t) {
+		if f.Test || !Within(f.Dir, "fs/vfs/locking") {
+			continue
+		}
+		checked++
+		for _, imp := range f.Imports {
+			if anyWithin(imp, []string{"dfs/fs/vfs", "dfs/fs/writeback"}) {
+				t.Errorf("%s imports %s; extend locking.Data or locking.Mount instead", f.Path, imp)
+			}
+		}
+	}
+	if checked == 0 {
+		t.Error("the lock manager was not found, so this rule checks nothing")
+	}
+}
+
 func TestModelsImportTheStandardLibraryAlone(t *testing.T) {
 	for _, f := range tree(t) {
 		if !Within(f.Dir, "osmodel") {
