@@ -61,7 +61,7 @@ func TestPartsOfTheManual(t *testing.T) {
 	}
 	t.Logf("%q has %d pages and %d words", firstPart, count, words)
 	if count == 0 || count > firstPartPages || words > firstPartWords {
-		t.Errorf("want 1 to %d pages and at most %d words: move rare cases to a DESIGN.md", firstPartPages,
+		t.Errorf("want 1 to %d pages and at most %d words: move how it works to a DESIGN.md", firstPartPages,
 			firstPartWords)
 	}
 }
