@@ -9,9 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// The mount asks these questions for the calls of programs that need no op of their own. Each may wait while the locks
-// are unconfirmed, and returns fault.Ended if the call depends on a lost lock. Every write asks, so CheckWrite and
-// CheckChange take no mutex and allocate nothing until a program here has asked for an exclusive lock.
+// The mount asks these questions for the calls of programs that need no op of their own. Each check may wait while the
+// locks are unconfirmed, and returns fault.Ended if the call depends on a lost lock. Every write asks, so CheckWrite
+// and CheckChange take no mutex and allocate nothing until a program here has asked for an exclusive lock.
 
 // CheckOpen returns nil if the caller may open a file for writing.
 func (m *Manager) CheckOpen(ctx context.Context, ino meta.Ino) error {

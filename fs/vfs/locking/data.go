@@ -9,13 +9,14 @@ import (
 // Data has all that locks can do to the written bytes of programs: flush them early, drop them, divert them into a
 // conflict copy, and make handles fail. The Manager reaches buffers and handles in no other way, except to read them.
 // Besides, it can delay or refuse a program's call (check.go, apply.go), and the program then gets an error.
-// It never changes committed bytes by itself.
+// Commits wait while locks are unconfirmed (AwaitReclaim), and locks can keep a close from delaying its flush
+// (HasLocks, LockedBeside). The Manager never changes committed bytes by itself.
 //
 //	event                                          effect
 //	a request, after a delayed or stuck flush      Commit; if that fails, no lock is granted
 //	an unlock, or a lock becomes shared            Publish
 //	  of an exclusive lock                         TryPublish of the other files that were changed meanwhile
-//	  of a mapped database's presence lock         Flush of its data files
+//	an unlock of a presence lock                   Flush of the mapped database's data files
 //	an unlock whose Publish or Flush fails         FailHandles, if it is the explicit unlock of a range
 //	  while its owner has an exclusive lock        DropUnclosed
 //	  and ends the mount's last presence lock      DropUnclosed of the database's files
@@ -27,14 +28,15 @@ import (
 //	the process of an orphaned lock ends           CloseOrphan
 //
 // The Manager holds none of its mutexes during these calls, except recovery.ending, and recovery.mu for FailHandles.
-// So the methods may call the Manager. They do nothing for a file that is neither open nor has unflushed changes.
+// So the others may call the Manager. Except for Background, they do nothing for a file that is neither open nor has
+// unflushed changes.
 type Data interface {
 	Flusher
 	Discarder
 	Revoker
 }
 
-// Flusher moves written bytes to the peers. Its methods wait for the network. A failed flush keeps its bytes.
+// Flusher moves written bytes to the peers. Flushes wait for the network. A failed flush keeps its bytes.
 type Flusher interface {
 	// Commit flushes a file, and returns when this mount's state has the bytes.
 	Commit(ctx context.Context, ino meta.Ino) error
@@ -51,8 +53,8 @@ type Flusher interface {
 // Discarder keeps written bytes out of their file, where they would overwrite those of the lock's next holder. Its
 // methods do not wait for the network.
 type Discarder interface {
-	// DropUnflushed destroys the unflushed bytes of a file. If there were any, its handles and its next fsync fail, and
-	// an event names it.
+	// DropUnflushed destroys the unflushed bytes of a file. That includes bytes whose close has succeeded. If there
+	// were any, its handles and its next fsync fail, and an event names it.
 	DropUnflushed(ino meta.Ino)
 	// DropUnclosed is DropUnflushed, but spares a file if a close has confirmed all its bytes. Those go into a conflict
 	// copy if they come too late.
