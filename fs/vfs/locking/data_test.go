@@ -1,0 +1,147 @@
+package locking_test
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
+	"dfs/net/clock/clocktest"
+	"dfs/net/fault"
+)
+
+// essay is too long for an inode.
+var essay = strings.Repeat("essay", 1000)
+
+func noRoom([]byte) error { return fault.NoSpace }
+
+func TestRecallPublishesAllSectionsOfAReservation(t *testing.T) {
+	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+		counter, _, c := m.OpenOnBoth(t, "counter")
+		locked, _, h := m.OpenOnBoth(t, "lock")
+		must(t, m.B.Locks().Lock(bg, h, shar(1), false, nil))
+		for _, text := range []string{"1", ""} {
+			must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
+			put(t, m.B, c, 0, text)
+			must(t, m.B.Locks().Lock(bg, h, shar(1), false, nil))
+		}
+		must(t, m.B.AnswerRecall(bg, locked))
+		if got := content(t, m.A, counter); got != "1" {
+			t.Errorf("the next holder reads %q", got)
+		}
+	})
+}
+
+func TestBytesOfAFailedUnlockNeverArrive(t *testing.T) {
+	for _, name := range []string{"locked", "db-wal"} {
+		m, _, locked := withMappedDatabase(t)
+		ino, h, _ := m.OpenOnBoth(t, name)
+		if name == "locked" {
+			locked = h
+			must(t, m.A.Locks().Lock(bg, h, excl(1), false, nil))
+		}
+		put(t, m.A, h, 0, essay)
+		m.Blocks.OnWrite = noRoom
+		isKind(t, m.A.Locks().UnlockOnClose(bg, locked, 1), fault.NoSpace)
+		m.Blocks.OnWrite = nil
+		m.A.FlushAll(bg)
+		if content(t, m.B, ino) != "" {
+			t.Errorf("%s has changed after the unlock", name)
+		}
+	}
+}
+
+// The two writes do not overlap, so only the lost lock tells that they conflict.
+func TestOvertakenBytesGoIntoAConflictCopy(t *testing.T) {
+	m := newFenced(t, false)
+	ino, mine, theirs := m.OpenOnBoth(t, "f")
+	put(t, m.A, mine, 6, "mine")
+	m.ended = m.MetaA.Machine().Applied() + 1
+	m.A.Locks().SessionEnded(1)
+	put(t, m.B, theirs, 0, "theirs")
+	must(t, m.B.Flush(bg, theirs))
+	m.A.Locks().Reclaim(bg)
+	m.A.FlushAll(bg)
+	if got := content(t, m.B, ino); got != "theirs" {
+		t.Errorf("the file has %q", got)
+	}
+	e, err := m.B.Lookup(bg, meta.Root, "f.conflict-1", nil)
+	must(t, err)
+	if e.Inode.Ino == 0 || !strings.HasSuffix(content(t, m.B, e.Inode.Ino), "mine") {
+		t.Error("no conflict copy has the bytes")
+	}
+}
+
+// A close of db-wal has succeeded, but only the journal has its bytes. A second descriptor keeps the handle open.
+func TestClosedBytesSurviveALaterLock(t *testing.T) {
+	var d *fstest.Drive
+	var log, shared vfs.Handle
+	for _, tc := range []struct {
+		name       string
+		lockAndEnd func(*testing.T)
+	}{
+		{"their file loses a lock", func(t *testing.T) {
+			must(t, d.FS.Locks().Lock(bg, log, excl(1), false, nil))
+			d.FS.Locks().RevokeAll()
+		}},
+		{"their writer is fenced", func(t *testing.T) {
+			_, h := createInNewDir(t, d, "LOCK")
+			must(t, d.FS.Locks().Lock(sleeper, h, bytesLock(1, 5, 6, true), false, nil))
+			d.FS.Locks().RevokeAll()
+		}},
+		{"their database fails to unlock", func(t *testing.T) {
+			must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+			d.Blocks.OnWrite = noRoom
+			isKind(t, d.FS.Locks().UnlockOnClose(bg, shared, 1), fault.NoSpace)
+			d.Blocks.OnWrite = nil
+		}},
+	} {
+		clocktest.Run(t, func(t *testing.T) {
+			d = fstest.NewDrive(t, vfs.Options{})
+			must(t, errorOf(d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)))
+			var ino meta.Ino
+			_, shared = createInNewDir(t, d, "db-shm")
+			ino, log = createInNewDir(t, d, "db-wal")
+			put(t, d.FS, log, 0, essay)
+			must(t, d.FS.Flush(bg, log))
+			if !d.FS.Unflushed(ino) {
+				t.Fatal("the flush was not delayed")
+			}
+			tc.lockAndEnd(t)
+			d.FS.FlushAll(bg)
+			if got := content(t, d.FS, ino); got != essay {
+				t.Errorf("%s: the file has %d bytes, want %d", tc.name, len(got), len(essay))
+			}
+		})
+	}
+}
+
+func TestClosedBytesOfARevokedDatabaseNeverArrive(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		d := fstest.NewDrive(t, vfs.Options{})
+		must(t, errorOf(d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)))
+		_, shared := createInNewDir(t, d, "db-shm")
+		ino, log := createInNewDir(t, d, "db-wal")
+		must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+		put(t, d.FS, log, 0, essay)
+		must(t, d.FS.Flush(bg, log))
+		d.FS.Locks().RevokeAll()
+		isKind(t, d.FS.Fsync(bg, log), fault.Ended)
+		d.FS.FlushAll(bg)
+		if content(t, d.FS, ino) != "" {
+			t.Error("the log has changed after the loss of its lock")
+		}
+	})
+}
+
+// createInNewDir lets the sleeper create a file in the directory "new".
+func createInNewDir(t *testing.T, d *fstest.Drive, name string) (meta.Ino, vfs.Handle) {
+	dir, err := d.FS.Lookup(bg, meta.Root, "new", nil)
+	must(t, err)
+	mode := vfs.Mode{Read: true, Write: true, PID: sleeper.thread}
+	e, o, err := d.FS.Create(sleeper, vfs.Caller{}, dir.Inode.Ino, name, 0o644, mode, nil)
+	must(t, err)
+	return e.Inode.Ino, o.Handle
+}
