@@ -56,7 +56,7 @@ func (v lockView) Status(ino meta.Ino) (s locking.FileStatus) {
 	v.fs.files.withNode(ino, func(n *node) {
 		s = locking.FileStatus{
 			Journaled: n.file.Recorded(), Stuck: n.file.Stuck(), WaitsForRoom: n.file.WaitsForRoom(),
-			HadName: n.known.Load() != nil, Unlinked: n.nameless.Load(), MappedData: n.mapped,
+			HadName: n.known.Load() != nil, Unlinked: n.nameless.Load(),
 		}
 	})
 	return s
@@ -78,10 +78,6 @@ func (v lockView) DirtyFiles() (files []locking.DirtyFile) {
 		v.fs.files.unpin(n)
 	}
 	return files
-}
-
-func (v lockView) SetMappedData(ino meta.Ino, data []meta.Ino) {
-	v.fs.files.withNode(ino, func(n *node) { n.mapped = data })
 }
 
 func (v lockView) Newest(fn func(meta.View) error) error     { return v.fs.newest(fn) }

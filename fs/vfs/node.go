@@ -41,7 +41,6 @@ type node struct {
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
-	mapped    []meta.Ino     // see locking.FileStatus.MappedData
 	stamp     locking.WriteStamp
 	charged   usage
 	progress  clock.Signal // signalled when a flush ends, begins to wait, or gets the answer to its op

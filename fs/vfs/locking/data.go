@@ -10,10 +10,11 @@ import (
 // conflict copy, and make handles fail. The Manager reaches buffers and handles in no other way, except to read them.
 // Besides, it can delay or refuse a program's call (check.go, apply.go), and the program then gets an error.
 // Commits wait while locks are unconfirmed (AwaitReclaim), and locks can keep a close from delaying its flush
-// (HasLocks, LockedBeside). The Manager never changes committed bytes by itself.
+// (MayDrop, LockedBeside). The Manager never changes committed bytes by itself.
 //
 //	event                                          effect
 //	a request, after a delayed or stuck flush      Commit; if that fails, no lock is granted
+//	  for a presence lock                          the same for the delayed flushes of the database's data files
 //	an unlock, or a lock becomes shared            Publish
 //	  of an exclusive lock                         TryPublish of the other files that were changed meanwhile
 //	an unlock of a presence lock                   Flush of the mapped database's data files

@@ -91,11 +91,9 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 			must(t, d.FS.Locks().Lock(sleeper, h, bytesLock(1, 5, 6, true), false, nil))
 			d.FS.Locks().RevokeAll()
 		}},
-		{"their database fails to unlock", func(t *testing.T) {
+		{"their database loses its lock", func(t *testing.T) {
 			must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
-			d.Blocks.OnWrite = noRoom
-			isKind(t, d.FS.Locks().UnlockOnClose(bg, shared, 1), fault.NoSpace)
-			d.Blocks.OnWrite = nil
+			d.FS.Locks().RevokeAll()
 		}},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
@@ -118,7 +116,7 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 	}
 }
 
-func TestClosedBytesOfARevokedDatabaseNeverArrive(t *testing.T) {
+func TestRevokedDatabaseLosesOnlyUnclosedBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		must(t, errorOf(d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)))
@@ -127,11 +125,12 @@ func TestClosedBytesOfARevokedDatabaseNeverArrive(t *testing.T) {
 		must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
 		put(t, d.FS, log, 0, essay)
 		must(t, d.FS.Flush(bg, log))
+		put(t, d.FS, log, 0, "unclosed")
 		d.FS.Locks().RevokeAll()
 		isKind(t, d.FS.Fsync(bg, log), fault.Ended)
 		d.FS.FlushAll(bg)
-		if content(t, d.FS, ino) != "" {
-			t.Error("the log has changed after the loss of its lock")
+		if got := content(t, d.FS, ino); got != essay {
+			t.Errorf("the log begins with %.10q, and has %d of its %d closed bytes", got, len(got), len(essay))
 		}
 	})
 }

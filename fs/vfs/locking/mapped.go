@@ -62,12 +62,31 @@ func (m *Manager) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
 	return data, err
 }
 
-// rememberData notes the data files of a map file at a presence lock. By the time that this lock is lost, another
-// machine may have renamed or removed some of the files.
-func (m *Manager) rememberData(ino meta.Ino) {
-	if data, err := m.mappedData(ino); err == nil { // otherwise mappedDatabases goes by the later names
-		m.mount.SetMappedData(ino, data)
+// rememberData notes and returns the data files of a map file, until its last lock or request here ends. By the time
+// that a presence lock is lost, another machine may have renamed or removed some of the files.
+func (m *Manager) rememberData(ino meta.Ino) []meta.Ino {
+	data, _ := m.mappedData(ino) // after an error, mappedDatabases goes by the later names
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, file := range data {
+		if len(m.files[ino]) > 0 && !slices.Contains(m.dataFiles[ino], file) {
+			m.dataFiles[ino] = append(m.dataFiles[ino], file)
+		}
 	}
+	return data
+}
+
+// MayDrop reports whether the loss of a lock could drop the unflushed bytes of a file: it has locks, or belongs to a
+// mapped database that has some. A close must not delay the flush of such a file.
+func (m *Manager) MayDrop(ino meta.Ino) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, data := range m.dataFiles {
+		if slices.Contains(data, ino) {
+			return true
+		}
+	}
+	return len(m.files[ino]) > 0
 }
 
 // flushMappedData flushes and returns the data files, if an unlock of [from, end) ends a presence lock. SQLite closes
@@ -166,14 +185,14 @@ func (m *Manager) breakMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle 
 // mappedDatabases returns the files of each mapped database that has locks here, the map file first.
 func (m *Manager) mappedDatabases() (all [][]meta.Ino) {
 	m.mu.Lock()
-	locked := slices.Collect(maps.Keys(m.files))
+	locked, remembered := slices.Collect(maps.Keys(m.files)), maps.Clone(m.dataFiles)
 	m.mu.Unlock()
 	for _, ino := range locked {
 		data, err := m.mappedData(ino)
 		if err != nil {
 			m.mount.Log.Error("cannot tell whether a lock protects a database", "ino", ino, "err", err)
 		}
-		data = append(data, m.mount.Status(ino).MappedData...)
+		data = append(data, remembered[ino]...)
 		if len(data) > 0 {
 			all = append(all, slices.Insert(data, 0, ino))
 		}

@@ -90,18 +90,15 @@ type Buffers interface {
 	BufferedSize(ino meta.Ino) int64
 	// DirtyFiles returns the files with changes that other mounts may not see yet.
 	DirtyFiles() []DirtyFile
-	// SetMappedData sets FileStatus.MappedData.
-	SetMappedData(ino meta.Ino, data []meta.Ino)
 }
 
 // FileStatus is the mount's knowledge of a file.
 type FileStatus struct {
-	Journaled    bool       // it has unflushed bytes whose close has succeeded
-	Stuck        bool       // the drive refuses its bytes
-	WaitsForRoom bool       // because the drive is full
-	HadName      bool       // the mount has seen it under a name
-	Unlinked     bool       // it was seen without a name while the log had all locks of this mount
-	MappedData   []meta.Ino // the data files of a mapped database, at the last presence lock on its map file
+	Journaled    bool // it has unflushed bytes whose close has succeeded
+	Stuck        bool // the drive refuses its bytes
+	WaitsForRoom bool // because the drive is full
+	HadName      bool // the mount has seen it under a name
+	Unlinked     bool // it was seen without a name while the log had all locks of this mount
 }
 
 // DirtyFile is a file with changes that other mounts may not see yet.

@@ -32,6 +32,7 @@ type locks struct {
 	last           uint64 // number of the newest request
 	sessions       uint64 // number of sessions so far
 	files          map[meta.Ino]map[ownerOf]*lockOwner
+	dataFiles      map[meta.Ino][]meta.Ino // of the map files among them; see Manager.rememberData
 	requests       map[uint64]*lockRequest
 	unlocking      map[holder]*pendingUnlocks
 	unlocks        []meta.Unlock         // queued, in order
@@ -102,6 +103,7 @@ func newLocks() locks {
 
 		last:        rand.Uint64() >> 1, // other daemons of this peer use other numbers
 		files:       map[meta.Ino]map[ownerOf]*lockOwner{},
+		dataFiles:   map[meta.Ino][]meta.Ino{},
 		requests:    map[uint64]*lockRequest{},
 		unlocking:   map[holder]*pendingUnlocks{},
 		rangeLocked: map[meta.Ino]struct{}{},
@@ -241,6 +243,7 @@ func (k *locks) forget(ino meta.Ino, o ownerOf) {
 	k.unrecord(k.files[ino][o])
 	if delete(k.files[ino], o); len(k.files[ino]) == 0 {
 		delete(k.files, ino)
+		delete(k.dataFiles, ino)
 		if u := k.unconfirmed.Load(); u != nil {
 			delete(u.shown, ino)
 		}
@@ -258,8 +261,8 @@ func (k *locks) state(ino meta.Ino, o ownerOf) (granted uint64, has bool) {
 	return x.granted, true
 }
 
-// HasLocks reports whether programs may have locks on ino.
-func (m *Manager) HasLocks(ino meta.Ino) bool {
+// hasLocks reports whether programs may have locks on ino.
+func (m *Manager) hasLocks(ino meta.Ino) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.files[ino]) > 0

@@ -368,6 +368,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 			m.unrecord(x)
 		}
 		delete(m.files, ino)
+		delete(m.dataFiles, ino)
 		m.dirs.set(ino, false)
 	}
 }

@@ -177,10 +177,10 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		if !covered(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancel
 			m.data.FailHandles(slices.Collect(maps.Keys(x.through)))
 		}
+		m.adopt(h, x)
 		if slices.ContainsFunc(x.table.Held, meta.MayBePresence) {
 			m.rememberData(h.ino)
 		}
-		m.adopt(h, x)
 		m.inheritRelocks(h.ino, x)
 		if m.anyBroken(m.handlesOf(h.ino, h.ownerOf)) {
 			m.fenceHolders(h.ino)
