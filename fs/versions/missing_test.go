@@ -158,6 +158,16 @@ func TestANamedDatabaseGetsItsJournal(t *testing.T) {
 	}
 }
 
+func TestADatabaseThatWasWrittenAfterItsJournalWentComesBackAlone(t *testing.T) {
+	s := newSchool(t)
+	s.tree("/a.db /a.db-wal")
+	s.removeTree("/a.db-wal")
+	s.save("/a.db", "later")
+	last := s.tick()
+	s.removeTree("/a.db")
+	s.plans(teacher, Ask{Path: "/a.db", At: last}, "/a.db")
+}
+
 func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
 	s := newSchool(t)
 	s.tree("/p/ /p/f")
