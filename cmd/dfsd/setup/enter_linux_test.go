@@ -140,6 +140,22 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 	}
 }
 
+func TestTheOwnerOfAnyFolderAboveTheDataMayHavePlantedIt(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to give a folder away")
+	}
+	for _, theirs := range []string{"ann", "ann/old"} {
+		disk := t.TempDir()
+		data := filepath.Join(disk, "ann/old/peer")
+		if err := errors.Join(os.MkdirAll(data, 0o700), os.Chown(filepath.Join(disk, theirs), 1000, 1000)); err != nil {
+			t.Fatal(err)
+		}
+		if !mayBePlanted([]mountinfo.Mount{{Point: "/", Options: "rw"}}, data) {
+			t.Errorf("the data is trusted, although another user owns %s", theirs)
+		}
+	}
+}
+
 func TestOnlyANewDesktopIsAskedToStayReadable(t *testing.T) {
 	type flags = map[*question]string
 	const question = "outdated or missing.\nShould the drive stay readable while the server is off? [no]"
