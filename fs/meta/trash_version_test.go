@@ -97,6 +97,26 @@ func TestASaveOverAnEmptyFileIsDatedButKeepsNothing(t *testing.T) {
 	}
 }
 
+func TestALateReportDoesNotEndTheNextSave(t *testing.T) {
+	d := newTrashDrive(t)
+	ino := d.file("f")
+	d.write(ino, d.extent(0, 4, 2))
+	report := EndSaves{Saves: []EndedSave{{File: ino, State: SaveClosed}}, Seen: d.last().Index}
+	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld | Saving})
+	d.do(report)
+	shortage := DropTrash{Keys: []TrashKey{d.trashed()[0].Key}, Cause: GaveWay}
+	d.do(shortage)
+	if len(d.trashed()) == 0 {
+		t.Fatal("the only whole text has given way during the save")
+	}
+	report.Seen = d.last().Index
+	d.do(report)
+	d.do(shortage)
+	if left := d.trashed(); len(left) > 0 {
+		t.Errorf("after the save, a shortage leaves %v", left)
+	}
+}
+
 func TestAnEditorsBackupRemembersItsPredecessor(t *testing.T) {
 	d := newTrashDrive(t)
 	d.file("f")
