@@ -2,6 +2,7 @@ package versions
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"dfs/fs/coherence/coherencetest"
@@ -86,6 +87,35 @@ func TestAUnitNeverReplacesANewFile(t *testing.T) {
 		t.Error("the new database is gone")
 	}
 	s.lacksJournal()
+	s.skipsAll(plan, Changed)
+}
+
+// SQLite removes a log that lies beside an empty database, and makes its own.
+func TestAUnitLeavesNoCopyBesideAReplacedJournal(t *testing.T) {
+	s := newSchool(t)
+	plan := s.planDatabase()
+	var own meta.Ino
+	s.restore(plan, func(op meta.Op) {
+		if namesDatabase(op) {
+			s.save("/a.db", "new")
+			s.removeTree("/a.db-wal")
+			s.save("/a.db-wal", "own")
+			own = s.stat("/a.db-wal").Ino
+		}
+	})
+	if s.stat("/a.db-wal").Ino != own {
+		t.Error("the new journal is gone")
+	}
+	v := meta.NewView(s.Machine().At(0))
+	defer v.Close()
+	var start meta.Cursor
+	entries, err := v.List(meta.Root, start, 100)
+	s.must(err)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name, ".dfs-restore-") {
+			t.Errorf("the copy %s stays", e.Name)
+		}
+	}
 	s.skipsAll(plan, Changed)
 }
 
