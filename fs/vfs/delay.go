@@ -49,8 +49,8 @@ type closedFile struct {
 func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegations.InNewDir(n.ino) }
 
 // add writes a closed file to the journal and queues its flush. It returns false if the caller must flush the file
-// now. The flush of a file that locks (flock, fcntl) protect is never delayed. If this mount lost the locks, it would
-// drop the file's uncommitted bytes, although close had already reported success for them.
+// now. The flush of a file that locks (flock, fcntl) protect is never delayed. If this mount lost the locks, the
+// uncommitted bytes might never reach the file, although close had already reported success for them.
 func (d *delayedFlushes) add(n *node) bool {
 	if d.fs.o.Journal == nil || !d.fs.inNewDir(n) || d.fs.locks.MayDrop(n.ino) || d.fs.flushesInline(n) ||
 		d.fs.nearlyFull(n.ino) {

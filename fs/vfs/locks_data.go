@@ -43,7 +43,7 @@ func (d lockData) Background(ino meta.Ino, fn func(context.Context)) {
 	d.fs.background(n, fn)
 }
 
-func (d lockData) DropUnflushed(ino meta.Ino) {
+func (d lockData) DropUnclosed(ino meta.Ino) {
 	f := d.fs
 	n := f.files.pinExisting(ino)
 	if n == nil {
@@ -51,25 +51,22 @@ func (d lockData) DropUnflushed(ino meta.Ino) {
 	}
 	defer f.files.unpin(n)
 	f.lockNode(n)
-	dropped := n.file.LoseLocks(locking.RevokedError(ino))
-	if dropped {
-		f.losses.Record(ino, loss.NextSync, nil)
-		n.progress.Send()
+	if !n.file.AtRisk() {
+		f.unlockNode(n)
+		return
 	}
+	hasClosed := n.file.Recorded()
+	if hasClosed {
+		n.file.MarkOvertaken()
+	} else {
+		n.file.LoseLocks(locking.RevokedError(ino))
+	}
+	f.losses.Record(ino, loss.NextSync, nil)
+	n.progress.Send()
 	f.unlockNode(n)
-	if dropped {
-		f.breakHandles(ino)
+	f.breakHandles(ino)
+	if !hasClosed {
 		f.reportDropped(ino, "the locks under which they were written have ended")
-	}
-}
-
-func (d lockData) DropUnclosed(inos ...meta.Ino) {
-	for _, ino := range inos {
-		unclosed := false
-		d.fs.files.withNode(ino, func(n *node) { unclosed = n.file.AtRisk() })
-		if unclosed {
-			d.DropUnflushed(ino)
-		}
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 //	an unlock whose Publish or Flush fails         FailHandles, if it is the explicit unlock of a range
 //	  while its owner has an exclusive lock        DropUnclosed
 //	  and ends the mount's last presence lock      DropUnclosed of the database's files
-//	locks are lost with their session              FailHandles, DropUnflushed; both for a whole mapped database
+//	locks are lost with their session              FailHandles, DropUnclosed; both for a whole mapped database
 //	  and another mount has changed an open file   FailHandles and DivertUnflushed, unless programs only append
 //	  and a fenced process has a file open         DivertUnclosed if it is protected; FailFile if it was removed
 //	a lock is lost or in doubt in a live session   FailHandles
@@ -54,12 +54,11 @@ type Flusher interface {
 // Discarder keeps written bytes out of their file, where they would overwrite those of the lock's next holder. Its
 // methods do not wait for the network.
 type Discarder interface {
-	// DropUnflushed destroys the unflushed bytes of a file. That includes bytes whose close has succeeded. If there
-	// were any, its handles and its next fsync fail, and an event names it.
-	DropUnflushed(ino meta.Ino)
-	// DropUnclosed is DropUnflushed, but spares a file if a close has confirmed all its bytes. Those go into a conflict
-	// copy if they come too late.
-	DropUnclosed(inos ...meta.Ino)
+	// DropUnclosed destroys the unflushed bytes of a file. If there were any, its handles and its next fsync fail, and
+	// an event names it. But it never destroys the bytes of a delayed flush, because their close has succeeded. If the
+	// file has only such bytes, they go into a conflict copy if they come too late. If it has others too, all of them
+	// go into a conflict copy, and its handles fail.
+	DropUnclosed(ino meta.Ino)
 	// DivertUnflushed makes the next flush put the unflushed bytes of a file into a conflict copy.
 	DivertUnflushed(ino meta.Ino)
 	// DivertUnclosed is DivertUnflushed, but spares a file if a close has confirmed all its bytes.

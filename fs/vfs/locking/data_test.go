@@ -116,6 +116,79 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 	}
 }
 
+// db-wal appears after the presence lock, so nothing keeps its close from delaying the flush.
+func TestClosedBytesOfALateDataFileSurvive(t *testing.T) {
+	var d *fstest.Drive
+	var shared vfs.Handle
+	revoke := func(*testing.T) { d.FS.Locks().RevokeAll() }
+	failToUnlock := func(t *testing.T) {
+		d.Blocks.OnWrite = noRoom
+		isKind(t, d.FS.Locks().UnlockOnClose(bg, shared, 1), fault.NoSpace)
+		d.Blocks.OnWrite = nil
+	}
+	for _, tc := range []struct {
+		name     string
+		end      func(*testing.T)
+		unclosed string
+		keeper   string // the file that gets the bytes
+	}{
+		{"a lost lock", revoke, "", "db-wal"},
+		{"a failed unlock", failToUnlock, "", "db-wal"},
+		{"a lost lock after a further write", revoke, "unclosed", "db-wal.conflict-1"},
+		{"a failed unlock after a further write", failToUnlock, "unclosed", "db-wal.conflict-1"},
+	} {
+		clocktest.Run(t, func(t *testing.T) {
+			d = fstest.NewDrive(t, vfs.Options{})
+			dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
+			must(t, err)
+			_, shared = createInNewDir(t, d, "db-shm")
+			must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+			ino, log := createInNewDir(t, d, "db-wal")
+			put(t, d.FS, log, 0, essay)
+			must(t, d.FS.Flush(bg, log))
+			if !d.FS.Unflushed(ino) {
+				t.Fatal("the flush was not delayed")
+			}
+			if tc.unclosed != "" {
+				put(t, d.FS, log, int64(len(essay)), tc.unclosed)
+			}
+			tc.end(t)
+			if tc.unclosed != "" && d.FS.Fsync(bg, log) == nil {
+				t.Errorf("%s: fsync confirms bytes that the file does not get", tc.name)
+			}
+			d.FS.FlushAll(bg)
+			keeper, err := d.FS.Lookup(bg, dir.Inode.Ino, tc.keeper, nil)
+			must(t, err)
+			if keeper.Inode.Ino == 0 || content(t, d.FS, keeper.Inode.Ino) != essay+tc.unclosed {
+				t.Errorf("%s: %s lacks the bytes", tc.name, tc.keeper)
+			}
+			if tc.unclosed != "" && strings.Contains(content(t, d.FS, ino), tc.unclosed) {
+				t.Errorf("%s: the database has changed after the end of its lock", tc.name)
+			}
+		})
+	}
+}
+
+func TestFormerDataFileOutlivesTheLock(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		d := fstest.NewDrive(t, vfs.Options{})
+		dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
+		must(t, err)
+		_, shared := createInNewDir(t, d, "db-shm")
+		former, h := createInNewDir(t, d, "db-wal")
+		must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+		must(t, d.FS.Rename(bg, dir.Inode.Ino, "db-wal", meta.Root, "kept", 0))
+		createInNewDir(t, d, "db-wal")
+		must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+		put(t, d.FS, h, 0, essay)
+		d.FS.Locks().RevokeAll()
+		must(t, d.FS.Fsync(bg, h))
+		if got := content(t, d.FS, former); got != essay {
+			t.Errorf("the file has %d bytes, want %d", len(got), len(essay))
+		}
+	})
+}
+
 func TestRevokedDatabaseLosesOnlyUnclosedBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})

@@ -76,7 +76,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 			m.fences.relocked(a.ino, id, l.PID)
 		}
 		if err == nil && meta.MayBePresence(l) {
-			m.rememberData(a.ino) // some may have been created during the request
+			m.rememberData(a.ino)
 		}
 		if err == nil && l.Write && !h.Health.Failed() && m.brokenMap(a.ino, l) {
 			m.brokenMaps.Delete(a.ino)
@@ -96,12 +96,13 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 }
 
 // commitClosed runs before a request for a lock. It flushes the bytes of earlier closes whose flush was delayed, also
-// in the data files of a mapped database. Otherwise a loss of the lock would drop these bytes, although their close had
-// reported success. So no lock is granted while that flush fails. Nor is an exclusive one on an unlocked file with
-// stuck bytes, because its unlock would drop them.
+// in the data files of a mapped database. Otherwise a loss of the lock could keep these bytes out of their file,
+// although their close had reported success. So no lock is granted while that flush fails. Nor is an exclusive one on
+// an unlocked file with stuck bytes, because its unlock would drop them.
 func (m *Manager) commitClosed(ctx context.Context, ino meta.Ino, l lock.Lock) error {
 	if meta.MayBePresence(l) {
-		for _, data := range m.rememberData(ino) {
+		files, _ := m.mappedData(ino) // after an error, DropUnclosed still spares their closed bytes
+		for _, data := range files {
 			if !m.mount.Status(data).Journaled {
 				continue
 			}

@@ -62,21 +62,23 @@ func (m *Manager) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
 	return data, err
 }
 
-// rememberData notes and returns the data files of a map file, until its last lock or request here ends. By the time
-// that a presence lock is lost, another machine may have renamed or removed some of the files.
-func (m *Manager) rememberData(ino meta.Ino) []meta.Ino {
-	data, _ := m.mappedData(ino) // after an error, mappedDatabases goes by the later names
+// rememberData notes the data files of a map file at a presence lock. By the time that this lock is lost, another
+// machine may have renamed or removed some of the files.
+func (m *Manager) rememberData(ino meta.Ino) {
+	data, err := m.mappedData(ino)
+	if err != nil {
+		return // mappedDatabases goes by the later names
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, file := range data {
-		if len(m.files[ino]) > 0 && !slices.Contains(m.dataFiles[ino], file) {
-			m.dataFiles[ino] = append(m.dataFiles[ino], file)
-		}
+	if len(data) > 0 && len(m.files[ino]) > 0 {
+		m.dataFiles[ino] = data
+	} else {
+		delete(m.dataFiles, ino)
 	}
-	return data
 }
 
-// MayDrop reports whether the loss of a lock could drop the unflushed bytes of a file: it has locks, or belongs to a
+// MayDrop reports whether the loss of a lock could keep unflushed bytes out of a file: it has locks, or belongs to a
 // mapped database that has some. A close must not delay the flush of such a file.
 func (m *Manager) MayDrop(ino meta.Ino) bool {
 	m.mu.Lock()

@@ -357,7 +357,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 		m.data.FailHandles(handles)
 	}
 	for _, ino := range dropping {
-		m.data.DropUnflushed(ino)
+		m.data.DropUnclosed(ino)
 	}
 	m.fences.stopWriters(raised)
 	m.mu.Lock()

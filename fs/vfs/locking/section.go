@@ -71,7 +71,7 @@ type WriteStamp struct {
 func (w *WriteStamp) Clone() WriteStamp { return WriteStamp{w.section, slices.Clone(w.processes)} }
 
 // Stamp is called before a process changes a file. clean says that the file has no unflushed changes so far. Stamp
-// takes no mutex.
+// takes no mutex, and the caller may hold the file's.
 func (m *Manager) Stamp(w *WriteStamp, process uint32, clean bool) {
 	if clean {
 		w.processes = w.processes[:0]

@@ -66,7 +66,9 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end
 	op := meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, From: from, End: end}
 	logged := m.release(ino, o, from, end)
 	if flushErr != nil && len(data) > 0 && !m.present(ino) {
-		m.data.DropUnclosed(append(data, ino)...)
+		for _, file := range append(data, ino) {
+			m.data.DropUnclosed(file)
+		}
 	}
 	if !logged {
 		return flushErr
