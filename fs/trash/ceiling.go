@@ -104,7 +104,7 @@ func (pg *Purger) beyondCeiling(
 // beyond returns the older versions that must go for a limit, as far as that frees anything. They keep their share even
 // if the newest ones alone exceed the limit, or one overwritten film would cost all letters their history.
 func (c *chooser) beyond(ctx context.Context, limit, share int64) ([]meta.Trashed, error) {
-	versions, err := c.order.rankedByBytes(ctx, limit)
+	versions, err := c.order.rankedByBytes(ctx, limit, c.v.Freeing) // like Size, from which the limit comes
 	surplus := weightOf(versions) - limit
 	older := slices.DeleteFunc(versions, func(v version) bool { return v.newest })
 	c.order.excess = thin(older, max(weightOf(older)-surplus, share))

@@ -107,7 +107,7 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 	if err != nil {
 		return choice{}, false, err
 	}
-	versions, err := c.order.rankedByBytes(ctx, shareOfVersions(space))
+	versions, err := c.order.rankedByBytes(ctx, shareOfVersions(space), c.without)
 	if err != nil {
 		return choice{}, false, err
 	}

@@ -40,8 +40,11 @@ func weightOf(list []version) (sum int64) {
 	return sum
 }
 
+// baseline begins a prediction. It decides whether files and snapshots that are being deleted still need their bytes.
+type baseline func(without []meta.Snapshot) (*meta.Freeing, error)
+
 // measure takes the bytes that files and snapshots need anyway out of the weights.
-func (o *order) measure(list []version) error {
+func (o *order) measure(list []version, base baseline) error {
 	largest := make([]*version, len(list))
 	for i := range list {
 		largest[i] = &list[i]
@@ -49,7 +52,7 @@ func (o *order) measure(list []version) error {
 	slices.SortFunc(largest, func(a, b *version) int {
 		return cmp.Or(cmp.Compare(b.weight, a.weight), a.key.Compare(b.key))
 	})
-	f, err := o.v.Freeing(nil)
+	f, err := base(nil)
 	if err != nil {
 		return err
 	}
@@ -101,12 +104,12 @@ func thin(ranked []version, most int64) (due []entry) {
 }
 
 // rankedByBytes returns all versions. It may return none if they take at most so many bytes.
-func (o *order) rankedByBytes(ctx context.Context, most int64) ([]version, error) {
+func (o *order) rankedByBytes(ctx context.Context, most int64, base baseline) ([]version, error) {
 	list, err := o.readVersions(ctx)
 	if err != nil || weightOf(list) <= most {
 		return nil, err
 	}
-	if err := o.measure(list); err != nil {
+	if err := o.measure(list, base); err != nil {
 		return nil, err
 	}
 	rank(list)

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -167,4 +168,47 @@ func TestVersionsThatSnapshotsHoldTakeNoRoom(t *testing.T) {
 	r.truncate("/doc")
 	r.lack(4)
 	r.leaves(times(5, "/doc"))
+}
+
+// The other holder of the film's bytes is deleted, but its records stay until they are pruned or reaped.
+func TestVersionsCountInFullOnceNothingElseKeepsThem(t *testing.T) {
+	for holder, overwrite := range map[string]func(*kept){
+		"snapshot": func(r *kept) {
+			s := meta.TakeSnapshot{Dir: meta.Root, Name: "s"}
+			r.do(s)
+			r.overwrite("/film", 1, 1)
+			r.do(meta.DropSnapshot{Dir: s.Dir, Name: s.Name})
+		},
+		"clone": func(r *kept) {
+			r.clone("/film", "/copy")
+			r.overwrite("/film", 1, 1)
+			r.remove("/copy")
+			r.must(r.pg.drop(t.Context(), []meta.Trashed{{Key: r.itemsAt("/copy")[0].Key}}, meta.GaveWay, r.now))
+		},
+	} {
+		t.Run(holder, func(t *testing.T) {
+			r := newKept(t)
+			r.discard(8, "/a")
+			r.fill("/film", 60)
+			overwrite(r)
+			r.lists(root, "/", "/a /film")
+			r.lack(4)
+			r.leaves("/a")
+		})
+	}
+}
+
+// Such versions count as free room only after the pruning, so the limit is too low until then.
+func TestTheCeilingWaitsUntilADeletedSnapshotIsPruned(t *testing.T) {
+	r := newKept(t)
+	r.fill("/busy", 10)
+	for i := range 12 {
+		r.do(meta.TakeSnapshot{Dir: meta.Root, Name: fmt.Sprint(i)})
+		r.overwrite("/busy", 10, 1)
+	}
+	for i := range 12 {
+		r.do(meta.DropSnapshot{Dir: meta.Root, Name: fmt.Sprint(i)})
+	}
+	r.tightly(130)
+	r.leaves(times(12, "/busy"))
 }
