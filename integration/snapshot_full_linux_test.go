@@ -52,7 +52,6 @@ func TestSnapshotsOnFullDisks(t *testing.T) {
 	leaveFree(150 * mib)
 	alerted("no room for new names")
 	scheduled("letters")
-	b.ctl(1, 0, "", "trash", "empty", p.Mount, "--yes") // as the alert advises: versions have the old photos too
 	for i := range photos {
 		b.has(fmt.Sprint(good, "/", i), content(uint64(i), 4*mib))
 	}
