@@ -51,7 +51,7 @@ func (d lockData) DropUnclosed(ino meta.Ino) {
 	}
 	defer f.files.unpin(n)
 	f.lockNode(n)
-	if !n.file.AtRisk() {
+	if !n.file.Unclosed() {
 		f.unlockNode(n)
 		return
 	}
@@ -76,7 +76,7 @@ func (d lockData) DivertUnflushed(ino meta.Ino) {
 
 func (d lockData) DivertUnclosed(ino meta.Ino) {
 	d.fs.files.withNode(ino, func(n *node) {
-		if n.file.AtRisk() {
+		if n.file.Unclosed() {
 			n.file.MarkOvertaken()
 		}
 	})

@@ -41,6 +41,7 @@ type File struct {
 	maxLogSize    int64 // the committed size if all proposed ops were applied, even the unanswered ones
 	delayed       bool  // the file was closed, and its flush follows in the background
 	closed        bool  // nothing has changed since such a close
+	rewritten     bool  // bytes or the size have changed since the last such close
 
 	otherWrote uint64 // log index of another mount's last write while this File existed; 0: none
 	truncGen   uint64 // the highest known Inode.TruncGen
@@ -239,6 +240,7 @@ func (f *File) touch(at EventContext) {
 	f.buffered.mtime = max(at.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
 	f.buffered.leading, f.buffered.follows = f.buffered.attrs, f.lastRecord()
+	f.rewritten = true
 	f.changed(at)
 }
 

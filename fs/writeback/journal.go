@@ -69,6 +69,7 @@ func (f *File) MayDelay() bool {
 func (f *File) Queue() bool {
 	add := f.Pending() && !f.delayed
 	f.delayed, f.closed, f.buffered.promised = f.delayed || add, true, f.Pending()
+	f.rewritten = false
 	return add
 }
 
@@ -164,6 +165,10 @@ func (f *File) Recorded() bool { return len(f.records) > 0 }
 // AtRisk reports whether a crash of the daemon would lose changes.
 func (f *File) AtRisk() bool { return f.Unflushed() && !(f.recorded && f.Recorded()) }
 
+// Unclosed reports whether the file has uncommitted changes that are not just those of a delayed flush, or attributes
+// set since. Such changes need not be at risk: a truncation writes all of them to the journal.
+func (f *File) Unclosed() bool { return f.Unflushed() && (f.rewritten || !f.Recorded()) }
+
 // Unrecorded says that a KindChanges record was not written.
 func (f *File) Unrecorded(number uint64) {
 	f.records = slices.DeleteFunc(f.records, func(n uint64) bool { return n == number })
@@ -238,7 +243,9 @@ func (f *File) Replay(at EventContext, r Replay) bool {
 
 // Adopt is Replay without a new record.
 func (f *File) Adopt(at EventContext, r Replay) {
+	rewritten := f.rewritten
 	f.touch(at)
+	f.rewritten = rewritten // the record stands for a close
 	r.change.promised, r.change.age = true, age{index: at.Applied, truncGen: f.truncGen}
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
 	f.add(r.change, 0)

@@ -117,55 +117,62 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 }
 
 // db-wal appears after the presence lock, so nothing keeps its close from delaying the flush.
-func TestClosedBytesOfALateDataFileSurvive(t *testing.T) {
-	var d *fstest.Drive
-	var shared vfs.Handle
-	revoke := func(*testing.T) { d.FS.Locks().RevokeAll() }
-	failToUnlock := func(t *testing.T) {
-		d.Blocks.OnWrite = noRoom
-		isKind(t, d.FS.Locks().UnlockOnClose(bg, shared, 1), fault.NoSpace)
-		d.Blocks.OnWrite = nil
+func TestClosedBytesOfANewDataFileSurvive(t *testing.T) {
+	ends := map[string]func(*testing.T, *fstest.Drive, vfs.Handle){
+		"lost lock": func(_ *testing.T, d *fstest.Drive, _ vfs.Handle) { d.FS.Locks().RevokeAll() },
+		"failed unlock": func(t *testing.T, d *fstest.Drive, shared vfs.Handle) {
+			d.Blocks.OnWrite = noRoom
+			isKind(t, d.FS.Locks().UnlockOnClose(bg, shared, 1), fault.NoSpace)
+			d.Blocks.OnWrite = nil
+		},
 	}
 	for _, tc := range []struct {
 		name     string
-		end      func(*testing.T)
-		unclosed string
-		keeper   string // the file that gets the bytes
+		unclosed string       // written after the close
+		then     meta.SetAttr // set after that
+		keeper   string       // the file that gets the bytes
 	}{
-		{"a lost lock", revoke, "", "db-wal"},
-		{"a failed unlock", failToUnlock, "", "db-wal"},
-		{"a lost lock after a further write", revoke, "unclosed", "db-wal.conflict-1"},
-		{"a failed unlock after a further write", failToUnlock, "unclosed", "db-wal.conflict-1"},
+		{"close", "", meta.SetAttr{}, "db-wal"},
+		{"chmod", "", meta.SetAttr{Mask: meta.SetMode, Mode: 0o600}, "db-wal"},
+		{"write", "unclosed", meta.SetAttr{}, "db-wal.conflict-1"},
+		{"ftruncate", "unclosed", meta.SetAttr{Mask: meta.SetSize, Size: 8192}, "db-wal.conflict-1"},
 	} {
-		clocktest.Run(t, func(t *testing.T) {
-			d = fstest.NewDrive(t, vfs.Options{})
-			dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
-			must(t, err)
-			_, shared = createInNewDir(t, d, "db-shm")
-			must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
-			ino, log := createInNewDir(t, d, "db-wal")
-			put(t, d.FS, log, 0, essay)
-			must(t, d.FS.Flush(bg, log))
-			if !d.FS.Unflushed(ino) {
-				t.Fatal("the flush was not delayed")
+		for name, end := range ends {
+			check := func(t *testing.T) {
+				d := fstest.NewDrive(t, vfs.Options{})
+				dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
+				must(t, err)
+				_, shared := createInNewDir(t, d, "db-shm")
+				must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+				ino, log := createInNewDir(t, d, "db-wal")
+				put(t, d.FS, log, 0, essay)
+				must(t, d.FS.Flush(bg, log))
+				if !d.FS.Unflushed(ino) {
+					t.Fatal("the flush was not delayed")
+				}
+				if tc.unclosed != "" {
+					put(t, d.FS, log, int64(len(essay)), tc.unclosed)
+				}
+				if tc.then.Mask != 0 {
+					must(t, errorOf(d.FS.Fsetattr(bg, log, tc.then)))
+				}
+				end(t, d, shared)
+				if tc.unclosed != "" && d.FS.Fsync(bg, log) == nil {
+					t.Error("fsync confirms bytes that the file does not get")
+				}
+				d.FS.FlushAll(bg)
+				keeper, err := d.FS.Lookup(bg, dir.Inode.Ino, tc.keeper, nil)
+				must(t, err)
+				want := essay + tc.unclosed
+				if keeper.Inode.Ino == 0 || strings.TrimRight(content(t, d.FS, keeper.Inode.Ino), "\x00") != want {
+					t.Errorf("%s lacks the bytes", tc.keeper)
+				}
+				if tc.unclosed != "" && strings.Contains(content(t, d.FS, ino), tc.unclosed) {
+					t.Error("the database has changed after the end of its lock")
+				}
 			}
-			if tc.unclosed != "" {
-				put(t, d.FS, log, int64(len(essay)), tc.unclosed)
-			}
-			tc.end(t)
-			if tc.unclosed != "" && d.FS.Fsync(bg, log) == nil {
-				t.Errorf("%s: fsync confirms bytes that the file does not get", tc.name)
-			}
-			d.FS.FlushAll(bg)
-			keeper, err := d.FS.Lookup(bg, dir.Inode.Ino, tc.keeper, nil)
-			must(t, err)
-			if keeper.Inode.Ino == 0 || content(t, d.FS, keeper.Inode.Ino) != essay+tc.unclosed {
-				t.Errorf("%s: %s lacks the bytes", tc.name, tc.keeper)
-			}
-			if tc.unclosed != "" && strings.Contains(content(t, d.FS, ino), tc.unclosed) {
-				t.Errorf("%s: the database has changed after the end of its lock", tc.name)
-			}
-		})
+			t.Run(name+" after "+tc.name, func(t *testing.T) { clocktest.Run(t, check) })
+		}
 	}
 }
 

@@ -15,11 +15,11 @@
 // A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
 // delegation first.
 //
-// If the flush of an unlock fails, the bytes that the lock has protected are dropped. A later flush would write them
-// over those of the next holder.
+// If the flush of an unlock fails, the unclosed bytes that the lock has protected are dropped. A later flush would
+// write them over those of the next holder.
 //
 // The locks of a session end with the session. Programs may outlive it, if the daemon was frozen or cut off. The mount
-// then tries to reclaim their locks (reclaim.go). If that fails, unflushed bytes that were written under the locks
+// then tries to reclaim their locks (reclaim.go). If that fails, unclosed bytes that were written under the locks
 // are dropped, and the handles through which the locks were taken fail with fault.Ended. The holders of exclusive
 // locks are also kept from the files around them (fence.go).
 //

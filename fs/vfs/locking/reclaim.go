@@ -314,7 +314,7 @@ func (m *Manager) stopOvertaken(files []meta.FileLocks, since uint64) {
 	}
 }
 
-// RevokeAll gives up all locks. Their handles fail from now on, and the bytes that were written under them are dropped.
+// RevokeAll gives up all locks. Their handles fail from now on, and their files lose their unclosed bytes.
 func (m *Manager) RevokeAll() {
 	m.revoke(func(meta.Ino) bool { return true }, m.fences.now().index)
 	m.mu.Lock()
