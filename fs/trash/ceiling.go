@@ -27,11 +27,9 @@ type ceiling struct {
 }
 
 // space returns the space of the drive under the root's layout, once some bytes are freed. The trash counts as free.
-func (pg *Purger) space(
-	v *meta.Image, members cluster.View, freed map[cluster.PeerID]int64,
-) (placement.Space, error) {
+func (s *Size) space(v *meta.Image, members cluster.View, freed map[cluster.PeerID]int64) (placement.Space, error) {
 	root, err := v.Stat(meta.Root)
-	members.Peers = slices.Clone(pg.Size.AsFree(members, v).Peers)
+	members.Peers = slices.Clone(s.AsFree(members, v).Peers)
 	for i := range members.Peers {
 		p := &members.Peers[i]
 		p.Stored = max(0, p.Stored-freed[p.ID])
@@ -76,7 +74,7 @@ func (pg *Purger) beyondCeiling(
 		return nil, 0, err
 	}
 	defer v.Close()
-	space, err := pg.space(v, members, nil)
+	space, err := pg.Size.space(v, members, nil)
 	limit = limitOfVersions(space)
 	unchanged := t.Blocks == c.quietBlocks && max(c.quietLimit-limit, limit-c.quietLimit) <= limit/driftShare
 	if err != nil || limit == 0 || t.Bytes() <= limit || unchanged {
@@ -87,8 +85,12 @@ func (pg *Purger) beyondCeiling(
 	if err == nil {
 		err = among.order.findFallbacks(now, t.WantedAt)
 	}
+	size := pg.Size
+	if err == nil && c.exceeded > 0 { // versions go after this look, so its limit must not come from an old count
+		size, err = size.recounted(ctx, v)
+	}
 	if err == nil {
-		space, err = pg.space(v, members, coming)
+		space, err = size.space(v, members, coming)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -104,7 +106,8 @@ func (pg *Purger) beyondCeiling(
 // beyond returns the older versions that must go for a limit, as far as that frees anything. They keep their share even
 // if the newest ones alone exceed the limit, or one overwritten film would cost all letters their history.
 func (c *chooser) beyond(ctx context.Context, limit, share int64) ([]meta.Trashed, error) {
-	versions, err := c.order.rankedByBytes(ctx, limit, c.v.Freeing) // like Size, from which the limit comes
+	// The limit lacks the room that deleted snapshots and files still keep, so the weights must lack it too.
+	versions, err := c.order.rankedByBytes(ctx, limit, c.v.Freeing)
 	surplus := weightOf(versions) - limit
 	older := slices.DeleteFunc(versions, func(v version) bool { return v.newest })
 	c.order.excess = thin(older, max(weightOf(older)-surplus, share))

@@ -103,7 +103,7 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 	if c.surplus, err = c.order.surplus(ctx); err != nil {
 		return choice{}, false, err
 	}
-	space, err := pg.space(c.v, c.members, nil)
+	space, err := pg.Size.space(c.v, c.members, nil)
 	if err != nil {
 		return choice{}, false, err
 	}

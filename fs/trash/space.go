@@ -105,6 +105,13 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 	return err
 }
 
+// recounted returns a Size with the count that the job would make of v.
+func (s *Size) recounted(ctx context.Context, v *meta.Image) (*Size, error) {
+	now, last := &Size{}, s.last.Load()
+	now.last.Store(last)
+	return now, now.recount(ctx, v, cmp.Or(last, &count{}).of.below)
+}
+
 // countFrom counts the files that were removed at a log index or later. It also returns their size.
 func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *count, bytes int64, err error) {
 	f, err := v.Freeing(nil)

@@ -40,7 +40,7 @@ func weightOf(list []version) (sum int64) {
 	return sum
 }
 
-// baseline begins a prediction. It decides whether files and snapshots that are being deleted still need their bytes.
+// baseline begins a prediction of freed room. It decides whether deleted files and snapshots still keep their bytes.
 type baseline func(without []meta.Snapshot) (*meta.Freeing, error)
 
 // measure takes the bytes that files and snapshots need anyway out of the weights.

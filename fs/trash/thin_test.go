@@ -198,17 +198,39 @@ func TestVersionsCountInFullOnceNothingElseKeepsThem(t *testing.T) {
 	}
 }
 
-// Such versions count as free room only after the pruning, so the limit is too low until then.
-func TestTheCeilingWaitsUntilADeletedSnapshotIsPruned(t *testing.T) {
-	r := newKept(t)
-	r.fill("/busy", 10)
-	for i := range 12 {
-		r.do(meta.TakeSnapshot{Dir: meta.Root, Name: fmt.Sprint(i)})
-		r.overwrite("/busy", 10, 1)
+// The versions take 120 of 250 MiB. But the last count of the trash still says that snapshots keep their room.
+func TestTheCeilingTakesNothingBecauseSnapshotsWereDeleted(t *testing.T) {
+	for _, c := range []struct{ renames, counted, pruned bool }{
+		{}, {counted: true}, {counted: true, pruned: true}, {renames: true},
+	} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			r := newKept(t)
+			r.fill("/busy", 10)
+			for i := range 12 {
+				r.do(meta.TakeSnapshot{Dir: meta.Root, Name: fmt.Sprint(i)})
+				if c.renames {
+					r.now = r.now.Add(time.Minute)
+					r.fill("/new", 10)
+					r.move("/new", "/busy")
+				} else {
+					r.overwrite("/busy", 10, 1)
+				}
+			}
+			r.tightly(130)
+			for i := range 12 {
+				r.do(meta.DropSnapshot{Dir: meta.Root, Name: fmt.Sprint(i)})
+			}
+			if c.counted {
+				r.tightly(130)
+			}
+			var pruner meta.Pruner
+			for more := c.pruned; more; {
+				op, done, err := pruner.Next(r.view())
+				r.must(err)
+				r.do(op)
+				more = !done
+			}
+			r.leaves(times(12, "/busy"))
+		})
 	}
-	for i := range 12 {
-		r.do(meta.DropSnapshot{Dir: meta.Root, Name: fmt.Sprint(i)})
-	}
-	r.tightly(130)
-	r.leaves(times(12, "/busy"))
 }
