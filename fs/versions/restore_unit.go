@@ -96,7 +96,7 @@ func (r *Restorer) checkNameFree(ctx context.Context, s *Step) error {
 	return err
 }
 
-// discard removes the copies that were made for a unit. It stops only at an outage, because SQLite may have removed or
+// discard removes the copies that were made for a unit. It goes on after an error, because SQLite may have removed or
 // replaced a journal that had its name already.
 func (r *Restorer) discard(ctx context.Context, unit []*Step) {
 	ctx, cancel := context.WithTimeout(ctx, namingWithin)
@@ -110,7 +110,7 @@ func (r *Restorer) discard(ctx context.Context, unit []*Step) {
 		if s.From.Type == meta.Dir {
 			op = meta.Rmdir{Dir: e.Dir, Name: e.Name, Ino: s.made, Time: r.Now()}
 		}
-		if _, err := r.apply(ctx, op, e.Dir); endsRestore(err) || ctx.Err() != nil {
+		if _, err := r.apply(ctx, op, e.Dir); err != nil && ctx.Err() != nil {
 			return
 		}
 	}
