@@ -106,7 +106,7 @@ func (pg *Purger) beyondCeiling(
 // beyond returns the older versions that must go for a limit, as far as that frees anything. They keep their share even
 // if the newest ones alone exceed the limit, or one overwritten film would cost all letters their history.
 func (c *chooser) beyond(ctx context.Context, limit, share int64) ([]meta.Trashed, error) {
-	// The limit lacks the room that deleted snapshots and files still keep, so the weights must lack it too.
+	// The limit excludes the room that deleted snapshots and files still keep, so the weights must exclude it too.
 	versions, err := c.order.rankedByBytes(ctx, limit, c.v.Freeing)
 	surplus := weightOf(versions) - limit
 	older := slices.DeleteFunc(versions, func(v version) bool { return v.newest })

@@ -41,7 +41,7 @@ type File struct {
 	maxLogSize    int64 // the committed size if all proposed ops were applied, even the unanswered ones
 	delayed       bool  // the file was closed, and its flush follows in the background
 	closed        bool  // nothing has changed since such a close
-	rewritten     bool  // bytes or the size have changed since the last such close
+	rewritten     bool  // the buffer has taken bytes or a size since the last such close
 
 	otherWrote uint64 // log index of another mount's last write while this File existed; 0: none
 	truncGen   uint64 // the highest known Inode.TruncGen

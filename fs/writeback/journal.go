@@ -165,8 +165,8 @@ func (f *File) Recorded() bool { return len(f.records) > 0 }
 // AtRisk reports whether a crash of the daemon would lose changes.
 func (f *File) AtRisk() bool { return f.Unflushed() && !(f.recorded && f.Recorded()) }
 
-// Unclosed reports whether the file has uncommitted changes that are not just those of a delayed flush, or attributes
-// set since. Such changes need not be at risk: a truncation writes all of them to the journal.
+// Unclosed reports whether the file has uncommitted changes that no close has confirmed. Attributes that were set after
+// such a close do not count. Unclosed changes need not be at risk: a truncation writes them to the journal.
 func (f *File) Unclosed() bool { return f.Unflushed() && (f.rewritten || !f.Recorded()) }
 
 // Unrecorded says that a KindChanges record was not written.
