@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -74,7 +76,32 @@ func newClone(t *testing.T, who newcomer) *clone {
 		input.Close()
 		holder.Wait()
 	})
-	return &clone{who, t, filepath.Join(home, "dfs"), holder.Process.Pid}
+	c := &clone{who, t, filepath.Join(home, "dfs"), holder.Process.Pid}
+	t.Cleanup(c.killBackground)
+	return c
+}
+
+// killBackground kills the processes that the shells have left in the clone's namespace. Some never end by themselves:
+// `dfsctl run` waits until its stopped peer returns.
+func (c *clone) killBackground() {
+	namespace, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", c.holder))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	entries, err := os.ReadDir("/proc")
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil || pid == c.holder {
+			continue
+		}
+		if in, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", pid)); in == namespace {
+			c.t.Logf("killing background process %d", pid)
+			syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
 }
 
 // startLines starts cmd, and returns the lines of its output.
