@@ -17,6 +17,7 @@ import (
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/vfstest"
+	"dfs/net/clock/clocktest"
 	"dfs/net/testenv"
 )
 
@@ -41,7 +42,7 @@ func (m *mortal) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 // After each crash the file has every write once, or the loss is noticed.
 func TestWritesAreRepeatedOnce(t *testing.T) {
 	rng, crashes, losses := testenv.PCG(t, 1, 1), 0, 0
-	for range testenv.ByTier(30, 200, 5000) {
+	round := func(t *testing.T) {
 		d, memory, never := fstest.NewDrive(t, vfs.Options{}), make([]byte, 2<<20), func() bool { return false }
 		store, l := &mortal{d.Meta, never}, ledger.New(memory, ledger.Terms{})
 		start := func() {
@@ -86,6 +87,9 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 				}
 			}
 		}
+	}
+	for range testenv.ByTier(30, 200, 5000) {
+		clocktest.Run(t, round) // its cleanups and timers end with it; they would keep each round's memory
 	}
 	if t.Logf("%d losses in %d crashes", losses, crashes); losses > crashes/3 {
 		t.Fail()
