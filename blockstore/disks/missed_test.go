@@ -25,6 +25,14 @@ func (r *rig) missAll() (onB []listed, dir string) {
 	return onB, d.missed.dir
 }
 
+// rotMissedDelete damages the nth of the missed deletes in dir.
+func rotMissedDelete(t *testing.T, dir string, n int) {
+	freed, err := os.ReadFile(filepath.Join(dir, freedFile))
+	must(t, err)
+	freed[n*spanBytes]++
+	must(t, os.WriteFile(filepath.Join(dir, freedFile), freed, 0o600))
+}
+
 func TestMissedDeletesComeInPages(t *testing.T) {
 	caps.Shrink(t)
 	r := newRig(t)
@@ -51,10 +59,7 @@ func TestRotInMissedDeletesHidesNoneFromKeep(t *testing.T) {
 	r := newRig(t)
 	onB, dir := r.missAll()
 	r.reopen()
-	freed, err := os.ReadFile(filepath.Join(dir, freedFile))
-	must(t, err)
-	freed[len(onB)/2*spanBytes]++
-	must(t, os.WriteFile(filepath.Join(dir, freedFile), freed, 0o600))
+	rotMissedDelete(t, dir, len(onB)/2)
 	must(t, r.Keep(t.Context(), onB[0].id))
 	r.reopen()
 	r.doChores(t.Context())

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/disk"
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/storetest"
 )
@@ -84,6 +85,30 @@ func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 	r.doChores(ctx)
 	cut()
 	r.lacks(len(r.all) - 1)
+}
+
+// A start removes the keptFile of an old version. The deletes that it has canceled must not come back.
+func TestExtentKeptByAnOldVersionOutlastsAPowerCut(t *testing.T) {
+	r, cut := rigWithPlug(t)
+	onB, dir := r.missAll()
+	must(t, r.at(r.b).missed.withFile(disk.File.Sync))
+	must(t, os.WriteFile(filepath.Join(dir, keptFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}), 0o600))
+	r.reopen()
+	cut()
+	r.doChores(t.Context())
+	r.lacks(len(r.all) - 1)
+}
+
+// Keep cancels all missed deletes if their file is damaged.
+func TestKeepAmongDamagedDeletesOutlastsAPowerCut(t *testing.T) {
+	r, cut := rigWithPlug(t)
+	onB, dir := r.missAll()
+	r.reopen()
+	rotMissedDelete(t, dir, len(onB)/2)
+	must(t, r.Keep(t.Context(), onB[0].id))
+	cut()
+	r.doChores(t.Context())
+	r.lacks(len(r.all) - len(onB))
 }
 
 func TestChangeOfMediumOutlastsAPowerCut(t *testing.T) {
