@@ -175,6 +175,24 @@ func TestErrorKindsTravel(t *testing.T) {
 	}
 }
 
+// A peer confirms a sync only if its store has done so.
+func TestSyncsReachTheStore(t *testing.T) {
+	ctx, b := t.Context(), storetest.Extent(1, 1)
+	for name, sync := range map[string]func(blockstore.Store) error{
+		"Sync":      func(s blockstore.Store) error { return s.Sync(ctx) },
+		"PutSynced": func(s blockstore.Store) error { return blockstore.PutSynced(ctx, s, b) },
+	} {
+		store := faulty.New(mem.New(), faulty.Rule{Method: faulty.Sync, From: 2, Err: fault.NoSpace})
+		s := New(safe{Handler(store)}, cluster.PeerID{2}, Options{})
+		if err := sync(s); err != nil || store.Calls(faulty.Sync) != 1 {
+			t.Errorf("%s: the store has synced %d times: %v", name, store.Calls(faulty.Sync), err)
+		}
+		if err := sync(s); fault.KindOf(err) != fault.NoSpace {
+			t.Errorf("%s: a failed sync arrives as %v", name, err)
+		}
+	}
+}
+
 // Answers that are too long, too short or of other blocks are refused.
 func TestLyingPeer(t *testing.T) {
 	ctx := context.Background()
