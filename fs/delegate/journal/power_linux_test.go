@@ -73,3 +73,19 @@ func TestSyncedRecordsAreRescuedOnceAndNeverReplayed(t *testing.T) {
 		}
 	})
 }
+
+// A mark may lose its path. But it must not vanish, nor come back for bytes that have been stored since.
+func TestMarksOfRiskOutlastAPowerCut(t *testing.T) {
+	m := disktest.Attach(t, t.TempDir())
+	j, _ := mustOpen(t, m.Root(), 7, Options{})
+	for _, ino := range []uint64{11, 12} {
+		if err := j.SetAtRisk(map[uint64]string{ino: "/letter"}); err != nil {
+			t.Fatal(err)
+		}
+		next, _ := mustOpen(t, m.Left(disktest.Luck{}), 8, Options{})
+		marks, err := next.AtRisk()
+		if _, marked := marks[ino]; err != nil || !marked || len(marks) != 1 {
+			t.Errorf("the marks are %v, want only inode %d: %v", marks, ino, err)
+		}
+	}
+}
