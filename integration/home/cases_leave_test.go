@@ -140,7 +140,7 @@ func (c *farCase) checkRescued(laptop *Machine, want ...string) {
 }
 
 // The power fails again after the second copy has got its name. The owner has removed the first one by the next start.
-func TestUnsealedBytesAreRescuedOnce(t *testing.T) {
+func TestPowerCutDuringARescueOfUnsealedBytes(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
@@ -209,7 +209,7 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 }
 
 // The start cannot send the sealed bytes, and moves them into its own journal. Then the power fails.
-func TestSealedBytesStayOnDiskUntilTheyAreSent(t *testing.T) {
+func TestPowerCutBeforeSealedBytesAreSent(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		letter := c.stopWithLetter(laptop)

@@ -113,16 +113,14 @@ func addSwitches(file string, source []byte) (sites []site, changed []byte, err 
 	return sites, append(changed, source[copied:]...), nil
 }
 
-// syncIn returns the function if n calls a sync, or names one as in (*T).Sync. It leaves out calls with more than two
-// arguments: these return plans, so they could not report success, and the syncs in them are sites of their own.
+// syncIn returns the function if n calls a sync, or names one as in (*T).Sync.
 func syncIn(n ast.Node) ast.Node {
 	switch n := n.(type) {
 	case *ast.CallExpr:
 		if isName(n.Fun, "syncPaths") { // of fs/synced, like Tree
 			return n.Fun
 		}
-		if f, ok := n.Fun.(*ast.SelectorExpr); ok && syncName.MatchString(f.Sel.Name) && len(n.Args) <= 2 &&
-			syncIn(f) == nil {
+		if f, ok := n.Fun.(*ast.SelectorExpr); ok && isSync(f.Sel.Name, len(n.Args)) && syncIn(f) == nil {
 			return f
 		}
 	case *ast.SelectorExpr:
@@ -131,6 +129,15 @@ func syncIn(n ast.Node) ast.Node {
 		}
 	}
 	return nil
+}
+
+// isSync judges a call by its name and its number of arguments. It leaves out calls with more than two: these return
+// plans, so they could not report success, and the syncs in them are sites of their own.
+func isSync(name string, arguments int) bool {
+	if name == "Refresh" { // that of a file, not that of gossip
+		return arguments == 0
+	}
+	return syncName.MatchString(name) && arguments <= 2
 }
 
 func isName(e ast.Expr, name string) bool {

@@ -14,6 +14,13 @@ func TestEachSyncGetsASwitch(t *testing.T) {
 	}
 }
 
+func TestOnlyTheRefreshOfAFileIsASync(t *testing.T) {
+	sites, _, err := addSwitches("a.go", []byte(`package a; func f() { file.Refresh() }; func g() { x.Refresh(ctx) }`))
+	if err != nil || len(sites) != 1 || sites[0].name != "a.go:f" {
+		t.Errorf("%v, %v", sites, err)
+	}
+}
+
 func TestListedSyncsExist(t *testing.T) {
 	sites, _, err := findSites("../..")
 	if err != nil {
