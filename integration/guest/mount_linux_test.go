@@ -35,21 +35,47 @@ func TestMount(t *testing.T) {
 			run("command", lines)
 			return
 		}
-		const test = "./integration.test -test.v -test.short -test.run "
-		run("freshness", test+"'^TestFreshness$/this_kernel'")
-		run("one directory", test+"'^TestTwoMountsChangeOneDirectory$/this_kernel'")
-		run("short names", test+"'^TestNamesStayShortOnOldKernels$'")
-		run("locks", test+"'^TestLocksAcrossMounts$/(counter|size|deadlock|listed|killed)'")
-		run("overlay", test+"'^TestDriveUnderAnOverlay$'")
-		run("inotify", test+"'^TestEveryKindOfEventArrives$'")
-		run("thumbnails", thumbnailsOfServices())
-		for _, name := range []string{
-			"ProgramsOutliveTheirDaemon", "WaitsForLocksOutlastAReload", "KillsAndReloadsUnderLoad",
-			"LocksOutliveTheirDaemon", "BytesLostInACrashAreReported", "ChangesBetweenTwoDaemons",
-			"InheritedMountWithoutItsCluster", "MountsThatAreNotInherited", "InnerMountsOutliveTheirDaemon",
-			"ReadersOutliveTheirDaemonWhileCutOff",
-		} {
-			run("restarts "+name, test+"'^Test"+name+"$'")
+		for _, s := range kernelTests {
+			run(s.scenario, "./integration.test -test.v -test.short -test.run '^"+s.test+"$/"+s.subtests+"'")
 		}
+		run("thumbnails", thumbnailsOfServices())
 	})
+}
+
+// kernelTest selects a test of the package integration. subtests is a regular expression.
+type kernelTest struct{ scenario, test, subtests string }
+
+var kernelTests = []kernelTest{
+	{"freshness", "TestFreshness", "this_kernel"},
+	{"one directory", "TestTwoMountsChangeOneDirectory", "this_kernel"},
+	{"short names", "TestNamesStayShortOnOldKernels", ""},
+	{"locks", "TestLocksAcrossMounts", "(counter|size|deadlock|listed|killed)"},
+	{"overlay", "TestDriveUnderAnOverlay", ""},
+	{"inotify", "TestEveryKindOfEventArrives", ""},
+	restarts("TestProgramsOutliveTheirDaemon"),
+	restarts("TestWaitsForLocksOutlastAReload"),
+	restarts("TestKillsAndReloadsUnderLoad"),
+	restarts("TestLocksOutliveTheirDaemon"),
+	restarts("TestACrashThatLosesAWriteEndsTheMount"),
+	restarts("TestACrashThatLosesANameEndsTheMount"),
+	restarts("TestSmallWritesOutliveACrash"),
+	restarts("TestChangesBetweenTwoDaemons"),
+	restarts("TestInheritedMountWithoutItsCluster"),
+	restarts("TestMountsThatAreNotInherited"),
+	restarts("TestInnerMountsOutliveTheirDaemon"),
+	restarts("TestReadersOutliveTheirDaemonWhileCutOff"),
+}
+
+func restarts(test string) kernelTest {
+	return kernelTest{scenario: "restarts " + strings.TrimPrefix(test, "Test"), test: test}
+}
+
+// This test needs no guest, so make test notices a renamed test.
+func TestKernelTestsExist(t *testing.T) {
+	declared := harness.Shell(t, "..", `grep -h '^func Test' *_test.go`)
+	for _, s := range kernelTests {
+		if !strings.Contains(declared, "func "+s.test+"(") {
+			t.Errorf("the package integration has no %s", s.test)
+		}
+	}
 }
