@@ -3,6 +3,7 @@ package guest
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +19,7 @@ func TestPackage(t *testing.T) {
 			name string
 			run  func(session)
 		}{
-			{"upgrade", upgrade}, {"update", update}, {"reload", reload},
+			{"upgrade with restart", upgradeWithRestart}, {"upgrade", upgrade}, {"update", update}, {"reload", reload},
 			{"system service", systemService}, {"user service", userService},
 			{"shutdown", savesAtShutdown}, {"synced folder", syncedFolder},
 			{"crash", crash}, {"fstab", fstab}, {"reboot", reboot}, {"no majority", bootWithoutMajority},
@@ -37,22 +38,31 @@ func TestPackage(t *testing.T) {
 // built is the package of this tree. The variable DEB may name one that was built before.
 var built = os.Getenv("DEB")
 
-// givePackages provides new.deb, old.deb of the latest release, and the scripts of the installation test.
+const buildPackage = `make package ARCHES=amd64 >&2`
+
+// givePackages provides new.deb, old.deb of the latest release, no-reload.deb of the last release that cannot reload,
+// and the scripts of the installation test.
 func givePackages(t *testing.T, dir string) {
-	const build = `make package ARCHES=amd64 >&2`
 	if built == "" {
-		harness.Shell(t, "../..", build)
+		harness.Shell(t, "../..", buildPackage)
 		built = strings.TrimSpace(harness.Shell(t, "../..", `echo "$PWD"/dist/*.deb`))
 	}
-	r := harness.Releases[len(harness.Releases)-1]
-	old := harness.Cached(t, "package", r.Commit, func(dir string) {
+	all := harness.Releases
+	noReload := slices.IndexFunc(all, func(r *harness.Release) bool { return r.Version == "0.3.0" })
+	harness.Shell(t, ".", `cp "$1" "$0/new.deb" && cp "$2" "$0/old.deb" && cp "$3" "$0/no-reload.deb" &&
+		cp -r ../testdata "$0"`, dir, built, packageOf(t, all[len(all)-1]), packageOf(t, all[noReload]))
+}
+
+// packageOf returns the path of a release's package, and builds it once.
+func packageOf(t *testing.T, r *harness.Release) string {
+	dir := harness.Cached(t, "package", r.Commit, func(dir string) {
 		src := t.TempDir()
 		if err := os.WriteFile(filepath.Join(src, "source.tar"), r.Source(t), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		harness.Shell(t, src, `tar -xf source.tar && `+build+` && mv dist/*.deb "$0/old.deb"`, dir)
+		harness.Shell(t, src, `tar -xf source.tar && `+buildPackage+` && mv dist/*.deb "$0/old.deb"`, dir)
 	})
-	harness.Shell(t, ".", `cp "$1" "$0/new.deb" && cp -r "$2/old.deb" ../testdata "$0"`, dir, built, old)
+	return filepath.Join(dir, "old.deb")
 }
 
 // forgetPeers undoes all that a scenario does, except for the installation of the package.

@@ -56,15 +56,21 @@ const (
 		"Authorization: Basic $(printf any:` + password + ` | base64)" "" >&3 && cat <&3' `
 )
 
-// The package is installed over that of the latest release. That cannot reload, so the service restarts.
-func upgrade(g session) {
-	g.run("dpkg -i /given/old.deb && " + installService)
+// The package is installed over that of a release that cannot reload, so the service restarts.
+func upgradeWithRestart(g session) {
+	g.run("dpkg -i /given/no-reload.deb && " + installService)
 	updates(g, func() {
 		g.run(openFile + elsewhere("dpkg -i /given/new.deb") + "env printf b 2>&1 >&3 | grep 'not connected'")
 	})
 }
 
-// The package is installed over one that can reload.
+// The package is installed over that of the latest release.
+func upgrade(g session) {
+	g.run("dpkg -i /given/old.deb && " + installService)
+	updates(g, func() { keepsOpenFile(g, "dpkg -i /given/new.deb") })
+}
+
+// The package is installed over itself.
 func update(g session) {
 	g.install()
 	g.run(installService)
