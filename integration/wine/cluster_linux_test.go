@@ -105,7 +105,12 @@ func (x *trio) joins() {
 	x.windows.Join(x.reader.Token(), "--no-mount", "--weaker-sandbox")
 	x.healthy()
 	x.writerID, x.windowsID = x.writer.Status().Self.ID, x.windows.Status().Self.ID
-	if s := x.windowsSeenBy(x.writer); !s.Voter || s.State != "alive" || s.CapacityBytes == 0 {
+	if n := x.writer.Status().Cluster.Voters; n != 3 {
+		x.t.Errorf("the cluster is healthy with %d voters", n)
+	}
+	// That number comes from the log. The list of peers follows with the next refresh of the roster.
+	x.await("the Windows peer is listed as a voter", func() bool { return x.windowsSeenBy(x.writer).Voter })
+	if s := x.windowsSeenBy(x.writer); s.State != "alive" || s.CapacityBytes == 0 {
 		x.t.Errorf("the Windows peer is %+v", s)
 	}
 }
