@@ -21,7 +21,10 @@ func TestChangesWithOSyncLeaveNothingToAPowerCut(t *testing.T) {
 	}
 	copyRange := func(bytes int64) change {
 		return func(f *vfs.FS, h vfs.Handle) error {
-			_, err := f.CopyRange(bg, h, 0, h, size, bytes, false)
+			n, err := f.CopyRange(bg, h, 0, h, size, bytes, false)
+			if n != bytes {
+				t.Errorf("copied %d bytes, want %d", n, bytes)
+			}
 			return err
 		}
 	}
