@@ -87,7 +87,7 @@ func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 	r.lacks(len(r.all) - 1)
 }
 
-// A start removes the keptFile of an old version. The deletes that it has canceled must not come back.
+// A start removes the keptFile of an old version. The deletes that this file has canceled must not come back.
 func TestExtentKeptByAnOldVersionOutlastsAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
 	onB, dir := r.missAll()

@@ -21,7 +21,7 @@ import (
 	"dfs/fs/meta/metatest"
 )
 
-// Once the holders report a commit as synced, the leader frees the bytes that it has replaced.
+// Once the holders report a commit as synced, the leader frees the bytes that the commit has replaced.
 func TestCommitReportedAsSyncedOutlastsAPowerCut(t *testing.T) {
 	ctx, m := t.Context(), disktest.Attach(t, t.TempDir())
 	o := disks.Options{Data: m.Root(), First: segment.Options{Capacity: 256 << 20},
