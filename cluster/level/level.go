@@ -163,7 +163,10 @@ const (
 	//   - The leader's gossip report names a mount for which changes keep waiting.
 	Everyday uint32 = 23
 
-	Newest = Everyday // the highest level that this program understands
+	// WayBack adds rules that keep the earlier contents that people want back.
+	WayBack uint32 = 24
+
+	Newest = WayBack // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a
