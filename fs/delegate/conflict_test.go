@@ -159,7 +159,7 @@ func TestCommitOfARemovedFileIsRescued(t *testing.T) {
 					must(t, err)
 				}
 			})
-			if got := text(t, other.(below).Tree, "lost+found-0/f"); got != late {
+			if got := text(t, other.(below).Tree, fstest.LostFound+"/f"); got != late {
 				t.Errorf("the copy has %.20q", got)
 			}
 		})

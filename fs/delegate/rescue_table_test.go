@@ -128,7 +128,7 @@ func (m mishap) happen(t *testing.T, r *rig, refuse func(error)) fstest.Tree {
 // copies returns the files with the confirmed bytes. No copy may be unfinished. A refused file is no copy: it gets
 // another name first, and then its bytes.
 func (m mishap) copies(t *testing.T, top fstest.Tree) (paths []string) {
-	for _, dir := range []string{"own", "lost+found-0"} {
+	for _, dir := range []string{"own", fstest.LostFound} {
 		names, _ := top.List(dir) // it may not exist
 		for _, name := range names {
 			switch p := dir + "/" + name; {

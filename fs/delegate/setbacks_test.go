@@ -93,7 +93,7 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 	if written && text(t, top, "own/f") != "newer" {
 		t.Error("the newer bytes are gone")
 	}
-	for _, dir := range []string{"own", "lost+found-0"} {
+	for _, dir := range []string{"own", fstest.LostFound} {
 		names, _ := top.List(dir) // it may not exist
 		for _, name := range names {
 			if text(t, top, dir+"/"+name) == late {

@@ -3,6 +3,7 @@ package fstest
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"testing"
 
@@ -31,6 +32,9 @@ type Drive struct {
 // Me is the user who runs the tests; root on Windows. Me owns new drives and the files that Paths creates, so that a
 // kernel lets the tests use them.
 var Me = vfs.Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0))}
+
+// LostFound is the directory into which the late bytes of Me's files are rescued.
+var LostFound = fmt.Sprint("lost+found-", Me.UID)
 
 // NewDrive returns an empty drive. It sets o.Session to the session of the metadata, and lowers the default of
 // o.CloneMin, so that copies of small files share blocks, too.
