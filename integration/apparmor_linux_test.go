@@ -1,18 +1,16 @@
 package integration
 
 import (
-	"os/exec"
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // The installer writes into a private /etc and /opt. A script stands in for AppArmor's parser, and records its calls.
 func TestAppArmorProfileOnlyForRootsPaths(t *testing.T) {
 	harness.Together(t)
-	if exec.Command("unshare", "--mount", "true").Run() != nil {
-		t.Skip("needs root, for a private /etc")
-	}
+	testenv.Need(t, testenv.Mounts)
 	harness.Shell(t, "..", `unshare --mount sh -exc "$0"`, `
 		umask 022
 		mount -t tmpfs -o mode=755 none /etc

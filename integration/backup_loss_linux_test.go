@@ -1,13 +1,13 @@
 package integration
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // backupScript runs a script in a mount, and looks for texts in the output.
@@ -78,9 +78,7 @@ func overSFTP(t *testing.T) string {
 }
 
 func TestAFullRepositoryOverSFTP(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.Mounts)
 	_, run := backupShell(t)
 	run(overSFTP(t)+`head -c 30M /dev/urandom >d/film; unshare --mount sh -ec '
 		mount -t tmpfs -o size=24m none $repository; export RESTIC_PACK_SIZE=4
@@ -97,9 +95,7 @@ func TestAMissedBackupWaitsForTheNetwork(t *testing.T) {
 }
 
 func TestBackupAfterAnOversizedRun(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.Mounts)
 	p, run := backupShell(t)
 	// The film is far too large, because restic 0.14 can hang if only its last packs are refused.
 	run(`mkdir d $repository; echo text >d/letter; unshare --mount sh -ec '
@@ -115,9 +111,7 @@ func TestBackupAfterAnOversizedRun(t *testing.T) {
 
 // The backup has another id at the repository's new path, as it has on a new server.
 func TestASuccessorHasTheSameBackup(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.Mounts)
 	_, run := backupShell(t)
 	run(`mkdir d $repository; echo old >d/letter; unshare --mount sh -ec '
 		mount -t tmpfs -o size=8m none $repository; export RESTIC_PACK_SIZE=4

@@ -1,18 +1,16 @@
 package integration
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // serverAndDesktop returns two peers of which the first has the vote, and a shell on each with one repository.
 func serverAndDesktop(t *testing.T) (server, desktop *harness.Peer, onServer, onDesktop backupScript) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	harness.Need(t, "restic", "restic")
 	harness.Need(t, "script", "bsdutils")
 	harness.Together(t)

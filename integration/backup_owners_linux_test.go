@@ -1,20 +1,18 @@
 package integration
 
 import (
-	"os"
 	"strings"
 	"testing"
 
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // On the new drive two people have each other's numbers, so a second translation would undo the first.
 func TestRestoreTranslatesOwnersOnce(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root restores owners")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	harness.Need(t, "restic", "restic")
 	harness.Need(t, "setfacl", "acl")
 	harness.Together(t)

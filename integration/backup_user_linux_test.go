@@ -5,13 +5,12 @@ import (
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // The user has another number than the files, and is in only one of their groups. Some files have the mode 000.
 func TestRestoreWithoutRoot(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	harness.Need(t, "fusermount3", "fuse3")
 	harness.Need(t, "setfacl", "acl")
 	_, run := backupShell(t)
@@ -43,8 +42,9 @@ const rightsWithoutRoot = ".=700:65534 ours=640:5001 theirs=600:65534 sub=755:65
 
 // Only getent knows these people, and their numbers are swapped on the new machine.
 func TestRestoreForPeopleOfADirectoryService(t *testing.T) {
-	if _, err := os.Stat("/var/lib/extrausers"); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and libnss-extrausers")
+	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
+	if _, err := os.Stat("/var/lib/extrausers"); err != nil {
+		t.Skip("needs libnss-extrausers")
 	}
 	_, run := backupShell(t)
 	run(`mkdir -p d/a/b/c/deep d/.Trash/70001/doras d/.Trash/70002/emils d/.Trash-70001

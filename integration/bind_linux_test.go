@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // bindElsewhere binds a directory at a new place, and returns that place.
@@ -26,9 +27,7 @@ func bindElsewhere(t *testing.T, dir string) string {
 }
 
 func needMounting(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting needs root")
-	}
+	testenv.Need(t, testenv.Mounts)
 }
 
 // mustBeDead checks that there are mounts at dirs that refuse writes.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // buildImage makes in root what the Containerfile makes, and returns the image's environment and command.
@@ -52,9 +53,7 @@ func buildImage(t *testing.T, root string) (env, command []string) {
 func TestContainers(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to make namespaces and devices")
-	}
+	testenv.Need(t, testenv.Mounts)
 	harness.Need(t, "ip", "iproute2")
 	script, err := filepath.Abs("testdata/container.sh")
 	if err != nil {

@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
@@ -10,12 +9,11 @@ import (
 	"dfs/cluster/admin"
 	"dfs/integration/browser"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to become another user")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedFUSE(t)
 	harness.Together(t)
 	b := browser.Open(t)

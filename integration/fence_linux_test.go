@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 func serverAndSleeper(t *testing.T) (server, laptop *harness.Peer) {
@@ -154,9 +155,7 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 
 // Each program has lost a lock in the top folder, and keeps its descriptor.
 func TestProgramsStayUsableWithALostLock(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("smbd needs root")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	server, laptop := serverAndSleeper(t)
 	harness.Shell(t, server.Mount, `umask 0; chmod 777 .; mkdir sub
 for f in doc sheet job sub/smb sub/dav sub/theirs; do printf old > $f; done`)

@@ -1,12 +1,12 @@
 package integration
 
 import (
-	"os"
 	"strings"
 	"testing"
 
 	"dfs/integration/browser"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // slowPreview fetches a preview of which a byte arrives every ten seconds, by a clock of its own.
@@ -30,9 +30,7 @@ const slowPreview = `void import(location.pathname + '.dfs-page/preview.js').the
 
 // A login shares an iPhone's files with a password, and a guest looks at them.
 func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to act as other users")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedFUSE(t)
 	harness.Need(t, "ffmpeg", "ffmpeg")
 	harness.Need(t, "heif-enc", "libheif-examples")

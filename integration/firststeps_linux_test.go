@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // runUntil starts cmd and returns when it has printed want. stop ends it as Ctrl-C does, and returns all its output.
@@ -82,9 +83,7 @@ func TestJoinCommandStandsOut(t *testing.T) {
 // they do.
 func TestDevSaysThatCommandsDoNotRun(t *testing.T) {
 	harness.Together(t)
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to become a user without control groups")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	home := t.TempDir()
 	harness.Shell(t, home, `cp "$0"/dfs* . && chown -R 65534 . && chmod 755 ..`, harness.Program(""))
 	typed := func(line string) *exec.Cmd {

@@ -2,7 +2,6 @@ package integration
 
 import (
 	"context"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // source returns the tree of a commit: a clone, or an archive without git's data.
@@ -57,9 +57,7 @@ func TestBuildsAreIdentical(t *testing.T) {
 // NATs between them have their drive back after restarts in every order.
 func TestInstallation(t *testing.T) {
 	harness.Together(t)
-	if os.Geteuid() != 0 {
-		t.Skip("a clean root needs root")
-	}
+	testenv.Need(t, testenv.Mounts)
 	harness.NeedFUSE(t)
 	root, work := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus"), t.TempDir()
 	made, dist := filepath.Join(work, "made"), filepath.Join(work, "dist")

@@ -13,6 +13,7 @@ import (
 
 	"dfs/fs/coherence"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // overlayScript uses an overlay whose directories are all in $1, with the further options $2. It waits for a line
@@ -72,10 +73,11 @@ func useOverlay(t *testing.T, dir string, rootless bool, meanwhile func()) {
 }
 
 func needOverlay(t *testing.T) {
+	testenv.Need(t, testenv.Mounts, testenv.UserNamespaces)
 	const try = `mount -t tmpfs tmpfs "$0"; cd "$0"; mkdir a b c; mount -t overlay overlay -o lowerdir=a:b c`
 	err := exec.Command("unshare", "--map-root-user", "--mount", "sh", "-ec", try, t.TempDir()).Run()
-	if err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root, user namespaces and the overlay file system")
+	if err != nil {
+		t.Skip("needs the overlay file system in user namespaces")
 	}
 }
 

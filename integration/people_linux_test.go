@@ -16,14 +16,13 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // programsForAll returns a directory with the programs that every user can reach, like the test's other directories.
 func programsForAll(t *testing.T) string {
 	harness.NeedFUSE(t)
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to become another user")
-	}
+	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	dir := t.TempDir()
 	harness.Shell(t, dir, `cp "$0"/dfs* . && chmod 755 . ..`, harness.Program(""))
 	return dir

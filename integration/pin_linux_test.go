@@ -13,6 +13,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // awaitPinned returns when the only pin of p is complete, and has so many files.
@@ -100,9 +101,7 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 
 // pinsOfAUser checks that a user pins only readable files, and neither sees nor removes root's pin of /top.
 func pinsOfAUser(t *testing.T, p *harness.Peer) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to become another user")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
 	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..; mkdir -p home/closed; echo 1 > home/f
 		echo 2 > home/secret; chmod 700 home/closed home/secret`, harness.Program("dfsctl"), program)

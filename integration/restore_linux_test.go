@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // restoring has shell functions for scripts that remove and restore the directory d. They call each other without a
@@ -122,9 +123,7 @@ func restoreAfterWebDAV(b bin) {
 }
 
 func restoreAfterSamba(b bin) {
-	if os.Geteuid() != 0 {
-		b.t.Skip("smbd needs root")
-	}
+	testenv.Need(b.t, testenv.OtherUsers)
 	share, dir := b.Peer(1).Path("smb"), b.t.TempDir()
 	b.must(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(b.Peer(1).Path("../../.."), 0o755), os.Mkdir(share, 0o755),
 		os.Chown(share, nobody, nobody), os.WriteFile(filepath.Join(dir, "f"), content(1, 5000), 0o644))

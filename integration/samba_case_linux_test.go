@@ -11,13 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // With the printed share, Samba finds names in any case, and lists no folder for that.
 func TestSambaIgnoresCase(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("smbd needs root")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	harness.Together(t)
 	c, dir := harness.Start(t, 2, harness.Options{}), t.TempDir()
 	p, other := c.Peer(1), c.Peer(2)

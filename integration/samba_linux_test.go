@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // isolatedSmbd returns a script that runs smbd without the mounts of other tests. The module glusterfs_fuse calls stat
@@ -84,9 +85,7 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 
 func TestSambaShare(t *testing.T) {
 	harness.Together(t)
-	if os.Geteuid() != 0 {
-		t.Skip("smbd needs root")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	c, dir := harness.Start(t, 2, harness.Options{}), t.TempDir()
 	p, other := c.Peer(1), c.Peer(2)
 	must(t, os.Chmod(filepath.Dir(dir), 0o755)) // also above the mounts

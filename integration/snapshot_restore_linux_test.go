@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/fs/acl"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 func versionsOfAFile(t *testing.T, c *harness.Cluster) {
@@ -155,9 +156,7 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 
 // Another user of the machine takes and deletes no snapshot, and sees and restores only what that user may read.
 func snapshotsOfAnotherUser(t *testing.T, c *harness.Cluster) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to become another user")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	p := c.Peer(1)
 	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
 	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..

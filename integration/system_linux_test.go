@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // A single peer has its blocks on a further disk. After a clean stop, its data directory is lost, or rolled back with
@@ -74,9 +75,7 @@ func TestSubvolumesAreOneDisk(t *testing.T) {
 // Disks from a shop come with exFAT or NTFS. They can store blocks, but no data directory.
 func TestForeignFileSystemsAreOnlyFurtherDisks(t *testing.T) {
 	harness.Together(t)
-	if os.Geteuid() != 0 {
-		t.Skip("mounting a disk image needs root")
-	}
+	testenv.Need(t, testenv.Mounts)
 	harness.Need(t, "mkfs.exfat", "exfatprogs")
 	harness.Need(t, "mount.exfat-fuse", "exfat-fuse")
 	harness.Need(t, "mkntfs", "ntfs-3g")

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/level"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 	"dfs/sched/client"
 	"dfs/sched/control"
 )
@@ -145,9 +146,7 @@ func TestLanguagesOfScripts(t *testing.T) {
 
 // withoutPython returns a directory with the programs of dfs, whose sidecar finds no python3.
 func withoutPython(t *testing.T) string {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to hide python3 from a peer")
-	}
+	testenv.Need(t, testenv.Mounts)
 	const hide = `for f in /usr/bin/python3 /usr/local/bin/python3; do [ ! -e $f ] || mount --bind /dev/null $f; done`
 	wrapper := fmt.Sprintf("#!/bin/sh\nexec unshare -m --propagation slave sh -c '%s; exec \"$0\" \"$@\"' %q \"$@\"\n",
 		hide, harness.Program("dfsplane"))

@@ -16,6 +16,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // undoing is a folder of one test. Its saves happen on peer 2, and its restores on peer 1.
@@ -314,9 +315,7 @@ func (u undoing) journal() {
 }
 
 func (u undoing) rights() {
-	if os.Geteuid() != 0 {
-		u.t.Skip("needs root")
-	}
+	testenv.Need(u.t, testenv.OtherUsers)
 	p := u.Peer(1)
 	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
 	harness.Shell(u.t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..`, harness.Program("dfsctl"), program)
@@ -355,9 +354,7 @@ func (u undoing) rights() {
 }
 
 func (u undoing) sharedFolder() {
-	if os.Geteuid() != 0 {
-		u.t.Skip("needs root")
-	}
+	testenv.Need(u.t, testenv.OtherUsers)
 	u.do("mkdir all")
 	u.ctl(1, 0, "", "shared", "add", u.path("all"), "--group", fmt.Sprint(nobody))
 	before := u.do("umask 077; save private 1; save all/f 1; chown 77 all/f")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // asUser is what a user without privileges does, in a mount namespace where all users may open /dev/fuse, as in
@@ -83,9 +84,7 @@ grep -c " $PWD/mnt " /proc/mounts || true
 func TestMountWithoutPrivileges(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to become another user")
-	}
+	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	harness.Need(t, "fusermount3", "fuse3")
 	home, programs := t.TempDir(), t.TempDir()
 	for _, dir := range []string{home, programs, filepath.Dir(home), filepath.Dir(programs)} {

@@ -14,6 +14,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // household is root's server for a whole drive. The account nobody owns the folder ann.
@@ -42,9 +43,7 @@ func (h household) serve(t *testing.T, line string) *davServer {
 }
 
 func TestWebDAVLoginsAndLinks(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to act as other users")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	harness.Together(t)
 	h := household{peer: harness.Start(t, 1, harness.Options{}).Peer(1), state: t.TempDir()}
 	p := h.peer

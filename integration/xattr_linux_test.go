@@ -11,6 +11,7 @@ import (
 
 	"dfs/fs/acl"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // stranger is a user who has access only through ACLs.
@@ -49,9 +50,7 @@ func aclFor(perm uint16) []byte {
 // delegated directories.
 func TestXattrsAndACLsAreFresh(t *testing.T) {
 	harness.Together(t)
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to be another user")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	const access = "system.posix_acl_access"
 	c := startPartlyWatched(t, harness.Options{})
 	rounds := 90

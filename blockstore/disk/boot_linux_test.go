@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 // Only an id that is never reused tells a mount from a later one.
@@ -38,7 +40,7 @@ func TestBootNeedsUniqueMountID(t *testing.T) {
 func TestPinProvesThatAMountLasted(t *testing.T) {
 	dir := t.TempDir()
 	if err := unix.Mount("none", dir, "tmpfs", 0, ""); err != nil {
-		t.Skipf("cannot mount: %v", err)
+		testenv.Lacks(t, testenv.Mounts, err)
 	}
 	defer unix.Unmount(dir, unix.MNT_DETACH)
 	must := func(err error) {

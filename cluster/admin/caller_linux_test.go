@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 func TestCallerHasAllGroups(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to choose groups")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", path)
 	if err != nil {

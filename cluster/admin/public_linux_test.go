@@ -15,6 +15,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
+	"dfs/net/testenv"
 )
 
 // dialAs connects to a unix socket as another user.
@@ -37,9 +38,7 @@ func dialAs(user int, path string) (c net.Conn, err error) {
 // On the public socket root may do everything but transfer files. Other users may only ask for the status and for their
 // own files.
 func TestPublicSocket(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to ask as another user")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	run, err := os.MkdirTemp("/tmp", "dfs-run-") // other users can enter it
 	if err == nil {
 		err = os.Chmod(run, 0o755)

@@ -14,6 +14,7 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/mounttab"
+	"dfs/net/testenv"
 )
 
 // commands skips the test where this machine has no sandbox for commands.
@@ -22,7 +23,7 @@ func (s sidecar) commands() {
 	switch code, _, errs := s.ctl("run", "--", "true"); code {
 	case 0:
 	case 126: // refused: the machine lacks something
-		s.t.Skip("no commands run here: ", errs)
+		testenv.Lacks(s.t, testenv.Sandbox, errs)
 	default:
 		s.t.Fatalf("true ends with %d: %s", code, errs)
 	}

@@ -1,7 +1,6 @@
 package fstest
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/mountinfo"
+	"dfs/net/testenv"
 )
 
 const apartVar = "FSTEST_APART"
@@ -24,15 +24,11 @@ const apartVar = "FSTEST_APART"
 // its last copy. So without Apart the tests of one package would find their drives and disks busy because of another
 // package.
 func Apart() {
-	if os.Getenv(apartVar) != "" || os.Geteuid() != 0 {
+	if os.Getenv(apartVar) != "" || !testenv.Has(testenv.Mounts) {
 		return
 	}
 	runtime.LockOSThread() // the namespace belongs to this thread; the thread that calls exec becomes the process
 	err := ownMounts()
-	if errors.Is(err, unix.EPERM) { // root in a container
-		runtime.UnlockOSThread()
-		return
-	}
 	if err == nil {
 		err = os.Setenv(apartVar, "1")
 	}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/mount"
+	"dfs/net/testenv"
 )
 
 const lookVar = "FSTEST_LOOK"
@@ -21,9 +22,7 @@ func look(point string) {
 
 // A program that has called Apart has no copies of others' mounts, so it does not keep them busy.
 func TestApart(t *testing.T) {
-	if os.Getenv(apartVar) == "" {
-		t.Skip("needs root, for mounts")
-	}
+	testenv.Need(t, testenv.Mounts)
 	point := t.TempDir()
 	if err := unix.Mount("none", point, "tmpfs", 0, ""); err != nil {
 		t.Fatal(err)

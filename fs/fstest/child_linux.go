@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 // A child process runs the cases, so that the test itself can serve the file system. A process that maps files of its
@@ -105,8 +107,8 @@ func RunDir(t *testing.T, place, root string, except ...func(name string) (why s
 			continue
 		}
 		t.Run(s.Name, func(t *testing.T) {
-			if s.needsRoot() && os.Getuid() != 0 {
-				t.Skip("needs root, to be another user")
+			if s.needsRoot() {
+				testenv.Need(t, testenv.OtherUsers)
 			}
 			if err := c.play(t, i); err != nil {
 				t.Fatal(err)

@@ -1,8 +1,8 @@
 package mount
 
 import (
+	"cmp"
 	"errors"
-	"os"
 	"os/exec"
 	"runtime"
 	"testing"
@@ -10,13 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // A user without rights on /dev/fuse learns that before the mount.
 func TestReadyAsUser(t *testing.T) {
+	testenv.Need(t, testenv.OtherUsers)
 	var st unix.Stat_t
-	if err := unix.Stat("/dev/fuse", &st); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and /dev/fuse")
+	if err := cmp.Or(Ready(), unix.Stat("/dev/fuse", &st)); err != nil {
+		testenv.Lacks(t, testenv.FUSE, err)
 	}
 	if _, err := exec.LookPath("fusermount3"); err != nil {
 		t.Skip("needs fusermount3")

@@ -3,18 +3,21 @@ package mount
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 // On kernels before 6.5 a new mount covers a dead one. It works like any other, and both can be unmounted.
 func TestNewMountCoversADeadOne(t *testing.T) {
-	if f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0); err != nil || os.Geteuid() != 0 {
-		t.Skipf("needs root and /dev/fuse: %v", err)
-	} else {
-		f.Close()
+	testenv.Need(t, testenv.Mounts)
+	if err := Try(filepath.Join(t.TempDir(), "trial")); err != nil {
+		testenv.Lacks(t, testenv.FUSE, err)
 	}
+
 	point := t.TempDir()
 	o := Options{Source: "dead", Subtype: "dfs", MaxRead: 1 << 20}
 	t.Cleanup(func() {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/fs/mount/mounttest"
 	"dfs/net/testenv"
 )
 
@@ -90,11 +91,7 @@ func Program(name string) string { return filepath.Join(bin, name) }
 // NeedFUSE skips the test on machines that cannot mount.
 func NeedFUSE(t testing.TB) {
 	t.Helper()
-	f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
-	if err != nil {
-		t.Skipf("/dev/fuse: %v", err)
-	}
-	f.Close()
+	mounttest.NeedFUSE(t)
 }
 
 // Soak reports whether long tests are requested (make soak).

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 // shutdownIoctl stops a file system at once, and shutdownNoFlush drops its unwritten journal. Together they have the
@@ -36,9 +38,7 @@ type LoopDisk struct {
 // this it skips the test, or fails it in CI.
 func NewLoopDisk(t testing.TB, fs string, size int64) *LoopDisk {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("mounting a disk image needs root")
-	}
+	testenv.Need(t, testenv.Mounts)
 	mkfs := Need(t, "mkfs."+fs, map[string]string{"ext4": "e2fsprogs", "xfs": "xfsprogs", "btrfs": "btrfs-progs"}[fs])
 	for _, tool := range []string{"mount", "umount", "losetup"} {
 		Need(t, tool, "mount")

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 // port is the port on which every peer of a Net listens.
@@ -46,9 +48,7 @@ type space struct{ *os.File }
 // NeedNet skips the test on machines that cannot create network namespaces.
 func NeedNet(t testing.TB) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("network namespaces need root")
-	}
+	testenv.Need(t, testenv.Networks)
 	Need(t, "ip", "iproute2")
 	Need(t, "nft", "nftables")
 }

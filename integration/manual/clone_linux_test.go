@@ -3,7 +3,6 @@ package manual
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,9 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // newcomer is a kind of user and machine.
@@ -45,9 +43,7 @@ func newClone(t *testing.T, who newcomer) *clone {
 	t.Helper()
 	harness.Need(t, "make", "make")
 	harness.NeedFUSE(t)
-	if exec.Command("unshare", "--mount", "true").Run() != nil {
-		t.Skip("needs root, to change the user and /dev")
-	}
+	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	if who.uid != 0 {
 		harness.Need(t, "fusermount3", "fuse3")
 	}
@@ -130,40 +126,20 @@ func (c *clone) shell(ctx context.Context, lines string) *exec.Cmd {
 }
 
 // limits returns a command that runs another under a filter like Docker's: no namespaces, and no mounts.
-func (n newcomer) limits() []string {
-	if !n.contained {
+func (c *clone) limits() []string {
+	if !c.contained {
 		return nil
 	}
-	const equals, hasBits, answer = unix.BPF_JMP | unix.BPF_JEQ, unix.BPF_JMP | unix.BPF_JSET, unix.BPF_RET
-	const load, firstArgument = unix.BPF_LD | unix.BPF_ABS, 16
-	fail := func(e unix.Errno) unix.SockFilter {
-		return unix.SockFilter{Code: answer, K: unix.SECCOMP_RET_ERRNO | uint32(e)}
+	script, err := os.ReadFile(filepath.Join(root(c.t), ".ci", "container-filter")) // the newcomer may not read it there
+	if err != nil {
+		c.t.Fatal(err)
 	}
-	filter := []unix.SockFilter{{Code: load}}
-	for _, call := range []uint32{unix.SYS_UNSHARE, unix.SYS_SETNS, unix.SYS_MOUNT, unix.SYS_UMOUNT2,
-		unix.SYS_OPEN_TREE, unix.SYS_PIVOT_ROOT} {
-		filter = append(filter, unix.SockFilter{Code: equals, K: call, Jf: 1}, fail(unix.EPERM))
+
+	command := []string{"/usr/bin/python3", "-c", string(script)}
+	if c.oldKernel {
+		command = append(command, "--old-kernel")
 	}
-	unknown := []uint32{unix.SYS_CLONE3}
-	if n.oldKernel {
-		unknown = append(unknown, unix.SYS_CLOSE_RANGE, unix.SYS_LANDLOCK_CREATE_RULESET)
-	}
-	for _, call := range unknown {
-		filter = append(filter, unix.SockFilter{Code: equals, K: call, Jf: 1}, fail(unix.ENOSYS))
-	}
-	code, _ := binary.Append(nil, binary.NativeEndian, append(filter, []unix.SockFilter{
-		{Code: equals, K: unix.SYS_CLONE, Jf: 3},
-		{Code: load, K: firstArgument},
-		{Code: hasBits, K: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID, Jf: 1},
-		fail(unix.EPERM),
-		{Code: answer, K: unix.SECCOMP_RET_ALLOW},
-	}...))
-	return []string{"setpriv", "--no-new-privs", "/usr/bin/python3", "-c", `
-import ctypes, os, struct, sys
-code = ctypes.create_string_buffer(bytes.fromhex(sys.argv[1]))
-PR_SET_SECCOMP, FILTER = 22, 2
-assert ctypes.CDLL(None).prctl(PR_SET_SECCOMP, FILTER, struct.pack("HP", len(code) // 8, ctypes.addressof(code))) == 0
-os.execvp(sys.argv[2], sys.argv[2:])`, fmt.Sprintf("%x", code)}
+	return command
 }
 
 // run types lines that must succeed, and returns their output.

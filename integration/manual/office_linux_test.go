@@ -1,7 +1,6 @@
 package manual
 
 import (
-	"os"
 	"strings"
 	"testing"
 
@@ -88,9 +87,7 @@ func TestOfficePage(t *testing.T) {
 // Booted machines cannot limit memory, and so run no tasks of a group. These peers have the whole sandbox.
 func TestOfficeTasks(t *testing.T) {
 	testenv.NeedAll(t, "follows a page of the manual")
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to become another user")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	programs := t.TempDir()
 	harness.Shell(t, programs, `cp "$0"/dfsctl . && chmod 755 . ..`, harness.Program(""))
 	c := harness.Start(t, 1, harness.Options{})

@@ -12,6 +12,8 @@ import (
 	"testing/iotest"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 // withOldFile returns a directory that everybody may change, with the file "f".
@@ -47,9 +49,7 @@ func TestFailedSourceLeavesTheOldFile(t *testing.T) {
 }
 
 func TestOnlyBestEffortChangesTheOwner(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to act as another user")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	root := withOldFile(t)
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

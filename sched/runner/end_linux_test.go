@@ -70,7 +70,7 @@ func TestBombs(t *testing.T) {
 	} {
 		c.limits.Memory = memory
 		out := run(t, r, Job{Command: []string{"sh", "-c", c.script}, Limits: c.limits})
-		if c.name == "memory" && ungrouped(r) && out.ExitCode != 0 {
+		if c.name == "memory" && onlyWeaker(r) && out.ExitCode != 0 {
 			continue // the shell is told that there is no more input, and may end in several ways
 		}
 		if out.Cause != c.want || out.ExitCode != c.code {
@@ -84,13 +84,10 @@ func TestBombs(t *testing.T) {
 
 // A parent may go on after the kernel has killed its child, so the attempt says it.
 func TestAChildOutOfMemoryIsMentioned(t *testing.T) {
-	r := sandboxed(t)
+	r := wholeSandboxed(t)
 	child := `python3 -c 'x = bytearray(200 << 20)'; echo "child $?"; exit 0`
 	var text buffer
 	out := run(t, r, Job{Command: []string{"sh", "-c", child}, Limits: Limits{Memory: 64 << 20}, Stdout: &text})
-	if ungrouped(r) || strings.Contains(text.String(), "child 1\n") {
-		t.Skip("each process has a limit of its own here, and the child says itself that it is out of memory")
-	}
 	if !strings.Contains(out.Err, "64 MiB of memory") {
 		t.Errorf("%+v %s", out, text.String())
 	}

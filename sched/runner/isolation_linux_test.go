@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // The owner of a task's directory could put a link there to see or change more than his own files.
@@ -54,9 +55,7 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 // Root runs the programs of other users with their rights, even if the drive is mounted where only root may look.
 func TestProgramsOfOtherUsers(t *testing.T) {
 	r := sandboxed(t)
-	if os.Getuid() != 0 {
-		t.Skip("only root can run programs of others")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	home := t.TempDir()
 	drive := filepath.Join(home, "dfs")
 	for _, err := range []error{os.Chmod(home, 0o700), os.Mkdir(drive, 0o755),
@@ -220,9 +219,7 @@ func TestWorkersCloseDirectories(t *testing.T) {
 // The escape attempts run at two removes from this machine: in a sandbox, inside private namespaces.
 func TestEscapes(t *testing.T) {
 	if os.Getenv("DFS_OUTER_MOUNTS") == "" {
-		if ungrouped(sandboxed(t)) {
-			t.Skip("this user can make no groups with limits")
-		}
+		wholeSandboxed(t)
 		again(t, nil, unix.CLONE_NEWNS|unix.CLONE_NEWPID|unix.CLONE_NEWNET|unix.CLONE_NEWIPC)
 		return
 	}
@@ -275,12 +272,12 @@ func TestEscapes(t *testing.T) {
 // An ordinary user has namespaces, but usually no control groups. No layer is left out unless the job allows it.
 func TestOrdinaryUser(t *testing.T) {
 	const nobody = 65534
+	r := sandboxed(t)
 	if os.Getuid() == 0 {
-		sandboxed(t)
+		testenv.Need(t, testenv.OtherUsers)
 		again(t, &syscall.Credential{Uid: nobody, Gid: nobody}, 0)
 		return
 	}
-	r := start(t, Options{Warm: -1})
 	j := Job{Command: []string{"sh", "-c", "id -u; touch /usr/x"}}
 	if missing := r.missing(Native); missing != "" {
 		if !strings.Contains(missing, "dfsd ") {
@@ -352,6 +349,9 @@ func again(t *testing.T, user *syscall.Credential, namespaces uintptr) {
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
 	}
 	out, err := cmd.CombinedOutput()
+	if err == nil && bytes.Contains(out, []byte("--- SKIP")) {
+		t.Skipf("in the other process: %s", out)
+	}
 	if err != nil || !bytes.Contains(out, []byte("--- PASS")) {
 		t.Errorf("%v\n%s", err, out)
 	}

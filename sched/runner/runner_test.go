@@ -15,6 +15,8 @@ import (
 
 	"dfs/net/fault"
 	"dfs/net/testenv"
+	"dfs/sched/runner/jail"
+	"dfs/sched/runner/prereq"
 )
 
 func TestMain(m *testing.M) {
@@ -40,25 +42,34 @@ func start(t testing.TB, o Options) *Runner {
 // sandboxed is start on machines that allow sandboxes. On others, such as most containers, it skips the test.
 func sandboxed(t testing.TB) *Runner {
 	t.Helper()
-	r := start(t, Options{Warm: -1})
-	switch missing := r.missing(Native); {
-	case strings.Contains(missing, "user namespaces") || strings.Contains(missing, "Linux"):
-		t.Skip(missing)
-	case missing != "" && !ungrouped(r):
-		t.Fatal(missing)
+	if lack := weakerLack(); lack.Problem != "" {
+		testenv.Lacks(t, testenv.Sandbox, lack)
+	}
+	return start(t, Options{Warm: -1})
+}
+
+// weakerLack tries a sandbox that may lack control groups and Landlock.
+var weakerLack = sync.OnceValue(func() prereq.Lack { return jail.SandboxMissing("/proc/self/exe", true) })
+
+// wholeSandboxed is sandboxed for tests that need every layer.
+func wholeSandboxed(t testing.TB) *Runner {
+	t.Helper()
+	r := sandboxed(t)
+	if !r.WholeSandbox() {
+		testenv.Lacks(t, testenv.WholeSandbox, r.missing(Native))
 	}
 	return r
 }
 
-// ungrouped reports whether an ordinary user without control groups runs the tests. Then they allow weaker sandboxes.
-func ungrouped(r *Runner) bool { return strings.Contains(r.missing(Native), "Delegate=yes") }
+// onlyWeaker reports whether the machine allows sandboxes, but not with all layers. That is usual without root.
+func onlyWeaker(r *Runner) bool { return !r.WholeSandbox() && weakerLack().Problem == "" }
 
 var ids atomic.Int64
 
 func begin(t testing.TB, r *Runner, j Job) *Process {
 	t.Helper()
 	j.ID = fmt.Sprint("test-", ids.Add(1))
-	j.Weaker = j.Weaker || ungrouped(r)
+	j.Weaker = j.Weaker || onlyWeaker(r)
 	p, err := r.Start(context.Background(), j)
 	if err != nil {
 		t.Fatal(err)

@@ -75,10 +75,7 @@ func TestNeighboursHaveTheirOwnNumbersAndNames(t *testing.T) {
 }
 
 func TestAFailureNamesItsLimit(t *testing.T) {
-	r := sandboxed(t)
-	if ungrouped(r) {
-		t.Skip("this user can make no groups with limits")
-	}
+	r := wholeSandboxed(t)
 	const threads = "import threading\n" +
 		"for _ in range(200): threading.Thread(target=time.sleep, args=[600], daemon=True).start()\n"
 	for _, c := range []struct {

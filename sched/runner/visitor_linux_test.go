@@ -4,13 +4,13 @@ import (
 	"errors"
 	"os"
 	"testing"
+
+	"dfs/net/testenv"
 )
 
 // The user has no account here, and has mounted the drive below one of this peer's further paths.
 func TestTaskFromADifferentMachine(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	drive := t.TempDir()
 	if err := errors.Join(os.Chmod(drive, 0o755), os.Mkdir(drive+"/photos", 0o755)); err != nil {
 		t.Fatal(err)

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"slices"
 	"testing"
+
+	"dfs/net/testenv"
 )
 
 // directory runs its arguments on a machine whose user and group only libnss-extrausers knows.
@@ -17,8 +19,9 @@ IN_DIRECTORY=1 exec "$@"`
 
 func TestNamesThatOnlyGetentKnows(t *testing.T) {
 	if os.Getenv("IN_DIRECTORY") == "" {
-		if _, err := os.Stat("/var/lib/extrausers"); err != nil || exec.Command("unshare", "-m", "true").Run() != nil {
-			t.Skip("needs root and libnss-extrausers")
+		testenv.Need(t, testenv.Mounts)
+		if _, err := os.Stat("/var/lib/extrausers"); err != nil {
+			t.Skip("needs libnss-extrausers")
 		}
 		self, _ := os.Executable()
 		again := exec.Command("unshare", "-m", "sh", "-ec", directory, "sh", self, "-test.run="+t.Name())

@@ -15,6 +15,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/net/testenv"
 )
 
 const (
@@ -155,9 +156,7 @@ func TestRowsOpenNothingElse(t *testing.T) {
 
 // forAccounts returns a fixture in which every account may create files.
 func forAccounts(t *testing.T) *fixture {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to act as other users")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	f := newFixture(t)
 	for _, dir := range []string{"../..", "..", "."} {
 		f.must(os.Chmod(f.path(dir), 0o777))

@@ -18,6 +18,7 @@ import (
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // briefMount calls a function in place of mounting.
@@ -98,8 +99,9 @@ WITH_CHOIR=1 exec "$@"`
 
 func TestPersonHasGroupsThatOnlyGetentKnows(t *testing.T) {
 	if os.Getenv("WITH_CHOIR") == "" {
-		if _, err := os.Stat("/var/lib/extrausers"); err != nil || exec.Command("unshare", "-m", "true").Run() != nil {
-			t.Skip("needs root and libnss-extrausers")
+		testenv.Need(t, testenv.Mounts)
+		if _, err := os.Stat("/var/lib/extrausers"); err != nil {
+			t.Skip("needs libnss-extrausers")
 		}
 		self, err := os.Executable()
 		must(t, err)

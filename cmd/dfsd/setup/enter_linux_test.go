@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/backup"
 	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // play returns the screen and the first plan of a person who types some lines, and then only Enter.
@@ -141,9 +142,7 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 }
 
 func TestTheOwnerOfAnyFolderAboveTheDataMayHavePlantedIt(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to give a folder away")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	for _, theirs := range []string{"ann", "ann/old"} {
 		disk := t.TempDir()
 		data := filepath.Join(disk, "ann/old/peer")

@@ -14,12 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"dfs/net/testenv"
 	"dfs/sched/runner/jail"
 )
 
 func needSandbox(t *testing.T) {
 	if lack := jail.SandboxMissing(ownProgram, false); lack.Problem != "" {
-		t.Skip("needs the whole sandbox: ", lack.Problem)
+		testenv.Lacks(t, testenv.WholeSandbox, lack)
 	}
 }
 

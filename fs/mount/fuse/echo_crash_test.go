@@ -23,6 +23,7 @@ import (
 	"dfs/fs/mount/echo"
 	"dfs/fs/mount/holder"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/testenv"
 )
@@ -61,7 +62,7 @@ func TestEchoChangesNothingWhenItsDaemonEnds(t *testing.T) {
 		life.live(newEchoRig(t))
 		return
 	}
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	var calls sync.WaitGroup // they mostly wait
 	for i, c := range echoCalls {
 		if c.opcode == opUnlink || !testenv.OnlyQuick() && !strings.HasSuffix(c.events, "/") || testenv.Soak() {

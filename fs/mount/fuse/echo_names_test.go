@@ -19,6 +19,7 @@ import (
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/meta"
 	"dfs/fs/mount/echo"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 	"dfs/net/testenv"
@@ -143,7 +144,7 @@ func (c cutOff) Read(ctx context.Context, o coherence.Object, fn func(meta.View)
 
 // Rule 8.
 func TestEchoThatWaitsBlocksNoReload(t *testing.T) {
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	r, cut := newEchoRig(t), new(atomic.Bool)
 	d := r.drive
 	d.FS = d.BareOn(d.Meta, d.Blocks, cutOff{coherencetest.SingleMount{Store: d.Meta}, cut}, vfs.Options{})

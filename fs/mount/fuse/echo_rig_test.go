@@ -22,7 +22,9 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount/echo"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
+	"dfs/net/testenv"
 )
 
 // echoRig is a mount with a dfs-echo. Its drive begins with d/file, d/dir and e.
@@ -39,7 +41,7 @@ type echoRig struct {
 
 // echoing returns a rig that serves, and whose kernel caches all replies.
 func echoing(t *testing.T, o Options) *echoRig {
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	r := newEchoRig(t)
 	r.drive.FS = r.drive.BareOn(r.drive.Meta, r.drive.Blocks, keeps{coherencetest.SingleMount{Store: r.drive.Meta}},
 		vfs.Options{})
@@ -236,9 +238,7 @@ func (r *echoRig) watch(paths ...string) (expect func(events string)) {
 
 // cover mounts a directory or file over another one.
 func (r *echoRig) cover(point, with string) {
-	if os.Geteuid() != 0 {
-		r.t.Skip("needs root, to mount")
-	}
+	testenv.Need(r.t, testenv.Mounts)
 	r.must(unix.Mount(with, point, "", unix.MS_BIND, ""))
 	r.t.Cleanup(func() { _ = unix.Unmount(point, unix.MNT_DETACH) }) // a failed test may have detached it
 }

@@ -51,9 +51,7 @@ func TestEchoCausesEventsAndNoChange(t *testing.T) {
 }
 
 func TestEchoOpensNothingForASquashedRoot(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to be squashed")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	r := echoing(t, Options{Squash: func() bool { return true }})
 	r.must(r.remote.Chmod("d", 0o700), r.remote.Chmod("d/file", 0o600))
 	r.repeatEachCall()

@@ -17,6 +17,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
 )
@@ -36,7 +37,7 @@ func (s slowLookups) Hold(exclusive bool, dirs ...meta.Ino) func() {
 
 // The kernel enters the names of a listing only after a look-up of the first one. The lease is lost in between.
 func TestNamesOfALateListingAreNotUsed(t *testing.T) {
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	for _, old := range []bool{false, true} {
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -108,7 +109,7 @@ func (s slowReads) Read(ctx context.Context, o coherence.Object, fn func(meta.Vi
 
 // A reply with a new mtime makes the kernel wait for a page that a read has locked. The lease is lost meanwhile.
 func TestNamesBehindALockedPageAreNotUsed(t *testing.T) {
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	t.Run("listing", func(t *testing.T) {
 		askBehindPage(t, Options{}, func(dir int, _ string) { _, _ = unix.Getdents(dir, make([]byte, 4096)) })
 	})

@@ -16,8 +16,10 @@ import (
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // cutAtName is the coherence of a mount that is cut off just when the name "in" is looked up.
@@ -34,7 +36,7 @@ func (c *cutAtName) Read(ctx context.Context, obj coherence.Object, fn func(meta
 }
 
 func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	coh := &cutAtName{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	s, err := Mount(t.Context(), t.TempDir(), d.BareOn(d.Meta, d.Blocks, coh, vfs.Options{}), Options{})
@@ -44,8 +46,9 @@ func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
-	if os.Geteuid() != 0 || s.minor < 38 {
-		t.Skip("needs root and Linux 6.2")
+	testenv.Need(t, testenv.Mounts)
+	if s.minor < 38 {
+		t.Skip("needs Linux 6.2")
 	}
 	in := s.Point() + "/in"
 	if err := errors.Join(os.Mkdir(in, 0o755), unix.Mount("tmpfs", in, "tmpfs", 0, "")); err != nil {

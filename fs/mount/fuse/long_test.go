@@ -19,8 +19,10 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
+	"dfs/net/testenv"
 )
 
 // longMount is a guarded mount with a real driver, and with the old file "a". It stands between its file system and the
@@ -52,7 +54,7 @@ func (c countedLink) ExpireNames() error {
 }
 
 func mountLong(t *testing.T, o Options) *longMount {
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	m := &longMount{t: t, other: d.FS, stalled: make(chan struct{}), proceed: make(chan struct{})}
 	m.a = m.age(writeFile(t, d.FS, "a", "x"))
@@ -301,9 +303,7 @@ func TestWaitForALockDoesNotKeepTheMark(t *testing.T) {
 }
 
 func TestSquashedRootLosesTheLongNamesOfAClosedDirectory(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	for _, inUse := range []bool{false, true} {
 		m := mountLong(t, Options{Squash: func() bool { return true }})
 		m.lengthen()

@@ -15,6 +15,7 @@ import (
 	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
 	"dfs/fs/mount/guard"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/testenv"
 )
@@ -81,20 +82,12 @@ func touch(t *testing.T, point string, fs *vfs.FS) {
 	}
 }
 
-// needsFuse skips the test if nothing can be mounted.
-func needsFuse(t *testing.T) {
-	t.Helper()
-	if err := mount.Ready(); err != nil {
-		t.Skipf("needs /dev/fuse: %v", err)
-	}
-}
-
-// needsAbort also skips the test if this user cannot end the connection of a mount that is in use.
+// needsAbort skips the test if this user cannot mount, or cannot end the connection of a mount that is in use.
 func needsAbort(t *testing.T) {
 	t.Helper()
-	needsFuse(t)
-	if at, _ := mount.At("/sys/fs/fuse/connections"); (at == nil || at.Type != "fusectl") && os.Geteuid() != 0 {
-		t.Skip("needs root, or fusectl at /sys/fs/fuse/connections")
+	mounttest.NeedFUSE(t)
+	if at, _ := mount.At("/sys/fs/fuse/connections"); at == nil || at.Type != "fusectl" {
+		testenv.Need(t, testenv.Mounts)
 	}
 }
 
@@ -107,7 +100,7 @@ func mounted(t *testing.T, o Options) (*Server, *fstest.Drive) {
 // mountedWith is mounted after change has modified the drive.
 func mountedWith(t *testing.T, o Options, change func(*fstest.Drive)) (*Server, *fstest.Drive) {
 	t.Helper()
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	point := filepath.Join(t.TempDir(), "drive")
 	if err := os.Mkdir(point, 0o755); err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/mount"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -49,7 +50,7 @@ func (k keeping) Read(ctx context.Context, obj coherence.Object, fn func(meta.Vi
 // A program is killed while its change of a name waits for other mounts. The name shows the change afterwards, even if
 // the kernel had cached it before.
 func TestNamesChangedByAKilledProgram(t *testing.T) {
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.Me.UID})
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/fs/fstest"
 	"dfs/fs/mount"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 )
 
@@ -36,7 +37,7 @@ func TestPanicInARequestEndsTheDaemon(t *testing.T) {
 		fmt.Println("mounted")
 		end(s.Run(context.Background()))
 	}
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	point := t.TempDir()
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), panicVar+"="+point, "TMPDIR="+t.TempDir())

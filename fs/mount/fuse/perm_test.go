@@ -4,11 +4,11 @@ package fuse
 
 import (
 	"context"
-	"os"
 	"testing"
 
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/testenv"
 )
 
 // TestXattrRules checks names, namespaces, flags and sizes against setxattr(2) and xattr(7).
@@ -271,9 +271,7 @@ func TestSticky(t *testing.T) {
 // A program opens a name to create a file, and another machine has just created it. The program gets the file only if
 // it has the permission.
 func TestOpenOfAFileCreatedElsewhere(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to be other users")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	s, other := cached(t, Options{AllowOther: true})
 	reachable(t, s.Point())
 	script(`

@@ -14,12 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/fstest"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 )
 
 // Requests before Run wait, fail together after Patience, and are answered as soon as there is a file system.
 func TestMountBeforeItsFileSystem(t *testing.T) {
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	const patience = 500 * time.Millisecond
 	point := t.TempDir()
 	began := time.Now()

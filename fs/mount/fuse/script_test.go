@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/acl"
+	"dfs/net/testenv"
 )
 
 // user is the identity under which a step of a script runs.
@@ -306,9 +307,7 @@ func textOf(a acl.ACL) string {
 // directory, if that supports extended attributes and ACLs.
 func (s script) both(t *testing.T) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to be other users")
-	}
+	testenv.Need(t, testenv.OtherUsers, testenv.Mounts) // as needs unshare, which Docker allows only with mounts
 	t.Run("mount", func(t *testing.T) {
 		srv, _ := mounted(t, Options{AllowOther: true})
 		reachable(t, srv.Point())

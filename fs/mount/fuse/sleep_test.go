@@ -18,6 +18,7 @@ import (
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta/metatest"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -38,7 +39,7 @@ func (b awayBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Loc
 
 // Before a suspension a waiting read(2) fails, but a program that waits for a mapped page gets no SIGBUS.
 func TestEndWaitsSparesPageFaults(t *testing.T) {
-	needsFuse(t)
+	mounttest.NeedFUSE(t)
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("there is no python3")
 	}

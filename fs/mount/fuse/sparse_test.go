@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/fstest"
+	"dfs/net/testenv"
 )
 
 // TestHoles runs the contract of holes through the kernel.
@@ -210,9 +211,7 @@ func refuse(t *testing.T, root string, want func(refusal) unix.Errno) {
 
 // A file loses its setuid bit when an unprivileged user punches, zeroes, allocates or copies to a range of it.
 func TestRangeCallsRemoveSetuid(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root, to be another user")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	s, d := mounted(t, Options{})
 	const copies = 1 << 31
 	for i, mode := range []uint32{0, keepSize, punch | keepSize, zero, copies} {

@@ -3,15 +3,14 @@
 package fuse
 
 import (
-	"os"
 	"sync/atomic"
 	"testing"
+
+	"dfs/net/testenv"
 )
 
 func TestSpellingForSamba(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to be other users")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	var squashed atomic.Bool
 	srv, _ := mounted(t, Options{AllowOther: true, Squash: squashed.Load})
 	reachable(t, srv.Point())

@@ -3,18 +3,17 @@
 package fuse
 
 import (
-	"os"
 	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 // Where root is squashed it is an ordinary user without a group: capabilities open nothing, and its files are nobody's.
 func TestRootIsNobody(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to be other users")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	var on atomic.Bool
 	srv, _ := mounted(t, Options{AllowOther: true, Squash: on.Load})
 	reachable(t, srv.Point())

@@ -7,6 +7,9 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"dfs/fs/mount/mounttest"
+	"dfs/net/testenv"
 )
 
 // asUser runs the test program $0 as nobody, who may open /dev/fuse. $1 is the type of the file system at
@@ -25,9 +28,10 @@ exec setpriv --reuid 65534 --regid 65534 --clear-groups env TMPDIR=/tmp /tmp/tes
 // A user's mount ends in other ways than root's. So root repeats the tests of these ends as a user, and some of
 // the ends of long names.
 func TestEndsAsUser(t *testing.T) {
-	needsFuse(t)
-	if _, err := exec.LookPath("fusermount3"); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs fusermount3, and root to be another user")
+	mounttest.NeedFUSE(t)
+	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
+	if _, err := exec.LookPath("fusermount3"); err != nil {
+		t.Skip("needs fusermount3")
 	}
 	for control, tests := range map[string][]string{
 		"fusectl": {"TestDeadMount", "TestBusyUnmount", "TestMountEndsWhileALockIsAwaited", "TestNamesExpireAtTheEnd",

@@ -24,6 +24,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // TestXattrErrno checks the failures with another error number for extended attributes.
@@ -144,18 +145,14 @@ func TestLayoutXattr(t *testing.T) {
 			t.Errorf("%s: %v, want %v", what, c.err, c.want)
 		}
 	}
-	if os.Geteuid() != 0 {
-		t.Skip("the rest needs root, to be another user")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	reachable(t, s.Point())
 	script("alice set d user.dfs.layout copies=1 -> EPERM").play(t, s.Point())
 }
 
 // The kernel caches an ACL until a notify about the inode's attributes.
 func TestInvalidateACL(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to be other users")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	s, other := cached(t, Options{AllowOther: true})
 	reachable(t, s.Point())
 	ino := writeFile(t, other, "f", "x")
@@ -256,9 +253,7 @@ func TestXattrRequests(t *testing.T) {
 
 // cp -a and rsync -aHAX copy all attributes. A program that is not installed is skipped.
 func TestCopyKeepsAttributes(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, for trusted attributes")
-	}
+	testenv.Need(t, testenv.Mounts)
 	s, _ := mounted(t, Options{})
 	from := filepath.Join(s.Point(), "from")
 	if err := os.Mkdir(from, 0o755); err != nil {

@@ -17,6 +17,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -59,11 +60,7 @@ func touch(t *testing.T, point string, fs *vfs.FS) {
 // mounted mounts a new drive through libfuse for the length of a test.
 func mounted(t *testing.T, o Options) (*Server, *fstest.Drive) {
 	t.Helper()
-	if f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0); err != nil {
-		t.Skipf("needs /dev/fuse: %v", err)
-	} else {
-		f.Close()
-	}
+	mounttest.NeedFUSE(t)
 	point := filepath.Join(t.TempDir(), "drive")
 	if err := os.Mkdir(point, 0o755); err != nil {
 		t.Fatal(err)

@@ -5,7 +5,6 @@ package winfsp
 import (
 	"context"
 	"fmt"
-	"os"
 	"runtime"
 	"testing"
 	"unsafe"
@@ -17,6 +16,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/fuse"
 	"dfs/fs/vfs"
+	"dfs/net/testenv"
 )
 
 // mountedForLinux mounts a new drive as a Linux peer does.
@@ -153,9 +153,7 @@ func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers
 
 // Root uses the adapter, so the kernel refuses nothing there.
 func TestLibfusePersonGetsTheAnswersOfLinux(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.OtherUsers)
 	s, d := mounted(t, Options{Windows: true, Person: annsMount})
 	got := answersOf(t, s.Point(), d, false)
 	point, d := mountedForLinux(t)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 const settles = "CGROUP_TEST_SETTLES"
@@ -30,12 +32,15 @@ func TestMain(m *testing.M) {
 // A process that is alone in its group moves into a child. One that has company stays.
 func TestSettle(t *testing.T) {
 	top := unified()
-	if top == "" || unix.Access(filepath.Join(top, "cgroup.procs"), unix.W_OK) != nil {
-		t.Skip("this process cannot make control groups of version 2")
+	if top == "" {
+		testenv.Lacks(t, testenv.UnifiedGroups, "none is mounted")
+	}
+	if err := unix.Access(filepath.Join(top, "cgroup.procs"), unix.W_OK); err != nil {
+		testenv.Lacks(t, testenv.UnifiedGroups, err)
 	}
 	group := filepath.Join(top, fmt.Sprintf("dfs-test.%d", os.Getpid()))
 	if err := os.Mkdir(group, 0o755); err != nil {
-		t.Skip(err)
+		testenv.Lacks(t, testenv.UnifiedGroups, err)
 	}
 	t.Cleanup(func() {
 		os.Remove(filepath.Join(group, own))

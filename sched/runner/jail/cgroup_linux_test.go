@@ -10,6 +10,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"dfs/net/testenv"
+	"dfs/sched/runner/prereq"
 )
 
 // made makes a tree of control groups like that of the kernel. Each group has the controllers for its children. "busy"
@@ -73,7 +76,7 @@ func TestWhereGroupsGo(t *testing.T) {
 func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	h, was := ours(), ours
 	if h.unified == "" {
-		t.Skip("this user can make no groups of version 2")
+		testenv.Lacks(t, testenv.UnifiedGroups, "this user has no such group")
 	}
 	h.memory, h.pids = "", ""
 	ours = func() hierarchy { return h }
@@ -118,7 +121,7 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 func TestARemovedGroupIsMadeAgain(t *testing.T) {
 	h := ours()
 	if !h.bounds() {
-		t.Skip("this user can make no groups with limits")
+		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(here{}))
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -183,7 +186,7 @@ func TestASandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	if lack := SandboxMissing(self, false); lack.Problem != "" {
-		t.Skip(lack)
+		testenv.Lacks(t, testenv.WholeSandbox, lack)
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {

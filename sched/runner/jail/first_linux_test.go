@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"dfs/net/testenv"
 )
 
 // shell is bash in a sandbox.
@@ -21,7 +23,7 @@ type shell struct {
 func startShell(t *testing.T) *shell {
 	t.Helper()
 	if lack := SandboxMissing("/proc/self/exe", true); lack.Problem != "" {
-		t.Skip(lack)
+		testenv.Lacks(t, testenv.Sandbox, lack)
 	}
 	in, to, err := os.Pipe()
 	if err != nil {
@@ -75,7 +77,7 @@ func TestConnectorsStartEarlyOrLate(t *testing.T) {
 func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 	s := startShell(t)
 	if s.expect("trap 'exit 5' TERM; echo ready", "ready"); !s.group.bounded {
-		t.Skip("this user can make no groups with limits")
+		testenv.Lacks(t, testenv.ControlGroups, "the sandbox got none")
 	}
 	limit := func(processes int) {
 		dir := s.group.pids

@@ -12,12 +12,15 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/testenv"
 )
 
 // A connect call fails if the connector dies while it carries out the call.
 func TestTheConnectorMayDieDuringACall(t *testing.T) {
-	if _, err := os.Stat("/usr/bin/python3"); err != nil || os.Getuid() != 0 {
-		t.Skip("needs /usr/bin/python3, and root to see the system calls of the connector")
+	testenv.Need(t, testenv.OtherUsers) // only root sees the system calls of the connector
+	if _, err := os.Stat("/usr/bin/python3"); err != nil {
+		t.Skip("needs /usr/bin/python3")
 	}
 	defer func() { connectorsEarly = false }()
 	for _, connectorsEarly = range []bool{false, true} {
@@ -54,7 +57,7 @@ func connectsForAProgram(pid int) bool {
 // With a tiny limit of memory, the sandbox starts and is killed. The machine and the spawner are not to blame.
 func TestATinyLimitOfMemory(t *testing.T) {
 	if lack := SandboxMissing("/proc/self/exe", false); lack.Problem != "" {
-		t.Skip(lack)
+		testenv.Lacks(t, testenv.WholeSandbox, lack)
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/net/clock"
+	"dfs/net/testenv"
 )
 
 // rig is a watched tree, and its listener.
@@ -101,8 +103,8 @@ func TestDirectoriesWithoutAWatchArePolled(t *testing.T) {
 	const limit = " >/proc/sys/user/max_inotify_watches"
 	if ids, _ := os.ReadFile("/proc/self/uid_map"); os.Getenv("DFS_OWN_LIMITS") == "" ||
 		!strings.HasSuffix(string(ids), " 1\n") {
-		if exec.Command("unshare", "-Ur", "sh", "-c", "echo 2"+limit).Run() != nil {
-			t.Skip("needs user namespaces")
+		if out, err := exec.Command("unshare", "-Ur", "sh", "-c", "echo 2"+limit).CombinedOutput(); err != nil {
+			testenv.Lacks(t, testenv.UserNamespaces, fmt.Errorf("%w: %s", err, out))
 		}
 		child := exec.Command("unshare", "-Ur", "env", "DFS_OWN_LIMITS=1", os.Args[0], "-test.run=^"+t.Name()+"$")
 		if out, err := child.CombinedOutput(); err != nil {

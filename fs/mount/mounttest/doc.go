@@ -1,0 +1,2 @@
+// Package mounttest lets tests skip on machines that cannot mount.
+package mounttest
