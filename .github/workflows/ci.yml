@@ -121,7 +121,7 @@ jobs:
             echo "$(bin/dfsd version) is not $GITHUB_REF_NAME: make the tag with git tag -a" >&2
             exit 1
           fi
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: packages
           path: dist/
@@ -139,7 +139,7 @@ jobs:
       GH_REPO: ${{ github.repository }}
       PRERELEASE: ${{ contains(github.ref_name, '-') }}
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with:
           name: packages
       - run: sha256sum --check SHA256SUMS
