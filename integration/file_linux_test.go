@@ -120,11 +120,17 @@ func TestFileCommands(t *testing.T) {
 		}
 	}
 	t.Run("PUT_FILE", func(t *testing.T) {
-		u := fileUser{mounted, t}
-		plane := u.plane()
-		replacingKeepsRights(u, u.Path("plane"), func(name string, data []byte) {
-			must(u.t, plane.PutFile(t.Context(), "plane/"+name, data))
-		})
+		for dir, p := range map[string]*harness.Peer{"plane-mounted": mounted, "plane-bare": bare} {
+			u := fileUser{p, t}
+			plane := u.plane()
+			replacingKeepsRights(u, mounted.Path(dir), func(name string, data []byte) {
+				must(t, plane.PutFile(t.Context(), dir+"/"+name, data))
+				got, err := plane.GetFile(t.Context(), dir+"/"+name)
+				if err != nil || !bytes.Equal(got, data) {
+					t.Errorf("%s/%s has other bytes: %v", dir, name, err)
+				}
+			})
+		}
 	})
 	t.Run("roles", func(t *testing.T) {
 		fileUser{mounted, t}.want(0, "", "peer", "role", bare.Name(), "user")

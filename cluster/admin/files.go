@@ -19,9 +19,13 @@ type Transfer interface {
 	Interrupt() // makes waiting reads and writes fail
 }
 
-// FileAsk names a file. The other fields are for PutFile.
+// FileAsk names a file.
 type FileAsk struct {
-	Path    Path        `json:"path"`
+	Path Path `json:"path"`
+	// CheckRights limits a put or a get to the rights that the caller would have on a mount.
+	CheckRights bool `json:"check_rights,omitempty"`
+
+	// For PutFile:
 	Mode    fs.FileMode `json:"mode,omitempty"`  // of a file that replaces none
 	Umask   fs.FileMode `json:"umask,omitempty"` // for missing directories
 	Size    int64       `json:"size,omitempty"`  // the expected bytes; 0: unknown
@@ -61,7 +65,7 @@ func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error 
 var getFileVerb = describe(spec[FileEntry]{
 	name: "file-get", access: privateSocket,
 	serve: transfer(func(n Node, ctx context.Context, ask FileAsk, t Transfer) error {
-		return n.GetFile(ctx, string(ask.Path), t, func(e FileEntry) error {
+		return n.GetFile(ctx, ask, t, func(e FileEntry) error {
 			head, err := json.Marshal(e)
 			if err == nil {
 				_, err = t.Write(head)
@@ -73,7 +77,12 @@ var getFileVerb = describe(spec[FileEntry]{
 
 // GetFile calls use with the description of a file and its bytes.
 func (c *Client) GetFile(ctx context.Context, path string, use func(FileEntry, io.Reader) error) error {
-	answer, err := c.rpc.Stream(ctx, getFileVerb.name, FileAsk{Path: Path(path)}, nil)
+	return c.FetchFile(ctx, FileAsk{Path: Path(path)}, use)
+}
+
+// FetchFile is GetFile for a whole question.
+func (c *Client) FetchFile(ctx context.Context, ask FileAsk, use func(FileEntry, io.Reader) error) error {
+	answer, err := c.rpc.Stream(ctx, getFileVerb.name, ask, nil)
 	if err != nil {
 		return err
 	}

@@ -148,6 +148,7 @@ func run(ctx context.Context, c settings) error {
 		return err
 	}
 	defer lock.Release()
+	withdrawAddress(data) // of a sidecar that was killed
 	l, err := localrpc.Listen(data, socketName)
 	if err != nil {
 		return err
@@ -159,7 +160,7 @@ func run(ctx context.Context, c settings) error {
 	}
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
 	mount := mountFinder(data)
-	door := &gate{listen: c.listen, log: logger}
+	door := &gate{data: data, listen: c.listen, log: logger}
 	if door.Gate, err = service.NewGate(data, c.open, mount); err != nil {
 		return err
 	}

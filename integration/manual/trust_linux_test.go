@@ -77,6 +77,9 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 		if r.Output != "" || !strings.Contains(fmt.Sprint(r, err), want) {
 			t.Errorf("%q by the JSON protocol: %+v, %v", program, r, err)
 		}
+		if !strings.Contains(fmt.Sprint(r, err), "dfsctl run") {
+			t.Errorf("the error of %q does not name dfsctl run: %+v, %v", program, r, err)
+		}
 	}
 
 	// A peer that the user has started again has the permission. Its tasks end with its sidecar.

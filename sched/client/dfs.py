@@ -18,6 +18,11 @@ import socket
 import struct
 import sys
 
+try:
+    import fcntl
+except ImportError:  # Windows
+    fcntl = None
+
 
 FIRST_MAX = 64 << 10  # bytes of a message before the cluster knows the token
 
@@ -64,11 +69,42 @@ def read_token():
     return ""
 
 
+def control_plane_runs(data):
+    """Reports whether the control plane of a data directory holds its lock. On Windows the answer is always yes."""
+    if fcntl is None:
+        return True
+    with open(os.path.join(data, "plane.lock")) as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+    return False
+
+
+def find_address():
+    """Returns HOST:PORT from DFS_PLANE, else that of the peer in DFS_DATA, else the usual one."""
+    if os.environ.get("DFS_PLANE"):
+        return os.environ["DFS_PLANE"]
+    data = os.environ.get("DFS_DATA")
+    if not data:
+        return "127.0.0.1:9000"
+
+    # The token goes to this address. Anybody may listen on another port, or on that of a peer that was killed.
+    try:
+        if control_plane_runs(data):
+            with open(os.path.join(data, "plane.addr")) as file:
+                return file.read().strip()
+    except FileNotFoundError:
+        pass
+    raise ConnectionRefusedError("no running peer names its port in %s: start the peer of DFS_DATA, "
+                                 "or set DFS_PLANE=HOST:PORT" % os.path.join(data, "plane.addr"))
+
+
 class Client:
     """A connection. What it holds is given back when it ends. One thread at a time may use it."""
 
     def __init__(self, address=None, token=None):
-        address = address or os.environ.get("DFS_PLANE") or "127.0.0.1:9000"
+        address = address or find_address()
         host, _, port = address.rpartition(":")
         self.token = read_token() if token is None else token
         self.connection = socket.create_connection((host.strip("[]"), int(port)))
@@ -167,7 +203,7 @@ def show(answer):
 
 def main():
     parser = argparse.ArgumentParser(prog="dfs.py", description="ask a dfs cluster")
-    parser.add_argument("--address", help="HOST:PORT (default: $DFS_PLANE, or 127.0.0.1:9000)")
+    parser.add_argument("--address", help="HOST:PORT (default: $DFS_PLANE, the port of $DFS_DATA, or 127.0.0.1:9000)")
     commands = parser.add_subparsers(dest="command", metavar="COMMAND")
     commands.required = True  # Python 3.6 takes no argument for that
     for name, arguments, text in (

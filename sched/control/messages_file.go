@@ -18,28 +18,24 @@ import (
 
 // fileMessages reads and writes files of the drive.
 type fileMessages struct {
-	mount func() string // where the drive is mounted, "" if it is not
+	mount  func() string // where the drive is mounted, "" if it is not
+	daemon daemonFiles
 }
 
 func (d fileMessages) messages() map[string]message {
 	return map[string]message{"PUT_FILE": d.put, "GET_FILE": d.get}
 }
 
-// open opens the drive and returns the path of the message within it.
-func (d fileMessages) open(f *fields) (*os.Root, string, error) {
+// fileName returns the path of a message within the drive.
+func fileName(f *fields) (string, error) {
 	name := strings.TrimPrefix(path.Clean("/"+f.one("path", "filename")), "/")
 	if f.err != nil {
-		return nil, "", f.err
+		return "", f.err
 	}
 	if name == "" {
-		return nil, "", fault.New("plane file", fault.Invalid, "the field path names no file")
+		return "", fault.New("plane file", fault.Invalid, "the field path names no file")
 	}
-	mount := d.mount()
-	if mount == "" {
-		return nil, "", fault.New("plane file", fault.Unreachable, "the drive is not mounted on this peer")
-	}
-	root, err := os.OpenRoot(mount)
-	return root, name, fault.Because("plane file", fault.Unreachable, err)
+	return name, nil
 }
 
 // fileError gives an error of the mount one of the kinds that the protocol documents.
@@ -51,19 +47,32 @@ func fileError(name string, err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return fault.New("plane file", fault.NotExist, "%s", name)
 	case errors.Is(err, fs.ErrPermission), oserr.Is(err, syscall.EROFS):
-		err = fault.New("plane file", fault.Permission, "%s: %v", name, err)
-		return fault.Advise(err, "use a path for which the daemon's user has the right")
+		return notPermitted(name, err)
 	case oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT):
-		err = fault.New("plane file", fault.Quota, "%s: %v", name, err)
-		return fault.Advise(err, "delete files, or see dfsctl status")
+		return noRoom(name, err)
 	case oserr.Is(err, syscall.EIO, syscall.ENOTCONN, syscall.ETIMEDOUT, syscall.EHOSTUNREACH):
 		return fault.New("plane file", fault.Unreachable, "%s: %v", name, err)
 	}
 	return fault.New("plane file", fault.Invalid, "%s: %v", name, err)
 }
 
+func notPermitted(name string, cause error) error {
+	err := fault.New("plane file", fault.Permission, "%s: %v", name, cause)
+	return fault.Advise(err, "use a path for which the daemon's user has the right")
+}
+
+func noRoom(name string, cause error) error {
+	err := fault.New("plane file", fault.Quota, "%s: %v", name, cause)
+	return fault.Advise(err, "delete files, or see dfsctl status")
+}
+
+func tooBigToGet(name string, size int64) error {
+	return fault.New("plane file", fault.TooBig,
+		"%s has %d bytes, at most %d fit into a message: read it on a mount", name, size, FileMax)
+}
+
 // put replaces a whole file at once, and answers after the sync.
-func (d fileMessages) put(_ context.Context, f *fields) (map[string]any, error) {
+func (d fileMessages) put(ctx context.Context, f *fields) (map[string]any, error) {
 	data, err := base64.StdEncoding.DecodeString(f.text("data"))
 	if err != nil {
 		return nil, fault.New("plane file", fault.Invalid, "data is not base64")
@@ -72,31 +81,68 @@ func (d fileMessages) put(_ context.Context, f *fields) (map[string]any, error) 
 		return nil, fault.New("plane file", fault.TooBig,
 			"%d bytes, at most %d in a message: write it on a mount", len(data), FileMax)
 	}
-	root, name, err := d.open(f)
+	name, err := fileName(f)
 	if err != nil {
 		return nil, err
 	}
-	defer root.Close()
-	if dir := path.Dir(name); dir != "." {
-		if err := root.MkdirAll(dir, 0o755); err != nil {
-			return nil, fileError(name, err)
-		}
+
+	ctx = context.WithoutCancel(ctx) // all bytes have arrived, so they are stored even if the client leaves
+	if mount := d.mount(); mount != "" {
+		err = putMounted(ctx, mount, name, data)
+	} else {
+		err = d.putUnmounted(ctx, name, data)
 	}
-	if info, err := root.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return nil, fault.New("plane file", fault.Invalid, "%s exists and is not a regular file", name)
-	}
-	o := drafts.Options{Mode: 0o644, Size: int64(len(data)), Replace: true, BestEffort: true, UseUmask: true}
-	// All bytes have arrived, so they are stored even if the client leaves.
-	if _, err := drafts.Store(context.Background(), root, name, bytes.NewReader(data), o); err != nil {
-		return nil, fileError(name, err)
+	if err != nil {
+		return nil, err
 	}
 	return map[string]any{"type": "FILE_RESPONSE", "path": "/" + name, "size": len(data)}, nil
 }
 
-func (d fileMessages) get(_ context.Context, f *fields) (map[string]any, error) {
-	root, name, err := d.open(f)
+func putMounted(ctx context.Context, mount, name string, data []byte) error {
+	root, err := os.OpenRoot(mount)
+	if err != nil {
+		return fault.Because("plane file", fault.Unreachable, err)
+	}
+	defer root.Close()
+	if dir := path.Dir(name); dir != "." {
+		if err := root.MkdirAll(dir, 0o755); err != nil {
+			return fileError(name, err)
+		}
+	}
+	if info, err := root.Stat(name); err == nil && !info.Mode().IsRegular() {
+		return fault.New("plane file", fault.Invalid, "%s exists and is not a regular file", name)
+	}
+	o := drafts.Options{Mode: 0o644, Size: int64(len(data)), Replace: true, BestEffort: true, UseUmask: true}
+	if _, err := drafts.Store(ctx, root, name, bytes.NewReader(data), o); err != nil {
+		return fileError(name, err)
+	}
+	return nil
+}
+
+func (d fileMessages) get(ctx context.Context, f *fields) (map[string]any, error) {
+	name, err := fileName(f)
 	if err != nil {
 		return nil, err
+	}
+
+	var data []byte
+	if mount := d.mount(); mount != "" {
+		data, err = getMounted(mount, name)
+	} else {
+		data, err = d.getUnmounted(ctx, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return map[string]any{
+		"type": "FILE_RESPONSE", "path": "/" + name, "size": len(data), "data": base64.StdEncoding.EncodeToString(data),
+	}, nil
+}
+
+func getMounted(mount, name string) ([]byte, error) {
+	root, err := os.OpenRoot(mount)
+	if err != nil {
+		return nil, fault.Because("plane file", fault.Unreachable, err)
 	}
 	defer root.Close()
 	info, err := root.Stat(name)
@@ -107,14 +153,11 @@ func (d fileMessages) get(_ context.Context, f *fields) (map[string]any, error) 
 		return nil, fault.New("plane file", fault.Invalid, "%s is not a regular file", name)
 	}
 	if info.Size() > FileMax {
-		return nil, fault.New("plane file", fault.TooBig,
-			"%s has %d bytes, at most %d fit into a message: read it on a mount", name, info.Size(), FileMax)
+		return nil, tooBigToGet(name, info.Size())
 	}
 	data, err := root.ReadFile(name)
 	if err != nil {
 		return nil, fileError(name, err)
 	}
-	return map[string]any{
-		"type": "FILE_RESPONSE", "path": "/" + name, "size": len(data), "data": base64.StdEncoding.EncodeToString(data),
-	}, nil
+	return data, nil
 }

@@ -86,13 +86,21 @@ func (c *chooser) forScript(ctx context.Context, a TaskAsk) (language, error) {
 	case c.someoneRuns(a, c.runtimeFor(ctx, plane.Python)):
 		return language{runtime: plane.Python}, nil
 	case a.Runtime == plane.Python:
-		return language{}, fault.New("task submit", fault.Unsupported, plane.NoPython)
+		return language{}, c.noPython(a)
 	case !open:
 		return c.byType(ctx, a)
 	case !c.someoneRuns(a, "starlark"): // the task has to wait in either language
 		return language{runtime: plane.Python}, nil
 	}
 	return language{"starlark", plane.NoPython}, nil
+}
+
+// noPython returns the error for a task that demands python3 in vain.
+func (c *chooser) noPython(a TaskAsk) error {
+	if c.someoneRuns(a, plane.Python+plane.ForTrusting) {
+		return fault.New("task submit", fault.Unsupported, "%s; %s", plane.NoPython, plane.OnlyForOwnTasks)
+	}
+	return fault.New("task submit", fault.Unsupported, plane.NoPython)
 }
 
 // runtimeName returns a name of plane.Runtimes for its usual spellings.

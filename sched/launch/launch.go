@@ -108,6 +108,9 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		job.Terminal = &runner.Size{Columns: uint16(t.Columns), Rows: uint16(t.Rows)}
 	}
 	p, err := s.runner.Start(ctx, job)
+	if fault.KindOf(err) == fault.Unsupported && s.needsTrust(j, runner.Native) {
+		return nil, fmt.Errorf("%w; %s", err, plane.OnlyForOwnTasks)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -115,16 +118,24 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		// Resize fails only if the program has ended.
 		j.Feed.Resized(func(columns, rows uint16) { _ = p.Resize(runner.Size{Columns: columns, Rows: rows}) })
 	}
-	return process{p, host, j.Feed, s.pythonAdvice(t.Peer, options)}, nil
+	return process{p, host, j.Feed, s.pythonAdvice(j, options)}, nil
 }
 
 // pythonAdvice returns the first line for the error of a script that Starlark has run in place of python3, or "".
-func (s *Launcher) pythonAdvice(peer string, options plane.RunOptions) string {
+func (s *Launcher) pythonAdvice(j worker.Job, options plane.RunOptions) string {
 	if options.WhyStarlark != plane.NoPython {
 		return ""
 	}
-	return fmt.Sprintf("the script ran as Starlark; to get python3 on %s: %s\n", peer,
-		cmp.Or(s.runner.PythonMissing(), "submit it again"))
+	remedy := cmp.Or(s.runner.PythonMissing(), "submit it again")
+	if s.needsTrust(j, runner.Python) {
+		remedy = plane.OnlyForOwnTasks
+	}
+	return fmt.Sprintf("the script ran as Starlark; to get python3 on %s: %s\n", j.Task.Peer, remedy)
+}
+
+// needsTrust reports whether this machine would have a runtime for j if j were trusted.
+func (s *Launcher) needsTrust(j worker.Job, runtime string) bool {
+	return !j.Trusted && slices.Contains(s.Runtimes(), runtime+plane.ForTrusting)
 }
 
 // view returns the directories and environment variables that the job's program sees, and the user as whom it runs.

@@ -137,8 +137,8 @@ func (s Stub) FsckParts(_ context.Context, path string, quick bool, _ func(admin
 	return s("FsckParts", nil, path, quick)
 }
 
-func (s Stub) GetFile(_ context.Context, path string, _ admin.Transfer, _ func(admin.FileEntry) error) error {
-	return s("GetFile", nil, path)
+func (s Stub) GetFile(_ context.Context, ask admin.FileAsk, _ admin.Transfer, _ func(admin.FileEntry) error) error {
+	return s("GetFile", nil, ask)
 }
 
 func (s Stub) Layout(_ context.Context, path string) (admin.Layout, error) {

@@ -24,7 +24,7 @@ func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Tran
 	if name == "" {
 		return fault.New("path", fault.IsDir, "%q", ask.Path)
 	}
-	err := k.visit(ctx, func(ctx context.Context, t tree) error {
+	err := k.visitFor(ctx, ask, func(ctx context.Context, t tree) error {
 		defer context.AfterFunc(ctx, from.Interrupt)()
 		k.sweep(ctx, t.FS)
 		dir, err := t.walk(ctx, parent, &u.user)
@@ -65,10 +65,14 @@ type upload struct {
 
 // replaced returns the file that has the name now. Its number is 0 if there is none.
 func (u *upload) replaced(ctx context.Context) (meta.Inode, error) {
-	if _, err := u.Getattr(ctx, u.dir); err != nil { // recalls the directory
+	dir, err := u.Getattr(ctx, u.dir) // recalls the directory
+	if err != nil {
 		return meta.Inode{}, err
 	}
 	e, err := u.Lookup(ctx, u.dir, u.name, nil)
+	if err == nil {
+		err = u.checkNaming(ctx, dir.Inode, e.Inode)
+	}
 	if err != nil || e.Inode.Ino == 0 {
 		return e.Inode, err
 	}
@@ -185,8 +189,7 @@ func (u *upload) newMode(ctx context.Context) (uint32, error) {
 
 // inherit gives the draft the owner, the ACL and the users' attributes of old.
 func (u *upload) inherit(ctx context.Context, draft meta.Ino, old meta.Inode) error {
-	owner := meta.SetAttr{Mask: meta.SetUID | meta.SetGID, UID: old.UID, GID: old.GID, Time: now()}
-	if _, err := u.Setattr(ctx, draft, owner); err != nil {
+	if _, err := u.Setattr(ctx, draft, u.ownerFields(old)); err != nil {
 		return err
 	}
 	names, err := u.Listxattr(ctx, u.user, old.Ino)

@@ -17,17 +17,17 @@ import (
 const listPage = 1024 // entries that are read at once
 
 // GetFile implements admin.Node.
-func (k *Keeper) GetFile(ctx context.Context, name string, to admin.Transfer, found func(admin.FileEntry) error) error {
-	return k.visit(ctx, func(ctx context.Context, t tree) error {
+func (k *Keeper) GetFile(
+	ctx context.Context, ask admin.FileAsk, to admin.Transfer, found func(admin.FileEntry) error,
+) error {
+	name := string(ask.Path)
+	return k.visitFor(ctx, ask, func(ctx context.Context, t tree) error {
 		defer context.AfterFunc(ctx, to.Interrupt)()
 		st, err := t.walk(ctx, name, nil)
 		if err != nil {
 			return err
 		}
-		if err := needFile(name, st); err != nil {
-			return err
-		}
-		open, err := t.Open(ctx, st.Ino, vfs.Mode{Read: true, NoAtime: true})
+		open, err := t.openToRead(ctx, name, st)
 		if err != nil {
 			return err
 		}
@@ -47,6 +47,16 @@ func (k *Keeper) GetFile(ctx context.Context, name string, to admin.Transfer, fo
 		}
 		return nil
 	})
+}
+
+func (t tree) openToRead(ctx context.Context, name string, st meta.Inode) (vfs.Opened, error) {
+	if err := needFile(name, st); err != nil {
+		return vfs.Opened{}, err
+	}
+	if err := t.checkRights(ctx, st.Ino, mayRead); err != nil {
+		return vfs.Opened{}, err
+	}
+	return t.Open(ctx, st.Ino, vfs.Mode{Read: true, NoAtime: true})
 }
 
 var errChanged = fault.Advise(

@@ -2,7 +2,8 @@
 // (drive.Mount.Visit), so an idle peer has nothing to run.
 //
 // No kernel checks the rights to files here. So only admin peers answer, and only to their owner, who has the drive's
-// keys anyway. The daemon never opens a user's local file: the bytes travel through the control socket.
+// keys anyway. The sidecar also asks for the clients of the JSON protocol, who have no keys; rights.go checks those
+// requests. The daemon never opens a user's local file: the bytes travel through the control socket.
 package transfer
 
 import (

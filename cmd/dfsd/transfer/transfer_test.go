@@ -34,7 +34,7 @@ func must(t *testing.T, errs ...error) {
 // newTree returns the file system of a request, on an empty drive.
 func newTree(t *testing.T) (tree, *fstest.Drive) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	return tree{d.Bare(vfs.Options{}), t.Context()}, d
+	return tree{FS: d.Bare(vfs.Options{}), life: t.Context()}, d
 }
 
 // newKeeper returns the Keeper of a serving peer. It has no cluster to visit.
@@ -81,7 +81,7 @@ func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
 		_, listed := k.ListFiles(ctx, "/")
 		for verb, err := range map[string]error{
 			"list":   listed,
-			"get":    k.GetFile(ctx, "/f", nil, nil),
+			"get":    k.GetFile(ctx, admin.FileAsk{Path: "/f"}, nil, nil),
 			"put":    k.PutFile(ctx, admin.FileAsk{Path: "/f"}, nil),
 			"remove": k.RemoveFile(ctx, "/f"),
 			"mkdir":  k.MakePrivateDir(ctx, "/d"),

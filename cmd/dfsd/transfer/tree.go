@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
@@ -16,7 +17,8 @@ const linksMax = 40
 // tree is the drive during one request.
 type tree struct {
 	*vfs.FS
-	life context.Context // outlasts a client that has gone
+	life      context.Context // outlasts a client that has gone
+	limitedTo *acl.Subject    // the user whose rights count; nil: the request may do everything
 }
 
 // walk returns the inode at the end of path, and follows symbolic links within the drive. Other mounts first send
@@ -66,9 +68,15 @@ func leavesDrive(path string) error {
 
 // step is one step of walk. The inode of a missing name has the number 0.
 func (t tree) step(ctx context.Context, dir meta.Ino, name string, maker *vfs.Caller) (meta.Inode, error) {
+	if err := t.checkRights(ctx, dir, mayEnter); err != nil {
+		return meta.Inode{}, err
+	}
 	e, err := t.Lookup(ctx, dir, name, nil)
 	if err != nil || e.Inode.Ino != 0 || maker == nil {
 		return e.Inode, err
+	}
+	if err := t.checkRights(ctx, dir, mayWrite|mayEnter); err != nil {
+		return meta.Inode{}, err
 	}
 	e, err = t.Mkdir(ctx, *maker, dir, name, 0o777, nil)
 	if errors.Is(err, fault.Exist) {

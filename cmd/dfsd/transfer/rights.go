@@ -1,0 +1,95 @@
+package transfer
+
+import (
+	"context"
+	"io/fs"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// Rights, as in a mode.
+const (
+	mayRead  = 4
+	mayWrite = 2
+	mayEnter = 1
+
+	sticky = 0o1000
+)
+
+var errDenied = fault.Advise(fault.Because("path", fault.Permission, fs.ErrPermission),
+	"use a path for which the daemon's user has the right")
+
+// visitFor is visit with the rights that ask names.
+func (k *Keeper) visitFor(request context.Context, ask admin.FileAsk, fn func(context.Context, tree) error) error {
+	if !ask.CheckRights {
+		return k.visit(request, fn)
+	}
+	if k.drive.Config.Mount != "" { // the sidecar asks only while it sees no mount
+		return errNotServing
+	}
+
+	return k.visit(request, func(ctx context.Context, t tree) error {
+		t.limitedTo = k.subjectOf(request)
+		return fn(ctx, t)
+	})
+}
+
+// subjectOf returns the sender of a request with the numbers of the drive, or nil for root.
+func (k *Keeper) subjectOf(request context.Context) *acl.Subject {
+	caller := admin.CallerOf(request)
+	if caller.UID == 0 {
+		return nil
+	}
+
+	ids := k.drive.Config.IDs
+	inGroup := func(gid uint32) bool {
+		return slices.ContainsFunc(caller.Groups, func(own uint32) bool { return ids.Groups.Drive(own) == gid })
+	}
+	return &acl.Subject{UID: ids.Users.Drive(caller.UID), In: inGroup}
+}
+
+// checkRights returns an error unless the request has all rights of need to an inode.
+func (t tree) checkRights(ctx context.Context, ino meta.Ino, need uint32) error {
+	if t.limitedTo == nil {
+		return nil
+	}
+
+	st, list, err := t.Access(ctx, ino)
+	if err != nil {
+		return err
+	}
+	if st.Mode&0o070 == 0 { // Linux ignores an ACL with an empty mask
+		list = nil
+	}
+
+	file := acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
+	if !file.May(*t.limitedTo, need) {
+		return errDenied
+	}
+	return nil
+}
+
+// checkNaming returns an error unless the request may create a name in dir, in place of old if its number is not 0.
+func (t tree) checkNaming(ctx context.Context, dir, old meta.Inode) error {
+	user := t.limitedTo
+	if user != nil && old.Ino != 0 && dir.Mode&sticky != 0 && user.UID != dir.UID && user.UID != old.UID {
+		return errDenied
+	}
+	return t.checkRights(ctx, dir.Ino, mayWrite|mayEnter)
+}
+
+// ownerFields returns those of the owner and the group of old that the request may give to a file of its own.
+func (t tree) ownerFields(old meta.Inode) meta.SetAttr {
+	owner := meta.SetAttr{UID: old.UID, GID: old.GID, Time: now()}
+	if t.limitedTo == nil {
+		owner.Mask |= meta.SetUID
+	}
+	if t.limitedTo == nil || t.limitedTo.In(old.GID) {
+		owner.Mask |= meta.SetGID
+	}
+	return owner
+}

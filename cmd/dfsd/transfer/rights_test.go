@@ -1,0 +1,91 @@
+package transfer
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const ann, bob = 7, 8
+
+// bobsView returns a drive as Bob may use it. Its top and its file /f belong to Ann.
+func bobsView(t *testing.T, dirMode, fileMode uint32) (tree, meta.Ino) {
+	files, _ := newTree(t)
+	file := put(t, files.FS, ann, 0o600, "old")
+	for ino, mode := range map[meta.Ino]uint32{meta.Root: dirMode, file.Ino: fileMode} {
+		set := meta.SetAttr{Mask: meta.SetMode | meta.SetUID | meta.SetGID, Mode: mode, UID: ann, GID: ann}
+		_, err := files.Setattr(t.Context(), ino, set)
+		must(t, err)
+	}
+
+	request := admin.WithCaller(t.Context(), admin.Caller{UID: bob, Groups: []uint32{bob}})
+	files.limitedTo = newKeeper(t, cluster.Admin).subjectOf(request)
+	return files, file.Ino
+}
+
+func read(files tree, path string) error {
+	file, err := files.walk(files.life, path, nil)
+	if err != nil {
+		return err
+	}
+	open, err := files.openToRead(files.life, path, file)
+	if err == nil {
+		files.Release(open.Handle)
+	}
+	return err
+}
+
+func TestCheckedRequestsHaveTheRightsOfAMount(t *testing.T) {
+	for _, x := range []struct {
+		dirMode, fileMode      uint32
+		read, replace, makeDir bool
+	}{
+		{0o700, 0o666, false, false, false},
+		{0o755, 0o666, true, false, false},
+		{0o755, 0o640, false, false, false},
+		{0o1777, 0o644, true, false, true},
+		{0o777, 0o644, true, true, true},
+	} {
+		files, _ := bobsView(t, x.dirMode, x.fileMode)
+		check := func(what string, allowed bool, err error) {
+			if (allowed && err != nil) || (!allowed && !errors.Is(err, fault.Permission)) {
+				t.Errorf("%s with the modes %o and %o: %v", what, x.dirMode, x.fileMode, err)
+			}
+		}
+		u := uploadOf(files, true)
+		u.user = vfs.Caller{UID: bob, GID: bob}
+
+		check("read", x.read, read(files, "/f"))
+		_, err := files.walk(t.Context(), "/new", &u.user)
+		check("mkdir", x.makeDir, err)
+		check("replace", x.replace, u.store(t.Context(), strings.NewReader("new")))
+
+		if !x.replace {
+			files.limitedTo = nil
+			wantText(t, files, "/f", "old")
+		} else if file, err := files.walk(t.Context(), "/f", nil); err != nil || file.UID != bob || file.GID != bob {
+			t.Errorf("Bob's bytes belong to %d:%d: %v", file.UID, file.GID, err)
+		}
+	}
+}
+
+func TestCheckedRequestsObeyAnACL(t *testing.T) {
+	files, file := bobsView(t, 0o755, 0o644)
+	list := acl.ACL{
+		{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, ID: bob}, {Tag: acl.GroupObj, Perm: 4, ID: acl.NoID},
+		{Tag: acl.Mask, Perm: 4, ID: acl.NoID}, {Tag: acl.Other, Perm: 4, ID: acl.NoID},
+	}
+	set := meta.SetXattr{Name: meta.AccessACL, Value: list.Append(nil)}
+	must(t, files.Setxattr(t.Context(), vfs.Caller{UID: ann}, file, set))
+
+	if err := read(files, "/f"); !errors.Is(err, fault.Permission) {
+		t.Errorf("the ACL shuts Bob out: %v", err)
+	}
+}

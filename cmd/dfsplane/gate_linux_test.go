@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// askPython runs a line with dfs.py for the peer in data, and returns all that it prints.
+func askPython(t *testing.T, data, plane, line string) string {
+	t.Helper()
+	python, err := exec.LookPath("python3")
+	if err != nil {
+		t.Skip("no python3")
+	}
+	c := exec.Command(python, "-c", "import dfs\ntry: "+line+"\nexcept (OSError, dfs.Error) as error: print(error)")
+	c.Env = append(os.Environ(), "PYTHONPATH=../../sched/client", "PYTHONDONTWRITEBYTECODE=1", "DFS_DATA="+data,
+		"DFS_PLANE="+plane)
+	out, err := c.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v", out, err)
+	}
+	return string(out)
+}
+
+func TestPythonClientFindsOnlyARunningPeer(t *testing.T) {
+	data := t.TempDir()
+	file := filepath.Join(data, addressName)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- run(ctx, settings{data: data, listen: "127.0.0.1:0"}) }()
+
+	address, err := os.ReadFile(file)
+	for err != nil {
+		select {
+		case err := <-ended:
+			t.Fatal(err)
+		case <-time.After(10 * time.Millisecond):
+		}
+		address, err = os.ReadFile(file)
+	}
+
+	// Only a client with the token learns the types.
+	if got := askPython(t, data, "", `dfs.Client().ask("NOTHING")`); !strings.Contains(got, "PUT_FILE") {
+		t.Errorf("a running peer: %s", got)
+	}
+	const find = "print(dfs.find_address())"
+	if got := askPython(t, data, "127.0.0.1:1", find); got != "127.0.0.1:1\n" {
+		t.Errorf("with DFS_PLANE: %s", got)
+	}
+
+	stop()
+	if err := <-ended; err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the address is left: %v", err)
+	}
+	if err := os.WriteFile(file, address, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for peer, dir := range map[string]string{"killed": data, "missing": t.TempDir()} {
+		if got := askPython(t, dir, "", find); !strings.Contains(got, "no running peer") {
+			t.Errorf("a %s peer: %s", peer, got)
+		}
+	}
+}

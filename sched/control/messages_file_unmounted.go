@@ -1,0 +1,60 @@
+package control
+
+import (
+	"bytes"
+	"context"
+	"io"
+
+	"dfs/cluster/admin"
+	"dfs/net/fault"
+)
+
+// daemonFiles is the way to the files of a peer without a mount.
+type daemonFiles interface {
+	PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error
+	FetchFile(ctx context.Context, ask admin.FileAsk, use func(admin.FileEntry, io.Reader) error) error
+}
+
+var _ daemonFiles = (*admin.Client)(nil)
+
+// putUnmounted stores a file through the daemon. A client of the port need not be the peer's owner, so the daemon
+// checks the rights as a kernel would.
+func (d fileMessages) putUnmounted(ctx context.Context, name string, data []byte) error {
+	ask := admin.FileAsk{
+		Path: admin.Path("/" + name), Mode: 0o644, Umask: 0o022, Size: int64(len(data)), Replace: true,
+		CheckRights: true,
+	}
+	return daemonFileError(name, d.daemon.PutFile(ctx, ask, bytes.NewReader(data)))
+}
+
+// getUnmounted reads a file through the daemon, with the same rights as putUnmounted.
+func (d fileMessages) getUnmounted(ctx context.Context, name string) (data []byte, err error) {
+	ask := admin.FileAsk{Path: admin.Path("/" + name), CheckRights: true}
+	err = d.daemon.FetchFile(ctx, ask, func(file admin.FileEntry, content io.Reader) (err error) {
+		if file.Size > FileMax {
+			return tooBigToGet(name, file.Size)
+		}
+		data, err = io.ReadAll(content)
+		return err
+	})
+	return data, daemonFileError(name, err)
+}
+
+// daemonFileError gives an error of the daemon the kind that fileError gives to the same error of a mount.
+func daemonFileError(name string, err error) error {
+	if err == nil {
+		return nil
+	}
+
+	switch fault.KindOf(err) {
+	case fault.NotExist:
+		return fault.New("plane file", fault.NotExist, "%s", name)
+	case fault.NoSpace, fault.Quota:
+		return noRoom(name, err)
+	case fault.ReadOnly:
+		return notPermitted(name, err)
+	case fault.IsDir, fault.NotDir, fault.NameTooLong, fault.Refused, fault.Other:
+		return fault.New("plane file", fault.Invalid, "%s: %v", name, err)
+	}
+	return err
+}
