@@ -41,11 +41,18 @@ func reference(l trace.Line) string {
 // ReadTrace reads page numbers, separated by spaces, commas or line ends. A w after a number, as in 7w, makes the
 // access a write. So does a W in a column "access" of a table. Mistakes in the trace are errors of type *trace.Error.
 func ReadTrace(r io.Reader) ([]Ref, error) {
-	lines, err := readLines(r)
+	refs, _, err := ReadTraceNotes(r)
+	return refs, err
+}
+
+// ReadTraceNotes is like ReadTrace, and also returns the guesses about a table that the user should know of.
+func ReadTraceNotes(r io.Reader) (refs []Ref, notes []string, err error) {
+	lines, notes, err := readLines(r)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return refsOf(lines, pageNumber)
+	refs, err = refsOf(lines, pageNumber)
+	return refs, notes, err
 }
 
 // Problem is a reference string.
@@ -58,16 +65,18 @@ type Problem struct {
 // ReadProblem is like ReadTrace, for pages and not addresses. It also accepts names such as A or P1, and a string
 // without separators, such as 0172327103.
 func ReadProblem(r io.Reader) (p Problem, err error) {
-	lines, err := readLines(r)
+	lines, notes, err := readLines(r)
 	if err != nil {
 		return p, err
 	}
+	p.Notes = notes
 	if first := &lines[0]; len(lines) == 1 && len(first.Words) == 1 && unseparated.MatchString(first.Words[0]) {
 		first.Words = strings.Split(first.Words[0], "")
-		p.Notes = []string{fmt.Sprintf("line %d has no separators, so each character is read as a page", first.Number)}
+		p.Notes = append(p.Notes,
+			fmt.Sprintf("line %d has no separators, so each character is read as a page", first.Number))
 	} else if i := slices.IndexFunc(lines, hasPadded); i >= 0 {
-		p.Notes = []string{fmt.Sprintf("line %d: a number that begins with 0 is read as one page; "+
-			"if it is several, put spaces between them", lines[i].Number)}
+		p.Notes = append(p.Notes, fmt.Sprintf("line %d: a number that begins with 0 is read as one page; "+
+			"if it is several, put spaces between them", lines[i].Number))
 	}
 	if !pageName.MatchString(lines[0].Word(0)) {
 		p.Refs, err = refsOf(lines, pageNumber)
@@ -105,10 +114,10 @@ var (
 func hasPadded(l trace.Line) bool { return slices.ContainsFunc(l.Words, padded.MatchString) }
 
 // readLines returns the references of a table, a list or a sentence. There is at least one line.
-func readLines(r io.Reader) ([]trace.Line, error) {
+func readLines(r io.Reader) (_ []trace.Line, notes []string, _ error) {
 	text, err := trace.Text(r)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	t, err := form.ReadTable(strings.NewReader(text))
 	if err == nil && t.Header.Words != nil {
@@ -119,13 +128,27 @@ func readLines(r io.Reader) ([]trace.Line, error) {
 		_, wrong := refsOf(t.Lines, pageNumber)
 		titled := len(t.Lines) > 0 && wrong == nil && len(lines[0].Words) == 1 // such as "p" above numbers
 		if !titled && (err == nil || t.Header.Number >= lines[0].Number) {
-			return lines, nil
+			return lines, tableNotes(t), nil
 		}
 	}
 	if err == nil && len(t.Lines) == 0 {
 		err = trace.Errorf("no page number in it")
 	}
-	return t.Lines, err
+	return t.Lines, tableNotes(t), err
+}
+
+// tableNotes returns the guesses about t. Without a header every word is a page, also one in a column of times.
+func tableNotes(t trace.Table) []string {
+	if t.Header.Words != nil {
+		return t.Notes
+	}
+	otherWidth := func(l trace.Line) bool { return len(l.Words) != len(t.Lines[0].Words) }
+	isList := len(t.Lines) < 2 || len(t.Lines[0].Words) < 2 || slices.ContainsFunc(t.Lines, otherWidth)
+	if t.Notes == nil || isList {
+		return nil
+	}
+	return []string{"the table has no known header, so all columns are read as pages, row by row; " +
+		"to read only one, name it page"}
 }
 
 func pageNumber(l trace.Line, word string) (int64, error) { return l.Number64(word, "page", 0) }

@@ -74,12 +74,16 @@ func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 	}
 	switch h, i := f.findHeader(rows, sep); {
 	case i < 0:
-		rows = rows[f.titles(rows, sep):]
+		titles := f.titles(rows, sep)
+		t.Lines, err = f.list(rows[titles:], sep)
+		t.Notes = f.notePlaces(rows[:titles], rows[titles:], t.Lines)
+		return t, err
 	case h.missing >= 0:
 		return Table{Header: f.headerLine(h, rows[i])}, Line{Number: rows[i].number}.Missing(f.Columns[h.missing])
 	case len(h.cells) > 1:
 		below := h.takeUnits(rows[i+1:])
 		t.Notes = f.guess(h, rows[i].number, below)
+		t.Notes = append(t.Notes, f.noteIgnored(h, rows[i].number)...)
 		t.Header = f.headerLine(h, rows[i])
 		t.Lines, err = f.table(rows[:i], h, below)
 		return t, err

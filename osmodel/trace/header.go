@@ -40,6 +40,10 @@ func (h header) grade() int {
 	return 0
 }
 
+// fitsItsRows reports whether a separator divides the header and its rows into equally many cells. Spaces in such a
+// header are parts of names.
+func (h header) fitsItsRows() bool { return len(h.cells) > 1 && len(h.cells) == h.width }
+
 // inPlace reports whether all named columns stand where they stand without a header.
 func (h header) inPlace() bool {
 	for k, at := range h.at {
@@ -88,6 +92,9 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 	for _, s := range []rune{sep, ';', ',', '\t', space} {
 		if s == 0 || s != space && !strings.ContainsRune(text, s) {
 			continue
+		}
+		if s == space && ok && best.fitsItsRows() {
+			break
 		}
 		cells := split(text, s)
 		if slices.ContainsFunc(cells, numeric.MatchString) {

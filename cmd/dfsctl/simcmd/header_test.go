@@ -32,17 +32,12 @@ func TestHeadersNameTheColumns(t *testing.T) {
 			"S.No,Process,Burst,Arrival\n1,P1,10,2\n2,P2,1,0",
 			// Release 0.2.0 read these rightly.
 			"id,arrival,duration,burst\nP1,2,99,10\nP2,0,99,1",
-			"Process burst times\nP1 2 10\nP2 0 1",
-			"Job priority\nP1 2 10\nP2 0 1",
-			"PID;Saapuminen;Kesto\nP1;2;10\nP2;0;1",
 			"Process,Arrival,Time\nP1,2,10\nP2,0,1",
-			"Name,Ann\n\nP1,2,10\nP2,0,1",
 			"PID AT BT\nP1,2,10\nP2,0,1",
-			"PID AT BT\nP1 2 10 0\nP2 0 1 0",
 		}},
 		{"sched", "P1 1000 1200\nP2 0 1", []string{
 			"PID;AT;BT\nP1;1 000;1 200\nP2;0;1", "PID,AT,BT\nP1,1\u00a0000,1\u202f200\nP2,0,1",
-			"PID\tAT\tBT\n\tms\tms\nP1\t1 000\t1 200,00\nP2\t0\t1", "P1;1 000;1 200\nP2;0;1",
+			"PID\tAT\tBT\n\tms\tms\nP1\t1 000\t1 200,00\nP2\t0\t1", "id;arrival;burst\nP1;1 000;1 200\nP2;0;1",
 			"PID,AT,BT\n-,[s],[s]\nP1,1000,1200\nP2,0,1", "PID AT BT\n(ms) (ms)\nP1 1000 1200\nP2 0 1",
 		}},
 		{"mem --size 4096", "allocate A 1200", []string{"Process;Size\n;KB\nA;1 200", "Process,Size\n,units\nA,1 200"}},
@@ -116,6 +111,8 @@ func TestMissingColumnsAreRefusedByName(t *testing.T) {
 		{"sched", "PID AT\nP1 0", "the column burst is missing"},
 		{"sched", "id,colour,deadline\nP1,0,3", "the column burst is missing"},
 		{"sched", "AT,BT,priority\n1,2,3", "the column id is missing"},
+		{"sched", "Arrival time\tCPU Burst length\tPriority\n0\t5\t2\n1\t3\t1", "the column id is missing"},
+		{"sched", "Arrival time\tCPU Burst demand\tPriority\n0\t5\t2\n1\t3\t1", "the column id is missing"},
 		{"sched", "PID,AT,BT\nP1,0,", "line 2: BURST is missing"},
 		{"mem", "op,size\nallocate,3", "the column name is missing"},
 		{"mem", "op,name\nallocate,A", "the column size is missing"},
@@ -146,6 +143,50 @@ func TestAnUnknownNameAtThePlaceOfTheArrival(t *testing.T) {
 	_, got, errs := sim(t, "Process,Tiba,Burst\nP1,2,10\nP2,0,1", "sched", "--trace", "-")
 	if got != want || !strings.Contains(errs, `note: line 1: column "Tiba" is read as arrival`) {
 		t.Errorf("%s%s\nwant %s", errs, got, want)
+	}
+}
+
+// Release 0.2.0 read these rightly.
+func TestColumnsWithoutAKnownHeaderCountByPlace(t *testing.T) {
+	const plain = "P1 2 10\nP2 0 1"
+	for table, same := range map[string]string{
+		"Process burst times\nP1 2 10\nP2 0 1":  plain,
+		"Job priority\nP1 2 10\nP2 0 1":         plain,
+		"PID;Saapuminen;Kesto\nP1;2;10\nP2;0;1": plain,
+		"Name,Ann\n\nP1,2,10\nP2,0,1":           plain,
+		"PID AT BT\nP1 2 10 0\nP2 0 1 0":        plain,
+		"P1;1 000;1 200\nP2;0;1":                "P1 1000 1200\nP2 0 1",
+	} {
+		_, want, _ := sim(t, same, "sched", "--json", "--trace", "-")
+		code, got, errs := sim(t, table, "sched", "--json", "--trace", "-")
+		if code != 0 || got != want || !strings.Contains(errs, "the columns are read as id, arrival, burst") {
+			t.Errorf("%q: exit code %d, %s%s\nwant %s", table, code, errs, got, want)
+		}
+	}
+}
+
+func TestAnswersSayHowUnknownColumnsWereRead(t *testing.T) {
+	const pages = "all columns are read as pages"
+	for _, c := range []struct{ args, table, want string }{
+		{"sched", "Kazi;Muda;Tiba\nA;5;2",
+			"line 1 is not a known header, so the columns are read as id, arrival, burst\n"},
+		{"sched", "Week two\nPID Muda Tiba Cheo\nA 5 2 1", "line 2 is not a known header"},
+		{"sched", "A,5,2,1", "no header, so the columns are read as id, arrival, burst, priority\n"},
+		{"sched", "A\t5\t2", "no header"},
+		{"sched", "id,burst,Tiba\nA,5,2", `column "Tiba" is ignored; if it is the arrival or the priority`},
+		{"sched", "id,burst,comment\nA,5,2", ""},
+		{"sched", "Job\tArrival time\tCPU Burst length\nA\t0\t5", ""},
+		{"sched", "A 0 3,10,2\nB 1 2", ""},
+		{"paging", "Muda;Ukurasa\n1;7\n2;0", pages},
+		{"paging --page-bytes 4096", "Muda;Anwani\n1;7\n2;0", pages},
+		{"paging", "page;Andika\n7;1\n0;0", `column "Andika" is ignored`},
+		{"paging", "Homework\n7,0,1,2", ""},
+		{"paging", "7 0 1\n2 0 3", ""},
+	} {
+		code, _, errs := sim(t, c.table, append(strings.Fields(c.args), "--trace", "-")...)
+		if code != 0 || !strings.Contains(errs, c.want) || (c.want == "" && errs != "") {
+			t.Errorf("%s, %q: exit code %d, %q; want %q", c.args, c.table, code, errs, c.want)
+		}
 	}
 }
 

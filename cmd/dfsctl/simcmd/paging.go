@@ -82,7 +82,7 @@ type pagingStep struct {
 func solvePaging(f *pflag.FlagSet, text string) (_ *solution, err error) {
 	var p paging.Problem
 	if f.Changed("page-bytes") {
-		p.Refs, err = paging.ReadTrace(strings.NewReader(text))
+		p.Refs, p.Notes, err = paging.ReadTraceNotes(strings.NewReader(text))
 	} else {
 		p, err = paging.ReadProblem(strings.NewReader(text))
 	}
