@@ -55,7 +55,10 @@ func TestInstallationInTheHome(t *testing.T) {
 	const makeInHome = `eval "$(go env | grep -E '^GO(MODCACHE|CACHE|ENV)=' | sed 's/^/export /')"
 		HOME=$0 XDG_CONFIG_HOME=${XDG_CONFIG_HOME:-$3/.config} \
 			make -o build "$2" 'PREFIX=~/.local' BIN="$1" HELPERS="$0"`
-	harness.Shell(t, "..", makeInHome, home, programs, "install", os.Getenv("HOME"))
+	harness.Shell(t, "..", "umask 077; "+makeInHome, home, programs, "install", os.Getenv("HOME"))
+	if closed := harness.Shell(t, home, "find .local/bin .local/lib .local/share ! -perm -o+r"); closed != "" {
+		t.Errorf("other users cannot read %s", closed)
+	}
 	if got := harness.Shell(t, home, "find . -name dfs.py -o -path '*/share/dfs'"); got != "./.local/lib/dfs/dfs.py\n" {
 		t.Errorf("the installer made %q", got)
 	}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 	"dfs/net/localrpc"
@@ -60,7 +61,7 @@ func sweepSockets(dir string) {
 // ListenPublic opens a socket at path to which every user can connect. It creates the directory if necessary.
 func ListenPublic(path string) (net.Listener, error) {
 	dir, name := filepath.Split(path)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := disk.MkdirAllPublic(dir); err != nil {
 		return nil, fault.Because("public socket", fault.Permission, err)
 	}
 	sweepSockets(dir)

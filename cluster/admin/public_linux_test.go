@@ -92,3 +92,27 @@ func TestPublicSocket(t *testing.T) {
 		}
 	}
 }
+
+func TestTheWayToAPublicSocketIgnoresTheUmask(t *testing.T) {
+	top := t.TempDir()
+	if err := os.Chmod(top, 0o710); err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Umask(unix.Umask(0o077))
+
+	l, err := admin.ListenPublic(filepath.Join(top, "run", "dfs", admin.SocketName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+
+	for dir, want := range map[string]os.FileMode{".": 0o710, "run": 0o755, "run/dfs": 0o755} {
+		info, err := os.Stat(filepath.Join(top, dir))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := info.Mode().Perm(); got != want {
+			t.Errorf("%s has the mode %o, want %o", dir, got, want)
+		}
+	}
+}

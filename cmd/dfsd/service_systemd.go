@@ -178,7 +178,11 @@ func (s peerUnit) placeUnit(dir, name, text string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fault.Because("service", fault.Permission, err)
 	}
-	return fault.Because("service", fault.Permission, os.WriteFile(path, []byte(text), 0o644))
+	err := os.WriteFile(path, []byte(text), 0o644)
+	if err == nil && !s.User { // dfsctl of other users finds the data directory in it
+		err = os.Chmod(path, 0o644)
+	}
+	return fault.Because("service", fault.Permission, err)
 }
 
 // forgetUnit deletes a unit that place has written, and no other.

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/blockstore/disk"
 	"dfs/net/fault"
 )
 
@@ -144,4 +145,9 @@ func word(path string) string {
 }
 
 // Make creates the directory that Check expects at point.
-func Make(point string) error { return os.MkdirAll(point, 0o755) }
+func Make(point string) error {
+	if os.Geteuid() == 0 { // root's mount is for all users
+		return disk.MkdirAllPublic(point)
+	}
+	return os.MkdirAll(point, 0o755)
+}

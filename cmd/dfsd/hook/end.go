@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
@@ -60,9 +61,17 @@ func (h *Hook) tellEnd(ctx context.Context, trouble, text string, served bool) {
 	if info, err := os.Stat(note); !served && err == nil && time.Since(info.ModTime()).Abs() < loopCalm {
 		return
 	}
-	if h.fail(ctx, trouble+text) && note != "" && os.MkdirAll(filepath.Dir(note), 0o755) == nil {
+	if h.fail(ctx, trouble+text) && note != "" && makeNoteDir(filepath.Dir(note)) == nil {
 		os.WriteFile(note, nil, 0o600) // otherwise the next start is reported too
 	}
+}
+
+// makeNoteDir creates the directory of a note. That of root is also the way of all users to the machine's socket.
+func makeNoteDir(dir string) error {
+	if dir == filepath.Dir(admin.MachineSocket) {
+		return disk.MkdirAllPublic(dir)
+	}
+	return os.MkdirAll(dir, 0o755)
 }
 
 // endNote returns the file whose mtime says when the hook last heard of such an end, or "". It lies outside the data
