@@ -96,6 +96,22 @@ Check 'new file' {
 Check 'names in another case' {
     Must (Test-Path (Join-Path $lab 'NEW TEXT DOCUMENT.TXT')) 'Windows programs would not find the file'
 }
+Check 'final path' {
+    # Python's realpath and Java make this call. It fails unless the mount manager knows the letter.
+    Add-Type -Namespace Dfs -Name Kernel -MemberDefinition (
+        '[DllImport("kernel32.dll", CharSet = CharSet.Unicode, SetLastError = true)] ' +
+        'public static extern uint GetFinalPathNameByHandle(Microsoft.Win32.SafeHandles.SafeFileHandle file, ' +
+        'System.Text.StringBuilder path, uint size, uint flags);')
+    $path = New-Object Text.StringBuilder 1024
+    $stream = [IO.File]::OpenRead($file)
+    try {
+        $length = [Dfs.Kernel]::GetFinalPathNameByHandle($stream.SafeFileHandle, $path, $path.Capacity, 0)
+    } finally {
+        $stream.Dispose()
+    }
+    Must ($length -gt 0) 'GetFinalPathNameByHandle fails; see service.log for "mount manager"'
+    Must ("$path" -eq "\\?\$file") "it is $path"
+}
 Check 'rename' {
     Rename-Item $file 'letter.txt'
     $script:file = Join-Path $lab 'letter.txt'

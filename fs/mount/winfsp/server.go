@@ -48,6 +48,19 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	if err := mount.Check(point); err != nil {
 		return nil, err
 	}
+
+	if managed, ok := managedPoint(point); ok {
+		s, err := mountAs(ctx, point, managed, fs, o)
+		if err == nil || ctx.Err() != nil {
+			return s, err
+		}
+		o.Log.Warn("mounting without the mount manager; programs cannot ask for final paths", "err", err)
+	}
+	return mountAs(ctx, point, point, fs, o)
+}
+
+// mountAs is one attempt of Mount. WinFsp gets the mount point in the given spelling.
+func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options) (*Server, error) {
 	requests, giveUp := context.WithCancel(context.Background())
 	s := &Server{point: point, o: o, tree: newTree(requests, fs, o.Windows), giveUp: giveUp, ended: make(chan struct{})}
 	s.tree.squash, s.tree.person = o.Squash, o.Person
@@ -69,7 +82,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	s.fuse.SetCapDeleteAccess(true)
 	s.fuse.SetCapOpenTrunc(true)
 	s.fuse.SetUseIno(true)
-	go s.serve() // Run waits for its end
+	go s.serve(spelling) // Run waits for its end
 	select {
 	case <-up: // before that there is nothing to unmount
 		if s.awaitVolume(ctx) {
@@ -103,14 +116,14 @@ func (s *Server) awaitVolume(ctx context.Context) bool {
 }
 
 // serve mounts the file system, answers requests, and returns when it is unmounted.
-func (s *Server) serve() {
+func (s *Server) serve(spelling string) {
 	defer close(s.ended)
 	defer func() { // cgofuse panics if the library lacks a function
 		if r := recover(); r != nil {
 			s.err = fault.New("mount "+s.point, fault.Unsupported, "%v", r)
 		}
 	}()
-	if !s.fuse.Mount(s.point, s.o.arguments(runtime.GOOS == "windows")) {
+	if !s.fuse.Mount(spelling, s.o.arguments(runtime.GOOS == "windows")) {
 		s.err = fault.Advise(fault.New("mount "+s.point, fault.Other, "the driver refused the file system"), refused)
 	}
 }

@@ -10,3 +10,6 @@ func currentRequest() *request { return &request{} }
 
 // appeared returns true, because libfuse mounts before it calls Init.
 func appeared(string) bool { return true }
+
+// managedPoint returns false, because only Windows has a mount manager.
+func managedPoint(string) (spelling string, ok bool) { return "", false }

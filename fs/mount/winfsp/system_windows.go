@@ -38,6 +38,20 @@ func currentRequest() *request {
 	return *context
 }
 
+// managedPoint returns the spelling with which WinFsp registers a drive letter with the mount manager. On other letters
+// GetFinalPathNameByHandle fails. Only the service does that, because such a letter is visible in all sessions.
+func managedPoint(point string) (spelling string, ok bool) {
+	letter, ok := mount.Letter(point)
+	if !ok {
+		return "", false
+	}
+	user, err := windows.GetCurrentProcessToken().GetTokenUser()
+	if err != nil || !user.User.Sid.IsWellKnown(windows.WinLocalSystemSid) {
+		return "", false
+	}
+	return `\\.\` + letter, true
+}
+
 // appeared reports whether WinFsp has created the mount point, which it does after the volume. It does not look into
 // the drive.
 func appeared(point string) bool {

@@ -178,7 +178,7 @@ EXPORT int fuse_main_real(int argc, char **argv, const struct operations *ops, s
 		static struct volume created;
 		created.listener = listen_on_loopback();
 		volume = &created;
-		if ((letter = define_letter(argv[1][0]))) {
+		if ((letter = define_letter(argv[1][strncmp(argv[1], "\\\\.\\", 4) ? 0 : 4]))) {
 			HANDLE thread = CreateThread(NULL, 0, dispatch, NULL, CREATE_SUSPENDED, &dispatcher);
 			ResumeThread(thread);
 			WaitForSingleObject(thread, INFINITE);
