@@ -118,7 +118,8 @@ func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 
 	b.Wait("a layout that needs more peers", `document.querySelector('[value="ec=4+2"]')?.disabled`)
 	b.Eval(`document.querySelector('[value="copies=3"]').click()`, nil)
-	b.Wait("its cost", says("on the disks instead of")+" && "+says(", and 2 peers may fail"))
+	b.Wait("its cost", says("on the disks instead of")+" && "+says(", and the data outlasts the loss of 2 peers"))
+	b.Wait("the limit of the voters", says("the drive stops while 2 of its 3 voters are away"))
 	pictures(b, "layout")
 	click("#layout", "Set")
 	b.Wait("the new layout", "document.querySelector('#layout code').textContent.startsWith('copies=3')")

@@ -178,6 +178,13 @@ func TestDashboardPage(t *testing.T) {
 	b.Wait("the output of the second attempt",
 		says("attempt 2")+" && ![undefined, window.output].includes(document.getElementById('output')?.textContent)")
 
+	b.Eval(`{
+		const form = document.querySelector('main form')
+		form.elements.command.value = "echo 'a|b' | tr ab AB"
+		form.requestSubmit()
+	}`, nil)
+	b.Wait("the output of a pipe", `/^A\|B$/m.test(document.getElementById('output')?.textContent)`)
+
 	runningInPage(t, b, p)
 
 	b.Eval("location.hash = '#/shared'", nil)

@@ -143,7 +143,7 @@ func statusText(w io.Writer, st admin.Status) {
 	}
 	fmt.Fprintln(w)
 	peersText(w, st)
-	for _, p := range st.Peers {
+	for _, p := range sortPeers(st.Peers) {
 		absenceText(w, p, time.Now())
 		farText(w, st, p)
 	}
@@ -232,7 +232,7 @@ func conditionText(c admin.ClusterStatus) string {
 
 func peersText(w io.Writer, st admin.Status) {
 	fmt.Fprintln(w, "PEER\tID\tSTATE\tVOTE\tROLE\tZONE\tSTORED\tCAPACITY\tLATENCY\tLINK\tADDRESS")
-	for _, p := range st.Peers {
+	for _, p := range sortPeers(st.Peers) {
 		vote := voteOf(p, p.ID == st.Cluster.Leader)
 		latency := "-"
 		if p.LatencyNS > 0 {

@@ -30,3 +30,17 @@ func TestFirstLineTellsOfAFullDrive(t *testing.T) {
 		}
 	}
 }
+
+func TestPeersAreListedByName(t *testing.T) {
+	var out strings.Builder
+	peers := []admin.PeerStatus{{Name: "pc-10"}, {Name: "Zoe"}, {Name: "pc-2"}, {Name: "a"}}
+	peersText(&out, admin.Status{Peers: peers})
+
+	var names []string
+	for line := range strings.Lines(out.String()) {
+		names = append(names, strings.Fields(line)[0])
+	}
+	if got := strings.Join(names, " "); got != "PEER a pc-2 pc-10 Zoe" {
+		t.Error(got)
+	}
+}

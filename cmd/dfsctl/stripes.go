@@ -45,6 +45,9 @@ func planText(w io.Writer, p admin.LayoutPlan) {
 	} else {
 		fmt.Fprintf(w, "failures\t%d peers may fail at once\n", p.Failures)
 	}
+	if p.Failures > 0 {
+		fmt.Fprintln(w, "\twithout loss of data; to keep working, the drive also needs a majority of its voters")
+	}
 	fmt.Fprintf(w, "repair\t%s must be read for each byte of a lost peer\n",
 		cli.Count(int(math.Round(p.Repair)), "byte"))
 }

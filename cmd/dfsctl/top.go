@@ -127,9 +127,7 @@ func topText(w io.Writer, doc topDoc) {
 		fmt.Fprintf(w, "\ntasks: %d run, %d wait\n\n", doc.Work.Running, doc.Work.Pending)
 	}
 	fmt.Fprintln(w, "PEER\tSTATE\tSTORED\tFULL\t\tTASKS\tOTHER WORK\tFREE MEMORY")
-	byName := func(a, b admin.PeerStatus) int { return cmp.Compare(a.Name, b.Name) }
-	peers := slices.SortedFunc(slices.Values(st.Peers), byName)
-	for _, p := range peers {
+	for _, p := range sortPeers(st.Peers) {
 		full := 0
 		if p.CapacityBytes > 0 {
 			full = int(100 * p.StoredBytes / p.CapacityBytes)

@@ -7,8 +7,11 @@ let task,
   ended
 const mostOutput = 200000
 
-// words splits a command line as a shell does, for quotes and backslashes.
-export function words(text) {
+// commandOf splits a command line as a shell does, for quotes and backslashes. A line that needs more of a shell, such
+// as a pipe or a variable, is given to sh.
+export function commandOf(text) {
+  const inShell = ['sh', '-c', text]
+  if (/^\s*\w+=/.test(text)) return inShell
   const all = []
   let word,
     quote = ''
@@ -17,11 +20,13 @@ export function words(text) {
     if (quote) {
       if (c === quote) quote = ''
       else if (c === '\\' && quote === '"' && '"\\$`'.includes(text[i + 1])) word += text[++i]
+      else if (quote === '"' && '$`'.includes(c)) return inShell
       else word += c
     } else if (c === "'" || c === '"') {
       quote = c
       word ??= ''
     } else if (c === '\\' && i + 1 < text.length) word = (word ?? '') + text[++i]
+    else if ('|&;<>()$`*?['.includes(c) || (word === undefined && '~#'.includes(c))) return inShell
     else if (/\s/.test(c)) {
       if (word !== undefined) all.push(word)
       word = undefined
@@ -181,7 +186,7 @@ function follows(redraw) {
 }
 
 async function submit(form) {
-  const args = words(form.elements.command.value)
+  const args = commandOf(form.elements.command.value)
   const a = args.length && (await does(['run', '--detach', '--', ...args]))
   if (!a || a.code) return
   form.elements.command.value = ''

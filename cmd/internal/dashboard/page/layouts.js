@@ -16,10 +16,17 @@ function costOf(text, peers) {
 }
 
 const spreadOf = text => text.match(/\b(ec|copies)\s*=[^,]*/i)?.[0]
-const survives = n => (n ? `${count(n, 'peer')} may fail` : 'no peer may fail')
+const survives = n => (n ? `the data outlasts the loss of ${count(n, 'peer')}` : 'the loss of one peer loses data')
 const stores = p => p.capacity_bytes > 0 && !p.no_store && !longAway(p) && !['lost', 'draining'].includes(p.state)
 const longAway = p => p.repair_done || (p.repair_problem && new Date(p.repair_at) <= Date.now())
 const textOf = () => [edited.spread, edited.trash, edited.other?.trim()].filter(Boolean).join(',')
+
+// votersLost names the smallest failure that leaves no majority.
+function votersLost(peers) {
+  const voters = peers.filter(p => p.voter).length
+  const lost = Math.ceil(voters / 2)
+  return voters > 1 ? `${lost} of its ${voters} voters ${lost > 1 ? 'are' : 'is'} away` : 'its only voter is away'
+}
 
 // edit changes a field, and asks for the plan when the user has paused: it walks the whole directory.
 function edit(field, value, redraw) {
@@ -102,7 +109,7 @@ function form(layout, { dir, full, used, peers, then }, redraw) {
   }
   const onsubmit = async () => {
     const [was, next] = [now, spreadOf(textOf()) ?? now].map(text => costOf(text, storing.length).parity)
-    const sure = next < was && `These files become less safe: ${survives(next)}, instead of ${was}.`
+    const sure = next < was && `These files become less safe: ${survives(next)}. Now ${survives(was)}.`
     const done = await does(['layout', 'set', '{}', textOf()], { file: dir, full, sure })
     if (!done || done.code) return
     edited = { dir }
@@ -116,6 +123,7 @@ function form(layout, { dir, full, used, peers, then }, redraw) {
       { class: 'choices', role: 'radiogroup', 'aria-label': 'copies or erasure code' },
       [...new Set([...usual, ...(storing.length >= 11 ? ['ec=8+3'] : []), now])].map(choice)
     ),
+    h('p', { class: 'small faint' }, 'With any layout, the drive stops while ', votersLost(peers), '.'),
     h(
       'div',
       { class: 'row' },
