@@ -43,6 +43,7 @@ type log struct {
 	carried    func()             // called after each batch
 	frozenAt   time.Time          // see freeze
 	readOnly   atomic.Bool        // the mount is cut off, and waits for nothing
+	died       chan struct{}      // made by the first Wait, and closed by die
 
 	failCommit func(meta.Commit) error // replaces the next commit without a batch
 }
@@ -57,11 +58,15 @@ func (l *log) Released(context.Context, uint64) error { return nil }
 func (l *log) Admit(meta.Op) error                    { return nil }
 func (l *log) Newest() (kv.Reader, uint64)            { return l.Machine().At(0) }
 
-// die makes all further ops fail.
+// die makes all further ops fail, and ends the waits for earlier ones.
 func (l *log) die() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed, l.dead = true, true
+	if l.died != nil {
+		close(l.died)
+		l.died = nil
+	}
 }
 
 func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
@@ -129,7 +134,10 @@ func (l *log) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure, err
 
 func (l *log) Wait(ctx context.Context, done <-chan struct{}) error {
 	l.mu.Lock()
-	dead := l.dead
+	if l.died == nil {
+		l.died = make(chan struct{})
+	}
+	dead, died := l.dead, l.died
 	l.mu.Unlock()
 	if dead {
 		return fault.Closed
@@ -140,6 +148,8 @@ func (l *log) Wait(ctx context.Context, done <-chan struct{}) error {
 	select {
 	case <-done:
 		return nil
+	case <-died:
+		return fault.Closed
 	case <-ctx.Done():
 		return fault.Because("wait", fault.Timeout, ctx.Err())
 	}
