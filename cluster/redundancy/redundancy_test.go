@@ -10,6 +10,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/absence"
 	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 func parse(t *testing.T, text string) placement.Layout {
@@ -97,7 +98,7 @@ func TestNothingIsLostWithinWhatTheLayoutSurvives(t *testing.T) {
 		peers, fails int
 	}{{"copies=2", 3, 1}, {"copies=3", 5, 2}, {"ec=4+2", 8, 2}, {"copies=2", 60, 1}, {"ec=4+2", 60, 2},
 		{"ec=8+3", 100, 3}} {
-		for seed := range uint64(2) {
+		for seed := range testenv.ByTier[uint64](1, 2, 2) {
 			o := usual(t, c.peers, c.layout)
 			o.Years, o.Failures, o.Seed, o.Fill = 0, 0, seed, 0.4
 			for round := range 3 {
@@ -128,7 +129,7 @@ func TestOneFailureTooManyLosesData(t *testing.T) {
 
 // A new peer gets its share of the data. After that nothing moves any more.
 func TestBalancingComesToRest(t *testing.T) {
-	for _, peers := range []int{3, 10, 100} {
+	for _, peers := range []int{3, 10, testenv.ByTier(30, 100, 100)} {
 		for _, layout := range []string{"copies=2", "ec=4+2"} {
 			o := usual(t, peers, layout)
 			o.Failures, o.Years = 0, 0
@@ -229,7 +230,7 @@ func TestRisk(t *testing.T) {
 		{100, "copies=3", 0.2}, {6, "ec=4+2", 1}, {100, "ec=4+2", 0.04}, {1000, "ec=4+2", 0.04}} {
 		o := usual(t, c.peers, c.layout)
 		o.Failures = c.failures
-		r, err := Risk(o, 3000)
+		r, err := Risk(o, testenv.ByTier(1000, 3000, 3000))
 		if err != nil {
 			t.Fatal(err)
 		}

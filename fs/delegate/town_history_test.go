@@ -141,7 +141,7 @@ func (p *resident) program(ctx context.Context, r *rand.Rand, dir meta.Ino, burs
 }
 
 // seeds returns the number of histories.
-func seeds() int { return testenv.ByTier(4, 8, 500) }
+func seeds() int { return testenv.ByTier(2, 8, 500) }
 
 // Mounts take one directory from each other while programs work in it. No answer contradicts another.
 func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {

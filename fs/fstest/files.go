@@ -1,6 +1,7 @@
 package fstest
 
 import (
+	"bufio"
 	"bytes"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 var fileCases = []Case{
@@ -58,7 +60,11 @@ func read(t *testing.T, fs Tree, path string) []byte {
 
 func readAll(t *testing.T, f File) []byte {
 	t.Helper()
-	data, err := io.ReadAll(io.NewSectionReader(f, 0, 1<<40))
+	var r io.Reader = io.NewSectionReader(f, 0, 1<<40)
+	if !testenv.All() { // io.ReadAll makes many small calls
+		r = bufio.NewReaderSize(r, 50_000)
+	}
+	data, err := io.ReadAll(r)
 	ok(t, "read", err)
 	return data
 }

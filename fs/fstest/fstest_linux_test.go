@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/vfs"
+	"dfs/net/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -28,7 +29,7 @@ func TestExt4(t *testing.T) { RunDir(t, "ext4", ext4(t)) }
 // TestRandomExt4 checks the random operations themselves.
 func TestRandomExt4(t *testing.T) {
 	root := ext4(t)
-	RunRandom(t, 5000, root, root)
+	RunRandom(t, testenv.ByTier(1000, 5000, 5000), root, root)
 }
 
 // ext4 returns a directory on ext4.

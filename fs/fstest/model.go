@@ -11,7 +11,7 @@ import (
 	"dfs/net/testenv"
 )
 
-var stepsFlag = flag.Int("fstest.steps", 400, "steps of a random history")
+var stepsFlag = flag.Int("fstest.steps", testenv.ByTier(120, 400, 400), "steps of a random history")
 
 var modelCases = []Case{
 	{"random writes match a byte array", testModelFile},

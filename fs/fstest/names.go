@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 var nameCases = []Case{
@@ -19,7 +20,7 @@ var nameCases = []Case{
 	{"hard links are one file", testLinks},
 	{"symbolic links keep their target", testSymlinks},
 	{"directories count their subdirectories", testDirLinks},
-	{"a listing of 3,000 entries has each exactly once", testListing},
+	{"a listing of several pages has each entry exactly once", testListing},
 	{"a listing has each entry once while others are removed", testListingChanges},
 }
 
@@ -214,7 +215,7 @@ func testDirLinks(t *testing.T, fs Tree) {
 }
 
 func testListing(t *testing.T, fs Tree) {
-	const n = 3000
+	n := testenv.ByTier(450, 3000, 3000)
 	ok(t, "mkdir", fs.Mkdir("d"))
 	for i := range n {
 		ok(t, "symlink", fs.Symlink("t", fmt.Sprintf("d/%d", i)))

@@ -38,7 +38,7 @@ import (
 //
 // Words are separated by spaces, or quoted as in Go. {x*300} is 300 times x. As data, @7:4096 is 4096 bytes derived
 // from seed 7. A path @h/f begins at the open directory h. A case with an exception for "quick" only runs in long runs.
-// With one for "quick-kernel", make test-all plays it on the core, too.
+// With one for "quick-kernel", make test-all plays it on the core, too. One for "short" leaves it out of make test.
 
 // Script is one conformance case.
 type Script struct {
@@ -233,7 +233,7 @@ func data(word string) []byte {
 
 // holds reports whether the case is to run at a place.
 func (s Script) holds(place string) bool {
-	return s.Not[place] == "" && (s.Not["quick"] == "" || long()) &&
+	return s.Not[place] == "" && (s.Not["quick"] == "" || long()) && (s.Not["short"] == "" || testenv.All()) &&
 		(s.Not["quick-kernel"] == "" || long() || place == "core" && testenv.All())
 }
 

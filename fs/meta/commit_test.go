@@ -59,7 +59,7 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 		return into
 	}
 	want := make([]blockstore.Span, blocks)
-	for round := range 60 {
+	for round := range testenv.ByTier(15, 60, 60) {
 		if round%10 == 9 {
 			d.fill(ino, blocks)
 			blocksOf(want, d.extents(ino))

@@ -18,17 +18,18 @@ import (
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // TestMetadataCost measures what a map with so many extents costs every peer: the bytes of keys and values, and of
-// badger's tables. DESIGN.md quotes the output of `go test -v -run TestMetadataCost ./fs/meta`.
+// badger's tables. DESIGN.md quotes the output of `DFS_ALL=1 go test -v -run TestMetadataCost ./fs/meta`.
 func TestMetadataCost(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		blocks uint32 // of an extent
 		most   float64
 	}{{"in one go, 4 MiB", 8192, 110}, {"in steps of 4 KiB", 8, 110}, {"unit=512", 1, 110}} {
-		const extents = 16 << 10
+		extents := testenv.ByTier(2<<10, 16<<10, 16<<10)
 		bytes := mapBytes(t, mem.New(), c.blocks, extents)
 		dir := t.TempDir()
 		s, err := badger.Open(dir, badger.Options{})
@@ -40,7 +41,7 @@ func TestMetadataCost(t *testing.T) {
 			t.Fatal(err)
 		}
 		perGiB := float64(1<<30) / (float64(c.blocks) * blockstore.Size)
-		one, disk := float64(bytes)/extents, float64(tables(t, dir))/extents
+		one, disk := float64(bytes)/float64(extents), float64(tables(t, dir))/float64(extents)
 		t.Logf("%-18s %8.0f extents a GiB: %4.0f bytes an extent, %9.0f a GiB; in badger's tables %4.0f, %9.0f a GiB",
 			c.name, perGiB, one, one*perGiB, disk, disk*perGiB)
 		if one > c.most || disk > 2*c.most {
@@ -50,7 +51,7 @@ func TestMetadataCost(t *testing.T) {
 }
 
 // TestTinyFileCost measures what a file of 100 bytes costs every peer, in badger's tables. DESIGN.md quotes the output
-// of `go test -v -run TestTinyFileCost ./fs/meta`.
+// of `DFS_ALL=1 go test -v -run TestTinyFileCost ./fs/meta`.
 func TestTinyFileCost(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -58,7 +59,7 @@ func TestTinyFileCost(t *testing.T) {
 		most  float64
 	}{{"on peers", level.Sealed, 130}, {"in the inode", level.Inline, 185},
 		{"with backlink", level.Safety, 173}} {
-		const files = 10_000
+		files := testenv.ByTier(2000, 10_000, 10_000)
 		dir := t.TempDir()
 		s, err := badger.Open(dir, badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})
 		if err != nil {
@@ -68,7 +69,7 @@ func TestTinyFileCost(t *testing.T) {
 		if err := s.Close(); err != nil { // writes the tables
 			t.Fatal(err)
 		}
-		disk := float64(tables(t, dir)) / files
+		disk := float64(tables(t, dir)) / float64(files)
 		t.Logf("%-13s %4.0f bytes a file", c.name, disk)
 		if disk > c.most {
 			t.Errorf("%s: %.0f bytes a file", c.name, disk)

@@ -321,7 +321,7 @@ func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
 // have ended, the counters equal a plain count. After the removal of all quotas nothing is left of them.
 func TestQuotasAgreeWithARecount(t *testing.T) {
 	seed := testenv.Seed(t)
-	for i := range uint64(3) {
+	for i := range testenv.ByTier[uint64](1, 3, 3) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			d, r := newQuotaDrive(t), rand.New(rand.NewPCG(seed, i))
 			limited := map[Ino]bool{}

@@ -54,7 +54,7 @@ func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
 			}
 			w.fact(state.SetLevel{Level: level.Newest})
 			w.both(SetTrash{Dir: Root, Keep: 7 * 24 * 3600})
-			for n := range 1500 {
+			for n := range testenv.ByTier(500, 1500, 1500) {
 				if n == 50 {
 					for w.do(AddBacklinks{}).More {
 					}

@@ -65,7 +65,7 @@ func each(s blockstore.Span, peers []cluster.PeerID, fn func(held)) {
 // and no named block may be freed.
 func TestTheMachineIsATree(t *testing.T) {
 	s := testenv.Seed(t)
-	for i := range uint64(6) {
+	for i := range testenv.ByTier[uint64](2, 6, 6) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			w := newWorld(t, s, i)
 			if i%2 == 0 {

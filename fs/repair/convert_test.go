@@ -19,6 +19,7 @@ import (
 	"dfs/fs/rewrite"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 var twoAndOne = placement.Layout{Data: 2, Parity: 1}
@@ -335,7 +336,7 @@ func TestSmallFilesTakeLittle(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	var inos []meta.Ino
 	logical := int64(0)
-	for i := range 600 {
+	for i := range testenv.ByTier(200, 600, 600) {
 		ino := r.file(fmt.Sprint("f", i), placement.Layout{Data: 4, Parity: 2})
 		// Sizes as in source code: around 4 KiB, with a few large files.
 		size := 1 + int64(math.Exp(rng.NormFloat64()*1.3+8.3))

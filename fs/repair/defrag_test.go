@@ -17,6 +17,7 @@ import (
 	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 const allAtOnce = 1 << 40 // bytes a second
@@ -127,11 +128,12 @@ func TestOpenFileIsDefragmented(t *testing.T) {
 
 // No piece becomes larger than the layout's unit, and small gains are not worth a rewrite.
 func TestTheUnitOfTheLayoutIsKept(t *testing.T) {
-	for unit, want := range map[uint32]int{16: 64, 4: 0, 1: 0} {
+	size := testenv.ByTier(256, 1024, 1024)
+	for unit, want := range map[uint32]int{16: size / 16, 4: 0, 1: 0} {
 		r := newRig(t, 2)
 		ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: unit})
-		data := blocks(1024, 3)
-		for i := range 1024 {
+		data := blocks(size, 3)
+		for i := range size {
 			r.mustWrite(ino, int64(i)*blockstore.Size, data[i*blockstore.Size:(i+1)*blockstore.Size])
 		}
 		if unit == 4 { // pieces of more than one block, but less than four times fewer

@@ -291,7 +291,7 @@ func TestPackedFilesMoveToANewPeer(t *testing.T) {
 
 // Small files change in every way, also during a walk, while members are away, join and leave.
 func TestHistoriesOfSmallFiles(t *testing.T) {
-	for seed := range testenv.Seeds(t, 12) {
+	for seed := range testenv.Seeds(t, testenv.ByTier(3, 12, 12)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			withPool(t, 2, func(r *rig) { playSmall(withSmall(r, 40, two), rand.New(rand.NewPCG(seed, 2))) })
 		})

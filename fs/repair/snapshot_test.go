@@ -172,7 +172,7 @@ func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
 	y, rng := newYesterday(newRig(t, 5)), testenv.Rand(t)
 	y.startTrash()
 	snapshots := map[string][]meta.Ino{}
-	for step := range 300 {
+	for step := range testenv.ByTier(150, 300, 300) {
 		i := rng.IntN(6)
 		name := fmt.Sprint("f", i)
 		switch n := rng.IntN(100); {

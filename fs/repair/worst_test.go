@@ -17,6 +17,7 @@ import (
 	"dfs/fs/rewrite"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 var fourAndTwo = placement.Layout{Data: 4, Parity: 2}
@@ -123,7 +124,7 @@ func TestARottenShardAndALostPeer(t *testing.T) {
 // Two of six peers fail at any step while stripes become replicas. No data is lost, and a later conversion finishes the
 // work.
 func TestPeersFailWhileStripesAreGivenUp(t *testing.T) {
-	for step := range 10 {
+	for step := 0; step < 10; step += testenv.ByTier(3, 1, 1) {
 		r, inos, want := stripes(t, 6)
 		for _, ino := range inos {
 			r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})

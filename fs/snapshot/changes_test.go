@@ -7,6 +7,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/net/clock/clocktest"
+	"dfs/net/testenv"
 )
 
 // withHistory returns a drive with a snapshot of so many files, and a function that overwrites one of them.
@@ -27,7 +28,7 @@ func withHistory(t *testing.T, files int) (_ *rig, _ *meta.HistoryChanges, overw
 }
 
 func TestPruningReadsOnlyNewHistory(t *testing.T) {
-	const files = 1000
+	files := testenv.ByTier(400, 1000, 1000)
 	r, h, overwrite := withHistory(t, files)
 	var p meta.Pruner
 	pass := func() (reads int) {

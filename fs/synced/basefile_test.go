@@ -36,7 +36,7 @@ func TestDamagedBaseUnitesBothSides(t *testing.T) {
 }
 
 func TestCompactionSurvivesFaults(t *testing.T) {
-	atEveryCall(t, 1, faults, func(w *world) {
+	atCalls(t, 1, longStride, faults, func(w *world) {
 		w.begin("d/f", "1", "g", "2")
 		w.a.pair.base.file.changes = 1 << 20
 		w.a.write("g", "3")

@@ -54,10 +54,10 @@ func TestDatabaseThatIsOpenedAtAnyCallKeepsItsJournal(t *testing.T) {
 }
 
 // afterRace lets a program reach a file of the drive right before its displacement. Then each fault strikes at each
-// later call.
+// later call. In the short tier, the faults take turns.
 func afterRace(t *testing.T, name string, prepare func(*world), reach, check func(*world, *inode)) {
-	for _, fault := range faults {
-		for n, struck := 0, true; struck; n++ {
+	for i, fault := range faults {
+		for n, struck := i%longStride, true; struck; n += longStride {
 			w, calls := newWorld(t, uint64(n)), 0
 			prepare(w)
 			file := w.drive.find(name)

@@ -42,7 +42,7 @@ func (p *place) fsck() (commits string) {
 
 func TestRepositoryIsSoundAtEveryCall(t *testing.T) {
 	t.Parallel()
-	atEveryCall(t, 1, append([]accident{{"another round", otherRound}}, faults[2:4]...), func(w *world) {
+	atCalls(t, 1, longStride, append([]accident{{"another round", otherRound}}, faults[2:4]...), func(w *world) {
 		w.a.commit("bare", "one")
 		w.settle()
 		w.a.commit("bare", "two")
@@ -65,7 +65,7 @@ func TestCommitAtAnyCallIsKept(t *testing.T) {
 		w.drive.write(git+branch+".lock", w.drive.find(git+branch).data+" theirs")
 		locked = true
 	}}
-	atEveryCall(t, 1, []accident{begin}, func(w *world) {
+	atCalls(t, 1, longStride, []accident{begin}, func(w *world) {
 		w.a.commit(git, "one")
 		w.settle()
 		w.a.commit(git, "mine")

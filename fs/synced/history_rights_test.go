@@ -79,7 +79,7 @@ func (h *rightsHistory) check(settled bool) {
 
 func TestHistoriesOfTwoUsers(t *testing.T) {
 	t.Parallel()
-	for seed := range testenv.Seeds(t, testenv.ByTier(50, 1000, 50_000)) {
+	for seed := range testenv.Seeds(t, testenv.ByTier(20, 1000, 50_000)) {
 		h := newRightsHistory(newWorld(t, seed))
 		for range 40 {
 			switch event := h.rng.IntN(6); {

@@ -116,7 +116,7 @@ func (h *settingsHistory) check() {
 
 func TestHistoriesWithSettingsAndPauses(t *testing.T) {
 	t.Parallel()
-	for seed := range testenv.Seeds(t, testenv.ByTier(20, 200, 20_000)) {
+	for seed := range testenv.Seeds(t, testenv.ByTier(6, 200, 20_000)) {
 		h := &settingsHistory{history: newHistory(newWorld(t, seed, secretPatterns...)), diaries: map[*laptop]string{}}
 		h.lone, h.last = nil, nil
 		h.begin(slices.Concat(manyFiles("bulk", bulkFiles), manyFiles("videos", 3))...)

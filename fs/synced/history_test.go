@@ -229,7 +229,7 @@ func (h *history) end() {
 
 func TestHistories(t *testing.T) {
 	t.Parallel()
-	for seed := range testenv.Seeds(t, testenv.ByTier(100, 2000, 100_000)) {
+	for seed := range testenv.Seeds(t, testenv.ByTier(30, 2000, 100_000)) {
 		h := newHistory(newWorld(t, seed))
 		h.play(40, nil)
 		h.end()
@@ -238,7 +238,7 @@ func TestHistories(t *testing.T) {
 
 func TestHistoriesWithAccidents(t *testing.T) {
 	t.Parallel()
-	for seed := range testenv.Seeds(t, testenv.ByTier(200, 4000, 100_000)) {
+	for seed := range testenv.Seeds(t, testenv.ByTier(60, 4000, 100_000)) {
 		h := newHistory(newWorld(t, seed))
 		rival := accident{"a rival", h.rival}
 		h.play(40, append([]accident{rival, rival, rival, {"another round", otherRound}}, faults...))
@@ -252,7 +252,7 @@ func TestHistoriesWithAnAccidentAtEveryCall(t *testing.T) {
 	accidents := append([]accident{
 		{"a rival", func(w *world, c *call) { h.rival(w, c) }}, {"another round", otherRound}}, faults...)
 	for seed := range testenv.Seeds(t, testenv.ByTier(1, 5, 200)) {
-		atEveryCall(t, seed, accidents, func(w *world) {
+		atCalls(t, seed, longStride, accidents, func(w *world) {
 			h = newHistory(w)
 			w.settle()
 			for range 6 {

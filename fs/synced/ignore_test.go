@@ -6,7 +6,7 @@ import (
 )
 
 func TestFilesThatWereIgnoredAreNeitherRemovedNorSetBack(t *testing.T) {
-	atEveryCall(t, 1, []accident{faults[1], faults[4]}, func(w *world) {
+	atCalls(t, 1, longStride, []accident{faults[1], faults[4]}, func(w *world) {
 		w.begin("videos/d/f", "1", "videos/edited", "2", "removed", "3")
 		w.a.setIgnore("videos")
 		w.a.remove("videos/d")
@@ -29,7 +29,7 @@ func TestIgnoredFilesStayWhenTheirDirectoryMoves(t *testing.T) {
 			w.drive.write("d", "3")
 		},
 	} {
-		atEveryCall(t, 1, []accident{faults[1], faults[4]}, func(w *world) {
+		atCalls(t, 1, longStride, []accident{faults[1], faults[4]}, func(w *world) {
 			w.a.setIgnore("d/e/private")
 			w.begin("d/f", "1", "d/e/private", "secret")
 			act(w)

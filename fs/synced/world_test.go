@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"dfs/net/testenv"
 )
 
 // world is a drive and two laptops, on a clock of their own. Everything runs in one goroutine, so a seed repeats.
@@ -384,8 +386,16 @@ var faults = []accident{
 
 // atEveryCall repeats a round of laptop a once for each of its calls and each accident.
 func atEveryCall(t *testing.T, seed uint64, accidents []accident, prepare, check func(*world)) {
-	for _, a := range accidents {
-		for n, struck := 0, true; struck; n++ {
+	atCalls(t, seed, 1, accidents, prepare, check)
+}
+
+// longStride is the stride for rounds with many calls.
+var longStride = testenv.ByTier(5, 1, 1)
+
+// atCalls is atEveryCall for one call in stride. The accidents begin at different calls.
+func atCalls(t *testing.T, seed uint64, stride int, accidents []accident, prepare, check func(*world)) {
+	for i, a := range accidents {
+		for n, struck := i%stride, true; struck; n += stride {
 			w, calls := newWorld(t, seed), 0
 			prepare(w)
 			w.rng = rand.New(rand.NewPCG(seed, uint64(n)))

@@ -39,7 +39,7 @@ func (b *blocked) punch(off, n int64) {
 func TestBlocksAreCountedOnce(t *testing.T) {
 	ops := []string{"truncate", "punch", "flush", "append", "fsync", "copy", "write", "write", "write",
 		"write", "write"}
-	for seed := range testenv.Seeds(t, 200) {
+	for seed := range testenv.Seeds(t, testenv.ByTier(40, 200, 200)) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		fs, other, _, _ := two(t, vfs.Options{})
 		ino, h := create(t, fs, "f")

@@ -8,14 +8,16 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/testenv"
 )
 
-// Listing a directory of twenty thousand names takes no more memory than one of a thousand.
+// Listing a directory of many thousand names takes no more memory than one of a thousand.
 func TestListingsTakeConstantMemory(t *testing.T) {
-	short, long := listing(t, 1000), listing(t, 20_000)
+	names := testenv.ByTier(6000, 20_000, 20_000)
+	short, long := listing(t, 1000), listing(t, names)
 	t.Logf("%d and %d bytes", short, long)
-	if long > short+256<<10 { // a listing that stayed in memory would take megabytes
-		t.Errorf("a listing of 20,000 names holds %d bytes, one of 1,000 %d", long, short)
+	if long > short+256<<10 { // a listing that stayed in memory would take a megabyte or more
+		t.Errorf("a listing of %d names holds %d bytes, one of 1,000 %d", names, long, short)
 	}
 }
 

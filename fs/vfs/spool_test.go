@@ -88,7 +88,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 			}
 		}
 	}
-	for range testenv.ByTier(30, 200, 5000) {
+	for range testenv.ByTier(12, 200, 5000) {
 		clocktest.Run(t, round) // ends the round's drive and timers, which hold its memory
 	}
 	if t.Logf("%d losses in %d crashes", losses, crashes); losses > crashes/3 {

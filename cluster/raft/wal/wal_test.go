@@ -122,7 +122,7 @@ func TestReopen(t *testing.T) {
 // TestPowerCuts runs random histories and cuts the power at a random call. Every entry that Save confirmed must be
 // there. Any other entry that is there must have been in a Save.
 func TestPowerCuts(t *testing.T) {
-	for seed := range testenv.Seeds(t, 300) {
+	for seed := range testenv.Seeds(t, testenv.ByTier(60, 300, 300)) {
 		if err := powerCuts(t, seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -265,7 +265,7 @@ func TestDamageIsNoTornTail(t *testing.T) {
 			t.Fatal(err)
 		}
 		size, _ := f.Size()
-		for bit := 0; bit < int(size)*8; bit += 37 {
+		for bit := 0; bit < int(size)*8; bit += testenv.ByTier(181, 37, 37) {
 			d.Flip(name, int64(bit/8), uint(bit%8))
 			damaged := Verify(d)
 			left, err := Salvage(d, nil)

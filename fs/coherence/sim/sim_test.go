@@ -46,7 +46,7 @@ var weathers = []struct {
 func TestSim(t *testing.T) {
 	n := *runs
 	if n == 0 {
-		n = testenv.ByTier(3, 30, 2000)
+		n = testenv.ByTier(1, 30, 2000)
 	}
 	for _, w := range weathers {
 		t.Run(w.name, func(t *testing.T) {

@@ -68,7 +68,7 @@ func histories(o Options) int {
 	case o.Raft:
 		return testenv.ByTier(1, 2, 400)
 	}
-	return testenv.ByTier(5, 25, 5000)
+	return testenv.ByTier(2, 25, 5000)
 }
 
 // TestSim simulates histories and expects that no promise is broken.
