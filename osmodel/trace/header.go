@@ -40,9 +40,11 @@ func (h header) grade() int {
 	return 0
 }
 
-// fitsItsRows reports whether a separator divides the header and its rows into equally many cells. Spaces in such a
-// header are parts of names.
-func (h header) fitsItsRows() bool { return len(h.cells) > 1 && len(h.cells) == h.width }
+// fitsRows reports whether the rows have the header's separator, and no more cells than it. Spaces in such a header are
+// parts of names.
+func (h header) fitsRows(below []row) bool {
+	return len(below) > 0 && strings.ContainsRune(below[0].text, h.sep) && len(h.cells) > 1 && len(h.cells) >= h.width
+}
 
 // inPlace reports whether all named columns stand where they stand without a header.
 func (h header) inPlace() bool {
@@ -93,7 +95,7 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 		if s == 0 || s != space && !strings.ContainsRune(text, s) {
 			continue
 		}
-		if s == space && ok && best.fitsItsRows() {
+		if s == space && ok && best.fitsRows(below) {
 			break
 		}
 		cells := split(text, s)

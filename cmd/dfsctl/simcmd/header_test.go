@@ -116,6 +116,7 @@ func TestMissingColumnsAreRefusedByName(t *testing.T) {
 		{"sched", "PID,AT,BT\nP1,0,", "line 2: BURST is missing"},
 		{"mem", "op,size\nallocate,3", "the column name is missing"},
 		{"mem", "op,name\nallocate,A", "the column size is missing"},
+		{"paging", "Time,Page\n1,\n2,", "no page number"},
 		{"paging", "time,op\n1,2\n2,3", "the column page is missing"},
 		{"banker", "process,allocation,available\nA,1,2", "the column max is missing"},
 		{"banker", "process,max,available\nA,1,2", "the column allocation is missing"},
