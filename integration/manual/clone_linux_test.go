@@ -130,12 +130,12 @@ func (c *clone) limits() []string {
 	if !c.contained {
 		return nil
 	}
-	script, err := os.ReadFile(filepath.Join(root(c.t), ".ci", "container-filter")) // the newcomer may not read it there
+	script, err := os.ReadFile(filepath.Join(root(c.t), ".ci", "container-filter"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
 
-	command := []string{"/usr/bin/python3", "-c", string(script)}
+	command := []string{"/usr/bin/python3", "-c", string(script)} // the newcomer may have no way to the file
 	if c.oldKernel {
 		command = append(command, "--old-kernel")
 	}
