@@ -1,6 +1,7 @@
 package drafts
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"strconv"
@@ -85,6 +86,9 @@ func Inherit(f, old *os.File, info fs.FileInfo) error {
 // CreateUnnamed creates a file without a name. Its error may be errors.ErrUnsupported.
 func CreateUnnamed(dir *os.File, perm fs.FileMode) (*os.File, error) {
 	fd, err := unix.Openat(int(dir.Fd()), ".", unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, uint32(perm))
+	if err == unix.EISDIR { // a kernel without O_TMPFILE, such as gVisor, sees only the O_DIRECTORY in that flag
+		return nil, errors.ErrUnsupported
+	}
 	if err != nil {
 		return nil, err
 	}

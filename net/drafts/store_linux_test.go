@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -142,4 +143,32 @@ func TestDefaultACLLimitsANewFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantMode(t, root, 0o640)
+}
+
+// A kernel that does not know O_TMPFILE answers EISDIR. Here a seccomp filter does that, for one thread.
+func TestStoreOnAKernelWithoutUnnamedFiles(t *testing.T) {
+	root := withOldFile(t)
+	runtime.LockOSThread() // never unlocked: the thread ends with the test, and its filter with it
+	const load, thirdArgument = unix.BPF_LD | unix.BPF_ABS, 32
+	filter := []unix.SockFilter{
+		{Code: load},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: unix.SYS_OPENAT, Jf: 3},
+		{Code: load, K: thirdArgument},
+		{Code: unix.BPF_JMP | unix.BPF_JSET, K: unix.O_TMPFILE &^ unix.O_DIRECTORY, Jf: 1},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EISDIR)},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&program)))
+	if errno != 0 {
+		testenv.Lacks(t, testenv.Sandbox, errno)
+	}
+
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), Options{Replace: true}); err != nil {
+		t.Fatal(err)
+	}
+	wantOnly(t, root, "new")
 }
