@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -254,9 +255,8 @@ func (s *Spec) openTrees() (trees []int, err error) {
 func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	state, err := b.first.Wait()
 	b.end.Code = -1 // without a report it was killed
-	r := []report{{}}
-	if n, _, _ := unix.Recvfrom(int(b.socket.Fd()), bytesOf(r...), unix.MSG_DONTWAIT); n == len(bytesOf(r...)) {
-		b.end = r[0].end(reasons)
+	if r, ok := b.readReport(!errors.Is(err, unix.ECHILD)); ok {
+		b.end = r.end(reasons)
 	}
 	if b.CPU(); b.group.unified == "" && err == nil {
 		b.recordCPU(state.UserTime() + state.SystemTime())
@@ -268,6 +268,20 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	}
 	b.close()
 	close(b.ended)
+}
+
+// readReport returns the report of process 1, if it has sent one. A process that was not reaped may still run, because
+// older gVisors ignore CLONE_PARENT and make it the spawner's child. Then the end of its socket counts as its end.
+func (b *Sandbox) readReport(reaped bool) (report, bool) {
+	r := []report{{}}
+	if reaped {
+		n, _, _ := unix.Recvfrom(int(b.socket.Fd()), bytesOf(r...), unix.MSG_DONTWAIT)
+		return r[0], n == len(bytesOf(r...))
+	}
+
+	_, err := io.ReadFull(b.socket, bytesOf(r...))
+	_, _ = io.Copy(io.Discard, b.socket) // an error is an end, too
+	return r[0], err == nil
 }
 
 // Wait returns when no process of the sandbox is left.

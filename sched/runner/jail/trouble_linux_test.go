@@ -99,3 +99,31 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 		t.Error("the interrupted call was not repeated")
 	}
 }
+
+// On a kernel that ignores CLONE_PARENT, the runner cannot wait for process 1. That is no sign of a kill.
+func TestAFirstProcessThatIsNoChild(t *testing.T) {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	noChild, err := os.FindProcess(os.Getpid())
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &Sandbox{first: noChild, socket: os.NewFile(uintptr(pair[0]), "sandbox"), group: &group{},
+		ended: make(chan struct{})}
+	go b.wait(&Spec{}, nil)
+	select {
+	case <-b.ended:
+		t.Errorf("it has ended before its first process: %+v", b.end)
+	case <-time.After(100 * time.Millisecond):
+	}
+
+	if err := unix.Send(pair[1], bytesOf(report{code: 3}), unix.MSG_NOSIGNAL); err != nil {
+		t.Error(err)
+	}
+	unix.Close(pair[1])
+	if end := b.Wait(); end.Code != 3 {
+		t.Errorf("got %+v, want the program's exit code", end)
+	}
+}
