@@ -115,6 +115,11 @@ func Detach(point string, force bool) error {
 	if at, err := At(point); err != nil || at == nil {
 		return err
 	}
+	return unmount(point, force)
+}
+
+// unmount is Detach for a point that is known to have a mount. It does not read the table of mounts.
+func unmount(point string, force bool) error {
 	if os.Geteuid() != 0 {
 		return detachHelper(point, force)
 	}

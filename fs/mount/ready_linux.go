@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -63,5 +64,26 @@ func Try(point string) error {
 		return err
 	}
 	unix.Close(fd) // first, so that no program waits for an answer
-	return Detach(point, true)
+	return endTrial(point)
+}
+
+// tableWithin is the time in which the kernel must list its mounts during a trial.
+const tableWithin = 5 * time.Second
+
+// endTrial unmounts the trial at point, whose device is closed. For the table of mounts, older gVisors wait for ever
+// for an answer of that mount. It must go even then, because every program that reads the table would hang.
+func endTrial(point string) error {
+	listed := make(chan struct{})
+	go func() {
+		defer close(listed)
+		_, _ = Table() // only its return counts
+	}()
+
+	select {
+	case <-listed:
+		return unmount(point, true)
+	case <-time.After(tableWithin):
+		return errors.Join(fault.New("mount", fault.Unsupported, "this kernel hangs on a FUSE mount without a daemon"),
+			unmount(point, true))
+	}
 }
