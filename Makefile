@@ -35,7 +35,7 @@ help: ## print the targets
 build: ## dfsd, dfsplane and dfsctl into bin/
 	@mkdir -p $(BIN)
 	$(BUILD) $(NO_DEBUG) -ldflags "-w $(STAMPED)" -o $(BIN)/ ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl
-	@ln -sf dfsd $(BIN)/mount.dfs
+	@ln -sf dfsd $(BIN)/mount.dfs 2>/dev/null || cp -f $(BIN)/dfsd $(BIN)/mount.dfs # exFAT has no links
 
 INSTALL = DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" HELPERS="$(HELPERS)" PROGRAMS="$(BIN)" TOOLS="$(BIN)" GO="$(GO)" \
 	.package/install
@@ -50,7 +50,7 @@ package: build ## deb, rpm, tar.gz and a zip for Windows, for ARCHES="amd64 arm6
 		.package/package
 
 run: build ## a cluster of PEERS=3 real peers in RUN=run; Ctrl-C ends it
-	$(BIN)/dfsd dev --peers $(PEERS) --dir $(RUN) --file-managers --trust-own-tasks
+	$(BIN)/dfsd dev --peers $(PEERS) --dir $(RUN) --file-managers --trust-own-tasks --sample
 
 docs: ## docs/commands.md anew, from the programs
 	$(GO) test -count=1 -run TestCommandsPage ./integration/manual -update

@@ -2,17 +2,20 @@ package integration
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 
 	"dfs/cluster/admin"
 	"dfs/integration/browser"
 	"dfs/integration/harness"
+	"dfs/net/fault"
 )
 
 // blocksPage is the first screen of the dashboard of a `dfsd dev`.
@@ -22,9 +25,10 @@ type blocksPage struct {
 	peer *admin.Client
 }
 
-func openDevPage(t *testing.T, b *browser.Browser, mounts bool) blocksPage {
+func openDevPage(t *testing.T, b *browser.Browser, mounts bool, flags ...string) blocksPage {
 	dir := filepath.Join(t.TempDir(), "my run")
 	dev := exec.Command(harness.Program("dfsd"), "dev", "--dir", dir, fmt.Sprint("--no-mount=", !mounts))
+	dev.Args = append(dev.Args, flags...)
 	out := &lines{found: make(chan struct{}), want: "Ctrl-C"}
 	dev.Stdout, dev.Stderr = out, out
 	must(t, dev.Start())
@@ -115,11 +119,39 @@ func TestHomeShowsTheBlocksOfADroppedFile(t *testing.T) {
 			}
 			p := openDevPage(t, browser.Open(t), mounts)
 			pictures(p.Browser, "blocks-none")
+			if _, err := p.peer.Stat(t.Context(), "/blocks"); !errors.Is(err, fault.NotExist) {
+				t.Errorf("a plain dev has made the sample's folder: %v", err)
+			}
 			p.limitsSmallUnits()
 			p.outlivesAPeer()
 			if !mounts {
 				p.hasFilesWithoutAMount()
 			}
+		})
+	}
+}
+
+func TestHomeShowsTheSampleUntilAnotherFileIsChosen(t *testing.T) {
+	harness.Together(t)
+	for name, mounts := range map[string]bool{"mounted": true, "bare": false} {
+		t.Run(name, func(t *testing.T) {
+			if mounts {
+				harness.NeedFUSE(t)
+			}
+			p := openDevPage(t, browser.Open(t), mounts, "--sample")
+			const heading = "document.querySelector('#blocks h2')?.textContent"
+			p.Wait("the sample", heading+" === 'The blocks of sample.txt'")
+			p.Wait("two copies of its blocks", cells("#blocks .holder .held")+" === 24")
+			pictures(p.Browser, "blocks-sample")
+
+			local, _ := p.local("mine", 1000)
+			p.Choose("#pick-drop", local)
+			p.Wait("the dropped file", heading+" === 'The blocks of mine'")
+			if path := p.privateFile(); !strings.HasPrefix(path, "/drop-") {
+				t.Errorf("the upload went to %s", path)
+			}
+			p.Eval("window.before = true; location.reload()", nil)
+			p.Wait("that file after a reload", "!window.before && "+heading+" === 'The blocks of mine'")
 		})
 	}
 }

@@ -93,6 +93,11 @@ func TestForeignFileSystemsAreOnlyFurtherDisks(t *testing.T) {
 				t.Fatalf("%s: %v: %s", verb, err, out)
 			}
 		}
+		dev := exec.Command(harness.Program("dfsd"), "dev", "--dir", dir+"/disk/run", "--trust-own-tasks")
+		out, err := dev.CombinedOutput()
+		if text := string(out); err == nil || !strings.Contains(text, lack) || !strings.Contains(text, "RUN=DIR") {
+			t.Fatalf("dev: %v: %s", err, out)
+		}
 		p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
 		ctlOK(t, p, "disk", "add", dir+"/disk")
 	}

@@ -57,9 +57,14 @@ fingerprint is printed.`,
 			}
 			return "", err
 		}
+		peers := devPeers(client.Data())
+		sample := ""
+		if peers != nil {
+			sample = devSample(c.Context(), client)
+		}
 		return x.servePage(c, *listen, *browse, dashboard.Options{Mount: mount, Command: x.commandRunner(client.Data()),
 			Files: func(ctx context.Context) (dashboard.Files, error) { return x.filesOf(ctx, client) },
-			Umask: umask, DevPeers: devPeers(client.Data()),
+			Umask: umask, DevPeers: peers, Sample: sample,
 			Entered: func(ctx context.Context, from string, ok bool) {
 				_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
 			}})

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 
 	"github.com/spf13/pflag"
 
+	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/dashboard"
 	"dfs/cmd/internal/peerconf"
@@ -25,6 +28,9 @@ func devPeers(data string) map[string]dashboard.DevPeer {
 	noEnv := func(string) (string, bool) { return "", false }
 	entries, _ := os.ReadDir(dir) // the page then shows no commands
 	for _, e := range entries {
+		if _, err := strconv.Atoi(e.Name()); err != nil {
+			continue // no peer, and perhaps a trial mount that hangs
+		}
 		other := filepath.Join(dir, e.Name(), "data")
 		if other == data || !peerconf.OneCluster(data, other) {
 			continue
@@ -35,6 +41,14 @@ func devPeers(data string) map[string]dashboard.DevPeer {
 		}
 	}
 	return peers
+}
+
+// devSample returns the path of the sample of `dfsd dev`, or "" if the drive has none.
+func devSample(ctx context.Context, client *admin.Client) string {
+	if _, err := client.Stat(ctx, peerconf.DevSample); err != nil {
+		return ""
+	}
+	return peerconf.DevSample
 }
 
 // typedDaemon returns how to call the dfsd that lies beside this program.

@@ -35,6 +35,8 @@ import (
 // Bounds of `dfsd dev`.
 const (
 	devPeersMax   = 64
+	devTrial      = 10 * time.Second // for the trial mount
+	devStep       = 30 * time.Second // for each step of the start that has no bound of its own
 	devReady      = 60 * time.Second // time in which a peer must serve after its start
 	devHealthy    = 20 * time.Second // time from then until the cluster is healthy, for the last peer
 	devPlane      = 3 * time.Second  // for the sidecars to say where they listen
@@ -67,11 +69,14 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		"let open windows follow the other mounts: sets inotify to watched where it works and is not set")
 	trusts := c.Flags().Bool("trust-own-tasks", false,
 		"until dev ends, run your own tasks of dfsctl with as much of the sandbox as Linux allows here, even none")
+	sample := c.Flags().Bool("sample", false,
+		"give a new drive the folder blocks, with a small file that is spread over the peers block by block")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *n < 1 || *n > devPeersMax {
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
 		}
 		d := &dev{copies: *copies, noMount: *noMount, fileManagers: *fileManagers, shown: *dir, out: c.OutOrStdout()}
+		d.sample = *sample
 		if c.Flags().Changed("weaker-sandbox") {
 			d.flags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weaker)}
 		}
@@ -82,12 +87,12 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		if d.self, err = os.Executable(); err != nil {
 			return fault.Because("dev", fault.Other, err)
 		}
-		if err := os.MkdirAll(d.dir, 0o755); err != nil {
-			return fault.Because("dev", fault.Permission, err)
+		if err := runStep(c.Context(), "the check of "+d.shown, devStep, d.prepareDir); err != nil {
+			return cli.Hint(err, "%s", otherDir)
 		}
 		lock, err := pidlock.Take(filepath.Join(d.dir, peerconf.DevLock))
 		if err != nil {
-			return cli.Hint(err, "end that dfsd dev first, or choose another --dir")
+			return cli.Hint(err, "end that dfsd dev first, or %s", otherDir)
 		}
 		defer lock.Release()
 		if *trusts && runtime.GOOS == "linux" {
@@ -99,12 +104,16 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 	return c
 }
 
+// otherDir is the remedy for a directory that cannot hold the peers.
+const otherDir = "choose another directory, on a Linux file system: make run RUN=DIR, or dfsd dev --dir DIR"
+
 // dev is one `dfsd dev`. Peers are numbered from 1.
 type dev struct {
 	dir, shown, self string
 	copies           int
 	noMount          bool     // as the user has asked
 	fileManagers     bool     // likewise
+	sample           bool     // likewise
 	mounts           bool     // the peers of this start mount the drive
 	flags            []string // for new and existing peers
 	out              io.Writer
@@ -121,18 +130,65 @@ func (d *dev) data(i int) string { return filepath.Join(d.dir, strconv.Itoa(i), 
 func (d *dev) mnt(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "mnt") }
 func (d *dev) log(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "log") }
 
+// isKnown reports whether peer i has joined a cluster at an earlier start.
+func (d *dev) isKnown(i int) bool {
+	return peerdir.HasIdentity(d.data(i)) && peerconf.KnownPeer(d.data(i))
+}
+
+// isNew reports whether this start creates the drive.
+func (d *dev) isNew() bool { return !slices.ContainsFunc(d.found(0), d.isKnown) }
+
+// runStep runs one step of the start, and returns when the limit has passed or ctx has ended, at the latest. A step
+// that hangs in a system call is left behind, and ends with the process.
+func runStep(ctx context.Context, name string, limit time.Duration, step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	result := make(chan error, 1)
+	go func() { result <- step(ctx) }()
+
+	select {
+	case err := <-result:
+		if err == nil || ctx.Err() == nil {
+			return err
+		}
+	case <-ctx.Done():
+	}
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return fault.Because("dev", fault.Canceled, ctx.Err())
+	}
+	return fault.New("dev", fault.Timeout, "%s did not end within %s", name, limit)
+}
+
+// prepareDir makes the directory. For a new drive, it checks that the directory can hold peers.
+func (d *dev) prepareDir(context.Context) error {
+	if err := os.MkdirAll(d.dir, 0o755); err != nil {
+		return fault.Because("dev", fault.Permission, err)
+	}
+	if !d.isNew() {
+		return nil
+	}
+	if err := peerconf.CheckData(d.data(1)); err != nil {
+		return err
+	}
+	return tryFileSystem(peerconf.Existing(d.data(1)))
+}
+
 func (d *dev) run(ctx context.Context, n int) error {
 	d.ended = map[int]<-chan struct{}{}
 	// Peers end in stop, in order, and not with ctx.
 	peers, endAll := context.WithCancel(context.WithoutCancel(ctx))
 	defer endAll()
 	started := time.Now()
-	if err := d.prepareMounts(n); err != nil {
+	withSample := d.sample && d.isNew()
+	if err := d.prepareMounts(ctx, n); err != nil {
+		if ctx.Err() != nil {
+			return nil // Ctrl-C is the usual end
+		}
 		return err
 	}
 	err := d.start(ctx, peers, n)
 	if err == nil {
-		d.announce(ctx, n, started)
+		d.announce(ctx, n, started, withSample)
 		d.watch(ctx)
 		d.dashboard.Wait()
 	}
@@ -147,9 +203,9 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 	var known, fresh []int
 	for i := 1; i <= n; i++ {
 		if err := d.prepareData(i); err != nil {
-			return err
+			return cli.Hint(err, "%s", otherDir)
 		}
-		if peerdir.HasIdentity(d.data(i)) && peerconf.KnownPeer(d.data(i)) {
+		if d.isKnown(i) {
 			known = append(known, i)
 		} else {
 			fresh = append(fresh, i)
@@ -187,11 +243,10 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 			if len(known) > 0 {
 				from = known[0]
 			}
-			t, err := admin.NewClient(d.data(from)).CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 1})
-			if err != nil {
+			var err error
+			if token, err = d.createToken(ctx, from); err != nil {
 				return err
 			}
-			token = t.Text
 		}
 		if err := d.up(peers, i, token); err != nil {
 			return err
@@ -201,6 +256,14 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 		}
 	}
 	return nil
+}
+
+// createToken asks peer i for a token with which one peer can join.
+func (d *dev) createToken(ctx context.Context, i int) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, devStep)
+	defer cancel()
+	token, err := admin.NewClient(d.data(i)).CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 1})
+	return token.Text, cli.Hint(err, "see %s", d.log(i))
 }
 
 // prepareData makes the data directory of peer i. Its trust also holds if the user starts that peer.
@@ -235,7 +298,7 @@ func needsPassphrase(data string) bool {
 // its data directory, its mount and d.flags.
 func (d *dev) up(ctx context.Context, i int, token string) error {
 	args := slices.Concat([]string{"up", "--data", d.data(i), d.mountFlag(i)}, d.inotifyFlags(i), d.flags)
-	if !peerdir.HasIdentity(d.data(i)) || !peerconf.KnownPeer(d.data(i)) {
+	if !d.isKnown(i) {
 		if token != "" && !peerdir.HasIdentity(d.data(i)) {
 			args[0] = "join"
 			args = append(args, "-")
@@ -306,7 +369,10 @@ func (d *dev) await(ctx context.Context, i int) error {
 			err = fault.Because("dev", fault.Canceled, rerr)
 		}
 	}
-	return cli.Hint(err, "see %s", d.log(i))
+	if d.isKnown(i) {
+		return cli.Hint(err, "see %s", d.log(i))
+	}
+	return cli.Hint(err, "see %s; if the disk is the cause, %s", d.log(i), otherDir)
 }
 
 // tail returns the last lines of a log.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -21,19 +22,21 @@ import (
 	"dfs/net/clock"
 )
 
-func (d *dev) announce(ctx context.Context, n int, started time.Time) {
+// announce says how to use the n peers that have started. With withSample, it stores the sample on them.
+func (d *dev) announce(ctx context.Context, n int, started time.Time, withSample bool) {
 	d.mu.Lock()
 	one := slices.Min(slices.Collect(maps.Keys(d.ended)))
 	all := len(d.ended) == n
 	d.mu.Unlock()
-	first := admin.NewClient(d.data(one))
 	var werr error
 	if all {
-		werr = first.Wait(ctx, admin.WaitHealthy, "", devHealthy)
+		werr = runStep(ctx, "the wait for health", devHealthy, func(ctx context.Context) error {
+			return admin.NewClient(d.data(one)).Wait(ctx, admin.WaitHealthy, "", devHealthy)
+		})
 	}
-	st, err := first.Status(ctx)
+	st, err := d.askStatus(ctx, one)
 	if err != nil {
-		return // ctx ended, or the peer did
+		return
 	}
 	fmt.Fprintf(d.out, "cluster %s: %s, %s after %.1f s\n", st.Cluster.Name, cli.Count(len(st.Peers), "peer"),
 		st.Cluster.Health,
@@ -44,7 +47,7 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time) {
 	sidecars, cancel := context.WithTimeout(ctx, devPlane) // they start after the daemons
 	defer cancel()
 	for i := 1; i <= n; i++ {
-		st, err := admin.NewClient(d.data(i)).Status(ctx)
+		st, err := d.askStatus(ctx, i)
 		if err != nil {
 			continue
 		}
@@ -56,6 +59,9 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time) {
 			line += "   JSON protocol " + at
 		}
 		fmt.Fprintln(d.out, line)
+	}
+	if withSample {
+		d.announceSample(ctx, one, st)
 	}
 	if d.trust != nil {
 		d.noteTrust(ctx)
@@ -73,6 +79,17 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time) {
 	}
 	fmt.Fprintf(d.out, "Ctrl-C %s everything. A killed peer starts again with: %s up --data %s\n", ends,
 		d.typed("dfsd"), d.shownData(min(2, n)))
+}
+
+// askStatus returns the status of peer i. It reports a peer that hangs; watch reports those that have ended.
+func (d *dev) askStatus(ctx context.Context, i int) (admin.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, devStep)
+	defer cancel()
+	st, err := admin.NewClient(d.data(i)).Status(ctx)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		fmt.Fprintf(d.out, "note: peer %d did not answer within %s; see %s\n", i, devStep, d.log(i))
+	}
+	return st, err
 }
 
 // mountText says where peer i has mounted the drive, by its own report.

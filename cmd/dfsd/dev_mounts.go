@@ -24,9 +24,12 @@ import (
 )
 
 // prepareMounts decides whether the n peers mount the drive, and clears the mount points of earlier starts.
-func (d *dev) prepareMounts(n int) error {
+func (d *dev) prepareMounts(ctx context.Context, n int) error {
 	if !d.noMount {
-		err := mount.Try(peerconf.RealMount(filepath.Join(d.dir, ".trial")))
+		// Ctrl-C waits for the trial, which would otherwise leave its mount behind.
+		err := runStep(context.WithoutCancel(ctx), "a trial mount", devTrial, func(context.Context) error {
+			return mount.Try(peerconf.RealMount(filepath.Join(d.dir, ".trial")))
+		})
 		d.mounts = err == nil
 		if err != nil {
 			fmt.Fprintf(d.out, "note: FUSE cannot be used here, so the peers start without mounts (%s)\n",
@@ -37,7 +40,13 @@ func (d *dev) prepareMounts(n int) error {
 		}
 	}
 	for _, i := range d.found(n) {
-		if err := d.clearMountPoint(i); err != nil {
+		err := runStep(ctx, "the check of "+d.shownMnt(i), devStep, func(context.Context) error {
+			return d.clearMountPoint(i)
+		})
+		if errors.Is(err, fault.Timeout) {
+			return cli.Hint(err, "unmount it, or %s", otherDir)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
@@ -101,6 +102,33 @@ func TestDevReportsWhyAPeerDoesNotStart(t *testing.T) {
 	r := start(t, programs, "", "dev", "--dir", dir, "--no-mount")
 	if code := r.end(t); code != cli.Failed || !strings.Contains(r.err.String(), "no control plane") {
 		t.Errorf("exit code %d: %s", code, &r.err)
+	}
+}
+
+func TestDevNamesTheRemedyForAnUnusableDirectory(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := start(t, programs(t), "", "dev", "--dir", filepath.Join(file, "run"))
+	if code := r.end(t); code == 0 || !strings.Contains(r.err.String(), "make run RUN=DIR") {
+		t.Errorf("exit code %d: %s", code, &r.err)
+	}
+}
+
+// A step that ignores its context, as a system call does, holds up neither the start nor Ctrl-C.
+func TestDevLeavesAHungStepBehind(t *testing.T) {
+	hang := func(context.Context) error {
+		<-t.Context().Done()
+		return nil
+	}
+	if err := runStep(t.Context(), "a step", time.Millisecond, hang); !errors.Is(err, fault.Timeout) {
+		t.Errorf("after the limit: %v", err)
+	}
+	interrupted, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	if err := runStep(interrupted, "a step", time.Hour, hang); !errors.Is(err, fault.Canceled) {
+		t.Errorf("after Ctrl-C: %v", err)
 	}
 }
 

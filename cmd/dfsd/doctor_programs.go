@@ -123,7 +123,9 @@ func trySandbox(ctx context.Context, weaker bool) ([]byte, error) {
 	if weaker {
 		args = append(args, "--weaker-sandbox")
 	}
-	return exec.CommandContext(ctx, supervisor.SidecarBeside(self), args...).Output()
+	cmd := exec.CommandContext(ctx, supervisor.SidecarBeside(self), args...)
+	cmd.WaitDelay = time.Second // a sandbox that hangs may keep the output open
+	return cmd.Output()
 }
 
 // checkRestic is a problem only for a peer that has a schedule of backups.

@@ -44,6 +44,7 @@ type Options struct {
 	Files    func(context.Context) (Files, error) // the route of "dfsctl file"; required with Mount
 	Umask    fs.FileMode                          // for uploads by that route
 	DevPeers map[string]DevPeer                   // the other peers of a "dfsd dev", by name
+	Sample   string                               // the path of the file that Home shows until another is chosen
 }
 
 // DevPeer has the command lines that stop and start a peer. The page only shows them.
@@ -162,7 +163,11 @@ func (s *Server) about(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	_, err := s.o.Mount()
-	write(w, map[string]any{"lab": false, "mounted": err == nil, "dev_peers": s.o.DevPeers})
+	about := map[string]any{"lab": false, "mounted": err == nil, "dev_peers": s.o.DevPeers}
+	if s.o.Sample != "" {
+		about["sample"] = linkOf(s.o.Sample)
+	}
+	write(w, about)
 }
 
 // page serves the embedded files.

@@ -109,6 +109,9 @@ const UpLock = "up.lock"
 // DevLock is the lock file of `dfsd dev` in its directory.
 const DevLock = "dev.lock"
 
+// DevSample is the path in the drive of the file that `dfsd dev --sample` stores.
+const DevSample = "/blocks/sample.txt"
+
 // RealMount resolves symbolic links in the path of a mount point, because the kernel's table of mounts has none. It
 // does not touch an existing mount, whose daemon may hang.
 func RealMount(mount string) string {

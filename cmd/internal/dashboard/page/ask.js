@@ -4,7 +4,9 @@ import { h, draw } from './dom.js'
 
 /**
  * server describes the dfsctl that serves the page. It is filled in before the first view opens.
- * @type {{ lab?: boolean, mounted?: boolean, dev_peers?: Record<string, { stop: string, start: string }> }}
+ * @type {{
+ *   lab?: boolean, mounted?: boolean, sample?: string, dev_peers?: Record<string, { stop: string, start: string }>
+ * }}
  */
 export const server = {}
 

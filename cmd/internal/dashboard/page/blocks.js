@@ -1,5 +1,6 @@
 // @ts-check
 // The peers on the first screen, each with its blocks of the file that was last dropped or chosen.
+// Until then, that is the sample of dfsd dev, if there is one.
 
 import { h, bytes, count } from './dom.js'
 import { line, repeat, run, server, shell } from './ask.js'
@@ -63,10 +64,12 @@ async function askPeers(it) {
 
 // update renews the map if the file or a peer has changed. Otherwise the pauses double, so that the disks can rest.
 async function update() {
+  if (!shown.file && server.sample) shown = { file: server.sample }
   const it = shown
   if (!it.file) return
   const { code, doc, err } = await ask('stat', it)
   const removed = code === 3 && !err.includes('no daemon')
+  if (removed && it.file === server.sample) server.sample = undefined
   if (removed && it === shown) return choose('')
   if (!doc?.ino) return void Object.assign(it, { wrong: err, stat: undefined, askedIn: undefined })
   const rewritten = doc.ino !== it.stat?.ino || doc.written !== it.stat?.written

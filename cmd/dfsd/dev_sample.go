@@ -1,0 +1,139 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/peerconf"
+	"dfs/fs/check"
+	"dfs/net/clock"
+	"dfs/net/drafts"
+	"dfs/net/fault"
+)
+
+const (
+	sampleLayout = "unit=512,policy=least-stored"
+	sampleBlocks = 12
+)
+
+const sampleIntro = `This folder has the layout ` + sampleLayout + `: each block of 512
+bytes is placed by itself, on the peers that store the least.
+
+That shows the idea, but do not keep large files here. Every peer records where
+each block is, which takes about 180 MiB of metadata for each GiB. Other folders
+place up to 4 MiB at a time.
+
+`
+
+// sampleText returns the bytes of the sample. After the introduction, each line says in which block it lies.
+func sampleText() []byte {
+	const lineBytes = 64
+	text := []byte(sampleIntro)
+	for len(text) < sampleBlocks*blockstore.Size {
+		line := fmt.Sprintf("block %d ", len(text)/blockstore.Size)
+		dots := max(0, lineBytes-1-len(text)%lineBytes-len(line))
+		text = append(text, line+strings.Repeat(".", dots)+"\n"...)
+	}
+	return text
+}
+
+// announceSample stores the sample through peer i, whose status is st, and prints which peers have its blocks. The
+// drive is of use without a sample, so a failure is only a note.
+func (d *dev) announceSample(ctx context.Context, i int, st admin.Status) {
+	client := admin.NewClient(d.data(i))
+	var where admin.Where
+	err := runStep(ctx, "storing it", devStep, func(ctx context.Context) (err error) {
+		if err := storeSample(ctx, client, st.Self.Mount); err != nil {
+			return err
+		}
+		where, err = awaitSample(ctx, client)
+		return err
+	})
+	if err != nil {
+		if ctx.Err() == nil {
+			fmt.Fprintf(d.out, "note: the sample %s may be missing (%s)\n", peerconf.DevSample, fault.Text(err))
+		}
+		return
+	}
+
+	shown := peerconf.DevSample
+	if st.Self.Mount != "" {
+		shown = filepath.Join(d.mountText(i, st.Self), shown)
+	}
+	fmt.Fprintf(d.out, "The sample %s has %d blocks of %d bytes:\n", shown, sampleBlocks, blockstore.Size)
+	peers := slices.SortedFunc(slices.Values(st.Peers), func(a, b admin.PeerStatus) int {
+		return cmp.Or(cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name)) // peer-9, peer-10
+	})
+	for _, peer := range peers {
+		if blocks := blocksOn(where, peer.ID); len(blocks) > 0 {
+			fmt.Fprintf(d.out, "  %s has %s\n", peer.Name, strings.Join(blocks, " "))
+		}
+	}
+}
+
+// storeSample makes the sample's folder and stores the sample. A peer with a mount takes files only through that mount.
+func storeSample(ctx context.Context, client *admin.Client, mountPoint string) error {
+	folder := path.Dir(peerconf.DevSample)
+	var err error
+	if mountPoint == "" {
+		err = client.MakePrivateDir(ctx, folder)
+	} else {
+		err = os.Mkdir(filepath.Join(mountPoint, folder), 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := client.SetLayout(ctx, folder, sampleLayout); err != nil {
+		return err
+	}
+
+	text := bytes.NewReader(sampleText())
+	if mountPoint == "" {
+		return client.PutFile(ctx, admin.FileAsk{Path: peerconf.DevSample, Mode: 0o644}, text)
+	}
+	root, err := os.OpenRoot(filepath.Join(mountPoint, folder))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	_, err = drafts.Store(ctx, root, path.Base(peerconf.DevSample), text, drafts.Options{Mode: 0o644})
+	return err
+}
+
+// awaitSample returns where the sample is, once its blocks have moved from the log to the peers' disks.
+func awaitSample(ctx context.Context, client *admin.Client) (admin.Where, error) {
+	inLog := func(extent admin.Extent) bool {
+		return slices.ContainsFunc(extent.Replicas, func(r admin.Replica) bool { return r.State == check.Writing })
+	}
+	for {
+		where, err := client.Where(ctx, peerconf.DevSample)
+		if err != nil || !slices.ContainsFunc(where.Extents, inLog) {
+			return where, err
+		}
+		if !clock.Sleep(ctx, 50*time.Millisecond) {
+			return where, ctx.Err()
+		}
+	}
+}
+
+// blocksOn returns the numbers of the sample's blocks of which a peer has a good replica.
+func blocksOn(where admin.Where, peer string) []string {
+	var blocks []string
+	for _, extent := range where.Extents {
+		if slices.Contains(extent.Replicas, admin.Replica{Peer: peer, State: check.OK}) {
+			blocks = append(blocks, strconv.FormatInt(extent.Offset/blockstore.Size, 10))
+		}
+	}
+	return blocks
+}
