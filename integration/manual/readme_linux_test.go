@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -13,7 +14,7 @@ import (
 
 const withoutMounts = "so the peers start without mounts"
 
-// README's examples work after `make run`, each in its form for the machine.
+// README's examples work after `make run`. Only those that name a mount need FUSE.
 func TestReadme(t *testing.T) {
 	testenv.NeedAll(t, "starts six clusters")
 	for name, who := range map[string]newcomer{
@@ -40,9 +41,11 @@ func TestReadme(t *testing.T) {
 				t.Error("the announcement is for another machine")
 			}
 			openDashboard(t, said)
+			checkSample(t, said)
+			exports := ""
 			for _, b := range pageNamed(t, "README.md").blocks {
-				if b.lang == "console" && !strings.Contains(b.text, otherForm) {
-					c.play(b)
+				if b.lang == "console" && (who.fuse != "" || !strings.Contains(b.text, "/mnt")) {
+					exports = c.play(b, exports)
 				}
 			}
 			if who.fuse != "" {
@@ -61,9 +64,9 @@ var (
 	sandboxNote = regexp.MustCompile(`(?m)^note: this task runs .*\n`)
 )
 
-// play types the commands of a block. Any peer may stand where the page names one.
-func (c *clone) play(b block) {
-	exports := ""
+// play types the commands of a block after the exports of earlier ones, and returns all exports. Any peer may stand
+// where the page names one.
+func (c *clone) play(b block, exports string) string {
 	for _, s := range b.steps() {
 		got := sandboxNote.ReplaceAllString(c.run(exports+s.command), "")
 		for i, line := range s.want {
@@ -77,6 +80,24 @@ func (c *clone) play(b block) {
 			exports += s.command + "\n"
 		case strings.HasPrefix(s.command, "dfsctl where "):
 			checkSpread(c.t, got)
+		}
+	}
+	return exports
+}
+
+// checkSample checks that the announcement names two of three peers for each of the sample's twelve blocks.
+func checkSample(t *testing.T, said string) {
+	t.Helper()
+	rows := regexp.MustCompile(`(?m)^  peer-\d has ([\d ]+)$`).FindAllStringSubmatch(said, -1)
+	copies := map[string]int{}
+	for _, row := range rows {
+		for number := range strings.FieldsSeq(row[1]) {
+			copies[number]++
+		}
+	}
+	for number := range 12 {
+		if copies[strconv.Itoa(number)] != 2 || len(rows) != 3 {
+			t.Fatalf("block %d of the sample is not on two of three peers", number)
 		}
 	}
 }
@@ -132,6 +153,19 @@ func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
 	}
 }
 
+// A trial mount that never ends, as under gVisor, counts as forbidden.
+func TestMakeRunWhereAMountHangs(t *testing.T) {
+	testenv.NeedAll(t, "waits for the limit of the trial mount")
+	harness.Together(t)
+	c := newClone(t, newcomer{uid: nobody, fuse: "666"})
+	c.run(`printf '#!/bin/sh\nexec sleep 600\n' > bin/fusermount3; chmod +x bin/fusermount3`)
+	said, _ := c.start(makeRun + " PEERS=1")
+	if !strings.Contains(said, withoutMounts+" (") || !strings.Contains(said, "a trial mount did not end") {
+		t.Error("it does not say why there are no mounts")
+	}
+	openDashboard(t, said)
+}
+
 // The mounts of a start do not depend on those of the last one.
 func TestMakeRunDecidesAnew(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster five times")
@@ -143,6 +177,7 @@ func TestMakeRunDecidesAnew(t *testing.T) {
 	c.run("mkdir run/1/mnt; echo local > run/1/mnt/stray")
 	_, stop = c.start(makeRun + " PEERS=2")
 	c.run("echo hello > run/1/mnt/letter; grep hello run/2/mnt/letter; grep local run/1/mnt.saved-*/stray")
+	c.run("test ! -e run/1/mnt/blocks") // only a new drive gets the sample
 	stop()
 
 	if err := os.Rename(c.dir, c.dir+" renamed"); err != nil {
