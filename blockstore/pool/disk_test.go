@@ -13,19 +13,23 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/blockstore/segment"
 	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // TestDisksFailUnderOneOfThree fails each disk call of one peer's store in turn, once or from then on: with I/O
 // errors, a full disk, short writes and syncs that lose bytes. Writes and syncs must succeed through the other peers.
-// Synced extents must be readable, even after that peer's process was killed too.
+// Synced extents must be readable, even after that peer's process was killed too. In the short tier, the kinds
+// of faults take turns.
 func TestDisksFailUnderOneOfThree(t *testing.T) {
+	first, stride := int64(0), testenv.ByTier[int64](4, 1, 1)
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
 		for _, forGood := range []bool{false, true} {
 			calls := failingDisk(t, 1<<30, errno, false) // without any fault
 			if calls < 40 {
 				t.Errorf("only %d calls", calls)
 			}
-			for n := range calls {
+			first = (first + 1) % stride
+			for n := first; n < calls; n += stride {
 				if failingDisk(t, n+1, errno, forGood); t.Failed() {
 					t.Fatalf("%v at call %d, for good: %v", errno, n+1, forGood)
 				}

@@ -345,7 +345,7 @@ func TestFaults(t *testing.T) {
 // TestFaultsOfTheIndex does the same with the calls of the index's store.
 func TestFaultsOfTheIndex(t *testing.T) {
 	for _, err := range []error{syscall.EIO, fault.Because("kv commit", fault.NoSpace, syscall.ENOSPC)} {
-		for failAt := 1; ; failAt++ {
+		for failAt := 1; ; failAt += testenv.ByTier(3, 1, 1) {
 			index, full, calls, well := mem.New(), errors.Is(err, fault.NoSpace), 0, false
 			faulty := kvtest.Faulty(allVersions{index}, func(c kvtest.Call) error {
 				if well || full && c != kvtest.Commit { // only commits need room

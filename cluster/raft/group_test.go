@@ -16,6 +16,7 @@ import (
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/simnet"
+	"dfs/net/testenv"
 )
 
 func TestOneVoter(t *testing.T) {
@@ -193,6 +194,7 @@ func TestUnderLoad(t *testing.T) {
 		c := newPeers(t, 5)
 		c.net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 4 * time.Millisecond, Loss: 0.01})
 		c.members(1)
+		pause := testenv.ByTier[time.Duration](40, 5, 5) * time.Millisecond
 		var mu sync.Mutex
 		var told []string
 		ctx, cancel := context.WithCancel(context.Background())
@@ -213,7 +215,7 @@ func TestUnderLoad(t *testing.T) {
 						mu.Lock()
 						told = append(told, body)
 						mu.Unlock()
-						time.Sleep(5 * time.Millisecond) // a single voter on a disk in memory needs no virtual time
+						time.Sleep(pause) // a single voter on a disk in memory needs no virtual time
 					}
 				})
 			}

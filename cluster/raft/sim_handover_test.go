@@ -75,7 +75,7 @@ func TestSimulationOfAHandOver(t *testing.T) {
 	for seed := range uint64(max(1, *simRuns/12)) {
 		for name, fault := range faults {
 			t.Run(fmt.Sprint(*simSeed+seed, " ", name), func(t *testing.T) {
-				for messages, done := 0, false; !done; messages += testenv.ByTier(9, 1, 1) {
+				for messages, done := 0, false; !done; messages += testenv.ByTier(31, 1, 1) {
 					s := beginHandOver(t, *simSeed+seed)
 					for range messages {
 						s.nextMessage()

@@ -17,8 +17,9 @@ import (
 
 var (
 	simSeed = flag.Uint64("sim.seed", testenv.FirstSeed(), "first seed of the simulation")
-	simRuns = flag.Int("sim.runs", testenv.ByTier(2, 12, 12), "seeds to run")
-	simFor  = flag.Duration("sim.for", 40*time.Second, "virtual time with faults of each run")
+	simRuns = flag.Int("sim.runs", testenv.ByTier(1, 12, 12), "seeds to run")
+	simFor  = flag.Duration("sim.for", testenv.ByTier[time.Duration](20, 40, 40)*time.Second,
+		"virtual time with faults of each run")
 )
 
 // TestSimulation runs three to five replicas with crashes, power failures, partitions, message loss, membership

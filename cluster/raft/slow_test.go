@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/lease"
 	"dfs/net/cluster"
 	"dfs/net/simnet"
+	"dfs/net/testenv"
 )
 
 // steadySim returns a simulation without faults, in which all replicas vote and have leases.
@@ -39,7 +40,7 @@ func TestSimulationOfLongLeases(t *testing.T) {
 			long += s.Counts.LongLeases
 		})
 	}
-	if *simRuns > 1 && long == 0 {
+	if long == 0 && (*simRuns > 1 || testenv.OnlyQuick()) {
 		t.Error("no lease was long")
 	}
 }
@@ -71,6 +72,7 @@ func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 // has been restarted. It learns from the log alone how long to wait; the simulation checks each release. When all is
 // fast again, so is the next change of the leader.
 func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
+	testenv.NeedAll(t, "it simulates minutes of a busy cluster")
 	for _, slow := range []bool{true, false} {
 		s := steadySim(t, 1)
 		old := s.all[0]

@@ -6,12 +6,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"dfs/net/testenv"
 )
 
 var dryRun = []string{"run", "--each", "--dry-run"}
 
 // The two programs quote differently, so a shell divides their lines into words.
 func TestDryRunAgreesWithGNUParallel(t *testing.T) {
+	testenv.NeedAll(t, "it starts GNU parallel many times")
 	if version, _ := exec.Command("parallel", "--version").Output(); !strings.HasPrefix(string(version), "GNU") {
 		t.Skip("needs GNU parallel")
 	}

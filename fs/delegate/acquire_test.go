@@ -261,7 +261,7 @@ func TestAlternatingMountsLeaveADirectory(t *testing.T) {
 		w.begin()
 		old(t, w.mounts[0].log, 30)
 		began := time.Now()
-		for i := range 500 {
+		for i := range testenv.ByTier(150, 500, 500) {
 			tree := below{fstest.Paths(w.mounts[i%2].fs), "old"}
 			for k := range 3 {
 				must(t, tree.Symlink("x", fmt.Sprint("s", k)))

@@ -14,6 +14,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // A delegation does not end because nobody uses it.
@@ -76,6 +77,7 @@ func look(t *testing.T, r *rig, dir meta.Ino) (recalls int) {
 
 // Another mount lists a tree that was copied a moment ago. Its recalls are for hundreds of inodes each.
 func TestRecallEndsTheTreeBelow(t *testing.T) {
+	testenv.NeedAll(t, "it creates thousands of files")
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, "")
 		defer r.stop()

@@ -22,6 +22,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // on makes a journal believe that its directory lies on boot b.
@@ -112,6 +113,7 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 // An op that replaces more than the log accepts in one op is refused here, too. Later, the log would refuse it when
 // nobody has the bytes any more.
 func TestOpsTooLargeForTheLogAreRefusedHere(t *testing.T) {
+	testenv.NeedAll(t, "it writes 16,000 extents")
 	r := newRig(t, t.TempDir())
 	tree := r.own()
 	unit := func(path string, blocks uint32) {

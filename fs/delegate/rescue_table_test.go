@@ -14,6 +14,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // mishap is one way in which the bytes of a closed file miss that file.
@@ -31,7 +32,7 @@ func TestConfirmedBytesEndInOneCopy(t *testing.T) {
 			for _, refusal := range []error{nil, fault.NoSpace} {
 				m := mishap{cause, queued, refusal, 2 * time.Second}
 				t.Run(fmt.Sprintf("%s, queued %v, %v", cause, queued, refusal), func(t *testing.T) {
-					for step, crashed := 1, true; crashed && !t.Failed(); step++ {
+					for step, crashed := 1, true; crashed && !t.Failed(); step += testenv.ByTier(2, 1, 1) {
 						clocktest.Run(t, func(t *testing.T) { crashed = m.play(t, step) })
 					}
 				})

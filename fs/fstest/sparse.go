@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs/vfs"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // Sparse is an open file of a Tree that supports holes.
@@ -111,13 +112,15 @@ var states = []struct {
 }
 
 // eachCut changes ranges of a file in every state and compares its bytes with model: at once, after closing it, and
-// through another open.
+// through another open. In the short tier, the states take turns.
 func eachCut(
 	t *testing.T, fs Tree, do func(f Sparse, off, n int64) error, model func(data []byte, off, n int64) []byte,
 ) {
 	t.Helper()
-	for _, s := range states {
-		for _, c := range cuts {
+	stride := testenv.ByTier(len(states), 1, 1)
+	for first, s := range states {
+		for i := first % stride; i < len(cuts); i += stride {
+			c := cuts[i]
 			what := fmt.Sprintf("%s, %d bytes at %d", s.name, c[1], c[0])
 			data := Bytes(uint64(c[0]*31+c[1]), 20000)
 			f := s.make(t, fs, data)

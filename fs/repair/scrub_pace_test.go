@@ -13,6 +13,7 @@ import (
 	"dfs/fs/upkeep"
 	"dfs/net/clock"
 	"dfs/net/clock/clocktest"
+	"dfs/net/testenv"
 )
 
 const fullExtent = blockstore.MaxBlocks * blockstore.Size
@@ -32,6 +33,7 @@ func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.Condition
 // The default hours verify 8 TB in two weeks, although the machine is off for two days. The store and the hours have a
 // 60th of their size here, so the rates are the real ones.
 func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
+	testenv.NeedAll(t, "it scrubs for weeks")
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		const scale = 60
 		const extents = int(int64(8e12) / scale / fullExtent)

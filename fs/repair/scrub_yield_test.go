@@ -108,6 +108,7 @@ func TestScrubGivesWayToPhotos(t *testing.T) {
 
 // The reads take 12, 72 and 200 hours in all, and the bursts have 39.
 func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
+	testenv.NeedAll(t, "it scrubs for weeks")
 	const extents = 12_000
 	for _, all := range []time.Duration{12 * time.Hour, 72 * time.Hour, 200 * time.Hour} {
 		clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {

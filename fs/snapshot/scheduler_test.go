@@ -11,6 +11,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 const (
@@ -26,6 +27,7 @@ func (r *rig) want(names string) {
 }
 
 func TestScheduleOverMonths(t *testing.T) {
+	testenv.NeedAll(t, "it plays four months")
 	r := newRig(t)
 	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "named"})
 	r.schedule(meta.Root, "hourly=3,daily=2,weekly=2,monthly=3")

@@ -9,10 +9,13 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"dfs/net/testenv"
 )
 
 // Letters are closed just before and during a copy of photos. All reach the server before the first photo does.
 func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	for _, tc := range []struct{ servers, photos, size int }{{1, 1, 10 * miB}, {1, 9, 4 * miB}, {2, 2, 10 * miB}} {
 		runFarCase(t, tc.servers, func(c *farCase) {
 			laptop := c.join(slowLaptop)

@@ -58,6 +58,7 @@ func (c *farCase) recycle(months int) error {
 }
 
 func TestExcludedCameraRecordsForAYear(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runCameraCase(t, func(c *farCase) {
 		ask(c.a, func(ctx context.Context, n *node.Node) (any, error) {
 			return n.ExcludeFromSchedules(ctx, "/camera", false)

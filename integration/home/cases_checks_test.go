@@ -149,6 +149,7 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 }
 
 func TestDurableCountsNoCopyOnAnAbsentDisk(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		b := c.join(shelf)
 		c.awaitHealth()
@@ -165,6 +166,7 @@ func TestDurableCountsNoCopyOnAnAbsentDisk(t *testing.T) {
 }
 
 func TestDurableScanKnowsStripesAndAbsentPeers(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 3, func(c *farCase) {
 		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/film", c.dice.bytes(miB)) }))
 		c.convertToStripes("/")

@@ -128,6 +128,7 @@ func TestReturnedDiskKeepsItsShards(t *testing.T) {
 }
 
 func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runDiskCase(t, true, func(c diskCase) {
 		plugIn := c.unplug()
 		c.other.Stop()
@@ -187,6 +188,7 @@ func (c diskCase) removeOtherAfterScrub() {
 
 // The other peer is off first, so the maps never stop naming the copies of the disk.
 func TestReturnedDiskIsVerifiedThoughItStayedInTheMaps(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runDiskCase(t, true, func(c diskCase) {
 		c.other.Stop()
 		c.scrubNAS("pause")
@@ -262,6 +264,7 @@ func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
 }
 
 func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runDiskCase(t, false, func(c diskCase) {
 		c.scrubNAS("pause")
 		c.unplug()()
@@ -292,6 +295,7 @@ func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
 
 // A peer's report tells of its returned disk only a moment later.
 func TestWaitDurableKnowsOfADiskThatHasJustReturned(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runDiskCase(t, false, func(c diskCase) {
 		c.scrubNAS("pause")
 		c.unplug()()

@@ -13,6 +13,7 @@ import (
 
 	"dfs/cmd/dfsd/node"
 	"dfs/fs/meta"
+	"dfs/net/testenv"
 )
 
 // Another machine holds many delegations, of which no recall ends a second one: the files are open.
@@ -61,6 +62,7 @@ func TestDurableLeavesIdleDelegations(t *testing.T) {
 
 // The writer has lost its delegations, and only its journal has the files. Its log catches up before it sends them.
 func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	for _, name := range []string{"crash", "crash, asked there", "crash, no mount", "cut"} {
 		t.Run(name, func(t *testing.T) {
 			runFarCase(t, 2, func(c *farCase) {

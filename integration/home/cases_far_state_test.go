@@ -75,6 +75,7 @@ func (c *farCase) anHourLater() {
 }
 
 func TestHomeIsLostWhileFarCopyIsBehind(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		slow := farAway
 		slow.CopyLater = 64 * kiB
@@ -227,6 +228,7 @@ func (c *farCase) dropState(ask admin.DropStateAsk, want error) {
 }
 
 func TestFullFarPeerGoesOnWithoutItsState(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		small := farAway
 		small.Capacity, small.CopyLater, small.Link = 20*miB, 8*miB, server.Link

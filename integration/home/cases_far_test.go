@@ -260,6 +260,7 @@ func TestFarPeerFallsBehind(t *testing.T) {
 }
 
 func TestLeaderBecomesFarAndNearAgain(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 3, func(c *farCase) {
 		far := c.a
 		c.a = c.members[1]
@@ -303,6 +304,7 @@ func TestLeaderBecomesFarAndNearAgain(t *testing.T) {
 
 // With one server, the far peer has the second copy. So a drained server must keep its own until that is made.
 func TestDrainWaitsForFarCopy(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 2, func(c *farCase) {
 		far := c.join(farAway)
 		far.Stop()
@@ -323,6 +325,7 @@ func TestDrainWaitsForFarCopy(t *testing.T) {
 }
 
 func TestNewFarPeerHoldsNoOtherUp(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		first := c.join(farAway)
 		for i := range 16 {
@@ -342,6 +345,7 @@ func TestNewFarPeerHoldsNoOtherUp(t *testing.T) {
 
 // The third server has no room, so the second one has a copy that nobody at home can replace.
 func TestFarCopyLetsNoServerLeave(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 2, func(c *farCase) {
 		c.save(c.a, "/film", 2*miB)
 		c.join(Hardware{Capacity: miB, Link: server.Link})
@@ -361,6 +365,7 @@ func TestFarCopyLetsNoServerLeave(t *testing.T) {
 
 // Pieces of extents are repaired by writing them anew, for which the far peer has no room.
 func TestFullFarPeerStopsNoRepair(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 2, func(c *farCase) {
 		far := c.join(farAway)
 		c.save(c.a, "/edited", 2*miB)

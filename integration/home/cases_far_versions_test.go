@@ -31,6 +31,7 @@ func (c *farCase) saveOver(path string, times int) {
 }
 
 func TestVersionsStayAtHome(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		far := c.join(farAway)
 		c.saveOver("/paper", 1)

@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // fillUp writes /film until a write fails.
@@ -57,6 +58,7 @@ func lostWrites(m *Machine) (paths []string) {
 }
 
 func TestAcceptedBytesWaitForRoom(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		a := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
 		laptop := h.Add(Hardware{Link: server.Link}, a)

@@ -32,6 +32,7 @@ func (c *farCase) closeFile(d Mount, path string, size int) {
 }
 
 func TestClosedFilesCrossSlowLinkInAboutASecond(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	for _, size := range []int{20_000, 200_000} {
 		runFarCase(t, 1, func(c *farCase) {
 			laptop := c.join(slowLaptop)
@@ -210,6 +211,7 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 
 // The start cannot send the sealed bytes, and moves them into its own journal. Then the power fails.
 func TestPowerCutBeforeSealedBytesAreSent(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		letter := c.stopWithLetter(laptop)

@@ -30,6 +30,7 @@ func linkBytes(m *Machine, direction string) (sum float64) {
 }
 
 func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		a := h.Add(server, nil)
 		h.Add(server, a)
@@ -67,6 +68,7 @@ func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 }
 
 func TestForwardingHolderCrashes(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		a := h.Add(server, nil)
 		servers := []*Machine{a, h.Add(server, a), h.Add(server, a)}

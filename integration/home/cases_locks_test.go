@@ -118,6 +118,7 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 
 // The drive deletes a temporary file when the session of its machine ends. That costs no other lock.
 func TestLocksReturnWithoutATemporaryFile(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		c.Must(laptop.Use(func(d Mount) error {

@@ -66,6 +66,7 @@ func (s *story) loseDisk(nas, desktop *Machine) (extents int, plugIn func()) {
 }
 
 func TestWritesBecomeDurableAfterLargeLoss(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	largeLoss(t, func(s *story, nas, desktop *Machine) {
 		extents, plugIn := s.loseDisk(nas, desktop)
 		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/single/new", s.dice.bytes(100*kiB)) }))
@@ -79,6 +80,7 @@ func TestWritesBecomeDurableAfterLargeLoss(t *testing.T) {
 }
 
 func TestRotHealsAfterLargeLoss(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	largeLoss(t, func(s *story, nas, desktop *Machine) {
 		extents, _ := s.loseDisk(nas, desktop)
 		s.members = s.allBut(desktop)

@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
 	"dfs/fs/vfs"
+	"dfs/net/testenv"
 )
 
 // saveOver is cp onto a file that exists.
@@ -37,6 +38,7 @@ func expectInTrash(m *Machine, path, to string, want []byte) {
 }
 
 func TestQuickSavesInANewFolderAreKept(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		a := h.Add(server, nil)
 		laptop := h.Add(Hardware{Link: server.Link}, a)
@@ -85,6 +87,7 @@ func TestTightLoopKeepsItsFirstAndLastSaves(t *testing.T) {
 }
 
 func TestVersionsUseOnlyFreeSpace(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		m := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
 		photo := bytes.Repeat([]byte("p"), 2*miB)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
+	"dfs/net/testenv"
 )
 
 // The laptop keeps its connections while it leaves home, as in a VPN.
@@ -51,6 +52,7 @@ func (c *oneVote) trickle(times int) {
 }
 
 func TestTrickleOfFsyncsSharesItsUpkeep(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	const times = 10
 	runOneVote(t, func(c *oneVote) {
 		c.Must(c.voter.Use(saveNote))
@@ -103,6 +105,7 @@ func TestTrickleDoesNotHoldBackFreedSpace(t *testing.T) {
 }
 
 func TestGatheredFsyncsOutliveAPowerCutAndTheVoter(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	duringPause(t, func(c *oneVote) {
 		c.saved.save(c.voter, 10*kiB, 20*kiB)
 		time.Sleep(2 * time.Second)

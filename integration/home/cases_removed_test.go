@@ -113,6 +113,7 @@ func TestRemovedVotersServeWhileTheyAreTogether(t *testing.T) {
 }
 
 func TestUnsentFilesAreNamedWithoutTheOthers(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(slowLaptop)
 		c.awaitHealth()

@@ -27,6 +27,7 @@ func (c *farCase) wantFile(m *Machine, p string, want []byte) {
 // A laptop loses its link during a cp, which fails. The server saves another version. The commit of a small draft is
 // already on its way then.
 func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		for _, size := range []int{4 * kiB, 7 << 20} {

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
+	"dfs/net/testenv"
 )
 
 func TestTrashGivesWayToADiskRemoval(t *testing.T) {
@@ -30,6 +31,7 @@ func TestTrashGivesWayToADiskRemoval(t *testing.T) {
 }
 
 func TestNoWriteCountsOnTrashThatGivesNoRoom(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	const files = 24
 	for name, c := range map[string]struct {
 		kept, removed int

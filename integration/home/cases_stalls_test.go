@@ -37,6 +37,7 @@ func awaitAllHealthy(h *Home) {
 
 // The leader's disk stalls, and later that of a follower. Programs on the other machines go on.
 func TestStalledDiskIsAvoided(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	const promised = 2 * time.Second
 	Run(t, func(h *Home) {
 		first := h.Add(server, nil)

@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 const restSoon = 15 * time.Second
@@ -43,6 +44,7 @@ func (c *farCase) useDatabase(dir string) {
 }
 
 func TestStoppedServerLeavesNoReservation(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.joinWithPins()
 		for _, idle := range []time.Duration{0, 2 * restSoon} {
@@ -66,6 +68,7 @@ func TestStoppedServerLeavesNoReservation(t *testing.T) {
 
 // Nobody can end the delegations and reservations of a dead server, so commands must not wait for that.
 func TestQuestionsEndWhileCutOff(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.joinWithPins()
 		time.Sleep(2 * restSoon) // a resting mount does not count as cut off

@@ -115,6 +115,7 @@ func (b *bereaved) removeServer(alsoLost ...string) error {
 }
 
 func TestSurvivorsActTogether(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	playBereaved(t, func(b *bereaved) {
 		b.desktop.Stop()
 		b.saved.save(b.laptop, 100)

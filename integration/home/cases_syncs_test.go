@@ -137,6 +137,7 @@ func cutDuringStory(h *Home, saved *savedFiles, lucks func() []float64, story fu
 var eachWay = []int{100, 10 * kiB, 100 * kiB}
 
 func TestPowerCutWhileFilesAreSaved(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		m, saved := h.Add(server, nil), new(savedFiles)
 		cutDuringStory(h, saved, everyMoment, func() {

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cmd/dfsd/node"
 	"dfs/net/memnet"
+	"dfs/net/testenv"
 )
 
 // These tests tell one fixed story each.
@@ -39,6 +40,7 @@ func TestFileOutlivesCrash(t *testing.T) {
 // The daemon ends with a change that waits for the lost voter. It must give up before the request for a recovery
 // expires.
 func TestStopJustAfterLossOfVoter(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	for _, whenCutOff := range []string{"fail", "read", "wait"} {
 		t.Run(whenCutOff, func(t *testing.T) { stopJustAfterLossOfVoter(t, whenCutOff) })
 	}

@@ -72,6 +72,7 @@ func writeAndSync(f File, size int) error {
 }
 
 func TestRoundTripsWithOneVote(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runOneVote(t, func(c *oneVote) {
 		c.Must(c.voter.Use(saveNote))
 		defer c.voter.SystemDisk().Slow(time.Millisecond)()

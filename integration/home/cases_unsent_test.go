@@ -13,6 +13,7 @@ import (
 
 	"dfs/cmd/dfsd/node"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // stopWithLetter closes /new/letter on a laptop without a network, and stops that laptop.
@@ -46,6 +47,7 @@ func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
 
 // The bytes of a small fsync travel in their commit, so no store has them when the log refuses it.
 func TestRefusedCommitThatCarriesItsBytes(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runOneVote(t, func(c *oneVote) {
 		c.Must(c.laptop.Use(func(d Mount) error {
 			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/letter", nil), d.SyncDir("/new")))
@@ -68,6 +70,7 @@ func TestRefusedCommitThatCarriesItsBytes(t *testing.T) {
 }
 
 func TestConflictCopyWithoutRoomKeepsPeerFromLeaving(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		c.saved["/new/letter.conflict-1"] = c.stopWithLetter(laptop)

@@ -38,6 +38,7 @@ func (s *story) checkWaitsFor(m, voter *Machine, wait time.Duration) {
 }
 
 func TestSilenceMovesNoVote(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		s, holder, spare := serverAndSpare(h)
 		holder.Crash()
@@ -74,6 +75,7 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 
 // A returning server would refuse a machine that has joined meanwhile, so that one must not have the only vote.
 func TestVoteStaysWhereTheServerFindsIt(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		s, holder, spare := serverAndSpare(h)
 		holder.Stop()
@@ -127,6 +129,7 @@ func TestBothStopAtOnce(t *testing.T) {
 
 // A rotten log may have hidden a hand-over, so its peer must not take the vote. A recovery keeps the newer files.
 func TestRottenLogBesideSpare(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		s, holder, spare := serverAndSpare(h)
 		spare.Stop()

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // The witness has seen many requests to both servers fail. That says nothing about their new daemons.
 func TestWitnessStoresTwoCopiesAfterBothServersReturn(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		a := h.Add(server, nil)
 		b := h.Add(server, a)

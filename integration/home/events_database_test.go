@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // The bytes of its map file that SQLite locks in WAL mode.
@@ -65,6 +66,7 @@ func databaseChangesHands(s *story) {
 
 // The fake clock advances with each round trip. The locks of an open database need none, and nothing outlasts them.
 func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 2, func(c *farCase) {
 		const path = "/db-shm"
 		laptop := c.join(Hardware{Link: server.Link})

@@ -19,6 +19,7 @@ import (
 
 // TestHomesWithFarPeer is TestHomes with a peer in another building, which is the only one left in the end.
 func TestHomesWithFarPeer(t *testing.T) {
+	testenv.NeedAll(t, "it plays random homes")
 	sizes := []int{2, 1, 3, 2}
 	wanted := regexp.MustCompile(*only)
 	for i := range testenv.ByTier(1, 3, 40) {

@@ -17,6 +17,7 @@ import (
 
 // TestHomesWithVotes is TestHomes with machines that run with --vote.
 func TestHomesWithVotes(t *testing.T) {
+	testenv.NeedAll(t, "it plays random homes")
 	homes := []string{"auto spare", "auto auto witness", "spare spare", "no yes no", "spare spare auto"}
 	wanted := regexp.MustCompile(*only)
 	for i := range testenv.ByTier(1, 3, 40) {

@@ -173,7 +173,7 @@ func TestDamageAnywhere(t *testing.T) {
 			for at := range whole {
 				for _, d := range damages(rng, whole, at) {
 					what, content := d.what, d.content
-					if testenv.Soak() || rng.IntN(len(whole)) < 2 {
+					if testenv.Soak() || rng.IntN(len(whole)) < testenv.ByTier(1, 2, 2) {
 						try(fmt.Sprint(what, " at ", at), content)
 					}
 				}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // Versions committed before a flush survive a power cut, however small they are. Commits go on meanwhile.
@@ -47,7 +48,8 @@ func TestFlushMakesVersionsDurable(t *testing.T) {
 // A flush of a small change makes a small table, without the bytes that filled the memtable.
 func TestFlushWritesLittle(t *testing.T) {
 	s := open(t, t.TempDir(), Options{})
-	for v := uint64(1); v <= 20; v++ {
+	flushes := testenv.ByTier[int64](6, 20, 20)
+	for v := uint64(1); v <= uint64(flushes); v++ {
 		commit(t, s, v)
 		if err := s.Flush(t.Context()); err != nil {
 			t.Fatal(err)
@@ -56,8 +58,8 @@ func TestFlushWritesLittle(t *testing.T) {
 			t.Fatalf("%d versions of %d are durable", d, v)
 		}
 	}
-	if n := s.Size(); n > 20*2*fillBytes {
-		t.Errorf("20 small flushes take %d bytes", n)
+	if n := s.Size(); n > flushes*2*fillBytes {
+		t.Errorf("%d small flushes take %d bytes", flushes, n)
 	}
 }
 
@@ -98,7 +100,7 @@ func TestVerifyWhileTablesAreWritten(t *testing.T) {
 	s := open(t, t.TempDir(), Options{})
 	over := make(chan error, 1)
 	go func() {
-		for v := uint64(1); v <= 25; v++ {
+		for v := uint64(1); v <= testenv.ByTier[uint64](6, 25, 25); v++ {
 			x := s.Begin(v)
 			for k := range 500 {
 				if err := x.Set(fmt.Append(nil, k), make([]byte, 4000)); err != nil {

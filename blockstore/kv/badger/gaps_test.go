@@ -181,7 +181,7 @@ func TestGapsModel(t *testing.T) {
 		}
 		return b.String()
 	}
-	for version := uint64(1); version <= 1500; version++ {
+	for version := uint64(1); version <= testenv.ByTier[uint64](400, 1500, 1500); version++ {
 		set, gone := keys(rng.IntN(3)), keys(rng.IntN(8))
 		change(t, s, version, set, gone)
 		change(t, m, version, set, gone)

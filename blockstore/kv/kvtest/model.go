@@ -70,7 +70,7 @@ func testModel(t *testing.T, s kv.Store) {
 			t.Fatalf("%s, Get(%q) = %q, %v; want %q, %v", what, k, v, found, want, has)
 		}
 	}
-	for step := range 600 {
+	for step := range testenv.ByTier(250, 600, 600) {
 		newest := uint64(len(m.versions) - 1)
 		switch d := rng.IntN(20); {
 		case d < 10: // a transaction

@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"dfs/net/testenv"
 	"dfs/osmodel/cpu"
 	"dfs/osmodel/cpu/discipline"
 	"dfs/sched/control"
@@ -50,11 +51,11 @@ func TestCompareTasksOfAnyPriority(t *testing.T) {
 	}
 }
 
-// Drawings of a thousand tasks fit on a screen.
+// Drawings of hundreds of tasks fit on a screen.
 func TestDrawingsOfManyTasks(t *testing.T) {
 	begun := time.Unix(1e9, 0)
 	var many []control.TaskInfo
-	for i := range 1000 {
+	for i := range testenv.ByTier(300, 1000, 1000) {
 		many = append(many, control.TaskInfo{ID: fmt.Sprint(i), Peer: fmt.Sprintf("host-%d", i%3),
 			Name: "a rather long name of a program", Attempt: 1,
 			Submitted: begun.Add(time.Duration(i) * 100 * time.Millisecond), Execution: float64(1 + i%60)})

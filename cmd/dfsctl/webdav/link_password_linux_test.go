@@ -32,6 +32,9 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 	ticket := "Cookie: " + ticketCookie + "=" // later that of the previous link
 	for kind, name := range map[access.Kind]string{access.Folder: "party", access.File: "party/a",
 		access.Upload: "party"} {
+		if kind != access.Folder && !testenv.All() {
+			continue // passwords are slow
+		}
 		link := f.protectedLink(kind, name)
 		lines := []string{"OPTIONS " + link, "GET " + link + filepage.Routes + "style.css/../file/a"}
 		for method := range ofWriters {

@@ -9,6 +9,7 @@ import (
 
 	"dfs/cluster/datadir"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // A data directory with a missing or foreign part is refused. The error names both owners and a next step. Nothing is
@@ -156,6 +157,7 @@ func TestAJoinThatWasCutShortIsFinished(t *testing.T) {
 
 // If the directory of a running peer is deleted, the peer ends. It does not promise durability for deleted files.
 func TestARemovedDirectoryEndsThePeer(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	t.Parallel()
 	for _, part := range []string{".", "log", "blocks", "state", "identity"} {
 		t.Run(part, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // A peer awaits a missing disk, and the other peer names it. The disk cannot be given up while it has the last copies
@@ -76,6 +77,7 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 
 // With nofail in /etc/fstab, a peer may start before its disk is mounted.
 func TestLateDiskRaisesNoAlarm(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir, disk := t.TempDir(), t.TempDir()
 		withDisk := func(c *Config) { c.Disks, c.Capacity = []disks.Setting{{Path: disk, Limit: 1 << 29}}, 1<<10 }

@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 func TestADrainedPeerIsEmptied(t *testing.T) {
@@ -48,6 +49,7 @@ func TestADrainedPeerIsEmptied(t *testing.T) {
 
 // A dead member does not hold up a drain.
 func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		a, _, c := three(t)
 		d := up(t, filepath.Join(t.TempDir(), "d"), a.token())
@@ -80,6 +82,7 @@ func TestTheOnlyPeerIsNotDrained(t *testing.T) {
 
 // A dead peer does not delay one that leaves, although it could take copies if it were present.
 func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		a, b, c := three(t)
 		for _, name := range []string{"f", "g", "h", "i", "j", "k"} {
@@ -103,6 +106,7 @@ func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
 }
 
 func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		a, _, c := three(t)
 		c.write("f", content(7))

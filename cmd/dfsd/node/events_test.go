@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"dfs/net/testenv"
 )
 
 // told returns how often this peer lists a shared event of a kind.
@@ -19,6 +21,7 @@ func (l *live) told(kind, text string) (n int) {
 }
 
 func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := up(t, filepath.Join(dir, "a"), impatient)

@@ -8,9 +8,11 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		a, b, c := three(t)
 		for _, name := range []string{"f", "g", "h", "i"} {

@@ -291,6 +291,7 @@ func TestNoCopyIsGivenUpUnverified(t *testing.T) {
 
 // An extent with a block that is bad everywhere cannot be copied whole. Its other blocks must not be left behind.
 func TestLeaveHandsOverTheRemainsOfDamagedExtents(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		p := newParting(t)
 		heir := p.start("heir", 512<<20, p.keeper.token())

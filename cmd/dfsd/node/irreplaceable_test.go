@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
+	"dfs/net/testenv"
 )
 
 func TestOnlyPossibleRepairsArePromised(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	for _, c := range []struct {
 		name    string
 		third   func(*Config) // nil: there is no third peer

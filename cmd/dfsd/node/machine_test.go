@@ -13,6 +13,7 @@ import (
 	"dfs/net/clock/clocktest"
 	"dfs/net/memnet"
 	"dfs/net/porttest"
+	"dfs/net/testenv"
 	"dfs/sched/plane/link"
 )
 
@@ -40,6 +41,9 @@ func onFakeClockFor(t *testing.T, limit time.Duration, test func(*testing.T)) {
 // config returns the configuration of a peer with a port of its own, on the test's machine.
 func config(t testing.TB, data string, change ...func(*Config)) Config {
 	cfg := Config{Data: data, Capacity: 1 << 30}
+	if !testenv.All() {
+		cfg.LogKeep = 100_000 // the log then has small files, which take less time to create and to verify
+	}
 	if found, fake := hosts.Load(t); fake {
 		host := found.(*memnet.Host)
 		cfg.Listen, cfg.NoBeacon = host.FreeAddr(), true

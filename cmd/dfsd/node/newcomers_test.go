@@ -10,10 +10,12 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // A peer returns while the leader is a peer that it does not know.
 func TestBackWhenANewcomerLeads(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		away, a, b := replaced(t)
 		a.until("a newcomer leads", func() bool {
@@ -30,6 +32,7 @@ func TestBackWhenANewcomerLeads(t *testing.T) {
 
 // All peers that it knew are gone. A person gives it the peers file of a present member.
 func TestBackByTheBookOfANewcomer(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		away, a, b := replaced(t)
 		a.stop()

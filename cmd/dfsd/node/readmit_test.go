@@ -10,11 +10,13 @@ import (
 
 	"dfs/cluster/recovery"
 	"dfs/fs/meta"
+	"dfs/net/testenv"
 )
 
 // A peer whose machine was restored from a backup has forgotten its promises. It restarts, and its next start is
 // that of a peer that lost its log.
 func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		a, _, c := three(t)
 		c.stop()

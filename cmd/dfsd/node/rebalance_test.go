@@ -9,10 +9,12 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // A peer that joins gets its share by itself, unless somebody has stopped that; all stays readable.
 func TestANewPeerGetsItsShareByItself(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		small := func(c *Config) { c.Capacity, c.BalanceAfter = 16<<20, time.Second }

@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/fs/meta"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 func shortLog(c *Config) { c.LogKeep = 5 }
@@ -81,6 +82,7 @@ const tables = "state/0*/*.sst"
 // A single peer loses nothing by damage to one copy of its metadata. With damage to both it refuses to start, says what
 // to do, and leaves everything in place.
 func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		data := t.TempDir()
 		a := up(t, data, shortLog)
@@ -146,6 +148,7 @@ func TestEntriesBehindDamageAreApplied(t *testing.T) {
 // A peer that has neither a state nor a checkpoint says what it waits for. Its damaged state stays until another peer
 // has sent a new one.
 func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		a := up(t, t.TempDir(), shortLog)
 		b := up(t, t.TempDir(), shortLog, a.token())

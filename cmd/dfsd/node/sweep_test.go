@@ -8,10 +8,12 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/net/clock"
+	"dfs/net/testenv"
 )
 
 // The hour between two passes of the sweep goes on while the peer is off, and a restart does not shorten it.
 func TestAPeerThatNeverRunsAnHourSweeps(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		a := up(t, filepath.Join(t.TempDir(), "a"))
 		a.write("kept", content(3))
@@ -33,6 +35,7 @@ func TestAPeerThatNeverRunsAnHourSweeps(t *testing.T) {
 }
 
 func TestOnlyAFullPeerSweepsOutsideItsHours(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	for name, capacity := range map[string]int64{"full": 8 << 20, "roomy": 1 << 30} {
 		t.Run(name, func(t *testing.T) {
 			onFakeClock(t, func(t *testing.T) {

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+
+	"dfs/net/testenv"
 )
 
 // Three peers vote before the fourth has joined. Afterwards the drive survives the loss of the house.
 func TestVotersSpreadOverZones(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		var all []*live

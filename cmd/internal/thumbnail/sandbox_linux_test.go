@@ -39,6 +39,7 @@ func samples(t *testing.T, script string) {
 }
 
 func TestPhotosAndVideosOfPhones(t *testing.T) {
+	testenv.NeedAll(t, "it encodes videos")
 	needSandbox(t)
 	samples(t, `each='-s 256x128 -pix_fmt yuv420p -frames:v'
 		ffmpeg -loop 1 -i q.png -s 256x128 -pix_fmt rgb24 -frames:v 1 rgb.png $each 2 a.webm \

@@ -10,6 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/posixtest"
 
 	"dfs/fs/fstest"
+	"dfs/net/testenv"
 )
 
 // TestConformance runs the conformance cases through the kernel.
@@ -21,7 +22,7 @@ func TestConformance(t *testing.T) {
 // TestRandom runs random operations through the kernel.
 func TestRandom(t *testing.T) {
 	s, _ := mounted(t, Options{})
-	fstest.RunRandom(t, 5000, s.Point(), s.Point())
+	fstest.RunRandom(t, testenv.ByTier(1000, 5000, 5000), s.Point(), s.Point())
 }
 
 // not lists the tests of go-fuse that do not hold here, with the reason.
@@ -36,6 +37,9 @@ func TestPosix(t *testing.T) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
+			if name == "OpenSymlinkRace" {
+				testenv.NeedAll(t, "it races for seconds")
+			}
 			s, _ := mounted(t, Options{})
 			posixtest.All[name](t, s.Point())
 		})

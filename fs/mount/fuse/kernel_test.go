@@ -25,6 +25,7 @@ import (
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // TestErrno checks the whole table. Kinds without an entry are EIO.
@@ -494,10 +495,11 @@ func TestReadAfterAppendsByOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+	size := testenv.ByTier[int64](600, 3000, 3000)
 	var told atomic.Int64 // bytes of which every kernel got a notify
 	var writing sync.WaitGroup
 	writing.Go(func() {
-		for end := int64(1); end < 3000; end++ {
+		for end := int64(1); end < size; end++ {
 			if _, err := f.WriteAt([]byte("x"), end); err != nil {
 				t.Error(err)
 				return
@@ -511,7 +513,7 @@ func TestReadAfterAppendsByOthers(t *testing.T) {
 		}
 	})
 	defer writing.Wait()
-	for have := int64(0); have < 3000 && !t.Failed(); {
+	for have := int64(0); have < size && !t.Failed(); {
 		have = told.Load()
 		if b, err := os.ReadFile(filepath.Join(s.Point(), "log")); err != nil || int64(len(b)) < have {
 			t.Fatalf("%d bytes, want the %d from before the open: %v", len(b), have, err)

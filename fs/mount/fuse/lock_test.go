@@ -18,6 +18,7 @@ import (
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/net/testenv"
 )
 
 // program is another process that locks files on command, because the owner of a POSIX lock is a process.
@@ -289,6 +290,7 @@ func TestLocksOfPrograms(t *testing.T) {
 		}
 	})
 	t.Run("bounds", func(t *testing.T) {
+		testenv.NeedAll(t, "it takes all locks that a file may have")
 		a, _, _ := three(t, "bounds")
 		for i := range meta.LocksOfFile {
 			a.do("ok", "posix f w %d 1", 2*i)

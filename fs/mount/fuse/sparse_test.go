@@ -33,14 +33,14 @@ func TestCopies(t *testing.T) {
 	})
 }
 
-// cp copies a file of 256 MiB without reading or writing a block.
+// cp copies a large file without reading or writing a block.
 func TestCpReadsAndWritesNoBlocks(t *testing.T) {
 	cp, err := exec.LookPath("cp")
 	if err != nil {
 		t.Skip("needs cp, of coreutils 9 or newer")
 	}
 	s, d := mounted(t, Options{})
-	const size = 256 << 20
+	size := testenv.ByTier[int64](32<<20, 256<<20, 256<<20)
 	f, err := os.Create(filepath.Join(s.Point(), "a"))
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestCpReadsAndWritesNoBlocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer b.Close()
-	if _, err := b.ReadAt(got, 128<<20); err != nil || !bytes.Equal(got, piece) {
+	if _, err := b.ReadAt(got, size/2); err != nil || !bytes.Equal(got, piece) {
 		t.Errorf("the copy has other bytes, %v", err)
 	}
 }

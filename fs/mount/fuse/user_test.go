@@ -28,6 +28,7 @@ exec setpriv --reuid 65534 --regid 65534 --clear-groups env TMPDIR=/tmp /tmp/tes
 // A user's mount ends in other ways than root's. So root repeats the tests of these ends as a user, and some of
 // the ends of long names.
 func TestEndsAsUser(t *testing.T) {
+	testenv.NeedAll(t, "it repeats other tests")
 	mounttest.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	if _, err := exec.LookPath("fusermount3"); err != nil {
