@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"flag"
 	"slices"
 	"testing"
 
@@ -11,10 +12,18 @@ import (
 
 func TestMain(m *testing.M) {
 	fstest.Apart()
+	flag.Parse()
+	if testenv.OnlyQuick() { // all tests skip, so they need no programs
+		m.Run()
+		return
+	}
 	harness.Main(m)
 }
 
-func TestEveryPair(t *testing.T) { newJudge(t).try(t, calm, everyPair(t)) }
+func TestEveryPair(t *testing.T) {
+	testenv.NeedAll(t, "it builds the programs, and starts a cluster")
+	newJudge(t).try(t, calm, everyPair(t))
+}
 
 func TestNamedCases(t *testing.T) {
 	testenv.NeedAll(t, "it fills and stalls drives")

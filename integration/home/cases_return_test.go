@@ -90,8 +90,8 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 		sleeps bool
 	}{{5 * time.Second, false}, {time.Minute, false}, {time.Minute, true}, {drive.SessionExpiry + time.Minute, true}} {
 		t.Run(fmt.Sprint(away.length, " asleep ", away.sleeps), func(t *testing.T) {
-			if away.length > drive.SessionExpiry {
-				testenv.NeedAll(t, "waits for the end of a session")
+			if away.length >= time.Minute {
+				testenv.NeedAll(t, "waits for a minute or more")
 			}
 			runFarCase(t, 1, func(c *farCase) {
 				laptop := c.join(Hardware{Link: server.Link})

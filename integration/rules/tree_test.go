@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"dfs/net/testenv"
 )
 
 // folders are the allowed folders at the top of the tree. Dot files and ignored files are not checked.
@@ -40,6 +42,7 @@ func TestTopLevel(t *testing.T) {
 }
 
 func TestFilesAreFormatted(t *testing.T) {
+	testenv.NeedAll(t, "it formats the whole tree")
 	for _, f := range tree(t) {
 		want, err := format.Source(f.Source)
 		if err != nil {
