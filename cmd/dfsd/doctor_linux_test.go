@@ -9,15 +9,17 @@ import (
 	"dfs/cmd/internal/mounttab"
 	"dfs/cmd/internal/peerconf"
 	"dfs/fs/mount"
+	"dfs/fs/mount/mounttest"
 )
 
 // The locks of root's peer cannot be read by others, who must not be told to unmount its drive.
 func TestOnlyDeadMountsWereLeftBehind(t *testing.T) {
+	mounttest.NeedFUSE(t)
 	m := mounttab.Mount{Point: t.TempDir(), Data: t.TempDir()} // no lock
 	subtype := strings.TrimPrefix(mounttab.FSType, "fuse.")
 	fd, err := mount.Attach(m.Point, mount.Options{Source: m.Data, Subtype: subtype, MaxRead: 1 << 20})
 	if err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	t.Cleanup(func() { mount.Detach(m.Point, true) })
 	if leftBehind(m) {

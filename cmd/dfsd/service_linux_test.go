@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/peerconf"
 	"dfs/fs/mount"
+	"dfs/fs/mount/mounttest"
 )
 
 // systemctl replaces the real program. It has one unit, runs it as its text says, and records its arguments.
@@ -178,10 +179,11 @@ func TestUnit(t *testing.T) {
 
 // mount(8) must not take the mount of a dead daemon for the drive.
 func TestDeadMountIsNotServed(t *testing.T) {
+	mounttest.NeedFUSE(t)
 	point, data := t.TempDir(), t.TempDir()
 	fd, err := mount.Attach(point, mount.Options{Source: data, Subtype: "dfs", MaxRead: 1 << 20})
 	if err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	t.Cleanup(func() { mount.Detach(point, true) })
 	syscall.Close(fd)
