@@ -50,7 +50,7 @@ package: build ## deb, rpm, tar.gz and a zip for Windows, for ARCHES="amd64 arm6
 		.package/package
 
 run: build ## a cluster of PEERS=3 real peers in RUN=run; Ctrl-C ends it
-	$(BIN)/dfsd dev --peers $(PEERS) --dir $(RUN) --file-managers --trust-own-tasks --sample
+	$(BIN)/dfsd dev --peers $(PEERS) --dir "$(RUN:~/%=$(HOME)/%)" --file-managers --trust-own-tasks --sample
 
 docs: ## docs/commands.md anew, from the programs
 	$(GO) test -count=1 -run TestCommandsPage ./integration/manual -update
