@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/cluster/raft"
+	"dfs/net/testenv"
 )
 
 // propose makes the first replica propose that many entries, one after another.
@@ -25,6 +26,7 @@ func (r *replica) received() int {
 
 // A joining peer gets a snapshot and the end of the log, not the whole history.
 func TestJoiningPeerGetsCheaperSnapshot(t *testing.T) {
+	testenv.NeedAll(t, "it takes about a second")
 	inBubble(t, func(t *testing.T) {
 		c := newPeers(t, 2)
 		l, r := c.all[0], c.all[1]

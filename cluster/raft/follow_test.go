@@ -10,11 +10,13 @@ import (
 
 	"dfs/net/cluster"
 	"dfs/net/simnet"
+	"dfs/net/testenv"
 )
 
 // The leadership goes to the peer that writes most, whose changes then take half the time. It moves once a minute at
 // most, and no proposal is lost or repeated.
 func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
+	testenv.NeedAll(t, "it takes about a second")
 	inBubble(t, func(t *testing.T) {
 		c := newPeers(t, 3)
 		const way = 10 * time.Millisecond

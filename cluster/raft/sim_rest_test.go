@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/raft/rafttest"
 	"dfs/net/cluster"
 	"dfs/net/simnet"
+	"dfs/net/testenv"
 )
 
 // simRests makes proposals urgent whose bodies end with 00.
@@ -215,6 +216,7 @@ func TestRestingLearnerIsCutOff(t *testing.T) {
 
 // A learner on standby gets an entry late, unless there is a reason. Then a lost message is repeated, too.
 func TestLearnerOnStandby(t *testing.T) {
+	testenv.NeedAll(t, "it takes about a second")
 	for _, reason := range []string{"none", "eager", "asked", "urgent00"} {
 		s, leader, learner := restingLearner(t)
 		*s.Rests.(*simRests) = simRests{standby: true, eager: reason == "eager"}

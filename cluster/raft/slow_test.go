@@ -47,6 +47,7 @@ func TestSimulationOfLongLeases(t *testing.T) {
 
 // Over links that take up to a second each way, the leader and the leases stay, and changes and reads end.
 func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
+	testenv.NeedAll(t, "it takes about a second")
 	s := steadySim(t, 1)
 	for _, r := range s.all {
 		for _, other := range s.all {

@@ -13,6 +13,7 @@ import (
 
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/internal/cli"
+	"dfs/net/testenv"
 	"dfs/sched/control"
 )
 
@@ -129,6 +130,7 @@ func TestRunPrintsADocument(t *testing.T) {
 // A function whose result depends on its program and arguments alone runs once. A task that prints or reads files runs
 // again, unless --cached promises that its result is the same.
 func TestResultsAreUsedAgain(t *testing.T) {
+	testenv.NeedAll(t, "it runs many tasks")
 	s := newSidecar(t)
 	program := script(t, `
 def alone(x):

@@ -13,6 +13,7 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/peerconf"
+	"dfs/net/testenv"
 )
 
 // A passphrase is set, asked for, changed, joined by a key file and taken away. Each mistake is named with a way out,
@@ -118,6 +119,7 @@ func TestLock(t *testing.T) {
 
 // A peer whose private key and secret are away is not taken for a new one: lock.json must still open them.
 func TestLockOutlivesMissingSecrets(t *testing.T) {
+	testenv.NeedAll(t, "it derives keys from a passphrase")
 	data := t.TempDir()
 	cfg := peerconf.Config{Data: data, UnlockFile: filepath.Join(data, "key")}
 	if err := os.WriteFile(cfg.UnlockFile, []byte("words"), 0o600); err != nil {

@@ -23,9 +23,7 @@ func TestClosedLogLeavesTheJournal(t *testing.T) {
 	if err := tree.Mkdir("acknowledged"); err != nil {
 		t.Fatal(err)
 	}
-	r.log.mu.Lock()
-	r.log.dead = true
-	r.log.mu.Unlock()
+	r.log.die()
 	r.stop()
 	r.j.Close()
 	next := r.successor("")

@@ -40,7 +40,7 @@ func (y *yesterday) patch(pages, n int) {
 func TestAnImageDoesNotAge(t *testing.T) {
 	y, ino := newImage(t)
 	rng, snapshots := testenv.Rand(t), map[string][]meta.Ino{}
-	for round := range testenv.ByTier(3, 60, 300) {
+	for round := range testenv.ByTier(5, 60, 300) {
 		name := fmt.Sprint(rng.IntN(8))
 		if snapshots[name] != nil {
 			y.drop(name, snapshots[name])

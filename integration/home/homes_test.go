@@ -24,7 +24,7 @@ var only = flag.String("events", "", "play only the events whose names match thi
 func TestHomes(t *testing.T) {
 	sizes := []int{2, 3, 1, 2, 5, 2, 3, 4}
 	wanted := regexp.MustCompile(*only)
-	for i := range testenv.ByTier(2, 12, 120) {
+	for i := range testenv.ByTier(1, 12, 120) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			dice := newDice(testenv.Seed(t))
 			if i%4 == 1 {

@@ -86,6 +86,7 @@ func (l *lab) saveBeside(m *Machine) (applied uint64) {
 }
 
 func TestPowerCutOfABystander(t *testing.T) {
+	testenv.NeedAll(t, "its story takes a second or more")
 	runLab(t, 3, func(l *lab) {
 		m, ctx := l.workstations[2], context.Background()
 		for _, c := range []struct {

@@ -9,11 +9,13 @@ import (
 
 	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
+	"dfs/net/testenv"
 	"dfs/net/wire"
 )
 
 // A link gets better when there is a better way, without an error for anybody.
 func TestLinksGetBetter(t *testing.T) {
+	testenv.NeedAll(t, "it takes a second")
 	for _, c := range []struct {
 		name    string
 		req     wire.Message

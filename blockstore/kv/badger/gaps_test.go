@@ -185,7 +185,7 @@ func TestGapsModel(t *testing.T) {
 		set, gone := keys(rng.IntN(3)), keys(rng.IntN(8))
 		change(t, s, version, set, gone)
 		change(t, m, version, set, gone)
-		if rng.IntN(200) == 0 {
+		if rng.IntN(testenv.ByTier(60, 200, 200)) == 0 {
 			s = s.Reopen(t).(reopening)
 		}
 		for range 8 {

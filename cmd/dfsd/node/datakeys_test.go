@@ -8,6 +8,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/keyring"
 	"dfs/cluster/state"
+	"dfs/net/testenv"
 )
 
 // keysNow returns the wrapping key in a peer's state, and the data keys as they are stored.
@@ -25,6 +26,7 @@ func (l *live) keysNow() (generation uint32, key identity.Secret, stored []state
 // After a rotation and after a removal, no retired key opens a stored data key. A peer that was away and one that joins
 // later read old files.
 func TestRetiredKeysOpenNothing(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := up(t, filepath.Join(dir, "a"))

@@ -18,6 +18,7 @@ import (
 // A peer awaits a missing disk, and the other peer names it. The disk cannot be given up while it has the last copies
 // within reach. Once it is given up, the peer gets its copies again.
 func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir, disk, ctx := t.TempDir(), t.TempDir(), t.Context()
 		withDisk := func(c *Config) {

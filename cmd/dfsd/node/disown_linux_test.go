@@ -13,10 +13,12 @@ import (
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // A peer whose disk fails gives up only extents that it has not synced, and only after another peer has them.
 func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := up(t, filepath.Join(dir, "a"))

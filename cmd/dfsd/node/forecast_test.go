@@ -65,6 +65,7 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 }
 
 func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		a, _, c := three(t)
 		a.until("snapshots are possible", func() bool { return a.store.Machine.Level() >= level.Safety })

@@ -306,6 +306,7 @@ func TestLeaveHandsOverTheRemainsOfDamagedExtents(t *testing.T) {
 // A member that is switched off while it leaves is not removed on the word of the maps, nor by an ordinary request
 // once a bad copy is known.
 func TestDeadLeaverWithTheLastGoodCopiesStays(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		p := newParting(t)
 		p.rot(p.keeper)
@@ -321,6 +322,7 @@ func TestDeadLeaverWithTheLastGoodCopiesStays(t *testing.T) {
 }
 
 func TestRemovalOfADeadPeerAwaitsSurveysAndReadsNothing(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		p := newParting(t)
 		p.goer.stop()

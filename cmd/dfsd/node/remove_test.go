@@ -18,6 +18,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // three starts a cluster of three voters.
@@ -315,6 +316,7 @@ func TestARemovalIsTakenBack(t *testing.T) {
 }
 
 func TestAnAbsentVoterIsReplaced(t *testing.T) {
+	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		soon := func(c *Config) { c.VoterGrace = time.Second }

@@ -91,6 +91,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 }
 
 func TestOutsideDecodersKeepTheColours(t *testing.T) {
+	testenv.NeedAll(t, "it encodes videos")
 	needSandbox(t)
 	samples(t, `ffmpeg -f lavfi -i color=0xd02020:s=1000x102,format=gbrp -frames:v 1 -c:v libx265 \
 			-vf zscale=tin=bt709:pin=bt709:min=gbr:t=arib-std-b67:p=bt2020:m=bt2020nc:npl=203,format=yuv420p10le \
