@@ -28,8 +28,10 @@ func newWorker(t *testing.T, seed uint64, drive string) *worker {
 	if err := os.Mkdir(drive, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chmod(w.here, 0o755); err != nil {
-		t.Fatal(err)
+	for _, dir := range []string{drive, w.here} {
+		if err := os.Chmod(dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return w
 }

@@ -5,6 +5,7 @@ package fuse
 import (
 	"maps"
 	"slices"
+	"syscall"
 	"testing"
 
 	"github.com/hanwen/go-fuse/v2/posixtest"
@@ -32,6 +33,7 @@ var not = map[string]string{
 
 // TestPosix runs the tests that go-fuse has for any file system.
 func TestPosix(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o022)) // the suite expects it
 	for _, name := range slices.Sorted(maps.Keys(posixtest.All)) {
 		if not[name] != "" {
 			continue

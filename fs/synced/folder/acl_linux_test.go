@@ -1,12 +1,14 @@
 package folder
 
 import (
+	"syscall"
 	"testing"
 
 	"dfs/fs/synced"
 )
 
 func TestCopyWithoutItsACLLetsNobodyElseIn(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o022)) // copies get the modes of their sources, less the umask
 	r := newRig(t, "setfacl")
 	r.sh("cd a; mkdir -m 700 dir; touch granted denied writer; chmod 600 granted")
 	if r.sh("setfacl -m u:4242:rX a/dir a/granted || true") != "" {
