@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/net/clock/clocktest"
@@ -22,6 +23,7 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 		const files = 200
 		for i := range files {
 			write(t, tree, fmt.Sprint("f", i), strings.Repeat(fmt.Sprint(i), 10*i))
+			synctest.Wait() // otherwise the size of a batch depends on a race with the flush
 		}
 		time.Sleep(time.Second)
 		if r.fs.AnyUnflushed() {
