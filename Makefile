@@ -35,6 +35,7 @@ help: ## print the targets
 build: ## dfsd, dfsplane and dfsctl into bin/
 	@mkdir -p $(BIN)
 	$(BUILD) $(NO_DEBUG) -ldflags "-w $(STAMPED)" -o $(BIN)/ ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl
+	@chmod 755 $(BIN)/dfsplane 2>/dev/null || true # the sandboxes of other users start it, whatever the umask
 	@ln -sf dfsd $(BIN)/mount.dfs 2>/dev/null || cp -f $(BIN)/dfsd $(BIN)/mount.dfs # exFAT has no links
 
 INSTALL = DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" HELPERS="$(HELPERS)" PROGRAMS="$(BIN)" TOOLS="$(BIN)" GO="$(GO)" \

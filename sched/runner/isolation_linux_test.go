@@ -56,6 +56,7 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 func TestProgramsOfOtherUsers(t *testing.T) {
 	r := sandboxed(t)
 	testenv.Need(t, testenv.OtherUsers)
+	defer unix.Umask(unix.Umask(0o022))
 	home := t.TempDir()
 	drive := filepath.Join(home, "dfs")
 	for _, err := range []error{os.Chmod(home, 0o700), os.Mkdir(drive, 0o755),
@@ -333,7 +334,8 @@ func again(t *testing.T, user *syscall.Credential, namespaces uintptr) {
 	binary := filepath.Join(dir, "test")
 	self, err := os.ReadFile("/proc/self/exe")
 	if err == nil {
-		err = os.WriteFile(binary, self, 0o755) // in a place from which every user can start it
+		// Every user must be able to start it, whatever the umask.
+		err = errors.Join(os.WriteFile(binary, self, 0o755), os.Chmod(binary, 0o755))
 	}
 	if err != nil {
 		t.Fatal(err)

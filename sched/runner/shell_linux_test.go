@@ -112,6 +112,9 @@ if __name__ == "__main__":
             print(set(pool.map_async(echo, range(100)).get(50)))
 `
 	r := sandboxed(t)
+	if err := os.Chmod("/proc/self/exe", 0o755); err != nil { // the other user's sandbox starts it as its connector
+		t.Fatal(err)
+	}
 	for _, network := range []bool{false, true} {
 		text, out := printed(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)}, Network: network,
 			Notes: true, Host: &plane{values: map[string]json.RawMessage{}}, View: View{As: &Identity{UID: 1234}}})
