@@ -46,7 +46,7 @@ type Gate struct {
 // is created if it is missing. Mount returns where the drive is mounted, "" if it is not.
 func (s *Service) NewGate(data string, open bool, mount func() string) (*Gate, error) {
 	g := &Gate{
-		data: data, members: membersOf(data), messages: messagesOf(s, data, mount),
+		data: data, members: membersOf(data), messages: messagesOf(s, data, open, mount),
 		large:   make(chan struct{}, largeAtOnce),
 		callers: newCallerTable(s),
 	}

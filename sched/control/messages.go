@@ -14,13 +14,13 @@ type message func(context.Context, *fields) (map[string]any, error)
 const protocolUser = "protocol"
 
 // messagesOf returns the messages of the package comment by their type.
-func messagesOf(s *Service, data string, mount func() string) map[string]message {
+func messagesOf(s *Service, data string, open bool, mount func() string) map[string]message {
 	daemon := admin.NewClient(data)
 	all := map[string]message{}
 	for _, group := range []interface{ messages() map[string]message }{
 		&taskMessages{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
 			names: names{tasks: s.tasks}},
-		keyMessages{s.log}, fileMessages{mount, daemon}, processMessages{s.processes},
+		keyMessages{s.log}, fileMessages{mount, daemon, open}, processMessages{s.processes},
 		statusMessages{s.schedule, daemon},
 		bankMessages{s.log, s.bank, s.deadlocks}, memoryMessages{s.log, s.memories}, queueMessages{s.log, s.queues},
 		semaphoreMessages{s.log, s.semaphores}, presenceMessages{s.log, s.keys},

@@ -20,6 +20,7 @@ import (
 type fileMessages struct {
 	mount  func() string // where the drive is mounted, "" if it is not
 	daemon daemonFiles
+	open   bool // clients need no token
 }
 
 func (d fileMessages) messages() map[string]message {

@@ -41,6 +41,17 @@ func (d *oneFile) FetchFile(_ context.Context, ask admin.FileAsk, use func(admin
 	return fault.New("path", fault.NotExist, "%q", ask.Path)
 }
 
+func TestAnOpenPortServesNoFilesWithoutAMount(t *testing.T) {
+	daemon := &oneFile{t: t, path: "/a"}
+	files := fileMessages{mount: func() string { return "" }, daemon: daemon, open: true}
+
+	_, getErr := files.get(t.Context(), &fields{m: map[string]any{"path": "a"}})
+	_, putErr := files.put(t.Context(), &fields{m: map[string]any{"path": "a", "data": "aGk="}})
+	if fault.KindOf(getErr) != fault.Permission || fault.KindOf(putErr) != fault.Permission || daemon.data != nil {
+		t.Errorf("get: %v; put: %v; stored %q", getErr, putErr, daemon.data)
+	}
+}
+
 func TestFilesWithoutAMount(t *testing.T) {
 	daemon := &oneFile{t: t}
 	files := fileMessages{mount: func() string { return "" }, daemon: daemon}

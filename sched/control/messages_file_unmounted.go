@@ -17,9 +17,18 @@ type daemonFiles interface {
 
 var _ daemonFiles = (*admin.Client)(nil)
 
+// errOpenPort keeps the files of a peer without a mount from everybody who can log in to its machine.
+var errOpenPort = fault.Advise(
+	fault.New("plane file", fault.Permission, "a peer without a mount serves files only on a port with a token"),
+	"dfsd config set plane-open false, or use dfsctl file")
+
 // putUnmounted stores a file through the daemon. A client of the port need not be the peer's owner, so the daemon
 // checks the rights as a kernel would.
 func (d fileMessages) putUnmounted(ctx context.Context, name string, data []byte) error {
+	if d.open {
+		return errOpenPort
+	}
+
 	ask := admin.FileAsk{
 		Path: admin.Path("/" + name), Mode: 0o644, Umask: 0o022, Size: int64(len(data)), Replace: true,
 		CheckRights: true,
@@ -29,6 +38,10 @@ func (d fileMessages) putUnmounted(ctx context.Context, name string, data []byte
 
 // getUnmounted reads a file through the daemon, with the same rights as putUnmounted.
 func (d fileMessages) getUnmounted(ctx context.Context, name string) (data []byte, err error) {
+	if d.open {
+		return nil, errOpenPort
+	}
+
 	ask := admin.FileAsk{Path: admin.Path("/" + name), CheckRights: true}
 	err = d.daemon.FetchFile(ctx, ask, func(file admin.FileEntry, content io.Reader) (err error) {
 		if file.Size > FileMax {
