@@ -179,7 +179,7 @@ func (d *dev) run(ctx context.Context, n int) error {
 	peers, endAll := context.WithCancel(context.WithoutCancel(ctx))
 	defer endAll()
 	started := time.Now()
-	withSample := d.sample && d.isNew()
+	withSample := d.sample && d.sampleIsDue()
 	if err := d.prepareMounts(ctx, n); err != nil {
 		if ctx.Err() != nil {
 			return nil // Ctrl-C is the usual end

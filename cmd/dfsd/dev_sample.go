@@ -48,6 +48,22 @@ func sampleText() []byte {
 	return text
 }
 
+// sampleMark is a file that exists while a new drive still waits for its sample. It outlasts an interrupted start.
+func (d *dev) sampleMark() string { return filepath.Join(d.dir, "sample-due") }
+
+// sampleIsDue reports whether this start stores the sample. It marks a new drive.
+func (d *dev) sampleIsDue() bool {
+	if !d.isNew() {
+		_, err := os.Stat(d.sampleMark())
+		return err == nil
+	}
+
+	if os.MkdirAll(d.dir, 0o700) == nil { // the start reports a directory that cannot be used
+		_ = os.WriteFile(d.sampleMark(), nil, 0o600)
+	}
+	return true
+}
+
 // announceSample stores the sample through peer i, whose status is st, and prints which peers have its blocks. The
 // drive is of use without a sample, so a failure is only a note.
 func (d *dev) announceSample(ctx context.Context, i int, st admin.Status) {
@@ -60,10 +76,12 @@ func (d *dev) announceSample(ctx context.Context, i int, st admin.Status) {
 		where, err = awaitSample(ctx, client)
 		return err
 	})
+	if err != nil && ctx.Err() != nil {
+		return
+	}
+	_ = os.Remove(d.sampleMark()) // if it stays, the next start finds the folder and leaves it alone
 	if err != nil {
-		if ctx.Err() == nil {
-			fmt.Fprintf(d.out, "note: the sample %s may be missing (%s)\n", peerconf.DevSample, fault.Text(err))
-		}
+		fmt.Fprintf(d.out, "note: the sample %s may be missing (%s)\n", peerconf.DevSample, fault.Text(err))
 		return
 	}
 

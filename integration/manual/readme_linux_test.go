@@ -166,6 +166,16 @@ func TestMakeRunWhereAMountHangs(t *testing.T) {
 	openDashboard(t, said)
 }
 
+func TestMakeRunStoresTheSampleAfterAnInterruptedStart(t *testing.T) {
+	testenv.NeedAll(t, "starts a cluster twice")
+	harness.Together(t)
+	c := newClone(t, newcomer{uid: nobody})
+	c.run("dfsd dev --sample >/dev/null & until test -e run/2/log; do sleep 0.02; done; kill $!; wait")
+
+	said, _ := c.start(makeRun)
+	checkSample(t, said)
+}
+
 // The mounts of a start do not depend on those of the last one.
 func TestMakeRunDecidesAnew(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster five times")
