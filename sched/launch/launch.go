@@ -128,7 +128,7 @@ func (s *Launcher) pythonAdvice(j worker.Job, options plane.RunOptions) string {
 	}
 	remedy := cmp.Or(s.runner.PythonMissing(), "submit it again")
 	if s.needsTrust(j, runner.Python) {
-		remedy = plane.OnlyForOwnTasks
+		return "the script ran as Starlark; " + plane.OnlyForOwnTasks + "\n"
 	}
 	return fmt.Sprintf("the script ran as Starlark; to get python3 on %s: %s\n", j.Task.Peer, remedy)
 }

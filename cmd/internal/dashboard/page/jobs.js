@@ -32,6 +32,7 @@ export function commandOf(text) {
       word = undefined
     } else word = (word ?? '') + c
   }
+  if (quote) return inShell // which names the open quote
   if (word !== undefined) all.push(word)
   return all
 }
