@@ -58,9 +58,7 @@ func (d *dev) sampleIsDue() bool {
 		return err == nil
 	}
 
-	if os.MkdirAll(d.dir, 0o700) == nil { // the start reports a directory that cannot be used
-		_ = os.WriteFile(d.sampleMark(), nil, 0o600)
-	}
+	_ = os.WriteFile(d.sampleMark(), nil, 0o600) // without it, only this start can store the sample
 	return true
 }
 
