@@ -15,7 +15,7 @@ func privateKeysText(w io.Writer, st admin.Status) {
 		return
 	}
 	names := map[string][]string{}
-	for _, p := range st.Peers {
+	for _, p := range sortPeers(st.Peers) {
 		names[p.PrivateKey] = append(names[p.PrivateKey], p.Name)
 	}
 	if locked := names[admin.KeyLocked]; len(locked) > 0 {
