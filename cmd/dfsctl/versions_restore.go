@@ -30,7 +30,7 @@ missing folder also gets its git repositories and databases, each from one sourc
 
 It destroys nothing. A replaced file becomes a version. It stays as NAME.before-restore if the trash is off, if the
 drive is nearly full, or if it had another name at that time. A file keeps its owner and rights, but nobody may read it
-who could not read the version.
+who could not read the version. If no mode ensures that, as in a shared folder, the file is skipped.
 
 It skips and names files that are or may be open for writing, that have no version of that time, or whose owner or hard
 links would change. In a folder that exists, it also skips repositories and databases. It undoes no moves, but names
@@ -217,7 +217,7 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 }
 
 func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored) {
-	anyFile := false
+	var hints []string
 	for _, s := range doc.Skips {
 		switch {
 		case s.Move != nil:
@@ -225,16 +225,26 @@ func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored) {
 		case s.Cause == causeDropped || s.Cause == causeOtherTime:
 			fmt.Fprintf(w, "check %s: %s\n", p.shown(s.Path), admin.Plain(s.Reason))
 		default:
-			anyFile = true
+			hints = append(hints, copyHint(s.Cause))
 			fmt.Fprintf(w, "skipped %s: %s\n", p.shown(s.Path), admin.Plain(s.Reason))
 		}
 	}
 	if more := doc.Skipped - len(doc.Skips); more > 0 {
 		fmt.Fprintf(w, "and %d more are skipped\n", more)
 	}
-	if anyFile {
-		fmt.Fprintln(w, "for a copy of a skipped file: dfsctl restore FILE --to NEW")
+	slices.Sort(hints)
+	for _, hint := range slices.Compact(hints) {
+		fmt.Fprintln(w, hint)
 	}
+}
+
+// copyHint says how to get a file that was skipped for this cause.
+func copyHint(cause string) string {
+	switch cause {
+	case causeReaders:
+		return "for a closed copy: dfsctl restore FILE --to NEW, with NEW in a private folder"
+	}
+	return "for a copy of a skipped file: dfsctl restore FILE --to NEW"
 }
 
 func (p drivePath) moveText(m admin.Move) string {

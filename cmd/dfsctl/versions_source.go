@@ -20,6 +20,7 @@ const (
 	causeOtherTime = "other-time"
 	causeDenied    = "denied"
 	causeChanged   = "changed"
+	causeReaders   = "readers"
 )
 
 // findSource is a restore without a time or an ID.

@@ -10,7 +10,7 @@ import (
 
 // Bits of a mode.
 const (
-	groupReads = 0o040
+	worldReads = 0o004
 	othersRead = 0o044 // the group and the world
 )
 
@@ -21,31 +21,51 @@ func (h *History) addNoReaders(ctx context.Context, p place, s *Step) error {
 		return err
 	}
 	for d := s.in; d.up != nil; d = d.up {
-		dirs = append(dirs, d.attributes.File)
+		dirs = append(dirs, effectiveAccess(d.attributes.File, meta.Dir, s.in.existing))
 	}
+
 	guards, err := h.guardsOf(ctx, p, s.From)
 	if err != nil {
 		return err
 	}
-	file, shared := &s.attributes.File, s.in.existing.Shared
+	var before []exposure
 	for _, guard := range guards {
 		was, err := h.exposureOf(guard)
 		if err != nil {
 			return err
 		}
-		if mode := (exposure{*file, dirs}).readableMode(was); mode != file.Mode {
-			s.Narrowed, file.Mode = true, mode
-		}
-		switch {
-		case file.UID != h.Who.UID && !ownerReads(*file, was.file), s.Narrowed && !h.owns(file.UID):
-			return Readers
-		case s.Narrowed && s.From.Type == meta.Symlink: // its mode protects nothing
-			return Readers
-		case shared != 0 && shared != guard.Shared && file.Mode&groupReads == 0: // the folder would open it again
-			return Readers
+		before = append(before, was)
+	}
+
+	withdrawals := []uint32{0}
+	if h.owns(s.attributes.UID) && s.From.Type != meta.Symlink { // the mode of a link protects nothing
+		withdrawals = append(withdrawals, worldReads, othersRead)
+	}
+	for _, bits := range withdrawals {
+		file := s.attributes.File
+		file.Mode &^= bits
+		now := exposure{effectiveAccess(file, s.From.Type, s.in.existing), dirs}
+		if !slices.ContainsFunc(before, func(was exposure) bool { return now.widerThan(was, h.Who.UID) }) {
+			s.Narrowed = bits != 0
+			s.attributes.Mode = file.Mode
+			return nil
 		}
 	}
-	return nil
+	return Readers
+}
+
+// effectiveAccess returns the rights that a new inode below dir really gets. A shared folder opens it to its group.
+func effectiveAccess(f acl.File, typ meta.Type, dir meta.Inode) acl.File {
+	if dir.Shared == 0 {
+		return f
+	}
+	n := meta.Inode{Type: typ, Mode: f.Mode}
+	f.GID = dir.GID
+	f.Mode = n.SharedMode()
+	if f.List != nil {
+		f.List = f.List.Chmod(f.Mode).ForGroup()
+	}
+	return f
 }
 
 // guardsOf returns the files whose rights protect a version: itself, the last file at its path, and the file that it
@@ -65,12 +85,6 @@ func (h *History) guardsOf(ctx context.Context, p place, v Version) ([]Version, 
 		}
 	}
 	return slices.DeleteFunc(guards, func(g Version) bool { return g.Type != v.Type }), nil
-}
-
-// ownerReads reports whether the owner of f, who is taken for a member of its group, may read another file.
-func ownerReads(f, other acl.File) bool {
-	owner := acl.Subject{UID: f.UID, In: func(group uint32) bool { return group == f.GID }}
-	return f.UID == 0 || f.UID == other.UID || other.May(owner, acl.MayRead)
 }
 
 func (h *History) accessOnWay(dir meta.Ino, in *Snapshot) (list []acl.File, _ error) {
@@ -102,44 +116,54 @@ type exposure struct {
 	dirs []acl.File
 }
 
-// readableMode returns the mode of e's file without the rights to read that its group and the world did not have.
-func (e exposure) readableMode(was exposure) uint32 {
-	closed := e.file.Mode &^ othersRead
-	for _, old := range was.dirs {
-		guards := func(dir acl.File) bool { return noWider(dir, old, acl.MaySearch) }
-		if !slices.ContainsFunc(e.dirs, guards) {
-			return closed
-		}
-	}
-	if noWider(e.file, was.file, acl.MayRead) {
-		return e.file.Mode
-	}
-	if sameClasses(e.file, was.file) {
-		return closed | e.file.Mode&was.file.Mode
-	}
-	return closed
-}
-
-// noWider reports whether f gives a right to nobody but its owner who did not have it in was.
-func noWider(f, was acl.File, right uint32) bool {
-	others := right<<3 | right
-	if f.Mode&others == 0 || forAll(was, right) {
+// widerThan reports whether somebody may read e's file who was shut out of an earlier one. The file must be as tight as
+// the earlier one, and some barrier as tight as each of its directories. Root, the earlier file's owner and the
+// restoring user do not count.
+func (e exposure) widerThan(was exposure, user uint32) bool {
+	exempt := []uint32{0, was.file.UID, user}
+	now, before := e.barriers(), was.barriers()
+	if !now[0].asTightAs(before[0], exempt) {
 		return true
 	}
-	return sameClasses(f, was) && f.Mode&^was.Mode&others == 0
+
+	for _, old := range before[1:] {
+		if slices.ContainsFunc(now, old.equal) { // the usual case, and cheap
+			continue
+		}
+		if !slices.ContainsFunc(now, func(b barrier) bool { return b.asTightAs(old, exempt) }) {
+			return true
+		}
+	}
+	return false
 }
 
-func forAll(f acl.File, right uint32) bool {
-	others := right<<3 | right
-	return f.Mode&others == others && !slices.ContainsFunc(f.List, func(e acl.Entry) bool {
-		return uint32(e.Perm)&right == 0
-	})
+// barrier is a right that every reader of a file needs, to that file or to a directory above it.
+type barrier struct {
+	acl.File
+	right uint32
 }
 
-// sameClasses reports whether the bits of two modes stand for the same people.
-func sameClasses(a, b acl.File) bool {
-	if a.GID != b.GID || len(a.List) != len(b.List) {
+func (b barrier) equal(other barrier) bool {
+	return b.right == other.right && b.UID == other.UID && b.GID == other.GID && b.Mode == other.Mode &&
+		slices.Equal(b.List, other.List)
+}
+
+// barriers returns that of the file first.
+func (e exposure) barriers() []barrier {
+	list := []barrier{{e.file, acl.MayRead}}
+	for _, dir := range e.dirs {
+		list = append(list, barrier{dir, acl.MaySearch})
+	}
+	return list
+}
+
+// asTightAs reports whether all who pass b would pass old, apart from the exempt users. Owners always pass, because
+// they can change the mode. The owner of b is taken for a member of its group.
+func (b barrier) asTightAs(old barrier, exempt []uint32) bool {
+	exempt = append(slices.Clip(exempt), old.UID)
+	owner := acl.Subject{UID: b.UID, In: func(group uint32) bool { return group == b.GID }}
+	if !slices.Contains(exempt, b.UID) && !old.May(owner, old.right) {
 		return false
 	}
-	return len(a.List) == 0 || slices.Equal(a.List.Chmod(0), b.List.Chmod(0))
+	return b.Audience(b.right).Within(old.Audience(old.right), exempt...)
 }
