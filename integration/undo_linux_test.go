@@ -190,7 +190,7 @@ func (u undoing) folder() {
 	u.shows("cat sub/* | grep -c new", "200")
 	u.restore(0, "", "--at", before, "--to", u.path("../copy"))
 	done := u.restore(0, "", "--at", before)
-	if done.Restored != 201 || done.Unchanged != 1 || done.Newer != 1 {
+	if done.Restored != 201 || done.Replaced != 200 || done.Unchanged != 1 || done.Newer != 1 {
 		u.t.Errorf("%+v", done)
 	}
 	u.shows("diff -r -x later . ../copy; cat sub/* | grep -c old; cat sub/7 later gone/deep/f", "200 old 7 2 old")
@@ -235,7 +235,7 @@ func (u undoing) snapshots() {
 	u.do("echo 3 >> log; touch -d 2001-01-01 log; chmod 600 mode")
 	takeSnapshot(u.t, u.Peer(1), u.dir, "late")
 	u.do("echo 4 >> late")
-	u.skipped(u.restore(6, "", "--at", then), map[string]string{"mode": "no-version"})
+	u.skipped(u.restore(6, "", "--at", then), map[string]string{"mode": "no-version", "log": "other-time"})
 	u.shows("cat log late mode; ls", "1 1 2 1 2 e elsewhere late log mode")
 }
 
@@ -282,7 +282,7 @@ func (u undoing) bornLater() {
 	gone := u.do("rm f")
 	u.do("echo new > f; save saved new")
 	u.ctl(2, 0, "deleted 2 entries", "trash", "empty", u.Peer(2).Path(u.dir), "--yes")
-	u.skipped(u.restore(6, "", "--at", gone), map[string]string{"f": "no-version"})
+	u.skipped(u.restore(6, "", "--at", gone), map[string]string{"f": "no-version", "saved": "other-time"})
 	u.shows("cat f saved", "new old")
 }
 
@@ -310,7 +310,7 @@ func (u undoing) journal() {
 	u.ctl(1, 4, "--to", "restore", u.path("a.db"), "--at", then)
 	u.skipped(u.restore(6, "a.db", "--at", then, "--to", u.path("b.db")), map[string]string{"a.db-wal": "no-version"})
 	u.do("cat a.db-wal >> a.db; rm a.db-wal")
-	u.ctl(1, 0, "c.db-wal", "restore", u.path("a.db"), "--at", then, "--to", u.path("c.db"))
+	u.ctl(1, 6, "c.db-wal", "restore", u.path("a.db"), "--at", then, "--to", u.path("c.db"))
 	u.shows("cat c.db c.db-wal", "pages first")
 }
 

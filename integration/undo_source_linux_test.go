@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"dfs/integration/harness"
@@ -20,7 +21,7 @@ func TestRestoreFindsItsSource(t *testing.T) {
 	}{
 		{"project", undoing.project}, {"partial", undoing.partial}, {"room", undoing.unitWithoutRoom},
 		{"questions", undoing.questions}, {"renamed", undoing.renamed}, {"desktop", undoing.desktop},
-		{"copy", undoing.copyOfMissing}, {"database", undoing.namedDatabase},
+		{"copy", undoing.copyOfMissing}, {"database", undoing.namedDatabase}, {"removal", undoing.chosenRemoval},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			must(t, os.Mkdir(c.Peer(2).Path(part.name), 0o755))
@@ -92,22 +93,41 @@ func (u undoing) unitWithoutRoom() {
 	u.shows("ls -A p/.git", "HEAD pack")
 }
 
-func (u undoing) questions() {
-	answer := func(name, lines string, code int) {
-		u.t.Helper()
-		u.t.Log(harness.Shell(u.t, u.path(""), `code=0; printf "$2" | script -qec "$0 restore $1" /dev/null || code=$?
-			test $code = $3`, harness.Program("dfsctl"), name, lines, fmt.Sprint(code)))
+// answer types lines into a restore at a terminal, and checks its exit code and some texts on the screen.
+func (u undoing) answer(name, lines string, code int, texts ...string) {
+	u.t.Helper()
+	screen := harness.Shell(u.t, u.path(""), `code=0; printf "$2" | script -qec "$0 restore $1" /dev/null || code=$?
+		test $code = $3`, harness.Program("dfsctl"), name, lines, fmt.Sprint(code))
+	u.t.Log(screen)
+	for _, text := range texts {
+		if !strings.Contains(screen, text) {
+			u.t.Errorf("the screen lacks %q", text)
+		}
 	}
+}
+
+func (u undoing) chosenRemoval() {
+	u.do("mkdir d; echo 1 | tee d/gone d/taken d/letter d/log")
+	takeSnapshot(u.t, u.Peer(1), u.dir, "s")
+	u.do("echo 2 >> d/log; rm d/gone d/taken")
+	u.ctl(1, 2, "dfsctl trash restore "+u.path("d"), "restore", u.path("d"))
+
+	u.do("save d/letter 2; echo 2 > d/taken; echo 3 >> d/log")
+	u.answer("d", `2\ny\n`, 6, "Restore 1 file?", "d/taken: another file has its name")
+	u.shows("cd d; cat gone taken letter log", "1 2 2 1 2 3")
+}
+
+func (u undoing) questions() {
 	u.do("mkdir d; echo 1 | tee f d/a d/b; save f 2; save f 3; sed -i s/1/2/ d/a; rm d/b")
 	u.ctl(1, 2, "2 earlier versions", "restore", u.path("f"), "--yes")
 	u.ctl(1, 2, "1 replaced", "restore", u.path("d"), "--yes")
-	answer("f", `\n`, 4)
-	answer("d", `2\nn\n`, 4)
+	u.answer("f", `\n`, 4)
+	u.answer("d", `2\nn\n`, 4)
 	u.shows("cat f d/*", "3 2")
-	answer("f", `y\n`, 0)
-	answer("d", `2\ny\n`, 0)
+	u.answer("f", `y\n`, 0)
+	u.answer("d", `2\ny\n`, 0, "REPLACES", "Restore 2 files, replacing 1 present file?")
 	u.shows("cat f d/*", "2 1 1")
-	answer("f", u.versions("f")[1].ID+`\n`, 0)
+	u.answer("f", u.versions("f")[1].ID+`\n`, 0)
 	u.shows("cat f", "1")
 }
 

@@ -211,6 +211,7 @@ type Node interface {
 	// Sources says from where Path can be restored.
 	Sources(ctx context.Context, ask VersionAsk) (Sources, error)
 	// RestoreVersions brings back a file, or the changed files of a directory. It needs At, ID or Newest.
+	// If it fails midway, the result has the files that are done.
 	RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error)
 
 	// Snapshots. Where a method asks for a name, the ID of a snapshot does too. Those that change nothing show only

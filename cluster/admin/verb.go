@@ -25,6 +25,8 @@ type spec[D any] struct {
 	whenRemoved func(question) bool
 	// created returns act.on if only the answer has it.
 	created func(D) string
+	// notable selects the results for which a routine act is recorded for all users. It also gets those of failures.
+	notable func(D) bool
 	// answer checks a question, and passes it to the node.
 	answer func(request) (D, error)
 
@@ -132,7 +134,8 @@ func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err err
 		a.on = s.created(doc)
 	}
 	recorded := a.last && err == nil
-	exempt := a.routine && CallerOf(ctx).Ordinary()
+	notable := s.notable != nil && s.notable(doc)
+	exempt := a.routine && CallerOf(ctx).Ordinary() && !notable
 	if !recorded && !exempt {
 		c.record(r, a, err)
 	}

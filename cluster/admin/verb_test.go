@@ -160,6 +160,22 @@ func TestRefusedActsNameTheAdmins(t *testing.T) {
 	}
 }
 
+func TestRestoresThatReplaceFilesAreRecordedForEverybody(t *testing.T) {
+	for _, failure := range []error{nil, fault.New("restore", fault.CutOff, "midway")} {
+		for replaced := range 2 {
+			w := newWitness("admin")
+			w.Stub = func(_ string, doc any, _ ...any) error {
+				*doc.(*admin.VersionsRestored) = admin.VersionsRestored{Restored: 1, Replaced: replaced}
+				return failure
+			}
+			ask(t, w, other, `version-restore {"version":{"path":"/d"}}`)
+			if len(w.acts) != replaced {
+				t.Errorf("%d files are replaced, the error is %v, and the audit has %+v", replaced, failure, w.acts)
+			}
+		}
+	}
+}
+
 func TestRecordForOtherPrograms(t *testing.T) {
 	w := newWitness("admin")
 	ask(t, w, root, `record {"act":{"who":"ann (7)","what":"quota\nset","on":"user:bob","result":"done"}}`)

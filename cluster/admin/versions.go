@@ -21,6 +21,8 @@ type VersionAsk struct {
 	Plan   string    `json:"plan,omitempty"`   // from a dry run; if the plan is another one now: fault.Conflict
 	Newest bool      `json:"newest,omitempty"` // restore a missing path from the newest snapshot that has it
 
+	OnlyMissing bool `json:"only_missing,omitempty"` // with At, for a folder: replace no file
+
 	Offset int64 `json:"offset,omitempty"`
 	Length int   `json:"length,omitempty"` // at most VersionPartMax
 }
@@ -69,6 +71,7 @@ type VersionsRestored struct {
 	Began     time.Time `json:"began"` // a restore to this time undoes this one
 
 	Restored  int   `json:"restored"`
+	Replaced  int   `json:"replaced"` // those of Restored that take the place of a present file
 	Bytes     int64 `json:"bytes"`
 	Unchanged int   `json:"unchanged"`
 	Newer     int   `json:"newer"` // files that were born later, and stay
@@ -172,7 +175,8 @@ var restoreVersionsVerb = describe(spec[VersionsRestored]{
 	act: func(q question) (act, bool) {
 		return act{what: "restore", on: string(q.Version.Path), own: true, routine: true}, !q.Version.DryRun
 	},
-	answer: withVersionAsk(Node.RestoreVersions),
+	notable: func(doc VersionsRestored) bool { return doc.Replaced > 0 },
+	answer:  withVersionAsk(Node.RestoreVersions),
 })
 
 func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error) {

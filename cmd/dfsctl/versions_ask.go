@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -32,7 +33,8 @@ func (r restoring) askForVersion() error {
 	if len(all) == 0 {
 		return cli.Hint(fault.New("restore", fault.NotExist, "there is no earlier version"), "%s", r.backupAdvice())
 	}
-	answer, err := r.question("Restore which version? [y for the newest, an ID, or a time]", "--id "+all[0].ID)
+	answer, err := r.question("Restore which version? [y for the newest, an ID, or a time]",
+		r.retyped("--id "+all[0].ID))
 	if err != nil {
 		return err
 	}
@@ -46,25 +48,37 @@ func (r restoring) askForVersion() error {
 	return r.run()
 }
 
-// askForTime lets the user choose the time for a present folder.
+// askForTime lets the user choose the time for a present folder. The number of a removal sets back no saves.
 func (r restoring) askForTime(s admin.Sources) error {
 	if err := r.show(func(w io.Writer) { r.changesText(w, s) }); err != nil {
 		return err
 	}
 	before := func(c admin.FolderChange) time.Time { return c.Began.Add(-time.Nanosecond) }
-	question, example := "Go back to which time?", `"10 minutes ago"`
-	if len(s.Changes) > 0 {
-		question, example = "Go back to before which change? [its number, or any time]", exactly(before(s.Changes[0]))
+	question := "Go back to before which change? [its number, or any time]"
+	var next string
+	switch {
+	case len(s.Changes) == 0:
+		question = "Go back to which time?"
+		next = r.retyped(`--at "10 minutes ago"`)
+	case s.Changes[0].Removal && r.ask.To == "":
+		next = r.trashRestoreCommand()
+	default:
+		next = r.retyped("--at " + exactly(before(s.Changes[0])))
 	}
-	answer, err := r.question(question, "--at "+example)
+	answer, err := r.question(question, next)
 	if err != nil {
 		return err
 	}
 	typed, err := parseRestoreTime(answer)
 	r.ask.At = typed
 	for i, c := range s.Changes { // the end of the second in the table would be too late
-		if answer == strconv.Itoa(i+1) || localTime(typed) == localTime(c.Began) {
+		chosen := answer == strconv.Itoa(i+1)
+		if chosen || localTime(typed) == localTime(c.Began) {
 			r.ask.At, err = before(c), nil
+		}
+		if chosen {
+			r.ask.OnlyMissing = c.Removal && r.ask.To == ""
+			break
 		}
 	}
 	if err != nil {
@@ -86,6 +100,9 @@ func (r restoring) changesText(w io.Writer, s admin.Sources) {
 		}
 		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\n", i+1, localTime(c.Began), c.Count, what, r.shown(c.Example))
 	}
+	if slices.ContainsFunc(s.Changes, func(c admin.FolderChange) bool { return c.Removal }) && r.ask.To == "" {
+		fmt.Fprintln(w, "a removal's number brings back only missing files; other answers also undo later saves")
+	}
 	if s.Snapshot != nil {
 		fmt.Fprintf(w, "its newest snapshot is %s, of %s\n", cli.Printable(s.Snapshot.Snapshot), localTime(s.Taken))
 	}
@@ -102,9 +119,18 @@ func (r restoring) show(text func(io.Writer)) error {
 	return r.x.answer(r.c, nil, text)
 }
 
-// question returns the user's answer, unless that is no. flag is an example of the answer for scripts.
-func (r restoring) question(text, flag string) (string, error) {
-	next := cli.Retyped(r.c, r.c.CommandPath(), r.local(r.ask.Path)) + " " + flag
+// retyped returns the user's command with a further flag.
+func (r restoring) retyped(flag string) string {
+	return cli.Retyped(r.c, r.c.CommandPath(), r.local(r.ask.Path)) + " " + flag
+}
+
+// trashRestoreCommand returns the command that undoes the last removal in the folder.
+func (r restoring) trashRestoreCommand() string {
+	return "dfsctl trash restore " + cli.Quoted(r.local(r.ask.Path))
+}
+
+// question returns the user's answer, unless that is no. next is a command for scripts.
+func (r restoring) question(text, next string) (string, error) {
 	ask := restoreQuestions(r.c)
 	if ask == nil || r.x.json {
 		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,

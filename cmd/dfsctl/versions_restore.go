@@ -22,8 +22,9 @@ func (x *ctl) restoreVersions() *cobra.Command {
 		Use:   "restore PATH",
 		Short: "get a removed or changed file or folder back",
 		Long: `restore brings a missing PATH back from the trash, or else from the newest snapshot that has it. For a
-file that exists, it shows the versions and asks. For a folder, it shows the last changes and asks for a time. Without a
-terminal, these two need --at or --id.
+file that exists, it shows the versions and asks. For a folder, it shows the last changes and asks for one of them, or
+for a time. If you choose a removal, only missing files come back. Without a terminal, use --at or --id, or dfsctl trash
+restore for a removal.
 
 With --at, a folder gets the files that were changed or removed since then, after a question. Newer files stay. A
 missing folder also gets its git repositories and databases, each from one source and one moment.
@@ -34,7 +35,8 @@ who could not read the version. If no mode ensures that, as in a shared folder, 
 
 It skips and names files that are or may be open for writing, that have no version of that time, or whose owner or hard
 links would change. In a folder that exists, it also skips repositories and databases. It undoes no moves, but names
-those that it finds. In all these cases the exit code is 6.
+those that it finds. It also names removed files whose names are taken, and files from an earlier snapshot that may have
+changed before that time. In all these cases the exit code is 6.
 
 Times are local: "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or "2026-12-28 14:30:05". A day, minute
 or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
@@ -144,7 +146,7 @@ func (x *ctl) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask 
 
 // confirmRestore shows the plan for a folder, and returns nil if the user agrees.
 func (x *ctl) confirmRestore(c *cobra.Command, r restoreReport, plan admin.VersionsRestored) error {
-	files := restoredCount(plan)
+	files := restoredCount(plan) + replacedText(plan)
 	unconfirmed := cli.Hint(fault.New("restore", fault.Refused, "this would restore %s; nothing has changed", files),
 		"the same command with --yes")
 	if x.json {
@@ -173,6 +175,14 @@ func restoredCount(doc admin.VersionsRestored) string {
 	return cli.Count(doc.Restored, "file")
 }
 
+// replacedText follows the count of the restored files.
+func replacedText(doc admin.VersionsRestored) string {
+	if doc.Replaced == 0 {
+		return ""
+	}
+	return ", replacing " + cli.Count(doc.Replaced, "present file")
+}
+
 // plannedFiles is the number of files that a plan names, except in a dry run.
 const plannedFiles = 20
 
@@ -185,17 +195,10 @@ type restoreReport struct {
 
 func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 	r.headline(w, doc)
-	if rows := doc.Files[:min(len(doc.Files), r.most)]; doc.Directory && len(rows) > 0 {
-		fmt.Fprintln(w, "SAVED\tSIZE\tFROM\tPATH")
-		for _, f := range rows {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", localTime(f.Version.Saved), cluster.Bytes(f.Version.Size),
-				sourceOf(f.Version), r.shown(f.Path))
-		}
-		if more := doc.Restored - len(rows); more > 0 {
-			fmt.Fprintf(w, "and %d more\n", more)
-		}
+	if doc.Directory {
+		r.filesTable(w, doc)
 	}
-	if doc.Directory && doc.Unchanged+doc.Newer > 0 {
+	if doc.Directory && doc.Unchanged+doc.Newer > 0 && !r.ask.OnlyMissing {
 		fmt.Fprintf(w, "left as they are: %d unchanged, %d created later\n", doc.Unchanged, doc.Newer)
 	}
 	for _, dir := range doc.LeftOut {
@@ -216,6 +219,29 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 	}
 }
 
+// filesTable begins with the files that replace others, so that a short table does not hide them.
+func (r restoreReport) filesTable(w io.Writer, doc admin.VersionsRestored) {
+	replacing := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return f.New })
+	missing := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return !f.New })
+	rows := slices.Concat(replacing, missing)[:min(len(doc.Files), r.most)]
+	if len(rows) == 0 {
+		return
+	}
+
+	fmt.Fprintln(w, "SAVED\tSIZE\tFROM\tREPLACES\tPATH")
+	for _, f := range rows {
+		replaces := "present file"
+		if f.New {
+			replaces = "-"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", localTime(f.Version.Saved), cluster.Bytes(f.Version.Size),
+			sourceOf(f.Version), replaces, r.shown(f.Path))
+	}
+	if more := doc.Restored - len(rows); more > 0 {
+		fmt.Fprintf(w, "and %d more\n", more)
+	}
+}
+
 func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored) {
 	var hints []string
 	for _, s := range doc.Skips {
@@ -230,7 +256,7 @@ func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored) {
 		}
 	}
 	if more := doc.Skipped - len(doc.Skips); more > 0 {
-		fmt.Fprintf(w, "and %d more are skipped\n", more)
+		fmt.Fprintf(w, "and %d more are skipped or need a check\n", more)
 	}
 	slices.Sort(hints)
 	for _, hint := range slices.Compact(hints) {
@@ -243,6 +269,8 @@ func copyHint(cause string) string {
 	switch cause {
 	case causeReaders:
 		return "for a closed copy: dfsctl restore FILE --to NEW, with NEW in a private folder"
+	case causeTaken:
+		return "for a removed file whose name is taken: dfsctl versions FILE, then dfsctl restore with --id and --to"
 	}
 	return "for a copy of a skipped file: dfsctl restore FILE --to NEW"
 }
@@ -265,8 +293,8 @@ func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
 	}
 	switch {
 	case doc.Restored+doc.Directories > 0 && doc.Directory:
-		fmt.Fprintf(w, "%s %s of %s as of %s, %s\n", verb, restoredCount(doc), r.shown(doc.Path),
-			localTime(r.ask.At), cluster.Bytes(doc.Bytes))
+		fmt.Fprintf(w, "%s %s of %s as of %s, %s%s\n", verb, restoredCount(doc), r.shown(doc.Path),
+			localTime(r.ask.At), cluster.Bytes(doc.Bytes), replacedText(doc))
 	case doc.Restored > 0:
 		for _, f := range doc.Files { // a database may come with its journal
 			fmt.Fprintf(w, "%s %s from the %s: saved %s, %s\n", verb, r.shown(f.Path), sourceOf(f.Version),
@@ -276,6 +304,9 @@ func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
 		fmt.Fprintln(w, verb, "nothing")
 	case r.ask.ID != "":
 		fmt.Fprintf(w, "nothing to restore: %s has these contents already\n", r.shown(doc.Path))
+	case r.ask.OnlyMissing:
+		fmt.Fprintf(w, "nothing to restore: %s lacks no file that it had at %s\n", r.shown(doc.Path),
+			localTime(r.ask.At))
 	case doc.Directory:
 		fmt.Fprintf(w, "nothing to restore in %s as of %s\n", r.shown(doc.Path), localTime(r.ask.At))
 		fmt.Fprintln(w, "note: files and folders that were moved out of it are found only if a snapshot has them")

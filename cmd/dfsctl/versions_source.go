@@ -20,6 +20,7 @@ const (
 	causeOtherTime = "other-time"
 	causeDenied    = "denied"
 	causeChanged   = "changed"
+	causeTaken     = "taken"
 	causeReaders   = "readers"
 )
 

@@ -3,7 +3,6 @@ package versions
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -90,7 +89,7 @@ func (pl *planner) withJournals(ctx context.Context, to place, database member, 
 	}
 	later := func(m member) bool { return m.lastWritten() > pl.At }
 	if pl.ID == "" && !pl.Newest && slices.ContainsFunc(journals, later) {
-		return pl.skip(database.path, fmt.Errorf("%w: as it was before its removal", OtherTime))
+		return pl.skip(database.path, otherTime("before its removal"))
 	}
 	return nil
 }

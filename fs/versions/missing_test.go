@@ -66,7 +66,7 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 			"snapshot then write rm":        fromSnapshot,
 			"then snapshot write rm":        fromSnapshot,
 			"snapshot write then write rm":  fromTrash + otherTime,
-			"snapshot then rm drop":         fromSnapshot,
+			"snapshot then rm drop":         fromSnapshot + otherTime,
 			"then write snapshot rm drop":   fromSnapshot + otherTime,
 			"then rm drop":                  lacking,
 			"then write-during-the-removal": skipped,
@@ -107,9 +107,9 @@ func TestDroppedNamesAreCountedUnlessASnapshotHasThem(t *testing.T) {
 	ask := Ask{Path: "/p", At: s.tick()}
 	s.removeTree("/p/ /p/d/ /p/d/old /p/new")
 	s.drop("/p/d")
-	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p/new")
+	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p/new /p/d/old:other-time")
 	s.drop("/p/new")
-	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p:dropped")
+	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p:dropped /p/d/old:other-time")
 }
 
 func TestDroppedFilesOfALaterTimeAreNotMissed(t *testing.T) {

@@ -29,7 +29,7 @@ func (s *school) plans(uid uint32, ask Ask, want string) *Plan {
 			got = append(got, step.Path)
 		}
 	}
-	for _, skip := range plan.Skips {
+	for _, skip := range plan.Shortfalls() {
 		got = append(got, fmt.Sprint(skip.Path, ":", string(skip.Cause)))
 	}
 	if strings.Join(got, " ") != want {
@@ -51,7 +51,7 @@ func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 			s.move("/home/exam", "/out/final")
 			s.chmod("/home", 0o755)
 			s.gets(teacher, "/out/final/f", then, true)
-			plan := s.plans(teacher, Ask{Path: "/out/final", At: then}, "/out/final/f@1")
+			plan := s.plans(teacher, Ask{Path: "/out/final", At: then}, "/out/final/f@1 /out/final/f:other-time")
 			if plan.Steps[0].Narrowed == want {
 				s.t.Errorf("a version from a home with the mode %o gets %o", mode, plan.Steps[0].attributes.Mode)
 			}
@@ -87,7 +87,10 @@ func TestMovedFoldersAreNamed(t *testing.T) {
 }
 
 func TestAFolderTakesTheNameOfAnother(t *testing.T) {
-	for removed, want := range map[bool]string{true: "/a/f@1 /a/g@1", false: "/a/g@1 /a:moved"} {
+	for removed, want := range map[bool]string{
+		true:  "/a/f@1 /a/g@1 /a/f:other-time /a/g:other-time",
+		false: "/a/g@1 /a:moved /a/g:other-time",
+	} {
 		s := newSchool(t)
 		s.do(meta.SetTrash{Dir: meta.Root})
 		s.tree("/a/ /a/f /b/ /b/g")

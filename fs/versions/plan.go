@@ -31,6 +31,8 @@ type Ask struct {
 	To   string    // a new path, or a directory that takes the file; "": Path
 
 	Newest bool // in place of ID and At: Path is missing, and comes from the newest snapshot that has it
+
+	OnlyMissing bool // with At, for a folder: no file is replaced
 }
 
 // Plan is the way to restore a file or a folder. Restorer turns it into the result.
@@ -47,6 +49,17 @@ type Plan struct {
 
 func (p *Plan) size() int { return len(p.Steps) + len(p.Skips) }
 
+// Shortfalls returns the skips, and then the steps whose versions may be older than the time of the plan.
+func (p *Plan) Shortfalls() []Skip {
+	list := slices.Clone(p.Skips)
+	for _, s := range p.Steps {
+		if s.outdated {
+			list = append(list, skipFor(s.Path, otherTime(s.From.Snapshot.when())))
+		}
+	}
+	return list
+}
+
 // Step restores one file, symbolic link or missing directory.
 type Step struct {
 	Path     string
@@ -58,6 +71,7 @@ type Step struct {
 	in         *directory // for a directory, itself
 	attributes attributes
 	movedHere  bool     // Over is no later save, but another file of that time
+	outdated   bool     // see mayBeOutdated
 	hidden     string   // its name until its unit is whole
 	made       meta.Ino // 0 until it is done
 }
@@ -123,6 +137,9 @@ func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
 	}
 	if p.isFolder() {
 		return &pl.plan, pl.top(ctx, p)
+	}
+	if ask.OnlyMissing {
+		return nil, fault.New("restore", fault.NotDir, "%q", p.path)
 	}
 	if err := p.needFile(); err != nil {
 		return nil, err
@@ -221,10 +238,32 @@ func (pl *planner) stays(ctx context.Context, p place, v Version) (bool, error) 
 	if same && v.Entry != nil { // the answer would confirm a guess of the contents
 		same, err = pl.mayRead(ctx, p, v)
 	}
-	if same {
-		pl.plan.Unchanged++
+	if err != nil || !same {
+		return false, err
 	}
-	return same, err
+
+	outdated, err := pl.mayBeOutdated(p, v)
+	if outdated {
+		return true, pl.skip(p.path, otherTime(v.Snapshot.when()))
+	}
+	pl.plan.Unchanged++
+	return true, err
+}
+
+// mayBeOutdated reports whether v is from a snapshot before the time of the plan, and nothing shows that its contents
+// lasted until then. Writes in place leave no trace once the file is written again, or has left the trash.
+func (pl *planner) mayBeOutdated(p place, v Version) (bool, error) {
+	if pl.ID != "" || v.Type == meta.Dir || v.Snapshot == nil || v.Snapshot.Time >= pl.At {
+		return false, nil
+	}
+	live, err := pl.liveInode(v)
+	if err != nil {
+		return false, err
+	}
+	lasted := func(later Version) bool {
+		return later.Type == v.Type && later.lastSeen() > pl.At && saveOf(later) == saveOf(v)
+	}
+	return !slices.ContainsFunc(append(p.all(), Version{Inode: live}), lasted), nil
 }
 
 // top plans a folder that the user has named.
@@ -369,6 +408,9 @@ func (pl *planner) name(ctx context.Context, dir place, name string) error {
 
 // file plans a file of a folder.
 func (pl *planner) file(ctx context.Context, dir, p place) error {
+	if pl.OnlyMissing && p.now.Ino != 0 {
+		return pl.checkNotTaken(ctx, p)
+	}
 	v, err := pl.version(ctx, p)
 	switch {
 	case v.Type == meta.Dir:
@@ -401,6 +443,24 @@ func (pl *planner) file(ctx context.Context, dir, p place) error {
 		return NoVersion
 	}
 	return pl.step(ctx, p, v)
+}
+
+// checkNotTaken returns Taken if p was removed after the time of the plan, and has other contents now.
+func (pl *planner) checkNotTaken(ctx context.Context, p place) error {
+	for _, v := range p.kept {
+		removed := v.Entry.Path == p.path && !v.Entry.Origin.Replaced() && !v.Entry.Origin.Temporary()
+		if !removed || v.Entry.Time <= pl.At {
+			continue
+		}
+		if v.Type == meta.Dir && p.now.Type == meta.Dir { // the new one gets its files
+			return nil
+		}
+		if stays, err := pl.stays(ctx, p, v); stays || err != nil {
+			return err
+		}
+		return Taken
+	}
+	return nil
 }
 
 // step plans to restore a version of p, or returns the cause against it.
@@ -446,6 +506,9 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 		s.attributes.layout = s.in.attributes.layout
 	}
 	if err := pl.addNoReaders(ctx, p, s); err != nil {
+		return err
+	}
+	if s.outdated, err = pl.mayBeOutdated(p, v); err != nil {
 		return err
 	}
 	pl.plan.Steps = append(pl.plan.Steps, s)

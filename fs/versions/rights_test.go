@@ -3,6 +3,7 @@ package versions
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"testing"
 	"time"
@@ -102,7 +103,8 @@ func (s *school) remove(at string) {
 }
 
 func (s *school) snapshot() {
-	s.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/", Time: s.tick()})
+	now := s.tick()
+	s.do(meta.TakeSnapshot{Dir: meta.Root, Name: fmt.Sprint("s", now), Path: "/", Time: now})
 }
 
 // gets checks on each route whether a user gets the only earlier version of a file, which is that of a time.

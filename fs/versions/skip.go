@@ -2,6 +2,7 @@ package versions
 
 import (
 	"errors"
+	"fmt"
 
 	"dfs/net/fault"
 )
@@ -23,6 +24,7 @@ const (
 	Temporary  Cause = "temporary"
 	NoRoom     Cause = "room"
 	Changed    Cause = "changed"
+	Taken      Cause = "taken"
 	Moved      Cause = "moved"
 	Dropped    Cause = "dropped"
 	OtherTime  Cause = "other-time"
@@ -43,12 +45,18 @@ var reasons = map[Cause]string{
 	Temporary:  "a program has removed it like a temporary file",
 	NoRoom:     "the drive or the quota has no room for both versions",
 	Changed:    "it or its version has changed meanwhile",
+	Taken:      "another file has its name now",
 	Moved:      "it was moved to a place that you may not see",
 	Dropped:    "the trash has dropped files that were removed from it after that time",
-	OtherTime:  "it comes back as a whole, but from another time",
+	OtherTime:  "it may differ from its state of that time",
 }
 
 func (c Cause) Error() string { return reasons[c] }
+
+// otherTime returns OtherTime with the state that a file or a unit gets instead.
+func otherTime(when string) error { return fmt.Errorf("%w: it is as it was %s", OtherTime, when) }
+
+func (s *Snapshot) when() string { return fmt.Sprintf("in the snapshot %q", s.Name) }
 
 // Skip is a file or directory that does not become what it was.
 type Skip struct {

@@ -41,9 +41,13 @@ func (pl *planner) whole(ctx context.Context, cause Cause, tops ...place) error 
 	for _, state := range states {
 		before := pl.plan
 		err := pl.planState(ctx, state)
+		for _, s := range pl.plan.Steps[len(before.Steps):] { // the unit is named in place of its files
+			state.exact = state.exact && !s.outdated
+			s.outdated = false
+		}
 		switch {
 		case err == nil && !state.exact:
-			return fmt.Errorf("%w: as it was %s", OtherTime, state.when)
+			return otherTime(state.when)
 		case err == nil || endsPlan(err):
 			return err
 		}
@@ -85,7 +89,7 @@ func (pl *planner) statesOf(tops []place) (states []unitState, _ error) {
 			continue
 		}
 		s := top.Snapshot
-		state := unitState{when: fmt.Sprintf("in the snapshot %q", s.Name)}
+		state := unitState{when: s.when()}
 		err := pl.addFromSnapshot(&state, top, tops)
 		if errors.Is(err, fault.Permission) || errors.Is(err, NoVersion) {
 			continue

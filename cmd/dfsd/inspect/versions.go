@@ -172,12 +172,13 @@ func (in *Inspector) RestoreVersions(ctx context.Context, ask admin.VersionAsk) 
 	if !ask.DryRun && len(plan.Steps) > 0 {
 		// While a program changes a directory, this mount takes its own ops there for those that its kernel knows.
 		defer in.Flushes.Mounted.Driver.ForgetAll()
-		if err := r.Run(ctx, plan); err != nil {
-			return none, fault.Advise(err, "dfsctl status, then restore to the same time again; files done so far: %d",
-				len(plan.Steps))
-		}
+		err = r.Run(ctx, plan)
 	}
 	describePlan(&doc, plan)
+	if err != nil {
+		return doc, fault.Advise(err, "dfsctl status, then restore to the same time again; files done so far: %d",
+			len(plan.Steps))
+	}
 	return doc, nil
 }
 
@@ -188,7 +189,10 @@ func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (pla
 	if !ask.Newest && (ask.ID == "") == ask.At.IsZero() {
 		return nil, fault.New("restore", fault.Invalid, "give either a time or an ID")
 	}
-	what := versions.Ask{Path: cleanPath(ask.Path), ID: ask.ID, Newest: ask.Newest}
+	if ask.OnlyMissing && (ask.At.IsZero() || ask.To != "") {
+		return nil, fault.New("restore", fault.Invalid, "missing files need a time, and get their old paths")
+	}
+	what := versions.Ask{Path: cleanPath(ask.Path), ID: ask.ID, Newest: ask.Newest, OnlyMissing: ask.OnlyMissing}
 	what.At = meta.TimeAt(ask.At.Unix(), int64(ask.At.Nanosecond()))
 	if ask.To != "" {
 		what.To = cleanPath(ask.To)
@@ -267,7 +271,8 @@ func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino
 func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
 	doc.Directory, doc.Unchanged, doc.Newer = plan.Folder, plan.Unchanged, plan.Newer
 	files := slices.DeleteFunc(slices.Clone(plan.Steps), func(s *versions.Step) bool { return s.From.Type == meta.Dir })
-	doc.Restored, doc.Directories, doc.Skipped = len(files), len(plan.Steps)-len(files), len(plan.Skips)
+	skips := plan.Shortfalls()
+	doc.Restored, doc.Directories, doc.Skipped = len(files), len(plan.Steps)-len(files), len(skips)
 	doc.Files, doc.Skips = []admin.RestoredFile{}, []admin.SkippedFile{}
 	room := listBytes
 	fits := func(i int, path string) bool {
@@ -276,7 +281,7 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
 		}
 		return i < admin.VersionsMax && room > 0
 	}
-	for i, s := range plan.Skips {
+	for i, s := range skips {
 		if fits(i, s.Path) {
 			doc.Skips = append(doc.Skips, admin.SkippedFile{Path: admin.Path(s.Path), Cause: string(s.Cause),
 				Reason: s.Reason, Move: describeMove(s.Move)})
@@ -284,6 +289,9 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
 	}
 	for i, s := range files {
 		doc.Bytes += s.From.Size
+		if s.Over.Ino != 0 {
+			doc.Replaced++
+		}
 		file := admin.RestoredFile{Path: admin.Path(s.Path), Version: describeVersion(s.From), New: s.Over.Ino == 0,
 			Narrowed: s.Narrowed}
 		if s.Aside != "" {

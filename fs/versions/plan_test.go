@@ -1,0 +1,76 @@
+package versions
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// edit writes in place, which leaves no version.
+func (s *school) edit(at, text string) {
+	file, now := s.stat(at), s.tick()
+	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
+		Extents: []extent.Extent{extent.InInode(1, text)}})
+}
+
+func TestOnlyMissingFilesComeBack(t *testing.T) {
+	const removed = "/p/d/ /p/d/f /p/gone /p/same /p/taken"
+	s := newSchool(t)
+	s.tree("/p/ /p/letter /p/log /p/early " + removed)
+	s.removeTree("/p/early")
+	s.tree("/p/early")
+	s.snapshot()
+	s.edit("/p/log", "first second")
+	then := s.tick()
+
+	s.removeTree(removed)
+	s.tree("/p/d/ /p/same")
+	s.save("/p/taken", "other")
+	s.save("/p/letter", "later")
+	s.save("/p/early", "later")
+	s.edit("/p/log", "first second third")
+	s.plans(teacher, Ask{Path: "/p", At: then, OnlyMissing: true}, "/p/d/f /p/gone /p/taken:taken")
+	s.plans(teacher, Ask{Path: "/p", At: then}, "/p/d/f /p/early /p/gone /p/letter /p/log@1 /p/taken /p/log:other-time")
+}
+
+func TestAStateFromBeforeTheTimeIsNamed(t *testing.T) {
+	const named = "/f@1 /f:other-time"
+	for story, want := range map[string]string{
+		"snapshot edit then edit":                   named,
+		"snapshot edit then rm drop":                named,
+		"snapshot edit then edit restore":           "/f:other-time",
+		"snapshot then chmod":                       "",
+		"snapshot then chmod snapshot edit":         "/f@1",
+		"snapshot then save":                        "/f",
+		"edit then snapshot edit":                   "/f@1",
+		"snapshot edit then edit snapshot chmod rm": named,
+	} {
+		t.Run(story, func(t *testing.T) {
+			s, ask := newSchool(t), Ask{Path: "/f"}
+			s.tree("/f")
+			for i, event := range strings.Fields(story) {
+				switch event {
+				case "then":
+					ask.At = s.tick()
+				case "snapshot":
+					s.snapshot()
+				case "edit":
+					s.edit("/f", strings.Repeat("later", 1+i))
+				case "save":
+					s.save("/f", "later")
+				case "chmod":
+					s.chmod("/f", 0o600)
+				case "rm":
+					s.removeTree("/f")
+				case "drop":
+					s.drop("/f")
+				case "restore":
+					s.restore(s.plans(teacher, ask, named), func(meta.Op) {})
+				}
+			}
+			s.plans(teacher, ask, want)
+		})
+	}
+}
