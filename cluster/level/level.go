@@ -164,6 +164,7 @@ const (
 	Everyday uint32 = 23
 
 	// WayBack adds rules that keep the earlier contents that people want back.
+	//   - A file that was moved aside for a successor records its former name, and the time: meta.Aside.
 	WayBack uint32 = 24
 
 	Newest = WayBack // the highest level that this program understands

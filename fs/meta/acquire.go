@@ -40,7 +40,7 @@ func (a *apply) acquire(op Acquire) error {
 		if n == nil || n.DelegatedTo != 0 || n.Nlink == 0 || n.Ino == Root || n.Type == Dir && n.Layout.CommitClose {
 			continue
 		}
-		if bytes += inodeBytes + len(n.Target); bytes > endBytes {
+		if bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name); bytes > endBytes {
 			return nil
 		}
 		n.DelegatedTo, n.dirty = a.c.Session, true

@@ -170,6 +170,7 @@ func (a *apply) wrote(n *node, past bool) {
 	a.ch.Data = append(a.ch.Data, Data{Ino: n.Ino, Merged: past || n.Writer != 0 && n.Writer != a.c.Session})
 	n.DataGen, n.Writer = a.c.Index, a.c.Session
 	n.replay.changedBy(a.c.Session)
+	n.Aside.forgetFormerName()
 }
 
 // setWriteTimes sets the times of n after its bytes changed.

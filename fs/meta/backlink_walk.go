@@ -72,7 +72,7 @@ func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
 		}
 		_, there, err := a.tx.Get(backlinkKey(n.Ino, l))
 		if err == nil && !there {
-			bytes += inodeBytes + len(n.Target) + len(n.inline)
+			bytes += n.storedBytes()
 			err = a.addBacklink(n, l)
 		}
 		if err != nil {

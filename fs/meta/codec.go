@@ -67,6 +67,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.saves != (saveMarks{}) {
 		b = n.saves.append(append(b, fieldSaves))
 	}
+	if n.Aside != (Aside{}) {
+		b = n.Aside.append(append(b, fieldAside))
+	}
 	return b
 }
 
@@ -88,6 +91,7 @@ const (
 	fieldLoss     = 12
 	fieldShared   = 13
 	fieldSaves    = 14
+	fieldAside    = 15
 )
 
 // readFields reads fields up to the end of d.
@@ -128,6 +132,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.Shared = Ino(d.Uint())
 		case f == fieldSaves:
 			n.saves = readSaveMarks(d)
+		case f == fieldAside:
+			n.Aside = readAside(d)
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}

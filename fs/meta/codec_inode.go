@@ -56,6 +56,7 @@ const (
 	hasLoss    // likewise
 	hasShared  // likewise
 	hasSaves   // since level.NoSurprises
+	hasAside   // since level.WayBack
 	allFields  = 1<<iota - 1
 )
 
@@ -156,6 +157,9 @@ func appendShort(to []byte, n *Inode) []byte {
 	if has(hasSaves, n.saves != saveMarks{}) {
 		b = n.saves.append(b)
 	}
+	if has(hasAside, n.Aside != Aside{}) {
+		b = n.Aside.append(b)
+	}
 	if inline && format == backlinkFormat {
 		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
@@ -250,6 +254,9 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	n.Shared = Ino(number(hasShared, 0))
 	if set&hasSaves != 0 {
 		n.saves = readSaveMarks(d)
+	}
+	if set&hasAside != 0 {
+		n.Aside = readAside(d)
 	}
 	if set&hasInline != 0 && format == backlinkFormat {
 		n.salt, n.inline = binary.BigEndian.Uint32(d.Fixed(4)), string(d.Rest())

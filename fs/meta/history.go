@@ -160,7 +160,7 @@ func (r *recorder) put(k, b []byte) error {
 // expect counts the version of an inode, which is saved only when the op finishes.
 func (r *recorder) expect(n *node) {
 	if r.era.newest != 0 {
-		r.load += inodeBytes + len(n.Target) + len(n.inline)
+		r.load += n.storedBytes()
 	}
 }
 

@@ -146,7 +146,7 @@ func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
 		return err
 	}
 	n.takeIdentity(filled.was)
-	return a.setAside(&moved, n, at)
+	return a.setAside(&moved, n, Entry{dir.Ino, e.name}, at)
 }
 
 // renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs,
@@ -163,12 +163,15 @@ func (a *apply) renewIdentity(n *node) error {
 func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
 	if has, err := a.hasLineage(n); !has {
 		if err == nil && op.Flags == RenameExchange {
+			target.Aside = Aside{}
 			err = a.renewIdentity(target)
 		}
 		return err
 	}
 	was := n.identity()
 	n.saves.successor = 0
+	from, to := Entry{oldDir.Ino, old.name}, Entry{newDir.Ino, place.name}
+	n.Aside.followRename(from, to)
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}
@@ -179,7 +182,8 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 		n.takeIdentity(target.identity())
 		if op.Flags == RenameExchange {
 			target.takeIdentity(was)
-			return a.exchangeSaves(n, target, op.Time)
+			target.Aside = Aside{}
+			return a.exchangeSaves(n, target, to, op.Time)
 		}
 	}
 	if op.Flags != RenameExchange {

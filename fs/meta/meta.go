@@ -107,6 +107,8 @@ type Inode struct {
 	Tree        Ino // the nearest directory with a quota, for which it counts; 0: none
 	Shared      Ino // the shared folder whose rules hold for it; 0: none
 
+	Aside Aside // of a file that was renamed to make way for another one
+
 	back backlink // leads to one of its names
 
 	trash   trashMarks

@@ -199,7 +199,9 @@ func (a *apply) trashed(key TrashKey) (Trashed, *node, error) {
 }
 
 // storedBytes returns roughly how many bytes a write of n takes.
-func (n *node) storedBytes() int { return inodeBytes + len(n.Target) + len(n.inline) }
+func (n *Inode) storedBytes() int {
+	return inodeBytes + len(n.Target) + len(n.inline) + len(n.Aside.Former.Name)
+}
 
 func (a *apply) restore(op Restore) (Result, error) {
 	a.ch.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others

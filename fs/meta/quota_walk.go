@@ -265,7 +265,7 @@ func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
 		if err != nil {
 			return err
 		}
-		after, *left = e.at, *left-inodeBytes-len(n.Target)-len(n.inline)
+		after, *left = e.at, *left-n.storedBytes()
 	}
 	if more {
 		return a.tx.Set(treeWalkKey(ino), wire.AppendUint(nil, uint64(after)))

@@ -90,6 +90,7 @@ func (n *Inode) passDocument(next *Inode) Save {
 // renewDocument makes a restored file a document of its own, if a successor has taken its number.
 func (a *apply) renewDocument(n *node) (err error) {
 	n.saves.successor = 0
+	n.Aside = Aside{}
 	if n.saves.document == Nothing {
 		n.saves.document, err = a.nextNumber()
 	}
@@ -97,12 +98,15 @@ func (a *apply) renewDocument(n *node) (err error) {
 }
 
 // setAside notes that n has taken the name from which a file was just moved.
-func (a *apply) setAside(moved *Inode, n *node, at Time) error {
+func (a *apply) setAside(moved *Inode, n *node, name Entry, at Time) error {
 	marks, err := a.marksSaves(moved)
 	if !marks || moved.Ino == n.Ino {
 		return err
 	}
 	n.succeed(moved, at)
+	if err := a.noteSuccessor(moved, name, at); err != nil {
+		return err
+	}
 	return a.amend(moved.Ino, func(m *Inode) { m.saves.successor = n.Ino })
 }
 
@@ -121,16 +125,18 @@ func (m saveMarks) justRemoved(e dent, at Time) bool {
 }
 
 // exchangeSaves notes that two files have exchanged their names. Programs usually name the new contents first.
-func (a *apply) exchangeSaves(first, second *node, at Time) (err error) {
+// name is the one that the second file has lost.
+func (a *apply) exchangeSaves(first, second *node, name Entry, at Time) (err error) {
 	if second.saves.replaces, err = a.marksSaves(&second.Inode); err != nil {
 		return err
 	}
-	return a.setAside(&second.Inode, first, at)
+	return a.setAside(&second.Inode, first, name, at)
 }
 
 // endSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.
 func (a *apply) endSave(n, dir *node, at Time) (Save, error) {
-	if n.saves.successor == 0 || !briefly(n.Ctime, at) {
+	movedAt := cmp.Or(n.Aside.Succeeded, n.Ctime) // a write or a chmod also moves the ctime
+	if n.saves.successor == 0 || !briefly(movedAt, at) {
 		return Save{}, nil
 	}
 	next, err := a.peek(n.saves.successor)

@@ -24,7 +24,9 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 			last = v
 			break
 		}
-		next = v
+		if v.arrived == 0 || v.arrived <= at {
+			next = v
+		}
 	}
 	if next == p.now && next.Ino != 0 && next.Ctime <= at {
 		return next, nil

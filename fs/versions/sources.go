@@ -136,6 +136,13 @@ func (h *History) changesBelow(ctx context.Context, dir string) (list []Change, 
 		if it.Origin.Temporary() || trash.Internal(it.Name) {
 			return nil
 		}
+		if it.SavedAs != "" {
+			file, err := h.View.Stat(it.Ino)
+			if err != nil {
+				return err
+			}
+			it.Time = replacedAt(it, file.Aside)
+		}
 		began := h.changeBegan(it)
 		removal := !it.Origin.Replaced()
 		i := slices.IndexFunc(list, func(c Change) bool { return c.Removal == removal })

@@ -34,7 +34,7 @@ type History struct {
 	Read func(ctx context.Context, file meta.Inode, off, size int64) ([]byte, error)
 
 	bin     *trash.Bin
-	entries map[string]map[string][]trash.Item // by the path of their directory and by name, the oldest first
+	entries map[string]map[string][]tenure // by the path of their directory and by name, the oldest first
 }
 
 // Snapshot is a snapshot under one of the paths of its directory.
@@ -50,7 +50,8 @@ type Version struct {
 	Snapshot *Snapshot
 	Replaced meta.Time // of an entry: when it lost the path
 
-	dir meta.Ino // in which it lay
+	dir     meta.Ino  // in which it lay
+	arrived meta.Time // see tenure
 }
 
 // ID returns the ID of its entry or its snapshot, or "" for the present file.
@@ -123,41 +124,20 @@ func within(dir, at string) bool {
 	return ok && (rest == "" || rest[0] == '/')
 }
 
-// pathFor returns the path of which an entry is a version, or "" if it does not concern p.
-func (h *History) pathFor(p *place, it trash.Item) (string, error) {
-	if p.now.Type == meta.File && it.Document == p.now.Document() && within(h.Within, it.Path) {
-		return p.path, nil
-	}
-	if document := strings.TrimSuffix(it.Path, trash.BackupSuffix); within(p.path, document) {
-		if isBackup, err := h.bin.IsBackup(it); err != nil || isBackup {
-			return document, err
-		}
-	}
-	if within(p.path, it.Path) || (it.Type == meta.Dir && within(it.Path, p.path)) {
-		return it.Path, nil
-	}
-	return "", nil
-}
-
 // add keeps an entry if it concerns p.
 func (h *History) add(p *place, it trash.Item, since meta.Time) error {
-	at, err := h.pathFor(p, it)
-	if err != nil || at == "" {
-		return err
+	tenures, err := h.tenuresOf(p, it)
+	for _, t := range tenures {
+		dir, name := path.Dir(t.path), path.Base(t.path)
+		if h.entries == nil {
+			h.entries = map[string]map[string][]tenure{}
+		}
+		if h.entries[dir] == nil {
+			h.entries[dir] = map[string][]tenure{}
+		}
+		h.entries[dir][name] = insertTenure(h.entries[dir][name], t, since)
 	}
-	dir, name := path.Dir(at), path.Base(at)
-	if h.entries == nil {
-		h.entries = map[string]map[string][]trash.Item{}
-	}
-	if h.entries[dir] == nil {
-		h.entries[dir] = map[string][]trash.Item{}
-	}
-	list := h.entries[dir][name]
-	if it.Time <= since {
-		list = list[:0]
-	}
-	h.entries[dir][name] = append(list, it)
-	return nil
+	return err
 }
 
 func isSlash(r rune) bool { return r == '/' }
@@ -204,12 +184,17 @@ func (h *History) child(dir place, name string) (p place, err error) {
 		}
 		p.snapshots = append(p.snapshots, v)
 	}
-	for _, it := range h.entries[dir.path][name] {
-		file, err := h.View.Stat(it.Ino)
+	for _, t := range h.entries[dir.path][name] {
+		file, err := h.View.Stat(t.Ino)
 		if err != nil {
 			return p, err
 		}
-		p.kept = append(p.kept, Version{Inode: file, Entry: &it, Replaced: it.Time, dir: it.Dir})
+
+		v := Version{Inode: file, Entry: &t.Item, Replaced: t.replaced, dir: t.Dir}
+		if !v.hasOtherNames() { // the marks may be about another name
+			v.arrived = t.arrived
+		}
+		p.kept = append(p.kept, v)
 	}
 	if err := h.dateBackups(dir, &p); err != nil {
 		return p, err
@@ -254,27 +239,4 @@ func (h *History) addSnapshotsOf(p *place) error {
 		return cmp.Compare(a.Snapshot.Number, b.Snapshot.Number)
 	})
 	return nil
-}
-
-// dateBackups corrects the times of editors' backups. A backup may be removed only by the next save, but it was
-// replaced when the next file was born.
-func (h *History) dateBackups(dir place, p *place) error {
-	name := path.Base(p.path) + trash.BackupSuffix
-	isBackup := func(v Version) bool { return strings.HasSuffix(v.Entry.LastName(), trash.BackupSuffix) }
-	if !slices.ContainsFunc(p.kept, isBackup) {
-		return nil
-	}
-	last, err := h.lookup(dir.now, name)
-	var births []meta.Time
-	for _, v := range append(p.all(), last) {
-		births = append(births, v.Btime)
-	}
-	slices.Sort(births)
-	for i, v := range p.kept {
-		if next, _ := slices.BinarySearch(births, v.Btime+1); isBackup(v) && next < len(births) {
-			p.kept[i].Replaced = min(v.Replaced, births[next])
-		}
-	}
-	slices.SortStableFunc(p.kept, func(a, b Version) int { return cmp.Compare(a.Replaced, b.Replaced) })
-	return err
 }

@@ -1,0 +1,61 @@
+package meta
+
+import (
+	"strings"
+
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// Blender and sed -i.bak move a file aside, give its name to a new one at once, and remove it only at their next save,
+// or never. Since level.WayBack the moved file remembers the name that it has lost, and the time. These marks do not
+// change its entry in the trash. They are in the inode, because a program can still write to a removed file.
+
+// Aside has these marks.
+type Aside struct {
+	Succeeded Time // when a successor took the name that the file has left by its last rename
+
+	Former Entry // a name that the file had with its present contents
+	Until  Time  // when a successor took that name
+}
+
+func (m Aside) append(b []byte) []byte {
+	b = wire.AppendInt(b, int64(m.Succeeded))
+	b = wire.AppendUint(b, uint64(m.Former.Dir))
+	b = wire.AppendString(b, m.Former.Name)
+	return wire.AppendInt(b, int64(m.Until))
+}
+
+func readAside(d *wire.Reader) Aside {
+	return Aside{Time(d.Int()), Entry{Ino(d.Uint()), d.String(NameMax)}, Time(d.Int())}
+}
+
+// noteSuccessor records that another file has just taken a name from which n was moved.
+func (a *apply) noteSuccessor(n *Inode, name Entry, at Time) error {
+	now, err := a.form.levelIn(a.tx)
+	if err != nil || now < level.WayBack {
+		return err
+	}
+
+	return a.amend(n.Ino, func(moved *Inode) {
+		moved.Aside.Succeeded = at
+		if moved.Aside.Former.Name == "" {
+			moved.Aside.Former = name
+			moved.Aside.Until = at
+		}
+	})
+}
+
+// forgetFormerName is for a file whose contents change.
+func (m *Aside) forgetFormerName() { *m = Aside{Succeeded: m.Succeeded} }
+
+// followRename ends the marks, unless the rename only rotates a numbered backup, as from x.blend1 to x.blend2.
+func (m *Aside) followRename(from, to Entry) {
+	m.Succeeded = 0
+
+	isBackupName := to.Dir == m.Former.Dir && to.Name != m.Former.Name && strings.HasPrefix(to.Name, m.Former.Name)
+	isNewBackup := strings.HasPrefix(to.Name, from.Name)
+	if !isBackupName || isNewBackup {
+		m.forgetFormerName()
+	}
+}

@@ -1,0 +1,141 @@
+package versions
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+// Many programs move a file aside before they save, and remove it later. This file says for which paths and times an
+// entry of the trash stands.
+
+// tenure is the time for which the inode of an entry had a path.
+type tenure struct {
+	trash.Item
+	path     string
+	arrived  meta.Time // it did not have the path earlier; 0 if that is unknown
+	replaced meta.Time
+}
+
+// tenuresOf returns the tenures of an entry that concern p.
+func (h *History) tenuresOf(p *place, it trash.Item) ([]tenure, error) {
+	aside, err := h.asideOf(p, it)
+	if err != nil {
+		return nil, err
+	}
+
+	last := tenure{Item: it, replaced: replacedAt(it, aside)}
+	last.path, err = h.pathFor(p, it, aside)
+	if err != nil {
+		return nil, err
+	}
+
+	var list []tenure
+	former := tenure{Item: it, path: path.Join(path.Dir(it.Path), aside.Former.Name), replaced: aside.Until}
+	former.Origin.Kind = meta.Superseded
+	wasAside := aside.Former.Dir == it.Dir && aside.Until <= it.Time && aside.Former.Name != it.Name
+	if wasAside && within(p.path, former.path) {
+		list = append(list, former)
+	}
+	if wasAside && last.path == it.Path {
+		last.arrived = aside.Until
+	}
+
+	if last.path != "" && (len(list) == 0 || last.path != former.path) {
+		list = append(list, last)
+	}
+	return list, nil
+}
+
+// replacedAt returns when an entry lost its Path. Blender removes a backup only at its next save.
+func replacedAt(it trash.Item, aside meta.Aside) meta.Time {
+	if it.SavedAs == "" || aside.Succeeded == 0 {
+		return it.Time
+	}
+	return min(it.Time, aside.Succeeded)
+}
+
+// asideOf returns the marks of an entry's file. It reads no inode for an entry that cannot concern p.
+func (h *History) asideOf(p *place, it trash.Item) (meta.Aside, error) {
+	if it.Type != meta.File || it.Origin.Kind == meta.Overwritten {
+		return meta.Aside{}, nil
+	}
+	if !within(p.path, it.Path) && path.Dir(it.Path) != path.Dir(p.path) && !h.continues(p, it) {
+		return meta.Aside{}, nil
+	}
+
+	file, err := h.View.Stat(it.Ino)
+	return file.Aside, err
+}
+
+// continues reports whether the present file of p is the document of an entry.
+func (h *History) continues(p *place, it trash.Item) bool {
+	return p.now.Type == meta.File && it.Document == p.now.Document() && within(h.Within, it.Path)
+}
+
+// pathFor returns the last path of which an entry is a version, or "" if that does not concern p.
+func (h *History) pathFor(p *place, it trash.Item, aside meta.Aside) (string, error) {
+	if h.continues(p, it) {
+		return p.path, nil
+	}
+
+	document := strings.TrimSuffix(it.Path, trash.BackupSuffix)
+	if aside == (meta.Aside{}) && within(p.path, document) {
+		if isBackup, err := h.bin.IsBackup(it); err != nil || isBackup {
+			return document, err
+		}
+	}
+
+	if within(p.path, it.Path) || (it.Type == meta.Dir && within(it.Path, p.path)) {
+		return it.Path, nil
+	}
+	return "", nil
+}
+
+// insertTenure adds t to the tenures of its path, which stay in the order of their ends. Of those that have ended by
+// since, it keeps only the last.
+func insertTenure(list []tenure, t tenure, since meta.Time) []tenure {
+	i := len(list)
+	if t.replaced != t.Time { // otherwise the order of the log holds, because clocks may differ
+		for i > 0 && list[i-1].replaced > t.replaced {
+			i--
+		}
+	}
+
+	switch {
+	case t.replaced > since:
+		return slices.Insert(list, i, t)
+	case i < len(list) && list[i].replaced <= since:
+		return list
+	}
+	return slices.Replace(list, 0, i, t)
+}
+
+// dateBackups corrects the times of editors' backups that have no marks, as below level.WayBack. A backup may be
+// removed only by the next save, but it was replaced when the next file was born.
+func (h *History) dateBackups(dir place, p *place) error {
+	name := path.Base(p.path) + trash.BackupSuffix
+	isBackup := func(v Version) bool {
+		return v.Aside == (meta.Aside{}) && strings.HasSuffix(v.Entry.LastName(), trash.BackupSuffix)
+	}
+	if !slices.ContainsFunc(p.kept, isBackup) {
+		return nil
+	}
+	last, err := h.lookup(dir.now, name)
+	var births []meta.Time
+	for _, v := range append(p.all(), last) {
+		births = append(births, v.Btime)
+	}
+	slices.Sort(births)
+	for i, v := range p.kept {
+		if next, _ := slices.BinarySearch(births, v.Btime+1); isBackup(v) && next < len(births) {
+			p.kept[i].Replaced = min(v.Replaced, births[next])
+		}
+	}
+	slices.SortStableFunc(p.kept, func(a, b Version) int { return cmp.Compare(a.Replaced, b.Replaced) })
+	return err
+}

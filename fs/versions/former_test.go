@@ -1,0 +1,238 @@
+package versions
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+// studio is a school with a faster clock, in which programs save /p/x.
+type studio struct {
+	*school
+	files   []meta.Ino  // one for each save
+	moments []meta.Time // one after each save
+}
+
+func newStudio(t *testing.T, format uint32) *studio {
+	s := &studio{school: newSchoolAt(t, format)}
+	s.tree("/p/ /p/x")
+	s.pause(time.Hour)
+	return s
+}
+
+func (s *studio) instant() meta.Time {
+	s.now += meta.Time(time.Millisecond)
+	return s.now
+}
+
+// pause follows a save.
+func (s *studio) pause(d time.Duration) {
+	s.files = append(s.files, s.stat("/p/x").Ino)
+	s.moments = append(s.moments, s.now+meta.Time(d/2))
+	s.now += meta.Time(d)
+}
+
+func (s *studio) write(at, text string) {
+	file, now := s.stat(at), s.instant()
+	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
+		Extents: []extent.Extent{extent.InInode(1, text)}})
+}
+
+func (s *studio) writeNew(at string) {
+	s.do(meta.Create{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Type: meta.File, Mode: 0o644, UID: teacher,
+		GID: teacher, Time: s.instant()})
+	s.write(at, fmt.Sprint("save ", len(s.files)))
+}
+
+// rename ignores a missing file, as does unlink.
+func (s *studio) rename(from, to string) {
+	if s.stat(from).Ino != 0 {
+		s.do(meta.Rename{OldDir: s.stat(path.Dir(from)).Ino, OldName: path.Base(from), UID: teacher,
+			NewDir: s.stat(path.Dir(to)).Ino, NewName: path.Base(to), Time: s.instant()})
+	}
+}
+
+func (s *studio) unlink(at string) {
+	if s.stat(at).Ino != 0 {
+		s.do(meta.Unlink{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Time: s.instant(),
+			Origin: meta.Origin{Kind: meta.Deliberate}})
+	}
+}
+
+func (s *studio) saveWithBackup(backup string) {
+	s.writeNew("/p/new")
+	s.rename("/p/x", backup)
+	s.rename("/p/new", "/p/x")
+}
+
+func (s *studio) versionsOf(uid uint32, at string) (files []meta.Ino) {
+	_, earlier, err := s.as(uid).List(s.t.Context(), at)
+	s.must(err)
+	for _, v := range slices.Backward(earlier) {
+		files = append(files, v.Ino)
+	}
+	return files
+}
+
+// restoredAt returns the file whose contents /p/x gets by a restore of a path, or 0.
+func (s *studio) restoredAt(top string, at meta.Time) meta.Ino {
+	plan, err := s.as(teacher).Plan(s.t.Context(), Ask{Path: top, At: at})
+	s.must(err)
+	for _, step := range plan.Steps {
+		if step.Path == "/p/x" {
+			return meta.Live(step.From.Ino)
+		}
+	}
+	return 0
+}
+
+func TestBackupsAreVersionsUntilTheirSuccessorsArrive(t *testing.T) {
+	programs := map[string]func(*studio){
+		"Blender": func(s *studio) {
+			s.unlink("/p/x1")
+			s.saveWithBackup("/p/x1")
+		},
+		"Blender with two backups": func(s *studio) {
+			s.unlink("/p/x2")
+			s.rename("/p/x1", "/p/x2")
+			s.saveWithBackup("/p/x1")
+		},
+		"sed -i.bak": func(s *studio) { s.saveWithBackup("/p/x.bak") },
+		"Emacs": func(s *studio) {
+			s.rename("/p/x", "/p/x~")
+			s.writeNew("/p/x")
+		},
+	}
+
+	for name, save := range programs {
+		for _, pause := range []time.Duration{2 * time.Second, 62 * time.Second} {
+			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) {
+				const saves = 4
+				s := newStudio(t, level.Newest)
+				for range saves {
+					save(s)
+					s.pause(pause)
+				}
+				for _, backup := range []string{"/p/x1", "/p/x2", "/p/x.bak", "/p/x~"} {
+					s.unlink(backup)
+				}
+
+				if got := s.versionsOf(teacher, "/p/x"); !slices.Equal(got, s.files[:saves]) {
+					t.Errorf("the versions are %v, want %v", got, s.files[:saves])
+				}
+				for i, want := range s.files[:saves] {
+					for _, top := range []string{"/p/x", "/p"} {
+						if got := s.restoredAt(top, s.moments[i]); got != want {
+							t.Errorf("%s after save %d: file %d, want %d", top, i, got, want)
+						}
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestABackupStaysARemovedFile(t *testing.T) {
+	s := newStudio(t, level.Newest)
+	s.saveWithBackup("/p/x.bak")
+	s.pause(time.Hour)
+	s.unlink("/p/x.bak")
+
+	sources, err := s.as(teacher).Sources(t.Context(), "/p/x.bak")
+	s.must(err)
+	e := sources.InTrash.Entry
+	removed := sources.InTrash.Replaced
+	if e == nil || e.Name != "x.bak" || e.IsVersion() || removed != s.now || e.Key.Keep != trash.Default {
+		t.Fatalf("the trash has %+v", e)
+	}
+
+	s.plans(teacher, Ask{Path: "/p", At: s.moments[0]}, "/p/x")
+	s.plans(teacher, Ask{Path: "/p", At: s.moments[1]}, "/p/x.bak")
+	s.plans(teacher, Ask{Path: "/p/x", ID: trash.ID(e.Key)}, "/p/x")
+
+	s.chmod("/p", 0o777)
+	s.chmod("/p/x", 0o600)
+	if got := s.versionsOf(pupil, "/p/x"); len(got) > 0 {
+		t.Errorf("a pupil gets the versions %v of a private file", got)
+	}
+}
+
+func TestAQuickSaveIsListedAtItsOwnTime(t *testing.T) {
+	s := newStudio(t, level.Newest)
+	s.saveWithBackup("/p/x1")
+	s.pause(30 * time.Second)
+	s.unlink("/p/x1")
+
+	sources, err := s.as(teacher).Sources(t.Context(), "/p")
+	s.must(err)
+	if got := s.restoredAt("/p", sources.Changes[0].Began-1); got != s.files[0] {
+		t.Errorf("undoing %+v gives file %d, want %d", sources.Changes[0], got, s.files[0])
+	}
+}
+
+func TestOnlyAnUnchangedBackupInTheSameFolderIsAVersion(t *testing.T) {
+	for name, c := range map[string]struct {
+		backup    string
+		meanwhile func(*studio)
+		format    uint32
+		offered   bool
+	}{
+		"chmod":               {"/p/x1", func(s *studio) { s.chmod("/p/x1", 0o600) }, level.Newest, true},
+		"written":             {"/p/x1", func(s *studio) { s.write("/p/x1", "other") }, level.Newest, false},
+		"written, with tilde": {"/p/x~", func(s *studio) { s.write("/p/x~", "other") }, level.Newest, false},
+		"other folder":        {"/out/x1", func(*studio) {}, level.Newest, false},
+		"old level":           {"/p/x1", func(*studio) {}, level.WayBack - 1, false},
+		"old level, tilde":    {"/p/x~", func(*studio) {}, level.WayBack - 1, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStudio(t, c.format)
+			s.saveWithBackup(c.backup)
+			s.pause(time.Hour)
+			c.meanwhile(s)
+			s.unlink(c.backup)
+
+			listed := len(s.versionsOf(teacher, "/p/x")) > 0
+			restored := s.restoredAt("/p/x", s.moments[0]) != 0
+			if listed != c.offered || restored != c.offered {
+				t.Errorf("listed: %v, restored: %v", listed, restored)
+			}
+		})
+	}
+}
+
+func TestABackupThatIsRemovedLateDoesNotHideALaterSave(t *testing.T) {
+	s := newStudio(t, level.Newest)
+	s.saveWithBackup("/p/x.bak")
+	s.pause(time.Hour)
+	s.snapshot()
+	s.save("/p/x", "third")
+	s.unlink("/p/x.bak")
+	then := s.tick()
+	s.write("/p/x", "fourth")
+
+	s.plans(teacher, Ask{Path: "/p/x", At: then}, "/p/x:no-version")
+}
+
+func TestABackupThatIsMovedBackIsDatedByItsLastSave(t *testing.T) {
+	s := newStudio(t, level.Newest)
+	s.saveWithBackup("/p/x1")
+	s.pause(time.Hour)
+	s.rename("/p/x1", "/p/x")
+	s.pause(time.Hour)
+	s.saveWithBackup("/p/x1")
+	s.pause(time.Hour)
+	s.unlink("/p/x1")
+
+	for _, i := range []int{1, 2} {
+		if got := s.restoredAt("/p/x", s.moments[i]); got != s.files[i] {
+			t.Errorf("after save %d: file %d, want %d", i, got, s.files[i])
+		}
+	}
+}
