@@ -122,7 +122,7 @@ type Sources struct {
 	Journal  bool         `json:"journal,omitempty"`   // Trash was removed with its journal
 	Move     *Move        `json:"moved,omitempty"`
 
-	Changes []FolderChange `json:"changes,omitempty"` // the last ones below a present directory, the newest first
+	Changes []FolderChange `json:"changes,omitempty"` // below a present directory, the newest first
 }
 
 // FolderChange is a series of saves, or of removals.
@@ -131,6 +131,7 @@ type FolderChange struct {
 	Removal bool      `json:"removal"`
 	Count   int       `json:"count"`
 	Example Path      `json:"example"`
+	Joined  int       `json:"joined,omitempty"` // the number of further, earlier changes for which it stands
 }
 
 // withVersionAsk returns an answer that checks the VersionAsk, and passes it to a method.

@@ -93,12 +93,21 @@ func (r restoring) changesText(w io.Writer, s admin.Sources) {
 	} else {
 		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.shown(r.ask.Path))
 	}
+	joined := 0
 	for i, c := range s.Changes {
 		what := "replaced"
 		if c.Removal {
 			what = "removed"
 		}
+		if c.Joined > 0 {
+			what += fmt.Sprintf(" in a run of %d changes", 1+c.Joined)
+			joined += c.Joined
+		}
 		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\n", i+1, localTime(c.Began), c.Count, what, r.shown(c.Example))
+	}
+	if joined > 0 {
+		fmt.Fprintf(w, "the list is cut by %s: it offers only the beginning of each run, but any time is an answer\n",
+			cli.Count(joined, "row"))
 	}
 	if slices.ContainsFunc(s.Changes, func(c admin.FolderChange) bool { return c.Removal }) && r.ask.To == "" {
 		fmt.Fprintln(w, "a removal's number brings back only missing files; other answers also undo later saves")

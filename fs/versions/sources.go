@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	changesMax  = 10
-	changePause = meta.Time(2 * time.Second) // ends a Change
+	singleChanges = 10                         // the newest ones, which a list shows one by one
+	changePause   = meta.Time(2 * time.Second) // ends a Change
 )
 
 // Sources says from where a path can be restored.
@@ -37,6 +37,7 @@ type Change struct {
 	Removal bool
 	Count   int
 	Example string // its last path
+	Joined  int    // the number of further, earlier changes for which it stands
 
 	ended meta.Time
 }
@@ -126,12 +127,15 @@ func (h *History) moveFrom(ctx context.Context, at string, last Version) (_ *Mov
 	return m, err
 }
 
-// changesBelow returns the last changes that the trash shows below a directory.
-func (h *History) changesBelow(ctx context.Context, dir string) (list []Change, _ error) {
+// changesBelow returns the changes that the trash shows below a directory, the newest first. Older ones are joined.
+func (h *History) changesBelow(ctx context.Context, dir string) ([]Change, error) {
 	bin, err := trash.Open(ctx, h.View, h.Who)
 	if err != nil {
 		return nil, err
 	}
+
+	var all []Change
+	latest := map[bool]int{} // the index of the last removal, and of the last save
 	err = bin.Each(ctx, dir, func(it trash.Item) error {
 		if it.Origin.Temporary() || trash.Internal(it.Name) {
 			return nil
@@ -145,16 +149,59 @@ func (h *History) changesBelow(ctx context.Context, dir string) (list []Change, 
 		}
 		began := h.changeBegan(it)
 		removal := !it.Origin.Replaced()
-		i := slices.IndexFunc(list, func(c Change) bool { return c.Removal == removal })
-		if i < 0 || began-list[i].ended > changePause {
-			i, list = 0, slices.Insert(list[:min(len(list), changesMax-1)], 0, Change{Began: began, Removal: removal})
+		i, known := latest[removal]
+		if !known || began-all[i].ended > changePause {
+			i = len(all)
+			latest[removal] = i
+			all = append(all, Change{Began: began, Removal: removal})
 		}
-		c := &list[i]
-		c.Began, c.ended, c.Example = min(c.Began, began), it.Time, it.Path
+
+		c := &all[i]
+		c.Began, c.ended = min(c.Began, began), it.Time
+		c.Example = it.Path
 		c.Count++
 		return nil
 	})
-	return list, err
+	if err != nil {
+		return nil, err
+	}
+
+	slices.Reverse(all)
+	if len(all) <= singleChanges {
+		return all, nil
+	}
+	older := all[singleChanges:]
+	runs := slices.Concat(joinRuns(older, false), joinRuns(older, true))
+	slices.SortStableFunc(runs, func(a, b Change) int { return cmp.Compare(b.Began, a.Began) })
+	return slices.Concat(all[:singleChanges], runs), nil
+}
+
+// joinRuns shortens the saves or the removals in a list that has the newest first. No fixed pause tells where a run
+// began, because a job may overwrite a file every few seconds or once an hour. So a row begins after each pause that is
+// over twice as long as all later ones. A year has at most 25 such rows.
+func joinRuns(changes []Change, removal bool) (runs []Change) {
+	var longest meta.Time
+	for _, c := range changes {
+		if c.Removal != removal {
+			continue
+		}
+		if len(runs) == 0 {
+			runs = append(runs, c)
+			continue
+		}
+
+		run := &runs[len(runs)-1]
+		pause := run.Began - c.ended
+		if pause > 2*longest {
+			runs = append(runs, c)
+		} else {
+			run.Began = min(run.Began, c.Began)
+			run.Count += c.Count
+			run.Joined++
+		}
+		longest = max(longest, pause)
+	}
+	return runs
 }
 
 // changeBegan returns the time of an entry, or the birth of the file that a save has written in order to replace it.

@@ -117,7 +117,7 @@ func (in *Inspector) Sources(ctx context.Context, ask admin.VersionAsk) (doc adm
 	}
 	for _, c := range s.Changes {
 		doc.Changes = append(doc.Changes, admin.FolderChange{Began: timeOf(c.Began), Removal: c.Removal,
-			Count: c.Count, Example: admin.Path(c.Example)})
+			Count: c.Count, Example: admin.Path(c.Example), Joined: c.Joined})
 	}
 	return doc, err
 }
