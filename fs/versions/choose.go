@@ -43,19 +43,28 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 		return h.fromEarlierSnapshot(before, next, at)
 	}
 	replaced := last.Ino != 0 && last.Entry.Origin.Replaced()
-	if next.Ino != 0 && (next.Btime <= at || next.hadPredecessor() || replaced) {
+	inherited, err := h.hadPredecessor(next)
+	if next.Ino != 0 && (next.Btime <= at || inherited || replaced) {
 		return next, NoVersion
 	}
-	return none, nil
+	return none, err
 }
 
 // hadPredecessor reports whether the file of v got its name from another one. The clone of overwritten contents has no
-// such mark, but its entry shows that the file had taken over a document.
-func (v Version) hadPredecessor() bool {
-	if v.Entry != nil && v.Entry.Origin.Kind == meta.Overwritten {
-		return v.Entry.Document != v.Entry.Successor
+// such mark, so its entry or its file must tell. The entry does not while the predecessor remains as a backup.
+func (h *History) hadPredecessor(v Version) (bool, error) {
+	if v.Entry == nil || v.Entry.Origin.Kind != meta.Overwritten {
+		return v.EverReplaced(), nil
 	}
-	return v.EverReplaced()
+	if v.Entry.Document != v.Entry.Successor {
+		return true, nil
+	}
+
+	file, err := h.View.Stat(v.Entry.Successor)
+	if errors.Is(err, fault.NotExist) {
+		return false, nil
+	}
+	return file.EverReplaced(), err
 }
 
 // mayBeNewerThan reports whether the present file was born after a time, and nothing shows that its path was in use

@@ -220,6 +220,14 @@ func TestABackupThatIsRemovedLateDoesNotHideALaterSave(t *testing.T) {
 	s.plans(teacher, Ask{Path: "/p/x", At: then}, "/p/x:no-version")
 }
 
+func TestAFileWithALivingBackupIsNotTakenForANewerOne(t *testing.T) {
+	s := newStudio(t, level.Newest)
+	s.saveWithBackup("/p/x.bak")
+	s.save("/p/x", "third")
+
+	s.plans(teacher, Ask{Path: "/p", At: s.moments[0]}, "/p/x:no-version /p/x.bak:no-version")
+}
+
 func TestABackupThatIsMovedBackIsDatedByItsLastSave(t *testing.T) {
 	s := newStudio(t, level.Newest)
 	s.saveWithBackup("/p/x1")
