@@ -65,6 +65,7 @@ func TestRestoreUndoesSaves(t *testing.T) {
 	u := undoing{bin{c, t}, "new"}
 	u.overwrites()
 	u.excluded()
+	u.fullQuota()
 	undoSaves(t, c)
 }
 
@@ -300,6 +301,16 @@ func (u undoing) tightQuota() {
 	u.ctl(1, 0, "", "quota", "set", u.path(""), "bytes=2000K")
 	u.restore(0, "", "--at", before)
 	u.shows("cat * | grep -cx 1", "40")
+}
+
+// The quota has room for only one of the two versions.
+func (u undoing) fullQuota() {
+	before := u.do("mkdir limited; head -c 600000 /dev/urandom > limited/f; cp limited/f original")
+	u.do("head -c 590000 /dev/urandom > limited/f")
+	u.ctl(1, 0, "", "quota", "set", u.path("limited"), "bytes=1M")
+	u.ctl(1, 6, "outside the quota", "restore", u.path("limited/f"), "--at", before, "--to", u.path("limited/g"))
+	u.restore(0, "limited/f", "--at", before)
+	u.shows("cmp original limited/f; ls -A limited", "f")
 }
 
 func (u undoing) journal() {

@@ -165,6 +165,7 @@ const (
 
 	// WayBack adds rules that keep the earlier contents that people want back.
 	//   - A file that was moved aside for a successor records its former name, and the time: meta.Aside.
+	//   - A restore replaces a file in one op, so a quota counts only the difference: meta.Supplant.
 	WayBack uint32 = 24
 
 	Newest = WayBack // the highest level that this program understands

@@ -269,6 +269,8 @@ func copyHint(cause string) string {
 	switch cause {
 	case causeReaders:
 		return "for a closed copy: dfsctl restore FILE --to NEW, with NEW in a private folder"
+	case causeRoom:
+		return "make room and repeat the command, or give --to a path outside the quota (dfsctl quota list)"
 	case causeTaken:
 		return "for a removed file whose name is taken: dfsctl versions FILE, then dfsctl restore with --id and --to"
 	}

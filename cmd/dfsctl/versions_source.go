@@ -20,6 +20,7 @@ const (
 	causeOtherTime = "other-time"
 	causeDenied    = "denied"
 	causeChanged   = "changed"
+	causeRoom      = "room"
 	causeTaken     = "taken"
 	causeReaders   = "readers"
 )

@@ -14,6 +14,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/cluster"
@@ -35,6 +36,7 @@ type Restorer struct {
 	Apply func(context.Context, meta.Op) (meta.Result, error)
 	Now   func() meta.Time
 	Space func(placement.Layout) placement.Space // with the trash as free
+	Level level.Source
 
 	// Undelegate returns when none of the inodes is delegated.
 	Undelegate func(context.Context, ...meta.Ino) error
@@ -170,7 +172,7 @@ func (r *Restorer) Run(ctx context.Context, p *Plan) error {
 	})
 }
 
-// retrySingly repeats the steps that a quota has refused, because the drafts of the others have counted too.
+// retrySingly repeats the steps that a quota has refused, because the others may have made room since.
 func (r *Restorer) retrySingly(ctx context.Context, steps []*Step, failures []error) {
 	for i, s := range steps {
 		if errors.Is(failures[i], fault.Quota) && s.in.ino != 0 && len(steps) > 1 {
@@ -294,45 +296,63 @@ func (r *Restorer) restoreFile(ctx context.Context, s *Step) error {
 }
 
 // name gives the draft its path. The path always has one of the two files.
-func (r *Restorer) name(ctx context.Context, s *Step, draft meta.Ino) error {
-	dir, first := s.in.ino, s.entry().Name
-	if s.Over.Ino != 0 {
-		first = cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
+func (r *Restorer) name(ctx context.Context, s *Step, draft meta.Ino) (err error) {
+	if s.Over.Ino == 0 {
+		e := s.entry()
+		_, err = r.apply(ctx, meta.Link{Ino: draft, Dir: e.Dir, Name: e.Name, Time: r.Now()}, e.Dir)
+	} else {
+		err = r.replace(ctx, s, draft)
 	}
-	_, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: first, Time: r.Now()}, dir)
-	if err != nil {
-		return err
+	if err == nil {
+		s.made = draft
 	}
-	if s.Over.Ino != 0 {
-		err = r.replace(ctx, s, meta.Rename{OldDir: dir, OldName: first, NewDir: dir, NewName: path.Base(s.Path),
-			Ino: draft, Over: s.Over.Ino})
-	}
-	if err != nil { // if this fails too, only a copy is left
-		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: first, Ino: draft, Time: r.Now()}, dir)
-		return err
-	}
-	s.made = draft
-	return nil
+	return err
 }
 
-// replace renames the draft over the present file, unless that has changed since the plan.
-func (r *Restorer) replace(ctx context.Context, s *Step, op meta.Rename) error {
-	if err := r.Undelegate(ctx, op.NewDir, op.Over); err != nil {
+// replace puts the draft in the place of the present file, unless that has changed since the plan.
+func (r *Restorer) replace(ctx context.Context, s *Step, draft meta.Ino) error {
+	dir, name := s.in.ino, path.Base(s.Path)
+	via := cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
+	if s.Aside == "" && r.Level.Level() >= level.WayBack {
+		return r.displace(ctx, s, func(now meta.Time) meta.Op {
+			return meta.Supplant{Ino: draft, Dir: dir, Name: name, Via: via, Over: s.Over.Ino, Time: now}
+		})
+	}
+
+	if _, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: via, Time: r.Now()}, dir); err != nil {
+		return err
+	}
+	err := r.displace(ctx, s, func(now meta.Time) meta.Op {
+		op := meta.Rename{OldDir: dir, OldName: via, NewDir: dir, NewName: name, Ino: draft, Over: s.Over.Ino}
+		op.Time = now
+		if s.Aside != "" {
+			op.Flags = meta.RenameExchange
+		}
+		return op
+	})
+	if err != nil { // if this fails too, only a copy is left
+		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: via, Ino: draft, Time: r.Now()}, dir)
+	}
+	return err
+}
+
+// displace proposes the op that takes the path from the present file, so that this file is kept for the full time.
+func (r *Restorer) displace(ctx context.Context, s *Step, opAt func(meta.Time) meta.Op) error {
+	if err := r.Undelegate(ctx, s.in.ino, s.Over.Ino); err != nil {
 		return err
 	}
 	if err := r.checkUnchanged(s); err != nil {
 		return err
 	}
-	if s.Aside != "" {
-		op.Flags = meta.RenameExchange
-	} else if old := r.Now() - meta.Time(2*time.Minute); s.Over.Btime > old { // the trash keeps young files briefly
-		if err := r.setBirth(ctx, op.Over, old); err != nil {
+
+	old := r.Now() - meta.Time(2*time.Minute)
+	if s.Aside == "" && s.Over.Btime > old { // the trash keeps young files briefly
+		if err := r.setBirth(ctx, s.Over.Ino, old); err != nil {
 			return err
 		}
-		defer r.setBirth(ctx, op.Over, s.Over.Btime)
+		defer r.setBirth(ctx, s.Over.Ino, s.Over.Btime)
 	}
-	op.Time = r.Now()
-	_, err := r.apply(ctx, op, op.NewDir, op.Over)
+	_, err := r.apply(ctx, opAt(r.Now()), s.in.ino, s.Over.Ino)
 	return err
 }
 

@@ -22,6 +22,7 @@ func (s *school) restore(plan *Plan, before func(meta.Op)) {
 			before(op)
 			return s.Apply(ctx, op)
 		},
+		Level:      s.Machine(),
 		Now:        func() meta.Time { return s.now },
 		Undelegate: func(context.Context, ...meta.Ino) error { return nil },
 		Writers: func(context.Context, []meta.Ino) (map[meta.Ino]bool, map[meta.Ino]string, error) {

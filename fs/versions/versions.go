@@ -3,7 +3,7 @@
 //	History   the past of paths as one user sees it in one state: lists, and plans of restores
 //	Restorer  carries out a plan
 //
-// The package stores nothing, and uses only ops that every drive with a trash knows. DESIGN.md gives the reasons.
+// The package stores nothing, and works on every drive that has a trash. DESIGN.md gives the reasons.
 package versions
 
 import (

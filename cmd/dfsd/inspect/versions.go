@@ -207,6 +207,7 @@ func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (pla
 func (in *Inspector) restorer() *versions.Restorer {
 	return &versions.Restorer{
 		FS: in.FS, View: in.Store.NewestImage, Apply: in.Store.Apply, Now: metaNow, Undelegate: in.undelegate,
+		Level: in.Machine,
 		Space: func(w placement.Layout) placement.Space {
 			return in.Store.SpaceWithoutTrash(in.Flushes.Mounted.Pool.View(), w)
 		},

@@ -1,0 +1,63 @@
+package versions
+
+import (
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+func TestAReplacementNeedsOnlyTheDifferenceInItsQuota(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		format uint32
+		aside  string
+		fits   bool
+	}{
+		{"to the trash", level.WayBack, "", true},
+		{"aside", level.WayBack, "f.before-restore", false},
+		{"beside an older peer", level.Everyday, "", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSchoolAt(t, c.format)
+			s.tree("/q/")
+			s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512, MaxFiles: 1})
+			s.tree("/q/f")
+			ask := Ask{Path: "/q/f", At: s.tick()}
+			s.save("/q/f", "the later text")
+			undo := Ask{Path: "/q/f", At: s.tick()}
+
+			plan := s.plans(teacher, ask, "/q/f")
+			plan.Steps[0].Aside = c.aside
+			s.tick()
+			s.restore(plan, func(meta.Op) {})
+			if names := s.stat("/q").Size; names != 1 {
+				t.Errorf("the folder has %d names", names)
+			}
+			if !c.fits {
+				s.skipsAll(plan, NoRoom)
+				return
+			}
+			s.plans(teacher, ask, "")
+			s.plans(teacher, undo, "/q/f")
+		})
+	}
+}
+
+func TestAReplacementThatDoesNotFitChangesNothing(t *testing.T) {
+	s := newSchool(t)
+	s.tree("/q/")
+	s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512, MaxFiles: meta.NoLimit})
+	s.tree("/q/f")
+	ask := Ask{Path: "/q/f", At: s.tick()}
+	s.do(meta.SetAttr{Ino: s.stat("/q/f").Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
+	s.tree("/q/other")
+	empty := s.stat("/q/f").Ino
+
+	plan := s.plans(teacher, ask, "/q/f")
+	s.restore(plan, func(meta.Op) {})
+	s.skipsAll(plan, NoRoom)
+	if s.stat("/q/f").Ino != empty || s.stat("/q").Size != 2 {
+		t.Errorf("the file is %+v, and its folder %+v", s.stat("/q/f"), s.stat("/q"))
+	}
+}
