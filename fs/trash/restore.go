@@ -164,6 +164,9 @@ func (p *planner) planEntry(it Item, to string) (err error) {
 	} else {
 		place, err = p.target(it, to)
 	}
+	if err == nil && to != "" && path.Dir(p.Path) == path.Dir(it.Path) {
+		err = p.checkNotOpened(it, place.Dir)
+	}
 	if err == nil {
 		err = p.step(it, place, p.Path)
 	}
@@ -213,6 +216,35 @@ func (p *planner) mayStandIn(created, removed meta.Ino) (bool, error) {
 	wider := now.Mode&^was.Mode&0o077 != 0 || was.Mode&^now.Mode&acl.Sticky != 0 && now.Mode&0o022 != 0
 	sameGroups := now.GID == was.GID && slices.Equal(now.List, was.List)
 	return now.UID == was.UID && !wider && (sameGroups || now.Mode&0o077 == 0), nil
+}
+
+// checkNotOpened refuses to move an entry into a new directory that has the path of its removed one, and admits more
+// people. Such a move looks like a mere change of the name.
+func (p *planner) checkNotOpened(it Item, into meta.Ino) error {
+	for old := it.Dir; old != into; {
+		e, removed := p.removed[old]
+		if !removed {
+			return nil
+		}
+		dir, err := p.v.Stat(into)
+		if err != nil {
+			return err
+		}
+		access, err := p.v.Access(dir)
+		if err != nil {
+			return err
+		}
+
+		now := acl.Barrier{File: access, Right: acl.MaySearch}
+		was := acl.Barrier{File: p.dirs[old].access, Right: acl.MaySearch}
+		if !now.AsTightAs(was, 0, p.who.UID) {
+			return fault.Advise(fault.New("restore", fault.Permission,
+				"more people may enter %q than the removed directory of that name", p.dirs[old].path),
+				"dfsctl restore with the same --to, which keeps a file closed; or --to with a private path")
+		}
+		old, into = e.Dir, dir.Parent
+	}
+	return nil
 }
 
 // target returns the new name for an entry that shall have the path "to", or go into that directory.

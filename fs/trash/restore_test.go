@@ -32,6 +32,20 @@ func TestRestoreAvoidsAMoreOpenDirectory(t *testing.T) {
 	r.must(err)
 }
 
+func TestAnotherNameAvoidsAMoreOpenDirectory(t *testing.T) {
+	r := newRig(t)
+	r.make(1, 0o750, "/wider/", "/narrower/")
+	r.make(1, 0o755, "/wider/sub/", "/wider/sub/f", "/narrower/f")
+	r.remove("/wider", "/narrower")
+	r.make(1, 0o755, "/wider/", "/wider/sub/")
+	r.make(1, 0o700, "/narrower/")
+	if _, err := r.restore(root, Ask{Path: "/wider/sub/f", To: "/wider/sub/g"}); fault.KindOf(err) != fault.Permission {
+		t.Errorf("into a more open directory: %v", err)
+	}
+	_, err := r.restore(user(1), Ask{Path: "/narrower/f", To: "/narrower/g"})
+	r.must(err)
+}
+
 func TestRestoreOfARecreatedDirectoryIsRefused(t *testing.T) {
 	r := newRig(t)
 	r.make(0, 0o755, "/p/", "/p/work")

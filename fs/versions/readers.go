@@ -122,48 +122,26 @@ type exposure struct {
 func (e exposure) widerThan(was exposure, user uint32) bool {
 	exempt := []uint32{0, was.file.UID, user}
 	now, before := e.barriers(), was.barriers()
-	if !now[0].asTightAs(before[0], exempt) {
+	if !now[0].AsTightAs(before[0], exempt...) {
 		return true
 	}
 
 	for _, old := range before[1:] {
-		if slices.ContainsFunc(now, old.equal) { // the usual case, and cheap
+		if slices.ContainsFunc(now, old.Equal) { // the usual case, and cheap
 			continue
 		}
-		if !slices.ContainsFunc(now, func(b barrier) bool { return b.asTightAs(old, exempt) }) {
+		if !slices.ContainsFunc(now, func(b acl.Barrier) bool { return b.AsTightAs(old, exempt...) }) {
 			return true
 		}
 	}
 	return false
 }
 
-// barrier is a right that every reader of a file needs, to that file or to a directory above it.
-type barrier struct {
-	acl.File
-	right uint32
-}
-
-func (b barrier) equal(other barrier) bool {
-	return b.right == other.right && b.UID == other.UID && b.GID == other.GID && b.Mode == other.Mode &&
-		slices.Equal(b.List, other.List)
-}
-
 // barriers returns that of the file first.
-func (e exposure) barriers() []barrier {
-	list := []barrier{{e.file, acl.MayRead}}
+func (e exposure) barriers() []acl.Barrier {
+	list := []acl.Barrier{{File: e.file, Right: acl.MayRead}}
 	for _, dir := range e.dirs {
-		list = append(list, barrier{dir, acl.MaySearch})
+		list = append(list, acl.Barrier{File: dir, Right: acl.MaySearch})
 	}
 	return list
-}
-
-// asTightAs reports whether all who pass b would pass old, apart from the exempt users. Owners always pass, because
-// they can change the mode. The owner of b is taken for a member of its group.
-func (b barrier) asTightAs(old barrier, exempt []uint32) bool {
-	exempt = append(slices.Clip(exempt), old.UID)
-	owner := acl.Subject{UID: b.UID, In: func(group uint32) bool { return group == b.GID }}
-	if !slices.Contains(exempt, b.UID) && !old.May(owner, old.right) {
-		return false
-	}
-	return b.Audience(b.right).Within(old.Audience(old.right), exempt...)
 }

@@ -181,6 +181,9 @@ func (q *request) restoreRemoved() error {
 		return err
 	}
 	r, err := p.client.RestoreTrash(q.r.Context(), ask)
+	if errors.Is(err, fault.Permission) && ask.To != "" && q.restoreSave() == nil { // a closed copy may be possible
+		return nil
+	}
 	if err != nil {
 		return err
 	}

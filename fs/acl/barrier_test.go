@@ -43,17 +43,17 @@ func TestAudiencesAgreeWithAccessChecks(t *testing.T) {
 	files := smallFiles()
 	for _, exempt := range []uint32{1, 5} {
 		users := slices.DeleteFunc([]uint32{5, 6}, func(uid uint32) bool { return uid == exempt })
-		var audiences []Audience
+		var audiences []audience
 		var readers []int
 		for _, f := range files {
-			audiences = append(audiences, f.Audience(MayRead))
+			audiences = append(audiences, f.audience(MayRead))
 			readers = append(readers, readersOf(f, users))
 		}
 
 		for a := range files {
 			for b := range files {
 				want := readers[a]&^readers[b] == 0
-				if audiences[a].Within(audiences[b], exempt) != want {
+				if audiences[a].within(audiences[b], exempt) != want {
 					t.Fatalf("%+v within %+v, apart from user %d: want %v", files[a], files[b], exempt, want)
 				}
 			}
