@@ -57,3 +57,31 @@ func TestPupilsGetNoRemovedAnswers(t *testing.T) {
 	colleague.types(restore+"colleague/mine; test $(grep -r ANSWERS colleague | wc -l) = 4", 0, "")
 	teacher.types(restore+"teacher/mine; test $(grep -r ANSWERS teacher | wc -l) = 4", 0, "")
 }
+
+// An ACL shuts Bob out of one directory of a shared folder.
+func TestARestoreKeepsAMemberShutOut(t *testing.T) {
+	harness.Together(t)
+	harness.Need(t, "setfacl", "acl")
+	programs := programsForAll(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	ann := person{t: t, programs: programs, at: p, id: 3000}
+	bob := person{t: t, programs: programs, at: p, id: 3001, groups: []uint32{3000}}
+	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 all ann`)
+	mustCtl(t, p, "shared", "add", p.Path("all"), "--group", "3000")
+	ann.types(`mkdir all/hr ann/hr; setfacl -m u:3001:- all/hr ann/hr; echo SECRET | tee all/hr/pay ann/hr/pay
+		sync all/hr/pay ann/hr/pay`, 0, "")
+	then := " --at " + time.Now().Format(time.RFC3339Nano)
+	ann.types("dfsctl restore all/hr/pay --to all/copy"+then, 6, "more people could read it")
+	ann.types("rm -r all/hr ann/hr; mkdir all/hr ann/hr; dfsctl restore all/hr/pay"+then, 6, "in a private folder")
+	ann.types("dfsctl trash restore all/hr/pay --to all/hr/pay", 4, "more people may enter")
+
+	h := household{peer: p, state: t.TempDir()}
+	h.davServer = startWebDAV(t, p.Mount, h.state)
+	for dir, status := range map[string]int{"all": 403, "ann": 200} {
+		page := h.serve(t, "user add "+dir+" "+dir+" --account 3000:3000")
+		id := savesOf(t, p, p.Path(dir, "hr/pay"), 1)[0].ID
+		h.try(page, status, "POST @trash/hr/pay?as=old&id="+url.QueryEscape(id))
+	}
+	ann.types("cat ann/hr/old", 0, "SECRET")
+	bob.types("! grep -rs SECRET all ann", 0, "")
+}
