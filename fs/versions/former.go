@@ -37,11 +37,16 @@ func (h *History) tenuresOf(p *place, it trash.Item) ([]tenure, error) {
 	var list []tenure
 	former := tenure{Item: it, path: path.Join(path.Dir(it.Path), aside.Former.Name), replaced: aside.Until}
 	former.Origin.Kind = meta.Superseded
-	wasAside := aside.Former.Dir == it.Dir && aside.Until <= it.Time && aside.Former.Name != it.Name
+
+	// A draft such as x.new also gets a successor, if the next save follows soon. Only the names tell it from a
+	// document with a backup.
+	wasDraft := strings.Contains(aside.Former.Name, it.Name)
+	isBackup := strings.Contains(it.Name, aside.Former.Name)
+	wasAside := aside.Former.Dir == it.Dir && aside.Until <= it.Time && !wasDraft
 	if wasAside && within(p.path, former.path) {
 		list = append(list, former)
 	}
-	if wasAside && last.path == it.Path {
+	if wasAside && isBackup && last.path == it.Path {
 		last.arrived = aside.Until
 	}
 

@@ -244,3 +244,26 @@ func TestABackupThatIsMovedBackIsDatedByItsLastSave(t *testing.T) {
 		}
 	}
 }
+
+// The next save fills the name of the draft again, as if the document were its backup.
+func TestQuickSavesThroughOneDraftNameKeepTheirTimes(t *testing.T) {
+	for _, draft := range []string{"/p/x.new", "/p/.x.tmp", "/p/draft"} {
+		s := newStudio(t, level.Newest)
+		s.unlink("/p/x")
+		s.pause(time.Hour)
+		for range 3 {
+			s.writeNew(draft)
+			s.rename(draft, "/p/x")
+			s.pause(2 * time.Second)
+		}
+
+		for i := 1; i < 3; i++ {
+			if got := s.restoredAt("/p/x", s.moments[1+i]); got != s.files[1+i] {
+				t.Errorf("through %s, after save %d: file %d, want %d", draft, i, got, s.files[1+i])
+			}
+			if draft != "/p/draft" {
+				s.plans(teacher, Ask{Path: "/p", At: s.moments[1+i]}, "/p/x")
+			}
+		}
+	}
+}
