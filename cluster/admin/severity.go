@@ -24,7 +24,8 @@ var (
 		"scrub started", "replica healed", "log replaced", "rejoined"}
 	errorKinds = []string{"peer failed", "majority away", "backup failed", "backup overdue", "snapshot failed",
 		"no room", "repair stuck", "replica damaged", "state damaged", "log damaged", "journal damaged", "files hidden",
-		"recovered apart", "different history", "files shortened", "mount ended", "rolled back", "disk", WritesLost}
+		"recovered apart", "different history", "files shortened", "mount ended", "rolled back", "disk", WritesLost,
+		"save failed"}
 
 	diskInfo = regexp.MustCompile(
 		`^(disk .* (was added|was removed|is in use again)|it has room again|the problem of this peer is solved)$`)

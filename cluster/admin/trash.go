@@ -109,6 +109,26 @@ type Emptied struct {
 	Left    int    `json:"left"` // entries that belong to others, and their directories
 
 	FarBytes int64 `json:"far_bytes,omitempty"` // the part of Bytes in files that far states still contain
+
+	Held FailedSaves `json:"held,omitzero"` // their old contents stay, because Path is a directory
+}
+
+// FailedSaves are files whose save had a refused write. The trash holds their old contents.
+type FailedSaves struct {
+	Count int          `json:"count"`
+	Files []FailedSave `json:"files,omitempty"` // up to FailedSavesMax of those that the caller may see
+
+	NamesRefused bool `json:"names_refused,omitempty"` // the metadata has room only for trash restore
+}
+
+// FailedSavesMax limits FailedSaves.Files.
+const FailedSavesMax = 100
+
+// FailedSave is one of those files.
+type FailedSave struct {
+	Path      Path   `json:"path"`
+	ID        string `json:"id"`                   // of the version to restore
+	TrashPath Path   `json:"trash_path,omitempty"` // of that version; it differs from Path after a rename
 }
 
 // TrashStatus is the state of the trash of the whole drive.

@@ -208,6 +208,8 @@ func withoutPaths(text []byte) []byte {
 	delete(doc, "unfinished_restores")
 	shortened, _ := doc["shortened"].(object)
 	delete(shortened, "files")
+	failed, _ := doc["failed_saves"].(object)
+	delete(failed, "files")
 	snapshots, _ := doc["snapshots"].(object)
 	delete(snapshots, "excluded")
 	delete(doc, "synced_folders_problem")

@@ -113,6 +113,8 @@ func TestBundleNamesNoFiles(t *testing.T) {
 		"waiting": synccmd.Overview{Folders: []keeper.Report{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths},
 			HiddenFiles: []string{string(paths[0])}},
+		`"count":9`: admin.Status{FailedSaves: admin.FailedSaves{Count: 9,
+			Files: []admin.FailedSave{{Path: "/diary"}}}},
 		`"count":8`: admin.Status{Snapshots: admin.SnapshotStatus{Count: 8, Excluded: paths}},
 		"schema":    admin.Status{Restores: []admin.UnfinishedRestore{{Path: "/diary"}}},
 		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},

@@ -97,6 +97,7 @@ func statusText(w io.Writer, st admin.Status) {
 	}
 	caveatText(w, st)
 	shortenedText(w, st)
+	failedSavesText(w, st.FailedSaves, drivePath{point: st.Self.Mount})
 	stuckText(w, st)
 	hiddenText(w, st)
 	if st.Cluster.Note != "" {

@@ -72,15 +72,21 @@ func throughLinks(path string) string {
 	return path
 }
 
-// shownIn returns a function that turns a path of the drive into one that the user can give to a command.
-func (x *ctl) shownIn(client *admin.Client) func(path string, bytes []byte) string {
+// mountPointOf returns where a peer has mounted the whole drive, or "".
+func (x *ctl) mountPointOf(client *admin.Client) string {
 	mounts, _ := x.mounts() // without them, paths begin at the top of the drive
 	whole, _ := mounttab.WholeDrive(mounts, client.Data())
+	return whole.Point
+}
+
+// shownIn returns a function that turns a path of the drive into one that the user can give to a command.
+func (x *ctl) shownIn(client *admin.Client) func(path string, bytes []byte) string {
+	point := x.mountPointOf(client)
 	return func(path string, bytes []byte) string {
 		if bytes != nil {
 			path = string(bytes)
 		}
-		return cli.Printable(filepath.Join(whole.Point, path))
+		return cli.Printable(filepath.Join(point, path))
 	}
 }
 
@@ -313,7 +319,10 @@ func (x *ctl) trashEmpty() *cobra.Command {
 		Short: "delete removed files for good (--yes)",
 		Long: `empty deletes the entries of the trash at PATH and below it (default: the whole drive). Users other
 than root delete only their own files, and those from their own directories. Without --yes it only counts them.
-For a file it also deletes the earlier versions, even after a rename. Snapshots keep theirs.`,
+For a file it also deletes the earlier versions, even after a rename. Snapshots keep theirs.
+
+The old contents of a file whose save has failed go only if PATH is that file. Otherwise they are kept and named, and
+the exit code is 6.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")
@@ -332,7 +341,7 @@ For a file it also deletes the earlier versions, even after a rename. Snapshots 
 			return cli.Hint(fault.New("trash empty", fault.Refused, "this deletes %s, for good", what),
 				"the same command with --yes")
 		}
-		return x.answer(c, e, func(w io.Writer) {
+		err = x.answer(c, e, func(w io.Writer) {
 			fmt.Fprintf(w, "deleted %s\n", what)
 			if kept, err := client.Snapshots(c.Context(), string(path)); err == nil && len(kept.Versions) > 0 {
 				fmt.Fprintf(w, "note: snapshots still have %s of it; dfsctl snapshot list FILE names them\n",
@@ -345,7 +354,15 @@ For a file it also deletes the earlier versions, even after a rename. Snapshots 
 				fmt.Fprintf(w, "%s of it stay in the far copy until that has a newer state of the drive; "+
 					"dfsctl wait durable asks for one now\n", cluster.Bytes(e.FarBytes))
 			}
+			if e.Held.Count > 0 {
+				failedSavesText(w, e.Held, drivePath{point: x.mountPointOf(client)})
+				fmt.Fprintln(w, "they were not deleted; for that, give each file's own path to dfsctl trash empty")
+			}
 		})
+		if err != nil || e.Held.Count == 0 {
+			return err
+		}
+		return cli.Code(cli.Degraded)
 	}
 	return c
 }

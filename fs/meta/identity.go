@@ -183,6 +183,9 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 		if op.Flags == RenameExchange {
 			target.takeIdentity(was)
 			target.Aside = Aside{}
+			if err := a.releaseExchanged(target.Ino); err != nil {
+				return err
+			}
 			return a.exchangeSaves(n, target, to, op.Time)
 		}
 	}

@@ -349,7 +349,7 @@ func (a *apply) takeFromTrash(n *node, e Trashed) error {
 func (a *apply) deleteEntry(e Trashed) error {
 	f, err := a.asFallback(e)
 	if f != nil {
-		err = a.tx.Delete(fallbackKey(f.File))
+		err = a.loseFallback(f)
 	}
 	if err != nil {
 		return err

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"slices"
+
 	"dfs/cluster/level"
 	"dfs/net/cluster"
 	"dfs/net/wire"
@@ -20,6 +22,7 @@ const (
 	SaveClosed             // the file is closed, and all its bytes are committed
 	SaveDoubtful           // likewise, but the new contents may be incomplete
 	SaveFailed             // its last write was refused
+	SaveRefused            // since level.WayBack, and only in EndSaves: a write was refused, but the save may go on
 )
 
 // Fallback is the version that a file had before a save that is not known to be complete.
@@ -35,6 +38,9 @@ type Fallback struct {
 	// Earlier is the fallback before this one, if this one may be a fragment. The trash may no longer have it.
 	Earlier      TrashKey
 	EarlierBytes int64
+
+	// Held has the texts from before saves with a refused write (trash_held.go). The trash may no longer have them.
+	Held []TrashKey
 }
 
 // Doubts reports whether the present contents of f's file may be the fragment of a killed program, so that the next
@@ -62,6 +68,9 @@ func (f *Fallback) fields(w *wire.Fields) {
 	wire.Ints(w, &f.Time)
 	trashKeyFields(w, &f.Earlier)
 	wire.Ints(w, &f.EarlierBytes)
+	if w.More(len(f.Held) > 0) { // since level.WayBack
+		wire.List(w, &f.Held, heldMax, func(k *TrashKey) { trashKeyFields(w, k) })
+	}
 }
 
 func decodeFallback(file Ino, b []byte) (*Fallback, error) {
@@ -80,6 +89,13 @@ func getFallback(r reader, file Ino) (*Fallback, error) {
 
 func (a *apply) putFallback(f *Fallback) error {
 	return a.tx.Set(fallbackKey(f.File), wire.AppendFields(nil, f.fields))
+}
+
+func (a *apply) deleteFallback(f *Fallback) error {
+	if err := a.releaseTexts(f); err != nil {
+		return err
+	}
+	return a.tx.Delete(fallbackKey(f.File))
 }
 
 // FallbackOf returns the fallback of a file, or nil.
@@ -106,14 +122,20 @@ func (a *apply) beginSave(n *node, op SetAttr, version TrashKey) error {
 		return err
 	}
 	retry := f != nil && (f.Outlasts(&n.Inode) || (op.Mask&SavingAgain != 0 && f.Peer == a.c.Peer))
-	if !retry {
-		if version == (TrashKey{}) || n.Size > FallbackMax {
+	switch {
+	case retry:
+	case version == (TrashKey{}) || n.Size > FallbackMax:
+		if f == nil || len(f.Held) == 0 { // otherwise the end of this save decides about the held texts
 			return nil
 		}
+	default:
 		last := f
 		f = &Fallback{File: n.Ino, Key: version, Bytes: n.Size}
 		if last != nil && last.Doubts(&n.Inode) {
 			f.Earlier, f.EarlierBytes = last.Key, last.Bytes
+		}
+		if last != nil {
+			f.Held = last.Held
 		}
 	}
 	f.Peer, f.State, f.Index, f.Time = a.c.Peer, SaveRuns, a.c.Index, op.Time
@@ -143,7 +165,7 @@ const EndSavesMax = 256
 func (EndSaves) kind() *kind { return endSavesOp }
 
 var endSavesOp = describe(spec[EndSaves]{
-	number: 160, name: "end saves", level: level.Everyday, Traits: upkeep,
+	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, Traits: upkeep,
 	sender: users,
 	fields: func(f *wire.Fields, o *EndSaves) {
 		wire.List(f, &o.Saves, EndSavesMax, func(s *EndedSave) {
@@ -163,18 +185,35 @@ var endSavesOp = describe(spec[EndSaves]{
 	}),
 })
 
+func levelOfEndSaves(o EndSaves) uint32 {
+	if slices.ContainsFunc(o.Saves, func(s EndedSave) bool { return s.State == SaveRefused }) {
+		return level.WayBack
+	}
+	return level.Everyday
+}
+
 func (a *apply) settleFallback(s EndedSave, op EndSaves) error {
 	f, err := getFallback(a.tx, s.File)
 	if err != nil || f == nil || f.State != SaveRuns || f.Peer != a.c.Peer || f.Index > op.Seen {
 		return err
 	}
+	if s.State == SaveRefused {
+		return a.holdTexts(f)
+	}
+
 	file, err := a.peek(s.File)
 	if err != nil {
 		return err
 	}
-	if s.State == SaveClosed && file.Size >= f.Bytes {
-		return a.tx.Delete(fallbackKey(s.File))
+	if s.State == SaveClosed {
+		if file.Size >= f.Bytes {
+			return a.deleteFallback(f)
+		}
+		if err := a.releaseTexts(f); err != nil {
+			return err
+		}
 	}
+
 	f.State, f.Index, f.Time = SaveDoubtful, a.c.Index, op.Time
 	if s.State == SaveFailed {
 		f.State = SaveFailed
@@ -196,9 +235,12 @@ func (a *apply) asFallback(e Trashed) (*Fallback, error) {
 
 // sparesFallback reports whether a DropTrash leaves e in the trash, and the bytes that a fallback adds to that op.
 func (a *apply) sparesFallback(e Trashed, cause DropCause) (stays bool, bytes int, err error) {
-	f, err := a.asFallback(e)
+	if !e.overwritten() {
+		return false, 0, nil
+	}
+	f, err := getFallback(a.tx, e.Successor)
 	switch {
-	case f == nil:
+	case f == nil || (f.Key != e.Key && !slices.Contains(f.Held, e.Key)):
 		return false, 0, err
 	case cause == Expired:
 		stays, err = a.prolong(&e)
@@ -214,7 +256,11 @@ func (a *apply) moveFallback(e Trashed, keep Keep) error {
 	if err != nil || f == nil {
 		return err
 	}
-	for _, key := range []*TrashKey{&f.Key, &f.Earlier} {
+	keys := []*TrashKey{&f.Key, &f.Earlier}
+	for i := range f.Held {
+		keys = append(keys, &f.Held[i])
+	}
+	for _, key := range keys {
 		if *key == e.Key {
 			key.Keep = keep
 		}

@@ -3,6 +3,7 @@ package trash
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -18,6 +19,7 @@ const (
 	lowShare    = 10 // a peer is nearly full with less than this part of its room
 	remindAfter = 24 * time.Hour
 	overAfter   = 10 * time.Minute // a shortage that comes back sooner is still the same one
+	savesEvery  = time.Minute      // between two events about failed saves
 )
 
 // shortage is the kind of an event, and the beginning of its text.
@@ -39,6 +41,9 @@ type Alarm struct {
 
 	last       []shortage // of the step before
 	seen, told map[shortage]time.Time
+
+	failed   map[meta.Ino]bool // the files whose failed saves were reported
+	failedAt time.Time         // of the last such event
 }
 
 // Job returns the work of a for the runner.
@@ -72,7 +77,38 @@ func (a *Alarm) step(ctx context.Context) (job.Result, error) {
 		}
 	}
 	a.last = found
-	return job.Fruitless, err // during a repair, a step reads all shared blocks
+	return job.Fruitless, cmp.Or(err, a.tellOfFailedSaves(v, now)) // during a repair, a step reads all shared blocks
+}
+
+// tellOfFailedSaves counts the files with held texts, if there is a new one. Like advice, it names no path.
+func (a *Alarm) tellOfFailedSaves(v *meta.Image, now time.Time) error {
+	if now.Sub(a.failedAt) < savesEvery {
+		return nil
+	}
+	saves, err := v.FailedSaves()
+	if err != nil {
+		return err
+	}
+
+	news := false
+	failed := map[meta.Ino]bool{}
+	for _, s := range saves {
+		failed[s.File.Ino] = true
+		news = news || !a.failed[s.File.Ino]
+	}
+	a.failed = failed
+	if !news {
+		return nil
+	}
+
+	a.failedAt = now
+	files := "1 file"
+	if len(saves) > 1 {
+		files = fmt.Sprint(len(saves), " files")
+	}
+	a.Event("save failed", "a failed save has left "+files+" incomplete, and the trash holds the old contents; "+
+		"next: dfsctl restore FILE --id ID, as dfsctl status shows it")
+	return nil
 }
 
 // Full reports whether new names or an extent with the root's layout have no room, even if the trash gives way.

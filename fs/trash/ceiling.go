@@ -61,7 +61,7 @@ func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) 
 	return true, pg.drop(ctx, due, meta.GaveWay, now)
 }
 
-// beyondCeiling returns the versions that exceed the limit, and that limit. The newest of a file is never among them.
+// beyondCeiling returns the versions that exceed the limit, and that limit. No favourite is among them.
 func (pg *Purger) beyondCeiling(
 	ctx context.Context, t meta.Trash, now time.Time,
 ) (due []meta.Trashed, limit int64, err error) {
@@ -104,12 +104,12 @@ func (pg *Purger) beyondCeiling(
 }
 
 // beyond returns the older versions that must go for a limit, as far as that frees anything. They keep their share even
-// if the newest ones alone exceed the limit, or one overwritten film would cost all letters their history.
+// if the favourites alone exceed the limit, or one overwritten film would cost all letters their history.
 func (c *chooser) beyond(ctx context.Context, limit, share int64) ([]meta.Trashed, error) {
 	// The limit excludes the room that deleted snapshots and files still keep, so the weights must exclude it too.
 	versions, err := c.order.rankedByBytes(ctx, limit, c.v.Freeing)
 	surplus := weightOf(versions) - limit
-	older := slices.DeleteFunc(versions, func(v version) bool { return v.newest })
+	older := slices.DeleteFunc(versions, func(v version) bool { return v.place != ordinary })
 	c.order.excess = thin(older, max(weightOf(older)-surplus, share))
 	if err != nil || len(c.order.excess) == 0 {
 		return nil, err

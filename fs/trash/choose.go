@@ -16,10 +16,11 @@ import (
 
 var freedStep = caps.New("unconfirmed deletions in memory", 4096, 1)
 
-// The depths of trials that may use only the versions beyond their share, or all entries.
+// The depths of trials that may use only the versions beyond their share, all spare entries, or held texts too.
 const (
 	onlyExcess = 0
-	wholeTrash = math.MaxInt
+	wholeTrash = withHeld - 1
+	withHeld   = math.MaxInt
 )
 
 // means is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up to a depth.
@@ -120,11 +121,14 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 	if err == nil && t == nil {
 		t, err = c.firstOf(ctx, goals, c.surplus, wholeTrash)
 	}
+	var snapshots []meta.Snapshot
 	if err == nil && t == nil {
-		var snapshots []meta.Snapshot
 		if snapshots, err = expendable(c.v); err == nil && len(snapshots) > 0 {
 			t, err = c.firstOf(ctx, []goal{n.goal}, snapshots, wholeTrash)
 		}
+	}
+	if err == nil && t == nil && n.copies && len(c.order.held) > 0 {
+		t, err = c.chooseWithHeld(ctx, n, snapshots)
 	}
 	if t != nil {
 		t, err = c.spareSnapshots(ctx, t)

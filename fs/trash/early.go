@@ -136,7 +136,11 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 			pg.streak, pg.batchAt = min(pg.streak+1, streakMax), pg.running
 		}
 		if n.metadata {
-			pg.crampedUntil = pg.running + crampedRest
+			all, err := c.v.Snapshots()
+			if err != nil {
+				return choice{}, false, err
+			}
+			pg.namesRest = namesRest{pg.running + crampedRest, len(all) - len(chosen.snapshots), t.Blocks}
 		}
 		return chosen, false, nil
 	}

@@ -346,3 +346,42 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestNewNamesDoNotWaitForAnEarlierShortage(t *testing.T) {
+	for name, c := range map[string]struct {
+		then func(*kept)
+		want string
+	}{
+		"nothing":  {func(*kept) {}, "/2 /3 /4 /5"},
+		"snapshot": {func(r *kept) { r.do(meta.DropSnapshot{Dir: meta.Root, Name: "s"}) }, "/3 /4 /5"},
+		"removal":  {func(r *kept) { r.discard(10, "/6") }, "/3 /4 /5 /6"},
+		"it had ended": {func(r *kept) {
+			r.cramped = false
+			r.leaves("/2 /3 /4 /5")
+			r.cramped = true
+		}, "/3 /4 /5"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := withFive(t)
+			r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+			r.cramped = true
+			r.peer(0).Voter = true
+			r.peer(0).StateFree = datadir.GrowReserve + crampedSlack - 5*mib
+			r.peer(2).Waits = cluster.MetadataWaits
+			r.leaveRoom(0)
+			r.leaves("/2 /3 /4 /5")
+			r.reap()
+			var pruner meta.Pruner
+			for done := false; !done; {
+				op, last, err := pruner.Next(r.view())
+				r.must(err)
+				r.do(op)
+				done = last
+			}
+			r.reap()
+
+			c.then(r)
+			r.leaves(c.want)
+		})
+	}
+}

@@ -7,32 +7,52 @@ import (
 	"dfs/fs/meta"
 )
 
-// Empty returns the entries at a path and below it that the user may drop, the oldest first: those whose file or
-// directory belongs to the user. A removed directory stays as long as one of its entries does. left is the number of
-// entries that the user sees and that stay. The path of a file also means its versions under earlier names.
-func (b *Bin) Empty(ctx context.Context, path string) (drop []meta.Trashed, left int, err error) {
+// Emptying is a plan to empty a part of the trash.
+type Emptying struct {
+	Drop []meta.Trashed // the oldest first
+	Held []Item         // the user's held texts, which stay
+	Left int            // further entries that the user sees and that stay
+}
+
+// Empty plans to drop the entries at a path and below it whose file or directory belongs to the user. A removed
+// directory stays as long as one of its entries does. The path of a file also means its versions under earlier names.
+// Only such a path drops a held text.
+func (b *Bin) Empty(ctx context.Context, path string) (plan Emptying, err error) {
 	files, err := b.filesAt(ctx, path)
 	if err != nil {
-		return nil, 0, err
+		return plan, err
 	}
+	held, err := heldTexts(b.v)
+	if err != nil {
+		return plan, err
+	}
+
+	seen := 0
 	needed := map[meta.Ino]bool{}
 	err = b.all(ctx, path, files, func(it Item, visible bool) (err error) {
-		ok := visible
-		if ok {
-			left++
-			ok, err = b.owns(it)
+		owned := false
+		if visible {
+			seen++
+			owned, err = b.owns(it)
 		}
-		if ok {
-			drop = append(drop, it.Trashed)
+		_, isHeld := held[it.Key]
+		named := it.Path == path || slices.ContainsFunc(files, it.VersionOf)
+		if owned && (named || !isHeld) {
+			plan.Drop = append(plan.Drop, it.Trashed)
 			return nil
+		}
+		if owned {
+			plan.Held = append(plan.Held, it)
 		}
 		for dir := it.Dir; dir != 0 && !needed[dir]; dir = b.removed[dir].Dir {
 			needed[dir] = true
 		}
 		return err
 	})
-	drop = slices.DeleteFunc(drop, func(e meta.Trashed) bool { return needed[e.Ino] })
-	return drop, left - len(drop), err
+
+	plan.Drop = slices.DeleteFunc(plan.Drop, func(e meta.Trashed) bool { return needed[e.Ino] })
+	plan.Left = seen - len(plan.Drop) - len(plan.Held)
+	return plan, err
 }
 
 // Propose applies an op, like meta.Store.Apply.

@@ -16,7 +16,11 @@ func (r *rig) beginSave(p string) {
 func (r *rig) endSave(p string, size int64, state meta.SaveState) {
 	ino := r.stat(p).Ino
 	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size, Time: r.time()})
-	r.do(meta.EndSaves{Saves: []meta.EndedSave{{File: ino, State: state}}, Seen: r.Index(), Time: r.time()})
+	r.report(p, state)
+}
+
+func (r *rig) report(p string, state meta.SaveState) {
+	r.do(meta.EndSaves{Saves: []meta.EndedSave{{File: r.stat(p).Ino, State: state}}, Seen: r.Index(), Time: r.time()})
 }
 
 func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
@@ -55,7 +59,7 @@ func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
 			r.fill("/doc", 8)
 			r.beginSave("/doc")
 			r.endSave("/doc", c.size, c.state)
-			r.after(failedFor, "/doc /photo")
+			r.after(killedFor, "/doc /photo")
 			r.lack(4)
 			r.leaves(c.left)
 		})
@@ -71,7 +75,7 @@ func TestAFallbackDoesNotGiveWayToItsRefusedWrite(t *testing.T) {
 	r.leaves("/doc")
 	r.leaves("/doc")
 	r.lack(4)
-	r.leaves("")
+	r.leaves("/doc")
 }
 
 func TestTheFallbackOfAKilledSaveGivesWayOnlyToLaterWrites(t *testing.T) {

@@ -51,7 +51,7 @@ func (n *Near) find(ctx context.Context, v *meta.Image) (records []meta.VersionR
 		if err != nil {
 			return false, err
 		}
-		if f != nil && f.Key.Compare(e.Key) == 0 && f.State != meta.SaveDoubtful { // it has the only whole text
+		if f != nil && hasOnlyText(f, e.Key) {
 			after.waiting = append(after.waiting, e)
 			return true, nil
 		}
@@ -66,4 +66,10 @@ func (n *Near) find(ctx context.Context, v *meta.Image) (records []meta.VersionR
 	}
 	err = oldestFirst(ctx, v, n.next, judge)
 	return records, after, err
+}
+
+// hasOnlyText reports whether a version may be the only whole text of f's file. Its Keep may have changed.
+func hasOnlyText(f *meta.Fallback, version meta.TrashKey) bool {
+	is := func(key meta.TrashKey) bool { return key.Compare(version) == 0 }
+	return (is(f.Key) && f.State != meta.SaveDoubtful) || slices.ContainsFunc(f.Held, is)
 }

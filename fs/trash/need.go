@@ -17,7 +17,7 @@ import (
 const (
 	wantedFor = 10 * time.Second // a WantRoom counts for this time
 	// crampedSlack is freed beyond the room that new names need. A disk gets that room only by a compaction, so
-	// nothing more goes for it during crampedRest.
+	// nothing more goes for it during crampedRest, unless checkNamesRest ends that.
 	crampedSlack = 8 << 20
 	crampedRest  = 5 * time.Minute
 	// excessSlack takes its place for excess versions. So full a disk may get little of a small deletion.
@@ -64,6 +64,7 @@ type need struct {
 	goal     goal
 	ample    []goal // the first of these that can be reached is pursued instead, but none is worth a snapshot
 	metadata bool
+	copies   bool // of a repair or a drain
 }
 
 // want is a write that has asked for room.
@@ -147,7 +148,7 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) need {
 
 // needOfRepair is that of a repair or a drain. All missing copies must fit. Moves that only spread copies can wait.
 func needOfRepair(members cluster.View) need {
-	return need{goal: func(o outcome) bool {
+	return need{copies: true, goal: func(o outcome) bool {
 		_, left := o.repaired(members)
 		return !slices.ContainsFunc(left, func(m placement.Missing) bool { return !m.Crowded })
 	}}
@@ -161,7 +162,34 @@ func needOfDiskRemoval(p cluster.Peer) need {
 	return need{goal: room(0), ample: []goal{room(extentBytes)}}
 }
 
-func (pg *Purger) cramped() bool { return pg.Cramped() && pg.running >= pg.crampedUntil }
+// namesRest is the pause after a deletion for new names, in which its room may still be coming.
+type namesRest struct {
+	until     time.Duration // by the clock Running
+	snapshots int           // the most that the drive has had since
+	blocks    uint64        // the fewest that the trash has had since
+}
+
+// checkNamesRest ends that pause if the room has come, or if somebody has made more by removing snapshots or files.
+func (pg *Purger) checkNamesRest(v *meta.Image, t meta.Trash) error {
+	r := &pg.namesRest
+	if pg.running >= r.until {
+		return nil
+	}
+	snapshots, err := v.Snapshots()
+	if err != nil {
+		return err
+	}
+
+	r.snapshots = max(r.snapshots, len(snapshots))
+	r.blocks = min(r.blocks, t.Blocks)
+	if !pg.Cramped() || len(snapshots) < r.snapshots || inBytes(t.Blocks-r.blocks) >= crampedSlack {
+		r.until = 0
+		pg.restUntil = 0
+	}
+	return nil
+}
+
+func (pg *Purger) cramped() bool { return pg.Cramped() && pg.running >= pg.namesRest.until }
 
 // lackOfState returns how many bytes a majority of the voters lacks on the disks of their metadata, after they have
 // freed some blocks.

@@ -19,33 +19,55 @@ type entry struct {
 }
 
 // order is the order in which entries go early: the versions beyond their share, then files that were written after
-// their removal, then those beyond a quota, then the oldest. A fallback counts as a removed file, and is left out
-// while its save runs.
+// their removal, then those beyond a quota, then the oldest. The version that has lasted longest waits for the other
+// versions of its file. A fallback counts as a removed file. It is left out while its save runs, or if it is held.
 type order struct {
 	v      *meta.Image
 	excess []entry // the versions beyond their share of the bytes
 	first  []entry
 	early  map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
 
+	longest  map[meta.TrashKey]entry // by the key of its file's newest version, if that is another one
+	deferred map[meta.TrashKey]bool  // the keys of those entries
+
 	fallbacks map[meta.TrashKey]bool // true: it must stay
+	held      map[meta.TrashKey]meta.HeldText
 }
 
-// failedFor is the time for which a fallback stays after its save has failed. It would otherwise give way to the very
-// write that was refused.
-const failedFor = wantedFor + wantEvery
+// killedFor is the time for which a fallback stays after its save has ended in doubt, unless a later write asks for
+// room. It would otherwise give way to the write of the very program that was killed.
+const killedFor = wantedFor + wantEvery
 
-// findFallbacks fills o.fallbacks. wantedAt is the time at which a write last asked for room.
-func (o *order) findFallbacks(now time.Time, wantedAt meta.Time) error {
+// findFallbacks fills o.fallbacks and o.held. wantedAt is the time at which a write last asked for room.
+func (o *order) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
+	o.held, err = heldTexts(o.v)
+	if err != nil {
+		return err
+	}
+
 	o.fallbacks = map[meta.TrashKey]bool{}
-	return o.v.EachFallback(func(f *meta.Fallback) {
-		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < failedFor
-		unwanted := f.State == meta.SaveFailed || wantedAt < f.Time // earlier writes may have given up
-		stays := f.State == meta.SaveRuns || (unwanted && recent)
+	var statErr error
+	err = o.v.EachFallback(func(f *meta.Fallback) {
+		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < killedFor
+		stays := f.State == meta.SaveRuns || (wantedAt < f.Time && recent)
+		if f.State == meta.SaveFailed { // below level.WayBack, nothing else holds its text
+			file, err := orNone(o.v.Stat(f.File))
+			statErr = cmp.Or(statErr, err)
+			stays = file.Nlink > 0
+		}
 		o.fallbacks[f.Key] = stays
 		if f.EarlierBytes > 0 {
 			o.fallbacks[f.Earlier] = stays
 		}
+		for _, key := range f.Held {
+			_, held := o.held[key]
+			o.fallbacks[key] = stays || held
+			if f.State == meta.SaveRuns {
+				delete(o.held, key)
+			}
+		}
 	})
+	return cmp.Or(err, statErr)
 }
 
 // findFirst completes o.first, unless that was done.
@@ -56,6 +78,9 @@ func (o *order) findFirst(ctx context.Context) error {
 	o.early = map[meta.TrashKey]bool{}
 	for _, e := range o.first {
 		o.early[e.key] = true
+	}
+	if err := o.findLongest(ctx); err != nil {
+		return err
 	}
 	return o.addBeyondQuotas(ctx)
 }
@@ -71,11 +96,17 @@ func (o *order) each(ctx context.Context, depth int, fn func(entry) (more bool, 
 	if depth == onlyExcess {
 		return 0, nil
 	}
-	err = o.eachAfter(ctx, o.excess, func(e entry) (bool, error) {
+	going := true
+	count := func(e entry) (bool, error) {
 		further++
 		more, err := fn(e)
-		return more && further < depth, err
-	})
+		going = more && further < depth
+		return going, err
+	}
+	err = o.eachAfter(ctx, o.excess, count)
+	if err == nil && going && depth == withHeld {
+		err = o.eachHeld(count)
+	}
 	return further, err
 }
 
@@ -96,11 +127,21 @@ func (o *order) eachAfter(ctx context.Context, excess []entry, fn func(entry) (m
 			return err
 		}
 	}
-	return oldestFirst(ctx, o.v, 0, func(e meta.Trashed) (bool, error) {
-		if o.fallbacks[e.Key] || o.early[e.Key] || passed[e.Key] {
+	offer := func(e entry) (bool, error) {
+		if o.fallbacks[e.key] || o.early[e.key] || passed[e.key] {
 			return true, nil
 		}
-		return fn(entry{e.Key, e.Ino})
+		return fn(e)
+	}
+	return oldestFirst(ctx, o.v, 0, func(e meta.Trashed) (bool, error) {
+		if o.deferred[e.Key] {
+			return true, nil
+		}
+		more, err := offer(entry{e.Key, e.Ino})
+		if longest, follows := o.longest[e.Key]; follows && more && err == nil {
+			return offer(longest)
+		}
+		return more, err
 	})
 }
 

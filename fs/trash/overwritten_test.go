@@ -66,9 +66,9 @@ func (r *rig) itemsAt(p string) (items []Item) {
 }
 
 func (r *rig) emptyAs(uid uint32, p string) {
-	drop, _, err := r.bin(user(uid)).Empty(r.t.Context(), p)
+	plan, err := r.bin(user(uid)).Empty(r.t.Context(), p)
 	r.must(err)
-	r.must(Propose(r.Apply).Drop(r.t.Context(), drop, meta.Emptied, r.time()))
+	r.must(Propose(r.Apply).Drop(r.t.Context(), plan.Drop, meta.Emptied, r.time()))
 }
 
 func TestOnlyBusyContentsGoAfterTenMinutes(t *testing.T) {

@@ -55,10 +55,11 @@ type memory struct {
 	lows      lows
 	pauses    pauses
 	ceiling   ceiling
+	namesRest namesRest
 
 	// by the clock Running
-	wanted                                     map[want]time.Duration // when writes have asked for room
-	nextLook, restUntil, crampedUntil, batchAt time.Duration
+	wanted                       map[want]time.Duration // when writes have asked for room
+	nextLook, restUntil, batchAt time.Duration
 }
 
 // Begin forgets earlier terms.
@@ -80,6 +81,9 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	t, err := v.Trash()
 	if err == nil && !pg.knowsSeen {
 		pg.knowsSeen, err = v.DropsKnowSeen()
+	}
+	if err == nil {
+		err = pg.checkNamesRest(v, t)
 	}
 	if err != nil {
 		v.Close()

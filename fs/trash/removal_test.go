@@ -21,9 +21,9 @@ func (r *rig) removeAs(removal uint32, paths ...string) {
 }
 
 func (r *rig) emptyAt(p string) {
-	drop, _, err := r.bin(root).Empty(r.t.Context(), p)
+	plan, err := r.bin(root).Empty(r.t.Context(), p)
 	r.must(err)
-	r.must(Propose(r.Apply).Drop(r.t.Context(), drop, meta.GaveWay, r.time()))
+	r.must(Propose(r.Apply).Drop(r.t.Context(), plan.Drop, meta.GaveWay, r.time()))
 }
 
 func (r *rig) restores(p string, steps, earlier, missing int) {

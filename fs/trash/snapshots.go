@@ -26,7 +26,11 @@ func freeWithout(ctx context.Context, v *meta.Image, gone []meta.Snapshot) (byte
 	if err != nil {
 		return 0, 0, err
 	}
+	held, err := heldTexts(v)
+	if err != nil {
+		return 0, 0, err
+	}
 	inShadows := f.Size
-	err = eachKept(ctx, v, 0, f.File)
+	err = eachKept(ctx, v, 0, held, f.File)
 	return f.Size, f.Size - inShadows, err
 }

@@ -75,7 +75,7 @@ func (s *Size) Job(view func() (*meta.Image, error), safety func() meta.Safety) 
 }
 
 func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) error {
-	t, err := v.Trash()
+	t, err := Spare(v)
 	if err != nil || t.Blocks == 0 {
 		s.last.Store(nil)
 		return err
@@ -119,8 +119,12 @@ func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *c
 		return nil, 0, err
 	}
 	c = &count{of: of, freed: f.Bytes, index: v.Index(), whole: time.Now(), began: time.Now()}
+	held, err := heldTexts(v)
+	if err != nil {
+		return nil, 0, err
+	}
 	shared := meta.SharedBlocks{}
-	err = eachKept(ctx, v, from, func(st meta.Inode) error {
+	err = eachKept(ctx, v, from, held, func(st meta.Inode) error {
 		again, err := shared.Add(v, st)
 		c.again += again
 		bytes += bytesOf(st)
@@ -133,10 +137,16 @@ func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *c
 	return c, bytes, err
 }
 
-// eachKept calls fn once for each file with blocks that has entered the trash at a log index or later.
-func eachKept(ctx context.Context, v *meta.Image, from uint64, fn func(meta.Inode) error) error {
+// eachKept calls fn once for each file with blocks that has entered the trash at a log index or later, except for
+// some texts.
+func eachKept(
+	ctx context.Context, v *meta.Image, from uint64, except map[meta.TrashKey]meta.HeldText, fn func(meta.Inode) error,
+) error {
 	linked := map[meta.Ino]bool{}
 	return oldestFirst(ctx, v, from, func(e meta.Trashed) (bool, error) {
+		if _, is := except[e.Key]; is {
+			return true, nil
+		}
 		st, kept, err := statKept(v, e.Ino)
 		if err != nil || !kept || linked[e.Ino] {
 			return true, err
@@ -187,7 +197,7 @@ func (s *Size) counted(t meta.Trash) (c *count, part float64) {
 
 // Now returns a Size that has also counted the newest entries of v, unless they are many.
 func (s *Size) Now(ctx context.Context, v *meta.Image) *Size {
-	t, err := v.Trash()
+	t, err := Spare(v)
 	if err != nil || t.Blocks == 0 {
 		return s
 	}
@@ -232,10 +242,10 @@ func (s *Size) RoomOn(id cluster.PeerID) int64 {
 	return max(0, c.freed[id]-c.of.below.Bytes())
 }
 
-// AsFree returns the members as if the trash had given way. Files that are not counted yet are assumed to be spread
-// like all data.
+// AsFree returns the members as if the spare trash had given way. Files that are not counted yet are assumed to be
+// spread like all data.
 func (s *Size) AsFree(members cluster.View, v *meta.Image) cluster.View {
-	t, err := v.Trash()
+	t, err := Spare(v)
 	u, uerr := v.Usage()
 	if err != nil || uerr != nil || t.Blocks == 0 {
 		return members

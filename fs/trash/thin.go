@@ -17,16 +17,61 @@ const (
 type version struct {
 	entry
 	document meta.Ino
+	lasted   meta.Time
 	weight   int64 // its bytes, or 1 if the number of entries matters
-	newest   bool  // of its document
+	place    place
 	rest     int64 // the weight of its document's versions just before it goes
+}
+
+// place says when a version goes, among those of its document.
+type place int
+
+const (
+	ordinary place = iota
+	newest
+	longest // its contents have lasted longest; it may be the newest too
+)
+
+// favourites are the two versions of a document that people most likely want back. They may be the same.
+type favourites struct{ newest, longest *version }
+
+// findFavourites returns them by document. They point into list.
+func findFavourites(list []version) map[meta.Ino]favourites {
+	all := map[meta.Ino]favourites{}
+	for i := range list {
+		v := &list[i]
+		f, known := all[v.document]
+		if !known || v.key.Compare(f.newest.key) > 0 {
+			f.newest = v
+		}
+		if !known || cmp.Or(cmp.Compare(v.lasted, f.longest.lasted), v.key.Compare(f.longest.key)) > 0 {
+			f.longest = v
+		}
+		all[v.document] = f
+	}
+	return all
+}
+
+// findLongest fills o.longest and o.deferred.
+func (o *order) findLongest(ctx context.Context) error {
+	list, err := o.readVersions(ctx)
+	o.longest = map[meta.TrashKey]entry{}
+	o.deferred = map[meta.TrashKey]bool{}
+	for _, f := range findFavourites(list) {
+		if f.longest != f.newest {
+			o.longest[f.newest.key] = f.longest.entry
+			o.deferred[f.longest.key] = true
+		}
+	}
+	return err
 }
 
 // readVersions returns the versions in the order of their index, and without the fallbacks.
 func (o *order) readVersions(ctx context.Context) (list []version, err error) {
 	err = o.v.EachVersion(func(v meta.Version) (bool, error) {
 		if _, fallback := o.fallbacks[v.Key]; !fallback {
-			list = append(list, version{entry: entry{v.Key, v.Ino}, document: v.Document, weight: v.Bytes})
+			list = append(list,
+				version{entry: entry{v.Key, v.Ino}, document: v.Document, lasted: v.Lasted, weight: v.Bytes})
 		}
 		return true, ctx.Err()
 	})
@@ -71,26 +116,29 @@ func (o *order) measure(list []version, base baseline) error {
 }
 
 // rank sorts versions for thinning. Each is from the document whose versions then weigh most: its first one in the
-// index, and its newest last.
+// index, and its favourites last.
 func rank(list []version) {
-	rests, newest := map[meta.Ino]int64{}, map[meta.Ino]*version{}
-	for i, v := range list {
+	for _, f := range findFavourites(list) {
+		f.newest.place = newest
+		f.longest.place = longest
+	}
+
+	rests := map[meta.Ino]int64{}
+	for _, v := range list {
 		rests[v.document] += v.weight
-		if last := newest[v.document]; last == nil || last.key.Compare(v.key) < 0 {
-			newest[v.document] = &list[i]
+	}
+	for _, turn := range []place{ordinary, newest, longest} {
+		for i := range list {
+			if v := &list[i]; v.place == turn {
+				v.rest = rests[v.document]
+				rests[v.document] -= v.weight
+			}
 		}
 	}
-	for _, v := range newest {
-		v.newest, v.rest = true, v.weight
-	}
-	for i := range list {
-		if v := &list[i]; !v.newest {
-			v.rest = rests[v.document]
-			rests[v.document] -= v.weight
-		}
-	}
+
 	slices.SortFunc(list, func(a, b version) int {
-		return cmp.Or(cmp.Compare(b.rest, a.rest), cmp.Compare(a.key.Keep, b.key.Keep), a.key.Compare(b.key))
+		return cmp.Or(cmp.Compare(b.rest, a.rest), cmp.Compare(a.place, b.place), cmp.Compare(a.key.Keep, b.key.Keep),
+			a.key.Compare(b.key))
 	})
 }
 

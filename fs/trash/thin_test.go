@@ -234,3 +234,67 @@ func TestTheCeilingTakesNothingBecauseSnapshotsWereDeleted(t *testing.T) {
 		})
 	}
 }
+
+// garble overwrites old files of 5 MiB twice in quick succession, and returns the entries of their originals.
+func (r *kept) garble(files int, rename bool) (originals []meta.TrashKey) {
+	for i := range files {
+		r.fill(fmt.Sprint("/f", i), 5)
+	}
+	r.now = r.now.Add(time.Hour)
+	for pass := range 2 {
+		r.now = r.now.Add(time.Second)
+		for i := range files {
+			p := fmt.Sprint("/f", i)
+			if rename {
+				r.fill("/new", 5)
+				r.move("/new", p)
+			} else {
+				r.truncate(p)
+				r.write(p, 5)
+			}
+			if pass == 0 {
+				originals = append(originals, r.itemsAt(p)[0].Key)
+			}
+		}
+	}
+	return originals
+}
+
+// keeps lets the Purger look several times, and checks that so many entries are left, with the given ones among them.
+func (r *kept) keeps(entries int, keys []meta.TrashKey) {
+	r.t.Helper()
+	for range 4 {
+		r.now = r.now.Add(reportedAfter)
+		r.running += reportedAfter
+		_, err := r.pg.Step(r.t.Context())
+		r.must(err)
+	}
+	left := r.itemsAt("/")
+	if len(left) != entries {
+		r.t.Errorf("%d entries are left, want %d", len(left), entries)
+	}
+	for _, key := range keys {
+		if !slices.ContainsFunc(left, func(it Item) bool { return it.Key == key }) {
+			r.t.Errorf("the original %v is gone", key)
+		}
+	}
+}
+
+func TestTheCeilingSparesTheContentsThatLastedLongest(t *testing.T) {
+	for _, rename := range []bool{false, true} {
+		r := newKept(t)
+		originals := r.garble(10, rename)
+		r.tightly(0)
+		r.keeps(20, originals)
+	}
+}
+
+// The versions of two files are within their share, and those of ten are beyond it.
+func TestAWaitingWriteTakesTheLongestContentsOfAFileLast(t *testing.T) {
+	for _, files := range []int{2, 10} {
+		r := newKept(t)
+		originals := r.garble(files, false)
+		r.lack(4)
+		r.keeps(2*files-1, originals)
+	}
+}

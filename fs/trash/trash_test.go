@@ -103,10 +103,10 @@ func TestUsersGetOnlyWhatTheyHadTheRightTo(t *testing.T) {
 	_, err := r.restore(user(8), Ask{Path: "/tmp/8", To: "/eight"})
 	r.must(err)
 
-	drop, left, err := r.bin(user(8)).Empty(t.Context(), "/")
-	r.must(errors.Join(err, Propose(r.Apply).Drop(t.Context(), drop, meta.Emptied, r.time())))
-	if left != 4 {
-		t.Errorf("%d entries are left", left)
+	plan, err := r.bin(user(8)).Empty(t.Context(), "/")
+	r.must(errors.Join(err, Propose(r.Apply).Drop(t.Context(), plan.Drop, meta.Emptied, r.time())))
+	if plan.Left != 4 {
+		t.Errorf("%d entries are left", plan.Left)
 	}
 	r.lists(root, "/tmp", "/tmp/7 /tmp/both /tmp/both/root /tmp/both/root/f")
 	r.lists(root, "/box", "/box/7")

@@ -64,7 +64,7 @@ func (w *Waiter) read() (t meta.Trash, s supply, err error) {
 		return t, s, err
 	}
 	defer v.Close()
-	if t, err = v.Trash(); err != nil {
+	if t, err = Spare(v); err != nil {
 		return t, s, err
 	}
 	snapshots, err := expendable(v)

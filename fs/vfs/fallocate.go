@@ -53,9 +53,11 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 	}
 	if what != Punch {
 		if _, err := f.charges.checkQuotas(ctx, n, off, size, false); err != nil {
+			f.noteWrite(ctx, h, err)
 			return err
 		}
 		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil && !h.save.Load().covers(off+size) {
+			f.noteWrite(ctx, h, err)
 			return err
 		}
 	}

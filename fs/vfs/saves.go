@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -13,40 +14,74 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // save lasts from the truncation of a file to size 0 until the handle that has emptied it is released, and its bytes
 // are committed. Meanwhile the trash keeps the old contents through any shortage (meta.Fallback).
 type save struct {
-	oldSize int64
-	logged  bool // the log may have a fallback for it
+	logged bool // the log may have a fallback for it
 
+	oldSize  atomic.Int64
 	handles  atomic.Int32
 	admitted atomic.Int64 // the end of the writes that were accepted with a loan
 	doubtful atomic.Bool  // bytes may be missing
 	failed   atomic.Bool  // its last write was refused
+	refused  atomic.Bool  // some write was
+	reported atomic.Bool  // the log knows of a refusal, or of stuck bytes
 }
 
-// wrote notes the result of a write. s may be nil.
-func (s *save) wrote(err error) {
+// noteWrite notes the result of a write through h in its save, if it has one. The log learns of a refusal before the
+// program does, which may then empty the trash, or keep the file open for days.
+func (f *FS) noteWrite(ctx context.Context, h *handle, err error) {
+	s := h.save.Load()
 	if s == nil {
 		return
 	}
 	s.failed.Store(err != nil)
-	if err != nil {
-		s.doubtful.Store(true)
+	if err == nil {
+		return
 	}
+
+	s.doubtful.Store(true)
+	if errors.Is(err, fault.Canceled) || s.refused.Swap(true) || f.o.CutOff() != nil {
+		return // a program repeats an interrupted write
+	}
+	ctx, cancel := context.WithTimeout(ctx, queueWithin)
+	defer cancel()
+	_ = f.reportRefusal(ctx, h.n.ino, s) // endSaves repeats it
+}
+
+// reportRefusal makes the trash hold the old text of a save (meta.FailedSave).
+func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *save) error {
+	if !s.logged || s.reported.Load() || f.store.Level() < level.WayBack {
+		return nil
+	}
+	if err := f.delegations.WaitLogged(ctx); err != nil {
+		return err
+	}
+	seen := f.o.Applied() // first, as in endSaves
+	if f.saves.of(ino) != s {
+		return nil
+	}
+
+	op := meta.EndSaves{Saves: []meta.EndedSave{{File: ino, State: meta.SaveRefused}}, Seen: seen, Time: f.now()}
+	if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
+		return err
+	}
+	s.reported.Store(true)
+	return nil
 }
 
 // covers reports whether the old contents reached up to end, in the blocks of a local disk. s may be nil.
-func (s *save) covers(end int64) bool { return s != nil && end <= inGrains(max(s.oldSize, 1)) }
+func (s *save) covers(end int64) bool { return s != nil && end <= inGrains(max(s.oldSize.Load(), 1)) }
 
 // loan returns the loan for a write that ends at end. A longer file must find room as if the old contents were gone.
 func (s *save) loan(end int64) int64 {
 	if s.covers(end) {
 		return placement.WholeAllowance
 	}
-	return s.oldSize
+	return s.oldSize.Load()
 }
 
 // mayBorrow reports whether a flush may store bytes up to end in the allowance. s may be nil.
@@ -138,14 +173,18 @@ func (ss *saves) replace(ino meta.Ino, old, s *save) bool {
 // beginSave prepares a truncation of n to size 0, and returns further bits for its mask. h may be nil. The caller holds
 // node.turn, and has raised node.emptying.
 func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, err error) {
-	if h != nil && h.locks.Wrote.Load() { // the program is reusing a journal or a scratch file
-		return 0, nil
+	borrows := f.store.Level() >= level.Everyday && f.delegations != nil // a visit would end before its report
+	if h != nil && h.locks.Wrote.Load() {
+		if !borrows {
+			return 0, nil
+		}
+		return 0, f.saveAgain(ctx, n, h)
 	}
 	if f.keepsVersion(ctx, n) {
 		mask = meta.KeepOld
 		f.flushLastSave(ctx, n)
 	}
-	if f.store.Level() < level.Everyday || f.delegations == nil { // a visit would end before its report
+	if !borrows {
 		return mask, nil
 	}
 	last := f.saves.of(n.ino)
@@ -155,22 +194,25 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, er
 		}
 	}
 	st, fallback, err := f.fallbackOf(n.ino)
-	s := &save{oldSize: min(st.Size, int64(st.Blocks)*blockstore.Size)}
+	oldSize := min(st.Size, int64(st.Blocks)*blockstore.Size)
 	switch {
 	case last != nil && (st.Size == 0 || last.failed.Load() || n.isStuck()):
-		s.oldSize = last.oldSize
+		oldSize = last.oldSize.Load()
 		if last.logged {
 			mask |= meta.Saving | meta.SavingAgain
 		}
 	case fallback != nil && fallback.Outlasts(&st):
-		s.oldSize = fallback.OldSize()
+		oldSize = fallback.OldSize()
+		mask |= meta.Saving
+	case fallback != nil && len(fallback.Held) > 0: // the end of this save decides about them
+		oldSize = max(min(oldSize, meta.FallbackMax), fallback.OldSize())
 		mask |= meta.Saving
 	case err != nil || st.Size == 0 || st.Size > meta.FallbackMax:
 		return mask, nil
 	case mask != 0:
 		mask |= meta.Saving
 		if fallback != nil && fallback.Doubts(&st) {
-			s.oldSize = fallback.Bytes
+			oldSize = fallback.Bytes
 		}
 	}
 	if mask&meta.Saving != 0 {
@@ -178,12 +220,53 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, er
 		n.file.MustLogEmptying()
 		n.mu.Unlock()
 	}
-	s.logged = mask&meta.Saving != 0 || (last != nil && last.logged)
+	s := &save{logged: mask&meta.Saving != 0 || (last != nil && last.logged)}
+	s.oldSize.Store(oldSize)
 	f.saves.set(n.ino, s)
 	if h != nil {
 		h.joinSave(s)
 	}
 	return mask, nil
+}
+
+// saveAgain is beginSave for a handle that has written already. The program may be reusing a journal or a scratch file,
+// so the contents leave no version. But it may also be saving a document again, so it borrows.
+func (f *FS) saveAgain(ctx context.Context, n *node, h *handle) error {
+	st, err := f.localAttrs(ctx, n)
+	if err != nil {
+		return asStale(err)
+	}
+
+	s := f.saves.of(n.ino)
+	if s == nil && (st.Size == 0 || st.Size > meta.FallbackMax) {
+		return nil
+	}
+	switch {
+	case s == nil:
+		s = &save{}
+	case s.handles.Load() == 0: // endSaves may be about to forget it
+		s = s.continued()
+	case s == h.save.Load() && s.refused.Load(): // the next write decides: the program may only be cleaning up
+		s.failed.Store(true)
+		s.doubtful.Store(false)
+	}
+	if st.Size <= meta.FallbackMax {
+		s.oldSize.Store(max(st.Size, s.oldSize.Load()))
+	}
+
+	f.saves.set(n.ino, s)
+	h.joinSave(s)
+	return nil
+}
+
+// continued returns a save that takes the place of s.
+func (s *save) continued() *save {
+	next := &save{logged: s.logged}
+	next.oldSize.Store(s.oldSize.Load())
+	next.doubtful.Store(s.doubtful.Load())
+	next.failed.Store(s.failed.Load())
+	next.refused.Store(s.refused.Load())
+	return next
 }
 
 // storeStuckText flushes into the allowance the bytes of n that wait for room although their close has succeeded. After
@@ -222,15 +305,16 @@ func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.Fallback, e
 	return st, fallback, err
 }
 
-// saveIsOver reports whether s is closed and committed. It does not wait for the bytes of another program that keeps
-// the file open, because an emptied log must give room.
-func (f *FS) saveIsOver(ino meta.Ino, s *save) bool {
-	over := true
+// progressOf reports whether s is closed and committed, or else waits for room. It does not wait for the bytes of
+// another program that keeps the file open, because an emptied log must give room.
+func (f *FS) progressOf(ino meta.Ino, s *save) (over, stuck bool) {
+	over = true
 	f.files.withNode(ino, func(n *node) {
+		stuck = n.file.WaitsForRoom()
 		ofOthers := n.writers > 0 && !n.file.Failing() && !n.file.Recorded()
 		over = n.emptying.Load() == 0 && s.handles.Load() == 0 && (!n.file.Unflushed() || ofOthers)
 	})
-	return over
+	return over, stuck
 }
 
 // endSaves tells the log of the saves that are over. No close waits for that, and Run repeats it after an error.
@@ -245,8 +329,15 @@ func (f *FS) endSaves() {
 	var ended []meta.EndedSave
 	all := f.saves.all()
 	for ino, s := range all {
+		over, stuck := f.progressOf(ino, s)
+		if stuck || s.refused.Load() || (over && s.failed.Load()) {
+			if err := f.reportRefusal(f.chores, ino, s); err != nil {
+				f.o.Log.Debug("cannot report a refused write", "err", err)
+				return
+			}
+		}
 		switch {
-		case !f.saveIsOver(ino, s):
+		case !over:
 		case s.logged:
 			ended = append(ended, meta.EndedSave{File: ino, State: s.outcome()})
 		default:
@@ -286,7 +377,8 @@ func (f *FS) inheritSave(old *meta.Fallback) {
 	if old.State != meta.SaveRuns || old.Peer != f.o.Self {
 		return
 	}
-	s := &save{oldSize: old.OldSize(), logged: true}
+	s := &save{logged: true}
+	s.oldSize.Store(old.OldSize())
 	s.doubtful.Store(true)
 	if !f.saves.replace(old.File, nil, s) {
 		return

@@ -144,3 +144,94 @@ func TestASaveBorrowsUpToItsOldSize(t *testing.T) {
 		put(t, d.FS, d.empty(t, ino), 0, essay)
 	})
 }
+
+// holds checks whether the trash holds the old text of one file, or of none.
+func (d *tight) holds(t *testing.T, want bool) {
+	t.Helper()
+	v := meta.NewView(d.Meta.Machine().At(0))
+	defer v.Close()
+	saves, err := v.FailedSaves()
+	must(t, err)
+	if (len(saves) == 1) != want {
+		t.Fatalf("the failed saves are %+v", saves)
+	}
+}
+
+func TestARefusedWriteHoldsTheOldTextAtOnce(t *testing.T) {
+	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		ino := d.document(t, dir)
+		d.leave(0)
+		d.allowance.Store(plenty)
+		h := d.empty(t, ino)
+		d.allowance.Store(0)
+		_, err := d.FS.Write(bg, h, 0, []byte(essay), false)
+		isKind(t, err, fault.NoSpace)
+		d.holds(t, true)
+
+		put(t, d.FS, h, 0, "a tail that fits")
+		d.close(t, h)
+		d.saveIs(t, ino, meta.SaveDoubtful)
+		d.holds(t, true)
+
+		d.leave(plenty)
+		h = d.empty(t, ino)
+		put(t, d.FS, h, 0, essay)
+		d.close(t, h)
+		d.saveIs(t, ino, meta.SaveClosed)
+		d.holds(t, false)
+	})
+}
+
+func TestCleaningUpAfterARefusalIsNoGoodSave(t *testing.T) {
+	for _, retries := range []bool{false, true} {
+		runTight(t, func(t *testing.T, d *tight) {
+			ino := d.document(t, meta.Root)
+			d.leave(0)
+			h := d.empty(t, ino)
+			_, err := d.FS.Write(bg, h, 0, []byte(essay), false)
+			isKind(t, err, fault.NoSpace)
+
+			d.emptyThrough(t, ino, h)
+			if retries {
+				d.leave(plenty)
+				put(t, d.FS, h, 0, essay)
+			}
+			d.close(t, h)
+			time.Sleep(6 * time.Second)
+			d.holds(t, !retries)
+		})
+	}
+}
+
+func (d *tight) emptyThrough(t *testing.T, ino meta.Ino, h vfs.Handle) {
+	t.Helper()
+	_, err := d.FS.Fsetattr(bg, h, meta.SetAttr{Ino: ino, Mask: meta.SetSize})
+	must(t, err)
+}
+
+func TestASecondSaveThroughOneHandleBorrows(t *testing.T) {
+	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.Mode{Write: true}, nil)
+		must(t, err)
+		put(t, d.FS, o.Handle, 0, essay)
+		must(t, d.FS.Flush(bg, o.Handle))
+		time.Sleep(time.Second)
+
+		d.leave(0)
+		d.takes.Store(0)
+		d.allowance.Store(plenty)
+		for range 2 {
+			d.emptyThrough(t, e.Inode.Ino, o.Handle)
+			put(t, d.FS, o.Handle, 0, essay)
+			must(t, d.FS.Flush(bg, o.Handle))
+		}
+		d.close(t, o.Handle)
+
+		time.Sleep(6 * time.Second)
+		v := meta.NewView(d.Meta.Machine().At(0))
+		defer v.Close()
+		if trash, err := v.Trash(); err != nil || trash.Entries > 0 || d.FS.AnyStuck() {
+			t.Errorf("%d versions, stuck: %v (%v)", trash.Entries, d.FS.AnyStuck(), err)
+		}
+	})
+}

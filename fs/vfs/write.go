@@ -75,7 +75,7 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 		return 0, err
 	}
 	written, err := f.writeTo(ctx, id, h, off, p, killPriv, mapped)
-	h.save.Load().wrote(err)
+	f.noteWrite(ctx, h, err)
 	return written, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"dfs/blockstore"
 	"dfs/cluster/admin"
 	"dfs/fs/meta"
+	"dfs/fs/trash"
 	"dfs/net/cluster"
 )
 
@@ -13,7 +14,7 @@ func (o *Observer) spaceStatus() *admin.SpaceStatus {
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
 	u, uerr := v.Usage()
-	t, terr := v.Trash()
+	t, terr := trash.Spare(v)
 	if err != nil || uerr != nil || terr != nil {
 		return nil
 	}

@@ -157,6 +157,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Snapshots = o.Snapshotter.SnapshotStatus()
 	s.Snapshots.Excluded = o.Snapshotter.excludedStatus(ctx)
 	s.Shortened = o.shortenedStatus(ctx)
+	s.FailedSaves = o.failedSavesStatus(ctx)
 	stuck := stuckHere(o.Store, o.Mounted.FS, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), "/")
 	for _, at := range stuck.paths {
 		s.StuckFiles = append(s.StuckFiles, admin.Path(at))

@@ -242,8 +242,14 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.Step) error 
 func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admin.Emptied, err error) {
 	e.Path = cleanPath(ask.Path)
 	var drop []meta.Trashed
-	err = in.inBin(ctx, func(v *meta.Image, b *trash.Bin) (err error) {
-		drop, e.Left, err = b.Empty(ctx, e.Path)
+	err = in.inBin(ctx, func(v *meta.Image, b *trash.Bin) error {
+		plan, err := b.Empty(ctx, e.Path)
+		if err != nil {
+			return err
+		}
+		drop = plan.Drop
+		e.Left = plan.Left
+		e.Held, err = in.describeHeld(ctx, v, plan.Held)
 		counted, afar := map[meta.Ino]bool{}, v.InFarStates()
 		for i := 0; i < len(drop) && err == nil; i++ {
 			var st meta.Inode

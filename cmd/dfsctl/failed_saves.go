@@ -1,0 +1,38 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+const failedSavesShown = 20
+
+// failedSavesText prints the command that restores each file, if there are any. p has the mount point.
+func failedSavesText(w io.Writer, saves admin.FailedSaves, p drivePath) {
+	if saves.Count == 0 {
+		return
+	}
+	fmt.Fprintf(w, "a failed save has left %s incomplete, and the trash holds the old contents; to get them back:\n",
+		cli.Count(saves.Count, "file"))
+
+	shown := saves.Files[:min(len(saves.Files), failedSavesShown)]
+	for _, f := range shown {
+		if saves.NamesRefused {
+			fmt.Fprintf(w, "  dfsctl trash restore %s --id %s --to %s\n",
+				cli.Quoted(p.local(cmp.Or(f.TrashPath, f.Path))), f.ID, cli.Quoted(p.local(f.Path+".restored")))
+		} else {
+			fmt.Fprintf(w, "  dfsctl restore %s --id %s\n", cli.Quoted(p.local(f.Path)), f.ID)
+		}
+	}
+
+	switch more := saves.Count - len(shown); {
+	case more > 0 && len(shown) < failedSavesShown:
+		fmt.Fprintf(w, "  %d not shown, for lack of rights; dfsctl status names them to their owners and root\n", more)
+	case more > 0:
+		fmt.Fprintf(w, "  %d more, which appear here once these are restored\n", more)
+	}
+}

@@ -1,0 +1,49 @@
+package inspect
+
+import (
+	"context"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+// failedSavesStatus returns the files whose old texts the trash holds. It is zero while the state cannot be read.
+func (o *Observer) failedSavesStatus(ctx context.Context) admin.FailedSaves {
+	v := o.Store.Image(0)
+	defer v.Close()
+	saves, _ := v.FailedSaves()
+	return describeFailedSaves(ctx, v, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), saves, o.Store.Cramped.Load())
+}
+
+// describeHeld returns the files whose texts stay when the caller empties a directory.
+func (in *Inspector) describeHeld(ctx context.Context, v *meta.Image, held []trash.Item) (admin.FailedSaves, error) {
+	files := map[meta.Ino]bool{}
+	for _, it := range held {
+		files[it.Successor] = true
+	}
+	saves, err := v.FailedSaves()
+	saves = slices.DeleteFunc(saves, func(s meta.FailedSave) bool { return !files[s.File.Ino] })
+	return describeFailedSaves(ctx, v, in.callerOf(ctx), saves, in.Store.Cramped.Load()), err
+}
+
+// describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.
+func describeFailedSaves(
+	ctx context.Context, v *meta.Image, who caller, saves []meta.FailedSave, cramped bool,
+) admin.FailedSaves {
+	doc := admin.FailedSaves{Count: len(saves), NamesRefused: cramped && len(saves) > 0}
+	for _, s := range saves {
+		if len(doc.Files) == admin.FailedSavesMax {
+			break
+		}
+		at := pathOrNumber(v, s.File.Ino)
+		text := s.Texts[0]
+		was, readable := trash.NameHeld(ctx, v, who.Subject, text)
+		if who.mayKnow(v, s.File, at) || (readable && was == at) {
+			doc.Files = append(doc.Files,
+				admin.FailedSave{Path: admin.Path(at), ID: trash.ID(text.Key), TrashPath: admin.Path(was)})
+		}
+	}
+	return doc
+}

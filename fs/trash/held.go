@@ -1,0 +1,87 @@
+package trash
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// After a save with a refused write, the trash holds the old text (meta.FailedSave). That text is no spare room.
+
+// heldTexts returns those texts by their keys.
+func heldTexts(v *meta.Image) (map[meta.TrashKey]meta.HeldText, error) {
+	saves, err := v.FailedSaves()
+	if err != nil || len(saves) == 0 {
+		return nil, err
+	}
+	texts := map[meta.TrashKey]meta.HeldText{}
+	for _, s := range saves {
+		for _, text := range s.Texts {
+			texts[text.Key] = text
+		}
+	}
+	return texts, nil
+}
+
+// Spare returns the state of the trash without the blocks of held texts.
+func Spare(v *meta.Image) (meta.Trash, error) {
+	t, err := v.Trash()
+	if err != nil || t.Blocks == 0 {
+		return t, err
+	}
+	held, err := heldTexts(v)
+	for _, text := range held {
+		t.Blocks -= min(t.Blocks, text.Blocks)
+	}
+	return t, err
+}
+
+// NameHeld returns the path of a held text in the trash, or false unless the user may read that text. Unlike Open, it
+// reads no other entries, so only root reaches a text in a removed directory.
+func NameHeld(ctx context.Context, v *meta.Image, who acl.Subject, text meta.HeldText) (path string, ok bool) {
+	b := &Bin{v: v, who: who, dirs: map[meta.Ino]*directory{}}
+	it, err := b.item(text.Trashed)
+	if err != nil {
+		return "", false
+	}
+	if ok, err := b.MayRead(ctx, it); err != nil || !ok {
+		return "", false
+	}
+	return it.Path, true
+}
+
+// chooseWithHeld is the last choice for a repair. It makes room only for the missing copies of present files, and takes
+// held texts after all other entries.
+func (c *chooser) chooseWithHeld(ctx context.Context, n need, snapshots []meta.Snapshot) (*trial, error) {
+	all, err := c.v.Snapshots()
+	if err != nil {
+		return nil, err
+	}
+	present, err := c.without(all)
+	if err != nil {
+		return nil, err
+	}
+	if err := eachKept(ctx, c.v, 0, nil, present.File); err != nil {
+		return nil, err
+	}
+
+	forPresent := goal(func(o outcome) bool { return n.goal(outcome{o.freed, present.Missing}) })
+	t, err := c.try(ctx, forPresent.without(c.barren), snapshots, withHeld)
+	if err != nil || !t.reached {
+		return nil, err
+	}
+	return t, nil
+}
+
+// eachHeld calls fn for the held texts whose files are not being saved, the oldest first, until it returns false.
+func (o *order) eachHeld(fn func(entry) (more bool, err error)) error {
+	for _, key := range slices.SortedFunc(maps.Keys(o.held), meta.TrashKey.Compare) {
+		if more, err := fn(entry{key, o.held[key].Ino}); err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,200 @@
+package trash
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+// failSave is a save with a refused write. A later write succeeds, so the file has so many bytes.
+func (r *rig) failSave(p string, size int64) {
+	r.beginSave(p)
+	r.report(p, meta.SaveRefused)
+	r.endSave(p, size, meta.SaveDoubtful)
+}
+
+// withHeldText has the text of /d/doc, of 8 MiB, as the oldest entry.
+func withHeldText(t *testing.T) *kept {
+	r := newKept(t)
+	r.make(0, 0o755, "/d/")
+	r.fill("/d/doc", 8)
+	r.failSave("/d/doc", 0)
+	r.after(time.Hour, "/d/doc")
+	return r
+}
+
+func TestAHeldTextGivesWayToNoWrite(t *testing.T) {
+	r := withHeldText(t)
+	r.discard(8, "/film")
+	r.lack(4)
+	r.leaves("/d/doc")
+	r.reap()
+	r.pg.Begin()
+	r.lack(4)
+	r.leaves("/d/doc")
+
+	r.discard(0, "/1", "/2")
+	r.pg.entriesMax = 1
+	r.leaves("/d/doc")
+}
+
+func TestAHeldTextCountsAsUsed(t *testing.T) {
+	r := withHeldText(t)
+	r.discard(4, "/film")
+	r.leaveRoom(0, 0, 0)
+	room := func() int64 {
+		r.must(r.pg.Size.recount(t.Context(), r.view(), meta.Amount{}))
+		then := r.pg.Size.AsFree(r.members, r.view())
+		return placement.Room(then.Find(r.Peers()[0]))
+	}
+	if got := room(); got != 4*mib {
+		t.Errorf("%d bytes are shown as free", got)
+	}
+	r.remove("/d/doc")
+	if got := room(); got != 12*mib {
+		t.Errorf("after the removal, %d bytes are shown as free", got)
+	}
+}
+
+func TestTheEndsOfAHold(t *testing.T) {
+	save := func(size int64) func(*kept) {
+		return func(r *kept) {
+			r.beginSave("/d/doc")
+			r.endSave("/d/doc", size, meta.SaveClosed)
+		}
+	}
+	for name, end := range map[string]func(*kept){
+		"removal":  func(r *kept) { r.remove("/d/doc") },
+		"save":     save(9 * mib),
+		"emptying": save(0),
+		"rename":   func(r *kept) { r.saveByRename("/d/doc") },
+		"own path": func(r *kept) { r.emptyAs(0, "/d/doc") },
+		"time":     func(r *kept) { r.after(Default.Duration(), "") },
+		"exchange": func(r *kept) {
+			r.make(0, 0o644, "/d/new")
+			dir := r.stat("/d").Ino
+			r.do(meta.Rename{OldDir: dir, OldName: "new", NewDir: dir, NewName: "doc", Flags: meta.RenameExchange})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := withHeldText(t)
+			end(r)
+			if saves, err := r.view().FailedSaves(); err != nil || len(saves) > 0 {
+				t.Errorf("%+v, %v", saves, err)
+			}
+
+			r.now = r.now.Add(time.Minute)
+			r.lack(8)
+			for range 3 {
+				r.running += reportedAfter
+				_, err := r.pg.Step(t.Context())
+				r.must(err)
+			}
+			if s, _ := r.view().Trash(); s.Blocks > 0 {
+				t.Errorf("%d blocks have not given way", s.Blocks)
+			}
+		})
+	}
+}
+
+func TestFurtherFailedSavesKeepTheFirstText(t *testing.T) {
+	r := withHeldText(t)
+	first := r.itemsAt("/d/doc")[0].Key
+	for range 6 {
+		r.write("/d/doc", 1)
+		r.failSave("/d/doc", 0)
+	}
+	r.write("/d/doc", 1)
+	r.beginSave("/d/doc")
+	r.endSave("/d/doc", 0, meta.SaveDoubtful) // its daemon has crashed
+	r.emptyAs(0, "/d")
+
+	saves, err := r.view().FailedSaves()
+	if err != nil || len(saves) != 1 || saves[0].Texts[0].Key != first {
+		t.Errorf("%+v, %v", saves, err)
+	}
+}
+
+func TestEmptyingAFolderKeepsAHeldText(t *testing.T) {
+	r := withHeldText(t)
+	r.discard(1, "/d/film")
+	r.move("/d/doc", "/doc")
+	r.remove("/d")
+	plan, err := r.bin(root).Empty(t.Context(), "/")
+	if err != nil || len(plan.Held) != 1 || plan.Left != 1 {
+		t.Errorf("%+v, %v", plan, err)
+	}
+	r.emptyAs(0, "/")
+	r.lists(root, "/", "/d /d/doc")
+	r.emptyAs(0, "/doc")
+	r.lists(root, "/", "/d")
+}
+
+// The trash is on the first two peers. The third is drained, so the first must take a copy of a present file.
+func TestAHeldTextGivesWayLastToMissingCopies(t *testing.T) {
+	for room, left := range map[int64]string{21: "/d/doc /film", 17: "/d/doc", 10: "", 2: "/d/doc /film"} {
+		r := withHeldText(t)
+		r.discard(4, "/film")
+		r.make(0, 0o644, "/present")
+		op := meta.Commit{Ino: r.stat("/present").Ino, End: 16 * mib, Synced: true}
+		for i := range int64(16) {
+			op.Extents = append(op.Extents, extent.Extent{Off: i * mib,
+				Span:     blockstore.Span{Extent: blockstore.ID{200, byte(i)}, Count: 2048},
+				Location: placement.Location{Data: 1, Peers: r.Peers()[1:]}})
+		}
+		r.do(op)
+		r.peer(2).State = cluster.Draining
+		r.stuck = true
+		r.leaveRoom(room, 200, 200)
+		r.leaves(left)
+	}
+}
+
+func TestAHeldTextDoesNotGoForItsOwnMissingCopy(t *testing.T) {
+	r := withHeldText(t)
+	r.discard(4, "/film")
+	r.fill("/present", 16)
+	r.peer(1).State = cluster.Draining
+	r.stuck = true
+	r.leaveRoom(200, 200, 22)
+	r.leaves("/d/doc /film")
+}
+
+func TestTheAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
+	r := withHeldText(t)
+	var events []string
+	a := Alarm{Event: func(kind, text string, _ ...any) { events = append(events, kind+": "+text) }}
+	look := func() {
+		r.now = r.now.Add(savesEvery)
+		r.must(a.tellOfFailedSaves(r.view(), r.now))
+	}
+	look()
+	look()
+	r.fill("/other", 1)
+	r.failSave("/other", 0)
+	look()
+	if len(events) != 2 || !strings.Contains(events[1], "2 files") || strings.Contains(events[1], "/") {
+		t.Errorf("%q", events)
+	}
+}
+
+func TestOnlyReadersGetThePathOfAHeldText(t *testing.T) {
+	for mode, want := range map[uint32]string{0o777: "/d/in/doc", 0o755: "", 0o733: "", 0o700: ""} {
+		r := withHeldText(t)
+		r.make(0, mode, "/d/in/")
+		r.fill("/d/in/doc", 1)
+		r.failSave("/d/in/doc", 0)
+		saves, err := r.view().FailedSaves()
+		r.must(err)
+		got, _ := NameHeld(t.Context(), r.view(), user(2), saves[1].Texts[0])
+		if got != want {
+			t.Errorf("with the mode %o, another user gets %q", mode, got)
+		}
+	}
+}
