@@ -1,6 +1,7 @@
 package disks
 
 import (
+	"context"
 	"time"
 
 	"dfs/blockstore"
@@ -139,6 +140,24 @@ func (s *Store) Measure() (stored, capacity, reserve int64) {
 func (s *Store) Allowance() int64 {
 	sum := s.total(nil)
 	return max(0, sum.lendable+sum.excess)
+}
+
+// Gain is segment.Store.Gain for the usable disks.
+func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
+	reset := func() {
+		bytes = 0
+		useful = make([]bool, len(spans))
+	}
+	reset()
+	err = s.each(reset, func(d *opened) error {
+		gain, here, err := d.Gain(ctx, spans)
+		bytes += gain
+		for i, is := range here {
+			useful[i] = useful[i] || is
+		}
+		return err
+	})
+	return bytes, useful, err
 }
 
 // Usage implements blockstore.Sizer for the usable disks.

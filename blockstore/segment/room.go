@@ -1,9 +1,13 @@
 package segment
 
 import (
+	"cmp"
+	"context"
 	"math"
 	"os"
 
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/net/fault"
 )
 
@@ -71,6 +75,62 @@ func (s *Store) Room() (int64, error) {
 		}
 	}
 	return max(0, room-room/64), nil // checksums and the tags of encryption take 1.2 %
+}
+
+// Gain predicts by how much the deletion of spans would raise the Room of a full store. Dead bytes count only in
+// segments that are worth a compaction. useful says which spans lie in such segments.
+func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
+	dying := map[uint64]int64{}         // bytes, by segment
+	homes := make([]*entry, len(spans)) // nil: the store lacks the extent
+	after := map[blockstore.ID]*entry{}
+	for i, span := range spans {
+		e := after[span.Extent]
+		if e == nil {
+			e, err = s.lookup(span.Extent)
+		}
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return 0, nil, fault.Wrap("segment gain", err)
+		}
+		if e == nil {
+			continue
+		}
+
+		end := uint32(min(uint64(span.First)+uint64(span.Count), blockstore.MaxBlocks))
+		run := blockset.Set{}.Add(blockset.Run{First: min(span.First, end), End: end})
+		next := *e
+		next.dead = e.coveredBlocks().Minus(e.alive().Minus(run))
+		dying[e.segment] += e.neededBytes() - next.neededBytes()
+		after[span.Extent] = &next
+		homes[i] = e
+	}
+
+	gains := map[uint64]int64{}
+	s.mu.Lock()
+	for number, dead := range dying {
+		if seg := s.segments[number]; seg != nil {
+			gains[number] = s.compactedLocked(seg, seg.live-dead) - s.compactedLocked(seg, seg.live)
+			bytes += gains[number]
+		}
+	}
+	s.mu.Unlock()
+
+	useful = make([]bool, len(spans))
+	for i, e := range homes {
+		useful[i] = e != nil && gains[e.segment] > 0
+	}
+	return bytes - bytes/64, useful, nil // as in Room
+}
+
+// compactedLocked returns the bytes that a full store frees in a segment of which so many are alive.
+func (s *Store) compactedLocked(seg *segment, live int64) int64 {
+	worth := float64(live) < mostAlive*float64(seg.size)
+	if seg == s.active {
+		worth = s.worthCompacting(live+seg.tombstones, seg.size)
+	}
+	if seg.stuck || !worth {
+		return 0
+	}
+	return seg.size - live
 }
 
 // countFreed lets a full file system count a removed segment at once, because puts may wait for its room.

@@ -106,3 +106,34 @@ func TestSavesBorrowTheAllowanceButNotTheRoomOfCompaction(t *testing.T) {
 		t.Errorf("the stored note is %+v (%v)", note, err)
 	}
 }
+
+func TestGainPredictsTheRoom(t *testing.T) {
+	const blocks = 8
+	for name, c := range map[string]struct {
+		step, count uint64
+		gains       bool
+	}{"scattered": {40, 10, false}, "together": {1, 10, true}, "dense": {3, 100, true}} {
+		s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
+		for n := uint64(0); s.Put(ctx, storetest.Extent(n, blocks)) == nil; n++ {
+		}
+		var spans []blockstore.Span
+		for i := range c.count {
+			id := storetest.Extent(i*c.step, blocks).ID
+			spans = append(spans, blockstore.Span{Extent: id, Count: 3},
+				blockstore.Span{Extent: id, First: 3, Count: 5})
+		}
+		before, err := s.Room()
+		ok(t, err)
+		gain, useful, err := s.Gain(ctx, spans)
+		ok(t, err)
+
+		ok(t, s.Delete(ctx, spans...))
+		after, err := s.Room()
+		ok(t, err)
+		tombstones := int64(len(spans)) * 128
+		diff := gain - (after - before)
+		if (gain > 0) != c.gains || useful[0] != c.gains || max(diff, -diff) > tombstones {
+			t.Errorf("%s: the prediction was %d, and the room has gone from %d to %d", name, gain, before, after)
+		}
+	}
+}

@@ -166,6 +166,9 @@ const (
 	// WayBack adds rules that keep the earlier contents that people want back.
 	//   - A file that was moved aside for a successor records its former name, and the time: meta.Aside.
 	//   - A restore replaces a file in one op, so a quota counts only the difference: meta.Supplant.
+	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and meta.Fallback.Held.
+	//   - The index of versions says how long their contents have lasted: meta.Version.Lasted.
+	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain, meta.DenyRoom.
 	WayBack uint32 = 24
 
 	Newest = WayBack // the highest level that this program understands

@@ -18,7 +18,10 @@ type Freeing struct {
 	Size  int64 // of the freed blocks, without copies and parity
 	// Missing has the data that repair would still have to copy, after a call of CountMissing.
 	Missing []placement.Missing
+	// Spans has the freed blocks of each peer, if the caller has made the map. A list ends after FreedSpansMax+1.
+	Spans map[cluster.PeerID][]blockstore.Span
 
+	idle    map[extentOn]bool // see MarkIdle
 	v       *Image
 	staying *reach
 	left    map[extentOn]tallies     // references that remain
@@ -26,7 +29,21 @@ type Freeing struct {
 	missing map[string]int           // places in Missing, by the keys of the histogram
 }
 
-// extentOn is a shared extent on one peer.
+// FreedSpansMax is the most spans about which a peer can be asked.
+const FreedSpansMax = 16 << 10
+
+func (f *Freeing) noteSpan(p cluster.PeerID, span blockstore.Span) {
+	if f.Spans != nil && len(f.Spans[p]) <= FreedSpansMax {
+		f.Spans[p] = append(f.Spans[p], span)
+	}
+}
+
+// MarkIdle says whether the deletion of an extent's blocks brings no room on a peer. Helps takes that into account.
+func (f *Freeing) MarkIdle(id blockstore.ID, p cluster.PeerID, idle bool) {
+	f.idle[extentOn{id, p}] = idle
+}
+
+// extentOn is an extent on one peer.
 type extentOn struct {
 	id   blockstore.ID
 	peer cluster.PeerID
@@ -36,7 +53,7 @@ type extentOn struct {
 func (v *Image) Freeing(without []Snapshot) (*Freeing, error) {
 	r, err := v.reachWithout(without)
 	return &Freeing{v: v, staying: r, Bytes: map[cluster.PeerID]int64{}, left: map[extentOn]tallies{},
-		live: map[blockstore.ID]uint32{}, missing: map[string]int{}}, err
+		live: map[blockstore.ID]uint32{}, missing: map[string]int{}, idle: map[extentOn]bool{}}, err
 }
 
 // reachWithout leaves out the far states too, because they keep no room on the near peers that is needed.
@@ -185,10 +202,11 @@ func (f *Freeing) bornSince(n *Inode, snapshot uint64, fn func(record) error) (f
 func (f *Freeing) release(rec record) error {
 	var most int64
 	for _, p := range rec.holders() {
-		blocks, err := f.take(rec, p)
+		gone, err := f.take(rec, p)
 		if err != nil {
 			return err
 		}
+		blocks := gone.Len()
 		if rec.striped() {
 			f.Size += int64(blocks) * blockstore.Size
 			return f.leaveShard(rec.Span.Extent, blocks)
@@ -196,16 +214,19 @@ func (f *Freeing) release(rec record) error {
 		bytes := int64(blocks) * blockstore.Size
 		f.Bytes[p] += bytes
 		most = max(most, bytes)
+		for _, run := range gone {
+			f.noteSpan(p, blockstore.Span{Extent: rec.Span.Extent, First: run.First, Count: run.End - run.First})
+		}
 	}
 	f.Size += most
 	f.spare(bucketKey(rec.goal, rec.Location.Peers), most)
 	return nil
 }
 
-// take removes rec's references on a peer, and returns the number of blocks that have none left.
-func (f *Freeing) take(rec record, p cluster.PeerID) (uint32, error) {
+// take removes rec's references on a peer, and returns the blocks that have none left.
+func (f *Freeing) take(rec record, p cluster.PeerID) (blockset.Set, error) {
 	if !rec.shared {
-		return rec.Span.Count, nil
+		return blockset.Set{rec.run()}, nil
 	}
 	at := extentOn{rec.Span.Extent, p}
 	ts, known := f.left[at]
@@ -215,12 +236,12 @@ func (f *Freeing) take(rec record, p cluster.PeerID) (uint32, error) {
 			ts, err = decodeTallies(b)
 		}
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
 	ts, gone := ts.take(rec.Span.First, rec.Span.First+rec.Span.Count)
 	f.left[at] = ts
-	return gone.Len(), nil
+	return gone, nil
 }
 
 func (f *Freeing) leaveShard(shard blockstore.ID, blocks uint32) error {
@@ -234,8 +255,9 @@ func (f *Freeing) leaveShard(shard blockstore.ID, blocks uint32) error {
 	}
 	if f.live[s.ID] = live - blocks; blocks > 0 && live == blocks {
 		bytes := int64(s.Blocks) * blockstore.Size
-		for _, p := range s.Peers {
+		for i, p := range s.Peers {
 			f.Bytes[p] += bytes
+			f.noteSpan(p, blockstore.Span{Extent: placement.ShardOf(s.ID, i), Count: s.Blocks})
 		}
 		f.spare(stripesKey(&s), bytes)
 	}
@@ -252,9 +274,9 @@ func (f *Freeing) spare(bucket []byte, bytes int64) {
 // Helps reports whether a file that was given to File has a part in the bytes that are freed on one of the peers, or,
 // if missing is set, in the decrease of Missing.
 func (f *Freeing) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bool, err error) {
-	freed := func(bucket []byte, p cluster.PeerID) {
+	freed := func(bucket []byte, id blockstore.ID, p cluster.PeerID) {
 		_, lacks := f.missing[string(bucket)]
-		helps = helps || missing && lacks || slices.Contains(peers, p)
+		helps = helps || (missing && lacks) || (slices.Contains(peers, p) && !f.idle[extentOn{id, p}])
 	}
 	err = f.unseen(&n, func(rec record) error {
 		if helps {
@@ -263,13 +285,13 @@ func (f *Freeing) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bo
 		if rec.striped() {
 			s, _, err := f.v.Stripe(rec.Span.Extent)
 			for i := 0; i < len(s.Peers) && f.live[s.ID] == 0; i++ {
-				freed(stripesKey(&s), s.Peers[i])
+				freed(stripesKey(&s), placement.ShardOf(s.ID, i), s.Peers[i])
 			}
 			return err
 		}
 		for _, p := range rec.Location.Peers {
 			if !rec.shared || !f.left[extentOn{rec.Span.Extent, p}].blocks().Covers(rec.run()) {
-				freed(bucketKey(rec.goal, rec.Location.Peers), p)
+				freed(bucketKey(rec.goal, rec.Location.Peers), rec.Span.Extent, p)
 			}
 		}
 		return nil

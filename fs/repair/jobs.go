@@ -22,6 +22,7 @@ type Cluster struct {
 	Record  func(context.Context, state.Fact) ([]byte, error)
 
 	TrashSize *trash.Size
+	Gain      trash.Gain
 
 	Sessions func() ([]state.Session, error)
 	Reports  func() []PeerReport              // the peers' latest reports in this term

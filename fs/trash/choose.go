@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sort"
 
+	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/net/caps"
@@ -23,6 +24,9 @@ const (
 	withHeld   = math.MaxInt
 )
 
+// askShare limits the questions about the Gain: a trial asks again when it has grown by this part.
+const askShare = 4
+
 // means is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up to a depth.
 type means struct{ snapshots, depth int }
 
@@ -31,9 +35,11 @@ type chooser struct {
 	v       *meta.Image
 	members cluster.View
 	order   *order
-	open    map[meta.Ino]bool // files whose deletion would wait for a program
-	surplus []meta.Snapshot   // see order.surplus
-	barren  []cluster.PeerID  // deletions bring no room on them
+	open    map[meta.Ino]bool       // files whose deletion would wait for a program
+	surplus []meta.Snapshot         // see order.surplus
+	barren  []cluster.PeerID        // deletions bring no room on them
+	gain    Gain                    // may be nil
+	silent  map[cluster.PeerID]bool // gain has failed for them
 
 	// besides is room that no map shows: deletions that peers have not confirmed, or may not have reported.
 	besides map[cluster.PeerID]int64
@@ -47,6 +53,7 @@ type choice struct {
 	snapshots []meta.Snapshot
 	farState  uint64                   // if set, only the far state with this number goes
 	freed     map[cluster.PeerID]int64 // with the bytes that are freed anyway
+	denial    meta.DenyRoom            // if nothing goes: the writes that wait in vain
 }
 
 // countFreed counts all deletions that a peer has not confirmed. With fewer, entries would go for room that is coming.
@@ -69,6 +76,7 @@ func (c *chooser) countFreed(p cluster.PeerID) error {
 // begin counts the room that is being freed, and returns it. At least the room in earlier is assumed.
 func (c *chooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.PeerID]int64, err error) {
 	c.besides, c.utmost = map[cluster.PeerID]int64{}, map[means]outcome{}
+	c.silent = map[cluster.PeerID]bool{}
 	for _, p := range c.members.Peers {
 		if !placement.Known(&p) {
 			continue
@@ -95,6 +103,7 @@ func (c *chooser) without(snapshots []meta.Snapshot) (*meta.Freeing, error) {
 	f, err := c.v.Freeing(snapshots)
 	if err == nil {
 		maps.Copy(f.Bytes, c.besides)
+		f.Spans = map[cluster.PeerID][]blockstore.Span{}
 		err = f.CountMissing(placement.JudgeOf(c.members))
 	}
 	if err == nil {
@@ -164,6 +173,7 @@ type trial struct {
 	*meta.Freeing
 	goal      goal
 	reached   bool
+	outcome   outcome // at the last check
 	snapshots []meta.Snapshot
 	entries   []entry // those of one file are adjacent
 	depth     int     // removed names that it has looked at
@@ -184,7 +194,7 @@ func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Sn
 		if t.reached {
 			return t, nil
 		}
-		c.utmost[with] = outcome{t.Bytes, t.Missing}
+		c.utmost[with] = t.outcome
 	}
 	return nil, nil
 }
@@ -192,7 +202,16 @@ func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Sn
 func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, depth int) (*trial, error) {
 	f, err := c.without(snapshots)
 	t := &trial{Freeing: f, goal: g, snapshots: snapshots}
-	check := func() bool { t.reached = g(outcome{f.Bytes, f.Missing}); return t.reached }
+	asked := int64(0) // f.Size when the peers last said that it is too little
+	check := func() bool {
+		t.outcome = outcome{f.Bytes, f.Missing}
+		if g(t.outcome) {
+			t.outcome = c.compacted(ctx, f)
+			t.reached = g(t.outcome)
+			asked = f.Size
+		}
+		return t.reached
+	}
 	if err != nil || check() {
 		return t, err
 	}
@@ -214,10 +233,15 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 		if unchecked += int(min(st.Blocks, 1<<20)); unchecked < len(f.Missing) { // a check takes that long
 			return true, nil
 		}
+		if f.Size < asked+asked/askShare {
+			return true, nil
+		}
 		unchecked = 0
 		return !check(), nil
 	})
-	check()
+	if !t.reached {
+		check()
+	}
 	return t, err
 }
 

@@ -48,7 +48,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 		excess := min(t.Entries-most+most/entriesSlack, 8*uint64(stepMax.Max()))
 		c.entries, err = o.take(ctx, int(t.Entries-most), int(excess), pg.late.protected())
 	} else if err == nil {
-		among := &chooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren}
+		among := &chooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren, gain: pg.Gain}
 		c, vain, err = pg.look(ctx, among, needs, t)
 	}
 	var held int64
@@ -64,6 +64,10 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 		pg.coming = nil // it will be outdated
 	}
 	if err != nil {
+		return false, err
+	}
+	if len(c.denial.Wants) > 0 {
+		_, err := pg.Propose(ctx, c.denial)
 		return false, err
 	}
 	if c.farState != 0 {
@@ -93,7 +97,9 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 	if err != nil {
 		return choice{}, false, err
 	}
-	if snapshots, err := expendable(c.v); err != nil || t.Entries == 0 && len(snapshots) == 0 && farState == 0 {
+	snapshots, err := expendable(c.v)
+	nothingToDrop := t.Entries == 0 && len(snapshots) == 0 && farState == 0
+	if err != nil || (nothingToDrop && len(pg.wanted) == 0) { // a write still needs its denial
 		pg.coming = nil
 		return choice{}, false, err
 	}
@@ -112,8 +118,12 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		return choice{}, false, err
 	}
 	c.order.excess = thin(versions, shareOfVersions(space))
+	denial := meta.DenyRoom{Seen: c.v.Index()}
 	for _, n := range needs {
 		chosen, ok, err := c.choose(ctx, n)
+		if !ok && n.write != nil && len(denial.Wants) < meta.DeniedMax {
+			denial.Wants = append(denial.Wants, *n.write)
+		}
 		if ok && farState != 0 {
 			return choice{farState: farState}, false, err
 		}
@@ -144,7 +154,10 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		}
 		return chosen, false, nil
 	}
-	return choice{}, true, nil
+	if can, err := c.v.DeniesRoom(); err != nil || !can || c.order.passing {
+		return choice{}, true, err
+	}
+	return choice{denial: denial}, true, nil
 }
 
 // forMetadata returns entries whose own metadata is enough for new names, or else byBlocks. If that choice is enough

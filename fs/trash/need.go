@@ -64,13 +64,8 @@ type need struct {
 	goal     goal
 	ample    []goal // the first of these that can be reached is pursued instead, but none is worth a snapshot
 	metadata bool
-	copies   bool // of a repair or a drain
-}
-
-// want is a write that has asked for room.
-type want struct {
-	layout placement.Layout
-	loan   int64
+	copies   bool       // of a repair or a drain
+	write    *meta.Want // of a write
 }
 
 // needs returns all that waits for room, the most urgent first. A full peer alone is no need.
@@ -84,13 +79,14 @@ func (pg *Purger) needs(members cluster.View) (list []need) {
 	if pg.running-pg.batchAt > streakFor {
 		pg.streak = 0
 	}
-	smallFirst := func(a, b want) int {
-		return cmp.Or(cmp.Compare(b.loan, a.loan), cmp.Compare(a.layout.Unit(), b.layout.Unit()))
+	smallFirst := func(a, b meta.Want) int {
+		return cmp.Or(cmp.Compare(b.Loan, a.Loan), cmp.Compare(a.Layout.Unit(), b.Layout.Unit()))
 	}
 	for _, w := range slices.SortedFunc(maps.Keys(pg.wanted), smallFirst) {
-		if n := needOfWrite(placement.Lending(members, w.loan), w.layout, pg.streak); n.goal(outcome{}) {
+		if n := needOfWrite(placement.Lending(members, w.Loan), w.Layout, pg.streak); n.goal(outcome{}) {
 			delete(pg.wanted, w) // if another write takes the room, it asks again
 		} else {
+			n.write = &w
 			list = append(list, n)
 		}
 	}
@@ -215,11 +211,11 @@ func (pg *Purger) noteWants(t meta.Trash, now time.Time) {
 	// A new leader cannot tell a recent op from an old one, except by the proposer's clock.
 	recent := pg.wanted != nil || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax
 	if pg.wanted == nil {
-		pg.wanted = map[want]time.Duration{}
+		pg.wanted = map[meta.Want]time.Duration{}
 	}
 	if t.WantedAt != pg.wantedAt && recent {
-		pg.wanted[want{t.Wanted, t.WantedLoan}] = pg.running
+		pg.wanted[meta.Want{Layout: t.Wanted, Loan: t.WantedLoan}] = pg.running
 	}
 	pg.wantedAt = t.WantedAt
-	maps.DeleteFunc(pg.wanted, func(_ want, at time.Duration) bool { return pg.running-at >= wantedFor })
+	maps.DeleteFunc(pg.wanted, func(_ meta.Want, at time.Duration) bool { return pg.running-at >= wantedFor })
 }

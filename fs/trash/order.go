@@ -32,6 +32,7 @@ type order struct {
 
 	fallbacks map[meta.TrashKey]bool // true: it must stay
 	held      map[meta.TrashKey]meta.HeldText
+	passing   bool // some fallback stays only until a write asks again
 }
 
 // killedFor is the time for which a fallback stays after its save has ended in doubt, unless a later write asks for
@@ -49,7 +50,9 @@ func (o *order) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
 	var statErr error
 	err = o.v.EachFallback(func(f *meta.Fallback) {
 		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < killedFor
-		stays := f.State == meta.SaveRuns || (wantedAt < f.Time && recent)
+		passing := f.State == meta.SaveDoubtful && wantedAt < f.Time && recent
+		o.passing = o.passing || passing
+		stays := f.State == meta.SaveRuns || passing
 		if f.State == meta.SaveFailed { // below level.WayBack, nothing else holds its text
 			file, err := orNone(o.v.Stat(f.File))
 			statErr = cmp.Or(statErr, err)

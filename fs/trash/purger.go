@@ -34,6 +34,7 @@ type Purger struct {
 	Running func() time.Duration // a clock that cannot be set
 	Changes *Changes             // must be subscribed to the state
 	Size    *Size
+	Gain    Gain // may be nil
 
 	entriesMax uint64 // 0: EntriesMax
 	memory
@@ -58,7 +59,7 @@ type memory struct {
 	namesRest namesRest
 
 	// by the clock Running
-	wanted                       map[want]time.Duration // when writes have asked for room
+	wanted                       map[meta.Want]time.Duration // when writes have asked for room
 	nextLook, restUntil, batchAt time.Duration
 }
 

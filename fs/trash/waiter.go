@@ -3,6 +3,7 @@ package trash
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +20,11 @@ const (
 	awaitMax   = 45 * time.Second // and in any case then, which is before the time limit of a flush
 	wantEvery  = 2 * time.Second  // pause between two WantRoom ops
 	refusedFor = time.Minute      // after a wait in vain, like writes fail at once for this time
+
+	// The leader's denial counts if it has seen the state from so long after the last change of the supply. By then,
+	// mounts have reported the saves that were just closed.
+	deniedAfter = time.Second
+	deniedFor   = 5 * time.Second // takes the place of refusedFor, because the supply does not show the end of a save
 )
 
 // Waiter lets a write that has found the drive full wait for the space of the trash, of expendable snapshots, and of
@@ -39,6 +45,10 @@ type Waiter struct {
 	began, moved, asked time.Time
 	patience            time.Duration // after moved; 0: awaitIdle
 	last                supply
+
+	changed time.Time // when last has changed
+	settled uint64    // the log index at deniedAfter since then; 0: not yet
+	until   time.Time // the end of its Refusal
 }
 
 // supply is what could give way.
@@ -55,7 +65,7 @@ type Refusal struct{ last atomic.Pointer[Waiter] }
 func (r *Refusal) covers(w *Waiter, s supply, now time.Time) bool {
 	o := r.last.Load()
 	return o != nil && o.last == s && o.Layout == w.Layout && o.Bytes <= w.Bytes && o.Loan >= w.Loan &&
-		now.Sub(o.asked) < refusedFor
+		now.Before(o.until)
 }
 
 func (w *Waiter) read() (t meta.Trash, s supply, err error) {
@@ -111,17 +121,23 @@ func (w *Waiter) awaitSupply(ctx context.Context) bool {
 	default:
 		return false
 	}
-	if w.last = s; now.Sub(w.moved) > max(awaitIdle, w.patience) {
-		w.Refusal.last.Store(w)
-		return false
+	if s != w.last || w.changed.IsZero() {
+		w.last = s
+		w.changed = now
+		w.settled = 0
+	}
+	if now.Sub(w.moved) > max(awaitIdle, w.patience) {
+		return w.giveUp(w.asked.Add(refusedFor))
+	}
+	if now.Sub(w.changed) >= deniedAfter && w.denied() {
+		return w.giveUp(now.Add(deniedFor))
 	}
 	if now.Sub(w.began) > awaitMax {
 		return false
 	}
-	if some && now.Sub(w.asked) >= wantEvery {
+	if now.Sub(w.asked) >= wantEvery { // also if nothing is left, for the denial
 		w.asked = now
-		want := w.Layout // its unit tells the size of the write; 0 is the largest
-		want.UnitBlocks = uint32(min((w.Bytes-1)/blockstore.Size+1, blockstore.MaxBlocks) % blockstore.MaxBlocks)
+		want := w.want().Layout
 		asked := t.Wanted == want && t.WantedLoan == w.Loan // perhaps by another write
 		if !asked || time.Duration(at-t.WantedAt).Abs() >= wantEvery {
 			if _, err := w.Propose(ctx, meta.WantRoom{Layout: want, Time: at, Loan: w.Loan}); err != nil {
@@ -130,4 +146,30 @@ func (w *Waiter) awaitSupply(ctx context.Context) bool {
 		}
 	}
 	return !w.OnlyAsks && clock.Sleep(ctx, awaitPoll)
+}
+
+// want returns what w asks for. The unit of its layout tells the size of the write; 0 is the largest.
+func (w *Waiter) want() meta.Want {
+	layout := w.Layout
+	layout.UnitBlocks = uint32(min((w.Bytes-1)/blockstore.Size+1, blockstore.MaxBlocks) % blockstore.MaxBlocks)
+	return meta.Want{Layout: layout, Loan: w.Loan}
+}
+
+// denied reports whether the leader has found that nothing can give way to w.
+func (w *Waiter) denied() bool {
+	v, err := w.View()
+	if err != nil {
+		return false
+	}
+	defer v.Close()
+	w.settled = cmp.Or(w.settled, v.Index())
+	denial, err := v.LastDenial()
+	return err == nil && denial.Seen >= w.settled && slices.Contains(denial.Wants, w.want())
+}
+
+// giveUp lets like writes fail at once until some time, and returns false.
+func (w *Waiter) giveUp(until time.Time) bool {
+	w.until = until
+	w.Refusal.last.Store(w)
+	return false
 }

@@ -111,6 +111,7 @@ func (n *Node) serveOthers() {
 	n.net.Serve(upkeep.KindSuspect, upkeep.KindSuspect, n.upkeep.ServeSuspect)
 	n.net.Serve(upkeep.KindExamine, upkeep.KindExamine, n.upkeep.ServeExamine)
 	n.net.Serve(upkeep.KindExamineMany, upkeep.KindExamineMany, n.upkeep.ServeExamineMany)
+	n.net.Serve(upkeep.KindGain, upkeep.KindGain, n.upkeep.ServeGain)
 	n.net.Serve(upkeep.KindLocate, upkeep.KindLocate, n.upkeep.ServeLocate)
 	n.net.Serve(upkeep.KindStanding, upkeep.KindStanding, n.upkeep.ServeStanding)
 	n.net.Serve(upkeep.KindAdopt, upkeep.KindAdopt, roster.Only(may.Admin, n.upkeep.ServeAdopt))

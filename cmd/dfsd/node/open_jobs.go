@@ -32,7 +32,7 @@ func (n *Node) openJobs() {
 	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.Snapshotter.Flushes.Hold, Logged: n.logs.Await,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen,
-		AskForReports: n.store.Group.AskForReports, TrashSize: &n.store.TrashSize}
+		AskForReports: n.store.Group.AskForReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.GainOn}
 	n.repairs = repair.NewJobs(repairer, c)
 	n.demand = &drive.Demand{Mount: n.mounted}
 	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{

@@ -1,0 +1,46 @@
+package trash
+
+import (
+	"context"
+	"maps"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+// A store gets room only from segments that are worth a compaction, and the state does not know the segments. So the
+// leader asks the full peers before it counts on a deletion.
+
+// Gain returns the room that the deletion of spans would bring on a peer, and which of them have a part in it.
+type Gain func(context.Context, cluster.PeerID, []blockstore.Span) (bytes int64, useful []bool, err error)
+
+// compacted returns the outcome of a trial with only the room that compaction would bring. All bytes count on a peer
+// that has ample room, that gives no answer, or that would lose too many spans for one question.
+func (c *chooser) compacted(ctx context.Context, f *meta.Freeing) outcome {
+	o := outcome{maps.Clone(f.Bytes), f.Missing}
+	for _, p := range c.members.Peers {
+		spans := f.Spans[p.ID]
+		full := placement.Known(&p) && placement.Room(&p) < max(p.Capacity/lowShare, extentBytes)
+		if c.gain == nil || c.silent[p.ID] || !full || len(spans) == 0 {
+			continue
+		}
+
+		var useful []bool
+		bytes := f.Bytes[p.ID]
+		if len(spans) <= meta.FreedSpansMax {
+			gain, answer, err := c.gain(ctx, p.ID, spans)
+			c.silent[p.ID] = err != nil
+			if err == nil {
+				bytes = min(bytes, c.besides[p.ID]+gain)
+				useful = answer
+			}
+		}
+		o.freed[p.ID] = bytes
+		for i, span := range spans {
+			f.MarkIdle(span.Extent, p.ID, useful != nil && !useful[i])
+		}
+	}
+	return o
+}

@@ -1,0 +1,94 @@
+package trash
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/net/clock/clocktest"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// scatter lets the extents that exist now lie in segments that no deletion makes worth a compaction.
+func (r *kept) scatter() {
+	last := r.extents
+	r.pg.Gain = func(_ context.Context, _ cluster.PeerID, spans []blockstore.Span) (int64, []bool, error) {
+		var bytes int64
+		var useful []bool
+		for _, s := range spans {
+			useful = append(useful, s.Extent[0] > last)
+			if s.Extent[0] > last {
+				bytes += s.Bytes()
+			}
+		}
+		return bytes, useful, nil
+	}
+}
+
+func TestNothingGoesThatNoCompactionWouldFree(t *testing.T) {
+	r := withFive(t)
+	r.scatter()
+	r.lack(4)
+	r.leaves(five)
+
+	r.discard(20, "/film", "/more")
+	r.lack(4)
+	r.leaves(five + " /more")
+}
+
+func TestAllBytesCountOnAPeerThatDoesNotAnswer(t *testing.T) {
+	r := withFive(t)
+	r.pg.Gain = func(context.Context, cluster.PeerID, []blockstore.Span) (int64, []bool, error) {
+		return 0, nil, fault.Unsupported
+	}
+	r.lack(4)
+	r.leaves("/2 /3 /4 /5")
+}
+
+func TestAHopelessWriteFailsSoon(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		r := withFive(t)
+		r.scatter()
+		r.leaveRoom(0, 0, 0)
+		refusal := &Refusal{}
+		waits := func() time.Duration {
+			began := time.Now()
+			w := Waiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: mib}
+			for w.Await(t.Context()) {
+				r.now = time.Now()
+				r.after(awaitPoll, five)
+			}
+			return time.Since(began)
+		}
+		if first, like := waits(), waits(); first > awaitIdle/3 || like > 0 {
+			t.Errorf("the writes have waited for %v and %v", first, like)
+		}
+
+		time.Sleep(deniedFor)
+		if later := waits(); later < deniedAfter {
+			t.Errorf("an old denial has ended a wait after %v", later)
+		}
+	})
+}
+
+func TestAWriteFailsSoonAfterTheLastEntryHasGone(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		r := withFive(t)
+		r.now = time.Now()
+		r.emptyAs(0, "/")
+		r.reap()
+		r.leaveRoom(0, 0, 0) // other writes have taken the room
+
+		began := time.Now()
+		w := Waiter{View: r.pg.View, Propose: r.Apply, Refusal: &Refusal{}, Bytes: mib}
+		for w.Await(t.Context()) {
+			r.now = time.Now()
+			r.after(awaitPoll, "")
+		}
+		if took := time.Since(began); took > awaitIdle/3 {
+			t.Errorf("it has waited for %v", took)
+		}
+	})
+}
