@@ -34,6 +34,13 @@ func TestYesComesFirst(t *testing.T) {
 		{"the leader gives way last", "ayyy", []byte{1, 2, 3}, []byte{2, 3, 4}, 1},
 		{"a silent server gets no vote", "aaaaaY", five, five, 0},
 		{"a rebooting server keeps its vote", "yyYy", []byte{1, 2, 3}, []byte{1, 2, 3}, 0},
+		{"a running desktop keeps its vote while a server is away", "yYya", []byte{1, 2, 4}, []byte{1, 2, 4}, 0},
+		{"so does the leader", "aYyy", []byte{1, 2, 3}, []byte{1, 2, 3}, 0},
+		{"so do those of five voters", "yYaaay", five, five, 0},
+		{"so does one with --vote no", "yYyn", []byte{1, 2, 4}, []byte{1, 2, 4}, 0},
+		{"a demoted one does not", "yYyu", []byte{1, 2, 4}, []byte{1, 2, 3}, 1},
+		{"a silent desktop gives way while a server is away", "yYAaay", five, []byte{1, 2, 4, 5, 6}, 1},
+		{"a silent desktop gives way before one with --vote no", "yAyn", []byte{1, 2, 4}, []byte{1, 3, 4}, 1},
 		{"a witness does not take the only vote", "aAw", []byte{1}, []byte{1}, 0},
 		{"the only vote stays until three can vote", "aAy", []byte{1}, []byte{1}, 0},
 	} {
@@ -56,6 +63,24 @@ func TestServerGetsItsVoteBackOnceItHasCaughtUp(t *testing.T) {
 	l.Log.Match[pid(3)] = l.Log.Match[pid(1)]
 	l.pass(time.Second)
 	l.want(t, "it has caught up", 2, 1, 2, 3, 4, 5)
+}
+
+func TestServerWaitsForItsVoteOnlyWhileAVoterIsAway(t *testing.T) {
+	for _, members := range []string{"yYya", "yYyn"} {
+		l := officeOf(members, 1, 2, 4)
+		l.pass(Grace / 2)
+		l.want(t, members+": a server reboots", 0, 1, 2, 4)
+		l.see(2, cluster.Alive)
+		l.pass(time.Second)
+		l.want(t, members+": it is back", 1, 1, 2, 3)
+
+		l = officeOf(members, 1, 2, 4)
+		l.pass(2 * Grace)
+		l.want(t, members+": a server stays away", 1, 1, 3, 4)
+		l.see(2, cluster.Alive)
+		l.pass(time.Second)
+		l.want(t, members+": it is back at last", 2, 1, 2, 3)
+	}
 }
 
 // Whatever the zones, machines and leaders are, votes come to rest on as many servers as possible.

@@ -42,6 +42,12 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 			able = append(able, p.ID)
 		}
 	}
+	for _, id := range neededStandIns(peers, st, voters, able) {
+		if len(voters) < want {
+			voters = append(voters, id)
+			able = append(able, id)
+		}
+	}
 	// There are too many voters. Those that could not take part now lose their votes first, but never the leader.
 	for _, candidates := range [][]cluster.PeerID{without(stay, able...), without(able, st.Self)} {
 		for ok := true; ok && len(voters) > want; {
@@ -81,6 +87,25 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 		}
 	}
 	return voters, learners
+}
+
+// neededStandIns returns the running voters that no longer count, such as those with --vote no, if a member with
+// --vote yes would get one of their votes while another voter is away. As in promote, they keep their votes meanwhile.
+// counted are the voters that count.
+func neededStandIns(peers []cluster.Peer, st raft.Status, counted, able []cluster.PeerID) (ids []cluster.PeerID) {
+	newcomers := without(able, counted...)
+	claimsVote := func(p cluster.Peer) bool { return p.Vote == cluster.VoteYes && slices.Contains(newcomers, p.ID) }
+	if len(without(counted, able...)) == 0 || !slices.ContainsFunc(peers, claimsVote) {
+		return nil
+	}
+
+	standIns := without(st.Voters, counted...)
+	for _, p := range remaining(peers, st) {
+		if slices.Contains(standIns, p.ID) && p.MayVote() && (p.ID == st.Self || fit(p, st)) {
+			ids = append(ids, p.ID)
+		}
+	}
+	return ids
 }
 
 // byAge returns a copy of peers, oldest first.

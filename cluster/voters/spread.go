@@ -76,7 +76,8 @@ func dropBest(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]clus
 }
 
 // promote moves one vote from a member without --vote yes to an able one with it, or returns false. A voter that is not
-// able gives its vote up first, and the leader last.
+// able gives its vote up first, and the leader last. While a voter is away, the able ones keep their votes: the drive
+// may then depend on each of them, and a member that has just returned may fail again.
 func promote(peers []cluster.Peer, voters, able []cluster.PeerID, leader cluster.PeerID) ([]cluster.PeerID, bool) {
 	var others []cluster.PeerID
 	for _, p := range byAge(peers) {
@@ -88,7 +89,12 @@ func promote(peers []cluster.Peer, voters, able []cluster.PeerID, leader cluster
 	if !ok {
 		return voters, false
 	}
-	for _, candidates := range [][]cluster.PeerID{without(others, able...), without(others, leader), others} {
+
+	givers := [][]cluster.PeerID{without(others, able...)}
+	if len(without(voters, able...)) == 0 {
+		givers = append(givers, without(others, leader), others)
+	}
+	for _, candidates := range givers {
 		if next, ok := dropBest(peers, more, candidates); ok {
 			return next, true
 		}

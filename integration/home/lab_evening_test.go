@@ -189,6 +189,29 @@ func TestLeaderGivesItsVoteToAServer(t *testing.T) {
 	})
 }
 
+// A faulty server returns for a moment while another one reboots.
+func TestFaultyServerTakesNoVoteDuringAReboot(t *testing.T) {
+	testenv.NeedAll(t, "it simulates four machines")
+	Run(t, func(h *Home) {
+		w := &workday{Home: h}
+		first := h.Add(labServer, nil)
+		rebooting := h.Add(labServer, first)
+		faulty := h.Add(labServer, first)
+		desktop := h.Add(server, first)
+		h.Await("the drive is healthy", first.Healthy)
+		faulty.Stop()
+		time.Sleep(voters.Grace + time.Minute)
+		w.Must(allVote(first, []*Machine{first, rebooting, desktop}))
+
+		rebooting.Stop()
+		time.Sleep(10 * time.Second)
+		w.switchOn(faulty)
+		time.Sleep(30 * time.Second)
+		h.CutPower(faulty)
+		w.save(first)
+	})
+}
+
 // Seven desktops join with the defaults, and three servers after them. The desktops keep --vote auto.
 func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
 	testenv.NeedAll(t, "it simulates ten machines")
@@ -216,6 +239,11 @@ func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
 		h.Await("the copies have moved", servers[0].Healthy)
 
 		w.reboot(servers, desks[:1])
+		servers[2].Stop() // for so long that a desktop gets its vote
+		time.Sleep(10 * time.Minute)
+		w.Must(unless(!peerStatus(servers[0], servers[2]).Voter))
+		w.switchOn(servers[2])
+		time.Sleep(10 * time.Second)
 		w.work(servers, func() {
 			together(desks, (*Machine).Stop)
 			time.Sleep(voters.Grace + time.Minute)
