@@ -131,6 +131,7 @@ func (f *FS) unlockNode(n *node) {
 	f.recordFile(n)
 	now := usageOf(&n.file)
 	f.dirty.Add(now.dirty - n.charged.dirty)
+	f.locks.BufferResized(n.ino, n.charged.dirty, now.dirty)
 	if now.stuck > 0 || n.charged.stuck > 0 {
 		f.stuck.Add(now.stuck - n.charged.stuck)
 		f.roomless.Add(now.roomless - n.charged.roomless)

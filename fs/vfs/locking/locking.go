@@ -34,7 +34,7 @@
 //	    recovery.mu         may be held while the state is read
 //	      openFiles.mu and node.mu of vfs
 //	        locks.mu
-//	          fences.mu, lockedDirs.mu, reservations.mu
+//	          fences.mu, lockedDirs.mu, reservations.mu, streams.mu
 package locking
 
 import (

@@ -27,6 +27,7 @@ type locks struct {
 	brokenMaps  sync.Map                    // has inodes as keys; see locks.brokenMap
 	ledger      *ledger.Ledger
 	dirs        lockedDirs
+	streams     streams
 
 	mu             sync.Mutex
 	last           uint64 // number of the newest request
@@ -56,6 +57,8 @@ type lockOwner struct {
 	table    lock.Table                // the locks on which its program counts; the session of their owner is 0
 	logged   bool                      // the log may have some of them
 	writable bool                      // it got a lock while the mount accepted writes
+
+	unprotected fileSet // by its exclusive locks; see locks.unprotected
 
 	records    map[lock.Lock]*ledger.Record // of table
 	converting bool                         // it has asked for the other mode of its flock, which ends the old one
@@ -94,6 +97,8 @@ type lockRequest struct {
 	hadLocks bool        // its owner had locks on the file
 	held     []lock.Lock // the range locks that its owner had on these bytes, sorted
 	granted  chan uint64 // one slot: index of the op that granted it, if it had to wait; closed: repeat the request
+
+	reservation *reservation // under which it was granted; nil: the log has granted it
 }
 
 func newLocks() locks {
@@ -197,6 +202,10 @@ func (k *locks) end(a *lockRequest, granted bool) bool {
 	if granted {
 		if a.lock.Write && !slices.ContainsFunc(x.table.Held, isExclusive) {
 			x.section = k.sections.Add(1)
+			x.unprotected = k.unprotectedLocked(a.ino)
+			if a.reservation != nil { // its earlier locks have ended without a flush
+				x.unprotected = x.unprotected.common(a.reservation.unprotected)
+			}
 		}
 		x.take(a.lock)
 		x.writable, x.converting = x.writable || !a.offline, false

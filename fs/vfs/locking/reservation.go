@@ -51,6 +51,8 @@ type reservation struct {
 	unflushed section         // covers the exclusive locks that have ended here
 	flushed   <-chan struct{} // see flushReserved
 
+	unprotected fileSet // locks.unprotected at its first lock; it never changes
+
 	tied     bool      // it depends on locks, not on a delegation
 	presence lock.Lock // to which it is tied, if that is valid
 	index    uint64    // of the op that made a tied reservation
@@ -144,12 +146,13 @@ func (rs *reservations) get(ctx context.Context, k lockKind) (*reservation, erro
 // make begins to make a reservation. The result is nil if there is one, or too many, or if the file is contended.
 // The caller must call end.
 func (rs *reservations) make(k lockKind, session uint64, tied bool) *reservation {
+	unprotected := rs.manager.unprotected(k.ino)
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.mount.Now().Sub(rs.contended[k]) < contendedFor || rs.all[k] != nil || len(rs.all) >= reservedMax {
 		return nil
 	}
-	x := &reservation{session: session, tied: tied, changing: make(chan struct{})}
+	x := &reservation{session: session, tied: tied, unprotected: unprotected, changing: make(chan struct{})}
 	rs.all[k] = x
 	return x
 }
@@ -260,6 +263,7 @@ func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (de
 	}
 	switch {
 	case granted:
+		a.reservation = x
 		return true, nil
 	case decided && !wait:
 		return true, fault.New("vfs lock", fault.Locked, "inode %d", a.ino)

@@ -12,7 +12,7 @@ import (
 // A program may lock one file to protect others. So before another mount can get an exclusive lock's range, this mount
 // tries once to flush the files that were changed while the lock was held. Under a reservation that can wait until the
 // reservation ends. The mount cannot know which files a lock protects, so a failed flush drops nothing, and the lock
-// ends all the same.
+// ends all the same. A lock does not protect files that already had megabytes to send when it was taken (streams.go).
 
 const (
 	// bulkBytes is the buffer size above which only the files of holders and their descendants are flushed.
@@ -39,14 +39,20 @@ func (p *processSet) add(process uint32) {
 type section struct {
 	number  uint64     // see locks.sections; 0: it began under an earlier daemon
 	holders processSet // that have opened, locked or unlocked the file
+
+	unprotected fileSet // see locks.unprotected
 }
 
 func (s *section) none() bool { return len(s.holders) == 0 }
 
 // include extends s to cover other, too.
 func (s *section) include(other section) {
-	if s.none() || other.number < s.number {
+	if s.none() {
 		s.number = other.number
+		s.unprotected = other.unprotected
+	} else {
+		s.number = min(s.number, other.number)
+		s.unprotected = s.unprotected.common(other.unprotected)
 	}
 	for _, process := range other.holders {
 		s.holders.add(process)
@@ -92,7 +98,7 @@ func (m *Manager) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s sectio
 	if i < 0 {
 		return s
 	}
-	s = section{x.section, processSet{x.table.Held[i].PID}}
+	s = section{number: x.section, holders: processSet{x.table.Held[i].PID}, unprotected: x.unprotected}
 	for id := range x.through {
 		if opener := m.fences.stakeOf(id).opener; opener != 0 {
 			s.holders.add(opener)
@@ -170,6 +176,12 @@ func (m *Manager) changedIn(file DirtyFile, s section) bool {
 	if file.Stamp.section < s.number || m.mount.InNewDir(file.Ino) {
 		return false
 	}
+	if file.Bytes <= bulkBytes {
+		return true
+	}
+	if slices.Contains(s.unprotected, file.Ino) {
+		return false
+	}
 	writers := file.Stamp.processes
-	return file.Bytes <= bulkBytes || len(writers) == 0 || slices.ContainsFunc(writers, s.mayInvolve)
+	return len(writers) == 0 || slices.ContainsFunc(writers, s.mayInvolve)
 }

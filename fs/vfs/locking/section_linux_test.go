@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -148,4 +150,93 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 			t.Errorf("the locks have returned only after %v", waited)
 		}
 	})
+}
+
+// film is too large for the locks that are taken while it is unsent, and smaller than a window.
+var film = strings.Repeat("f", 3<<20)
+
+func TestUnlockSkipsFilesThatHadMegabytesUnsentBefore(t *testing.T) {
+	for _, tc := range []struct {
+		// w: 3 MiB are written, s: 1 MiB, b: a few bytes; f: they are flushed; r: the mount answers a recall
+		// 1 and 2: an owner locks its byte; ! and ": it unlocks that byte
+		steps   string
+		flushed bool
+	}{
+		{"w1b!r", false},
+		{"w1b!1b!r", false},
+		{"w1fw!r", false},
+		{`w12b"r`, false},
+		{"1w!r", true},
+		{"s1w!r", true},
+		{"wf1w!r", true},
+		{"w1fb!r", true},
+		{"w1!f1w!r", true},
+		{"1w!1b!r", true},
+		{"1w!1rw!", true},
+		{`1w2b"r`, true},
+	} {
+		for _, reserved := range []bool{false, true} {
+			m := vfstest.NewMates(t)
+			_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+			must(t, err)
+			m.Tying.Store(reserved)
+			locked, lockFile, _ := m.OpenOnBoth(t, "lock")
+			data, dataFile, _ := m.OpenOnBoth(t, "data")
+			must(t, m.A.Locks().Lock(bg, lockFile, bytesLock(3, 3, 4, false), false, nil)) // keeps a reservation
+
+			for _, step := range tc.steps {
+				switch step {
+				case 'w':
+					put(t, m.A, dataFile, 0, film)
+				case 's':
+					put(t, m.A, dataFile, 0, film[:1<<20])
+				case 'b':
+					put(t, m.A, dataFile, 0, "record")
+				case 'f':
+					must(t, m.A.Fsync(bg, dataFile))
+				case 'r':
+					must(t, m.A.AnswerRecall(bg, locked))
+				case '1', '2':
+					owner := uint64(step - '0')
+					must(t, m.A.Locks().Lock(bg, lockFile, part(owner, owner, owner+1), false, nil))
+					if isReserved(t, m, locked) != reserved {
+						t.Fatalf("%s, reserved: %v: %+v", tc.steps, reserved, m.Table(t, locked))
+					}
+				default:
+					owner := uint64(step - ' ')
+					must(t, m.A.Locks().Unlock(bg, lockFile, part(owner, owner, owner+1)))
+				}
+			}
+			if flushed := !m.A.Unflushed(data); flushed != tc.flushed {
+				t.Errorf("%s, reserved: %v: flushed: %v", tc.steps, reserved, flushed)
+			}
+		}
+	}
+}
+
+func TestMegabytesFromBeforeALockDoNotExcuseOtherFlushes(t *testing.T) {
+	m := vfstest.NewMates(t)
+	_, lockFile, lockFileOnB := m.OpenOnBoth(t, "lock")
+	_, otherFile, otherFileOnB := m.OpenOnBoth(t, "tmp")
+	published := func(onB vfs.Handle) bool {
+		end := make([]byte, 10)
+		n, err := m.B.Read(bg, onB, int64(len(film)), end)
+		return err == nil && string(end[:n]) == "end"
+	}
+	for _, h := range []vfs.Handle{lockFile, otherFile} {
+		put(t, m.A, h, 0, film)
+	}
+	must(t, m.A.Locks().Lock(bg, lockFile, excl(1), false, nil))
+	for _, h := range []vfs.Handle{lockFile, otherFile} {
+		put(t, m.A, h, int64(len(film)), "end")
+	}
+
+	must(t, m.A.Locks().Unlock(bg, lockFile, excl(1)))
+	if !published(lockFileOnB) {
+		t.Error("the locked file is not published")
+	}
+	must(t, m.A.Rename(bg, meta.Root, "tmp", meta.Root, "done", 0))
+	if !published(otherFileOnB) {
+		t.Error("the renamed file is not published")
+	}
 }

@@ -1,0 +1,71 @@
+package locking
+
+import (
+	"slices"
+	"sync"
+
+	"dfs/fs/meta"
+)
+
+// streamBytes is the buffer size from which a file counts as a stream. Such a file is being written faster than the
+// peers take its bytes, so an unlock that waited for it could take many seconds.
+const streamBytes = 2 << 20
+
+// fileSet is a small set of files. It never changes, so it can be shared.
+type fileSet []meta.Ino
+
+// common returns the files that both sets have.
+func (s fileSet) common(other fileSet) (both fileSet) {
+	for _, ino := range s {
+		if slices.Contains(other, ino) {
+			both = append(both, ino)
+		}
+	}
+	return both
+}
+
+// streams knows the files that have at least streamBytes in their buffers. Its mutex is an innermost one.
+type streams struct {
+	mu    sync.Mutex
+	files fileSet
+}
+
+// BufferResized is called when the buffer of a file has grown or shrunk. The caller holds the file's mutex.
+func (m *Manager) BufferResized(ino meta.Ino, before, after int64) {
+	isStream := after >= streamBytes
+	if isStream == (before >= streamBytes) {
+		return
+	}
+
+	m.streams.mu.Lock()
+	defer m.streams.mu.Unlock()
+	files := slices.DeleteFunc(slices.Clone(m.streams.files), func(other meta.Ino) bool { return other == ino })
+	if isStream {
+		files = append(files, ino)
+	}
+	m.streams.files = files
+}
+
+// unprotected returns the files that an exclusive lock on ino does not protect, if it is taken now. These are the
+// streams, except for those that may have grown under another lock on ino that is still held.
+func (k *locks) unprotected(ino meta.Ino) fileSet {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.unprotectedLocked(ino)
+}
+
+func (k *locks) unprotectedLocked(ino meta.Ino) fileSet {
+	k.streams.mu.Lock()
+	files := k.streams.files
+	k.streams.mu.Unlock()
+	if len(files) == 0 {
+		return nil
+	}
+
+	for _, owner := range k.files[ino] {
+		if slices.ContainsFunc(owner.table.Held, isExclusive) {
+			files = files.common(owner.unprotected)
+		}
+	}
+	return files
+}
