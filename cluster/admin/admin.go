@@ -85,6 +85,8 @@ type ClusterStatus struct {
 	FormatReason string `json:"format_reason"` // for people: the members that hold the level back; "": none
 	DataKey      uint32 `json:"data_key"`      // generation of the key for the contents of new files; 0: they are plain
 
+	ClockProblem string `json:"clock_problem,omitempty"` // for people: the clocks that differ by over a minute
+
 	SlowMount string `json:"slow_mount,omitempty"` // name of a peer for whose mount the changes of others keep waiting
 	Losses    uint64 `json:"losses,omitempty"`     // how often data was given up with --force-lost
 }

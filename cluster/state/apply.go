@@ -63,7 +63,8 @@ func (p *prepared) matches(index uint64, ps []raft.Proposal) bool {
 }
 
 func (p *prepared) applied() Applied {
-	return Applied{Index: p.e.index, Changes: p.e.changes, Keys: p.e.keys, ShowsEarlier: p.e.showsEarlier}
+	return Applied{Index: p.e.index, Changes: p.e.changes, Keys: p.e.keys, ShowsEarlier: p.e.showsEarlier,
+		Stamp: p.e.stamp}
 }
 
 // applyUncommitted applies an entry in a new transaction and does not commit it.
@@ -124,6 +125,7 @@ type entry struct {
 	changes      []Change
 	keys         []string
 	showsEarlier bool
+	stamp        Stamp
 	bytes        int // written so far
 	writes       int
 }
@@ -151,6 +153,7 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 			return nil, err
 		}
 	}
+	e.stamp = Stamp{Peer: c.Peer, Time: c.Time}
 	payload, changes, opErr := e.dispatch(o, c, p.Body)
 	if o.storeErr != nil {
 		return nil, o.storeErr

@@ -44,6 +44,7 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -117,6 +118,13 @@ type Applied struct {
 	// ShowsEarlier is true if a proposal failed, was a repeat, or changed nothing. The result of such a proposal
 	// depends on earlier entries: for example, fault.Exist reveals that an earlier entry has created a name.
 	ShowsEarlier bool
+	Stamp        Stamp // of the entry's last proposal that was no repeat; zero if there is none
+}
+
+// Stamp says who made a proposal, and when.
+type Stamp struct {
+	Peer cluster.PeerID // zero if the proposal opens its session
+	Time int64          // that peer's clock, UTC nanoseconds
 }
 
 // Change is the change that one proposal made to one part.

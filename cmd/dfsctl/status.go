@@ -106,6 +106,7 @@ func statusText(w io.Writer, st admin.Status) {
 	if name := st.Cluster.SlowMount; name != "" {
 		fmt.Fprintf(w, "note: changes keep waiting for the mount of %s; check its network, disk and load\n", name)
 	}
+	clocksText(w, st)
 	if in := st.Self.Inotify; in != nil && in.LastGap != nil {
 		fmt.Fprintf(w, "note: programs that watch the drive may have missed changes %s ago; let them scan again\n",
 			age(*in.LastGap))

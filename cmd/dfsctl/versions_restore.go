@@ -54,6 +54,7 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 		if err != nil {
 			return err
 		}
+		defer mentionClocks(c, p.client)
 		r := restoring{x: x, c: c, drivePath: p, ask: ask, dryRun: *dryRun, yes: *yes}
 		if *at == "" && *id == "" {
 			return r.findSource()

@@ -61,8 +61,8 @@ func doctorCommand() *cobra.Command {
 		Short: "check this machine for problems, and say how to fix them",
 		Long: `doctor checks what a peer needs on this machine: FUSE, free ports, disk space, memory, the clock, and a
 sandbox for the programs of tasks. It also finds mounts that earlier peers left behind. If the peer runs, it compares
-the names and numbers of users and groups with the other peers. It changes nothing. Give it the same flags as "dfsd up".
-The exit code is 6 if it finds a problem.`,
+the time, and the names and numbers of users and groups, with the other peers. It changes nothing. Give it the same
+flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 		Args: cobra.NoArgs,
 	}
 	peerconf.Flags(c.Flags())
@@ -125,7 +125,12 @@ func examineService(ctx context.Context, data string) []finding {
 	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
 		return append(found, bad("peer", peerconf.StartCommand(data), "the machine's service does not run"))
 	}
-	return append(found, checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data))
+	return append(found, examineRunning(ctx, data)...)
+}
+
+// examineRunning runs the checks that ask the daemon.
+func examineRunning(ctx context.Context, data string) []finding {
+	return []finding{checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data), checkPeerClocks(ctx, data)}
 }
 
 func printFindings(out io.Writer, found []finding, problems int) {
@@ -167,7 +172,7 @@ func examine(ctx context.Context, cfg peerconf.Config) []finding {
 		}
 	}
 	if running {
-		return append(found, checkPeer(ctx, cfg.Data), checkBeacons(ctx, cfg.Data), checkLogins(ctx, cfg.Data))
+		return append(found, examineRunning(ctx, cfg.Data)...)
 	}
 	found = append(found, checkPort(ctx, "listen", cfg.Listen, true))
 	if cfg.HTTP != "off" {
@@ -212,6 +217,21 @@ func checkPeer(ctx context.Context, data string) finding {
 		return bad("peer", next, "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
 	}
 	return good("peer", "%s of cluster %s runs", st.Self.Name, st.Cluster.Name)
+}
+
+// checkPeerClocks asks the running daemon whether the clocks of the peers agree.
+func checkPeerClocks(ctx context.Context, data string) finding {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	st, err := admin.NewClient(data).Status(ctx)
+	switch {
+	case err != nil:
+		return good("time", "unknown: %v", err)
+	case st.Cluster.ClockProblem != "":
+		return bad("time", "set the wrong clock, and keep it synchronized (on Linux: timedatectl set-ntp true)",
+			"%s", st.Cluster.ClockProblem)
+	}
+	return good("time", "no peer's clock is known to differ by over a minute")
 }
 
 // checkBeacons asks the daemon that runs here whether its beacons arrive.

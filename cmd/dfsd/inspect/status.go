@@ -63,6 +63,7 @@ type Observer struct {
 	Snapshotter *Snapshotter
 	Pinner      *Pinner
 	Logins      *Logins
+	Clocks      *Clocks
 
 	activity activity
 }
@@ -70,6 +71,7 @@ type Observer struct {
 // Status implements admin.Node.
 func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	o.RefreshHints(ctx)
+	clocks := o.Clocks.problem(ctx, o.Roster.View()) // it may wait, so it comes before all that must be current
 	v := o.Roster.View()
 	g := o.Store.Group.Status()
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
@@ -96,6 +98,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			FormatLevel:  o.Store.Machine.Level(),
 			FormatReason: o.Levels.HeldBack(),
 			Full:         o.isFull(v),
+			ClockProblem: clocks,
 			Note: joinNotes(o.roomNote(v), o.Logins.note(v), sharedMachines(v), similarZones(v),
 				o.desktopsNote(v)),
 		},

@@ -96,7 +96,7 @@ func (n *Node) subscribe() {
 	for _, s := range []state.Subscriber{
 		&n.upkeep.Leftovers, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
 		repair.NewFiles{Repairer: n.lead.repairer, Leading: n.leading.Load},
-		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.demand, &n.rewrites.Changes,
+		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.demand, &n.rewrites.Changes, n.Clocks,
 	} {
 		n.store.Machine.Subscribe(s)
 	}
@@ -122,6 +122,7 @@ func (n *Node) serveOthers() {
 	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Only(may.Admin, n.upkeep.ServePull))
 	n.net.Serve(member.KindSettle, member.KindSettle, roster.Only(may.Admin, n.Membership.ServeSettle))
 	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
+	n.net.Serve(inspect.KindClock, inspect.KindClock, n.Clocks.ServeClock)
 	n.net.Serve(inspect.KindLogins, inspect.KindLogins, n.ServeLogins)
 	n.net.Serve(inspect.KindReceipts, inspect.KindReceipts, roster.Only(may.Admin, n.ServeReceipts))
 	n.net.Serve(inspect.KindUsers, inspect.KindUsers, n.ServeUsers)

@@ -52,6 +52,7 @@ func (n *Node) openAdmin() (err error) {
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.Snapshotter, Pinner: n.Pinner,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
 		Repairs: n.repairs, Registry: n.Registry, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
+		Clocks: &inspect.Clocks{Net: n.net, Now: n.cfg.Machine.Now},
 		Logins: n.Logins, RefreshHints: later{n}.refresh,
 	}
 	return nil

@@ -1,0 +1,210 @@
+package inspect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+const (
+	KindClock   = wire.KindAdmin + 70 // asks a peer for its time; that peer needs level.WayBack
+	clockWithin = time.Second         // time limit for the answer; not stretched, because a status waits for it
+	clockAgain  = 5 * time.Second     // between two questions to one peer
+
+	readingLasts = 24 * time.Hour // the clock may have been set since
+
+	// A proposal can reach this peer long after it was stamped. But two proposals hardly have the same long delay. So
+	// stamps count only if two of them arrive stampsApart, and agree within stampsAgree.
+	stampsApart = 10 * time.Second
+	stampsAgree = 2 * time.Second
+
+	clocksNamed = 3 // peers in a note
+)
+
+// clockMessage is the empty question, and the answer.
+type clockMessage struct{ Now int64 }
+
+func (*clockMessage) Kind() wire.Kind          { return KindClock }
+func (m *clockMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *clockMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (m *clockMessage) fields(f *wire.Fields)  { wire.Ints(f, &m.Now) }
+
+// clockReading is the time that another peer's clock has shown. It stays true when this machine's clock is set.
+type clockReading struct {
+	shown time.Time
+	taken time.Duration // clock.Boot
+}
+
+// ahead returns how far the clock of r is ahead of that of other.
+func (r clockReading) ahead(other clockReading) time.Duration {
+	return r.shown.Add(other.taken - r.taken).Sub(other.shown)
+}
+
+// peerClock is all that is known of one peer's clock. Zero values are unknown.
+type peerClock struct {
+	reading    clockReading
+	firstStamp clockReading  // of the latest stamps that agree
+	asked      time.Duration // clock.Boot
+}
+
+// Clocks compares the wall clocks of the peers, because each change gets its time from the peer that makes it. It asks
+// the peers only for a status. For peers that are away or too old to answer, it uses the stamps of their proposals.
+type Clocks struct {
+	Net *peer.Net
+	Now func() time.Time
+
+	mu    sync.Mutex
+	peers map[cluster.PeerID]*peerClock
+}
+
+var _ state.Subscriber = (*Clocks)(nil)
+
+// ServeClock answers KindClock.
+func (c *Clocks) ServeClock(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+	return &clockMessage{c.Now().UnixNano()}, nil
+}
+
+// Applied implements state.Subscriber.
+func (c *Clocks) Applied(entry state.Applied) {
+	if entry.Stamp.Peer.IsZero() {
+		return
+	}
+	stamp := clockReading{shown: time.Unix(0, entry.Stamp.Time), taken: clock.Boot()}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	known := c.peerLocked(entry.Stamp.Peer)
+	if stamp.ahead(known.reading).Abs() > clock.SkewMax/2 { // the clock may have been set
+		known.reading = clockReading{}
+	}
+	switch {
+	case stamp.ahead(known.firstStamp).Abs() > stampsAgree:
+		known.firstStamp = stamp
+	case stamp.taken-known.firstStamp.taken >= stampsApart:
+		known.reading = stamp
+	}
+}
+
+// Reset implements state.Subscriber.
+func (*Clocks) Reset(uint64) {}
+
+// peerLocked returns the knowledge of a peer's clock. The caller holds mu.
+func (c *Clocks) peerLocked(id cluster.PeerID) *peerClock {
+	if c.peers == nil {
+		c.peers = map[cluster.PeerID]*peerClock{}
+	}
+	if c.peers[id] == nil {
+		c.peers[id] = &peerClock{}
+	}
+	return c.peers[id]
+}
+
+// askPeers reads the clocks of the peers that can answer, unless it has just done so.
+func (c *Clocks) askPeers(ctx context.Context, v cluster.View) {
+	var calls sync.WaitGroup
+	for _, p := range v.Peers {
+		answers := p.ID != v.Self && p.Level >= level.WayBack && p.Seen == cluster.Alive && !c.Net.Silent(p.ID)
+		if answers && c.beginQuestion(p.ID) {
+			calls.Go(func() { c.askPeer(ctx, p.ID) })
+		}
+	}
+	calls.Wait()
+}
+
+// beginQuestion reports whether it is time to ask a peer again.
+func (c *Clocks) beginQuestion(id cluster.PeerID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	known := c.peerLocked(id)
+	if known.asked != 0 && clock.Boot()-known.asked < clockAgain {
+		return false
+	}
+	known.asked = clock.Boot()
+	return true
+}
+
+func (c *Clocks) askPeer(ctx context.Context, id cluster.PeerID) {
+	ctx, cancel := context.WithTimeout(ctx, clockWithin)
+	defer cancel()
+
+	var reply clockMessage
+	began := clock.Boot()
+	err := c.Net.Call(ctx, id, &clockMessage{}, &reply)
+	took := clock.Boot() - began
+	if err != nil || took > clockWithin { // the timer does not count a suspend
+		return
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.peerLocked(id).reading = clockReading{shown: time.Unix(0, reply.Now), taken: began + took/2}
+}
+
+// offsets returns how far the known clocks of other members are ahead of this peer's.
+func (c *Clocks) offsets(v cluster.View) map[cluster.PeerID]time.Duration {
+	own := clockReading{shown: c.Now(), taken: clock.Boot()}
+	offsets := map[cluster.PeerID]time.Duration{}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, known := range c.peers {
+		switch {
+		case v.Find(id) == nil:
+			delete(c.peers, id)
+		case id != v.Self && !known.reading.shown.IsZero() && own.taken-known.reading.taken < readingLasts:
+			offsets[id] = known.reading.ahead(own)
+		}
+	}
+	return offsets
+}
+
+// problem names the clocks that differ by more than clock.SkewMax, or returns "".
+func (c *Clocks) problem(ctx context.Context, v cluster.View) string {
+	c.askPeers(ctx, v)
+	return describeClocks(v, c.offsets(v))
+}
+
+// describeClocks names the peers whose clocks differ from this one's. If several others are known, and all of them
+// agree against this peer, it names this peer instead.
+func describeClocks(v cluster.View, offsets map[cluster.PeerID]time.Duration) string {
+	self := v.Find(v.Self)
+	if self == nil {
+		return ""
+	}
+
+	var notes []string
+	var wrong []time.Duration
+	for _, p := range v.Peers {
+		if offset := offsets[p.ID]; offset.Abs() > clock.SkewMax {
+			wrong = append(wrong, offset)
+			note := fmt.Sprintf("the clock of %s is %s that of %s", p.Name, offsetText(offset), self.Name)
+			notes = append(notes, note)
+		}
+	}
+
+	if len(wrong) > 1 && len(wrong) == len(offsets) && slices.Max(wrong) <= slices.Min(wrong)+clock.SkewMax {
+		return fmt.Sprintf("the clock of %s is %s those of the other peers", self.Name, offsetText(-wrong[0]))
+	}
+	if more := len(notes) - clocksNamed; more > 0 {
+		notes = append(notes[:clocksNamed], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(notes, "; ")
+}
+
+func offsetText(ahead time.Duration) string {
+	amount := ahead.Abs().Round(time.Second).String()
+	if ahead < 0 {
+		return amount + " behind"
+	}
+	return amount + " ahead of"
+}

@@ -1,0 +1,51 @@
+package node
+
+import (
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/net/cluster"
+)
+
+func TestStatusNamesAWrongClock(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		var offset atomic.Int64
+		skewed := func(c *Config) {
+			c.Machine.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
+		}
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		b := up(t, filepath.Join(dir, "b"), a.token())
+		c := up(t, filepath.Join(dir, "c"), a.token(), skewed)
+		a.until("all is well", a.healthy)
+		expect := func(l *live, want string) admin.Status {
+			t.Helper()
+			time.Sleep(5 * time.Second)
+			s, err := l.Status(t.Context())
+			if err != nil || s.Cluster.ClockProblem != want {
+				t.Errorf("%s says %q, want %q: %v", l.cfg.Name, s.Cluster.ClockProblem, want, err)
+			}
+			return s
+		}
+
+		offset.Store(int64(-2 * time.Hour))
+		if s := expect(a, "the clock of c is 2h0m0s behind that of a"); s.Cluster.Health != admin.Healthy {
+			t.Errorf("the drive is %s: %s", s.Cluster.Health, s.Cluster.Reason)
+		}
+		expect(c, "the clock of c is 2h0m0s behind those of the other peers")
+		offset.Store(int64(59 * time.Second))
+		expect(a, "")
+
+		// Nobody asks for a status before c is off.
+		offset.Store(int64(-time.Hour))
+		c.write("first", content(1))
+		time.Sleep(10 * time.Second)
+		c.write("second", content(1))
+		c.stop()
+		b.until("c is away", b.sees(c, cluster.Dead))
+		expect(b, "the clock of c is 1h0m0s behind that of b")
+	})
+}
