@@ -169,6 +169,7 @@ const (
 	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and meta.Fallback.Held.
 	//   - The index of versions says how long their contents have lasted: meta.Version.Lasted.
 	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain, meta.DenyRoom.
+	//   - Peers tell each other their times: inspect.KindClock. Only the two peers need this level.
 	WayBack uint32 = 24
 
 	Newest = WayBack // the highest level that this program understands
