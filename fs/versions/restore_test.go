@@ -12,16 +12,18 @@ func TestAReplacementNeedsOnlyTheDifferenceInItsQuota(t *testing.T) {
 		name   string
 		format uint32
 		aside  string
+		files  int64 // of one block, for which the quota has room
 		fits   bool
 	}{
-		{"to the trash", level.WayBack, "", true},
-		{"aside", level.WayBack, "f.before-restore", false},
-		{"beside an older peer", level.Everyday, "", false},
+		{"to the trash", level.WayBack, "", 1, true},
+		{"aside", level.WayBack, "f.before-restore", 1, false},
+		{"beside an older peer", level.Everyday, "", 1, false},
+		{"beside an older peer, with room for both", level.Everyday, "", 2, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSchoolAt(t, c.format)
 			s.tree("/q/")
-			s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512, MaxFiles: 1})
+			s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512 * c.files, MaxFiles: c.files})
 			s.tree("/q/f")
 			ask := Ask{Path: "/q/f", At: s.tick()}
 			s.save("/q/f", "the later text")
