@@ -57,7 +57,7 @@ docs: ## docs/commands.md anew, from the programs
 	$(GO) test -count=1 -run TestCommandsPage ./integration/manual -update
 
 QUICK = $(TALLY) $(if $(STUCK),-stuck $(STUCK))
-test: tally ## a few minutes: every package with few seeds, and ten tests with real daemons and mounts; IN=./fs/...
+test: tally ## every package with few seeds, and ten tests with real daemons and mounts; IN=./fs/...
 	@$(QUICK) $(IN)
 
 test-core: tally ## check, and the slow tests of data safety, rights, freshness, the last update and the manual
