@@ -49,15 +49,10 @@ func (f *FS) CopyRange(
 	if size = min(size, a.Inode.Size-fromOff); size <= 0 {
 		return 0, nil
 	}
-	if err := f.Writable(); err != nil {
-		return 0, err
-	}
-	if err := f.locks.CheckWrite(ctx, &dst.locks); err != nil {
-		return 0, err
-	}
 	c := copying{f: f, from: from, to: to, src: src.n, dst: dst.n, killPriv: killPriv,
 		ends: []*locking.OpenFile{&src.locks, &dst.locks}}
 	n, err := c.copy(ctx, fromOff, toOff, size)
+	f.noteWrite(ctx, dst, err)
 	if n == 0 {
 		return 0, err
 	}
@@ -95,13 +90,20 @@ func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
 type copying struct {
 	f        *FS
 	from, to Handle
-	ends     []*locking.OpenFile // both handles
+	ends     []*locking.OpenFile // of from and to
 	src, dst *node
 	killPriv bool
 }
 
 // copy copies as much as possible of a range inside src.
 func (c *copying) copy(ctx context.Context, fromOff, toOff, size int64) (int64, error) {
+	if err := c.f.Writable(); err != nil {
+		return 0, err
+	}
+	if err := c.f.locks.CheckWrite(ctx, c.ends[1]); err != nil {
+		return 0, err
+	}
+
 	head := extent.Ceil(fromOff) - fromOff
 	alike, err := c.alike(ctx)
 	if err != nil {

@@ -1,6 +1,7 @@
 package vfs_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -179,6 +180,31 @@ func TestARefusedWriteHoldsTheOldTextAtOnce(t *testing.T) {
 		d.close(t, h)
 		d.saveIs(t, ino, meta.SaveClosed)
 		d.holds(t, false)
+	})
+}
+
+// Within the drive, cp shares the blocks of its source.
+func TestARefusedCloneHoldsTheOldText(t *testing.T) {
+	runTight(t, func(t *testing.T, d *tight) {
+		const size = 2 << 20
+		dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "limited", 0o755, nil)
+		must(t, err)
+		must(t, errorOf(d.Join(vfs.Options{}).Getattr(bg, dir.Inode.Ino))) // ends the delegation
+		quota := meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: size / 8, MaxFiles: meta.NoLimit}
+		must(t, errorOf(d.Meta.Apply(bg, quota)))
+		ino := d.document(t, dir.Inode.Ino)
+
+		_, big, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "big", 0o644, vfs.Mode{Read: true, Write: true}, nil)
+		must(t, err)
+		put(t, d.FS, big.Handle, 0, strings.Repeat("x", size))
+		defer d.close(t, big.Handle)
+
+		h := d.empty(t, ino)
+		_, err = d.FS.CopyRange(bg, big.Handle, 0, h, 0, size, false)
+		isKind(t, err, fault.Quota)
+		d.close(t, h)
+		d.saveIs(t, ino, meta.SaveFailed)
+		d.holds(t, true)
 	})
 }
 
