@@ -41,6 +41,9 @@ func (a *apply) supplant(op Supplant) error {
 	if n.Nlink > 0 {
 		return fault.New("supplant", fault.Invalid, "inode %d has a name", op.Ino)
 	}
+	if op.Via == op.Name { // the rename would list no name
+		return fault.New("supplant", fault.Invalid, "both names are %q", op.Name)
+	}
 
 	names := len(a.ch.Names)
 	if err := a.link(Link{Ino: op.Ino, Dir: op.Dir, Name: op.Via, Time: op.Time}); err != nil {
