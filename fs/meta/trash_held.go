@@ -1,6 +1,10 @@
 package meta
 
-import "slices"
+import (
+	"slices"
+
+	"dfs/blockstore"
+)
 
 // After a save with a refused write, the file is a fragment, and its old text is the user's only copy. Since
 // level.WayBack the file's Fallback holds that text until a later save has no error. Such files have an index, because
@@ -38,26 +42,22 @@ func (a *apply) releaseTexts(f *Fallback) error {
 	return a.tx.Delete(heldKey(f.File))
 }
 
-// loseFallback is called when the entry f.Key leaves the trash. If that entry was not held, a held one takes its place.
+// loseFallback is called when the entry f.Key leaves the trash. Another held text takes its place, if there is one.
 func (a *apply) loseFallback(f *Fallback) error {
-	if len(f.Held) == 0 || slices.Contains(f.Held, f.Key) {
-		return a.deleteFallback(f)
+	for _, key := range f.Held {
+		text, there, err := getHeldText(a.tx, key)
+		if err != nil {
+			return err
+		}
+		if there && key != f.Key {
+			lost := f.Key
+			f.Held = slices.DeleteFunc(f.Held, func(k TrashKey) bool { return k == lost })
+			f.Key = key
+			f.Bytes = text.size
+			return a.putFallback(f)
+		}
 	}
-	e, there, err := getTrashed(a.tx, f.Held[0])
-	if err != nil {
-		return err
-	}
-	if !there {
-		return a.deleteFallback(f)
-	}
-
-	text, err := a.peek(e.Ino)
-	if err != nil {
-		return err
-	}
-	f.Key = e.Key
-	f.Bytes = text.Size
-	return a.putFallback(f)
+	return a.deleteFallback(f)
 }
 
 // releaseExchanged ends the hold of a file whose name another one has taken by an exchange. A restore on a full drive
@@ -83,16 +83,44 @@ type FailedSave struct {
 type HeldText struct {
 	Trashed
 	Blocks uint64
+	size   int64
 }
 
-// FailedSaves returns the present files whose old texts the trash holds, in the order of their inodes.
+func getHeldText(r reader, key TrashKey) (HeldText, bool, error) {
+	e, there, err := getTrashed(r, key)
+	if err != nil || !there {
+		return HeldText{}, false, err
+	}
+	text, _, err := getInode(r, e.Ino)
+	return HeldText{e, text.Blocks, text.Size}, err == nil, err
+}
+
+// HeldText returns the text that a Fallback names, and whether the trash still has it.
+func (v *Image) HeldText(key TrashKey) (HeldText, bool, error) { return getHeldText(v.r, key) }
+
+// FailedSaves returns the present files whose old texts the trash holds, in the order of their inodes. Texts count for
+// no quota, and could fill everybody's drive. So once the texts below a quota exceed it, further files there hold none.
 func (v *Image) FailedSaves() (list []FailedSave, err error) {
+	held := map[Ino]int64{} // bytes, by the directory of a quota
 	err = scan(v.r, prefix('P'), nil, func(k, _ []byte) (bool, error) {
 		s, err := v.failedSave(Ino(number(k, 2)))
-		if len(s.Texts) > 0 {
-			list = append(list, s)
+		if err != nil || len(s.Texts) == 0 {
+			return true, err
 		}
-		return true, err
+
+		quotas, err := v.QuotasOf(s.File)
+		usedUp := func(q Quota) bool { return q.MaxBytes != NoLimit && held[q.Dir] > q.MaxBytes }
+		if err != nil || slices.ContainsFunc(quotas, usedUp) {
+			return true, err
+		}
+		for _, q := range quotas {
+			for _, text := range s.Texts {
+				held[q.Dir] += int64(text.Blocks) * blockstore.Size
+			}
+		}
+
+		list = append(list, s)
+		return true, nil
 	})
 	return list, err
 }
@@ -109,18 +137,13 @@ func (v *Image) failedSave(ino Ino) (FailedSave, error) {
 
 	s := FailedSave{File: file}
 	for _, key := range f.Held {
-		e, there, err := getTrashed(v.r, key)
+		text, there, err := getHeldText(v.r, key)
 		if err != nil {
 			return FailedSave{}, err
 		}
-		if !there {
-			continue
+		if there {
+			s.Texts = append(s.Texts, text)
 		}
-		text, _, err := getInode(v.r, e.Ino)
-		if err != nil {
-			return FailedSave{}, err
-		}
-		s.Texts = append(s.Texts, HeldText{e, text.Blocks})
 	}
 	return s, nil
 }

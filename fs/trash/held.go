@@ -14,7 +14,7 @@ import (
 // heldTexts returns those texts by their keys.
 func heldTexts(v *meta.Image) (map[meta.TrashKey]meta.HeldText, error) {
 	saves, err := v.FailedSaves()
-	if err != nil || len(saves) == 0 {
+	if err != nil {
 		return nil, err
 	}
 	texts := map[meta.TrashKey]meta.HeldText{}

@@ -138,22 +138,64 @@ func TestEmptyingAFolderKeepsAHeldText(t *testing.T) {
 
 // The trash is on the first two peers. The third is drained, so the first must take a copy of a present file.
 func TestAHeldTextGivesWayLastToMissingCopies(t *testing.T) {
-	for room, left := range map[int64]string{21: "/d/doc /film", 17: "/d/doc", 10: "", 2: "/d/doc /film"} {
-		r := withHeldText(t)
-		r.discard(4, "/film")
-		r.make(0, 0o644, "/present")
-		op := meta.Commit{Ino: r.stat("/present").Ino, End: 16 * mib, Synced: true}
-		for i := range int64(16) {
-			op.Extents = append(op.Extents, extent.Extent{Off: i * mib,
-				Span:     blockstore.Span{Extent: blockstore.ID{200, byte(i)}, Count: 2048},
-				Location: placement.Location{Data: 1, Peers: r.Peers()[1:]}})
-		}
-		r.do(op)
-		r.peer(2).State = cluster.Draining
-		r.stuck = true
-		r.leaveRoom(room, 200, 200)
-		r.leaves(left)
+	fromOlderPeer := func(t *testing.T) *kept { // it reports only the end of the save
+		r := newKept(t)
+		r.make(0, 0o755, "/d/")
+		r.fill("/d/doc", 8)
+		r.beginSave("/d/doc")
+		r.endSave("/d/doc", 0, meta.SaveFailed)
+		r.after(time.Hour, "/d/doc")
+		return r
 	}
+	for _, newRig := range []func(*testing.T) *kept{withHeldText, fromOlderPeer} {
+		for room, left := range map[int64]string{21: "/d/doc /film", 17: "/d/doc", 10: "", 2: "/d/doc /film"} {
+			r := newRig(t)
+			r.discard(4, "/film")
+			r.make(0, 0o644, "/present")
+			op := meta.Commit{Ino: r.stat("/present").Ino, End: 16 * mib, Synced: true}
+			for i := range int64(16) {
+				op.Extents = append(op.Extents, extent.Extent{Off: i * mib,
+					Span:     blockstore.Span{Extent: blockstore.ID{200, byte(i)}, Count: 2048},
+					Location: placement.Location{Data: 1, Peers: r.Peers()[1:]}})
+			}
+			r.do(op)
+			r.peer(2).State = cluster.Draining
+			r.stuck = true
+			r.leaveRoom(room, 200, 200)
+			r.leaves(left)
+		}
+	}
+}
+
+func TestTheFirstTextStaysHeldWhenALaterOneLeaves(t *testing.T) {
+	r := withHeldText(t)
+	first := r.itemsAt("/d/doc")[0].Key
+	r.write("/d/doc", 1)
+	r.failSave("/d/doc", 0)
+	saves, err := r.view().FailedSaves()
+	r.must(err)
+
+	fragment := saves[0].Texts[1].Trashed
+	r.must(Propose(r.Apply).Drop(t.Context(), []meta.Trashed{fragment}, meta.Emptied, r.time()))
+	saves, err = r.view().FailedSaves()
+	if err != nil || len(saves) != 1 || len(saves[0].Texts) != 1 || saves[0].Texts[0].Key != first {
+		t.Errorf("%+v, %v", saves, err)
+	}
+}
+
+func TestAQuotaLimitsItsHeldTexts(t *testing.T) {
+	r := newKept(t)
+	r.make(0, 0o755, "/d/")
+	r.do(meta.SetQuota{Dir: r.stat("/d").Ino, MaxBytes: 10 * mib, MaxFiles: meta.NoLimit})
+	for _, p := range []string{"/d/a", "/d/b", "/d/c", "/d/e"} {
+		r.fill(p, 8)
+		r.beginSave(p)
+		r.report(p, meta.SaveRefused)
+		r.endSave(p, 0, meta.SaveFailed)
+	}
+
+	r.lack(12)
+	r.leaves("/d/a /d/b")
 }
 
 func TestAHeldTextDoesNotGoForItsOwnMissingCopy(t *testing.T) {

@@ -53,10 +53,10 @@ func (o *order) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
 		passing := f.State == meta.SaveDoubtful && wantedAt < f.Time && recent
 		o.passing = o.passing || passing
 		stays := f.State == meta.SaveRuns || passing
-		if f.State == meta.SaveFailed { // below level.WayBack, nothing else holds its text
-			file, err := orNone(o.v.Stat(f.File))
+		if f.State == meta.SaveFailed && len(f.Held) == 0 {
+			held, err := o.holdUnmarked(f)
 			statErr = cmp.Or(statErr, err)
-			stays = file.Nlink > 0
+			stays = held
 		}
 		o.fallbacks[f.Key] = stays
 		if f.EarlierBytes > 0 {
@@ -71,6 +71,20 @@ func (o *order) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
 		}
 	})
 	return cmp.Or(err, statErr)
+}
+
+// holdUnmarked adds to o.held the text of a save that has failed below level.WayBack, and reports whether it did.
+func (o *order) holdUnmarked(f *meta.Fallback) (bool, error) {
+	file, err := orNone(o.v.Stat(f.File))
+	if err != nil || file.Nlink == 0 {
+		return false, err
+	}
+
+	text, there, err := o.v.HeldText(f.Key)
+	if there {
+		o.held[f.Key] = text
+	}
+	return there, err
 }
 
 // findFirst completes o.first, unless that was done.
