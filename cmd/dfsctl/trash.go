@@ -321,8 +321,8 @@ func (x *ctl) trashEmpty() *cobra.Command {
 than root delete only their own files, and those from their own directories. Without --yes it only counts them.
 For a file it also deletes the earlier versions, even after a rename. Snapshots keep theirs.
 
-The old contents of a file whose save has failed go only if PATH is that file. Otherwise they are kept and named, and
-the exit code is 6.`,
+After a failed save, the old contents of a file of up to 16 MiB go only if PATH is that file. Otherwise they are kept
+and named, and the exit code is 6.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")
