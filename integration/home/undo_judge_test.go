@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"dfs/cluster/admin"
@@ -35,7 +36,7 @@ func (s *study) mismatch(format string, args ...any) {
 // command is dfsctl, typed by a user on any machine.
 func (s *study) command(uid uint32, request func(context.Context, *node.Node) error) error {
 	return pick(s.dice, s.members...).Ctl(func(ctx context.Context, n *node.Node) error {
-		return request(admin.WithCaller(ctx, admin.Caller{UID: uid, Groups: []uint32{uid}}), n)
+		return request(admin.WithCaller(ctx, admin.Caller{UID: uid, Groups: []uint32{uid, teamID}}), n)
 	})
 }
 
@@ -167,6 +168,9 @@ func (s *study) restore(uid uint32, ask admin.VersionAsk) (done admin.VersionsRe
 			if string(f.Path) == p.path && !ask.DryRun {
 				s.noteRestored(uid, p, f, during)
 			}
+			if string(f.Path) == p.backupPath() && !ask.DryRun {
+				s.noteRestoredBackup(p, f, during)
+			}
 		}
 		s.checkPresent(p)
 	}
@@ -184,6 +188,8 @@ func (s *study) noteRestored(uid uint32, p *paper, f admin.RestoredFile, during 
 	if addsReader || st.Mode&0o600 != 0o600 {
 		s.mismatch("%s has the mode %o now", p.path, st.Mode)
 	}
+	s.checkReaders(p, p.path, data)
+
 	old := p.present()
 	p.save(&draft{data: data, mode: st.Mode, saved: during, restored: true}, restoredOver)
 	if f.Aside != "" {
@@ -191,8 +197,23 @@ func (s *study) noteRestored(uid uint32, p *paper, f admin.RestoredFile, during 
 			s.mismatch("%s has %s, want %v", f.Aside, sketch(aside), old)
 		}
 		old.promised = time.Time{}
-		s.program(func(m Mount) error { return m.Rename(string(f.Aside), "/aside", 0) })
+		s.putAway(p, string(f.Aside))
 	}
+}
+
+// putAway takes a file that a restore has set aside out of the paper's folder.
+func (s *study) putAway(p *paper, file string) {
+	to := "/aside"
+	if p.shared {
+		to = teamCopies + "/aside"
+	}
+	s.program(func(m Mount) error { return m.Rename(file, to, 0) })
+}
+
+// claimsSuccess reports whether a restore would end with exit code 0 if p were its only file.
+func claimsSuccess(done admin.VersionsRestored, p *paper) bool {
+	concernsPaper := func(f admin.SkippedFile) bool { return strings.HasPrefix(p.path+"/", string(f.Path)+"/") }
+	return done.Path != "" && !slices.ContainsFunc(done.Skips, concernsPaper)
 }
 
 func (s *study) restoreByID() {
@@ -257,6 +278,10 @@ func (s *study) restoreAt(uid uint32, path string, at time.Time, papers ...*pape
 			s.mismatch("%s has %v, but had %v at that time", p.path, p.present(), exact)
 		case done.Directory && p.present() != nil && p.born.Before(at) && !fits && !named:
 			s.mismatch("%s had %v at that time, and is skipped in silence", p.path, exact)
+		case claimsSuccess(done, p) && exact != nil && !p.has(exact.data):
+			s.mismatch("%s has %v with exit code 0, but had %v at that time", p.path, p.present(), exact)
+		case claimsSuccess(done, p) && exact == nil && changed:
+			s.mismatch("%s has %v with exit code 0, but did not exist at that time", p.path, p.present())
 		}
 	}
 }
@@ -279,8 +304,13 @@ func (s *study) restoreInUse() {
 			return nil
 		})
 	})
-	s.touch(p, func(m Mount) error { return m.Link(p.path, "/link") })
+
+	link := "/link"
+	if p.shared {
+		link = teamCopies + "/link"
+	}
+	s.touch(p, func(m Mount) error { return m.Link(p.path, link) })
 	skips("linked")
-	s.touch(p, func(m Mount) error { return m.Unlink("/link") })
-	emptyTrash(s.desk, "/link")
+	s.touch(p, func(m Mount) error { return m.Unlink(link) })
+	emptyTrash(s.desk, link)
 }

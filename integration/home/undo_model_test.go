@@ -36,7 +36,11 @@ const (
 	renamedOver
 	unlinked
 	restoredOver
+	movedAside // it is a version once its backup is removed
 )
+
+// allFates are those that lead into the trash.
+var allFates = []fate{truncated, renamedOver, unlinked, restoredOver, movedAside}
 
 // draft is the contents of a paper between two changes.
 type draft struct {
@@ -51,6 +55,7 @@ type draft struct {
 	ended     period
 	inTrash   bool              // it may be there
 	promised  time.Time         // it must be there until then
+	fallback  bool              // the save that has ended it has failed, so it does not give way
 	snapshots map[string]uint32 // its mode in each snapshot that has it
 }
 
@@ -78,6 +83,19 @@ type paper struct {
 	drafts  []*draft
 
 	readOnly bool // only its owner may change its directory
+	shared   bool // it lies in a shared folder
+
+	backup *draft // is beside it under another name
+}
+
+func (p *paper) modeOfNextSave() uint32 {
+	switch {
+	case p.present() != nil:
+		return p.present().mode
+	case p.shared:
+		return NewMode | 0o060
+	}
+	return NewMode
 }
 
 // present returns nil if the paper is gone.
@@ -92,6 +110,12 @@ func (p *paper) present() *draft {
 func (p *paper) end(how fate, during period) {
 	d := p.present()
 	d.fate, d.ended = how, during
+	if how == movedAside {
+		p.endBackup(during)
+		p.backup = d
+		return
+	}
+
 	d.inTrash = how != changedInPlace && (how != truncated || len(d.data) > 0)
 	since := d.saved.to
 	if how == unlinked {
@@ -107,6 +131,23 @@ func (p *paper) end(how fate, during period) {
 	}
 }
 
+// endBackup follows the removal of the paper's backup. Its time in the trash counts from now.
+func (p *paper) endBackup(during period) {
+	d := p.backup
+	if d == nil {
+		return
+	}
+
+	p.backup = nil
+	d.inTrash = true
+	switch age := during.from.Sub(d.saved.to); {
+	case age >= settled:
+		d.promised = during.from.Add(fullTime)
+	case age >= instant:
+		d.promised = during.from.Add(briefly)
+	}
+}
+
 // save gives the paper a new draft.
 func (p *paper) save(d *draft, how fate) {
 	if p.present() == nil {
@@ -114,7 +155,7 @@ func (p *paper) save(d *draft, how fate) {
 	} else {
 		p.end(how, d.saved)
 	}
-	if how == renamedOver {
+	if how == renamedOver || how == movedAside {
 		p.created = d.saved.to
 	}
 	d.snapshots = map[string]uint32{}
@@ -124,9 +165,23 @@ func (p *paper) save(d *draft, how fate) {
 // giveWay withdraws the promises for the drafts with these fates.
 func (p *paper) giveWay(fates ...fate) {
 	for _, d := range p.drafts {
-		if slices.Contains(fates, d.fate) {
+		if slices.Contains(fates, d.fate) && !d.fallback {
 			d.promised = time.Time{}
 		}
+	}
+}
+
+// endFallbacks follows a change that makes the texts before failed saves ordinary versions.
+func (p *paper) endFallbacks() {
+	for _, d := range p.drafts {
+		d.fallback = false
+	}
+}
+
+func (p *paper) forgetTrash() {
+	for _, d := range p.drafts {
+		d.inTrash = false
+		d.promised = time.Time{}
 	}
 }
 
@@ -152,7 +207,8 @@ func (p *paper) trashMustShow(uid uint32, d *draft) bool {
 		return false
 	}
 	for _, later := range p.drafts[slices.Index(p.drafts, d):] {
-		if later.fate == unlinked && !p.allows(uid, later.mode) { // in the trash, the file still exists
+		stillExists := later.fate == unlinked || later.fate == movedAside // at least in the trash
+		if stillExists && !p.allows(uid, later.mode) {
 			return false
 		}
 	}
@@ -166,6 +222,12 @@ func (p *paper) mustShow(uid uint32, d *draft) bool {
 func (p *paper) mayShow(uid uint32, d *draft) bool {
 	inTrash := d.inTrash && p.reachesTrash(uid) && p.allows(uid, d.mode) && (d.fate == unlinked || p.allowsNow(uid))
 	return d.fate != stillThere && (inTrash || p.snapshotShows(uid, d))
+}
+
+// everShowed reports whether the mode of a file with these bytes has let a user read them.
+func (p *paper) everShowed(uid uint32, data []byte) bool {
+	shows := func(d *draft) bool { return p.allows(uid, d.mode) || p.snapshotShows(uid, d) }
+	return slices.ContainsFunc(p.with(data), shows)
 }
 
 // with returns the drafts that have these bytes.

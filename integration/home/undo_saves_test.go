@@ -60,6 +60,8 @@ var styles = []style{
 	{"vim", renamedOver, func(s saving) error {
 		return cmp.Or(s.Rename(s.path, s.path+"~", 0), s.create(s.path), s.Unlink(s.path+"~"))
 	}},
+	blender,
+	{"sed -i.bak", movedAside, saving.moveAside},
 	{">>", changedInPlace, func(s saving) error { return s.patch(len(s.present().data)) }},
 	{"dd conv=notrunc", changedInPlace, func(s saving) error { return s.patch(len(s.present().data) / 3) }},
 }

@@ -69,6 +69,7 @@ func newStudy(h *Home, d dice, capacity int64) *study {
 			m.As(annID).Mkdir("/study/ann"), m.Chmod("/study/ann", 0o700))
 	})
 	s.addNotice()
+	s.addPayroll()
 	s.pause()
 	for _, style := range styles[:3] { // while the directory is new
 		s.save(s.papers[0], style)
@@ -87,9 +88,12 @@ func (s *study) shuffledSteps() (steps []func()) {
 	add(6, s.restoreByID, s.restoreFile, s.restoreFolder, s.chmod, s.changeDesk)
 	add(4, s.remove, s.takeSnapshot)
 	add(2, s.dropSnapshot, s.restart, s.restoreInUse, func() { s.idle(settled) })
+	add(2, s.copyAnyPaper, func() { s.removeBackup(pick(s.dice, s.papers...)) })
 	add(1, s.forget, s.autosave)
+	add(1, func() { s.sculpt(2 * time.Second) }, func() { s.sculpt(settled + 2*time.Second) })
+	add(1, s.copyPayroll, s.copyPayrollFolder, s.renewPayrollFolder, s.restoreClosedMemo)
 	if s.members[0].Capacity == roomy {
-		add(1, s.churn, s.fillDrive, s.saveAmidTrash)
+		add(1, s.churn, s.fillDrive, s.saveAmidTrash, s.overwriteTwice, s.failToSave)
 	} else {
 		add(1, func() { s.idle(briefly + settled) })
 	}
@@ -139,11 +143,9 @@ func (s *study) existing() *paper {
 
 func (s *study) save(p *paper, how style) {
 	size := pick(s.dice, 20, 20, 3000, 3000, 70*kiB, 70*kiB, miB) // in the inode, in the log, stored, and cloned
-	next := &draft{data: s.dice.bytes(size + s.dice.IntN(200)), mode: NewMode}
+	next := &draft{data: s.dice.bytes(size + s.dice.IntN(200)), mode: p.modeOfNextSave()}
 	if p.present() == nil {
 		how = firstSave
-	} else {
-		next.mode = p.present().mode
 	}
 	other := p
 	for _, q := range s.papers {
@@ -165,6 +167,9 @@ func (s *study) remove() {
 func (s *study) chmod() {
 	p := s.existing()
 	p.present().mode ^= 0o044
+	if p.shared {
+		p.present().mode |= 0o040
+	}
 	s.Logf("%s: chmod %o", p.path, p.present().mode)
 	s.touch(p, func(m Mount) error { return m.Chmod(p.path, p.present().mode) })
 }
@@ -174,9 +179,8 @@ func (s *study) forget() {
 	p := s.existing()
 	s.Logf("%s: trash empty", p.path)
 	emptyTrash(s.desk, p.path)
-	for _, d := range p.drafts {
-		d.inTrash, d.promised = false, time.Time{}
-	}
+	emptyTrash(s.desk, p.backupPath())
+	p.forgetTrash()
 }
 
 func (s *study) takeSnapshot() {
@@ -230,7 +234,7 @@ func (s *study) churn() {
 		})
 	}
 	for _, p := range s.papers {
-		p.giveWay(truncated, renamedOver)
+		p.giveWay(truncated, renamedOver, movedAside)
 	}
 	s.makeRoom("/busy")
 }
@@ -241,7 +245,7 @@ func (s *study) fillDrive() {
 	fillUp(s.desk)
 	s.idle(15 * time.Second) // no write waits any more
 	for _, p := range s.papers {
-		p.giveWay(truncated, renamedOver, unlinked, restoredOver)
+		p.giveWay(allFates...)
 	}
 	s.checkPapers()
 	s.restoreByID()
@@ -249,8 +253,10 @@ func (s *study) fillDrive() {
 	s.makeRoom("/film")
 }
 
-func (s *study) makeRoom(path string) {
-	s.program(func(m Mount) error { return m.Unlink(path) })
-	emptyTrash(s.desk, path)
+func (s *study) makeRoom(paths ...string) {
+	for _, path := range paths {
+		s.program(func(m Mount) error { return m.Unlink(path) })
+		emptyTrash(s.desk, path)
+	}
 	s.idle(10 * time.Second)
 }
