@@ -97,10 +97,24 @@ func (h *History) fromEarlierSnapshot(v, next Version, at meta.Time) (none Versi
 		return none, err
 	}
 	same, err := h.same(v, next)
-	if err == nil && !same && next.Btime <= at && next.writtenBetween(v.Snapshot.Time, at) {
+	if err != nil || same {
+		return v, err
+	}
+	if next.Btime <= at && next.writtenBetween(v.Snapshot.Time, at) {
 		return next, NoVersion // perhaps only its mode has changed since, and the snapshot would undo earlier work
 	}
+
+	live, err := h.liveInode(v)
+	if live.Ino != next.Ino && movedBetween(live, v.Snapshot.Time, at) {
+		return next, NoVersion
+	}
 	return v, err
+}
+
+// movedBetween reports whether a file seems to have been renamed in (from, to].
+func movedBetween(file meta.Inode, from, to meta.Time) bool {
+	between := func(t meta.Time) bool { return from < t && t <= to }
+	return file.WasMoved() && (between(file.Ctime) || between(file.Aside.Until))
 }
 
 // nearest returns of each series of snapshots the last one up to a time, and the first one after it.

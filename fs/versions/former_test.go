@@ -267,3 +267,35 @@ func TestQuickSavesThroughOneDraftNameKeepTheirTimes(t *testing.T) {
 		}
 	}
 }
+
+func TestASnapshotDoesNotStandForATimeAtWhichItsFileWasABackup(t *testing.T) {
+	for name, c := range map[string]struct {
+		slow, chmod, replaces bool
+	}{
+		"quick successor":        {false, false, false},
+		"quick successor, chmod": {false, true, false},
+		"slow successor":         {true, false, false},
+		"slow successor, chmod":  {true, true, true}, // nothing dates the rename
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStudio(t, level.Newest)
+			s.snapshot()
+			s.rename("/p/x", "/p/x.bak")
+			if c.slow {
+				s.tick()
+			}
+			s.writeNew("/p/x")
+			then := s.tick()
+			s.write("/p/x", "in place")
+			if c.chmod {
+				s.chmod("/p/x.bak", 0o640)
+			}
+
+			plan, err := s.as(teacher).Plan(t.Context(), Ask{Path: "/p/x", At: then})
+			s.must(err)
+			if len(plan.Shortfalls()) != 1 || (len(plan.Steps) > 0) != c.replaces {
+				t.Errorf("%d steps, and the shortfalls %v", len(plan.Steps), plan.Shortfalls())
+			}
+		})
+	}
+}

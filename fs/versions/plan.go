@@ -260,6 +260,9 @@ func (pl *planner) mayBeOutdated(p place, v Version) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	if p.now.Ino != 0 && p.now.Btime <= pl.At { // this file may have had the path, and the other one a new name
+		live = meta.Inode{}
+	}
 	lasted := func(later Version) bool {
 		return later.Type == v.Type && later.lastSeen() > pl.At && saveOf(later) == saveOf(v)
 	}
