@@ -36,7 +36,7 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 			return v, nil
 		}
 	}
-	if next.Entry != nil && next.ContentsBegan() <= at && !next.writtenBetween(at, next.Ctime) {
+	if next.Entry != nil && next.ContentsBegan() <= at && !next.writtenAfter(at) {
 		return next, nil
 	}
 	if before.Ino != 0 && (last.Ino == 0 || last.Replaced < before.Snapshot.Time) {
@@ -86,6 +86,12 @@ func (p place) movedHereAfter(at meta.Time) bool {
 // writtenBetween reports whether the mtime tells of a write in (from, to]. Programs set any mtime, so it never selects
 // a version, and only casts doubt on one.
 func (v Version) writtenBetween(from, to meta.Time) bool { return from < v.Mtime && v.Mtime <= to }
+
+// writtenAfter reports whether an entry tells of a write after a time. A file that was moved aside forgets its former
+// name by a write, whatever mtime it gets.
+func (v Version) writtenAfter(at meta.Time) bool {
+	return v.writtenBetween(at, v.Ctime) || (v.Aside.Succeeded > at && v.Aside.Former.Name == "")
+}
 
 // fromEarlierSnapshot returns a version from before the given time, unless it is known to have ended by then.
 func (h *History) fromEarlierSnapshot(v, next Version, at meta.Time) (none Version, _ error) {

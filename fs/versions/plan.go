@@ -49,12 +49,12 @@ type Plan struct {
 
 func (p *Plan) size() int { return len(p.Steps) + len(p.Skips) }
 
-// Shortfalls returns the skips, and then the steps whose versions may be older than the time of the plan.
+// Shortfalls returns the skips, and then the steps whose versions may not be those of the time of the plan.
 func (p *Plan) Shortfalls() []Skip {
 	list := slices.Clone(p.Skips)
 	for _, s := range p.Steps {
-		if s.outdated {
-			list = append(list, skipFor(s.Path, otherTime(s.From.Snapshot.when())))
+		if s.doubtful {
+			list = append(list, skipFor(s.Path, otherTime(s.From.when())))
 		}
 	}
 	return list
@@ -71,7 +71,7 @@ type Step struct {
 	in         *directory // for a directory, itself
 	attributes attributes
 	movedHere  bool     // Over is no later save, but another file of that time
-	outdated   bool     // see mayBeOutdated
+	doubtful   bool     // see mayDiffer
 	hidden     string   // its name until its unit is whole
 	made       meta.Ino // 0 until it is done
 }
@@ -242,31 +242,12 @@ func (pl *planner) stays(ctx context.Context, p place, v Version) (bool, error) 
 		return false, err
 	}
 
-	outdated, err := pl.mayBeOutdated(p, v)
-	if outdated {
-		return true, pl.skip(p.path, otherTime(v.Snapshot.when()))
+	doubtful, err := pl.mayDiffer(p, v)
+	if doubtful {
+		return true, pl.skip(p.path, otherTime(v.when()))
 	}
 	pl.plan.Unchanged++
 	return true, err
-}
-
-// mayBeOutdated reports whether v is from a snapshot before the time of the plan, and nothing shows that its contents
-// lasted until then. Writes in place leave no trace once the file is written again, or has left the trash.
-func (pl *planner) mayBeOutdated(p place, v Version) (bool, error) {
-	if pl.ID != "" || v.Type == meta.Dir || v.Snapshot == nil || v.Snapshot.Time >= pl.At {
-		return false, nil
-	}
-	live, err := pl.liveInode(v)
-	if err != nil {
-		return false, err
-	}
-	if p.now.Ino != 0 && p.now.Btime <= pl.At { // this file may have had the path, and the other one a new name
-		live = meta.Inode{}
-	}
-	lasted := func(later Version) bool {
-		return later.Type == v.Type && later.lastSeen() > pl.At && saveOf(later) == saveOf(v)
-	}
-	return !slices.ContainsFunc(append(p.all(), Version{Inode: live}), lasted), nil
 }
 
 // top plans a folder that the user has named.
@@ -511,7 +492,7 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	if err := pl.addNoReaders(ctx, p, s); err != nil {
 		return err
 	}
-	if s.outdated, err = pl.mayBeOutdated(p, v); err != nil {
+	if s.doubtful, err = pl.mayDiffer(p, v); err != nil {
 		return err
 	}
 	pl.plan.Steps = append(pl.plan.Steps, s)

@@ -58,6 +58,13 @@ func otherTime(when string) error { return fmt.Errorf("%w: it is as it was %s", 
 
 func (s *Snapshot) when() string { return fmt.Sprintf("in the snapshot %q", s.Name) }
 
+func (v Version) when() string {
+	if v.Snapshot != nil {
+		return v.Snapshot.when()
+	}
+	return "just before it was replaced or removed"
+}
+
 // Skip is a file or directory that does not become what it was.
 type Skip struct {
 	Path   string

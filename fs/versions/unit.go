@@ -42,8 +42,8 @@ func (pl *planner) whole(ctx context.Context, cause Cause, tops ...place) error 
 		before := pl.plan
 		err := pl.planState(ctx, state)
 		for _, s := range pl.plan.Steps[len(before.Steps):] { // the unit is named in place of its files
-			state.exact = state.exact && !s.outdated
-			s.outdated = false
+			state.exact = state.exact && !s.doubtful
+			s.doubtful = false
 		}
 		switch {
 		case err == nil && !state.exact:

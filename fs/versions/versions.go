@@ -35,6 +35,7 @@ type History struct {
 
 	bin     *trash.Bin
 	entries map[string]map[string][]tenure // by the path of their directory and by name, the oldest first
+	reached logPosition                    // at the time that load was given
 }
 
 // Snapshot is a snapshot under one of the paths of its directory.
@@ -65,13 +66,15 @@ func (v Version) ID() string {
 	return ""
 }
 
+// mtimeSlack allows for clients that send rounded times.
+const mtimeSlack = meta.Time(2 * time.Second)
+
 // Saved returns when the contents were written. That is the mtime, unless a program such as cp -p has set one that lies
 // outside the file's life.
 func (v Version) Saved() meta.Time {
-	const slack = meta.Time(2 * time.Second) // clients send rounded times
 	overwritten := v.Entry != nil && v.Entry.Origin.Kind == meta.Overwritten
 	switch {
-	case v.writtenBetween(v.Btime-slack, v.Ctime+slack):
+	case v.writtenBetween(v.Btime-mtimeSlack, v.Ctime+mtimeSlack):
 		return v.Mtime
 	case overwritten || (v.TruncGen > 0 && v.Entry == nil):
 		return v.Ctime
@@ -111,7 +114,11 @@ func (h *History) load(ctx context.Context, at string, since meta.Time) (_ place
 	if err != nil {
 		return p, err
 	}
-	err = h.bin.Each(ctx, h.Within, func(it trash.Item) error { return h.add(&p, it, since) })
+	h.reached = logPosition{at: since}
+	err = h.bin.Each(ctx, h.Within, func(it trash.Item) error {
+		h.reached.advance(it)
+		return h.add(&p, it, since)
+	})
 	if err != nil {
 		return place{}, err
 	}

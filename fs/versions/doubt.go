@@ -1,0 +1,76 @@
+package versions
+
+import (
+	"slices"
+
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+// Writes in place leave no version. This file says whether a chosen version may lack some, or have too many.
+
+// mayDiffer reports whether nothing shows that v has the contents of the time of the plan.
+func (pl *planner) mayDiffer(p place, v Version) (bool, error) {
+	if pl.ID != "" || v.Type == meta.Dir {
+		return false, nil
+	}
+	if v.Snapshot != nil && v.Snapshot.Time < pl.At {
+		return pl.mayBeOlder(p, v)
+	}
+	if v.Type != meta.File || v.Ctime <= pl.At {
+		return false, nil
+	}
+
+	// v is an entry, or stands in for one that the user may not read.
+	mayBeNewer := func(entry Version) bool { return saveOf(entry) == saveOf(v) && !pl.writtenInTime(p, entry) }
+	return slices.ContainsFunc(p.kept, mayBeNewer), nil
+}
+
+// mayBeOlder reports whether nothing shows that the contents of an earlier snapshot lasted until the time of the plan.
+// Writes in place leave no trace once the file is written again, or has left the trash.
+func (pl *planner) mayBeOlder(p place, v Version) (bool, error) {
+	live, err := pl.liveInode(v)
+	if err != nil {
+		return false, err
+	}
+	if p.now.Ino != 0 && p.now.Btime <= pl.At { // this file may have had the path, and the other one a new name
+		live = meta.Inode{}
+	}
+	lasted := func(later Version) bool {
+		return later.Type == v.Type && later.lastSeen() > pl.At && saveOf(later) == saveOf(v)
+	}
+	return !slices.ContainsFunc(append(p.all(), Version{Inode: live}), lasted), nil
+}
+
+// writtenInTime reports whether something shows that the last write to an entry was not after the time of the plan.
+func (pl *planner) writtenInTime(p place, v Version) bool {
+	hadIt := func(then Version) bool { return then.Ctime <= pl.At && saveOf(then) == saveOf(v) }
+	if v.DataGen == 0 || v.DataGen < pl.reached.index || slices.ContainsFunc(p.all(), hadIt) {
+		return true
+	}
+	if v.Entry.Origin.Kind == meta.Overwritten { // it has kept its ctime, and that is later
+		return false
+	}
+
+	// The removal has overwritten the ctime. Only the mtime is left, unless a program is known to have set it.
+	keptMtime := func(then Version) bool {
+		return then.Btime == v.Btime && then.Mtime == v.Mtime && then.DataGen < v.DataGen
+	}
+	return v.writtenBetween(v.ContentsBegan()-mtimeSlack, pl.At) && !slices.ContainsFunc(p.snapshots, keptMtime)
+}
+
+// logPosition is an index that the log had reached at a time. Entries of the trash tell it, because they have both.
+type logPosition struct {
+	at     meta.Time
+	index  uint64
+	passed bool // further entries with earlier times have arrived late, or come from a slow clock
+}
+
+// advance takes the entries in the order of the log. One of the very next instant counts, too, because that is how a
+// restore asks for the state before a change.
+func (l *logPosition) advance(it trash.Item) {
+	l.passed = l.passed || it.Time-1 > l.at
+	if !l.passed {
+		l.index = it.Key.Index
+	}
+}

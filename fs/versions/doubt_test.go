@@ -1,0 +1,95 @@
+package versions
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+func (s *school) setMtime(at string, mtime meta.Time) {
+	s.do(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetMtime, Mtime: mtime, Time: s.now})
+}
+
+func TestAStateFromAfterTheTimeIsNamed(t *testing.T) {
+	const named = "/f /f:other-time"
+	for story, want := range map[string]string{
+		"then edit backdate save":                 named,
+		"then edit backdate rm":                   named,
+		"then edit backdate replace":              named,
+		"then retag save":                         named,
+		"snapshot then retag rm":                  named,
+		"other then edit backdate rm":             named,
+		"then other edit backdate late rm":        named,
+		"then edit backdate rm snapshot":          named,
+		"then rm":                                 "/f",
+		"then chmod rm":                           "/f",
+		"then replace":                            "/f",
+		"backdate then save":                      "/f",
+		"retag then save":                         "/f",
+		"backdate other then chmod rm":            "/f",
+		"backdate snapshot then chmod save":       "/f",
+		"backdate replace-backdated then replace": "/f",
+		"backdate just-before rm":                 "/f",
+	} {
+		t.Run(story, func(t *testing.T) {
+			s := newSchool(t)
+			ask := Ask{Path: "/f"}
+			s.tree("/f /other")
+			longAgo := s.now - meta.Time(1000*time.Hour)
+
+			for i, event := range strings.Fields(story) {
+				text := strings.Repeat("later", 1+i)
+				switch event {
+				case "then":
+					ask.At = s.tick()
+				case "just-before":
+					ask.At = s.now + meta.Time(time.Minute) - 1
+				case "snapshot":
+					s.snapshot()
+				case "edit":
+					s.edit("/f", text)
+				case "backdate":
+					s.setMtime("/f", longAgo)
+				case "retag":
+					mtime := s.stat("/f").Mtime
+					s.edit("/f", text)
+					s.setMtime("/f", mtime)
+				case "save":
+					s.save("/f", text)
+				case "replace", "replace-backdated":
+					s.save("/new", text)
+					if event == "replace-backdated" {
+						s.setMtime("/new", longAgo)
+					}
+					s.do(meta.Rename{OldDir: meta.Root, OldName: "new", NewDir: meta.Root, NewName: "f",
+						Time: s.tick()})
+				case "other":
+					s.save("/other", text)
+				case "late":
+					s.do(meta.Unlink{Dir: meta.Root, Name: "other", Time: ask.At - 1})
+				case "chmod":
+					s.chmod("/f", 0o600)
+				case "rm":
+					s.removeTree("/f")
+				default:
+					t.Fatal(event)
+				}
+			}
+			s.plans(teacher, ask, want)
+		})
+	}
+}
+
+func TestABackupThatWasWrittenIsNoVersionWhateverItsMtime(t *testing.T) {
+	s := newStudio(t, level.Newest)
+	s.saveWithBackup("/p/x.bak")
+	mtime := s.stat("/p/x.bak").Mtime
+	s.write("/p/x.bak", "other")
+	s.setMtime("/p/x.bak", mtime)
+	s.unlink("/p/x.bak")
+
+	s.plans(teacher, Ask{Path: "/p/x", At: s.moments[0]}, "/p/x:no-version")
+}
