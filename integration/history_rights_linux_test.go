@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"fmt"
 	"net/url"
 	"testing"
 	"time"
@@ -73,7 +74,7 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 	then := " --at " + time.Now().Format(time.RFC3339Nano)
 	ann.types("dfsctl restore all/hr/pay --to all/copy"+then, 6, "more people could read it")
 	ann.types("rm -r all/hr ann/hr; mkdir all/hr ann/hr; dfsctl restore all/hr/pay"+then, 6, "in a private folder")
-	ann.types("dfsctl trash restore all/hr/pay --to all/hr/pay", 4, "more people may enter")
+	ann.types("dfsctl trash restore all/hr/pay --to all/hr/pay", 4, "more people could read")
 
 	h := household{peer: p, state: t.TempDir()}
 	h.davServer = startWebDAV(t, p.Mount, h.state)
@@ -84,4 +85,35 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 	}
 	ann.types("cat ann/hr/old", 0, "SECRET")
 	bob.types("! grep -rs SECRET all ann", 0, "")
+}
+
+func TestOtherPathsGetNoReadersFromTrashOrSnapshots(t *testing.T) {
+	harness.Together(t)
+	harness.Need(t, "setfacl", "acl")
+	programs := programsForAll(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	ann := person{t: t, programs: programs, at: p, id: 3000}
+	bob := person{t: t, programs: programs, at: p, id: 3001, groups: []uint32{3000}}
+	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 all ann`)
+	mustCtl(t, p, "shared", "add", p.Path("all"), "--group", "3000")
+	ann.types(`umask 022; mkdir -p all/hr ann/home/d ann/home/e ann/tree ann/empty; chmod 700 ann/home
+		setfacl -m u:3001:- all/hr; echo plain >all/plain
+		echo SECRET | tee all/hr/f ann/home/f ann/home/d/f ann/home/e/f ann/tree/f; chmod 600 ann/tree/f
+		sync all/plain all/hr/f ann/home/f ann/home/?/f ann/tree/f`, 0, "")
+	mustCtl(t, p, "snapshot", "create", p.Mount, "s")
+	ann.types("rm -r all/plain all/hr/f ann/home/* ann/tree", 0, "")
+
+	for _, command := range []string{"snapshot restore %s s --to %s.1", "trash restore %s --to %s.2"} {
+		restore := func(from, to string) string { return "dfsctl " + fmt.Sprintf(command, from, to) }
+		ann.types(restore("all/hr/f", "all/f"), 4, "in a private folder")
+		ann.types(restore("ann/tree", "all/tree"), 4, "more people could read")
+		ann.types(restore("all/hr/f", "ann/home/pay"), 0, "")
+		ann.types(restore("ann/home/f", "ann/f"), 0, "is closed to those")
+		ann.types(restore("ann/home/d", "ann/d"), 0, "is closed to those")
+		ann.types(restore("all/plain", "all/plain"), 0, "")
+	}
+	ann.types("dfsctl snapshot restore ann/home/e s --to ann/empty", 0, "is closed to those")
+	ann.types("echo $(stat -c %a ann/f.? ann/d.? ann/empty all/plain.?)", 0, "600 600 700 700 700 664 664")
+	ann.types("test $(grep -r SECRET all ann | wc -l) = 7", 0, "")
+	bob.types("! grep -rs SECRET all ann | grep .", 0, "")
 }

@@ -68,6 +68,8 @@ type Restored struct {
 	Directories int    `json:"directories"`
 	Bytes       int64  `json:"bytes"`
 
+	Narrowed bool `json:"narrowed,omitempty"` // its mode shuts out those who could not read it at its old path
+
 	Earlier int `json:"earlier"` // names that are no part of the removal, and stay in the trash
 	Missing int `json:"missing"` // names of the removal that had expired or were dropped
 
@@ -129,6 +131,8 @@ type FailedSave struct {
 	Path      Path   `json:"path"`
 	ID        string `json:"id"`                   // of the version to restore
 	TrashPath Path   `json:"trash_path,omitempty"` // of that version; it differs from Path after a rename
+
+	HardLinked bool `json:"hard_linked,omitempty"` // a restore in place would split its names
 }
 
 // TrashStatus is the state of the trash of the whole drive.

@@ -41,6 +41,7 @@ type snapshotRestored struct {
 	AsideToo  []admin.Path `json:"aside_too,omitempty"`  // parts of the present version that stay in their quotas
 	Unchanged int          `json:"unchanged,omitempty"`  // files that stayed in place, for lack of room
 	LeftAlone []admin.Path `json:"left_alone,omitempty"` // excluded directories, or new ones above them
+	Narrowed  bool         `json:"narrowed,omitempty"`   // its mode shuts out those who could not read it
 
 	left restore.Leftovers
 }
@@ -55,7 +56,7 @@ PATH first. Directories keep their quotas, schedules and trash settings. If ther
 unchanged files stay in place. Directories that the snapshot leaves out stay as they are.
 
 It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.
-With --skip-damaged, the same goes for files whose bytes are lost.` + snapshotTimes,
+With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoReaders + snapshotTimes,
 		Example: "  dfsctl snapshot restore ~/dfs/thesis/main.tex before-review\n" +
 			"  dfsctl snapshot restore ~/dfs/thesis before-review --to ~/dfs/old-thesis",
 		Args: cobra.ExactArgs(2),
@@ -132,6 +133,7 @@ func restoreVersion(
 	doc = snapshotRestored{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to), Aside: admin.Path(r.Aside),
 		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
 	doc.Unchanged, doc.left = r.Unchanged, r.Left
+	doc.Narrowed = r.Narrowed
 	for _, path := range r.AsideToo {
 		doc.AsideToo = append(doc.AsideToo, admin.Path(path))
 	}
@@ -157,6 +159,8 @@ func restoreError(err error, from string, left restore.Leftovers) error {
 		kind, next = fault.Conflict, "rename the entry .snapshots on that path"
 	case errors.Is(err, restore.ErrExcluded):
 		kind, next = fault.Conflict, "rename that directory, or use --to; nothing has changed"
+	case errors.Is(err, restore.ErrReaders):
+		kind, next = fault.Permission, "the same command with --to in a private folder; to share it, move it from there"
 	case errors.Is(err, fs.ErrExist):
 		kind, next = fault.Exist, "give --to a path that does not exist"
 	case errors.Is(err, fs.ErrPermission):
@@ -231,6 +235,9 @@ func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside stri
 func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
 	fmt.Fprintf(w, "restored %s from the snapshot %s: %s, %s\n", cli.Printable(string(doc.To)),
 		cli.Printable(doc.Snapshot.Name), cli.Count(doc.Files, "file"), cluster.Bytes(doc.Bytes))
+	if doc.Narrowed {
+		narrowedText(w, cli.Printable(string(doc.To)))
+	}
 	if doc.Aside != "" {
 		fmt.Fprintf(w, "the version that was there is now %s\n", cli.Printable(string(doc.Aside)))
 	}

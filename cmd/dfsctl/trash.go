@@ -214,7 +214,8 @@ comes back as it was just before its removal. If PATH is a directory that still 
 below it. Names that were removed earlier, such as old journals and locks, stay in the trash and are counted.
 
 restore never overwrites. If PATH is taken, or nothing below it can come back because the names are taken, the exit
-code is 7. If parts of the removal are no longer in the trash, the rest comes back and the exit code is 6.`,
+code is 7. If parts of the removal are no longer in the trash, the rest comes back and the exit code is 6.` +
+			addsNoReaders,
 		Example: "  dfsctl trash restore ~/dfs/photos\n  dfsctl trash restore report.txt --to report-old.txt",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -261,6 +262,16 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 	return c
 }
 
+// addsNoReaders ends the help of the restores from the trash and from a snapshot.
+const addsNoReaders = `
+
+--to adds no readers: in a more open folder, the file or directory gets a narrower mode. If no mode keeps it closed, as
+in a shared folder, nothing is restored, and the exit code is 4.`
+
+func narrowedText(w io.Writer, shown string) {
+	fmt.Fprintf(w, "note: %s is closed to those who could not read this version\n", shown)
+}
+
 // checkInto refuses a value of --to that ends with a slash, unless it is a directory. Otherwise a file would get the
 // name of the directory that the user meant.
 func checkInto(to string) error {
@@ -297,6 +308,9 @@ func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) stri
 	}
 	fmt.Fprintf(w, "restored %s: %s and %s, %s\n", shown(r.Path, r.Name), cli.Count(r.Files, "file"), directories,
 		cluster.Bytes(r.Bytes))
+	if r.Narrowed {
+		narrowedText(w, shown(r.Path, r.Name))
+	}
 	for _, s := range r.Examples[:min(examples, len(r.Examples))] {
 		fmt.Fprintf(w, "not restored: %s: %s\n", shown(s.Path, s.Name), s.Cause)
 	}

@@ -27,6 +27,8 @@ type Plan struct {
 	Steps []Step // a directory comes before its entries
 	Left  []Left
 
+	Narrowing *meta.SetAttr // if it is set, it must be applied before the steps, to keep the top entry closed
+
 	Earlier int // names that only Ask.All would bring back
 	Missing int // names of the removal that the trash no longer has
 }
@@ -164,16 +166,25 @@ func (p *planner) planEntry(it Item, to string) (err error) {
 	} else {
 		place, err = p.target(it, to)
 	}
-	if err == nil && to != "" && path.Dir(p.Path) == path.Dir(it.Path) {
-		err = p.checkNotOpened(it, place.Dir)
-	}
 	if err == nil {
 		err = p.step(it, place, p.Path)
+	}
+	if err == nil && to != "" {
+		err = p.addNoReaders(it, place.Dir)
 	}
 	if err != nil {
 		return err
 	}
-	return p.entriesOf(it.Ino)
+	if err := p.entriesOf(it.Ino); err != nil || to == "" {
+		return err
+	}
+
+	for _, s := range p.Steps[1:] {
+		if err := p.checkNotShared(s.Item); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // wayTo returns the directory that will have the path of dir. It plans the removed directories on the way, without
@@ -216,35 +227,6 @@ func (p *planner) mayStandIn(created, removed meta.Ino) (bool, error) {
 	wider := now.Mode&^was.Mode&0o077 != 0 || was.Mode&^now.Mode&acl.Sticky != 0 && now.Mode&0o022 != 0
 	sameGroups := now.GID == was.GID && slices.Equal(now.List, was.List)
 	return now.UID == was.UID && !wider && (sameGroups || now.Mode&0o077 == 0), nil
-}
-
-// checkNotOpened refuses to move an entry into a new directory that has the path of its removed one, and admits more
-// people. Such a move looks like a mere change of the name.
-func (p *planner) checkNotOpened(it Item, into meta.Ino) error {
-	for old := it.Dir; old != into; {
-		e, removed := p.removed[old]
-		if !removed {
-			return nil
-		}
-		dir, err := p.v.Stat(into)
-		if err != nil {
-			return err
-		}
-		access, err := p.v.Access(dir)
-		if err != nil {
-			return err
-		}
-
-		now := acl.Barrier{File: access, Right: acl.MaySearch}
-		was := acl.Barrier{File: p.dirs[old].access, Right: acl.MaySearch}
-		if !now.AsTightAs(was, 0, p.who.UID) {
-			return fault.Advise(fault.New("restore", fault.Permission,
-				"more people may enter %q than the removed directory of that name", p.dirs[old].path),
-				"dfsctl restore with the same --to, which keeps a file closed; or --to with a private path")
-		}
-		old, into = e.Dir, dir.Parent
-	}
-	return nil
 }
 
 // target returns the new name for an entry that shall have the path "to", or go into that directory.

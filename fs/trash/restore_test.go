@@ -32,18 +32,35 @@ func TestRestoreAvoidsAMoreOpenDirectory(t *testing.T) {
 	r.must(err)
 }
 
-func TestAnotherNameAvoidsAMoreOpenDirectory(t *testing.T) {
+func TestAnotherPathAddsNoReaders(t *testing.T) {
 	r := newRig(t)
-	r.make(1, 0o750, "/wider/", "/narrower/")
-	r.make(1, 0o755, "/wider/sub/", "/wider/sub/f", "/narrower/f")
-	r.remove("/wider", "/narrower")
-	r.make(1, 0o755, "/wider/", "/wider/sub/")
-	r.make(1, 0o700, "/narrower/")
-	if _, err := r.restore(root, Ask{Path: "/wider/sub/f", To: "/wider/sub/g"}); fault.KindOf(err) != fault.Permission {
-		t.Errorf("into a more open directory: %v", err)
+	r.make(1, 0o700, "/home/", "/private/")
+	r.make(1, 0o750, "/team/")
+	r.make(1, 0o755, "/pub/", "/home/d/", "/team/sub/")
+	r.make(1, 0o664, "/home/f", "/home/g", "/home/d/f", "/team/sub/f", "/pub/open", "/home/linked")
+	r.make(2, 0o644, "/home/foreign")
+	r.do(meta.Link{Ino: r.stat("/home/linked").Ino, Dir: r.stat("/home").Ino, Name: "second"})
+	r.remove("/home/f", "/home/g", "/home/d", "/team", "/pub/open", "/home/linked", "/home/foreign")
+	r.make(1, 0o755, "/team/", "/team/sub/")
+
+	for _, c := range []struct {
+		from, to string
+		mode     uint32 // 0: refused
+	}{
+		{"/home/f", "/pub/f", 0o600},
+		{"/home/g", "/private/g", 0o664},
+		{"/home/d", "/pub/d", 0o700},
+		{"/team/sub/f", "/team/sub/g", 0o660},
+		{"/pub/open", "/pub/other", 0o664},
+		{"/home/linked", "/pub/linked", 0},
+		{"/home/foreign", "/pub/foreign", 0},
+	} {
+		_, err := r.restore(user(1), Ask{Path: c.from, To: c.to})
+		mode := r.stat(c.to).Mode
+		if mode != c.mode || (fault.KindOf(err) == fault.Permission) != (c.mode == 0) {
+			t.Errorf("%s has the mode %o, want %o: %v", c.to, mode, c.mode, err)
+		}
 	}
-	_, err := r.restore(user(1), Ask{Path: "/narrower/f", To: "/narrower/g"})
-	r.must(err)
 }
 
 func TestRestoreOfARecreatedDirectoryIsRefused(t *testing.T) {

@@ -146,6 +146,9 @@ func (r *rig) lists(who acl.Subject, dir, want string) {
 // restore makes a plan and carries it out.
 func (r *rig) restore(who acl.Subject, ask Ask) (Plan, error) {
 	p, err := r.bin(who).Restore(r.t.Context(), ask)
+	if err == nil && p.Narrowing != nil {
+		r.do(*p.Narrowing)
+	}
 	for i := 0; err == nil && i < len(p.Steps); i++ {
 		r.do(meta.Restore{Names: []meta.Restored{{Key: p.Steps[i].Key, To: p.Steps[i].To}}})
 	}

@@ -43,6 +43,9 @@ type directory struct {
 	access  acl.File
 	shared  meta.Ino // its shared folder
 	reached bool     // the user may search all directories above it
+
+	up      *directory
+	removal *meta.Trashed // its entry, if it is in the trash
 }
 
 // Item is an entry of the trash with the path that it would get back.
@@ -198,6 +201,10 @@ func (b *Bin) directory(ino meta.Ino) (_ *directory, err error) {
 	}
 	for _, s := range slices.Backward(way) {
 		up := b.dirs[s.Dir]
+		s.up = up
+		if s.removed {
+			s.removal = new(s.Trashed)
+		}
 		if len(up.path)+len(s.Name) >= pathMax {
 			continue
 		}

@@ -8,27 +8,21 @@ import (
 	"dfs/fs/meta"
 )
 
-// Bits of a mode.
-const (
-	worldReads = 0o004
-	othersRead = 0o044 // the group and the world
-)
-
-// addNoReaders takes rights to read from the file of a step, or returns Readers if that does not help.
+// addNoReaders takes rights from the file of a step, or returns Readers if that does not help.
 func (h *History) addNoReaders(ctx context.Context, p place, s *Step) error {
 	dirs, err := h.accessOnWay(s.in.existing.Ino, nil)
 	if err != nil {
 		return err
 	}
 	for d := s.in; d.up != nil; d = d.up {
-		dirs = append(dirs, effectiveAccess(d.attributes.File, meta.Dir, s.in.existing))
+		dirs = append(dirs, s.in.existing.AccessInside(d.attributes.File, meta.Dir))
 	}
 
 	guards, err := h.guardsOf(ctx, p, s.From)
 	if err != nil {
 		return err
 	}
-	var before []exposure
+	var before []acl.Exposure
 	for _, guard := range guards {
 		was, err := h.exposureOf(guard)
 		if err != nil {
@@ -37,35 +31,21 @@ func (h *History) addNoReaders(ctx context.Context, p place, s *Step) error {
 		before = append(before, was)
 	}
 
-	withdrawals := []uint32{0}
+	withdrawals := acl.Withdrawals[:1]
 	if h.owns(s.attributes.UID) && s.From.Type != meta.Symlink { // the mode of a link protects nothing
-		withdrawals = append(withdrawals, worldReads, othersRead)
+		withdrawals = acl.Withdrawals[:]
 	}
 	for _, bits := range withdrawals {
 		file := s.attributes.File
 		file.Mode &^= bits
-		now := exposure{effectiveAccess(file, s.From.Type, s.in.existing), dirs}
-		if !slices.ContainsFunc(before, func(was exposure) bool { return now.widerThan(was, h.Who.UID) }) {
+		now := acl.Exposure{File: s.in.existing.AccessInside(file, s.From.Type), Way: dirs}
+		if !slices.ContainsFunc(before, func(was acl.Exposure) bool { return now.WiderThan(was, h.Who.UID) }) {
 			s.Narrowed = bits != 0
 			s.attributes.Mode = file.Mode
 			return nil
 		}
 	}
 	return Readers
-}
-
-// effectiveAccess returns the rights that a new inode below dir really gets. A shared folder opens it to its group.
-func effectiveAccess(f acl.File, typ meta.Type, dir meta.Inode) acl.File {
-	if dir.Shared == 0 {
-		return f
-	}
-	n := meta.Inode{Type: typ, Mode: f.Mode}
-	f.GID = dir.GID
-	f.Mode = n.SharedMode()
-	if f.List != nil {
-		f.List = f.List.Chmod(f.Mode).ForGroup()
-	}
-	return f
 }
 
 // guardsOf returns the files whose rights protect a version: itself, the last file at its path, and the file that it
@@ -99,49 +79,13 @@ func (h *History) accessOnWay(dir meta.Ino, in *Snapshot) (list []acl.File, _ er
 	return list, err
 }
 
-func (h *History) exposureOf(v Version) (e exposure, err error) {
-	if e.file, err = h.View.Access(v.Inode); err != nil {
+func (h *History) exposureOf(v Version) (e acl.Exposure, err error) {
+	if e.File, err = h.View.Access(v.Inode); err != nil {
 		return e, err
 	}
-	e.dirs, err = h.accessOnWay(v.dir, v.Snapshot)
+	e.Way, err = h.accessOnWay(v.dir, v.Snapshot)
 	if v.Entry != nil {
-		e.dirs = append(e.dirs, v.Entry.DirAccess())
+		e.Way = append(e.Way, v.Entry.DirAccess())
 	}
 	return e, err
-}
-
-// exposure is a file, and the directories through which people reach it.
-type exposure struct {
-	file acl.File
-	dirs []acl.File
-}
-
-// widerThan reports whether somebody may read e's file who was shut out of an earlier one. The file must be as tight as
-// the earlier one, and some barrier as tight as each of its directories. Root, the earlier file's owner and the
-// restoring user do not count.
-func (e exposure) widerThan(was exposure, user uint32) bool {
-	exempt := []uint32{0, was.file.UID, user}
-	now, before := e.barriers(), was.barriers()
-	if !now[0].AsTightAs(before[0], exempt...) {
-		return true
-	}
-
-	for _, old := range before[1:] {
-		if slices.ContainsFunc(now, old.Equal) { // the usual case, and cheap
-			continue
-		}
-		if !slices.ContainsFunc(now, func(b acl.Barrier) bool { return b.AsTightAs(old, exempt...) }) {
-			return true
-		}
-	}
-	return false
-}
-
-// barriers returns that of the file first.
-func (e exposure) barriers() []acl.Barrier {
-	list := []acl.Barrier{{File: e.file, Right: acl.MayRead}}
-	for _, dir := range e.dirs {
-		list = append(list, acl.Barrier{File: dir, Right: acl.MaySearch})
-	}
-	return list
 }

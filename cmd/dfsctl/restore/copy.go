@@ -27,6 +27,7 @@ type copier struct {
 	spared    map[uint64]uint64 // by inode of an unchanged file with several names: that of its source
 	begun     bool              // the source itself could be read
 	committed bool              // the copies have begun to take their places
+	withdrawn uint32            // the bits that the top of the copy loses from its mode
 }
 
 // attributes are those of a file or directory.
@@ -102,7 +103,10 @@ func (c *copier) copy(from, to entry, only []string) error {
 		}
 		c.links[a.ino] = entry{c.stage, below}
 	}
-	return c.set(to, a)
+	if err := c.set(to, a); err != nil || c.InPlace {
+		return err
+	}
+	return checkNotShared(from, to, a)
 }
 
 // count notes a restored file.

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/acl"
 	"dfs/fs/meta"
 )
 
@@ -139,6 +140,24 @@ func attributesOf(e entry) (a attributes, err error) {
 		}
 	}
 	return a, err
+}
+
+// accessOf needs no right to e itself.
+func accessOf(e entry) (acl.File, error) {
+	var st unix.Stat_t
+	if err := unix.Lstat(e.at(), &st); err != nil {
+		return acl.File{}, err
+	}
+	f := acl.File{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
+
+	value, err := getXattr(e, meta.AccessACL)
+	if errors.Is(err, unix.ENODATA) || errors.Is(err, errors.ErrUnsupported) {
+		return f, nil
+	}
+	if err == nil {
+		f.List, err = acl.Parse(value)
+	}
+	return f, err
 }
 
 func getXattr(e entry, name string) ([]byte, error) {

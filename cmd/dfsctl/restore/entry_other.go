@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+
+	"dfs/fs/acl"
 )
 
 // Other systems get the bytes, the permission bits and the time of the last change.
@@ -52,6 +54,9 @@ func attributesOf(e entry) (a attributes, err error) {
 	}
 	return a, err
 }
+
+// accessOf knows no readers, because a copy takes its rights from its new folder.
+func accessOf(entry) (acl.File, error) { return acl.File{}, nil }
 
 func nextData(_ *os.File, from, size int64) (begin, end int64, err error) { return from, size, nil }
 

@@ -40,6 +40,9 @@ func (c *copier) refill(from, to entry) error {
 	top := &site{at: to}
 	defer top.close()
 	err := c.prepare(top, from)
+	if err == nil && !c.InPlace {
+		err = c.closeSite(top, from)
+	}
 	if err == nil {
 		err = top.setAside()
 	}

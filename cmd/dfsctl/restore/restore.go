@@ -37,7 +37,8 @@ var ErrHidden = errors.New("another file has this path, and hides the snapshot")
 // Options are the options of Run.
 type Options struct {
 	// InPlace says that the target is the place that the source had. Then a present version is set aside, and missing
-	// directories above it are made. Otherwise the target must be new, or an empty directory.
+	// directories above it are made. Otherwise the target must be new, or an empty directory, and gets no new
+	// readers.
 	InPlace bool
 	// Mount is the mount point of the drive. Below it, no symbolic link on the way to the target is followed.
 	Mount string
@@ -62,6 +63,7 @@ type Result struct {
 	Aside      string         // the path of the version that was present; "": there was none
 	AsideToo   []string       // parts of it that could not leave their quotas
 	Sparing    bool           // there was no room for both versions, so Aside lacks the unchanged files
+	Narrowed   bool           // the copy has a narrower mode, because its place is more open than that of the source
 	Unchanged  int            // those of Files that have stayed in place
 	LeftAlone  []string       // Options.Excluded, or the directories above them that the snapshot lacks
 	Displaced  []string       // the new paths of entries that programs created during the restore
@@ -88,6 +90,7 @@ func Run(ctx context.Context, from, to string, o Options) (Result, error) {
 	if err != nil && c.Aside != "" {
 		err = fmt.Errorf("%w; the version that was there is now %s", err, c.Aside)
 	}
+	c.Narrowed = c.withdrawn != 0
 	return c.Result, err
 }
 
@@ -139,6 +142,11 @@ func (c *copier) run(from, to string) error {
 		made := entry{c.stage, b.name}
 		if err := c.copy(a, made, only); err != nil {
 			return err
+		}
+		if !o.InPlace {
+			if err := c.addNoReaders(a, made, dst); err != nil {
+				return err
+			}
 		}
 		c.committed = true
 		err := move(made, b)

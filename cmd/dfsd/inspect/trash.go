@@ -136,6 +136,12 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 			r.Skip(left.Path, admin.SkippedDenied)
 		}
 	}
+	if plan.Narrowing != nil {
+		if err := in.narrow(ctx, *plan.Narrowing); err != nil {
+			return r, fault.Advise(err, "the same command again")
+		}
+		r.Narrowed = true
+	}
 	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
 		names, size, err := in.restore(ctx, steps)
 		if err != nil {
@@ -156,6 +162,16 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 		}
 	}
 	return r, nil
+}
+
+// narrow changes the mode of an inode in the trash.
+func (in *Inspector) narrow(ctx context.Context, op meta.SetAttr) error {
+	if err := in.undelegate(ctx, op.Ino); err != nil {
+		return err
+	}
+	op.Time = metaNow()
+	_, err := in.Store.Apply(ctx, op)
+	return err
 }
 
 // restore carries out steps of a plan. Before that it ends the delegations of their inodes. The results are those of

@@ -195,6 +195,7 @@ func (q *request) restoreRemoved() error {
 	}
 	o := outcome{Incomplete: r.Missing+r.Skipped > 0}
 	o.note(true, "Restored %s.", cli.Printable(path.Base(r.Path)))
+	o.note(r.Narrowed, "Only those who could read it before may read it now.")
 	o.note(r.Skipped > 0, "Not restored: %s, taken or not yours.", cli.Count(r.Skipped, "name"))
 	o.note(r.Earlier > 0, "Left in the trash: %s removed earlier.", cli.Count(r.Earlier, "name"))
 	o.note(r.Missing > 0, "The trash had already dropped %s; look in the snapshots.", cli.Count(r.Missing, "name"))

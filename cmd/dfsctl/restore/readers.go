@@ -1,0 +1,131 @@
+package restore
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// ErrReaders says that no mode keeps a copy at another path closed to those who could not read its source.
+var ErrReaders = errors.New("more people could read it than before")
+
+// addNoReaders closes the copy of from, as far as the directory into is more open than the source's. Nobody else can
+// reach the copy yet. It judges by the rights that the copy really gets, since a shared folder overrules modes.
+func (c *copier) addNoReaders(from, made entry, into *dir) error {
+	a, err := attributesOf(made)
+	if err != nil || a.Mode()&fs.ModeSymlink != 0 { // a link opens nothing
+		return made.failed(err)
+	}
+	was, err := c.exposureOf(from, from.in)
+	if err != nil {
+		return err
+	}
+
+	for _, bits := range acl.Withdrawals {
+		if bits != 0 {
+			a.mode &^= bits
+			_ = chmod(made, a) // the result is checked
+		}
+		now, err := c.exposureOf(made, into)
+		if err != nil {
+			return err
+		}
+		now.IsDir = a.IsDir()
+		if !now.WiderThan(was, uint32(os.Geteuid())) {
+			c.withdrawn = bits
+			return nil
+		}
+	}
+	return from.failed(ErrReaders)
+}
+
+// closeSite is addNoReaders for an empty directory that takes the entries of from. A model in a stage shows which
+// attributes it may get in the end. Until then it is closed.
+func (c *copier) closeSite(s *site, from entry) error {
+	trial := &copier{Options: c.Options, Result: Result{Unset: map[string]int{}}}
+	err := trial.staged(s.dir, func() error {
+		model := entry{trial.stage, "model"}
+		if err := os.Mkdir(model.at(), 0o700); err != nil {
+			return s.at.failed(err)
+		}
+		if err := trial.set(model, s.then); err != nil {
+			return err
+		}
+		return trial.addNoReaders(from, model, s.at.in)
+	})
+	if err != nil {
+		return err
+	}
+	c.withdrawn = trial.withdrawn
+	s.then = s.then.without(c.withdrawn)
+
+	_ = chmod(s.self(), s.was.without(0o077)) // only its owner can, and the result is checked
+	err = trial.addNoReaders(from, s.self(), s.at.in)
+	if err != nil {
+		_ = chmod(s.self(), s.was)
+	}
+	return err
+}
+
+// checkNotShared refuses the copy of a private file or directory that a shared folder has opened to its group.
+func checkNotShared(from, made entry, was attributes) error {
+	const groupReads = 0o040
+	if was.mode&groupReads != 0 || was.mode&0o004 != 0 {
+		return nil
+	}
+	now, err := accessOf(made)
+	if err == nil && now.Mode&groupReads != 0 {
+		err = ErrReaders
+	}
+	return from.failed(err)
+}
+
+// without returns a with fewer bits in its mode, and with the ACL that goes with it.
+func (a attributes) without(bits uint32) attributes {
+	a.mode &^= bits
+	a.xattrs = slices.Clone(a.xattrs)
+	for i, x := range a.xattrs {
+		if x.name != meta.AccessACL {
+			continue
+		}
+		list, err := acl.Parse(x.value)
+		if err == nil {
+			a.xattrs[i].value = list.Chmod(a.mode).Append(nil)
+		}
+	}
+	return a
+}
+
+// exposureOf returns the exposure that e has in a directory. In the drive, the directories above the mount point do not
+// count, because other machines have other ones.
+func (c *copier) exposureOf(e entry, in *dir) (x acl.Exposure, err error) {
+	x.File, err = accessOf(e)
+	if err != nil || runtime.GOOS != "linux" { // see accessOf
+		return x, e.failed(err)
+	}
+	path, err := filepath.EvalSymlinks(in.path)
+	if err != nil {
+		return x, err
+	}
+	mount, _ := filepath.EvalSymlinks(c.Mount) // without one, all directories count
+
+	for {
+		d, err := openPath(path)
+		if err != nil {
+			return x, err
+		}
+		access, err := accessOf(d.self())
+		d.Close()
+		x.Way = append(x.Way, access)
+		if err != nil || path == mount || path == filepath.Dir(path) {
+			return x, d.self().failed(err)
+		}
+		path = filepath.Dir(path)
+	}
+}

@@ -1,0 +1,90 @@
+package trash
+
+import (
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// addNoReaders plans to close an entry that moves to another path, as far as that path is more open than its own. The
+// error is fault.Permission if no mode keeps it closed. A symbolic link opens nothing.
+func (p *planner) addNoReaders(it Item, into meta.Ino) error {
+	if it.Type == meta.Symlink {
+		return nil
+	}
+	st, err := p.v.Stat(it.Ino)
+	if err != nil {
+		return err
+	}
+	file, err := p.v.Access(st)
+	if err != nil {
+		return err
+	}
+	dir, err := p.v.Stat(into)
+	if err != nil {
+		return err
+	}
+
+	was := acl.Exposure{File: file, Way: append(p.accessOnWay(it.in), it.DirAccess())}
+	now := acl.Exposure{IsDir: it.Type == meta.Dir, Way: p.accessOnWay(p.dirs[into])}
+	withdrawals := acl.Withdrawals[:]
+	if st.Nlink > 0 || (p.who.UID != 0 && p.who.UID != st.UID) { // the mode is also that of its other names
+		withdrawals = withdrawals[:1]
+	}
+	for _, bits := range withdrawals {
+		closed := file
+		closed.Mode &^= bits
+		now.File = dir.AccessInside(st.AccessInside(closed, st.Type), st.Type) // it is still shared when it is closed
+		if now.WiderThan(was, p.who.UID) {
+			continue
+		}
+		if bits != 0 {
+			p.Narrowing = &meta.SetAttr{Ino: st.Ino, Mask: meta.SetMode, Mode: closed.Mode}
+		}
+		return nil
+	}
+	return moreReaders(p.Path)
+}
+
+// checkNotShared refuses a private entry of a tree that moves into a shared folder, because the group would get it.
+func (p *planner) checkNotShared(it Item) error {
+	folder := p.shared[it.Dir]
+	if folder == 0 || it.Type == meta.Symlink {
+		return nil
+	}
+	st, err := p.v.Stat(it.Ino)
+	if err != nil || st.Shared == folder {
+		return err
+	}
+	file, err := p.v.Access(st)
+	if err != nil {
+		return err
+	}
+	top, err := p.v.Stat(folder)
+	if err != nil {
+		return err
+	}
+
+	now := acl.Exposure{File: top.AccessInside(file, st.Type), IsDir: st.Type == meta.Dir}
+	if now.WiderThan(acl.Exposure{File: file}, p.who.UID) {
+		return moreReaders(it.Path)
+	}
+	return nil
+}
+
+func moreReaders(at string) error {
+	return fault.Advise(fault.New("restore", fault.Permission, "more people could read %q than before", at),
+		"the same command with --to in a private folder; to share it, move it from there")
+}
+
+// accessOnWay returns the rights to a directory and to those above it, also as they were when one of them was removed.
+func (b *Bin) accessOnWay(d *directory) []acl.File {
+	var way []acl.File
+	for ; d != nil && len(way) < pathMax; d = d.up { // damage may have made a circle
+		way = append(way, d.access)
+		if d.removal != nil {
+			way = append(way, accessAtRemoval(*d.removal, d.up))
+		}
+	}
+	return way
+}
