@@ -179,3 +179,28 @@ func TestVersionsLeaveRoomForOtherPrograms(t *testing.T) {
 	b.has(p.Path("newest"), content(11, 10*mib))
 	b.ctl(1, 0, "5 files", "trash", "restore", p.Path("photos"))
 }
+
+func TestStatusRestoresAFailedSaveWithHardLinks(t *testing.T) {
+	harness.Together(t)
+	programs := programsForAll(t)
+	b := bin{harness.Start(t, 1, harness.Options{Args: []string{"--capacity", "30M"}}), t}
+	p := b.Peer(1)
+	root := person{t: t, programs: programs, at: p}
+	b.save(p.Path("doc"), content(1, 100_000))
+	root.types("ln doc link; ! dd if=/dev/urandom of=doc bs=1M count=60 conv=fsync", 0, "No space left")
+
+	var command string
+	until(t, "status names the save", func() bool {
+		out, _ := p.Ctl("status")
+		_, rest, found := strings.Cut(out, "to get them back:\n")
+		command, _, _ = strings.Cut(rest, "\n")
+		return found
+	})
+	root.types(command, 0, "")
+	b.has(p.Path("doc"), content(1, 100_000))
+	b.has(p.Path("link"), content(1, 100_000))
+	until(t, "status forgets the save", func() bool {
+		out, _ := p.Ctl("status")
+		return !strings.Contains(out, "to get them back")
+	})
+}

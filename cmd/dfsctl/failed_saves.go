@@ -21,11 +21,16 @@ func failedSavesText(w io.Writer, saves admin.FailedSaves, p drivePath) {
 
 	shown := saves.Files[:min(len(saves.Files), failedSavesShown)]
 	for _, f := range shown {
-		if saves.NamesRefused {
+		file := cli.Quoted(p.local(f.Path))
+		beside := cli.Quoted(p.local(f.Path + ".restored"))
+		switch {
+		case saves.NamesRefused:
 			fmt.Fprintf(w, "  dfsctl trash restore %s --id %s --to %s\n",
-				cli.Quoted(p.local(cmp.Or(f.TrashPath, f.Path))), f.ID, cli.Quoted(p.local(f.Path+".restored")))
-		} else {
-			fmt.Fprintf(w, "  dfsctl restore %s --id %s\n", cli.Quoted(p.local(f.Path)), f.ID)
+				cli.Quoted(p.local(cmp.Or(f.TrashPath, f.Path))), f.ID, beside)
+		case f.HardLinked: // only a write to the file itself reaches all its names
+			fmt.Fprintf(w, "  dfsctl restore %s --id %s --to %s && cp %[3]s %[1]s && rm %[3]s\n", file, f.ID, beside)
+		default:
+			fmt.Fprintf(w, "  dfsctl restore %s --id %s\n", file, f.ID)
 		}
 	}
 

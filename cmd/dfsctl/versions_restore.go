@@ -210,10 +210,10 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 			fmt.Fprintf(w, "the replaced file stays as %s\n", r.shown(f.Aside))
 		}
 		if f.Narrowed {
-			fmt.Fprintf(w, "note: %s is closed to those who could not read this version\n", r.shown(f.Path))
+			narrowedText(w, r.shown(f.Path))
 		}
 	}
-	r.skipsText(w, doc)
+	r.skipsText(w, doc, r.ask)
 	inTrash := func(f admin.RestoredFile) bool { return !f.New && f.Aside == "" }
 	if !doc.DryRun && slices.ContainsFunc(doc.Files, inTrash) {
 		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", cli.Quoted(r.local(doc.Path)), exactly(doc.Began))
@@ -243,7 +243,7 @@ func (r restoreReport) filesTable(w io.Writer, doc admin.VersionsRestored) {
 	}
 }
 
-func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored) {
+func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored, ask admin.VersionAsk) {
 	var hints []string
 	for _, s := range doc.Skips {
 		switch {
@@ -252,7 +252,7 @@ func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored) {
 		case s.Cause == causeDropped || s.Cause == causeOtherTime:
 			fmt.Fprintf(w, "check %s: %s\n", p.shown(s.Path), admin.Plain(s.Reason))
 		default:
-			hints = append(hints, copyHint(s.Cause))
+			hints = append(hints, copyHint(s.Cause, ask.To != ""))
 			fmt.Fprintf(w, "skipped %s: %s\n", p.shown(s.Path), admin.Plain(s.Reason))
 		}
 	}
@@ -265,8 +265,8 @@ func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored) {
 	}
 }
 
-// copyHint says how to get a file that was skipped for this cause.
-func copyHint(cause string) string {
+// copyHint says how to get a file that was skipped for this cause. isCopy says that --to was given.
+func copyHint(cause string, isCopy bool) string {
 	switch cause {
 	case causeReaders:
 		return "for a closed copy: dfsctl restore FILE --to NEW, with NEW in a private folder"
@@ -274,6 +274,9 @@ func copyHint(cause string) string {
 		return "make room and repeat the command, or give --to a path outside the quota (dfsctl quota list)"
 	case causeTaken:
 		return "for a removed file whose name is taken: dfsctl versions FILE, then dfsctl restore with --id and --to"
+	}
+	if isCopy {
+		return "for the versions that are kept: dfsctl versions FILE, then dfsctl restore with --id and --to"
 	}
 	return "for a copy of a skipped file: dfsctl restore FILE --to NEW"
 }

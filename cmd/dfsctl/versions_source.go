@@ -48,7 +48,7 @@ func (r restoring) missing(s admin.Sources) error {
 		if s.Move != nil && !s.Move.Removed {
 			doc := r.newResult(s)
 			return r.finish(doc, func(w io.Writer) {
-				r.skipsText(w, doc)
+				r.skipsText(w, doc, r.ask)
 				fmt.Fprintln(w, "for an earlier copy: the same command with --to NEW")
 			})
 		}
@@ -116,7 +116,7 @@ func (r restoring) fromTrash(s admin.Sources) error {
 		return r.finish(doc, func(w io.Writer) {
 			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.shown(doc.Path),
 				localTime(s.Trash.Replaced))
-			r.skipsText(w, moves)
+			r.skipsText(w, moves, r.ask)
 		})
 	}
 	done, err := r.client.RestoreTrash(r.c.Context(), admin.TrashAsk{Path: r.ask.Path})
@@ -126,7 +126,7 @@ func (r restoring) fromTrash(s admin.Sources) error {
 	addTrashResult(&doc, done)
 	return r.finish(doc, func(w io.Writer) {
 		restoredText(w, done, r.x.shownIn(r.client))
-		r.skipsText(w, moves)
+		r.skipsText(w, moves, r.ask)
 		switch {
 		case done.Missing == 0:
 		case s.Snapshot == nil:

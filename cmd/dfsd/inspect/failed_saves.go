@@ -42,7 +42,8 @@ func describeFailedSaves(
 		was, readable := trash.NameHeld(ctx, v, who.Subject, text)
 		if who.mayKnow(v, s.File, at) || (readable && was == at) {
 			doc.Files = append(doc.Files,
-				admin.FailedSave{Path: admin.Path(at), ID: trash.ID(text.Key), TrashPath: admin.Path(was)})
+				admin.FailedSave{Path: admin.Path(at), ID: trash.ID(text.Key), TrashPath: admin.Path(was),
+					HardLinked: s.File.Nlink > 1})
 		}
 	}
 	return doc
