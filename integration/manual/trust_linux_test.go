@@ -72,7 +72,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer gate.Close()
-	for program, want := range map[string]string{"#!/bin/sh\necho ran": "sandbox", "import os": "to get python3"} {
+	for program, want := range map[string]string{"#!/bin/sh\necho ran": "sandbox", "import os": "gets python3"} {
 		r, err := gate.Run(t.Context(), protocol.Task{Program: program})
 		if r.Output != "" || !strings.Contains(fmt.Sprint(r, err), want) {
 			t.Errorf("%q by the JSON protocol: %+v, %v", program, r, err)
