@@ -61,7 +61,7 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time, withSample
 		fmt.Fprintln(d.out, line)
 	}
 	if withSample {
-		d.announceSample(ctx, one, st)
+		d.announceSample(ctx, one, n, st)
 	}
 	if d.trust != nil {
 		d.noteTrust(ctx)

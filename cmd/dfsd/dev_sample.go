@@ -62,16 +62,18 @@ func (d *dev) sampleIsDue() bool {
 	return true
 }
 
-// announceSample stores the sample through peer i, whose status is st, and prints which peers have its blocks. The
+// announceSample stores the sample, and prints which peers have its blocks. st is the status of peer i, of n peers. The
 // drive is of use without a sample, so a failure is only a note.
-func (d *dev) announceSample(ctx context.Context, i int, st admin.Status) {
-	client := admin.NewClient(d.data(i))
+//
+// A writer counts its bytes twice for some seconds. So the last peer writes them, and peer i, which the user tries
+// next, spreads a file evenly as soon as it has the others' reports.
+func (d *dev) announceSample(ctx context.Context, i, n int, st admin.Status) {
 	var where admin.Where
 	err := runStep(ctx, "storing it", devStep, func(ctx context.Context) (err error) {
-		if err := storeSample(ctx, client, st.Self.Mount); err != nil {
+		if err := storeSample(ctx, admin.NewClient(d.data(n))); err != nil {
 			return err
 		}
-		where, err = awaitSample(ctx, client)
+		where, err = awaitSample(ctx, admin.NewClient(d.data(i)))
 		return err
 	})
 	if err != nil && ctx.Err() != nil {
@@ -99,9 +101,14 @@ func (d *dev) announceSample(ctx context.Context, i int, st admin.Status) {
 }
 
 // storeSample makes the sample's folder and stores the sample. A peer with a mount takes files only through that mount.
-func storeSample(ctx context.Context, client *admin.Client, mountPoint string) error {
+func storeSample(ctx context.Context, client *admin.Client) error {
+	st, err := client.Status(ctx)
+	if err != nil {
+		return err
+	}
+
+	mountPoint := st.Self.Mount
 	folder := path.Dir(peerconf.DevSample)
-	var err error
 	if mountPoint == "" {
 		err = client.MakePrivateDir(ctx, folder)
 	} else {
@@ -127,15 +134,27 @@ func storeSample(ctx context.Context, client *admin.Client, mountPoint string) e
 	return err
 }
 
-// awaitSample returns where the sample is, once its blocks have moved from the log to the peers' disks.
+// awaitSample returns where the sample is, once its blocks have moved from the log to the peers' disks, and the
+// peers have reported them.
 func awaitSample(ctx context.Context, client *admin.Client) (admin.Where, error) {
 	inLog := func(extent admin.Extent) bool {
 		return slices.ContainsFunc(extent.Replicas, func(r admin.Replica) bool { return r.State == check.Writing })
 	}
 	for {
 		where, err := client.Where(ctx, peerconf.DevSample)
-		if err != nil || !slices.ContainsFunc(where.Extents, inLog) {
+		if err != nil {
 			return where, err
+		}
+		st, err := client.Status(ctx)
+		if err != nil {
+			return where, err
+		}
+
+		unreported := func(p admin.PeerStatus) bool {
+			return p.StoredBytes < int64(len(blocksOn(where, p.ID)))*blockstore.Size
+		}
+		if !slices.ContainsFunc(where.Extents, inLog) && !slices.ContainsFunc(st.Peers, unreported) {
+			return where, nil
 		}
 		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			return where, ctx.Err()
