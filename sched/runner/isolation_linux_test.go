@@ -309,11 +309,7 @@ func TestOrdinaryUser(t *testing.T) {
 	if err := p.Freeze(); err != nil {
 		t.Fatal(err)
 	}
-	before := p.CPU()
-	time.Sleep(50 * time.Millisecond)
-	if after := p.CPU(); after != before {
-		t.Errorf("used %v while frozen", after-before)
-	}
+	before := frozenCPU(t, p)
 	p.Thaw()
 	await(t, "work after thaw", func() bool { return p.CPU() > before })
 	p.Kill()

@@ -286,6 +286,24 @@ func TestHost(t *testing.T) {
 	})
 }
 
+// frozenCPU checks that p uses no processor time, and returns its total. The kernel reports a stop just before the last
+// thread leaves the processor, so the first reading may lack some microseconds.
+func frozenCPU(t *testing.T, p *Process) time.Duration {
+	t.Helper()
+	first := p.CPU()
+	time.Sleep(50 * time.Millisecond)
+	total := p.CPU()
+	if total == first {
+		return total
+	}
+
+	time.Sleep(50 * time.Millisecond)
+	if last := p.CPU(); last != total {
+		t.Errorf("used %v while frozen", last-first)
+	}
+	return total
+}
+
 func TestFreeze(t *testing.T) {
 	pythons(t, func(t *testing.T, r *Runner, runtime string) {
 		p := begin(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("while True: pass")}})
@@ -293,11 +311,7 @@ func TestFreeze(t *testing.T) {
 		if err := p.Freeze(); err != nil {
 			t.Fatal(err)
 		}
-		before := p.CPU()
-		time.Sleep(50 * time.Millisecond)
-		if after := p.CPU(); after != before {
-			t.Errorf("used %v while frozen", after-before)
-		}
+		before := frozenCPU(t, p)
 		if err := p.Thaw(); err != nil {
 			t.Fatal(err)
 		}
