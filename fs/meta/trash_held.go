@@ -19,7 +19,7 @@ func heldKey(file Ino) []byte { return be(prefix('P'), uint64(file)) }
 func (a *apply) holdTexts(f *Fallback) error {
 	keys := []TrashKey{f.Key}
 	if f.EarlierBytes > 0 && len(f.Held) == 0 {
-		keys = append(keys, f.Earlier)
+		keys = []TrashKey{f.Earlier, f.Key} // f.Key may be the fragment of a killed program
 	}
 	for _, key := range keys {
 		if !slices.Contains(f.Held, key) {
@@ -76,7 +76,7 @@ func (a *apply) releaseExchanged(file Ino) error {
 // FailedSave is a present file whose save had a refused write.
 type FailedSave struct {
 	File  Inode
-	Texts []HeldText // at least one; the first is from before the first refused write
+	Texts []HeldText // at least one, the oldest first; that one is from before all incomplete saves
 }
 
 // HeldText is a version that is no spare room.

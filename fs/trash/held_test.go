@@ -167,6 +167,21 @@ func TestAHeldTextGivesWayLastToMissingCopies(t *testing.T) {
 	}
 }
 
+func TestTheWholeTextComesBeforeTheFragmentOfAKilledSave(t *testing.T) {
+	r := newKept(t)
+	r.make(0, 0o755, "/d/")
+	r.fill("/d/doc", 8)
+	r.beginSave("/d/doc")
+	r.endSave("/d/doc", mib, meta.SaveClosed)
+	whole := r.itemsAt("/d/doc")[0].Key
+	r.failSave("/d/doc", 0)
+
+	saves, err := r.view().FailedSaves()
+	if err != nil || len(saves) != 1 || len(saves[0].Texts) != 2 || saves[0].Texts[0].Key != whole {
+		t.Errorf("%+v, %v", saves, err)
+	}
+}
+
 func TestTheFirstTextStaysHeldWhenALaterOneLeaves(t *testing.T) {
 	r := withHeldText(t)
 	first := r.itemsAt("/d/doc")[0].Key
