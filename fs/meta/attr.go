@@ -164,13 +164,26 @@ func (a *apply) accessed(op Accessed) error {
 	return nil
 }
 
-// wrote notes that n's bytes changed. The flag "past" says that the write bypassed the page cache of the writer's
-// kernel.
-func (a *apply) wrote(n *node, past bool) {
+// wrote notes that n's bytes changed at the time "at". The flag "past" says that the write bypassed the page cache of
+// the writer's kernel.
+func (a *apply) wrote(n *node, at Time, past bool) {
 	a.ch.Data = append(a.ch.Data, Data{Ino: n.Ino, Merged: past || n.Writer != 0 && n.Writer != a.c.Session})
 	n.DataGen, n.Writer = a.c.Index, a.c.Session
+	a.setDataTime(n, at)
 	n.replay.changedBy(a.c.Session)
 	n.Aside.forgetFormerName()
+}
+
+// setDataTime records the time of a write. That is the time in the op, and neither that of the log entry nor the new
+// ctime: a delayed flush or a batch arrives later, perhaps after a rename. Flushes can overtake each other, so the
+// latest time stays.
+func (a *apply) setDataTime(n *node, at Time) {
+	now, _ := a.form.levelIn(a.tx) // an error of the store stops the replica anyway
+	if now < level.WayBack || at == 0 {
+		n.DataTime = 0
+		return
+	}
+	n.DataTime = a.newer(n.DataTime, at)
 }
 
 // setWriteTimes sets the times of n after its bytes changed.

@@ -64,3 +64,57 @@ func TestLateChangesKeepLaterTimes(t *testing.T) {
 		t.Errorf("%+v", st)
 	}
 }
+
+func TestAFileRecordsTheTimeOfItsLastWrite(t *testing.T) {
+	const born, written, renamed, now = Time(1e18), Time(1e18 + 2e9), Time(1e18 + 3e9), Time(1e18 + 4e9)
+	for _, format := range []uint32{level.WayBack - 1, level.WayBack} {
+		d := newDrive(t, 2)
+		d.fact(state.SetLevel{Level: format})
+		d.clock = int64(now)
+		source := d.do(Create{Dir: Root, Name: "source", Type: File, Time: born}).Inode.Ino
+		d.do(Commit{Ino: source, End: 512, Time: born})
+
+		for name, c := range map[string]struct {
+			change func(Ino) Op
+			want   Time
+		}{
+			"write":           {func(i Ino) Op { return Commit{Ino: i, End: 9, Mtime: now, Time: now} }, now},
+			"delayed flush":   {func(i Ino) Op { return Commit{Ino: i, End: 9, Time: renamed - 1} }, renamed - 1},
+			"overtaken flush": {func(i Ino) Op { return Commit{Ino: i, End: 9, Time: written - 1} }, written},
+			"empty flush":     {func(i Ino) Op { return Commit{Ino: i, Mtime: now, Time: now} }, written},
+			"undated write":   {func(i Ino) Op { return Commit{Ino: i, End: 9} }, 0},
+			"truncate":        {func(i Ino) Op { return SetAttr{Ino: i, Mask: SetSize, Size: 1, Time: now} }, now},
+			"clone":           {func(i Ino) Op { return Clone{Src: source, Dst: i, N: 512, Time: now} }, now},
+			"touch":           {func(i Ino) Op { return SetAttr{Ino: i, Mask: SetMtime, Time: now} }, written},
+		} {
+			ino := d.do(Create{Dir: Root, Name: "new", Type: File, Time: born}).Inode.Ino
+			d.do(Commit{Ino: ino, End: 5, Mtime: written, Time: written})
+			d.do(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: name, Time: renamed})
+			d.do(c.change(ino))
+
+			if format < level.WayBack {
+				c.want = 0
+			}
+			if got := d.stat(ino).DataTime; got != c.want {
+				t.Errorf("level %d: after %s the time is %d, want %d", format, name, got, c.want)
+			}
+		}
+	}
+}
+
+func TestTheUsualTimesOfWritesTakeNoBytes(t *testing.T) {
+	n := Inode{Ino: 1, Type: File, Nlink: 1, Size: 1, Blocks: 1, inline: "x", Btime: 10, Mtime: 20, Ctime: 30,
+		back: backlink{1, 1 << 60}.roughly()}
+	without := len(appendShort(nil, &n))
+
+	for dataTime, extra := range map[Time]int{n.Mtime: 0, n.Ctime: 0, 25: 4} {
+		n.DataTime = dataTime
+		b := appendShort(nil, &n)
+		if got, err := decodeInode(1, b); err != nil || got != n {
+			t.Errorf("%+v (%v), want %+v", got, err, n)
+		}
+		if len(b) != without+extra {
+			t.Errorf("the time %d takes %d bytes, want %d", dataTime, len(b)-without, extra)
+		}
+	}
+}

@@ -66,7 +66,7 @@ func (a *apply) clone(op Clone) error {
 		return err
 	}
 	dst.Size = max(dst.Size, op.DstOff+op.N)
-	a.wrote(dst, false)
+	a.wrote(dst, op.Time, false)
 	a.replaced(dst, Range{op.DstOff, op.DstOff + op.N})
 	a.setWriteTimes(dst, op.Mtime, op.Time)
 	return nil

@@ -70,6 +70,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.Aside != (Aside{}) {
 		b = n.Aside.append(append(b, fieldAside))
 	}
+	if n.DataTime != 0 {
+		b = wire.AppendInt(append(b, fieldDataTime), int64(n.DataTime-n.Ctime))
+	}
 	return b
 }
 
@@ -92,6 +95,7 @@ const (
 	fieldShared   = 13
 	fieldSaves    = 14
 	fieldAside    = 15
+	fieldDataTime = 16
 )
 
 // readFields reads fields up to the end of d.
@@ -134,6 +138,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.saves = readSaveMarks(d)
 		case f == fieldAside:
 			n.Aside = readAside(d)
+		case f == fieldDataTime:
+			n.DataTime = n.Ctime + Time(d.Int())
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}
@@ -163,7 +169,7 @@ func readInode(d *wire.Reader) (Inode, error) {
 // decodeInode decodes the stored inode ino.
 func decodeInode(ino Ino, b []byte) (n Inode, err error) {
 	d := wire.NewReader(b)
-	if len(b) > 0 && (b[0] == shortFormat || b[0] == backlinkFormat) {
+	if len(b) > 0 && (b[0] == shortFormat || hasBacklink(b[0])) {
 		n, err = readShort(ino, d)
 	} else {
 		n, err = readInode(d)

@@ -23,6 +23,39 @@ const shortFormat = 2
 // come last, so they need no length.
 const backlinkFormat = 3
 
+// These formats are backlinkFormat for a file whose DataTime equals another of its times, so since level.WayBack. That
+// holds for nearly every file, and the bit for DataTime would make the set four bytes longer.
+const (
+	dataAtMtimeFormat = 4
+	dataAtCtimeFormat = 5 // as after cp -p
+)
+
+func hasBacklink(format byte) bool { return backlinkFormat <= format && format <= dataAtCtimeFormat }
+
+// storedFormat returns the format in which appendShort stores n.
+func (n *Inode) storedFormat() byte {
+	switch {
+	case n.back == backlink{}:
+		return shortFormat
+	case n.DataTime != 0 && n.DataTime == n.Mtime:
+		return dataAtMtimeFormat
+	case n.DataTime != 0 && n.DataTime == n.Ctime:
+		return dataAtCtimeFormat
+	}
+	return backlinkFormat
+}
+
+// impliedDataTime returns the DataTime that n has in a format, unless the set has a bit for it.
+func (n *Inode) impliedDataTime(format byte) Time {
+	switch format {
+	case dataAtMtimeFormat:
+		return n.Mtime
+	case dataAtCtimeFormat:
+		return n.Ctime
+	}
+	return 0
+}
+
 // The bits of the set. The ones that small files have come first, because the set is a varint.
 const (
 	hasUID = 1 << iota
@@ -51,13 +84,14 @@ const (
 
 	hasTree
 	hasTrash
-	hasReplay  // since level.Homes
-	hasLineage // since level.Programs
-	hasLoss    // likewise
-	hasShared  // likewise
-	hasSaves   // since level.NoSurprises
-	hasAside   // since level.WayBack
-	allFields  = 1<<iota - 1
+	hasReplay   // since level.Homes
+	hasLineage  // since level.Programs
+	hasLoss     // likewise
+	hasShared   // likewise
+	hasSaves    // since level.NoSurprises
+	hasAside    // since level.WayBack
+	hasDataTime // likewise; not the one that the format implies
+	allFields   = 1<<iota - 1
 )
 
 // usual returns the number of names of a new inode, and of blocks in a file without holes.
@@ -91,10 +125,10 @@ func appendShort(to []byte, n *Inode) []byte {
 			b = wire.AppendInt(b, int64(t-usual))
 		}
 	}
-	format := byte(shortFormat)
+	format := n.storedFormat()
 	inline, written := has(hasInline, n.inline != ""), has(hasWritten, n.DataGen != 0 || n.Writer != 0)
-	if n.back != (backlink{}) {
-		format, b = backlinkFormat, n.back.appendDir(b)
+	if hasBacklink(format) {
+		b = n.back.appendDir(b)
 		number(hasUID, uint64(n.UID), 0)
 		if written {
 			b = be(wire.AppendInt(b, int64(n.Changed-n.DataGen)), n.Writer)
@@ -160,7 +194,10 @@ func appendShort(to []byte, n *Inode) []byte {
 	if has(hasAside, n.Aside != Aside{}) {
 		b = n.Aside.append(b)
 	}
-	if inline && format == backlinkFormat {
+	if has(hasDataTime, n.DataTime != n.impliedDataTime(format)) {
+		b = wire.AppendInt(b, int64(n.DataTime-n.Ctime))
+	}
+	if inline && hasBacklink(format) {
 		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
 	to = append(slices.Grow(to, 24+len(b)), format)
@@ -189,7 +226,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		}
 		return usual
 	}
-	if format == backlinkFormat {
+	if hasBacklink(format) {
 		n.back.readDir(d)
 		n.UID = uint32(number(hasUID, 0))
 		if set&hasWritten != 0 {
@@ -258,7 +295,11 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	if set&hasAside != 0 {
 		n.Aside = readAside(d)
 	}
-	if set&hasInline != 0 && format == backlinkFormat {
+	n.DataTime = n.impliedDataTime(format)
+	if set&hasDataTime != 0 {
+		n.DataTime = n.Ctime + Time(d.Int())
+	}
+	if set&hasInline != 0 && hasBacklink(format) {
 		n.salt, n.inline = binary.BigEndian.Uint32(d.Fixed(4)), string(d.Rest())
 		if d.Err() == nil && (n.inline == "" || len(n.inline) > extent.InlineMax) {
 			return n, fault.New("decode inode", fault.Invalid, "%d inline bytes", len(n.inline))

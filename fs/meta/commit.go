@@ -47,7 +47,7 @@ func (a *apply) commit(op Commit) error {
 	grown := op.End > n.Size
 	n.Size = max(n.Size, op.End)
 	if len(op.Extents) > 0 || grown {
-		a.wrote(n, op.Append)
+		a.wrote(n, op.Time, op.Append)
 		a.replaced(n, op.Ranges()...)
 	}
 	if len(op.Extents) > 0 || grown || op.Mtime != 0 {

@@ -106,7 +106,7 @@ func (a *apply) empty(n *node, limit int) (int, error) {
 	}
 	dropped, err := a.cut(n, 0, limit)
 	n.Size = 0
-	a.wrote(n, false)
+	a.wrote(n, 0, false)
 	a.touch(n)
 	return dropped, err
 }

@@ -201,7 +201,7 @@ func (a *apply) punchEnd(op PunchEnd) error {
 			return err
 		}
 	}
-	a.wrote(n, false)
+	a.wrote(n, Time(a.c.Time), false)
 	return a.markLoss(n, c)
 }
 
@@ -229,6 +229,7 @@ func (a *apply) checkAbandoned(n *node, c *EndCheck) error {
 // markLoss shows to people and to the writer of c's pieces that n has lost some.
 func (a *apply) markLoss(n *node, c *EndCheck) error {
 	a.setWriteTimes(n, n.Mtime, Time(a.c.Time))
+	a.setDataTime(n, Time(a.c.Time))
 	n.Writer, n.replay.holder = CutWriter(c.Writer), 0
 	n.Loss = EndLoss{n.Writer, n.DataGen}
 	return a.setCut(&n.Inode, cutOpen)

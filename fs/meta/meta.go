@@ -95,6 +95,7 @@ type Inode struct {
 	TruncGen    uint64           // number of truncations; a Commit with another number is refused
 	Changed     uint64           // log index of the last change of these attributes
 	DataGen     uint64           // log index of the last change of the file's bytes
+	DataTime    Time             // time of that change, which no program can set; 0: unknown, as below level.WayBack
 	Writer      uint64           // session that last changed the file's bytes
 	Loss        EndLoss          // the last one; it outlasts later writes
 	DelegatedTo uint64           // session to which it is delegated; 0: none

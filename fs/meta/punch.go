@@ -52,7 +52,7 @@ func (a *apply) punch(op Punch) (Result, error) {
 		return Result{}, err
 	}
 	if slices.ContainsFunc(under, func(rec record) bool { return !cs.doomed(rec) }) {
-		a.wrote(n, false)
+		a.wrote(n, op.Time, false)
 	}
 	a.replaced(n, Range{op.Off, op.Off + op.N})
 	a.setWriteTimes(n, op.Mtime, op.Time)

@@ -40,7 +40,7 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 		a.ch.Writes = append(a.ch.Writes, Write{Ino: n.Ino, TruncGen: n.TruncGen})
 	}
 	n.Size = op.Size
-	a.wrote(n, false)
+	a.wrote(n, op.Time, false)
 	return nil
 }
 
