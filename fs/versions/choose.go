@@ -90,7 +90,8 @@ func (v Version) writtenBetween(from, to meta.Time) bool { return from < v.Mtime
 // writtenAfter reports whether an entry tells of a write after a time. A file that was moved aside forgets its former
 // name by a write, whatever mtime it gets.
 func (v Version) writtenAfter(at meta.Time) bool {
-	return v.writtenBetween(at, v.Ctime) || (v.Aside.Succeeded > at && v.Aside.Former.Name == "")
+	onlyTouched := v.DataTime != 0 && v.DataTime <= at
+	return (v.writtenBetween(at, v.Ctime) && !onlyTouched) || (v.Aside.Succeeded > at && v.Aside.Former.Name == "")
 }
 
 // fromEarlierSnapshot returns a version from before the given time, unless it is known to have ended by then.

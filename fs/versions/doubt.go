@@ -22,7 +22,9 @@ func (pl *planner) mayDiffer(p place, v Version) (bool, error) {
 	}
 
 	// v is an entry, or stands in for one that the user may not read.
-	mayBeNewer := func(entry Version) bool { return saveOf(entry) == saveOf(v) && !pl.writtenInTime(p, entry) }
+	mayBeNewer := func(entry Version) bool {
+		return saveOf(entry) == saveOf(v) && entry.DataTime == v.DataTime && !pl.writtenInTime(p, entry)
+	}
 	return slices.ContainsFunc(p.kept, mayBeNewer), nil
 }
 
@@ -44,6 +46,11 @@ func (pl *planner) mayBeOlder(p place, v Version) (bool, error) {
 
 // writtenInTime reports whether something shows that the last write to an entry was not after the time of the plan.
 func (pl *planner) writtenInTime(p place, v Version) bool {
+	if v.DataTime != 0 {
+		return v.DataTime <= pl.At
+	}
+
+	// The last write was below level.WayBack, so there are only indirect signs.
 	hadIt := func(then Version) bool { return then.Ctime <= pl.At && saveOf(then) == saveOf(v) }
 	if v.DataGen == 0 || v.DataGen < pl.reached.index || slices.ContainsFunc(p.all(), hadIt) {
 		return true

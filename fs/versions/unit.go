@@ -234,6 +234,9 @@ func (r *remains) noteChanges(times ...meta.Time) {
 
 // lastWritten returns the last time at which an entry is known to have got contents.
 func (v Version) lastWritten() meta.Time {
+	if v.DataTime != 0 {
+		return max(v.DataTime, v.ContentsBegan())
+	}
 	if v.Type == meta.File && v.writtenBetween(v.ContentsBegan(), v.Ctime) {
 		return v.Mtime
 	}
