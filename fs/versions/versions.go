@@ -76,6 +76,8 @@ func (v Version) Saved() meta.Time {
 	switch {
 	case v.writtenBetween(v.Btime-mtimeSlack, v.Ctime+mtimeSlack):
 		return v.Mtime
+	case v.DataTime != 0:
+		return v.DataTime
 	case overwritten || (v.TruncGen > 0 && v.Entry == nil):
 		return v.Ctime
 	case v.TruncGen > 0: // its ctime is that of its removal, and its birth that of an earlier save
