@@ -62,28 +62,36 @@ func (r *Restorer) Review(ctx context.Context, p *Plan) error {
 	for _, s := range p.Steps {
 		replaced += int64(s.Over.Blocks) * blockstore.Size
 	}
-	keeps := map[*directory]bool{}
+	trashes := map[*directory]trashState{}
 	for _, s := range p.Steps {
 		if s.Over.Ino == 0 {
 			continue
 		}
-		if _, known := keeps[s.in]; !known {
-			if keeps[s.in], err = r.trashKeeps(v, s.in.existing, replaced); err != nil {
+		if _, known := trashes[s.in]; !known {
+			if trashes[s.in], err = r.trashStateOf(v, s.in.existing, replaced); err != nil {
 				return err
 			}
 		}
-		if !keeps[s.in] || s.movedHere {
+		if !trashes[s.in].keeps(s.Over) || s.movedHere {
 			s.Aside = asideName(v, s)
 		}
 	}
 	return nil
 }
 
-// trashKeeps reports whether the trash of a directory is on, and whether the next writes will leave it so many bytes.
-func (r *Restorer) trashKeeps(v *meta.Image, dir meta.Inode, bytes int64) (bool, error) {
+// trashState describes the trash of a directory.
+type trashState struct {
+	on      bool
+	hasRoom bool // the next writes will leave it the files that the plan replaces
+}
+
+// keeps reports whether a replaced file may go to the trash. A refused save leaves an empty one, which needs no room.
+func (t trashState) keeps(file meta.Inode) bool { return t.on && (t.hasRoom || file.Size == 0) }
+
+func (r *Restorer) trashStateOf(v *meta.Image, dir meta.Inode, bytes int64) (trashState, error) {
 	keep, _, err := v.TrashRule(dir)
 	space := r.Space(dir.Layout)
-	return keep > 0 && space.Writable >= bytes+space.Total/50, err
+	return trashState{on: keep > 0, hasRoom: space.Writable >= bytes+space.Total/50}, err
 }
 
 // asideName returns the first free name like "letter.before-restore-2".

@@ -68,9 +68,12 @@ func TestFailedSavesKeepTheirOldTexts(t *testing.T) {
 			h.Failf("the status has %+v (%v)", s.FailedSaves, err)
 		}
 		for _, f := range s.FailedSaves.Files {
-			ask(laptop, func(ctx context.Context, n *node.Node) (admin.VersionsRestored, error) {
+			done := ask(laptop, func(ctx context.Context, n *node.Node) (admin.VersionsRestored, error) {
 				return n.RestoreVersions(ctx, admin.VersionAsk{Path: f.Path, ID: f.ID})
 			})
+			if len(done.Files) != 1 || done.Files[0].Aside != "" {
+				h.Failf("the restore over an empty file gave %+v", done)
+			}
 		}
 		for i := range docs {
 			expectBytes(a, fmt.Sprint("/doc", i), text(i))
