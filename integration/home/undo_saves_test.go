@@ -53,10 +53,7 @@ var styles = []style{
 			return s.overwrite(s.path, func(f File) error { return f.CopyFrom(from) })
 		})
 	}},
-	{"sed -i", renamedOver, func(s saving) error {
-		temporary := path.Dir(s.path) + "/sedAb12Cd"
-		return cmp.Or(s.create(temporary), s.Rename(temporary, s.path, 0))
-	}},
+	sedInPlace,
 	{"vim", renamedOver, func(s saving) error {
 		return cmp.Or(s.Rename(s.path, s.path+"~", 0), s.create(s.path), s.Unlink(s.path+"~"))
 	}},
@@ -64,7 +61,25 @@ var styles = []style{
 	{"sed -i.bak", movedAside, saving.moveAside},
 	{">>", changedInPlace, func(s saving) error { return s.patch(len(s.present().data)) }},
 	{"dd conv=notrunc", changedInPlace, func(s saving) error { return s.patch(len(s.present().data) / 3) }},
+	tagEditor,
 }
+
+var sedInPlace = style{"sed -i", renamedOver, func(s saving) error {
+	temporary := path.Dir(s.path) + "/sedAb12Cd"
+	return cmp.Or(s.create(temporary), s.Rename(temporary, s.path, 0))
+}}
+
+// tagEditor writes in place, and sets the mtime back to its value before the write.
+var tagEditor = style{"a tag editor", changedInPlace, func(s saving) error {
+	before, err := s.Stat(s.path)
+	if err != nil {
+		return err
+	}
+
+	s.next.stamp = time.Unix(0, int64(before.Mtime))
+	stamp := meta.SetAttr{Mask: meta.SetMtime, Mtime: before.Mtime}
+	return cmp.Or(s.patch(0), s.setattr(s.path, stamp))
+}}
 
 var firstSave = style{name: "create", save: func(s saving) error { return s.create(s.path) }}
 

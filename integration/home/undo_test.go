@@ -90,6 +90,7 @@ func (s *study) shuffledSteps() (steps []func()) {
 	add(2, s.dropSnapshot, s.restart, s.restoreInUse, func() { s.idle(settled) })
 	add(2, s.copyAnyPaper, func() { s.removeBackup(pick(s.dice, s.papers...)) })
 	add(1, s.forget, s.autosave)
+	add(1, func() { s.retag(s.removePaper) }, func() { s.retag(func(p *paper) { s.save(p, sedInPlace) }) })
 	add(1, func() { s.sculpt(2 * time.Second) }, func() { s.sculpt(settled + 2*time.Second) })
 	add(1, s.copyPayroll, s.copyPayrollFolder, s.renewPayrollFolder, s.restoreClosedMemo)
 	if s.members[0].Capacity == roomy {
@@ -158,8 +159,25 @@ func (s *study) save(p *paper, how style) {
 	p.save(next, how.fate)
 }
 
-func (s *study) remove() {
+// retag changes a paper without a trace in its mtime, and returns to the time before that. In between, end takes the
+// file's name, which overwrites its ctime.
+func (s *study) retag(end func(*paper)) {
 	p := s.existing()
+	s.save(p, sedInPlace)
+	s.idle(time.Second)
+	before := time.Now()
+	s.pause()
+
+	s.save(p, tagEditor)
+	s.pause()
+	end(p)
+	s.pause()
+	s.restoreAt(p.owner, p.path, before, p)
+}
+
+func (s *study) remove() { s.removePaper(s.existing()) }
+
+func (s *study) removePaper(p *paper) {
 	s.Logf("%s: rm", p.path)
 	p.end(unlinked, s.program(func(m Mount) error { return m.Unlink(p.path) }))
 }
