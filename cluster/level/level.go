@@ -165,6 +165,7 @@ const (
 
 	// WayBack adds rules that keep the earlier contents that people want back.
 	//   - A file that was moved aside for a successor records its former name, and the time: meta.Aside.
+	//     A successor that comes by a rename records that time too.
 	//   - A file records the time of its last write, which outlasts its removal: meta.Inode.DataTime.
 	//   - A restore replaces a file in one op, so a quota counts only the difference: meta.Supplant.
 	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and meta.Fallback.Held.

@@ -232,7 +232,7 @@ func TestInodesReadBack(t *testing.T) {
 		inline: "y", salt: 23, older: 24, Tree: 28, trash: trashMarks{31, 32, 33}, back: backlink{25, 1<<61 | 26},
 		replay: replayMarks{34, 35, 36, true, 4}, lineage: lineage{37, identity{38, 39, true}, "z", true},
 		Loss: EndLoss{40, 41}, Shared: 42, saves: saveMarks{43, 44, 45, true, true, 46, 47},
-		Aside: Aside{48, Entry{49, "f"}, 50}, DataTime: 51}
+		Aside: Aside{48, Entry{49, "f"}, 50, 52}, DataTime: 51}
 	v := reflect.ValueOf(n)
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() && v.Type().Field(i).Name != "shown" { // only views set that one

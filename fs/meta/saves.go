@@ -104,7 +104,7 @@ func (a *apply) setAside(moved *Inode, n *node, name Entry, at Time) error {
 		return err
 	}
 	n.succeed(moved, at)
-	if err := a.noteSuccessor(moved, name, at); err != nil {
+	if err := a.noteSuccessor(moved, &n.Inode, name, at); err != nil {
 		return err
 	}
 	return a.amend(moved.Ino, func(m *Inode) { m.saves.successor = n.Ino })

@@ -17,28 +17,39 @@ type Aside struct {
 
 	Former Entry // a name that the file had with its present contents
 	Until  Time  // when a successor took that name
+
+	Arrived Time // when the file was last renamed into the place of one that was moved aside
 }
+
+// HasSuccessor reports whether the marks tell of a file that took a name from this one.
+func (m Aside) HasSuccessor() bool { return m.Succeeded != 0 || m.Until != 0 }
 
 func (m Aside) append(b []byte) []byte {
 	b = wire.AppendInt(b, int64(m.Succeeded))
 	b = wire.AppendUint(b, uint64(m.Former.Dir))
 	b = wire.AppendString(b, m.Former.Name)
-	return wire.AppendInt(b, int64(m.Until))
+	b = wire.AppendInt(b, int64(m.Until))
+	return wire.AppendInt(b, int64(m.Arrived))
 }
 
 func readAside(d *wire.Reader) Aside {
-	return Aside{Time(d.Int()), Entry{Ino(d.Uint()), d.String(NameMax)}, Time(d.Int())}
+	return Aside{Time(d.Int()), Entry{Ino(d.Uint()), d.String(NameMax)}, Time(d.Int()), Time(d.Int())}
 }
 
-// noteSuccessor records that another file has just taken a name from which n was moved.
-func (a *apply) noteSuccessor(n *Inode, name Entry, at Time) error {
+// noteSuccessor records that next has just taken a name from which n was moved.
+func (a *apply) noteSuccessor(n, next *Inode, name Entry, at Time) error {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil || now < level.WayBack {
 		return err
 	}
 
+	// The birth of a new file dates its arrival. A rotated backup is a version of its former name.
+	if next.Btime < at && next.Aside.Former.Name == "" {
+		next.Aside.Arrived = at
+	}
 	return a.amend(n.Ino, func(moved *Inode) {
 		moved.Aside.Succeeded = at
+		moved.Aside.Arrived = 0 // it may date the backup's name, and the file is now a version of the former one
 		if moved.Aside.Former.Name == "" {
 			moved.Aside.Former = name
 			moved.Aside.Until = at
@@ -47,7 +58,7 @@ func (a *apply) noteSuccessor(n *Inode, name Entry, at Time) error {
 }
 
 // forgetFormerName is for a file whose contents change.
-func (m *Aside) forgetFormerName() { *m = Aside{Succeeded: m.Succeeded} }
+func (m *Aside) forgetFormerName() { *m = Aside{Succeeded: m.Succeeded, Arrived: m.Arrived} }
 
 // followRename ends the marks, unless the rename only rotates a numbered backup, as from x.blend1 to x.blend2.
 func (m *Aside) followRename(from, to Entry) {

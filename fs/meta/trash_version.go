@@ -84,6 +84,7 @@ func (a *apply) cloneWhole(n *node) (*node, error) {
 	old := a.newNode(Inode{Ino: ino, Type: File, Mode: WithoutPriv(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
 		Atime: n.Atime, Mtime: n.Mtime, Ctime: n.Ctime, Btime: n.Btime, Changed: a.c.Index, DataGen: n.DataGen,
 		DataTime: n.DataTime, Writer: n.Writer, Layout: n.Layout, Flags: n.Flags, Shared: n.Shared})
+	old.Aside.Arrived = n.Aside.Arrived
 	old.dirty = true
 	a.nodes = append(a.nodes, old)
 	value, there, err := a.xattr(n, AccessACL)

@@ -36,7 +36,7 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 			return v, nil
 		}
 	}
-	if next.Entry != nil && next.ContentsBegan() <= at && !next.writtenAfter(at) {
+	if next.Entry != nil && next.ContentsBegan() <= at && next.Aside.Arrived <= at && !next.writtenAfter(at) {
 		return next, nil
 	}
 	if before.Ino != 0 && (last.Ino == 0 || last.Replaced < before.Snapshot.Time) {

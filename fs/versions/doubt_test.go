@@ -62,6 +62,19 @@ func TestTheTimeOfTheLastWriteDecides(t *testing.T) {
 	}
 }
 
+func TestAFileThatTookTheNameLaterIsNoVersion(t *testing.T) {
+	for story, want := range map[string]string{
+		"then switch rm":          "/f:no-version",
+		"then switch save":        "/f:no-version",
+		"then switch replace":     "/f:no-version",
+		"snapshot then switch rm": "/f@1",
+		"switch then rm":          "/f",
+		"switch then save":        "/f",
+	} {
+		t.Run(story, func(t *testing.T) { newSchool(t).plansAfter(story, want) })
+	}
+}
+
 // plansAfter plays the events of a story on /f, and checks the plan of a restore to the event "then".
 func (s *school) plansAfter(story, want string) {
 	ask := Ask{Path: "/f"}
@@ -103,6 +116,10 @@ func (s *school) plansAfter(story, want string) {
 		case "rename":
 			s.do(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: meta.Root, NewName: "g", Time: s.tick()})
 			s.do(meta.Rename{OldDir: meta.Root, OldName: "g", NewDir: meta.Root, NewName: "f", Time: s.tick()})
+		case "switch":
+			at := s.tick()
+			s.do(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: meta.Root, NewName: "old", Time: at})
+			s.do(meta.Rename{OldDir: meta.Root, OldName: "other", NewDir: meta.Root, NewName: "f", Time: at + 1})
 		case "shorten":
 			s.do(meta.SetAttr{Ino: s.stat("/f").Ino, Mask: meta.SetSize | meta.SetMtime, Size: 1,
 				Mtime: s.stat("/f").Mtime, Time: s.tick()})

@@ -89,7 +89,7 @@ func (h *History) pathFor(p *place, it trash.Item, aside meta.Aside) (string, er
 	}
 
 	document := strings.TrimSuffix(it.Path, trash.BackupSuffix)
-	if aside == (meta.Aside{}) && within(p.path, document) {
+	if !aside.HasSuccessor() && within(p.path, document) {
 		if isBackup, err := h.bin.IsBackup(it); err != nil || isBackup {
 			return document, err
 		}
@@ -125,7 +125,7 @@ func insertTenure(list []tenure, t tenure, since meta.Time) []tenure {
 func (h *History) dateBackups(dir place, p *place) error {
 	name := path.Base(p.path) + trash.BackupSuffix
 	isBackup := func(v Version) bool {
-		return v.Aside == (meta.Aside{}) && strings.HasSuffix(v.Entry.LastName(), trash.BackupSuffix)
+		return !v.Aside.HasSuccessor() && strings.HasSuffix(v.Entry.LastName(), trash.BackupSuffix)
 	}
 	if !slices.ContainsFunc(p.kept, isBackup) {
 		return nil
