@@ -306,7 +306,8 @@ func startS3(t *testing.T) (address string, keys []string) {
 	cmd.Dir, cmd.Env, cmd.Stderr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, &log
 	must(t, cmd.Start())
 	t.Cleanup(func() {
-		if cmd.Wait(); t.Failed() {
+		cmd.Wait()
+		if t.Failed() {
 			t.Log(log.String())
 		}
 	})

@@ -144,7 +144,8 @@ func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 	b.must(first.Process.Kill())
 	<-ended
 	out, err := restore().CombinedOutput()
-	if t.Logf("%s", out); err != nil {
+	t.Logf("%s", out)
+	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range files {

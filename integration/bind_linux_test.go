@@ -172,7 +172,8 @@ func nestVolumes(t *testing.T, dir string) (write func() bool) {
 	return func() bool {
 		t.Helper()
 		n++
-		if fmt.Fprintln(in, n); !answers.Scan() {
+		fmt.Fprintln(in, n)
+		if !answers.Scan() {
 			t.Fatal("the container has ended")
 		}
 		_, err := os.Stat(filepath.Join(inner, fmt.Sprint(n)))

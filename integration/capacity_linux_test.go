@@ -148,7 +148,8 @@ func TestDiskFilledAtOnce(t *testing.T) {
 		return unix.Mount("tmpfs", disk, "tmpfs", unix.MS_REMOUNT, fmt.Sprint("size=", used))
 	})
 	eventually(t, "the end of the daemon", func() error {
-		if os.Chmod(p.Path("f"), 0o600); p.Daemon() == before {
+		os.Chmod(p.Path("f"), 0o600)
+		if p.Daemon() == before {
 			return errors.New("it goes on")
 		}
 		return nil

@@ -32,7 +32,8 @@ func runMarked(t *testing.T, ctl func(...string) (string, int), marker string, a
 		ask := append([]string{"run", "--detach", "--runtime", "starlark", "--function", function, "--args",
 			`["arg-` + marker + `"]`}, args...)
 		id, code := ctl(append(ask, program)...)
-		if id = strings.TrimSpace(id); code != 0 {
+		id = strings.TrimSpace(id)
+		if code != 0 {
 			t.Fatal(id)
 		}
 		ctl("task", "wait", id)

@@ -65,7 +65,8 @@ func TestTwoMountsChangeOneDirectory(t *testing.T) {
 			return
 		}
 		report := func(what string, ds []time.Duration) {
-			if slices.Sort(ds); len(ds) > 0 {
+			slices.Sort(ds)
+			if len(ds) > 0 {
 				n := len(ds)
 				t.Logf("%s: median %v, 99 %% within %v, longest %v", what, ds[n/2], ds[n*99/100], ds[n-1])
 			}

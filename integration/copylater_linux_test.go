@@ -46,7 +46,8 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 	const sameZone = "needs a --zone that differs from that of peer-"
 	wantRefusedJoin(t, far, home, "", sameZone)
 	far.Terminate()
-	if far.Up("--copy-later", "4M"); far.WaitEnd() != 4 || far.Logged(sameZone) == 0 {
+	far.Up("--copy-later", "4M")
+	if far.WaitEnd() != 4 || far.Logged(sameZone) == 0 {
 		t.Error("a start in the zone of the near peer is not refused")
 	}
 	must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), []byte("zone = 'away'\ncopy-later = '4M'\n"), 0o600))
@@ -123,7 +124,8 @@ func TestCopyLaterWaitsForAllPeersToBeUpdated(t *testing.T) {
 		far.Terminate()
 		far.From = ""
 		const why = "--copy-later works only after all peers are updated"
-		if far.Up("--zone", "away", "--copy-later", "1M"); far.WaitEnd() != 4 || far.Logged(why) == 0 {
+		far.Up("--zone", "away", "--copy-later", "1M")
+		if far.WaitEnd() != 4 || far.Logged(why) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}
 		far.Restart()

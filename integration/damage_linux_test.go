@@ -60,7 +60,8 @@ var injuries = []injury{
 	}},
 	{name: "sector", damage: func(f *os.File, at int64) error {
 		info, err := f.Stat()
-		if at &^= 511; err == nil {
+		at &^= 511
+		if err == nil {
 			_, err = f.WriteAt(make([]byte, min(512, info.Size()-at)), at)
 		}
 		return err
@@ -183,7 +184,8 @@ func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injur
 	killed := kind.killed || rng.IntN(3) == 0 && !kind.stopped && (!onlyCopy || h.name == "bit")
 	share := 1.0
 	if killed {
-		if p.Kill(); onlyCopy {
+		p.Kill()
+		if onlyCopy {
 			share = 0.5
 		}
 	} else {

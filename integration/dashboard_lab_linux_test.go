@@ -53,7 +53,8 @@ func everyStepIsDrawn(t *testing.T, b *browser.Browser) {
 		var first, then string
 		b.Eval(texts(c.selector), &first)
 		slide(b, c.step)
-		if b.Eval(texts(c.selector), &then); first != c.first || then != c.then {
+		b.Eval(texts(c.selector), &then)
+		if first != c.first || then != c.then {
 			t.Errorf("%s: %q and then %q, want %q and %q", c.at, first, then, c.first, c.then)
 		}
 		if os.Getenv("DFS_PICTURES") != "" {

@@ -291,7 +291,8 @@ func lateAnswers(t *testing.T, b *browser.Browser) {
 	}
 	b.Frame()
 	stale := false
-	if b.Eval(says("step 1 of"), &stale); stale {
+	b.Eval(says("step 1 of"), &stale)
+	if stale {
 		t.Error("the lab shows the steps of the problem before")
 	}
 	b.Eval("held[1]()", nil)

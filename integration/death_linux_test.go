@@ -60,7 +60,8 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 		there := 0
 		for _, id := range ids {
 			var x task
-			if survivor.CtlJSON(&x, "task", "info", id); x.State == "running" {
+			survivor.CtlJSON(&x, "task", "info", id)
+			if x.State == "running" {
 				ran[id] = x.Peer
 			}
 			if ran[id] == victim.Name() {
@@ -79,7 +80,8 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 		if ran[id] == victim.Name() {
 			eventually(t, "its task begins again", func() error {
 				var x task
-				if survivor.CtlJSON(&x, "task", "info", id); x.Attempt < 2 {
+				survivor.CtlJSON(&x, "task", "info", id)
+				if x.Attempt < 2 {
 					return fmt.Errorf("%+v", x)
 				}
 				return nil
@@ -90,7 +92,8 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 	t.Logf("%s: what it ran began again after %v", dir, time.Since(died).Round(100*time.Millisecond))
 	for _, id := range ids {
 		var x task
-		if survivor.CtlJSON(&x, "task", "wait", id, "--timeout", "60s"); x.State != "done" ||
+		survivor.CtlJSON(&x, "task", "wait", id, "--timeout", "60s")
+		if x.State != "done" ||
 			ran[id] == victim.Name() && x.Attempt < 2 {
 			t.Errorf("%s: %+v, which ran on %q", dir, x, ran[id])
 		}

@@ -86,7 +86,8 @@ func TestFailedDisks(t *testing.T) {
 		for name, data := range written {
 			for _, p := range peers {
 				if got, err := os.ReadFile(c.Peer(p).Path(name)); err != nil || !bytes.Equal(got, data) {
-					if bad++; bad < 5 {
+					bad++
+					if bad < 5 {
 						t.Errorf("%s in mount %d: %d of %d bytes, %v", name, p, len(got), len(data), err)
 					}
 				}

@@ -41,7 +41,8 @@ func newShelf(t *testing.T, peers int) *shelf {
 func (s *shelf) ctl(want int, args ...string) string {
 	s.t.Helper()
 	out, code := s.nas.Ctl(args...)
-	if s.t.Logf("dfsctl %v:\n%s", args, out); code != want {
+	s.t.Logf("dfsctl %v:\n%s", args, out)
+	if code != want {
 		s.t.Fatalf("exit code %d, want %d", code, want)
 	}
 	return out
@@ -190,7 +191,8 @@ func TestDisksOfASinglePeer(t *testing.T) {
 	before := s.disk(s.c).StoredBytes
 	for i, f := range open {
 		_, err := f.Write(content(uint64(i), window))
-		if must(t, err); s.disk(s.c).StoredBytes > before {
+		must(t, err)
+		if s.disk(s.c).StoredBytes > before {
 			open = open[:i+1]
 			break
 		}

@@ -116,7 +116,8 @@ func TestAnImporterGetsNoFileThatHasLostItsEnd(t *testing.T) {
 		there.Kill()
 		d.Replug(t)
 		there.Restart()
-		if im.waits("f"); size() < before {
+		im.waits("f")
+		if size() < before {
 			return
 		}
 	}

@@ -56,7 +56,8 @@ func TestTermWhileBusy(t *testing.T) {
 	lost := 0
 	for name, want := range closed {
 		if got, err := os.ReadFile(other.Path(name)); err != nil || !bytes.Equal(got, want) {
-			if lost++; lost <= 5 {
+			lost++
+			if lost <= 5 {
 				t.Errorf("%s: %d of %d bytes, %v", name, len(got), len(want), err)
 			}
 		}

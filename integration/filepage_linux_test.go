@@ -308,7 +308,8 @@ func (f filePage) photos() {
 		f.Wait("the first screen", screenOfPhotos)
 		sent := 0
 		f.Eval("performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0)", &sent)
-		if f.t.Logf("the first screen of %v: %d bytes", screen, sent); sent < 200_000 || sent >= 1_000_000 {
+		f.t.Logf("the first screen of %v: %d bytes", screen, sent)
+		if sent < 200_000 || sent >= 1_000_000 {
 			f.t.Error("that is too much, or has no thumbnails")
 		}
 	}
@@ -350,7 +351,8 @@ func (f filePage) links() {
 	f.write("Party/cake.jpg", cake)
 	f.write("Party/guests.txt", "all")
 	share := func(within string, upload bool) (link string) {
-		if f.click(within, "Share"); upload {
+		f.click(within, "Share")
+		if upload {
 			f.Eval("document.querySelectorAll('dialog [type=radio]')[1].click()", nil)
 			pictures(f.Browser, "page-share")
 		}
@@ -375,7 +377,8 @@ func (f filePage) links() {
 	f.visit(file)
 	f.Wait("the photo", "document.querySelector('main img')?.naturalWidth && "+says("This link works until"))
 	pictures(f.Browser, "page-link-file")
-	if f.click("main", "Download"); string(f.downloaded("cake.jpg")) != cake {
+	f.click("main", "Download")
+	if string(f.downloaded("cake.jpg")) != cake {
 		f.t.Error("the download differs")
 	}
 	f.visit(box)

@@ -48,7 +48,8 @@ func TestFreshness(t *testing.T) {
 		}
 		stale := 0
 		complain := func(round int, format string, args ...any) {
-			if stale++; stale <= 10 {
+			stale++
+			if stale <= 10 {
 				t.Errorf("round %d: %s", round, fmt.Sprintf(format, args...))
 			}
 		}

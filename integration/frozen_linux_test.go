@@ -162,7 +162,8 @@ func (m *memory) learn() {
 		}
 	}
 	var err error
-	if m.held, err = os.Create(m.frozen.Path(m.dir, "held")); err != nil {
+	m.held, err = os.Create(m.frozen.Path(m.dir, "held"))
+	if err != nil {
 		m.t.Fatal(err)
 	}
 	if _, err := m.held.WriteString("held"); err != nil {

@@ -104,11 +104,13 @@ func use(a, b *harness.Peer) *user {
 			}
 			name, data := fmt.Sprintf("used-%d", u.files%50), content(uint64(u.files), 1+u.files*997%100_000)
 			began := time.Now()
-			if u.err = os.WriteFile(a.Path(name), data, 0o644); u.err != nil {
+			u.err = os.WriteFile(a.Path(name), data, 0o644)
+			if u.err != nil {
 				return
 			}
 			got, err := os.ReadFile(b.Path(name))
-			if u.err = err; err == nil && !bytes.Equal(got, data) {
+			u.err = err
+			if err == nil && !bytes.Equal(got, data) {
 				u.err = fmt.Errorf("%s: %d of %d bytes", name, len(got), len(data))
 			}
 			u.worst = max(u.worst, time.Since(began))

@@ -30,7 +30,8 @@ func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 			for _, f := range files {
 				if text, _ := os.ReadFile(f); string(text) == "sleep\x00"+seconds+"\x00" {
 					n, _ := strconv.Atoi(strings.Split(f, "/")[2])
-					if all = append(all, n); n != earlier {
+					all = append(all, n)
+					if n != earlier {
 						pid = n
 					}
 				}
@@ -72,7 +73,8 @@ func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 	peer("drain", drained)
 	programOf(seconds, second) // the other task has moved
 	var x task
-	if other.CtlJSON(&x, "task", "info", once); x.State != "running" || syscall.Kill(program, 0) != nil {
+	other.CtlJSON(&x, "task", "info", once)
+	if x.State != "running" || syscall.Kill(program, 0) != nil {
 		t.Errorf("after the drain: %+v", x)
 	}
 }

@@ -32,7 +32,8 @@ func startPartlyWatched(t *testing.T, o harness.Options) *harness.Cluster {
 	c.WaitHealthy()
 	t.Cleanup(func() {
 		n := c.Peer(2).Repeated() + c.Peer(3).Repeated()
-		if t.Logf("%d changes were repeated for inotify", n); n == 0 {
+		t.Logf("%d changes were repeated for inotify", n)
+		if n == 0 {
 			t.Fail()
 		}
 	})
@@ -49,7 +50,8 @@ func hears(t *testing.T, w *harness.TreeWatch, want ...string) (got []string) {
 	}()
 	until(t, fmt.Sprintf("inotify reports %q", want), func() bool {
 		for _, e := range w.Take() {
-			if got = append(got, e); len(want) > 0 && e == want[0] {
+			got = append(got, e)
+			if len(want) > 0 && e == want[0] {
 				want = want[1:]
 			}
 		}

@@ -71,7 +71,8 @@ func mustRead(t *testing.T, path string, data []byte) {
 		if off+n > len(data) || !bytes.Equal(b[:n], data[off:off+n]) {
 			t.Fatalf("%s differs at %d, or after it", path, off)
 		}
-		if off += n; err == io.EOF {
+		off += n
+		if err == io.EOF {
 			if off != len(data) {
 				t.Fatalf("%s ends at %d of %d", path, off, len(data))
 			}
@@ -335,7 +336,8 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 		case <-t.Context().Done():
 			t.Fatal("ended")
 		}
-		if n = pieces(t, p, "/d/file"); time.Since(began) > limit {
+		n = pieces(t, p, "/d/file")
+		if time.Since(began) > limit {
 			t.Fatalf("after %v it lies in %d pieces of %d; %d were enough", limit, n, most, enough)
 		}
 		mustReadSome(t, q.Path("d/file"), data, rng) // while the leader merges extents

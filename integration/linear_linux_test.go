@@ -56,7 +56,8 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 	rel := dir[len(c.Peer(1).Mount):]
 	programs := map[int]*linear.Program{} // by peer, from 0
 	for _, i := range r.Perm(3)[:mounts] {
-		if programs[i], err = linear.Start(c.Peer(i+1).Path(rel), clientsMax/mounts, r.Uint64()); err != nil {
+		programs[i], err = linear.Start(c.Peer(i+1).Path(rel), clientsMax/mounts, r.Uint64())
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

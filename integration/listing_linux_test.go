@@ -42,7 +42,8 @@ func TestCachedListingsAreFresh(t *testing.T) {
 			f, err := os.Open(m.Path("d"))
 			b.must(err)
 			got := list(f)
-			if f.Close(); !slices.Equal(got, want) {
+			f.Close()
+			if !slices.Equal(got, want) {
 				t.Fatalf("%s lists %q, want %q", m.Name(), got, want)
 			}
 			for _, name := range want {
@@ -70,7 +71,8 @@ func TestCachedListingsAreFresh(t *testing.T) {
 		f, err := os.Open(q.Path("d", ".snapshots"))
 		b.must(err)
 		got, err := f.Readdirnames(0)
-		if f.Close(); !slices.Equal(slices.Sorted(slices.Values(got)), want) {
+		f.Close()
+		if !slices.Equal(slices.Sorted(slices.Values(got)), want) {
 			t.Fatalf("the snapshots are %q, want %q: %v", got, want, err)
 		}
 	}

@@ -21,7 +21,8 @@ func TestLocksEndWithTheLastClose(t *testing.T) {
 		"ofd":   ofd,
 		"tested": func(fd int) error {
 			l := unix.Flock_t{Type: unix.F_WRLCK}
-			if must(t, unix.FcntlFlock(uintptr(fd), unix.F_OFD_GETLK, &l)); l.Type != unix.F_UNLCK {
+			must(t, unix.FcntlFlock(uintptr(fd), unix.F_OFD_GETLK, &l))
+			if l.Type != unix.F_UNLCK {
 				return unix.EAGAIN
 			}
 			return ofd(fd)

@@ -62,7 +62,8 @@ func TestLoggedWritesSurvive(t *testing.T) {
 		}
 		ctlOK(t, p, "wait", "durable", p.Path(dir))
 		var doc admin.Fsck
-		if p.CtlJSON(&doc, "fsck", p.Mount); doc.Bad > 0 || len(doc.Damaged) > 0 {
+		p.CtlJSON(&doc, "fsck", p.Mount)
+		if doc.Bad > 0 || len(doc.Damaged) > 0 {
 			t.Errorf("fsck: %+v", doc)
 		}
 		for _, p := range c.Peers() {

@@ -39,7 +39,8 @@ func TestFiveMillionFiles(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	step := func(what string, do func()) {
 		began := time.Now()
-		if do(); t.Failed() {
+		do()
+		if t.Failed() {
 			t.FailNow()
 		}
 		t.Logf("%s: %v", what, time.Since(began).Round(time.Second))

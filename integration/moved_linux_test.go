@@ -38,7 +38,8 @@ func TestMovedFilesGetTheirCopies(t *testing.T) {
 	hasThree := func(name string) {
 		t.Helper()
 		var w admin.Where
-		if p.CtlJSON(&w, "where", p.Path(name)); len(w.Extents) != 1 || len(w.Extents[0].Replicas) != 3 {
+		p.CtlJSON(&w, "where", p.Path(name))
+		if len(w.Extents) != 1 || len(w.Extents[0].Replicas) != 3 {
 			t.Fatalf("%s: %+v", name, w)
 		}
 	}
@@ -70,7 +71,8 @@ func TestMovedFilesGetTheirCopies(t *testing.T) {
 	ctl("layout", "set", p.Path("top"), "copies=1")
 	ctl("layout", "convert", "--wait", p.Path("top")) // both names are below it
 	var w admin.Where
-	if p.CtlJSON(&w, "where", p.Path("top/three/linked")); w.Layout.Copies != 1 {
+	p.CtlJSON(&w, "where", p.Path("top/three/linked"))
+	if w.Layout.Copies != 1 {
 		t.Errorf("after the conversion of all its directories: %+v", w.Layout)
 	}
 }

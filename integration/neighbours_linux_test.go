@@ -78,7 +78,8 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 			return err
 		})
 		failed := y.Must(t, "failed")
-		switch readLog(); {
+		readLog()
+		switch {
 		case failed == "0":
 			clean++
 		case began.Sub(lapsed) > aftermath:

@@ -104,7 +104,8 @@ func TestPartialPartitions(t *testing.T) {
 		l.same(s.Peers())
 		looked := 0
 		for name := range l.files {
-			if s.copiesOf(name, 2); looked == 50 {
+			s.copiesOf(name, 2)
+			if looked == 50 {
 				break
 			}
 			looked++

@@ -194,7 +194,8 @@ func TestLoginsAreCompared(t *testing.T) {
 				"bash", script, home)
 			cmd.Dir = programsForAll(t)
 			out, err := cmd.CombinedOutput()
-			if t.Logf("%s", out); err != nil {
+			t.Logf("%s", out)
+			if err != nil {
 				t.Fatalf("%v\n%s", err, harness.Shell(t, cmd.Dir, "tail -n 30 */log"))
 			}
 		})

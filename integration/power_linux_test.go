@@ -45,7 +45,8 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 		lost := 0
 		for name, data := range want {
 			if got, err := os.ReadFile(c.Peer(cut%3 + 1).Path(name)); err != nil || !bytes.Equal(got, data) {
-				if lost++; lost <= 5 {
+				lost++
+				if lost <= 5 {
 					t.Errorf("after cut %d %s: %d of %d bytes, %v", cut, name, len(got), len(data), err)
 				}
 			}

@@ -50,7 +50,8 @@ func TestCareOfRemovedFiles(t *testing.T) {
 		}
 	}
 	fsck := func(p *harness.Peer) (doc admin.Fsck) {
-		if p.CtlJSON(&doc, "fsck"); doc.Files != 2*files {
+		p.CtlJSON(&doc, "fsck")
+		if doc.Files != 2*files {
 			t.Fatalf("%+v", doc)
 		}
 		return doc

@@ -189,7 +189,8 @@ func TestMountWithLockDoesNotRest(t *testing.T) {
 	for range 3 { // each rest of the other mount takes as long as one of p would
 		_, err := os.Stat(other.Path("locked"))
 		must(t, err)
-		if awaitRest(t, c, other); p.Status().Self.Resting {
+		awaitRest(t, c, other)
+		if p.Status().Self.Resting {
 			t.Fatal("it rests with a lock")
 		}
 	}

@@ -74,7 +74,8 @@ func (s *steady) run(ctx context.Context, t *testing.T) {
 			}
 		}
 		if err != nil {
-			if s.errors[err.Error()]++; !s.mayFail.Load() {
+			s.errors[err.Error()]++
+			if !s.mayFail.Load() {
 				t.Errorf("%s: %s on %s, step %d: %v", time.Now().UTC(), s.file, s.peer.Name(), n, err)
 			}
 		}
@@ -170,7 +171,8 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 		replaced += p.Logged("replacing the mount") - p.Logged("were lost with that daemon") -
 			p.Logged("programs have lost their file locks")
 	}
-	if t.Logf("%d of %d kills ended the mount without a loss", replaced, kills); replaced > max(kills/10, 2) {
+	t.Logf("%d of %d kills ended the mount without a loss", replaced, kills)
+	if replaced > max(kills/10, 2) {
 		t.Fail()
 	}
 }

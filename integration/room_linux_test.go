@@ -73,7 +73,8 @@ func compactedState(t *testing.T, p *harness.Peer) int64 {
 	}
 	must(t, r.Scan(nil, nil, func(key, value []byte) bool {
 		must(t, tx.Set(bytes.Clone(key), bytes.Clone(value)))
-		if keys++; keys%1000 == 0 {
+		keys++
+		if keys%1000 == 0 {
 			commit()
 			tx = to.Begin(to.Newest() + 1)
 		}

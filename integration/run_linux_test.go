@@ -23,7 +23,8 @@ func TestRunAnywhere(t *testing.T) {
 // newest returns the task that ended last.
 func newest(p *harness.Peer) task {
 	var ended struct{ Tasks []task }
-	if p.CtlJSON(&ended, "task", "history", "--limit", "1"); len(ended.Tasks) == 0 {
+	p.CtlJSON(&ended, "task", "history", "--limit", "1")
+	if len(ended.Tasks) == 0 {
 		return task{}
 	}
 	return ended.Tasks[0]

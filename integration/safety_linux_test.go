@@ -182,7 +182,8 @@ func TestStatusBeginsWithUnreadableData(t *testing.T) {
 			t.Errorf("%s: exit code %d:\n%s", when, code, out)
 		}
 		var doc admin.Fsck
-		if p.CtlJSON(&doc, fsck...); len(doc.Damaged) != 1 || doc.Damaged[0].Path != "/single/film" {
+		p.CtlJSON(&doc, fsck...)
+		if len(doc.Damaged) != 1 || doc.Damaged[0].Path != "/single/film" {
 			t.Errorf("%s: %+v", when, doc)
 		}
 	}

@@ -104,7 +104,8 @@ func (w *wreck) salvage(code int, flags ...string) (to string, r salvage.Report)
 	if code != 0 {
 		delete(got, filepath.Base(r.List))
 	}
-	if harness.Same(w.T, "the salvaged tree", got, w.want); w.Failed() {
+	harness.Same(w.T, "the salvaged tree", got, w.want)
+	if w.Failed() {
 		w.Log(out)
 	}
 	return to, r

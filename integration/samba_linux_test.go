@@ -50,14 +50,16 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 	all.Go(func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
 			socket, err := c.(*net.TCPConn).File()
-			if c.Close(); err != nil {
+			c.Close()
+			if err != nil {
 				t.Error(err)
 				continue
 			}
 			cmd := exec.Command(smbd, "--configfile", config, "--log-basename", dir, "--no-process-group")
 			cmd.Stdin, cmd.SysProcAttr = socket, &syscall.SysProcAttr{Setpgid: true}
 			err = cmd.Start()
-			if socket.Close(); err != nil {
+			socket.Close()
+			if err != nil {
 				t.Error(err)
 				continue
 			}

@@ -37,7 +37,8 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 		c.WaitHealthy()
 		for k := range 8 {
 			got, err := os.ReadFile(p.Path(name(k)))
-			if b.must(err); len(got) == 0 {
+			b.must(err)
+			if len(got) == 0 {
 				lost = append(lost, name(k))
 			}
 		}

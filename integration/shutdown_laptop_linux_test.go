@@ -33,7 +33,8 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 			c.Isolate(2)
 		}
 		out, code := laptop.Dfsd("stop")
-		if t.Log(out); code != 0 {
+		t.Log(out)
+		if code != 0 {
 			t.Fatalf("stop ends with %d", code)
 		}
 		if code, _ := laptop.Ended(); code != 0 {

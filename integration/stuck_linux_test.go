@@ -70,7 +70,8 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 	}
 	for _, goer := range []*harness.Peer{c.Peer(3), c.Peer(2)} {
 		out, code := goer.Dfsd("leave")
-		if goer.Forget(); code != 0 || !strings.Contains(out, "bad in all their") {
+		goer.Forget()
+		if code != 0 || !strings.Contains(out, "bad in all their") {
 			t.Fatalf("leave (%d):\n%s", code, out)
 		}
 	}

@@ -69,7 +69,8 @@ func closeTheLid(t *testing.T, policy string) {
 	must(t, unix.Flock(holder, unix.LOCK_EX))
 	_, err := file.WriteString("one")
 	must(t, err)
-	if sleep(1); text() != "one" && laptop.Logged("some changes stay on this machine") == 0 {
+	sleep(1)
+	if text() != "one" && laptop.Logged("some changes stay on this machine") == 0 {
 		t.Error("the open file was not flushed")
 	}
 	wake()
@@ -82,12 +83,14 @@ func closeTheLid(t *testing.T, policy string) {
 	server.Freeze()
 	defer server.Thaw()
 	synced := begin(file.Sync)
-	if sleep(2); policy != "wait" {
+	sleep(2)
+	if policy != "wait" {
 		locked(unix.ENOLCK)
 		synced(unix.EIO)
 		begin(lock)(unix.ENOLCK) // a call between the announcement and the freeze
 	}
-	if wake(); policy != "wait" {
+	wake()
+	if policy != "wait" {
 		locked, synced = begin(lock), begin(file.Sync)
 	}
 	server.Thaw()

@@ -51,7 +51,8 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 	for _, flag := range []string{"--key k", "--cached"} {
 		line := "dfsctl run " + flag + " -- cat /proc/sys/kernel/random/uuid 2>/dev/null"
 		roots, anns := root.types(line, 0, "-"), ann.types(line, 0, "-")
-		if ann.types(line, 0, anns); anns == roots || anns == bob.types(line, 0, "-") {
+		ann.types(line, 0, anns)
+		if anns == roots || anns == bob.types(line, 0, "-") {
 			t.Errorf("%s shares a result", flag)
 		}
 	}

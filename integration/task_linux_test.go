@@ -98,7 +98,8 @@ func runs(t *testing.T, p *harness.Peer, id string) int {
 	t.Helper()
 	var x task
 	eventually(t, "task "+id+" runs", func() error {
-		if p.CtlJSON(&x, "task", "info", id); x.State != "running" {
+		p.CtlJSON(&x, "task", "info", id)
+		if x.State != "running" {
 			return errors.New(x.State)
 		}
 		return nil

@@ -44,7 +44,8 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 	runsAgain := func() {
 		t.Helper()
 		info := awaitAttempt(t, server, id, attempt+1)
-		if attempt = info.Attempt; info.Peer != name {
+		attempt = info.Attempt
+		if info.Peer != name {
 			t.Fatalf("attempt %d runs on %s", attempt, info.Peer)
 		}
 	}

@@ -135,7 +135,8 @@ func TestVoteWaitsForAllPeersToBeUpdated(t *testing.T) {
 		updated.Terminate()
 		updated.From = ""
 		const why = "--vote works only after all peers are updated"
-		if updated.Up("--vote", "spare"); updated.WaitEnd() != 4 || updated.Logged(why) == 0 {
+		updated.Up("--vote", "spare")
+		if updated.WaitEnd() != 4 || updated.Logged(why) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}
 		updated.Restart()

@@ -38,7 +38,8 @@ func startWebDAV(t *testing.T, dir, state string, flags ...string) *davServer {
 	must(t, err)
 	must(t, s.cmd.Start())
 	t.Cleanup(func() {
-		if s.kill(); t.Failed() || strings.Contains(log.String(), s.password) {
+		s.kill()
+		if t.Failed() || strings.Contains(log.String(), s.password) {
 			t.Errorf("the server's log: %s", &log)
 		}
 	})
@@ -243,7 +244,8 @@ func TestWebDAVClients(t *testing.T) {
 		s.ask(201, "PUT", "a", nil)
 		for range 2 { // the tag in the answer to an upload is good for the next one
 			status, h, _ := s.send("PUT", "a", strings.NewReader("one"), "If-Match: "+tag, "X-OC-Mtime: 5")
-			if tag = h.Get("ETag"); status != 204 {
+			tag = h.Get("ETag")
+			if status != 204 {
 				t.Fatalf("status %d", status)
 			}
 			mustRead(t, file, []byte("one"))
@@ -288,7 +290,8 @@ func TestWebDAVClients(t *testing.T) {
 					}
 				})
 			}
-			if all.Wait(); len(won) != 1 || string(servers[1].ask(200, "GET", "a", nil)) != <-won {
+			all.Wait()
+			if len(won) != 1 || string(servers[1].ask(200, "GET", "a", nil)) != <-won {
 				t.Fatalf("round %d has no single winner", round)
 			}
 		}

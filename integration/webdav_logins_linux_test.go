@@ -223,7 +223,8 @@ func (h household) trashed(t *testing.T, dir, base string) (id string) {
 	must(t, os.Remove(h.peer.Path(dir, base)))
 	until(t, "the file is in the trash", func() bool {
 		l, err := h.peer.Admin.ListTrash(t.Context(), admin.TrashAsk{Path: admin.Path("/" + dir)})
-		if must(t, err); len(l.Entries) > 0 {
+		must(t, err)
+		if len(l.Entries) > 0 {
 			id = l.Entries[0].ID
 		}
 		return id != ""

@@ -119,7 +119,8 @@ func TestPiecesAreJoinedEncryptedAndSurvive(t *testing.T) {
 		}
 	}
 	r.o.Key = crypt.Key{2}
-	if r.restart(8 << 20); r.has(span(1, 3, 1)) {
+	r.restart(8 << 20)
+	if r.has(span(1, 3, 1)) {
 		t.Error("another key reads the cache")
 	}
 }
@@ -130,11 +131,13 @@ func TestLeastRecentlyReadGoesUnlessHeld(t *testing.T) {
 	r.Hold(a.Extent)
 	r.add(a, b, c)
 	r.has(b)
-	if r.add(d); r.has(c) || !r.has(a) || !r.has(b) || !r.has(d) {
+	r.add(d)
+	if r.has(c) || !r.has(a) || !r.has(b) || !r.has(d) {
 		t.Error("the wrong extent was evicted")
 	}
 	r.restart(three)
-	if r.add(e); r.has(e) {
+	r.add(e)
+	if r.has(e) {
 		t.Error("an extent was evicted before the holds were known")
 	}
 	for _, s := range []blockstore.Span{a, b, d, e} {
@@ -211,7 +214,8 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 			if r.sound(s) || finder != "restart" && !clock.Closed(r.Doubted()) {
 				t.Errorf("%s, %s: it counts as sound, or nobody was told", name, finder)
 			}
-			if must(t, r.keep(s)); !r.sound(s) || !r.has(s) || r.fetched.Load() != 40 {
+			must(t, r.keep(s))
+			if !r.sound(s) || !r.has(s) || r.fetched.Load() != 40 {
 				t.Errorf("%s, %s: not mended; %d blocks were fetched", name, finder, r.fetched.Load())
 			}
 		}
@@ -222,7 +226,8 @@ func TestKeepFetchesOnlyMissingBlocks(t *testing.T) {
 	r := newRig(t, 1<<20)
 	s := span(1, 0, 30)
 	r.add(span(1, 5, 10))
-	if must(t, r.keep(s)); r.fetched.Load() != 0 {
+	must(t, r.keep(s))
+	if r.fetched.Load() != 0 {
 		t.Error("an extent without a hold was fetched")
 	}
 	r.Hold(s.Extent)
@@ -232,7 +237,8 @@ func TestKeepFetchesOnlyMissingBlocks(t *testing.T) {
 	}
 	must(t, r.keep(s))
 	r.Doubt()
-	if must(t, r.keep(s)); r.fetched.Load() != 20 || !r.sound(s) {
+	must(t, r.keep(s))
+	if r.fetched.Load() != 20 || !r.sound(s) {
 		t.Errorf("%d blocks were fetched", r.fetched.Load())
 	}
 }

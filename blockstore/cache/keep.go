@@ -127,7 +127,8 @@ func (c *Cache) distrust(p *piece, err error) (gone bool) {
 		oserr.Is(err, syscall.EIO)
 	c.mu.Lock()
 	evicted, wasSound := p.gone, p.checked != 0
-	if p.checked = 0; damage {
+	p.checked = 0
+	if damage {
 		c.dropLocked(p)
 	}
 	c.mu.Unlock()

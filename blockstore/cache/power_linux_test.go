@@ -15,7 +15,8 @@ func TestSoundPiecesOutlastAPowerCut(t *testing.T) {
 	must(t, r.keep(s))
 	must(t, r.Sync(t.Context()))
 	m.CutPower(func() {})
-	if r.restart(three); !r.has(s) {
+	r.restart(three)
+	if !r.has(s) {
 		t.Error("the blocks are lost")
 	}
 }

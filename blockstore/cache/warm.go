@@ -20,7 +20,8 @@ func (c *Cache) countLocked(p *piece) {
 	if p.span.Bytes() < coldBytes {
 		return
 	}
-	if c.reads[p]++; len(c.reads) > hotMax {
+	c.reads[p]++
+	if len(c.reads) > hotMax {
 		clear(c.reads)
 	}
 	if c.reads[p]%hotAgain == hotReads {

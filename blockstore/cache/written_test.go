@@ -23,22 +23,26 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 		r.Hold(pinned.Extent)
 		r.HoldLoosely(oversized.Extent)
 		r.add(pinned, oversized, read)
-		if write(span(6, 0, 7), true); !r.has(oversized) {
+		write(span(6, 0, 7), true)
+		if !r.has(oversized) {
 			t.Error("a read or a loose write has evicted a loose hold")
 		}
 		write(saved, false)
 		write(stray, false)
-		if r.add(read); r.keep(oversized) != ErrFull || !r.has(saved) || !r.has(stray) || len(r.Doubted()) == 0 {
+		r.add(read)
+		if r.keep(oversized) != ErrFull || !r.has(saved) || !r.has(stray) || len(r.Doubted()) == 0 {
 			t.Error("written extents do not come before loose holds and reads")
 		}
-		if r.Hold(saved.Extent); r.keep(saved) != nil || !r.sound(saved) || r.fetched.Load() != 0 {
+		r.Hold(saved.Extent)
+		if r.keep(saved) != nil || !r.sound(saved) || r.fetched.Load() != 0 {
 			t.Error("a written extent is not kept without a fetch")
 		}
 		for i := range byte(10) {
 			write(span(10+i, 0, 7), false)
 		}
 		time.Sleep(awaitFor)
-		if r.add(read); !r.has(read) || !r.has(pinned) || !r.has(saved) {
+		r.add(read)
+		if !r.has(read) || !r.has(pinned) || !r.has(saved) {
 			t.Error("bulk writes have evicted a hold, or keep their room")
 		}
 	})

@@ -18,7 +18,8 @@ func TestLocalRecords(t *testing.T) {
 	if off := l.On() || (*Local)(nil).On(); off {
 		t.Error("records are encrypted before Begin")
 	}
-	if l.Begin(); !l.On() {
+	l.Begin()
+	if !l.On() {
 		t.Error("records are not encrypted after Begin")
 	}
 	plain, place := []byte("a name"), []byte("entry 7")

@@ -30,7 +30,8 @@ func TestAhead(t *testing.T) {
 			if size != before {
 				grown++
 			}
-			if before = size; size > limit || size < int64(len(want)) {
+			before = size
+			if size > limit || size < int64(len(want)) {
 				t.Fatalf("%d bytes after %d of at most %d", size, len(want), limit)
 			}
 			got := make([]byte, size)

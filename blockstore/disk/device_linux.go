@@ -87,7 +87,8 @@ func activityOf(devices []string) (a activity) {
 				n[j], _ = strconv.ParseUint(field, 10, 64)
 			}
 		}
-		if a.all += n[readSectors] + n[writeSectors] + n[discards]; i == 0 {
+		a.all += n[readSectors] + n[writeSectors] + n[discards]
+		if i == 0 {
 			a.written, a.queued = n[writeSectors]+n[discards], n[inFlight] > 0
 		}
 	}

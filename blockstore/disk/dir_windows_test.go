@@ -34,7 +34,8 @@ func TestFullDiskOfWindows(t *testing.T) {
 func TestHeldFileIsWaitedFor(t *testing.T) {
 	f, calls := create(t), 0
 	err := whileHeld(func() error {
-		if calls++; calls == 3 {
+		calls++
+		if calls == 3 {
 			f.Close()
 		}
 		return os.Remove(f.Name())

@@ -37,7 +37,8 @@ func (f file) readAt(b []byte, off int64) (n int, err error) {
 	for err == nil && n < len(b) {
 		var got int
 		got, err = f.reader.read(b[n:min(n+most, len(b))], off+int64(n))
-		if n += got; err == nil && got == 0 || errors.Is(err, windows.ERROR_HANDLE_EOF) {
+		n += got
+		if err == nil && got == 0 || errors.Is(err, windows.ERROR_HANDLE_EOF) {
 			return n, io.EOF
 		}
 	}

@@ -125,7 +125,8 @@ func (c *calls) waiting() time.Duration {
 // OpenProbe makes the file that Probe needs. The directory must exist. Where the system allows it, the file
 // has no name. It holds no data.
 func (w *Watched) OpenProbe() (err error) {
-	if w.probe, err = os.OpenFile(w.path("probe"), os.O_RDWR|os.O_CREATE, 0o600); err == nil {
+	w.probe, err = os.OpenFile(w.path("probe"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err == nil {
 		w.named = os.Remove(w.probe.Name()) != nil
 	}
 	return err

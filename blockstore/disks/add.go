@@ -42,7 +42,8 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 	if err := o.checkOutside(path); err != nil {
 		return id, err
 	}
-	switch id, err = identify(path); {
+	id, err = identify(path)
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return segment.Identity{}, nil
 	case errors.Is(err, fault.Conflict):
@@ -184,7 +185,8 @@ func (s *Store) Apply(settings []Setting) error {
 		default:
 			err = s.add(at)
 		}
-		if errs = append(errs, err); err == nil {
+		errs = append(errs, err)
+		if err == nil {
 			applied = append(applied, at)
 		}
 	}

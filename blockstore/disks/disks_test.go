@@ -175,7 +175,8 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 	if left, _ := os.ReadDir(r.b); len(left) > 0 {
 		t.Errorf("the empty mount point has got %v", left)
 	}
-	if r.later.Store(int64(time.Hour)); r.Awaits() {
+	r.later.Store(int64(time.Hour))
+	if r.Awaits() {
 		t.Error("the disk is awaited after its grace time")
 	}
 	if left, err := r.Purge(t.Context()); err != nil || left == 0 {

@@ -48,7 +48,8 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 	must(t, r.Remove(r.info(r.c).ID, false))
 	r.doChores(ctx)
 	list, err := page(ctx, r.first.open.Store, [16]byte{})
-	if must(t, err); len(list) < 3 || len(r.Disks()) != 1 {
+	must(t, err)
+	if len(list) < 3 || len(r.Disks()) != 1 {
 		t.Fatalf("%d extents: %+v", len(list), r.Disks())
 	}
 	must(t, r.Keep(ctx, list[0].id))
@@ -71,7 +72,8 @@ func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
 	must(t, r.Remove(r.info(r.b).ID, true))
 	must(t, r.Put(ctx, r.lacking()...))
 	_, err := r.Add(Setting{away, limit})
-	if must(t, err); !r.doChores(ctx) || r.Usage().Live != live {
+	must(t, err)
+	if !r.doChores(ctx) || r.Usage().Live != live {
 		t.Errorf("%d bytes are stored, want %d", r.Usage().Live, live)
 	}
 	r.lacks(0)
@@ -92,7 +94,8 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 		to, err := r.copy(ctx, from, id, false)
 		return to, errors.Join(err, heal(10, 20))
 	})
-	if must(t, err); !r.doChores(ctx) || len(r.Disks()) != 2 {
+	must(t, err)
+	if !r.doChores(ctx) || len(r.Disks()) != 2 {
 		t.Fatalf("%+v", r.Disks())
 	}
 	r.lacks(0)

@@ -94,7 +94,8 @@ func TestLossOfADiskOutlastsARestart(t *testing.T) {
 		r.lose(r.openOf(r.at(r.c)), Missing, "a test") // its grace time does not cover the other disk
 		r.lose(r.openOf(r.at(r.b)), state, "a test")
 		must(t, errors.Join(r.NoteAbsent(), r.NoteLost()))
-		if r.reopen(); r.MayHaveChanged() != (state == Failed) {
+		r.reopen()
+		if r.MayHaveChanged() != (state == Failed) {
 			t.Errorf("%s: MayHaveChanged is %v", state, r.MayHaveChanged())
 		}
 		must(t, r.OrderScrub(func() error { return nil }))

@@ -37,13 +37,15 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	o.Log = s.log.With("disk", at.Path)
 	o.OnReplay = func(p segment.Progress) bool { return s.onReplay(m, p) }
 	o.OnNewIndex = func(segment.Identity) { s.noteChange(m) }
-	if o.Capacity = s.initialCapacity(at); d.fileSystem != s.first.open.fileSystem {
+	o.Capacity = s.initialCapacity(at)
+	if d.fileSystem != s.first.open.fileSystem {
 		o.Reserve = ownReserve
 	}
 	if err := disk.MkdirAll(home); err != nil {
 		return nil, err
 	}
-	if o.Store = m.id; create {
+	o.Store = m.id
+	if create {
 		o.Store, o.Rand = storeID{}, bytes.NewReader(m.id[:])
 		if err := disk.Mkdir(dir); err != nil {
 			return nil, err
@@ -53,7 +55,8 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.Store, err = segment.Open(dir, o); err != nil {
+	d.Store, err = segment.Open(dir, o)
+	if err != nil {
 		return nil, err
 	}
 	if err := m.missed.load(d.Store); err != nil {
@@ -102,7 +105,8 @@ func (d *opened) restamp(home, index string) error {
 	if err := errors.Join(f.WriteAll(0, []byte(d.stamp)), f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	if d.stampFile, err = os.Stat(path); err != nil {
+	d.stampFile, err = os.Stat(path)
+	if err != nil {
 		return err
 	}
 	return disk.Replace(home, stampFile, []byte(d.stamp))

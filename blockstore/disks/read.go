@@ -176,7 +176,8 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstor
 		slices.SortFunc(all, func(a, b listed) int { return bytes.Compare(a.id[:], b.id[:]) })
 		all = slices.CompactFunc(all, func(a, b listed) bool { return a.id == b.id })
 		for _, x := range all[:min(len(all), listStep)] { // beyond that, a disk may have more
-			if after = x.id; !fn(x.id, x.blocks) {
+			after = x.id
+			if !fn(x.id, x.blocks) {
 				return nil
 			}
 		}

@@ -27,17 +27,20 @@ func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 		if i := r.info(r.b); !r.Awaits() || r.Whole() || !strings.Contains(i.Trouble(r.b), "being rebuilt") {
 			t.Errorf("during the rebuild: awaited %t, %+v", r.Awaits(), i)
 		}
-		if r.later.Add(int64(r.o.Grace + time.Second)); r.Awaits() || r.info(r.b).Rebuilds {
+		r.later.Add(int64(r.o.Grace + time.Second))
+		if r.Awaits() || r.info(r.b).Rebuilds {
 			t.Error("a rebuild that stands still is awaited beyond the grace time")
 		}
 		reports++
 		return reports > 1
 	}
-	if r.look(r.at(r.b)); r.info(r.b).State != Missing {
+	r.look(r.at(r.b))
+	if r.info(r.b).State != Missing {
 		t.Errorf("after a stopped rebuild: %+v", r.info(r.b))
 	}
 	r.lookAtAll()
-	if r.lacks(0); reports < 2 || !r.Whole() {
+	r.lacks(0)
+	if reports < 2 || !r.Whole() {
 		t.Errorf("%d reports, %+v", reports, r.Disks())
 	}
 }
@@ -49,7 +52,8 @@ func TestRebuildDoesNotDelayTheRepairOfAnotherDisk(t *testing.T) {
 	r.unmount(r.c)
 	r.lookAtAll()
 	r.later.Add(int64(r.o.Grace))
-	if r.onReplay(r.at(r.b), segment.Progress{}); r.Awaits() {
+	r.onReplay(r.at(r.b), segment.Progress{})
+	if r.Awaits() {
 		t.Error("a missing disk is awaited beyond its grace time")
 	}
 }

@@ -161,8 +161,10 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 			err = s.finish(ctx, d)
 		}
 		s.mu.Lock()
-		if done = done && d.dropped; d.state == OK && ctx.Err() == nil {
-			if d.problem = ""; err != nil && d.Removal != nil {
+		done = done && d.dropped
+		if d.state == OK && ctx.Err() == nil {
+			d.problem = ""
+			if err != nil && d.Removal != nil {
 				d.problem = cause(err)
 			}
 		}
@@ -193,7 +195,8 @@ func (s *Store) tidy(ctx context.Context, d *opened) error {
 		}
 		done, at, more = done && all, next, next > 0
 	}
-	if d.tidyAt = time.Now(); !dropped { // each attempt walks over all maps
+	d.tidyAt = time.Now()
+	if !dropped { // each attempt walks over all maps
 		d.tidyAt = d.tidyAt.Add(tidyRest*time.Since(began) - moveAgain)
 	}
 	if !first && !done {
@@ -249,12 +252,14 @@ func (s *Store) moveAll(
 			if to, err = move(x.id); err != nil {
 				break
 			}
-			if after = x.id; to == nil {
+			after = x.id
+			if to == nil {
 				left++
 				continue
 			}
 			moved[to] = append(moved[to], spans(x.id, live)...)
-			if bytes += int(x.blocks) * blockstore.Size; bytes >= moveBytes {
+			bytes += int(x.blocks) * blockstore.Size
+			if bytes >= moveBytes {
 				break
 			}
 		}
@@ -303,7 +308,8 @@ func (s *Store) copy(ctx context.Context, d *opened, id blockstore.ID, force boo
 			s.o.First.OnBad(id)
 		}
 		lost := s.o.Lost != nil && len(c.Bad.And(c.Live).Minus(s.o.Lost(id))) == 0
-		if d.doubted.Store(true); !force && !lost {
+		d.doubted.Store(true)
+		if !force && !lost {
 			return nil, nil
 		}
 	}

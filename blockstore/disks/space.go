@@ -69,7 +69,8 @@ func (s *Store) measure(d *opened) {
 		now.excess = min(u.Live, max(now.excess, u.Live-u.Disk-min(0, left)))
 	}
 	var err error
-	if now.room, err = d.Room(); err != nil || d.Failed() != nil {
+	now.room, err = d.Room()
+	if err != nil || d.Failed() != nil {
 		now.capacity, now.room = u.Live, 0
 	} else {
 		now.excess = max(now.excess, min(u.Live, allowance-now.room)) // borrowed room is paid back first
@@ -97,7 +98,8 @@ func (s *Store) total(without *opened) (sum space) {
 			continue
 		}
 		one := d.space()
-		if sum.live += one.live; s.removalOf(d) != nil {
+		sum.live += one.live
+		if s.removalOf(d) != nil {
 			moving += one.live
 			continue
 		}
@@ -198,11 +200,13 @@ func (s *Store) Disks() []Info {
 		i := Info{ID: m.Store.String(), Setting: m.Setting, First: m == s.first, State: m.state, Problem: m.problem}
 		switch d := m.open; {
 		case m.state != OK:
-			if i.Since, i.RepairAt = m.since, s.repairAtLocked(m); m.state == "" {
+			i.Since, i.RepairAt = m.since, s.repairAtLocked(m)
+			if m.state == "" {
 				i.State = Missing
 			}
 			i.Copied = m.problem == copied && m.rebuild == nil
-			if i.Rebuilds = s.rebuildsLocked(m); i.Rebuilds {
+			i.Rebuilds = s.rebuildsLocked(m)
+			if i.Rebuilds {
 				i.Problem, i.RepairAt = "its index is being rebuilt: "+m.rebuild.String(), time.Time{}
 			}
 		case d == nil:
@@ -211,10 +215,12 @@ func (s *Store) Disks() []Info {
 			i.State, i.Problem = Failed, cause(d.Failed())
 		default:
 			now := d.space()
-			if i.Stored, i.Capacity, i.Shares = now.live, now.capacity, fileSystems[d.fileSystem]; i.Shares == "" {
+			i.Stored, i.Capacity, i.Shares = now.live, now.capacity, fileSystems[d.fileSystem]
+			if i.Shares == "" {
 				fileSystems[d.fileSystem] = m.Path
 			}
-			if i.Hangs = d.hangs(); i.Hangs {
+			i.Hangs = d.hangs()
+			if i.Hangs {
 				i.Problem = noAnswer
 			}
 			if m.Removal != nil {

@@ -53,7 +53,8 @@ func (s *Store) Run(ctx context.Context) error {
 		if s.now.Load().only == nil {
 			again = time.After(lookEvery)
 			for _, m := range s.all() {
-				if now[m] = true; !watched[m] {
+				now[m] = true
+				if !watched[m] {
 					parts.Go(func() { s.watch(ctx, m) })
 				}
 			}
@@ -99,7 +100,8 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 		}
 		d.still.Store(still)
 		d.overdue.Store(still >= wakeLooks || still >= tellLooks && h.rested-h.looks < restLooks)
-		if after[d] = h; still >= hangLooks {
+		after[d] = h
+		if still >= hangLooks {
 			s.lose(d, Missing, noAnswer)
 		}
 	}
@@ -213,7 +215,8 @@ func (s *Store) check(d *opened) bool {
 		s.lose(d, Failed, cause(err))
 		return false
 	}
-	if s.blame(d, d.Failed()); d.doubted.Swap(false) && !clock.Closed(d.lost) {
+	s.blame(d, d.Failed())
+	if d.doubted.Swap(false) && !clock.Closed(d.lost) {
 		if err := d.probe(); err != nil && !scarce(err) {
 			s.lose(d, Failed, cause(err))
 		}
@@ -313,7 +316,8 @@ func (s *Store) takeUp(m *member) {
 	}
 	var d *opened
 	var retry time.Time
-	if at.Path = path; path != "" {
+	at.Path = path
+	if path != "" {
 		var err error
 		if d, err = s.openAt(m, at, false); errors.Is(err, segment.ErrStopped) {
 			return // the peer stops, or the disk was given up
@@ -324,7 +328,8 @@ func (s *Store) takeUp(m *member) {
 		}
 	}
 	s.mu.Lock()
-	if m.retry, m.rebuild = retry, nil; d == nil {
+	m.retry, m.rebuild = retry, nil
+	if d == nil {
 		if was != Failed || state == Failed { // unmounting a failed disk gives it no grace time
 			m.state, m.problem = state, problem
 		} else if problem == copied || m.problem == copied {

@@ -193,7 +193,8 @@ func (s *Store) write(d *opened, fn func() error) error {
 	if err == nil {
 		d.promised.Store(max(d.promised.Load(), mark))
 	}
-	if d.writers--; clock.Closed(d.lost) {
+	d.writers--
+	if clock.Closed(d.lost) {
 		return errLost
 	}
 	return err
@@ -215,7 +216,8 @@ func (s *Store) place(id blockstore.ID, avoid []*opened, store func(*opened) err
 		case fault.NoSpace:
 			full = err
 		default:
-			if other = err; err == nil {
+			other = err
+			if err == nil {
 				return d, nil
 			}
 		}
@@ -241,7 +243,8 @@ func (s *Store) choose(id blockstore.ID, avoid []*opened) *opened {
 		if d.Removal != nil || slices.Contains(avoid, d) {
 			continue
 		}
-		if total++; d.watched == nil || d.watched.Waiting() < 2*lookEvery {
+		total++
+		if d.watched == nil || d.watched.Waiting() < 2*lookEvery {
 			total += float64(d.measured.Load().room)
 		}
 		candidates, upTo = append(candidates, d), append(upTo, total)

@@ -84,7 +84,8 @@ func (m *Missing) place(v *cluster.View) bool {
 			need -= each
 			continue
 		}
-		if rooms[p] = Room(p); aroundDead {
+		rooms[p] = Room(p)
+		if aroundDead {
 			rooms[p] -= max(0, p.Capacity/keptFree-p.Reserve)
 		}
 		most = max(most, rooms[p])

@@ -47,7 +47,8 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 	}
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() {
-			if members++; stops(p) {
+			members++
+			if stops(p) {
 				full++
 			}
 		}
@@ -59,7 +60,8 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 	all, open := map[string]bool{}, map[string]bool{}
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() {
-			if all[p.Zone] = true; !stops(p) {
+			all[p.Zone] = true
+			if !stops(p) {
 				open[p.Zone] = true
 			}
 		}
@@ -128,7 +130,8 @@ func writable(v cluster.View, w Layout, copies int, grain int64) int64 {
 		likely = min(likely, fitting(rooms[:len(rooms)-copies+1], 1)/int64(copies))
 	}
 	if grouped(&v) && (copies > 2 || w.Zones > 1 || w.Policy == LocalFirst) {
-		if likely = min(likely, forecast(v, w, copies, grain, likely)); w.Zones > 1 {
+		likely = min(likely, forecast(v, w, copies, grain, likely))
+		if w.Zones > 1 {
 			return likely
 		}
 	}
@@ -155,7 +158,8 @@ func grouped(v *cluster.View) bool {
 	n, hosts, zones := 0, map[string]bool{}, map[string]bool{}
 	for i := range v.Peers {
 		if p := &v.Peers[i]; takes(p) {
-			if n, zones[p.Zone] = n+1, true; p.Host == "" {
+			n, zones[p.Zone] = n+1, true
+			if p.Host == "" {
 				hosts[string(p.ID[:])] = true
 			} else {
 				hosts[p.Host] = true

@@ -98,7 +98,8 @@ func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*draft) map[cl
 				others = append(others, next)
 			}
 		}
-		if left = others; len(stores) > 1 {
+		left = others
+		if len(stores) > 1 {
 			p.addChain(hops, stores, ds)
 		}
 	}
@@ -122,7 +123,8 @@ func (p *Pool) addChain(hops map[cluster.PeerID]*hop, stores []*remote.Store, ds
 func chainOrder(zone string, a, b *cluster.Peer) int {
 	rank := func(p *cluster.Peer) (r int) {
 		for _, worse := range []bool{p.Role != cluster.Admin, p.Relayed, p.Zone != zone, p.Slow} {
-			if r *= 2; worse {
+			r *= 2
+			if worse {
 				r++
 			}
 		}
@@ -219,7 +221,8 @@ func (h *hop) judgeRoute() {
 	case h.arrived && h.took <= 2*h.before.took+lateSlack:
 		delete(p.routes, r)
 	default:
-		if s.late++; !h.arrived || s.late >= lateInARow {
+		s.late++
+		if !h.arrived || s.late >= lateInARow {
 			s.rest = min(max(4*s.rest, restFirst+4*h.took), restMost)
 			s.until = now.Add(s.rest)
 		}

@@ -71,7 +71,8 @@ func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) 
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if g.sending -= bytes; err == nil {
+		g.sending -= bytes
+		if err == nil {
 			g.sent[0] += bytes
 		}
 	}()

@@ -30,7 +30,8 @@ func TestDisksFailUnderOneOfThree(t *testing.T) {
 			}
 			first = (first + 1) % stride
 			for n := first; n < calls; n += stride {
-				if failingDisk(t, n+1, errno, forGood); t.Failed() {
+				failingDisk(t, n+1, errno, forGood)
+				if t.Failed() {
 					t.Fatalf("%v at call %d, for good: %v", errno, n+1, forGood)
 				}
 			}

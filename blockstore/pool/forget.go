@@ -114,7 +114,8 @@ func (p *Pool) forgetAt(ctx context.Context, peer cluster.PeerID, all []pendingD
 			continue
 		}
 		for _, f := range free {
-			if f.tries++; f.tries < forgetTries {
+			f.tries++
+			if f.tries < forgetTries {
 				f.due = now.Add(p.o.ForgetAfter << f.tries)
 				p.queueDelete(f)
 			}

@@ -49,7 +49,8 @@ func (p *Pool) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blo
 	}
 	d := &draft{extent: blockstore.Extent{Data: data, Note: note}}
 	x := &d.extent
-	if x.ID, err = p.newID(); err != nil {
+	x.ID, err = p.newID()
+	if err != nil {
 		return nil, Piece{}
 	}
 	x.ID[loggedAt] = loggedMark

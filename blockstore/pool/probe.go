@@ -83,7 +83,8 @@ func (p *Pool) beginProbes(stores []*remote.Store, most, bytes int) ([]*remote.S
 	defer p.mu.Unlock()
 	s, busy := &p.probing, false
 	for _, g := range p.gauges {
-		if busy = busy || g.sending >= chainBytes; now.Sub(s.wrote) > probeLife {
+		busy = busy || g.sending >= chainBytes
+		if now.Sub(s.wrote) > probeLife {
 			g.slowLink, g.probed = false, time.Time{}
 		}
 	}
@@ -129,12 +130,14 @@ func raceProbes(
 		case <-limit.C:
 			left = 0
 		case r := <-results:
-			if left--; r.err != nil {
+			left--
+			if r.err != nil {
 				delete(slow, r.peer)
 				continue
 			}
 			slow[r.peer] = false
-			if need--; need == 0 {
+			need--
+			if need == 0 {
 				took = time.Since(began)
 				limit.Reset(time.Duration(left)*took + probeSlack)
 			}

@@ -224,7 +224,8 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 		case peer.Available(), peer.Seen == cluster.Suspect:
 			r.class = 1
 		}
-		if r.class *= 4; relayed[i] {
+		r.class *= 4
+		if relayed[i] {
 			r.class++
 		}
 		if v.Far(id) {

@@ -136,13 +136,15 @@ func (p *Pool) putShards(
 			peer := picked[0]
 			picked = picked[1:]
 			wg.Go(func() {
-				if errs[i] = p.putShard(ctx, peer, s.span(i), shards[i]); errs[i] == nil {
+				errs[i] = p.putShard(ctx, peer, s.span(i), shards[i])
+				if errs[i] == nil {
 					at[i] = peer
 				}
 			})
 		}
 		wg.Wait()
-		if last = errors.Join(errs...); ctx.Err() != nil {
+		last = errors.Join(errs...)
+		if ctx.Err() != nil {
 			return giveUp(fault.Because("pool stripe", fault.EndOf(ctx), last))
 		}
 	}

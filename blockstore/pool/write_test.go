@@ -253,7 +253,8 @@ func TestForgottenExtentsAreDeleted(t *testing.T) {
 		r.peers[1].State = cluster.Draining
 		n := 0
 		r.stores[0].set(func(_ context.Context, op string) error {
-			if n++; op == "delete" && n < 4 {
+			n++
+			if op == "delete" && n < 4 {
 				return fault.New("delete", fault.Unreachable, "at first")
 			}
 			return nil
@@ -351,7 +352,8 @@ func TestInFlightUntilReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, c := range []struct{ report, want int64 }{{1000, 1024}, {1500, 1024}, {1500, 1024}, {2024, 0}} {
-			if r.Reported(r.ids[0], c.report); inFlight() != c.want {
+			r.Reported(r.ids[0], c.report)
+			if inFlight() != c.want {
 				t.Errorf("report %d: %d in flight, want %d", c.report, inFlight(), c.want)
 			}
 		}

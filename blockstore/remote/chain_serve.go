@@ -199,7 +199,8 @@ func (h *holder) use(t transfer, kind wire.Kind) (*arrival, error) {
 func (h *holder) release(a *arrival) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if a.users--; a.users == 0 && (a.dropped || len(a.awaited) == 0) {
+	a.users--
+	if a.users == 0 && (a.dropped || len(a.awaited) == 0) {
 		h.dropLocked(a)
 	}
 }

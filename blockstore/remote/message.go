@@ -227,7 +227,8 @@ func (m *remove) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.spans = nil
 	for range r.Count(spansMax) {
-		if m.spans = append(m.spans, readSpan(r)); r.Err() != nil {
+		m.spans = append(m.spans, readSpan(r))
+		if r.Err() != nil {
 			break
 		}
 	}

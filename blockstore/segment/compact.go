@@ -91,7 +91,8 @@ func (s *Store) tidy() error {
 func (s *Store) pacer() func(ctx context.Context, n int64) error {
 	owed, began := int64(0), time.Now()
 	return func(ctx context.Context, n int64) error {
-		if owed += n; owed < paceBytes || s.starved.Load() {
+		owed += n
+		if owed < paceBytes || s.starved.Load() {
 			owed %= paceBytes
 			return fault.Because("segment compact", fault.Canceled, ctx.Err())
 		}

@@ -308,7 +308,8 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		if s.Unread() > 0 {
 			unread++
 		}
-		if back(); s.Unread() == 0 || rng.IntN(2) == 0 { // otherwise the page is still unreadable
+		back()
+		if s.Unread() == 0 || rng.IntN(2) == 0 { // otherwise the page is still unreadable
 			page.name = ""
 		}
 		if s, err = Open("", options()); err != nil {
@@ -351,7 +352,8 @@ func TestFaultsOfTheIndex(t *testing.T) {
 				if well || full && c != kvtest.Commit { // only commits need room
 					return nil
 				}
-				if calls++; calls == failAt {
+				calls++
+				if calls == failAt {
 					return err
 				}
 				return nil

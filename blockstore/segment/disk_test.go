@@ -28,7 +28,8 @@ func newFaults(seed uint64) *faults {
 	f := &faults{mem: disktest.NewMemory(), rng: rand.New(rand.NewPCG(seed, 2))}
 	f.Disk = disktest.Faulty(f.mem, func(disktest.Op, string) error {
 		f.calls++
-		switch f.off = f.off || f.calls == f.offAt; {
+		f.off = f.off || f.calls == f.offAt
+		switch {
 		case f.off:
 			return errNoPower
 		case f.calls == f.failAt:

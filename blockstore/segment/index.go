@@ -93,7 +93,8 @@ func decodeEntry(b []byte) (*entry, error) {
 	e.sealed = e.blocks&sealedBit != 0
 	e.blocks &^= sealedBit
 	var err error
-	if e.kept, err = blockset.Read(r, blockstore.MaxBlocks); err == nil {
+	e.kept, err = blockset.Read(r, blockstore.MaxBlocks)
+	if err == nil {
 		e.dead, err = blockset.Read(r, blockstore.MaxBlocks)
 	}
 	if err == nil {
@@ -188,7 +189,8 @@ func (s *Store) flush(c changes, to position, victim uint64) error {
 			size += len(v)
 			err = x.Set(entryKey(id), v)
 		}
-		if size += 64; err == nil && size > flushBytes {
+		size += 64
+		if err == nil && size > flushBytes {
 			if err = x.Commit(); err == nil {
 				x.Close()
 				x, size = s.index.Begin(s.index.Newest()+1), 0
@@ -266,7 +268,8 @@ func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *entry) bo
 			return false
 		}
 		id := blockstore.ID(k[1:])
-		if overBefore(&id); stopped {
+		overBefore(&id)
+		if stopped {
 			return false
 		}
 		if _, shadowed := over[id]; shadowed {

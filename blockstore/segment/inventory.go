@@ -89,7 +89,8 @@ func (s *Store) takeInventory() error {
 	}
 	for n, seg := range s.segments {
 		size := seg.size - seg.hidden
-		if s.unlisted[n] = size; known[n] == size && size > 0 {
+		s.unlisted[n] = size
+		if known[n] == size && size > 0 {
 			delete(s.unlisted, n)
 		}
 	}

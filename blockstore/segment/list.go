@@ -78,7 +78,8 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scanned) error) e
 		r.blocks, r.held, r.key, r.from, r.metaSum = d.Uint32(), d.Uint32(), d.Uint32(), d.Uint(), d.Uint32()
 		var err error
 		r.set, err = blockset.Read(d, min(r.blocks, blockstore.MaxBlocks))
-		if r.runs = uint32(len(r.set)); err != nil || d.Err() != nil || !r.sound() || !r.holds(r.set) {
+		r.runs = uint32(len(r.set))
+		if err != nil || d.Err() != nil || !r.sound() || !r.holds(r.set) {
 			return errList
 		}
 		if err := fn(&r); err != nil {
@@ -137,13 +138,15 @@ func (s *Store) completeList(ctx context.Context) {
 	}
 	var early draft
 	late := seg.draft
-	if seg.draft = (draft{}); late.to != seg.size || s.acquire(seg.number) == nil {
+	seg.draft = (draft{})
+	if late.to != seg.size || s.acquire(seg.number) == nil {
 		return
 	}
 	defer s.release(seg)
 	part := &segment{number: seg.number, file: seg.file, size: late.from}
 	_, _, err := s.scan(part, 0, scanning{}, func(r *scanned) error {
-		if early.add(&r.header, r.set, listMax(seg.size)); early.records == nil {
+		early.add(&r.header, r.set, listMax(seg.size))
+		if early.records == nil {
 			return errList
 		}
 		return ctx.Err()

@@ -144,12 +144,14 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 	h := header{held: 4}
 	misdirect(h.size()+h.dataAt(), h.dataAt(), 512) // writes a's first block over b's
 	c, err := s.Examine(ctx, b.ID)
-	if ok(t, err); !slices.Equal(c.Bad, blockset.Of(0, 1)) {
+	ok(t, err)
+	if !slices.Equal(c.Bad, blockset.Of(0, 1)) {
 		t.Fatalf("a misdirected block: %+v", c)
 	}
 	misdirect(h.size(), 0, h.size()) // writes a's whole record over b's
 	c, err = s.Examine(ctx, b.ID)
-	if ok(t, err); !slices.Equal(c.Bad, blockset.Of(0, 4)) || c.Noted {
+	ok(t, err)
+	if !slices.Equal(c.Bad, blockset.Of(0, 4)) || c.Noted {
 		t.Fatalf("a misdirected record: %+v", c)
 	}
 	ok(t, s.Mend(ctx, patchOf(b, c.Bad)))
@@ -190,13 +192,15 @@ func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
 	b := storetest.Extent(1, 8)
 	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(2, 4))))
 	c, err := s.Examine(ctx, b.ID)
-	if ok(t, err); !slices.Equal(c.Live, blockset.Of(2, 4)) || c.Blocks != 8 || c.Note != b.Note {
+	ok(t, err)
+	if !slices.Equal(c.Live, blockset.Of(2, 4)) || c.Blocks != 8 || c.Note != b.Note {
 		t.Fatalf("%+v", c)
 	}
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 3, Count: 1}))
 	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 8))))
 	c, err = s.Examine(ctx, b.ID)
-	if ok(t, err); !slices.Equal(c.Live, blockset.Of(0, 8).Minus(blockset.Of(3, 1))) {
+	ok(t, err)
+	if !slices.Equal(c.Live, blockset.Of(0, 8).Minus(blockset.Of(3, 1))) {
 		t.Fatalf("%+v", c)
 	}
 	bad := patchOf(b, blockset.Of(0, 1))

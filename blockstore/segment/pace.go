@@ -83,7 +83,8 @@ func (p *pace) makeRoom(f disk.Awaiter, n int64) error {
 func (p *pace) learn(b begun, asked, now time.Time) {
 	took, waited := min(now.Sub(b.at), now.Sub(p.finished)), now.Sub(asked) >= noWait
 	limit := max(sliceTime, p.took/crowded)
-	switch p.took = took; {
+	p.took = took
+	switch {
 	case took < limit*time.Duration(b.n)/time.Duration(p.slice):
 		p.slice = min(p.slice+p.slice/4, sliceMax)
 	case waited:

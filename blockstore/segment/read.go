@@ -104,7 +104,8 @@ func (s *Store) withRecord(ctx context.Context, op string, id blockstore.ID, fn 
 		}
 		seg := s.acquire(e.segment)
 		if seg == nil {
-			if last = e; s.isClosed() {
+			last = e
+			if s.isClosed() {
 				return s.usable()
 			}
 			continue

@@ -41,7 +41,8 @@ func TestExamineReadsEachByteOnce(t *testing.T) {
 			}
 		}
 		share := float64(fromDisk()-before) / float64(s.Usage().Live)
-		if t.Logf("extents of %d blocks: %.3f bytes for each byte", blocks, share); share > 1.05 {
+		t.Logf("extents of %d blocks: %.3f bytes for each byte", blocks, share)
+		if share > 1.05 {
 			t.Fail()
 		}
 	}

@@ -121,7 +121,8 @@ func (s *Store) resumeReplay(from position) (position, error) {
 	if err := d.Done(); err != nil {
 		return from, fault.Because("segment index", fault.Corrupt, err)
 	}
-	if s.noted, s.unread = true, int(unread); reached.seq < from.seq {
+	s.noted, s.unread = true, int(unread)
+	if reached.seq < from.seq {
 		return from, nil
 	}
 	return reached, nil

@@ -129,7 +129,8 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 		r, found := NewRemains(mem.New()), 0
 		r.OnExtent = func(blockstore.ID, blockstore.Note) { found++ }
 		ok(t, r.Add(ctx, counted, func(_ string, err error) { ok(t, err) }))
-		if once("salvage"); found != len(want) {
+		once("salvage")
+		if found != len(want) {
 			t.Errorf("salvage finds %d of %d extents", found, len(want))
 		}
 		b := storetest.Extent(7, 16)
@@ -159,7 +160,8 @@ func TestUnfitListIsIgnored(t *testing.T) {
 			d := disktest.NewMemory()
 			fillSegments(t, d, 1, 2*perSegment+5)
 			spoil(t, d)
-			if likeFullScan(t, d, open(t, "", listOptions(d))); exists(t, d, list) != exists(t, d, seg) {
+			likeFullScan(t, d, open(t, "", listOptions(d)))
+			if exists(t, d, list) != exists(t, d, seg) {
 				t.Error("only one of list and segment exists")
 			}
 		})
@@ -205,7 +207,8 @@ func rebuildWithCuts(t *testing.T, rng *rand.Rand, d *faults) *Store {
 		d.offAt = d.calls + 1 + rng.IntN(40*try)
 		s, err := Open("", Options{Disk: slow(d, saveEvery/4), KV: allVersions{index},
 			OnReplay: func(Progress) bool { return rng.IntN(20) > 0 }})
-		if d.offAt = 0; err == nil && !d.off {
+		d.offAt = 0
+		if err == nil && !d.off {
 			return s
 		}
 		if !d.off && !errors.Is(err, ErrStopped) {
@@ -242,7 +245,8 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 			}
 		})
 		o.OnReplay = func(p Progress) bool { last = p; return true }
-		if likeFullScan(t, d, open(t, "", o)); last.String() != "49 %" {
+		likeFullScan(t, d, open(t, "", o))
+		if last.String() != "49 %" {
 			t.Errorf("resumed at %v", last)
 		}
 		o.OnReplay = func(Progress) bool { return false }

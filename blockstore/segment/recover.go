@@ -114,7 +114,8 @@ func (s *Store) openSegments() error {
 		}
 		seg := &segment{number: n, file: f, refs: 1}
 		s.segments[n] = seg
-		if seg.size, err = f.Size(); err != nil {
+		seg.size, err = f.Size()
+		if err != nil {
 			return disk.Error("segment open", err)
 		}
 		s.diskBytes += seg.size
@@ -184,7 +185,8 @@ func (s *Store) replay(from, reached position) error {
 			}
 			return s.apply(r)
 		})
-		if done += s.segments[n].size - at.offset; err == nil {
+		done += s.segments[n].size - at.offset
+		if err == nil {
 			err = m.reach(done) // the segment may have had no records
 		}
 		if errors.Is(err, ErrStopped) {
@@ -288,7 +290,8 @@ func (s *Store) scan(
 	var data []byte
 	unread := 0
 	passed := func(err error) error { // returns nil if the page may be skipped
-		if unread++; how.past && unread <= unreadMax {
+		unread++
+		if how.past && unread <= unreadMax {
 			return nil
 		}
 		if how.opening && unread <= unreadMax && oserr.Is(err, syscall.EIO) {

@@ -67,7 +67,8 @@ func (r *Remains) Add(ctx context.Context, d disk.Disk, done func(name string, s
 		f, skipped := d.Open(name, false)
 		if skipped == nil {
 			skipped, err = r.addSegment(ctx, d, id, &segment{number: number, file: f})
-			if f.Close(); err != nil {
+			f.Close()
+			if err != nil {
 				return err
 			}
 		}
@@ -106,7 +107,8 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 		}
 		e := entry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: rec.set, sealed: rec.key != 0}
 		err = x.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)), e.append(nil))
-		if pending++; err == nil && pending%indexBatch == 0 {
+		pending++
+		if err == nil && pending%indexBatch == 0 {
 			err = x.Commit()
 			x.Close()
 			x = r.index.Begin(r.index.Newest() + 1)

@@ -18,7 +18,8 @@ func TestRoomCanBeFilled(t *testing.T) {
 	fill := func(when string, least int64) {
 		t.Helper()
 		room, err := s.Room()
-		if ok(t, err); room < least {
+		ok(t, err)
+		if room < least {
 			t.Fatalf("%s: there is room for %d bytes", when, room)
 		}
 		for room >= bytes {
@@ -61,7 +62,8 @@ func TestDeletesInTheLastSegmentGiveRoom(t *testing.T) {
 	_, err := s.Compact(ctx)
 	ok(t, err)
 	room, err := s.Room()
-	if ok(t, err); room < (deleted-1)*bytes {
+	ok(t, err)
+	if room < (deleted-1)*bytes {
 		t.Errorf("deleting %d bytes has left room for %d", deleted*bytes, room)
 	}
 	ok(t, s.Put(ctx, storetest.Extent(n, blocks)))

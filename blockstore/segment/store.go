@@ -293,21 +293,26 @@ func Open(dir string, o Options) (*Store, error) {
 }
 
 func (s *Store) open(dir string) (err error) {
-	if s.disk = s.o.Disk; s.disk == nil {
+	s.disk = s.o.Disk
+	if s.disk == nil {
 		if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && s.o.Store != [16]byte{} {
 			return fault.New("segment open", fault.Conflict, "store %x is not here: %s is missing", s.o.Store, dir)
 		}
 		s.disk = disk.Dir(dir)
 	}
-	if s.lock, err = s.disk.Lock(); err != nil {
+	s.lock, err = s.disk.Lock()
+	if err != nil {
 		return disk.Error("segment open", err)
 	}
-	if s.id, err = identify(s.disk, s.o); err != nil {
+	s.id, err = identify(s.disk, s.o)
+	if err != nil {
 		return err
 	}
 	index := cmp.Or(s.o.Index, filepath.Join(dir, "index"))
-	if s.index = s.o.KV; s.index == nil {
-		if s.index, err = s.openIndex(index); err != nil {
+	s.index = s.o.KV
+	if s.index == nil {
+		s.index, err = s.openIndex(index)
+		if err != nil {
 			return err
 		}
 	}

@@ -111,7 +111,8 @@ func (s *Store) syncOnce(index bool) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.synced = to.seq; fresh {
+	s.synced = to.seq
+	if fresh {
 		s.rhythm.syncTook = took
 	}
 	s.safeLocked(to)

@@ -51,17 +51,20 @@ func NewServer(o Options) (*Server, error) {
 	}
 	s := &Server{o: o, started: time.Now(), open: make(chan struct{}), ended: make(chan error, 1)}
 	var err error
-	if s.socket, err = ListenSocket(o.Data); err != nil {
+	s.socket, err = ListenSocket(o.Data)
+	if err != nil {
 		return nil, err
 	}
 	if o.HTTP != "" && o.HTTP != "off" {
-		if s.web, err = net.Listen("tcp", o.HTTP); err != nil {
+		s.web, err = net.Listen("tcp", o.HTTP)
+		if err != nil {
 			s.socket.Close()
 			return nil, peer.ListenError("--http", o.HTTP, err)
 		}
 	}
 	if o.Public != "" {
-		if s.public, err = ListenPublic(o.Public); err != nil { // the peer works without it
+		s.public, err = ListenPublic(o.Public)
+		if err != nil { // the peer works without it
 			o.Log.Warn("other users cannot ask this peer for its status", "err", err)
 		}
 	}
@@ -78,7 +81,8 @@ func (s *Server) HTTP() string {
 
 // Close closes the listeners of a server that will not run. Waiting questions fail.
 func (s *Server) Close() {
-	if s.begin.Do(func() {}); s.end != nil {
+	s.begin.Do(func() {})
+	if s.end != nil {
 		s.end()
 	}
 	s.socket.Close()

@@ -96,7 +96,8 @@ const (
 
 // Skip notes a name that was not restored.
 func (r *Restored) Skip(path, cause string) {
-	if r.Skipped++; len(r.Examples) < SkippedMax {
+	r.Skipped++
+	if len(r.Examples) < SkippedMax {
 		r.Examples = append(r.Examples, SkippedName{path, nonUTF8(path), cause})
 	}
 }

@@ -53,7 +53,8 @@ func fittingPaths(paths []string) (first []Path) {
 	room := askMax - len(`{"paths":[]}`)
 	for _, p := range paths {
 		text, _ := Path(p).MarshalJSON() // every path has an encoding
-		if room -= len(text) + len(","); room < 0 && len(first) > 0 {
+		room -= len(text) + len(",")
+		if room < 0 && len(first) > 0 {
 			break
 		}
 		first = append(first, Path(p))

@@ -128,7 +128,8 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	n := reg.news[b.ID]
-	if doc.Detail = n.detail; now.Sub(n.at) < progressLife {
+	doc.Detail = n.detail
+	if now.Sub(n.at) < progressLife {
 		doc.Running = n.progress
 	}
 	return doc
@@ -210,7 +211,8 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 		return err
 	}
 	now := time.Now()
-	if reg.note(b.ID, r, now); r.Progress != nil {
+	reg.note(b.ID, r, now)
+	if r.Progress != nil {
 		return nil
 	}
 	if r.Pause != "" {

@@ -104,11 +104,13 @@ func TestLifeOfABackup(t *testing.T) {
 	must(err)
 	id := doc.ID
 	stored, err := os.ReadFile(a.Secrets.path(id))
-	if must(err); bytes.Contains(stored, []byte("hidden")) {
+	must(err)
+	if bytes.Contains(stored, []byte("hidden")) {
 		t.Error("the secrets are stored plain")
 	}
 	got, err := a.BackupAccess(ctx, id)
-	if must(err); string(got.Password) != "open sesame" || fmt.Sprintf("%+v", got) != "redacted" {
+	must(err)
+	if string(got.Password) != "open sesame" || fmt.Sprintf("%+v", got) != "redacted" {
 		t.Errorf("the password is %q, and printed as %+v", got.Password, got)
 	}
 	if _, err := b.BackupAccess(ctx, id); !errors.Is(err, fault.Refused) {
@@ -132,10 +134,12 @@ func TestLifeOfABackup(t *testing.T) {
 		t.Errorf("events %q, want %q", *events, want)
 	}
 
-	if must(a.eraseUnused(t.Context())); len(Scheduled(a.Secrets.Data)) != 1 {
+	must(a.eraseUnused(t.Context()))
+	if len(Scheduled(a.Secrets.Data)) != 1 {
 		t.Error("the secrets of a schedule are gone")
 	}
-	if must(b.RemoveBackup(ctx, id), a.eraseUnused(t.Context())); len(Scheduled(a.Secrets.Data)) != 0 {
+	must(b.RemoveBackup(ctx, id), a.eraseUnused(t.Context()))
+	if len(Scheduled(a.Secrets.Data)) != 0 {
 		t.Error("the secrets outlive the schedule")
 	}
 	if err := a.ReportBackup(ctx, failure); !errors.Is(err, fault.NotExist) {

@@ -64,7 +64,8 @@ func (p *Plan) setGoals(distinct int64) {
 	total := int64(0)
 	for i := range p.loads {
 		l := &p.loads[i]
-		if l.goal = l.most; distinct > 0 {
+		l.goal = l.most
+		if distinct > 0 {
 			l.goal = max(l.stored, min(l.goal, distinct))
 		}
 		if l.in {

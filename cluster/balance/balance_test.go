@@ -236,7 +236,8 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 		before, moved := worst(), 0
 		for round := 0; ; round++ {
 			n := c.walk(t)
-			if moved += n; n == 0 {
+			moved += n
+			if n == 0 {
 				break
 			}
 			if round == 21 {

@@ -186,7 +186,8 @@ func (sv *Saver) findCopy(ctx context.Context, d Disk) (Head, error) {
 		} else if err != nil {
 			return err
 		}
-		switch r.Close(); {
+		r.Close()
+		switch {
 		case lost(r.Head) && alone:
 			to, err := disk.KeepAside(d.Dir(), fileName)
 			sv.o.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)

@@ -72,7 +72,8 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 		if step.blocks {
 			d.mark++
 		}
-		if now, d.uses, d.room = now.Add(step.after), 0, 1<<30; step.full {
+		now, d.uses, d.room = now.Add(step.after), 0, 1<<30
+		if step.full {
 			d.room = 0
 		}
 		if step.newDay {
@@ -114,7 +115,8 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 	r.RenewCopies(t.Context())
 	returned := *d
 	r.o.Disks = func() []Disk { return []Disk{&returned} }
-	if r.RenewCopies(t.Context()); r.RolledBack() != "" {
+	r.RenewCopies(t.Context())
+	if r.RolledBack() != "" {
 		t.Fatal("a copy of this run counts as a rollback")
 	}
 	r, _ = rigWithDisk(t, d.dir)
@@ -126,7 +128,8 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 		t.Fatalf("%+v, %v; told %d times", head, err, r.problems)
 	}
 	must(t, os.RemoveAll(r.RolledBack()))
-	if r.renewCopies(t.Context(), time.Now(), whenDue); r.RolledBack() != "" {
+	r.renewCopies(t.Context(), time.Now(), whenDue)
+	if r.RolledBack() != "" {
 		t.Error("the finding outlasts its directory")
 	}
 }

@@ -128,7 +128,8 @@ func (r *Reader) Next() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.ended = len(b) == 0; r.ended {
+	r.ended = len(b) == 0
+	if r.ended {
 		return nil, nil
 	}
 	if !r.Encrypted {

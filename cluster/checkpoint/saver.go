@@ -181,7 +181,8 @@ func (sv *Saver) follow(ctx context.Context, flush bool) {
 	if applied == sv.followed && (!flush || sv.Durable() >= applied) {
 		return
 	}
-	if sv.followed = applied; !sv.o.Alone() {
+	sv.followed = applied
+	if !sv.o.Alone() {
 		return
 	}
 	err := sv.o.Drain()
@@ -195,7 +196,8 @@ func (sv *Saver) follow(ctx context.Context, flush bool) {
 
 // Scrub reads the whole checkpoint, and replaces it if it is missing or cannot be read.
 func (sv *Saver) Scrub(ctx context.Context) error {
-	if sv.check(ctx); !sv.lacking() {
+	sv.check(ctx)
+	if !sv.lacking() {
 		return nil
 	}
 	return sv.renew(ctx, false)

@@ -90,7 +90,8 @@ func TestFullDiskLetsTheLogBeCutAndSaysSo(t *testing.T) {
 	r.apply(2)
 	r.free = 1000
 	r.renew(t.Context(), true)
-	if r.has(1); r.Checkpointed() != 2 || !errors.Is(r.Problem(), fault.NoSpace) || r.problems != 1 {
+	r.has(1)
+	if r.Checkpointed() != 2 || !errors.Is(r.Problem(), fault.NoSpace) || r.problems != 1 {
 		t.Fatalf("cut up to %d, problem %v, told %d times", r.Checkpointed(), r.Problem(), r.problems)
 	}
 	r.free = 1 << 30
@@ -116,7 +117,8 @@ func TestStateStaysUntilTheWholeSnapshotIsHere(t *testing.T) {
 			}
 			return nil, end
 		})
-		if s.Close(); !errors.Is(err, end) {
+		s.Close()
+		if !errors.Is(err, end) {
 			t.Fatal(err)
 		}
 		r.has(r.Applied())

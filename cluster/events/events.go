@@ -56,7 +56,8 @@ func (e *List) keep(ev admin.Event) {
 	defer e.mu.Unlock()
 	e.next++
 	ev.Seq, ev.Severity = e.next, admin.SeverityOf(ev.Kind, ev.Text)
-	if e.ring = append(e.ring, ev); len(e.ring) > eventsMax {
+	e.ring = append(e.ring, ev)
+	if len(e.ring) > eventsMax {
 		e.ring = append(e.ring[:0], e.ring[len(e.ring)-eventsMax:]...)
 	}
 }

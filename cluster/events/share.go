@@ -122,7 +122,8 @@ func (b *Sharer) hear(after uint64, began time.Time) uint64 {
 		return after // the state is being fetched
 	}
 	for _, e := range all {
-		if after = e.Seq; e.Kind == state.Audit {
+		after = e.Seq
+		if e.Kind == state.Audit {
 			continue
 		}
 		who := e.Peer.Short()

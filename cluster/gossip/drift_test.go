@@ -30,11 +30,13 @@ func TestDriftWaits(t *testing.T) {
 			g, next := &Gossip{o: Options{Refresh: time.Second}}, first
 			c.change(&next)
 			g.SetReport(first)
-			if g.SetReport(next); (g.report == first) != c.waits {
+			g.SetReport(next)
+			if (g.report == first) != c.waits {
 				t.Errorf("%s: the report is %+v", name, g.report)
 			}
 			time.Sleep(driftRounds * time.Second)
-			if g.SetReport(next); g.report != next {
+			g.SetReport(next)
+			if g.report != next {
 				t.Errorf("%s: later the report is %+v", name, g.report)
 			}
 		})

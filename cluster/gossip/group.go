@@ -53,7 +53,8 @@ func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 	wg.Go(func() { g.announce(inGroup, list) })
 	wg.Go(func() { g.rejoin(inGroup) })
 	standby := g.awaitStandby(ctx, true)
-	if leave(); standby { // otherwise the others would take this peer for dead
+	leave()
+	if standby { // otherwise the others would take this peer for dead
 		g.mu.Lock()
 		g.leaving = true
 		g.mu.Unlock()

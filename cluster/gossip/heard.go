@@ -62,7 +62,8 @@ func (h *heard) seen() cluster.State {
 // update makes a change, and reports whether the peer is in another state then.
 func (h *heard) update(now time.Time, change func()) bool {
 	was := h.seen()
-	if change(); h.seen() == was {
+	change()
+	if h.seen() == was {
 		return false
 	}
 	h.since = now
@@ -107,7 +108,8 @@ func (g *Gossip) edit(id cluster.PeerID, change func(*heard)) {
 		g.heard[id] = h
 	}
 	h.update(time.Now(), func() { change(h) })
-	if g.change(); h.owed || len(g.losses) > 0 {
+	g.change()
+	if h.owed || len(g.losses) > 0 {
 		clock.Wake(g.owed)
 	}
 }

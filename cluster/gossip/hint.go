@@ -173,7 +173,8 @@ func (r Report) append(b []byte) []byte {
 	b = wire.AppendBool(append(b, byte(r.Waits)), r.Unverified)
 	b = wire.AppendInt(wire.AppendInt(b, int64(r.ScrubLeft)), r.Allowance)
 	for _, v := range r.Volumes {
-		if b = wire.AppendUint(b, v.ID); v.ID == 0 {
+		b = wire.AppendUint(b, v.ID)
+		if v.ID == 0 {
 			break
 		}
 		b = wire.AppendInt(wire.AppendInt(b, v.Room), v.Left)

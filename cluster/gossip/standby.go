@@ -207,7 +207,8 @@ func (m *checkIn) Append(b []byte) []byte { return m.report.append(wire.AppendBo
 
 func (m *checkIn) Decode(b []byte) (err error) {
 	r := wire.NewReader(b)
-	if m.standby = r.Bool(); r.Err() != nil {
+	m.standby = r.Bool()
+	if r.Err() != nil {
 		return r.Err()
 	}
 	m.report, err = decodeReport(r.Rest())

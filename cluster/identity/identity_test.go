@@ -210,7 +210,8 @@ func TestRenewReplacesTheCertificate(t *testing.T) {
 		t.Errorf("one that is not valid yet is kept: %v", err)
 	}
 	before := i.Certificate()
-	if c.set(i.RenewAt()); !i.Due() {
+	c.set(i.RenewAt())
+	if !i.Due() {
 		t.Error("none is due when it should be")
 	}
 	if err := i.Renew(issue(t, ca, i.PublicKey(), c.now()).Raw); err != nil {

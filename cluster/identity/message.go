@@ -61,7 +61,8 @@ func (r *JoinRequest) fields(f *wire.Fields) {
 	wire.String(f, &r.Addr, addrMax)
 	wire.String(f, &r.Zone, nameMax)
 	wire.String(f, &r.Host, nameMax)
-	if wire.Ints(f, &r.Capacity); r.Capacity < 0 {
+	wire.Ints(f, &r.Capacity)
+	if r.Capacity < 0 {
 		f.Fail(fault.New("join request", fault.Invalid, "capacity %d", r.Capacity))
 	}
 	votes := r.Vote != cluster.VoteAuto
@@ -69,12 +70,14 @@ func (r *JoinRequest) fields(f *wire.Fields) {
 		wire.Bools(f, &r.NoStore)
 	}
 	if f.More(r.CopyLater != 0 || votes) {
-		if wire.Ints(f, &r.CopyLater); r.CopyLater < 0 {
+		wire.Ints(f, &r.CopyLater)
+		if r.CopyLater < 0 {
 			f.Fail(fault.New("join request", fault.Invalid, "rate %d", r.CopyLater))
 		}
 	}
 	if f.More(votes) {
-		if wire.Byte(f, &r.Vote); r.Vote > cluster.VoteNo {
+		wire.Byte(f, &r.Vote)
+		if r.Vote > cluster.VoteNo {
 			f.Fail(fault.New("join request", fault.Invalid, "vote %d", r.Vote))
 		}
 	}

@@ -37,7 +37,8 @@ func TestBurstMakesUpForMissedHours(t *testing.T) {
 		}
 		var open []int
 		for minute := x.from * 60; minute <= x.to*60; minute++ {
-			if now = time.Date(2025, 1, x.day, 0, minute, 0, 0, time.UTC); b.Open() && minute < x.to*60 {
+			now = time.Date(2025, 1, x.day, 0, minute, 0, 0, time.UTC)
+			if b.Open() && minute < x.to*60 {
 				open = append(open, now.Hour())
 			}
 		}

@@ -98,7 +98,8 @@ func (r *Runner) Lead(leading bool) {
 	if r.term != nil {
 		r.end()
 	}
-	if r.term = nil; leading {
+	r.term = nil
+	if leading {
 		r.term, r.end = context.WithCancel(context.Background())
 	}
 }
@@ -166,7 +167,8 @@ func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Co
 		began := time.Now()
 		result := r.step(ctx, j)
 		pause := j.pause(result, time.Since(began), backOff)
-		switch backOff = 0; result {
+		backOff = 0
+		switch result {
 		case Done:
 			done = at
 		case Retry:

@@ -105,11 +105,13 @@ func TestAStepEndsWithItsTerm(t *testing.T) {
 			begun, running int32
 		}{{true, 1, 1}, {false, 1, 0}, {true, 2, 1}, {true, 3, 1}} {
 			p.Lead(c.leading)
-			if pass(); begun.Load() != c.begun || running.Load() != c.running {
+			pass()
+			if begun.Load() != c.begun || running.Load() != c.running {
 				t.Errorf("term %d: begun %d times, %d steps run", i, begun.Load(), running.Load())
 			}
 		}
-		if p.stop(); running.Load() != 0 || p.logged.Len() > 0 {
+		p.stop()
+		if running.Load() != 0 || p.logged.Len() > 0 {
 			t.Errorf("at the end %d steps run, and the log has %q", running.Load(), &p.logged)
 		}
 	})
@@ -136,7 +138,8 @@ func TestResultsSetThePauses(t *testing.T) {
 			}})
 		p.Lead(true)
 		pass()
-		if p.stop(); !slices.Equal(pauses, want) {
+		p.stop()
+		if !slices.Equal(pauses, want) {
 			t.Errorf("pauses %v, want %v", pauses, want)
 		}
 		if text := p.logged.String(); strings.Count(text, "it failed") != 1 || !strings.Contains(text, "the cause") {

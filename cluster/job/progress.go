@@ -31,7 +31,8 @@ func (m *Meter) Look(now time.Time, left int64) {
 		m.most, m.seen = m.most+left-m.seen[n-1].left, nil
 	}
 	m.most = max(m.most, left)
-	if m.seen = append(m.seen, sample{now, left}); len(m.seen) > meterWindow {
+	m.seen = append(m.seen, sample{now, left})
+	if len(m.seen) > meterWindow {
 		m.seen = m.seen[1:]
 	}
 }

@@ -19,7 +19,8 @@ func TestAbstainingMountDelaysNothing(t *testing.T) {
 	}
 	h.Abstain(false)
 	h.Acked(NewSeen(8, nil), nil)
-	if grant(t, tab, h, id(1), moment, 8); h.State(moment) != Held {
+	grant(t, tab, h, id(1), moment, 8)
+	if h.State(moment) != Held {
 		t.Fatalf("the holder is %v", h.State(moment))
 	}
 }

@@ -61,7 +61,8 @@ func (w *simulation) vary() {
 	case n < 5:
 		tab.Needs(id(byte(i)), time.Duration(w.rng.Int64N(int64(Longest))*w.rng.Int64N(2)))
 	case n < 8:
-		if w.deaf[i] = !w.deaf[i]; !w.deaf[i] {
+		w.deaf[i] = !w.deaf[i]
+		if !w.deaf[i] {
 			w.holders[i].LeaderChanged()
 		}
 	case n < 50 && tab.limit == 0:
@@ -187,7 +188,8 @@ func TestHistories(t *testing.T) {
 			}
 		}
 		for range 3 { // every kernel is stuck for good: after one lease no change waits for them
-			if w.now += Span(Length); w.long {
+			w.now += Span(Length)
+			if w.long {
 				w.now += Span(Longest)
 			}
 			w.tab.Committed(w.now, max(w.commit, w.own), w.own)

@@ -89,7 +89,8 @@ func (h *Holder) LeaderChanged() {
 // Prepared returns the message that announces the acknowledgement of an uncommitted entry and of all entries before it.
 // It returns false without a lease. Send the message to the leader of the entry's term.
 func (h *Holder) Prepared(now time.Duration, index, term uint64) (Prepared, bool) {
-	if h.check(now); h.state != Held {
+	h.check(now)
+	if h.state != Held {
 		return Prepared{}, false
 	}
 	h.prepared, h.everPrepared = max(h.prepared, index), max(h.everPrepared, index)

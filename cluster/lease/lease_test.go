@@ -384,7 +384,8 @@ func TestUndonePreparedChangeEndsLease(t *testing.T) {
 			}
 		}
 		h.Acked(NewSeen(c.acked, nil), nil)
-		if h.Undone(); h.State(0) != c.want {
+		h.Undone()
+		if h.State(0) != c.want {
 			t.Errorf("announced %d early, has %d: %v, want %v", c.early, c.acked, h.State(0), c.want)
 		}
 	}
@@ -497,7 +498,8 @@ func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
 		t.Fatal("no lease")
 	}
 	h.LeaderChanged()
-	if h.Undone(); h.State(0) != Lost {
+	h.Undone()
+	if h.State(0) != Lost {
 		t.Error("the mount still answers")
 	}
 }

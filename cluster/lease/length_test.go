@@ -28,7 +28,8 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 		t.Fatalf("the next limit is %v, %v", limit, wanted)
 	}
 	tab.ProposedLimit(limit)
-	if grant(t, tab, slow, id(1), 0, 1); slow.Until() != Length {
+	grant(t, tab, slow, id(1), 0, 1)
+	if slow.Until() != Length {
 		t.Errorf("a lease of %v before the limit is committed", slow.Until())
 	}
 	tab.Limited(0, limit)
@@ -37,10 +38,12 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 	if slow.Until() != need || fast.Until() != Length {
 		t.Errorf("leases of %v and %v", slow.Until(), fast.Until())
 	}
-	if pass(tab, Span(Length)+1, 1); !tab.Holds(id(1)) || tab.Holds(id(2)) {
+	pass(tab, Span(Length)+1, 1)
+	if !tab.Holds(id(1)) || tab.Holds(id(2)) {
 		t.Error("the leader must wait for the long lease alone")
 	}
-	if pass(tab, Span(need)+1, 1); tab.Holds(id(1)) {
+	pass(tab, Span(need)+1, 1)
+	if tab.Holds(id(1)) {
 		t.Error("the long lease does not end")
 	}
 }
@@ -63,7 +66,8 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 	}
 	tab.ProposedLimit(Length)
 	tab.Needs(id(1), Longest)
-	if grant(t, tab, h, id(1), 2*ages, 1); h.Until() > 2*ages+Length {
+	grant(t, tab, h, id(1), 2*ages, 1)
+	if h.Until() > 2*ages+Length {
 		t.Error("a long lease although the lower limit may be committed")
 	}
 }
@@ -79,7 +83,8 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 			if reports {
 				tab.Reported(0, id(1), Report{Lease: 1, Holding: true})
 			}
-			if tab.Committed(0, 1, 1); limit != 0 {
+			tab.Committed(0, 1, 1)
+			if limit != 0 {
 				tab.Limited(0, limit)
 			}
 			for _, now := range []time.Duration{wait, wait + 1} {
@@ -97,7 +102,8 @@ func TestGrantOfAnEarlierLeaderIsIgnored(t *testing.T) {
 	h := NewHolder(true, 1)
 	r, _ := h.Report(0)
 	h.LeaderChanged()
-	if h.Granted(moment, Grant{Lease: r.Lease, Seq: r.Seq, Extra: Length}); h.State(moment) != Joining {
+	h.Granted(moment, Grant{Lease: r.Lease, Seq: r.Seq, Extra: Length})
+	if h.State(moment) != Joining {
 		t.Errorf("the lease is %v", h.State(moment))
 	}
 }

@@ -399,7 +399,8 @@ func (t *Table) advance(now time.Duration) {
 		}
 	}
 	if !t.ready {
-		if t.ready = t.termIndex > 0 && (len(t.unreported) == 0 || t.confirmedAt > t.holdOff); !t.ready {
+		t.ready = t.termIndex > 0 && (len(t.unreported) == 0 || t.confirmedAt > t.holdOff)
+		if !t.ready {
 			return
 		}
 		t.lapsed = true

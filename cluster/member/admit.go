@@ -111,7 +111,8 @@ func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply
 			return err
 		}
 		reply.Encrypts = len(keys) > 0
-		if reply.Members, err = v.Members(); err != nil {
+		reply.Members, err = v.Members()
+		if err != nil {
 			return err
 		}
 		ca, err := Authority(a.ID, v)

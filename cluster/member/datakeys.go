@@ -50,7 +50,8 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err 
 	if err != nil {
 		return f, err
 	}
-	if f.Generation, err = v.Wrapping(); err != nil {
+	f.Generation, err = v.Wrapping()
+	if err != nil {
 		return f, err
 	}
 	f.Generation++

@@ -85,11 +85,13 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 	if p.Drains() {
 		p.State = cluster.Draining
 	}
-	if ask.State = p.State.String(); p.State == cluster.Lost {
+	ask.State = p.State.String()
+	if p.State == cluster.Lost {
 		ask.Verification = c.Members.verification(ctx, p.ID)
 	}
 	ask.HeldExtents, ask.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
-	if ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size; p.State == cluster.Draining && ask.CopyBytes > 0 {
+	ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size
+	if p.State == cluster.Draining && ask.CopyBytes > 0 {
 		ask.SecondsLeft = c.Copying()
 	}
 	return ask, err

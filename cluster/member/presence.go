@@ -180,7 +180,8 @@ func (p *Presence) tellTrouble(now string) {
 // tellFull reports when this peer's room for data runs out, and when it has room again.
 func (p *Presence) tellFull(room, capacity int64) {
 	was := p.full
-	switch p.full = isFull(was, room, capacity); {
+	p.full = isFull(was, room, capacity)
+	switch {
 	case p.full == was:
 	case p.full:
 		p.Log.Warn("this peer is full and takes no more data")

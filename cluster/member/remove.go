@@ -56,7 +56,8 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	r.LostExtents, r.LostBytes = there.Only.Extents, int64(there.Only.Blocks)*blockstore.Size
 	if (!live || p.State == cluster.Dead) && there.Only.Extents > 0 {
 		r.Survivors = survivors
-		if r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPaths); err != nil {
+		r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPaths)
+		if err != nil {
 			return r, err
 		}
 	}

@@ -94,7 +94,8 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 			} else if p.Available() && !errors.Is(err, fault.Unsupported) {
 				h.Surveying = true // its copies count, and gossip may not say yet that they are unverified
 			}
-			if hints[p.ID] = h; s.Unverified {
+			hints[p.ID] = h
+			if s.Unverified {
 				unverified = h.ScrubLeft.Describe(p.Name)
 			}
 		})

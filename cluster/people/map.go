@@ -62,7 +62,8 @@ func (ids IDs) Of(k Kind) *Map {
 
 // ParseIDs is Parse for both kinds.
 func ParseIDs(users, groups string) (ids IDs, err error) {
-	if ids.Users, err = Parse(User, users); err == nil {
+	ids.Users, err = Parse(User, users)
+	if err == nil {
 		ids.Groups, err = Parse(Group, groups)
 	}
 	return ids, err
@@ -113,7 +114,8 @@ func parsePair(k Kind, text string) (p Pair, err error) {
 	if here == "" || drive == "" {
 		return p, k.invalid("%q is not HERE=DRIVE", text)
 	}
-	if p.Here, err = k.number(here); err != nil {
+	p.Here, err = k.number(here)
+	if err != nil {
 		return p, err
 	}
 	if here == drive && here != decimal(p.Here) {

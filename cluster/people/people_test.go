@@ -93,7 +93,8 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 		_, fixes := reg.Compare(machines)
 		for _, f := range fixes {
 			i := int(f.Peer[0] - 'a')
-			if machines[i] = machine(t, f.Peer, f.Value, users[i]...); i == 0 {
+			machines[i] = machine(t, f.Peer, f.Value, users[i]...)
+			if i == 0 {
 				t.Fatalf("%v: the first machine must change: %v", users, f)
 			}
 		}

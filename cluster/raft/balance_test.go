@@ -128,7 +128,8 @@ func TestLogIsKeptForCatchingUpFollower(t *testing.T) {
 			c.propose(300)
 			time.Sleep(10 * time.Second) // time for a flush and then a cut
 		}
-		if cut(); l.Status().First == 1 {
+		cut()
+		if l.Status().First == 1 {
 			t.Fatal("the log is never cut")
 		}
 		r.machine.restored = cut
@@ -138,7 +139,8 @@ func TestLogIsKeptForCatchingUpFollower(t *testing.T) {
 		if r.resets != 1 {
 			t.Errorf("%d snapshots", r.resets)
 		}
-		if cut(); l.Status().First < l.Status().Last-250 {
+		cut()
+		if l.Status().First < l.Status().Last-250 {
 			t.Errorf("the log is not cut any more: %v", l.Status())
 		}
 	})

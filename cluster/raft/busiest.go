@@ -44,7 +44,8 @@ func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bo
 	var all, most uint64
 	for id, n := range st.Proposed {
 		n -= before[id]
-		if all += n; n > most {
+		all += n
+		if n > most {
 			to, most = id, n
 		}
 	}

@@ -151,7 +151,8 @@ func readConfig(b []byte) (config, error) {
 	if err := proto.Unmarshal(r.Bytes(64<<10), c.state); err != nil {
 		return c, fault.Because("raft config", fault.Invalid, err)
 	}
-	if c.peers = readPeers(r); r.Len() > 0 {
+	c.peers = readPeers(r)
+	if r.Len() > 0 {
 		c.limit = readLimit(r)
 	}
 	return c, r.Done()

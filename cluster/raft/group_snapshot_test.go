@@ -53,7 +53,8 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 		c.members(3)
 		c.all[2].stop()
 		c.all[2].machine = newJournal()
-		if c.all[2].disk.Cut(nil); c.all[2].resets == 0 {
+		c.all[2].disk.Cut(nil)
+		if c.all[2].resets == 0 {
 			t.Fatal("no snapshot after the second gap")
 		}
 		resets := c.all[2].resets
@@ -131,7 +132,8 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		c.net.Heal()
 		time.Sleep(2 * time.Minute)
-		if c.agree(); r.machine.begun.Load() != 1 {
+		c.agree()
+		if r.machine.begun.Load() != 1 {
 			t.Fatalf("%d transfers", r.machine.begun.Load())
 		}
 	})

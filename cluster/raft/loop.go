@@ -132,7 +132,8 @@ func (g *Group) loop(ctx, work context.Context) error {
 				default:
 					g.core.Tick(g.now)
 				}
-				if ticks++; ticks >= compactEvery {
+				ticks++
+				if ticks >= compactEvery {
 					ticks = 0
 					g.compact()
 				}

@@ -151,7 +151,8 @@ func ReplayRemains(dir string, cipher *crypt.Local, m Machine, all bool) (last u
 	}
 	defer log.Close()
 	history := NewHistory([]*wal.ReadOnly{log})
-	if last = log.Commit; all {
+	last = log.Commit
+	if all {
 		last = history.Last()
 	}
 	for index := m.Applied() + 1; index <= last; index++ {

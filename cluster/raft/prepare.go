@@ -78,7 +78,8 @@ func (c *Core) dropPrepared() {
 // proposer counts the acknowledgements of that entry itself (shortcut.go).
 func (c *Core) prepare() {
 	e := c.tail
-	if c.tail = nil; e == nil || e.GetIndex() != c.handed+1 || e.GetTerm() != c.term {
+	c.tail = nil
+	if e == nil || e.GetIndex() != c.handed+1 || e.GetTerm() != c.term {
 		return
 	}
 	if o := c.shortcut.offered; c.leading && (o == nil || o.index != e.GetIndex()) {

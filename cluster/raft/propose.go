@@ -69,7 +69,8 @@ func (c *Core) sendDue() {
 	}
 	queued := 0 // bytes up to p, which may still be on their way
 	for _, p := range c.window {
-		if queued += len(p.p.Body); p.next > c.now {
+		queued += len(p.p.Body)
+		if p.next > c.now {
 			continue
 		}
 		p.next = c.now + p.retry + min(time.Duration(queued/largeBytes)*time.Second, 2*retryMax)

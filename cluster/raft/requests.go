@@ -64,7 +64,8 @@ func (g *Group) Status() Status {
 // early returns the status before the core runs, while the state is being fetched or the log replayed.
 func (g *Group) early() Status {
 	s := Status{Self: g.o.Self, First: g.log.First(), Last: g.log.Last(), Applied: g.o.Machine.Applied()}
-	if s.CatchUp = g.pulling.catchUp(); s.CatchUp.Active || g.stateless() { // without a state nothing is replayed
+	s.CatchUp = g.pulling.catchUp()
+	if s.CatchUp.Active || g.stateless() { // without a state nothing is replayed
 		return s
 	}
 	var way lag
@@ -140,7 +141,8 @@ func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
 		tries := 1
 		w.met = func() bool {
 			if g.core.leading && !g.core.Transferring() { // given up: the other peer was not ready
-				if tries++; tries > transferTries || g.core.Transfer(g.now, to) != nil {
+				tries++
+				if tries > transferTries || g.core.Transfer(g.now, to) != nil {
 					refused = fault.New("transfer", fault.Timeout, "%s did not take over", to.Short())
 					return true
 				}

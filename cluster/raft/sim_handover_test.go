@@ -80,14 +80,16 @@ func TestSimulationOfAHandOver(t *testing.T) {
 					for range messages {
 						s.nextMessage()
 					}
-					if done = s.handedOver(); s.Now > 4*time.Second {
+					done = s.handedOver()
+					if s.Now > 4*time.Second {
 						t.Fatal("an undisturbed hand-over waits for a time limit")
 					}
 					fault(s, s.all[0], s.all[1])
 					s.Until(s.Now + 3*time.Second)
 					s.Calm()
 					s.Until(s.Now + 12*time.Second)
-					if s.whole(); !s.handedOver() {
+					s.whole()
+					if !s.handedOver() {
 						t.Fatalf("the vote has not moved after a fault at message %d", messages)
 					}
 				}

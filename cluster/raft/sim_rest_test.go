@@ -156,11 +156,13 @@ func TestRestingLearnerGetsBatches(t *testing.T) {
 	if steps == 0 || steps > 10 {
 		t.Errorf("it got 100 entries in %d steps", steps)
 	}
-	if s.Until(s.Now + lease.RestReport + 100*time.Millisecond); learner.Through != index {
+	s.Until(s.Now + lease.RestReport + 100*time.Millisecond)
+	if learner.Through != index {
 		t.Errorf("a second later it has applied %d of %d", learner.Through, index)
 	}
 	index = leader.commit("urgent00")
-	if s.Until(s.Now + 30*time.Millisecond); learner.Through != index {
+	s.Until(s.Now + 30*time.Millisecond)
+	if learner.Through != index {
 		t.Errorf("it has applied %d, and %d is urgent", learner.Through, index)
 	}
 }
@@ -171,7 +173,8 @@ func TestRestingLearnerWakesAtOnce(t *testing.T) {
 		index := leader.commit(fmt.Sprint(n, "x"))
 		learner.After(0, learner.wake)
 		// Its simulated disk and kernel take up to 45 ms. A regular renewal would come after 100 ms.
-		if s.Until(s.Now + 70*time.Millisecond); learner.state() != lease.Held || learner.acked < index {
+		s.Until(s.Now + 70*time.Millisecond)
+		if learner.state() != lease.Held || learner.acked < index {
 			t.Fatalf("it is %v, and has acknowledged %d of %d", learner.state(), learner.acked, index)
 		}
 		learner.After(0, learner.rest)
@@ -209,7 +212,8 @@ func TestRestingLearnerIsCutOff(t *testing.T) {
 		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
 	}
 	s.Net.Heal()
-	if s.Until(s.Now + time.Second); learner.state() != lease.Held {
+	s.Until(s.Now + time.Second)
+	if learner.state() != lease.Held {
 		t.Fatalf("the learner is %v", learner.state())
 	}
 }
@@ -228,7 +232,8 @@ func TestLearnerOnStandby(t *testing.T) {
 		}
 		s.Until(s.Now + time.Second/2)
 		s.Net.Heal()
-		if s.Until(s.Now + 3*time.Second); (learner.Through == index) != (reason != "none") {
+		s.Until(s.Now + 3*time.Second)
+		if (learner.Through == index) != (reason != "none") {
 			t.Errorf("%s: it has applied %d of %d", reason, learner.Through, index)
 		}
 		s.Until(s.Now + lease.StandbyReport)
@@ -245,7 +250,8 @@ func TestOnlyOtherLogOnStandby(t *testing.T) {
 	for _, r := range s.all[1:4] {
 		s.Net.Cut(leader.ID, r.ID)
 	}
-	if s.Until(s.Now + 3*lease.StandbyReport + 3*time.Second); !learner.Core.Standby() {
+	s.Until(s.Now + 3*lease.StandbyReport + 3*time.Second)
+	if !learner.Core.Standby() {
 		t.Fatalf("the learner is %v", learner.state())
 	}
 	s.Net.Cut(leader.ID, learner.ID)
@@ -255,7 +261,8 @@ func TestOnlyOtherLogOnStandby(t *testing.T) {
 	for _, r := range s.all[1:4] {
 		s.Net.Cut(leader.ID, r.ID)
 	}
-	if s.Until(s.Now + 3*time.Second); learner.Through != index {
+	s.Until(s.Now + 3*time.Second)
+	if learner.Through != index {
 		t.Errorf("it has applied %d of %d", learner.Through, index)
 	}
 }

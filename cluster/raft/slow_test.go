@@ -98,10 +98,12 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 		}
 		s.Until(s.Now + time.Second/2)
 		released := s.counts.Released
-		if s.Until(s.Now + 5*time.Second); (s.counts.Released == released) != slow {
+		s.Until(s.Now + 5*time.Second)
+		if (s.counts.Released == released) != slow {
 			t.Errorf("slow %v: %d changes were released within five seconds", slow, s.counts.Released-released)
 		}
-		if s.Until(s.Now + lease.Span(lease.Longest)); s.counts.Released == released {
+		s.Until(s.Now + lease.Span(lease.Longest))
+		if s.counts.Released == released {
 			t.Error("no change is released")
 		}
 	}

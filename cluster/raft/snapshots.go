@@ -248,7 +248,8 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 	var err error
 	asked := g.ask(ctx, func() {
 		g.core.SnapshotPulled(g.now, from)
-		if reply.term, err = g.log.Term(e.index); err != nil {
+		reply.term, err = g.log.Term(e.index)
+		if err != nil {
 			return
 		}
 		if g.core.confAt > e.index {

@@ -199,7 +199,8 @@ func aloneIn(log *wal.Log, e cluster.Epoch) (entries uint64, more bool, since ti
 			break
 		}
 		if one, err := decodeWAL(es[0]); err == nil && len(one.Proposals) > 0 {
-			if entries++; since.IsZero() {
+			entries++
+			if since.IsZero() {
 				since = time.Unix(0, one.Proposals[0].Time)
 			}
 		}

@@ -109,7 +109,8 @@ func (g *Group) forget(c *compaction) error {
 	if plain && g.flusher != nil {
 		g.flusher.ask() // unencrypted entries can be deleted only after the state is flushed
 	}
-	if g.holdForCheckpoint(c, plain); c.most == 0 {
+	g.holdForCheckpoint(c, plain)
+	if c.most == 0 {
 		return nil
 	}
 	if err := g.log.Compact(c.to, c.conf); err != nil {

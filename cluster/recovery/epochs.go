@@ -69,7 +69,8 @@ type Epochs struct {
 // OpenEpochs reads this peer's history. Call it before the log and the transport run.
 func OpenEpochs(p Parts) (_ *Epochs, err error) {
 	e := &Epochs{Parts: p, outdated: make(chan struct{}, 1)}
-	if e.Histories, err = openHistories(e); err != nil {
+	e.Histories, err = openHistories(e)
+	if err != nil {
 		return nil, err
 	}
 	e.readRecovered()

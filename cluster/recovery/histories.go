@@ -82,7 +82,8 @@ func openHistories(e *Epochs) (*Histories, error) {
 		return nil, e.Data.Unreadable("log", err)
 	}
 	text, err := os.ReadFile(e.Data.At(stopFile))
-	if h.stopped = err == nil; h.stopped {
+	h.stopped = err == nil
+	if h.stopped {
 		var note stopNote
 		if json.Unmarshal(text, &note) != nil { // then every member must agree
 			note.Peers = e.Roster.IDs()
@@ -111,7 +112,8 @@ func (h *Histories) Greeting() []byte { return h.describe(greeting{}) }
 // describe completes and encodes g. If the state cannot be read, it returns nothing, which the other side refuses.
 func (h *Histories) describe(g greeting) []byte {
 	var err error
-	if g.tip, err = h.own.tip(); err != nil {
+	g.tip, err = h.own.tip()
+	if err != nil {
 		return nil
 	}
 	st := h.e.State.Group.Status()
@@ -125,7 +127,8 @@ func (h *Histories) Greeted(from cluster.PeerID, b []byte) (answer []byte, err e
 	if err := wire.ReadKnownFields(b, c.fields); err != nil {
 		return nil, err
 	}
-	if c.standing, err = h.own.compare(c.greeting); err != nil {
+	c.standing, err = h.own.compare(c.greeting)
+	if err != nil {
 		return nil, err
 	}
 	h.mu.Lock()
@@ -201,7 +204,8 @@ func (h *Histories) Run(ctx context.Context) error {
 func (h *Histories) compareAgain() (longer []cluster.PeerID) {
 	for id, old := range h.with(ahead) {
 		c := old
-		if c.standing, _ = h.own.compare(c.greeting); c.standing == ahead { // also after an error
+		c.standing, _ = h.own.compare(c.greeting)
+		if c.standing == ahead { // also after an error
 			longer = append(longer, id)
 		}
 		h.mu.Lock()

@@ -56,13 +56,15 @@ func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejo
 		_, others = e.survey(ctx, e.Roster.View())
 	}
 	var since time.Time
-	if r.Missed = to.Number > e.ID.Epoch.Number+1; !r.Missed {
+	r.Missed = to.Number > e.ID.Epoch.Number+1
+	if !r.Missed {
 		r.Entries, r.More, since = e.State.Group.Alone(to)
 	}
 	if e.OwnLog.Lost.Load() { // its state may still have changes that the other drive lacks
 		r.More = e.State.Machine.Applied() > to.Index
 	}
-	if r.Different = len(e.Histories.different()) > 0; r.Different { // terms and indexes say nothing then
+	r.Different = len(e.Histories.different()) > 0
+	if r.Different { // terms and indexes say nothing then
 		r.Entries, r.More, since = 0, true, time.Time{}
 	}
 	e.Unsent(&r)

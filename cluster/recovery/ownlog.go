@@ -202,7 +202,8 @@ func (o *OwnLog) Ask(ctx context.Context) (raft.Admission, error) {
 		if ctx.Err() != nil {
 			return raft.Admission{}, ctx.Err()
 		}
-		if last = err; fault.KindOf(err) != fault.NotLeader && fault.KindOf(err) != fault.Unreachable {
+		last = err
+		if fault.KindOf(err) != fault.NotLeader && fault.KindOf(err) != fault.Unreachable {
 			return raft.Admission{}, err
 		}
 	}

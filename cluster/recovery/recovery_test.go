@@ -292,7 +292,8 @@ func TestInterruptedRejoin(t *testing.T) {
 		h.must(err)
 		lost := 0
 		r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler), Lost: func(error) error {
-			if lost++; lost <= fails {
+			lost++
+			if lost <= fails {
 				return errCut
 			}
 			return nil

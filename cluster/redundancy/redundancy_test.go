@@ -40,13 +40,15 @@ func play(t *testing.T, c Config) Result {
 	var full []cluster.PeerID // it was fuller than that before
 	events := 0
 	w.check = func() {
-		if events++; events%8 != 0 {
+		events++
+		if events%8 != 0 {
 			return
 		}
 		held := map[cluster.PeerID]int64{}
 		for _, e := range w.extents {
 			for i, id := range e.location.Peers {
-				if held[id] += e.each(); slices.Contains(e.location.Peers[:i], id) {
+				held[id] += e.each()
+				if slices.Contains(e.location.Peers[:i], id) {
 					t.Fatalf("%v: two parts of an extent are on p%d", w.now, numberOf(id))
 				}
 			}

@@ -60,7 +60,8 @@ func (w *world) list() {
 	w.repairs, w.stale, w.stuck = nil, false, 0
 	members := w.counting()
 	if few := int(w.Layout.Data)+int(w.Layout.Parity) > members; few != w.few {
-		if w.few = few; few && w.Layout.Striped() {
+		w.few = few
+		if few && w.Layout.Striped() {
 			w.note("%d peers are too few for %d+%d shards: data becomes %d copies again, as far as there is room",
 				members,
 				w.Layout.Data, w.Layout.Parity, min(placement.Target(w.Layout, members), members))

@@ -32,7 +32,8 @@ func Risk(c Config, runs int) (Odds, error) {
 	for range runs {
 		l := life{risks: r, masses: map[uint64]float64{}}
 		p := -math.Expm1(-l.play(rng))
-		if o.Simulated += p / float64(runs); p > 0 {
+		o.Simulated += p / float64(runs)
+		if p > 0 {
 			o.Close++
 		}
 	}
@@ -157,7 +158,8 @@ func (l *life) pass(now, until float64) {
 		work := l.masses[mask] * float64(lacks) * l.restore
 		done := min(1, (step-now)/max(work, math.SmallestNonzeroFloat64))
 		before, part := l.critical(), l.masses[mask]*done
-		if l.masses[mask] -= part; done == 1 {
+		l.masses[mask] -= part
+		if done == 1 {
 			delete(l.masses, mask)
 		}
 		if rest := mask &^ known; rest != 0 {
@@ -165,7 +167,8 @@ func (l *life) pass(now, until float64) {
 		}
 		took := min(step-now, work)
 		l.add(took, before, l.critical())
-		if now += took; done < 1 {
+		now += took
+		if done < 1 {
 			now = step
 		}
 		l.forget()

@@ -26,7 +26,8 @@ func (r Reader) Read(words []string) (s Step, err error) {
 	if len(words) < 2 {
 		return s, r.Wrong("want TIME VERB [PEER or SIZE]")
 	}
-	if s.At, err = r.Duration(words[0]); err != nil {
+	s.At, err = r.Duration(words[0])
+	if err != nil {
 		return s, r.Wrong("%q: want a time, such as 10d or 2h", words[0])
 	}
 	s.Verb = strings.ToLower(words[1])
@@ -45,7 +46,8 @@ func (r Reader) Read(words []string) (s Step, err error) {
 		}
 		s.Peer = int(min(n, 1<<23))
 	default:
-		if s.Bytes, err = r.Size(rest[0]); err != nil || s.Bytes <= 0 {
+		s.Bytes, err = r.Size(rest[0])
+		if err != nil || s.Bytes <= 0 {
 			return s, r.Wrong("%q: want a size, such as 500G or 4T", rest[0])
 		}
 	}

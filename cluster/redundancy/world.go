@@ -286,7 +286,8 @@ func (w *world) die(p *cluster.Peer) {
 		if e.lost || !slices.Contains(e.location.Peers, id) {
 			continue
 		}
-		if e.lost = w.disks(e) < int(max(1, e.location.Data)); e.lost {
+		e.lost = w.disks(e) < int(max(1, e.location.Data))
+		if e.lost {
 			lost += e.bytes
 		}
 	}
@@ -389,7 +390,8 @@ func (w *world) result() Result {
 }
 
 func (w *world) note(format string, args ...any) {
-	if w.r.Log = append(w.r.Log, Entry{w.now - w.began, fmt.Sprintf(format, args...)}); len(w.r.Log) > logMax {
+	w.r.Log = append(w.r.Log, Entry{w.now - w.began, fmt.Sprintf(format, args...)})
+	if len(w.r.Log) > logMax {
 		w.r.Log = w.r.Log[1:]
 	}
 }

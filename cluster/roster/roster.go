@@ -180,7 +180,8 @@ func (r *Roster) Tick() (cut bool) {
 	defer r.mu.Unlock()
 	for _, some := range []map[cluster.PeerID]int{r.leaving, r.newcomers} {
 		for id, left := range some {
-			if left--; left <= 0 {
+			left--
+			if left <= 0 {
 				delete(some, id)
 				cut = true
 			} else {

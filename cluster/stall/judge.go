@@ -55,8 +55,10 @@ func (j *judge) look(looks, age, still int) Verdict {
 	if looks <= j.age { // that probe has returned
 		j.rounds, j.shared = 0, false
 	}
-	if j.age = looks; age < stalledLooks {
-		if j.calm++; j.calm >= calmLooks && age == 0 {
+	j.age = looks
+	if age < stalledLooks {
+		j.calm++
+		if j.calm >= calmLooks && age == 0 {
 			j.verdict, j.busy, j.behind = Well, false, false
 		}
 		return j.verdict

@@ -158,7 +158,8 @@ func (w *Watch) ask(ctx context.Context) (r round) {
 	r.asked = len(others)
 	for range others {
 		if <-answers {
-			if r.prompt++; 2*r.prompt >= r.asked {
+			r.prompt++
+			if 2*r.prompt >= r.asked {
 				break
 			}
 		}
@@ -253,9 +254,11 @@ func (p *part) look(doubt bool) int {
 	if n := p.returned.Load(); n != p.seen {
 		p.seen, p.age = n, 0
 	}
-	if p.still = min(p.still+1, p.age); p.age > 0 {
+	p.still = min(p.still+1, p.age)
+	if p.age > 0 {
 		before := p.progress
-		if p.progress = p.disk.Progress(); p.age > 1 && p.progress != before {
+		p.progress = p.disk.Progress()
+		if p.age > 1 && p.progress != before {
 			p.still = 0
 		}
 	}

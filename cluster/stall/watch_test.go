@@ -129,10 +129,12 @@ func TestBusyDiskIsWellUntilItStops(t *testing.T) {
 		if list, _ := c.verdicts(0, time.Minute); len(list) > 0 || !w.Busy() || !w.LogStalled() {
 			t.Errorf("while it works: %v, busy %v, without a lease %v", list, w.Busy(), w.LogStalled())
 		}
-		if c.verdicts(0, 6*time.Second); w.Verdict() != Stalled || w.Busy() {
+		c.verdicts(0, 6*time.Second)
+		if w.Verdict() != Stalled || w.Busy() {
 			t.Errorf("while it hangs: %v, busy %v", w.Verdict(), w.Busy())
 		}
-		if c.verdicts(0, time.Minute); w.Verdict() != Well || w.Busy() || w.LogStalled() {
+		c.verdicts(0, time.Minute)
+		if w.Verdict() != Well || w.Busy() || w.LogStalled() {
 			t.Errorf("afterwards: %v, busy %v, without a lease %v", w.Verdict(), w.Busy(), w.LogStalled())
 		}
 	})

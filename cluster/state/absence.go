@@ -48,7 +48,8 @@ type storedAbsence struct {
 }
 
 func (a *storedAbsence) fields(f *wire.Fields) {
-	if a.Absence.fields(f); f.More(a.Index != 0) {
+	a.Absence.fields(f)
+	if f.More(a.Index != 0) {
 		wire.Uints(f, &a.Index)
 	}
 }

@@ -20,7 +20,8 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 		return nil, nil
 	}
 	p := m.prepared
-	if m.prepared = nil; p != nil && !p.matches(index, ps) {
+	m.prepared = nil
+	if p != nil && !p.matches(index, ps) {
 		p.e.tx.Close()
 		p = nil
 	}
@@ -76,7 +77,8 @@ func (m *Machine) applyUncommitted(index uint64, ps []raft.Proposal) (_ *prepare
 		}
 	}()
 	for i, one := range ps {
-		if p.results[i], err = p.e.applyProposal(uint32(i), one); err != nil {
+		p.results[i], err = p.e.applyProposal(uint32(i), one)
+		if err != nil {
 			return nil, fault.Wrap("state apply", err)
 		}
 	}
@@ -148,8 +150,10 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	} else if !isOpenSession(p.Body) {
 		return EncodeResult(nil, errSessionEnded(p.Session)), nil
 	}
-	if c.Peer = s.Peer; known && e.m.hasNonAdmins.Load() {
-		if c.Role, err = roleOf(o, s.Peer); err != nil {
+	c.Peer = s.Peer
+	if known && e.m.hasNonAdmins.Load() {
+		c.Role, err = roleOf(o, s.Peer)
+		if err != nil {
 			return nil, err
 		}
 	}

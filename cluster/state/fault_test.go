@@ -76,7 +76,8 @@ func TestEveryStoreCallFails(t *testing.T) {
 			disk := mem.New()
 			calls, failed := 0, kvtest.Call("")
 			s := kvtest.Faulty(disk, func(call kvtest.Call) error {
-				if calls++; calls == at || c.forGood && calls > at {
+				calls++
+				if calls == at || c.forGood && calls > at {
 					failed = call
 					return c.err
 				}

@@ -18,7 +18,8 @@ func (SetLevel) fact() byte      { return 9 }
 func (f SetLevel) level() uint32 { return f.Level }
 
 func (s *SetLevel) fields(f *wire.Fields) {
-	switch wire.Uint32s(f, &s.Level); {
+	wire.Uint32s(f, &s.Level)
+	switch {
 	case s.Level == 0:
 		f.Fail(invalid("level 0"))
 	case s.Level > level.Newest:

@@ -26,7 +26,8 @@ func (s Session) encode() []byte {
 	b = wire.AppendUint(b, s.Incarnation)
 	b = wire.AppendUint(b, s.Opened)
 	b = wire.AppendInt(b, s.Since)
-	if b = wire.AppendUint(b, s.Low); s.NoWriters {
+	b = wire.AppendUint(b, s.Low)
+	if s.NoWriters {
 		b = wire.AppendBool(b, true)
 	}
 	return b

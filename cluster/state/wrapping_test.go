@@ -54,7 +54,8 @@ func TestRewrap(t *testing.T) {
 	seq := uint64(2)
 	try := func(want string, f Fact) {
 		t.Helper()
-		if seq++; want == "" {
+		seq++
+		if want == "" {
 			l.ok(fact(1, seq, f))
 		} else {
 			l.want([]string{want}, fact(1, seq, f))

@@ -11,7 +11,8 @@ import (
 func TestAFullEntryRefusesNoFact(t *testing.T) {
 	tries := 0
 	raw, err := untilThereIsRoom(t.Context(), func() ([]byte, error) {
-		if tries++; tries < 3 {
+		tries++
+		if tries < 3 {
 			return state.EncodeResult(nil, fault.New("apply", fault.Busy, "full")), nil
 		}
 		return state.EncodeResult([]byte("agreed"), nil), nil

@@ -112,7 +112,8 @@ func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32
 	members, silent := 0, 0
 	for i := range v.Peers {
 		if peer := &v.Peers[i]; peer.Counts() {
-			if members++; !peer.Available() {
+			members++
+			if !peer.Available() {
 				silent++
 			}
 		}

@@ -113,7 +113,8 @@ func TestPeers(t *testing.T) {
 		return Peers(p, cluster.NewView(peers[0].ID, 1, slices.Clone(peers)), fourAndTwo, 8)
 	}
 	got, err := pick()
-	if slices.SortFunc(got, cluster.PeerID.Compare); err != nil || len(slices.Compact(got)) != 6 {
+	slices.SortFunc(got, cluster.PeerID.Compare)
+	if err != nil || len(slices.Compact(got)) != 6 {
 		t.Errorf("%v, %v", got, err)
 	}
 	peers[2].Seen = cluster.Dead

@@ -78,7 +78,8 @@ func TestNetworkStaysUntilTheSleeperIsReady(t *testing.T) {
 	go Watch(t.Context(), told)
 	l.NextLock()
 	script := func() { ended <- exec.CommandContext(t.Context(), "sh", "-c", NetworkScript).Run() }
-	if script(); next(t, ended) != nil || l.Lists() > 0 {
+	script()
+	if next(t, ended) != nil || l.Lists() > 0 {
 		t.Fatal("the script fails or waits, although the machine stays awake")
 	}
 	l.Announce(true)

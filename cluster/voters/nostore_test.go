@@ -32,7 +32,8 @@ func TestMembersThatStoreNothing(t *testing.T) {
 		var absent []cluster.PeerID
 		for i, kind := range c.members {
 			p := cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1)), Joined: uint64(i), NoStore: kind == 'n'}}
-			switch p.Voter = slices.Contains(st.Voters, p.ID); kind {
+			p.Voter = slices.Contains(st.Voters, p.ID)
+			switch kind {
 			case 'u':
 				p.Role = cluster.User
 			case 'S':

@@ -35,7 +35,8 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 	chosen, want := electors(remaining(peers, st))
 	var stay, able []cluster.PeerID // oldest first
 	for _, p := range chosen {
-		if stay = append(stay, p.ID); slices.Contains(st.Voters, p.ID) {
+		stay = append(stay, p.ID)
+		if slices.Contains(st.Voters, p.ID) {
 			voters = append(voters, p.ID)
 		}
 		if p.ID == st.Self || fit(p, st) {

@@ -153,7 +153,8 @@ func TestSpreadingComesToRest(t *testing.T) {
 		}
 		for _, id := range l.Log.Voters {
 			zone := l.Peers[id[0]-1].Zone
-			if votes[zone]++; places >= count && votes[zone] > count/2 {
+			votes[zone]++
+			if places >= count && votes[zone] > count/2 {
 				t.Fatalf("seed %d: zone %s has a majority among%s", seed, zone, members)
 			}
 		}

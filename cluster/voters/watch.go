@@ -60,7 +60,8 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 	for i := range s.Peers {
 		p := &s.Peers[i]
 		needs := steadyAfter
-		if unreliable[p.ID] = w.unreliable[p.ID]; unreliable[p.ID] {
+		unreliable[p.ID] = w.unreliable[p.ID]
+		if unreliable[p.ID] {
 			needs = trustedAfter
 		}
 		switch {

@@ -49,7 +49,8 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 			Access: func(ctx context.Context) (admin.BackupAccess, error) {
 				return backupAccess(ctx, c, *file, nil, false)
 			}}
-		if job.Repository, err = backup.ParseRepository("--from", *from); err != nil {
+		job.Repository, err = backup.ParseRepository("--from", *from)
+		if err != nil {
 			return err
 		}
 		var compared *admin.Client
@@ -58,14 +59,16 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 				return err
 			}
 		}
-		if job.Client, job.Dir, err = x.forRealPath(c, args[0]); err != nil {
+		job.Client, job.Dir, err = x.forRealPath(c, args[0])
+		if err != nil {
 			return err
 		}
 		if compared != nil && compared.Data() != job.Client.Data() {
 			return fault.New("--missing-from", fault.Invalid, "it must be in the same mount as DIR")
 		}
 		doc, err := backup.Restore(c.Context(), job)
-		if view.clear(); err != nil && fault.NextStep(err) == "" {
+		view.clear()
+		if err != nil && fault.NextStep(err) == "" {
 			return notRunning(job.Client, err)
 		} else if err != nil {
 			return err

@@ -56,21 +56,25 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 	restore := c.Flags().Bool("restore-missing", false, "after a loss, first restore files that only the backup has")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		job := backup.Job{Create: *create, Resume: *resume, PasswordFile: backup.PasswordFile(*file)}
-		if job.Repository, err = backup.ParseRepository("--to", *to); err != nil {
+		job.Repository, err = backup.ParseRepository("--to", *to)
+		if err != nil {
 			return err
 		}
 		if c.Flags().Changed("every") {
-			if job.Every, err = parseEvery(*every); err != nil {
+			job.Every, err = parseEvery(*every)
+			if err != nil {
 				return err
 			}
 		}
 		if c.Flags().Changed("at") {
-			if job.At, err = backup.ParseAt(*at); err != nil {
+			job.At, err = backup.ParseAt(*at)
+			if err != nil {
 				return err
 			}
 		}
 		if c.Flags().Changed("keep") {
-			if job.Keep, err = backup.ParseKeep(*keep); err != nil {
+			job.Keep, err = backup.ParseKeep(*keep)
+			if err != nil {
 				return err
 			}
 		}
@@ -80,7 +84,8 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		if c.Flags().Changed("restore-missing") {
 			job.RestoreMissing = restore
 		}
-		if job.Client, job.Dir, err = x.forRealPath(c, args[0]); err != nil {
+		job.Client, job.Dir, err = x.forRealPath(c, args[0])
+		if err != nil {
 			return err
 		}
 		job.Access = func(ctx context.Context, stored *admin.BackupAccess, unchecked bool) (admin.BackupAccess, error) {
@@ -91,7 +96,8 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		job.Restoring = func(written int64) { view.show(cluster.Bytes(written) + " written") }
 		job.Note, job.Ask = view.note, restoreQuestions(c)
 		doc, err := backup.Run(c.Context(), job)
-		if view.clear(); err != nil && fault.NextStep(err) == "" {
+		view.clear()
+		if err != nil && fault.NextStep(err) == "" {
 			return notRunning(job.Client, err)
 		} else if err != nil {
 			return err

@@ -87,7 +87,8 @@ func (x *ctl) findPeer(c *cobra.Command, args []string) (string, error) {
 		return "", err
 	}
 	s := peerCandidates{home: home, known: peerconf.KnownPeer(home)}
-	if s.mounts, err = x.mounts(); err != nil {
+	s.mounts, err = x.mounts()
+	if err != nil {
 		return home, nil
 	}
 	for _, m := range s.mounts {

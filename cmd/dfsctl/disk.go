@@ -230,7 +230,8 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 				MovedBytes: d.MovedBytes + d.StoredBytes}, nil
 		}
 		own[i].Schema = d.Schema
-		if d = own[i]; time.Since(told) >= diskProgress {
+		d = own[i]
+		if time.Since(told) >= diskProgress {
 			told = time.Now()
 			var left *float64
 			if moved := d.MovedBytes - first; moved > 0 && d.Problem == "" {

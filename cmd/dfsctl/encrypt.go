@@ -144,7 +144,8 @@ func encryptionLine(e admin.Encryption) string {
 	}
 	text := fmt.Sprintf("encrypting older files: %s done, %s left", cluster.Bytes(e.DoneBytes),
 		cluster.Bytes(e.LeftBytes))
-	if text += timeLeft(e.SecondsLeft); e.Note != "" {
+	text += timeLeft(e.SecondsLeft)
+	if e.Note != "" {
 		text += "; " + e.Note
 	}
 	return text

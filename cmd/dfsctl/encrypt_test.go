@@ -27,7 +27,8 @@ func TestEncryptionText(t *testing.T) {
 				"run dfsd reload on b\n"},
 	} {
 		var out strings.Builder
-		if encryptionText(&out, admin.Encryption{DataKey: c.before}, c.after); out.String() != c.want {
+		encryptionText(&out, admin.Encryption{DataKey: c.before}, c.after)
+		if out.String() != c.want {
 			t.Errorf("after key %d, %+v: %q, want %q", c.before, c.after, out.String(), c.want)
 		}
 	}

@@ -66,7 +66,8 @@ func runFsck(c *cobra.Command, client *admin.Client, path string, quick, all boo
 	line, began := newProgressLine(c.ErrOrStderr()), time.Now()
 	defer line.clear()
 	err = client.FsckParts(c.Context(), path, quick, func(p admin.FsckPart) error {
-		if doc.Add(p, most); p.Checked > 0 {
+		doc.Add(p, most)
+		if p.Checked > 0 {
 			line.show(fsckProgress(p, time.Since(began)))
 		}
 		return nil

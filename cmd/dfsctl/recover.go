@@ -60,7 +60,8 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 		}
 		if r.Begun {
 			later := func(epoch string) bool { return epoch != r.Epoch }
-			if r.Epoch, err = awaitEpoch(c.Context(), client, later, d); err != nil {
+			r.Epoch, err = awaitEpoch(c.Context(), client, later, d)
+			if err != nil {
 				return err
 			}
 			awaitFarOffer(c.Context(), client, r.FarState)

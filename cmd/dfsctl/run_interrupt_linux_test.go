@@ -26,7 +26,8 @@ func (s sidecar) start(args ...string) *attached {
 	}
 	a := &attached{Cmd: exec.Command(self, append([]string{"--data", s.data}, args...)...)}
 	a.Env, a.Stderr = append(os.Environ(), asDfsctl+"=1"), &a.errs
-	if a.out, err = a.StdoutPipe(); err == nil {
+	a.out, err = a.StdoutPipe()
+	if err == nil {
 		err = a.Start()
 	}
 	if err != nil {

@@ -65,11 +65,13 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 			return fault.New("link", fault.Invalid, "--ask-password and --password-file exclude each other")
 		case *upload:
 			row.Kind = access.Upload
-			if row.Limit, err = uploadLimit(*limit); err != nil {
+			row.Limit, err = uploadLimit(*limit)
+			if err != nil {
 				return err
 			}
 		}
-		if row.Until, err = linkEnd(*lasts, *until, now); err != nil {
+		row.Until, err = linkEnd(*lasts, *until, now)
+		if err != nil {
 			return err
 		}
 		d, err := x.locateServed(args[0])
@@ -90,7 +92,8 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 			return err
 		}
 		var secret string
-		if row.Name, secret, err = s.table.AddLink(row, access.Row{}, password, now); err != nil {
+		row.Name, secret, err = s.table.AddLink(row, access.Row{}, password, now)
+		if err != nil {
 			return err
 		}
 		return announceLink(c, s, listedRow{row, s.Path, password != ""}, secret)

@@ -80,7 +80,8 @@ With --install, systemd runs the server with the same flags, now and whenever th
 		if *install && *uninstall {
 			return fault.New("serve", fault.Invalid, "--install and --uninstall exclude each other")
 		}
-		if s.dir, err = x.findServed(args[0]); *uninstall && s.dir != nil { // also if the directory is gone
+		s.dir, err = x.findServed(args[0])
+		if *uninstall && s.dir != nil { // also if the directory is gone
 			return s.uninstall(c)
 		}
 		if err == nil {
@@ -127,7 +128,8 @@ func listenAddress(text string) (string, error) {
 
 // check completes and checks the flags.
 func (s *webdavSetup) check() (err error) {
-	if s.listen, err = listenAddress(s.listen); err != nil {
+	s.listen, err = listenAddress(s.listen)
+	if err != nil {
 		return err
 	}
 	host, _, _ := net.SplitHostPort(s.listen)
@@ -150,7 +152,8 @@ func (s *webdavSetup) check() (err error) {
 		if *file == "" {
 			continue
 		}
-		if *file, err = filepath.Abs(*file); err != nil {
+		*file, err = filepath.Abs(*file)
+		if err != nil {
 			return fault.Because("serve", fault.Invalid, err)
 		}
 		if _, in := mounttab.Through(s.dir.places(), *file); in {
@@ -171,7 +174,8 @@ func (s *webdavSetup) busy() error {
 
 // loadSecrets reads the password and the certificate, or makes them.
 func (s *webdavSetup) loadSecrets() (err error) {
-	if s.ownPassword = s.passwordFile == ""; s.ownPassword {
+	s.ownPassword = s.passwordFile == ""
+	if s.ownPassword {
 		s.passwordFile = filepath.Join(s.state, "password")
 		if _, err := os.Stat(s.passwordFile); errors.Is(err, fs.ErrNotExist) {
 			if err := disk.Replace(s.state, "password", []byte(access.NewPassword()+"\n")); err != nil {
@@ -179,7 +183,8 @@ func (s *webdavSetup) loadSecrets() (err error) {
 			}
 		}
 	}
-	if s.password, err = readPassword(s.passwordFile); err != nil || s.noTLS {
+	s.password, err = readPassword(s.passwordFile)
+	if err != nil || s.noTLS {
 		return err
 	}
 	s.certificate = &webdav.Certificate{File: s.cert, KeyFile: s.key, Now: time.Now, Log: s.log}

@@ -52,7 +52,8 @@ keep their rights. Repeat the command after an interruption, or to choose anothe
 	c.Flags().BoolVar(&ask.Yes, "yes", false, "also share the files that are private now")
 	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only say what would change")
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
-		if ask.GID, err = groupNumber(strings.TrimSpace(*group)); err != nil {
+		ask.GID, err = groupNumber(strings.TrimSpace(*group))
+		if err != nil {
 			return err
 		}
 		s, err := askToShare(c, client, path, ask)

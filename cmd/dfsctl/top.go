@@ -84,11 +84,13 @@ func topOf(c *cobra.Command, client *admin.Client) (doc topDoc, err error) {
 	doc = topDoc{Schema: admin.Schema, Tasks: []topTask{}}
 	ctx, cancel := context.WithTimeout(c.Context(), topPatience)
 	defer cancel()
-	if doc.Status, err = client.Status(ctx); err != nil {
+	doc.Status, err = client.Status(ctx)
+	if err != nil {
 		return doc, err
 	}
 	var tasks control.Tasks
-	if doc.Work, tasks, err = workOf(c); err != nil { // the drive works without a control plane
+	doc.Work, tasks, err = workOf(c)
+	if err != nil { // the drive works without a control plane
 		doc.NoWork = fault.Text(err)
 	}
 	for _, t := range tasks.Tasks {

@@ -111,7 +111,8 @@ func TestSnapshotByTime(t *testing.T) {
 func TestNamesAreNeverPrintedRaw(t *testing.T) {
 	const name = "a\x1b[2J\nb"
 	var text strings.Builder
-	if fsckText(&text, admin.Fsck{Path: name}); !strings.HasPrefix(text.String(), `"a\x1b[2J\nb": `) {
+	fsckText(&text, admin.Fsck{Path: name})
+	if !strings.HasPrefix(text.String(), `"a\x1b[2J\nb": `) {
 		t.Errorf("%q", &text)
 	}
 	b := serve(t)

@@ -126,7 +126,8 @@ func (x *ctl) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask 
 			`write --at "10 minutes ago", or leave both out`)
 	}
 	if at != "" {
-		if ask.At, err = parseRestoreTime(at); err != nil {
+		ask.At, err = parseRestoreTime(at)
+		if err != nil {
 			return ask, err
 		}
 	}

@@ -48,12 +48,14 @@ With --from it begins at an earlier index. If events were missed, it says so and
 			return fault.New("watch", fault.Invalid, "--count is not negative")
 		}
 		if *timeout != "" {
-			if w.timeout, err = human.ParseDuration(*timeout); err != nil {
+			w.timeout, err = human.ParseDuration(*timeout)
+			if err != nil {
 				return err
 			}
 		}
 		w.client, w.ask.Path = client, admin.Path(path)
-		switch err = w.run(c); {
+		err = w.run(c)
+		switch {
 		case err == nil || c.Context().Err() != nil:
 			return nil
 		case w.ask.Again:
@@ -81,7 +83,8 @@ func (w *watcher) run(c *cobra.Command) error {
 		w.ask = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: watchTurn, Again: true}
 		for _, e := range doc.Events {
 			printFileEvent(c, out, e)
-			if w.count--; w.count == 0 {
+			w.count--
+			if w.count == 0 {
 				return out.Flush()
 			}
 		}
@@ -91,7 +94,8 @@ func (w *watcher) run(c *cobra.Command) error {
 			err = fault.New("watch", fault.Conflict,
 				"changes up to index %d were missed, so read the files again", doc.Next-1)
 		} else if left := w.timeout - time.Since(last); w.timeout > 0 {
-			if w.ask.Wait = min(watchTurn, left); left <= 0 {
+			w.ask.Wait = min(watchTurn, left)
+			if left <= 0 {
 				err = fault.New("watch", fault.Timeout, "nothing has changed")
 			}
 		}

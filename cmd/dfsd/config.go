@@ -88,7 +88,8 @@ func showConfig(c *cobra.Command, names []string) error {
 	if err != nil {
 		return err
 	}
-	if doc.InEffect = answers; len(names) > 0 {
+	doc.InEffect = answers
+	if len(names) > 0 {
 		maps.DeleteFunc(doc.Settings, func(name string, _ upsocket.Setting) bool { return name != names[0] })
 	} else {
 		secret := doc.Settings[peerconf.SecretSetting]

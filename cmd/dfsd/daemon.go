@@ -33,37 +33,44 @@ type Daemon interface {
 // readTuning reads the variables without a flag.
 func readTuning(c *supervisor.DaemonConfig, env peerconf.Env) (err error) {
 	if text, ok := env("DFS_VOTER_GRACE"); ok {
-		if c.VoterGrace, err = human.ParseDuration(text); err != nil {
+		c.VoterGrace, err = human.ParseDuration(text)
+		if err != nil {
 			return fault.Wrap("DFS_VOTER_GRACE", err)
 		}
 	}
 	if text, ok := env("DFS_DEFRAG_AFTER"); ok {
-		if c.Calm, err = human.ParseDuration(text); err != nil {
+		c.Calm, err = human.ParseDuration(text)
+		if err != nil {
 			return fault.Wrap("DFS_DEFRAG_AFTER", err)
 		}
 	}
 	if text, ok := env("DFS_STRIPE_AFTER"); ok {
-		if c.StripeAfter, err = human.ParseDuration(text); err != nil {
+		c.StripeAfter, err = human.ParseDuration(text)
+		if err != nil {
 			return fault.Wrap("DFS_STRIPE_AFTER", err)
 		}
 	}
 	if text, ok := env("DFS_SURPLUS_AFTER"); ok {
-		if c.SurplusAfter, err = human.ParseDuration(text); err != nil {
+		c.SurplusAfter, err = human.ParseDuration(text)
+		if err != nil {
 			return fault.Wrap("DFS_SURPLUS_AFTER", err)
 		}
 	}
 	if text, ok := env("DFS_SESSION_EXPIRY"); ok {
-		if c.SessionExpiry, err = human.ParseDuration(text); err != nil {
+		c.SessionExpiry, err = human.ParseDuration(text)
+		if err != nil {
 			return fault.Wrap("DFS_SESSION_EXPIRY", err)
 		}
 	}
 	if text, ok := env("DFS_REST_AFTER"); ok {
-		if c.RestAfter, err = human.ParseDuration(text); err != nil {
+		c.RestAfter, err = human.ParseDuration(text)
+		if err != nil {
 			return fault.Wrap("DFS_REST_AFTER", err)
 		}
 	}
 	if text, ok := env("DFS_LOG_KEEP"); ok {
-		if c.LogKeep, err = strconv.ParseUint(text, 10, 64); err != nil {
+		c.LogKeep, err = strconv.ParseUint(text, 10, 64)
+		if err != nil {
 			return fault.New("DFS_LOG_KEEP", fault.Invalid, "%q: write a number of log entries", text)
 		}
 	}

@@ -81,10 +81,12 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 			d.flags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weaker)}
 		}
 		var err error
-		if d.dir, err = filepath.Abs(*dir); err != nil {
+		d.dir, err = filepath.Abs(*dir)
+		if err != nil {
 			return fault.Because("dev", fault.Invalid, err)
 		}
-		if d.self, err = os.Executable(); err != nil {
+		d.self, err = os.Executable()
+		if err != nil {
 			return fault.Because("dev", fault.Other, err)
 		}
 		if err := runStep(c.Context(), "the check of "+d.shown, devStep, d.prepareDir); err != nil {

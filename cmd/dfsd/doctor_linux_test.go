@@ -51,7 +51,8 @@ func TestDescriptorsFollowTheCapacity(t *testing.T) {
 		{peerconf.Config{Capacity: 10e12}, 9300, 11000},
 		{peerconf.Config{Capacity: 10e12, Disks: further + ":8000000000000"}, 17000, 18000},
 	} {
-		if x.cfg.Data = data; judgeFiles(x.cfg, x.few).OK || !judgeFiles(x.cfg, x.enough).OK {
+		x.cfg.Data = data
+		if judgeFiles(x.cfg, x.few).OK || !judgeFiles(x.cfg, x.enough).OK {
 			t.Errorf("%+v; want between %d and %d", judgeFiles(x.cfg, x.few), x.few, x.enough)
 		}
 	}

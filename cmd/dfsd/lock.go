@@ -82,10 +82,12 @@ type locking struct {
 func newLocking(c *cobra.Command, data string) (*locking, error) {
 	l := &locking{c: c, data: data, dir: peerdir.Identity(data), talk: newDialogue(c)}
 	var err error
-	if l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv); err != nil {
+	l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	if err != nil {
 		return nil, err
 	}
-	if l.locked, err = l.dir.Locked(); err != nil {
+	l.locked, err = l.dir.Locked()
+	if err != nil {
 		return nil, err
 	}
 	return l, l.hold(filepath.Join(l.dir.Path, "change.lock"), "dfsd lock, once the other one has ended")
@@ -128,7 +130,8 @@ func (l *locking) open(ended bool) (slots keylock.Slots, err error) {
 	}
 	if l.present.way == "" {
 		if s, err := givenSecret(l.cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
-			if l.dir.Lock, err = s.open(slots); err == nil {
+			l.dir.Lock, err = s.open(slots)
+			if err == nil {
 				return slots, nil
 			}
 		}
@@ -276,7 +279,8 @@ func (l *locking) remember(file string) error {
 	if err != nil {
 		return err
 	}
-	if delete(flags, name); file != "" {
+	delete(flags, name)
+	if file != "" {
 		flags[name] = file
 	}
 	if err := peerconf.Remember(l.data, flags); err != nil {

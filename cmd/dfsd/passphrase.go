@@ -86,7 +86,8 @@ func (s secret) open(slots keylock.Slots) (keylock.Key, error) {
 // askHidden asks on the terminal. All answers must be the same. It also returns when the context ends.
 func (d *dialogue) askHidden(prompts []string) (text string, err error) {
 	if d.before == nil {
-		if d.before, err = term.MakeRaw(int(d.tty.Fd())); err != nil {
+		d.before, err = term.MakeRaw(int(d.tty.Fd()))
+		if err != nil {
 			return "", fault.Because("terminal", fault.Other, err)
 		}
 		d.screen = term.NewTerminal(struct {

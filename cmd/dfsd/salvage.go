@@ -63,7 +63,8 @@ that list in DIR. The exit code is then 6.`,
 		local, _ := peerconf.ExistingData(f, os.LookupEnv) // salvage needs no peer here
 		r, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
 			Parts: node.StateParts(), Unlock: keys.unlock, Progress: lines.show, Trash: *trash, LocalPeer: local})
-		if lines.end(); err != nil {
+		lines.end()
+		if err != nil {
 			return err
 		}
 		if *asJSON {
@@ -99,7 +100,8 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 	}
 	more := len(r.Missing) - lossesShown
 	r.Missing = r.Missing[:min(len(r.Missing), lossesShown)]
-	if r.WriteList(w, rangesShown); more > 0 {
+	r.WriteList(w, rangesShown)
+	if more > 0 {
 		fmt.Fprintf(w, "and %d more files\n", more)
 	}
 	for _, note := range r.Notes {

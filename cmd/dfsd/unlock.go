@@ -77,7 +77,8 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 			"the private key in %s is locked, and no passphrase was given", d.Path),
 			"dfsd up --data %s --unlock; a service needs --unlock-file or the credential %s", cfg.Data, credentialName)
 	case locked:
-		if d.Lock, err = open(d, s); err != nil {
+		d.Lock, err = open(d, s)
+		if err != nil {
 			return k, err
 		}
 		return d.Lock, d.Relock(true) // an interrupted "dfsd lock" may have left a part

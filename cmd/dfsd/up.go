@@ -131,7 +131,8 @@ func up(c *cobra.Command, token string) (err error) {
 		return err
 	}
 	with := supervisor.Start{DataLock: lock, Fresh: fresh, Token: token, Flags: keep, JoinWarning: loginsWarning}
-	if with.Key, err = prepareStart(c, cfg, token, fresh, log); err != nil {
+	with.Key, err = prepareStart(c, cfg, token, fresh, log)
+	if err != nil {
 		return err
 	}
 	if fresh {

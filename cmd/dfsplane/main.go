@@ -88,7 +88,8 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		paths.Data = data
 		s := settings{data: data, listen: *listen, open: *open, weaker: *weaker,
 			taskGroup: *taskGroup, taskNetwork: *taskNetwork, paths: paths}
-		if s.ids, err = people.ParseIDs(*users, *groups); err != nil {
+		s.ids, err = people.ParseIDs(*users, *groups)
+		if err != nil {
 			return err
 		}
 		if *locked {
@@ -161,7 +162,8 @@ func run(ctx context.Context, c settings) error {
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
 	mount := mountFinder(data)
 	door := &gate{data: data, listen: c.listen, log: logger}
-	if door.Gate, err = service.NewGate(data, c.open, mount); err != nil {
+	door.Gate, err = service.NewGate(data, c.open, mount)
+	if err != nil {
 		return err
 	}
 	door.Lock = c.lock

@@ -24,7 +24,8 @@ func watchMount(ctx context.Context, _ func() string, changed func()) error {
 	context.AfterFunc(ctx, func() { unix.Close(end[1]) })
 	for {
 		unix.Poll([]unix.PollFd{{Fd: int32(table), Events: unix.POLLPRI}, {Fd: int32(end[0])}}, -1)
-		if changed(); !clock.Sleep(ctx, mountCachedFor) {
+		changed()
+		if !clock.Sleep(ctx, mountCachedFor) {
 			return nil
 		}
 	}

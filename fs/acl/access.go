@@ -36,7 +36,8 @@ func (f *File) May(u Subject, want uint32) bool {
 		case e.Tag == User && e.ID == u.UID:
 			return has(perm)
 		case e.Tag == GroupObj && u.In(f.GID), e.Tag == Group && u.In(e.ID):
-			if member = true; has(perm) {
+			member = true
+			if has(perm) {
 				return true
 			}
 		}

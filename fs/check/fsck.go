@@ -277,7 +277,8 @@ func (f *fsck) note(x *file, r DamagedRange) {
 	}
 	d := &f.out.Damaged[len(f.out.Damaged)-1]
 	d.Ranges = append(d.Ranges, r)
-	if f.outBytes += rangeBytes; reportBytes.Full(f.outBytes) {
+	f.outBytes += rangeBytes
+	if reportBytes.Full(f.outBytes) {
 		f.report()
 	}
 }

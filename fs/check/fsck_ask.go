@@ -105,7 +105,8 @@ func (a *asker) ask(ctx context.Context, q *question) {
 		a.away.Store(q.peer, true)
 		return
 	}
-	if q.answered, q.good = true, has.Live.Minus(has.Bad); len(q.want.Minus(q.good)) > 0 {
+	q.answered, q.good = true, has.Live.Minus(has.Bad)
+	if len(q.want.Minus(q.good)) > 0 {
 		a.stores.ReportBad(ctx, q.peer, q.extent)
 	}
 }
@@ -128,7 +129,8 @@ func (a *asker) lacking(ctx context.Context, p cluster.PeerID, s blockstore.Span
 // endBatch keeps only the answers about extents that have blocks of further files.
 func (a *asker) endBatch() {
 	for r, q := range a.batch {
-		if a.known.forget(r); len(q.good.Minus(q.want)) > 0 {
+		a.known.forget(r)
+		if len(q.good.Minus(q.want)) > 0 {
 			a.known.remember(r, q.good)
 		}
 	}

@@ -26,7 +26,8 @@ func (s *threeDisks) Holds(_ context.Context, p cluster.PeerID, m upkeep.Examine
 		s.crowded.Add(1)
 	}
 	defer s.busy.Delete(disk)
-	if time.Sleep(time.Second); m.Extent[0] == 7 {
+	time.Sleep(time.Second)
+	if m.Extent[0] == 7 {
 		return &upkeep.Examined{}, nil
 	}
 	return &upkeep.Examined{Live: blockset.Of(0, 1)}, nil

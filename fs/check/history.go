@@ -95,7 +95,8 @@ func (c Drive) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta
 		v := c.Store.Image(0)
 		st, gone := v.Stat(inos[i])
 		v.Close()
-		if err = ignoreNotExist(gone); gone == nil {
+		err = ignoreNotExist(gone)
+		if gone == nil {
 			err = visit(name{base: paths[i]}, st, true)
 		}
 	}

@@ -40,10 +40,12 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 		t.Fatalf("%v; acknowledged: %v", ns, m.Acked())
 	}
 	m.Tick(0)
-	if m.Tick(NameValidity); m.Acked().Has(2) {
+	m.Tick(NameValidity)
+	if m.Acked().Has(2) {
 		t.Fatal("acknowledged before the names have timed out")
 	}
-	if m.Tick(NameValidity + DeliverySlack + 1); !m.Acked().Has(2) || len(m.waiting) > 0 {
+	m.Tick(NameValidity + DeliverySlack + 1)
+	if !m.Acked().Has(2) || len(m.waiting) > 0 {
 		t.Fatalf("acknowledged: %v, waiting: %v", m.Acked(), m.waiting)
 	}
 	m.Release(lease.NewSeen(2, nil))

@@ -44,7 +44,8 @@ func TestOnlyTheFirstConflictWaits(t *testing.T) {
 	}
 	m.Free(dirD)
 	m.Apply(acquire(4, other))
-	if step(m); !m.Acked().Has(4) {
+	step(m)
+	if !m.Acked().Has(4) {
 		t.Fatal("a delegation waits for names that are not cached")
 	}
 }
@@ -59,10 +60,12 @@ func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
 	m.Apply(create(2, other, "b"))
 	m.Free(dirD)
 	m.Sweep(now)
-	if m.Sweep(now + contendedFor); m.MayCacheNames(dirD) {
+	m.Sweep(now + contendedFor)
+	if m.MayCacheNames(dirD) {
 		t.Fatal("the second conflict did not count")
 	}
-	if m.Sweep(now + contendedFor + 1); !m.MayCacheNames(dirD) || len(m.dirs) > 0 {
+	m.Sweep(now + contendedFor + 1)
+	if !m.MayCacheNames(dirD) || len(m.dirs) > 0 {
 		t.Fatalf("still contended: %v", m.dirs)
 	}
 }
@@ -70,7 +73,8 @@ func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
 func TestChangesOfOthersAloneAreNoConflict(t *testing.T) {
 	m := leased(me, 0)
 	m.Apply(create(1, other, "a"))
-	if finish(m); !m.MayCacheNames(dirD) {
+	finish(m)
+	if !m.MayCacheNames(dirD) {
 		t.Fatal("a mount that only reads caches no names")
 	}
 }
@@ -82,7 +86,8 @@ func TestConflictWaitsForNamesFromBeforeASnapshot(t *testing.T) {
 	m.Sweep(NameValidity)
 	m.Hold(dirD)
 	m.Apply(create(1, other, "a"))
-	if finish(m, dirD); m.Acked().Has(1) {
+	finish(m, dirD)
+	if m.Acked().Has(1) {
 		t.Error("acknowledged while a name is cached")
 	}
 }

@@ -56,7 +56,8 @@ func (m *Core) BeginLookup(dir meta.Ino) { m.dirOf(dir).lookups++ }
 // EndLookup notes that the look-up is answered. It reads the clock only if a listing may have waited.
 func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
 	d := m.dirOf(dir)
-	if d.lookups--; d.sweeps > 0 {
+	d.lookups--
+	if d.sweeps > 0 {
 		d.late = now() + NameValidity
 	}
 	m.prune(dir)

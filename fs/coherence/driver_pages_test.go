@@ -41,7 +41,8 @@ func TestPagesOfALostLeaseAreNotRead(t *testing.T) {
 			b.t.Error("a read went on to the old pages")
 		}
 		close(unlock)
-		if synctest.Wait(); len(checks) < 2 || <-checks != nil || <-checks != nil {
+		synctest.Wait()
+		if len(checks) < 2 || <-checks != nil || <-checks != nil {
 			b.t.Error("a read does not go on after the drop")
 		}
 		expectCached(open, true)

@@ -139,7 +139,8 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 		if open {
 			r.tried = d.o.Now()
 		}
-		if r.used = r.used || !ok; r.phase == emptying {
+		r.used = r.used || !ok
+		if r.phase == emptying {
 			r.phase = emptied
 			d.wakeRun()
 		}

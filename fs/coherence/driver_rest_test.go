@@ -57,7 +57,8 @@ func TestUnusedMountRestsAndWakes(t *testing.T) {
 			t.Fatal("a resting mount counts as cut off")
 		}
 		ch := b.ask(Attr(fileF), 0)
-		if b.pending(ch, "there is no lease"); b.rejoins != 1 || !b.Serves() || !b.Waking() {
+		b.pending(ch, "there is no lease")
+		if b.rejoins != 1 || !b.Serves() || !b.Waking() {
 			t.Fatalf("%d new leases were asked for", b.rejoins)
 		}
 		b.lease(time.Hour)
@@ -108,7 +109,8 @@ func TestRestingMountIsCutOff(t *testing.T) {
 			}
 			ch := b.ask(Attr(fileF), 0)
 			time.Sleep(3900 * time.Millisecond)
-			if b.pending(ch, "it is not cut off yet"); b.Serves() {
+			b.pending(ch, "it is not cut off yet")
+			if b.Serves() {
 				t.Error("it claims to serve")
 			}
 			time.Sleep(map[bool]time.Duration{true: 200 * time.Millisecond, false: 2 * time.Second}[noticed])
@@ -125,7 +127,8 @@ func TestBusyMapMakesRestsRarer(t *testing.T) {
 		func(b *restBench) {
 			for _, minutes := range []time.Duration{1, 2, 4, 1} {
 				b.pass(minutes*time.Minute-time.Second, false, "it is too early")
-				if b.pass(2*time.Second, true, "there was no request"); minutes == 4 {
+				b.pass(2*time.Second, true, "there was no request")
+				if minutes == 4 {
 					b.pass(time.Minute, true, "the program is idle")
 				}
 				ch := b.ask(Attr(fileF), 0)

@@ -55,7 +55,8 @@ func TestUnknownInodesNeedNoNotify(t *testing.T) {
 		if acked := b.Acked(); acked.Prefix != 5 || len(b.acked) == 0 || b.acked[len(b.acked)-1].Prefix != 5 {
 			t.Fatalf("acknowledged %+v, reported %+v: waited for a kernel that knows no inode", acked, b.acked)
 		}
-		if synctest.Wait(); len(b.k.heard()) > 0 {
+		synctest.Wait()
+		if len(b.k.heard()) > 0 {
 			t.Fatal("the kernel got a notify about an inode that it does not know")
 		}
 		b.pending(b.ask(Entry(dirD, "a"), 0), "the change is not released")

@@ -174,7 +174,8 @@ func TestReplyOfAStoppedProcessIsRevoked(t *testing.T) {
 		b.away.Add(int64(3 * GuardedValidity))
 		time.Sleep(DeliverySlack + 2*poll)
 		synctest.Wait()
-		if b.k.heard(); b.rejoins != 1 {
+		b.k.heard()
+		if b.rejoins != 1 {
 			t.Fatalf("the driver asked for %d leases", b.rejoins)
 		}
 		time.Sleep(deliveredAfter + poll)
@@ -257,7 +258,8 @@ func TestMountInsideDelaysTheNextLease(t *testing.T) {
 			serves bool
 		}{{NameValidity, false}, {time.Second, true}} {
 			time.Sleep(c.pause)
-			if b.lease(time.Second); b.Serves() != c.serves {
+			b.lease(time.Second)
+			if b.Serves() != c.serves {
 				t.Fatalf("serves at %v: %v", b.now(), !c.serves)
 			}
 		}
@@ -277,7 +279,8 @@ func TestConflictsExpireNoNames(t *testing.T) {
 			defer close(b.k.stuck["name 10 a"])
 			defer b.Hold(true, dirD)()
 			b.Applied(change)
-			if time.Sleep(valid); b.Acked().Has(5) {
+			time.Sleep(valid)
+			if b.Acked().Has(5) {
 				t.Error("acknowledged while the name is cached")
 			}
 			time.Sleep(DeliverySlack + 2*poll)

@@ -108,7 +108,8 @@ func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool
 		f = kept
 	}
 	h.state = state
-	if h.whole = f.state == state && now < f.until; !h.whole {
+	h.whole = f.state == state && now < f.until
+	if !h.whole {
 		delete(l.kept, h.dir)
 		l.now[h.dir] = filling{state, min(until, now+keptFor)}
 	}
@@ -151,7 +152,8 @@ func (l *Listings) Changed(ino meta.Ino) *Listing {
 	if h == nil {
 		return nil
 	}
-	if h.spoiled = true; !h.whole {
+	h.spoiled = true
+	if !h.whole {
 		return nil
 	}
 	return h

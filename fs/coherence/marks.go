@@ -201,7 +201,8 @@ func (m *Marks) sweep(now time.Duration) {
 	}
 	m.swept = now
 	for ino, k := range m.files {
-		if k.sweeps++; k.sweeps > int(MarkLasts/marksSweep) {
+		k.sweeps++
+		if k.sweeps > int(MarkLasts/marksSweep) {
 			m.remove(ino)
 		}
 	}

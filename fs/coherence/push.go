@@ -49,7 +49,8 @@ func (ps pushes) begin(ino meta.Ino) *push {
 }
 
 func (ps pushes) end(ino meta.Ino, p *push) {
-	if ps[ino] = slices.DeleteFunc(ps[ino], func(q *push) bool { return q == p }); len(ps[ino]) == 0 {
+	ps[ino] = slices.DeleteFunc(ps[ino], func(q *push) bool { return q == p })
+	if len(ps[ino]) == 0 {
 		delete(ps, ino)
 	}
 }

@@ -119,7 +119,8 @@ func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below appl
 	defer func() {
 		m.lock()
 		defer m.mu.Unlock()
-		if m.acquiring.uninspected--; m.acquiring.uninspected == 0 && m.acquiring.inFlight {
+		m.acquiring.uninspected--
+		if m.acquiring.uninspected == 0 && m.acquiring.inFlight {
 			m.progress.Send()
 		}
 	}()

@@ -154,7 +154,8 @@ func TestCommitOfARemovedFileIsRescued(t *testing.T) {
 			s.files.FlushAll(ended) // queues the commit
 			other := s.sleep(t, func(other fstest.Tree, log meta.Store) {
 				ino := inoOf(t, other, "f")
-				if must(t, other.Remove("f")); reaped {
+				must(t, other.Remove("f"))
+				if reaped {
 					_, err := log.Apply(t.Context(), meta.Reap{Inos: []meta.Ino{ino}})
 					must(t, err)
 				}

@@ -289,7 +289,8 @@ func (m *Manager) Applied(c meta.Change) {
 	}
 	m.incomingMu.Lock()
 	defer m.incomingMu.Unlock()
-	if m.incoming = append(m.incoming, c); len(c.Trashed) > 0 {
+	m.incoming = append(m.incoming, c)
+	if len(c.Trashed) > 0 {
 		clock.Wake(m.ends.anyTrashed)
 	}
 }

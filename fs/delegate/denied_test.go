@@ -54,7 +54,8 @@ func TestListingEndsIfTheHolderDeniesItsDelegation(t *testing.T) {
 func TestListingAwaitsASlowHolder(t *testing.T) {
 	tries := 0
 	askHolder(t, func(giveUp func() error) error {
-		if tries++; tries%2000 != 0 {
+		tries++
+		if tries%2000 != 0 {
 			return fault.Timeout
 		}
 		return giveUp()

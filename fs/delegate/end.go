@@ -70,7 +70,8 @@ func (e *ends) begin(inos []meta.Ino) {
 
 func (e *ends) end(inos []meta.Ino) {
 	for _, ino := range inos {
-		if e.inFlight[ino]--; e.inFlight[ino] == 0 {
+		e.inFlight[ino]--
+		if e.inFlight[ino] == 0 {
 			delete(e.inFlight, ino)
 		}
 	}

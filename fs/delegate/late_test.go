@@ -160,7 +160,8 @@ func TestAwaitedRefusalIsReleased(t *testing.T) {
 			_, err := r.m.Apply(ctx, create)
 			result <- err
 		}()
-		if synctest.Wait(); r.m.Status().Queue != 1 {
+		synctest.Wait()
+		if r.m.Status().Queue != 1 {
 			t.Fatal("the create is not queued")
 		}
 		_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
@@ -172,7 +173,8 @@ func TestAwaitedRefusalIsReleased(t *testing.T) {
 		before := r.log.throughLog
 		r.log.hold(false)
 		err = <-result
-		if synctest.Wait(); fault.KindOf(err) != fault.Exist || r.log.throughLog == before {
+		synctest.Wait()
+		if fault.KindOf(err) != fault.Exist || r.log.throughLog == before {
 			t.Errorf("%v, after %d ops outside a batch", err, r.log.throughLog-before)
 		}
 	})

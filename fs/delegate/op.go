@@ -219,7 +219,8 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	}
 	t.inos = slices.Grow(t.inos, 2*len(uses.Old))
 	for i, e := range uses.Old {
-		if t.inos = append(t.inos, e.Dir); found[i] != 0 {
+		t.inos = append(t.inos, e.Dir)
+		if found[i] != 0 {
 			t.inos = append(t.inos, found[i])
 		}
 	}
@@ -475,7 +476,8 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 		defer m.mu.Unlock()
 		m.relabel(op, &r.Inode)
 		for _, ino := range t.inos {
-			if m.busy[ino]--; m.busy[ino] == 0 {
+			m.busy[ino]--
+			if m.busy[ino] == 0 {
 				delete(m.busy, ino)
 			}
 		}

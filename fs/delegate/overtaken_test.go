@@ -102,7 +102,8 @@ func TestRemovedFileGetsNoConflictCopy(t *testing.T) {
 		})
 		names, err := other.List("")
 		must(t, err)
-		if slices.Sort(names); !slices.Equal(names, []string{"first", "lock", "mail", "tmp", "tmp.conflict-1"}) {
+		slices.Sort(names)
+		if !slices.Equal(names, []string{"first", "lock", "mail", "tmp", "tmp.conflict-1"}) {
 			t.Errorf("the directory has %q", names)
 		}
 	})
@@ -122,7 +123,8 @@ func TestAwaitedCreateGetsNoConflictCopy(t *testing.T) {
 		r.log.freeze()
 		create := meta.Create{Dir: d, Name: "f", Type: meta.File, Mode: 0o644}
 		go r.m.Apply(ctx, create)
-		if synctest.Wait(); r.m.Status().Queue != 1 {
+		synctest.Wait()
+		if r.m.Status().Queue != 1 {
 			t.Fatal("the create is not queued")
 		}
 		_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})

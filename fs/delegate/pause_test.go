@@ -28,7 +28,8 @@ func TestPhotosShareBatches(t *testing.T) {
 				v, err := r.log.Local.At(0)
 				must(t, err)
 				st, err := v.Lookup(dir, fmt.Sprint(i-perSecond))
-				if v.Close(); err != nil || st.Size != int64(len(photo)) {
+				v.Close()
+				if err != nil || st.Size != int64(len(photo)) {
 					t.Errorf("after a second the log has %d bytes of photo %d: %v", st.Size, i-perSecond, err)
 				}
 			}

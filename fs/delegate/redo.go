@@ -104,7 +104,8 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 	if marked {
 		keep.Mask |= meta.SetRights // the log checks them, like ops that only set attributes
 	}
-	if m.redoCopies(ctx, left, files); ctx.Err() != nil {
+	m.redoCopies(ctx, left, files)
+	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	again := redo{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
@@ -149,7 +150,8 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		switch err := files.Redo(ctx, sessions, rec.Body, changed[ino]); fault.KindOf(err) {
 		case fault.Stale:
 		case fault.Conflict:
-			if m.copyOutdated(ctx, files, rec.Body, true); ctx.Err() != nil {
+			m.copyOutdated(ctx, files, rec.Body, true)
+			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			m.o.Log.Warn("a file closed before a crash was changed by another mount since", "err", err)
@@ -368,7 +370,8 @@ type redo struct {
 }
 
 func (a *redo) add(ctx context.Context, n uint64, op meta.Op, bytes int) error {
-	if a.bytes += bytes; a.bytes > batchBytes || len(a.b.Ops) >= batchKeys/16 {
+	a.bytes += bytes
+	if a.bytes > batchBytes || len(a.b.Ops) >= batchKeys/16 {
 		if err := a.send(ctx); err != nil {
 			return err
 		}
@@ -425,7 +428,8 @@ func (a *redo) sendAndRescue(ctx context.Context, b meta.Batch) error {
 			"op", meta.Describe(t.Op), "err", f.Err)
 		a.m.notAccepted(t.Op, f.Err)
 	}
-	if a.ops += len(b.Ops) - len(failures); len(refused) == 0 {
+	a.ops += len(b.Ops) - len(failures)
+	if len(refused) == 0 {
 		return nil
 	}
 	a.m.keepRefused(ctx, refused, true)

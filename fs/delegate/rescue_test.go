@@ -46,7 +46,8 @@ func TestMovedFileOutlastsTheLossOfItsPlace(t *testing.T) {
 						s.files.FlushAll(t.Context())
 					}
 					must(t, s.m.WaitLogged(t.Context()))
-					if s.log.freeze(); unsent != "move" {
+					s.log.freeze()
+					if unsent != "move" {
 						write(t, s, "tmp/f", late)
 					}
 					if unsent == "commit" {

@@ -55,7 +55,8 @@ func (m *Manager) Run(ctx context.Context) error {
 				stopped, pause, err := m.send(sending, true)
 				resume = time.Now().Add(pause)
 				applied, _ := m.reached()
-				if rush = stopped && applied < awaited; stopped {
+				rush = stopped && applied < awaited
+				if stopped {
 					m.stoppedAtSlot(rush)
 				}
 				if err != nil && !told {

@@ -37,7 +37,8 @@ func (m *Manager) settle(ctx context.Context, session, upto uint64) error {
 func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
 	r, _ := a.m.metadata.Newest()
 	setbacks, err := meta.SetbacksOf(r, left.Session)
-	if r.Close(); err != nil || len(setbacks) == 0 {
+	r.Close()
+	if err != nil || len(setbacks) == 0 {
 		return err
 	}
 	byNumber := map[uint64]meta.Setback{}

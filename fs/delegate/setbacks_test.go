@@ -64,7 +64,8 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 		write(t, top, "own/f", "newer")
 	} else {
 		ino := inoOf(t, top, "own/f")
-		if must(t, top.Remove("own/f")); deed == "reaped" {
+		must(t, top.Remove("own/f"))
+		if deed == "reaped" {
 			_, err := two.Apply(ctx, meta.Reap{Inos: []meta.Ino{ino}})
 			must(t, err)
 		}
@@ -72,7 +73,8 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 
 	dead := make(chan struct{})
 	step := func() {
-		if entries--; entries == 0 {
+		entries--
+		if entries == 0 {
 			close(dead)
 			<-ctx.Done()
 		}

@@ -152,7 +152,8 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 	case o.Do == statName:
 		o.Ino = uint64(ino)
 	case o.Do == createName:
-		if o.There = ino == 0; !o.There {
+		o.There = ino == 0
+		if !o.There {
 			return nil
 		}
 		epoch := k.era()
@@ -173,7 +174,8 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 	case ino == 0:
 	case o.Do == unlinkName:
 		err := k.fs.Unlink(ctx, dir, o.Name)
-		if o.There = err == nil; !o.There && !errors.Is(err, fault.NotExist) {
+		o.There = err == nil
+		if !o.There && !errors.Is(err, fault.NotExist) {
 			return err
 		}
 		k.forget(p)
@@ -183,7 +185,8 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 			return err
 		}
 		err := k.fs.Rename(ctx, dir, o.Name, dir, o.To, 0)
-		if o.There = err == nil; !o.There {
+		o.There = err == nil
+		if !o.There {
 			k.forget(p, to)
 			if !errors.Is(err, fault.NotExist) {
 				return err

@@ -25,7 +25,8 @@ func (m *Manager) awaitTrashed(ctx context.Context) []meta.Ino {
 		m.lock()
 		inos := m.ends.trashed
 		due := len(inos) == before || len(inos) >= trashedMax || waited >= trashedWait
-		if before = len(inos); due {
+		before = len(inos)
+		if due {
 			m.ends.trashed = nil
 		}
 		m.mu.Unlock()

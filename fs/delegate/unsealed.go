@@ -96,7 +96,8 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 	}
 	for _, ino := range slices.Sorted(maps.Keys(files)) {
 		f := files[ino]
-		if f.Changes = append(f.Changes, f.newest...); len(f.Changes) > 0 {
+		f.Changes = append(f.Changes, f.newest...)
+		if len(f.Changes) > 0 {
 			all = append(all, f.Stranded)
 		}
 	}

@@ -51,7 +51,8 @@ func (d *Walk) next() (e meta.Dentry, err error) {
 	for ; len(d.levels) > 0; d.levels = d.levels[:len(d.levels)-1] {
 		l := &d.levels[len(d.levels)-1]
 		if len(l.read) == 0 {
-			if l.read, err = d.List(l.dir, l.after, page); err != nil {
+			l.read, err = d.List(l.dir, l.after, page)
+			if err != nil {
 				return e, err
 			}
 		}

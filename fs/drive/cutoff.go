@@ -56,7 +56,8 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	if d.Data.Stalls.Verdict() != stall.Well {
 		p.Why = "this peer's " + datadir.NoAnswer
 	}
-	if p.Busy = !cut && d.Data.Stalls.Busy() && !d.Store.Group.Status().Leader.IsZero(); p.Busy {
+	p.Busy = !cut && d.Data.Stalls.Busy() && !d.Store.Group.Status().Leader.IsZero()
+	if p.Busy {
 		p.Why, p.State = "this peer's disk is busy", "operations wait"
 		return p, false
 	}

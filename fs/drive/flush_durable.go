@@ -19,7 +19,8 @@ func (f *Flushes) LogJournals(ctx context.Context) (failed map[cluster.PeerID]er
 		return nil, err
 	}
 	journals, err := v.Journals()
-	if v.Close(); err != nil || f.Store.Machine.Level() < level.Safety {
+	v.Close()
+	if err != nil || f.Store.Machine.Level() < level.Safety {
 		return nil, err
 	}
 	var peers []cluster.PeerID
@@ -61,7 +62,8 @@ func (f *Flushes) LogDelegated(ctx context.Context) (logged []uint64) {
 		return nil
 	}
 	holders, err := v.Holders()
-	if v.Close(); err != nil || f.Store.Machine.Level() < level.OnlyCopy {
+	v.Close()
+	if err != nil || f.Store.Machine.Level() < level.OnlyCopy {
 		return nil
 	}
 	sessions := map[cluster.PeerID]uint64{}

@@ -126,7 +126,8 @@ func (h *Holdings) RepairProblem(id cluster.PeerID) string {
 		if p.ID == id || !p.Counts() || p.Seen == cluster.Dead || members.Far(p.ID) {
 			continue
 		}
-		if stay = append(stay, p.ID); Full(p) {
+		stay = append(stay, p.ID)
+		if Full(p) {
 			full = append(full, p.ID)
 		}
 	}

@@ -90,7 +90,8 @@ func (l *Leader) noteLapses(lost []uint64) (begun, over []uint64) {
 		if !known || l.reportedAt[id].After(x.silentSince) {
 			x.silentSince = now
 		}
-		if lapses[id] = x; now.Sub(x.silentSince) >= silent || now.Sub(x.began) >= alive {
+		lapses[id] = x
+		if now.Sub(x.silentSince) >= silent || now.Sub(x.began) >= alive {
 			over = append(over, id)
 		}
 	}

@@ -100,7 +100,8 @@ func (l *LogCopies) await(
 	var err error
 	for range asked {
 		a := <-answers
-		if err = cmp.Or(err, a.err); !a.has {
+		err = cmp.Or(err, a.err)
+		if !a.has {
 			continue
 		}
 		if have = append(have, a.peer); enough(have) {
@@ -122,7 +123,8 @@ func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64,
 			has = last >= index
 		} else {
 			short, cancel := context.WithTimeout(ctx, within)
-			if last, has, err = l.ask(short, id, index, term); short.Err() != nil {
+			last, has, err = l.ask(short, id, index, term)
+			if short.Err() != nil {
 				within = min(2*within, l.Stretch(logStuckAfter))
 			}
 			cancel()
@@ -162,7 +164,8 @@ func (l *LogCopies) ask(ctx context.Context, id cluster.PeerID, index, term uint
 	})
 	tail, err := l.TailOf(ctx, id)
 	cancel()
-	if listener.Wait(); last >= index {
+	listener.Wait()
+	if last >= index {
 		return last, true, nil
 	}
 	// A log that ends in an older term may have another entry at this index.

@@ -89,7 +89,8 @@ func TestInterruptedWaitIsNoStall(t *testing.T) {
 			pause time.Duration
 			want  bool
 		}{{time.Hour, false}, {logStuckAfter, true}, {time.Hour, true}} {
-			if time.Sleep(c.pause); l.stuck(id, 0) != c.want {
+			time.Sleep(c.pause)
+			if l.stuck(id, 0) != c.want {
 				t.Errorf("look %d: stalled should be %v", i, c.want)
 			}
 		}

@@ -125,7 +125,8 @@ func (d *Mount) logDelegated(ctx context.Context, session uint64) error {
 		return err
 	}
 	inos, err := v.DelegatedTo(session, 0, math.MaxInt) // fs/delegate limits their number
-	if v.Close(); err != nil {
+	v.Close()
+	if err != nil {
 		return err
 	}
 	var recalls errgroup.Group

@@ -162,7 +162,8 @@ func (d *Mount) Note(synced, dropped uint64, leaving bool) message.Note {
 	w := message.Note{Session: d.Store.Session.ID.Load(), Acked: d.Driver.Acked().Prefix,
 		Synced: synced, Confirmed: dropped, Mounted: d.FS != nil}
 	if d.FS != nil {
-		if w.Held = d.FS.OpenOrphans(); len(w.Held) > message.HeldMax {
+		w.Held = d.FS.OpenOrphans()
+		if len(w.Held) > message.HeldMax {
 			w.Held, w.Many = nil, true
 		}
 		w.Owes = leaving && (d.owes() || d.Unrescued() != "")

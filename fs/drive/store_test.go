@@ -20,7 +20,8 @@ func TestOpIsRepeatedAfterAFullEntry(t *testing.T) {
 		Session: &statelog.Session{}}}
 	tries := 0
 	_, err := s.apply(t.Context(), 0, meta.Trim{Ino: 5}, func(context.Context, []byte) ([]byte, error) {
-		if tries++; tries < 3 {
+		tries++
+		if tries < 3 {
 			return state.EncodeResult(nil, fault.New("apply", fault.Busy, "full")), nil
 		}
 		return state.EncodeResult(nil, fault.New("apply", fault.Stale, "gone")), nil
@@ -64,7 +65,8 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 			[]byte, 3), nil), skipped: true, happened: true},
 	} {
 		raw, end = c.raw, c.end
-		if s.Session.Snapshots.Store(0); c.skipped {
+		s.Session.Snapshots.Store(0)
+		if c.skipped {
 			s.Session.Snapshots.Store(1)
 		}
 		if happened, _, err := u.Outcome(t.Context()); happened != c.happened || !errors.Is(err, c.err) {

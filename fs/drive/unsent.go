@@ -35,7 +35,8 @@ func (d *Mount) JournalProblem(name string) string {
 		return files + " are only on " + name + ", until the drive and its quotas have room for them"
 	}
 	if d.FS == nil && d.Started.Load() { // the state is current, and nothing changes the journal
-		if d.countOnce.Do(func() { d.needsMount = d.Unsent().Any() }); d.needsMount {
+		d.countOnce.Do(func() { d.needsMount = d.Unsent().Any() })
+		if d.needsMount {
 			return "changes of an earlier mount may be only on " + name + ", until it starts with --mount"
 		}
 	}

@@ -192,7 +192,8 @@ func TestShownEndsWithTheTail(t *testing.T) {
 	if e.Shown() != 1536 {
 		t.Errorf("a whole extent shows bytes up to %d", e.Shown())
 	}
-	if e.Tail = 7; e.Shown() != 1024+7 {
+	e.Tail = 7
+	if e.Shown() != 1024+7 {
 		t.Errorf("an extent with a tail shows bytes up to %d", e.Shown())
 	}
 }

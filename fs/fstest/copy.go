@@ -45,7 +45,8 @@ func copier(t *testing.T, fs Tree, path string, f Flags) Copier {
 func copyAll(src Copier, dst File, off, at, n int64) (int64, error) {
 	for done := int64(0); ; {
 		k, err := src.CopyTo(dst, off+done, at+done, n-done)
-		if done += k; err != nil || k == 0 || done == n {
+		done += k
+		if err != nil || k == 0 || done == n {
 			return done, err
 		}
 	}

@@ -122,7 +122,8 @@ func (w *world) run() error {
 	}()
 	left := 0
 	for n := range w.Ops {
-		if left--; left < 0 {
+		left--
+		if left < 0 {
 			left = w.r.IntN(turnMax)
 			if err := w.turn(); err != nil {
 				return fmt.Errorf("seed %d, turn before operation %d: %w", w.Seed, n, err)

@@ -174,7 +174,8 @@ func (t *Table) Exchange(session uint64, whole bool, locks []Lock) (woken []Wait
 	}
 	t.Held = slices.Delete(t.Held, i, i+1)
 	for _, l := range locks {
-		if l.Owner.Session = session; l.Whole == whole && l.Valid() && !slices.ContainsFunc(t.Held, l.ConflictsWith) {
+		l.Owner.Session = session
+		if l.Whole == whole && l.Valid() && !slices.ContainsFunc(t.Held, l.ConflictsWith) {
 			t.put(l)
 		}
 	}

@@ -114,7 +114,8 @@ func (m *model) runs() (all []Lock) {
 
 func randomLock(r *rand.Rand) Lock {
 	l := Lock{Owner: ownerOf(r.IntN(owners)), Whole: r.IntN(4) == 0, Write: r.IntN(2) == 0, From: r.Uint64N(size - 1)}
-	if l.End = l.From + 1 + r.Uint64N(size-1-l.From); r.IntN(4) == 0 {
+	l.End = l.From + 1 + r.Uint64N(size-1-l.From)
+	if r.IntN(4) == 0 {
 		l.End = EndOfAll
 	}
 	if l.Whole {
@@ -292,7 +293,8 @@ func TestDropFreesTheSession(t *testing.T) {
 	if got := tab.Drop(1); len(got) != 1 || got[0].ID != 7 || !slices.Equal(tab.Held, []Lock{b}) {
 		t.Fatalf("%v, then %+v", got, tab)
 	}
-	if tab.Drop(2); !tab.Empty() {
+	tab.Drop(2)
+	if !tab.Empty() {
 		t.Fatalf("%+v", tab)
 	}
 }

@@ -40,7 +40,8 @@ func (a *apply) acquire(op Acquire) error {
 		if n == nil || n.DelegatedTo != 0 || n.Nlink == 0 || n.Ino == Root || n.Type == Dir && n.Layout.CommitClose {
 			continue
 		}
-		if bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name); bytes > endBytes {
+		bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name)
+		if bytes > endBytes {
 			return nil
 		}
 		n.DelegatedTo, n.dirty = a.c.Session, true

@@ -64,7 +64,8 @@ func (s SetAttr) on(n *Inode, ctime Time) {
 		n.Mode = WithoutPriv(n.Mode)
 	}
 	if s.Mask&SetMode != 0 {
-		if n.Mode = s.Mode & modeBits; n.Shared != 0 {
+		n.Mode = s.Mode & modeBits
+		if n.Shared != 0 {
 			n.Mode = n.SharedMode()
 		}
 	}

@@ -34,7 +34,8 @@ func (w *world) compareNames(v *Image) {
 				w.t.Fatalf("inode %d has the names %v, want %v", ino, got, want[ino])
 			}
 		}
-		if keys += len(got); w.stat(ino).back != (backlink{}) {
+		keys += len(got)
+		if w.stat(ino).back != (backlink{}) {
 			keys--
 		}
 		paths, err := v.Paths(ino)
@@ -97,7 +98,8 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 		t.Fatalf("%d names, complete: %v, %v", len(names), complete, err)
 	}
 	after := d.stat(file)
-	if after.back = (backlink{}); after != before {
+	after.back = (backlink{})
+	if after != before {
 		t.Fatalf("%+v became %+v", before, after)
 	}
 }

@@ -56,7 +56,8 @@ func (b Batch) repeated(all []Setback) (some []Setback, failed []Failure) {
 		if s.Op < first || s.Op > b.Upto {
 			continue
 		}
-		if some = append(some, s); s.Refused {
+		some = append(some, s)
+		if s.Refused {
 			failed = append(failed, Failure{int(s.Op - first), s.Err()})
 		}
 	}

@@ -71,7 +71,8 @@ func (c *Census) Safety(v *Image) (s Safety, err error) {
 		return v.Safety()
 	}
 	same, err := c.sameSafety(v)
-	if s = c.safety; err == nil && same {
+	s = c.safety
+	if err == nil && same {
 		s.Moving, err = v.Moving()
 	} else if err == nil {
 		s, err = v.Safety()
@@ -131,13 +132,16 @@ func (c *Census) Exposure(v *Image, sure, maybe []cluster.PeerID) (e Exposure, e
 	if same && slices.Equal(sure, c.sure) && slices.Equal(maybe, c.maybe) {
 		return c.exposure, nil
 	}
-	if e.Stranded, err = v.Unreadable(sure); err != nil {
+	e.Stranded, err = v.Unreadable(sure)
+	if err != nil {
 		return e, err
 	}
-	if e.Gone, err = v.Unreadable(maybe); err != nil {
+	e.Gone, err = v.Unreadable(maybe)
+	if err != nil {
 		return e, err
 	}
-	if e.Sole, err = v.Sole(sure); err != nil {
+	e.Sole, err = v.Sole(sure)
+	if err != nil {
 		return e, err
 	}
 	c.exposure, c.exposed, c.sure, c.maybe = e, v.index, slices.Clone(sure), slices.Clone(maybe)

@@ -160,7 +160,8 @@ func readInode(d *wire.Reader) (Inode, error) {
 	n.Size, n.Atime, n.Mtime, n.Ctime, n.Btime = d.Int(), Time(d.Int()), Time(d.Int()), Time(d.Int()), Time(d.Int())
 	n.Target = d.String(TargetMax)
 	var err error
-	if n.Layout, err = placement.ReadLayout(d); err == nil {
+	n.Layout, err = placement.ReadLayout(d)
+	if err == nil {
 		err = n.readFields(d)
 	}
 	return n, err

@@ -255,7 +255,8 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	n.DelegatedTo = number(hasDelegation, 0)
 	n.Parent = Ino(number(hasParent, 0))
 	if set&hasLayout != 0 {
-		if n.Layout, err = placement.ReadLayout(d); err != nil {
+		n.Layout, err = placement.ReadLayout(d)
+		if err != nil {
 			return n, err
 		}
 	}

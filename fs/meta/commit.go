@@ -192,10 +192,12 @@ func recordsUnder(r reader, n *Inode, list []extent.Extent) (under []record, err
 		passed := 0
 		err = scanRecords(r, n, list[0].Off, func(rec record) bool {
 			seen, size, passed = seen+1, size+rec.Span.Bytes(), passed+1
-			if skipTo(rec.Off); len(list) > 0 && list[0].Off < rec.End() {
+			skipTo(rec.Off)
+			if len(list) > 0 && list[0].Off < rec.End() {
 				under, passed = append(under, rec), 0
 			}
-			if skipTo(rec.End()); len(list) == 0 {
+			skipTo(rec.End())
+			if len(list) == 0 {
 				return false
 			}
 			gap := list[0].Off - rec.End()

@@ -115,7 +115,8 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 			GID: 1000, Time: made, Delegate: true, Ino: ino},
 			Commit{Ino: ino, Extents: []extent.Extent{e}, End: 100, Mtime: made + 30_000, Time: made + 30_000,
 				EndDelegation: true, Synced: true})
-		if b.Upto += 2; len(b.Ops) == 1000 {
+		b.Upto += 2
+		if len(b.Ops) == 1000 {
 			if _, err := l.ApplyBatch(b); err != nil {
 				t.Fatal(err)
 			}

@@ -117,7 +117,8 @@ func (all EndChecks) next(r reader, n *Inode) (EndCheck, error) {
 	w := newWithSnapshots(r)
 	err = w.records(n, c.from, c.to, func(rec mapped) bool {
 		if id := rec.Span.Extent; c.spans(rec.record) {
-			if c.born = min(c.born, rec.born); bytes.Compare(id[:], c.newest[:]) > 0 {
+			c.born = min(c.born, rec.born)
+			if bytes.Compare(id[:], c.newest[:]) > 0 {
 				c.newest = id
 			}
 		}

@@ -35,7 +35,8 @@ func (a *apply) endDelegation(op EndDelegation) (r Result, err error) {
 		if n == nil || n.DelegatedTo == 0 || n.DelegatedTo != op.Session {
 			continue
 		}
-		if bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name); all && bytes > endBytes {
+		bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name)
+		if all && bytes > endBytes {
 			r.More = true
 			break
 		}

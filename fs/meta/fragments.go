@@ -37,7 +37,8 @@ func (v *Image) FragmentedWindows(
 		}
 	}
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		if examine--; examine < 0 {
+		examine--
+		if examine < 0 {
 			done = false
 			return false, nil
 		}
@@ -50,16 +51,19 @@ func (v *Image) FragmentedWindows(
 		if err != nil {
 			return false, err
 		}
-		if last = here; rec.striped() || rec.farOnly() { // these stay
+		last = here
+		if rec.striped() || rec.farOnly() { // these stay
 			return true, nil
 		}
 		seam := false
-		if g.shadow = here.Ino.IsShadow(); at.Pieces > 0 && rec.Continues(previous.Extent) {
+		g.shadow = here.Ino.IsShadow()
+		if at.Pieces > 0 && rec.Continues(previous.Extent) {
 			if seam, err = g.seam(previous, rec); err != nil {
 				return false, err
 			}
 		}
-		if previous = rec; !seam {
+		previous = rec
+		if !seam {
 			at.Pieces++
 		}
 		if t := writtenAt(rec.Span.Extent); t.After(at.Newest) {

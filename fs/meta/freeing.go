@@ -253,7 +253,8 @@ func (f *Freeing) leaveShard(shard blockstore.ID, blocks uint32) error {
 	if !known {
 		live = s.Live
 	}
-	if f.live[s.ID] = live - blocks; blocks > 0 && live == blocks {
+	f.live[s.ID] = live - blocks
+	if blocks > 0 && live == blocks {
 		bytes := int64(s.Blocks) * blockstore.Size
 		for i, p := range s.Peers {
 			f.Bytes[p] += bytes

@@ -233,12 +233,14 @@ func (p past) step(prefix, from []byte) (l *Layer, next []byte, err error) {
 	err = scan(p.r, inHistory(prefix), inHistory(from), func(k, b []byte) (more bool, err error) {
 		of, n := splitVersionKey(k)
 		if key == nil || !bytes.Equal(of, key[1:]) {
-			if key, found = slices.Concat([]byte{tag}, of), false; looked >= pastStep {
+			key, found = slices.Concat([]byte{tag}, of), false
+			if looked >= pastStep {
 				next = key
 				return false, nil
 			}
 		}
-		if looked++; found || n < p.number {
+		looked++
+		if found || n < p.number {
 			return true, nil
 		}
 		found = true

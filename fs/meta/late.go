@@ -76,7 +76,8 @@ func (v *Image) LateFor(far cluster.PeerID, after Place, examine int) (late []Sh
 	var failed error
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
 		waits, err := v.waitsFor(far, rec)
-		if failed = cmp.Or(failed, err); waits {
+		failed = cmp.Or(failed, err)
+		if waits {
 			verdict := j.Verdict(rec.goal, rec.Location.Peers)
 			found = append(found, short{Short{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
 		}

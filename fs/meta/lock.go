@@ -77,7 +77,8 @@ func (a *apply) lock(op Lock) (Result, error) {
 		return Result{}, t.save(woken)
 	}
 	w := lock.Wait{Lock: l, ID: op.ID}
-	if w.Polite, err = a.holdsNothing(l.Owner); err != nil {
+	w.Polite, err = a.holdsNothing(l.Owner)
+	if err != nil {
 		return Result{}, err
 	}
 	if dead, err := a.deadlocks(&t.Table, l); err != nil || dead {
@@ -238,7 +239,8 @@ func (a *apply) lockTable(ino Ino) (*lockTable, error) {
 	}
 	t := &lockTable{a: a, ino: ino, bytes: len(b)}
 	if ok {
-		if t.Table, err = lock.Decode(b); err != nil {
+		t.Table, err = lock.Decode(b)
+		if err != nil {
 			return nil, corrupt("locks", err)
 		}
 	}
@@ -336,7 +338,8 @@ func (a *apply) countLocks(session uint64, more int64) error {
 		return err
 	}
 	n := int64(had)
-	if n += more; n > LocksOfSession && more > 0 && session == a.c.Session {
+	n += more
+	if n > LocksOfSession && more > 0 && session == a.c.Session {
 		return fault.New("lock", fault.TooManyLocks, "%d of session %x", n, session)
 	}
 	if n <= 0 {

@@ -65,7 +65,8 @@ func (a *apply) regain(op Regain) error {
 		if err != nil {
 			return err
 		}
-		if bytes += t.bytes + inodeBytes*len(file.Held); bytes > endBytes {
+		bytes += t.bytes + inodeBytes*len(file.Held)
+		if bytes > endBytes {
 			return fault.New("regain locks", fault.TooManyLocks, "more than one op can hold")
 		}
 		if err := t.takeAll(file.Held); err != nil {
@@ -79,7 +80,8 @@ func (a *apply) regain(op Regain) error {
 func (t *lockTable) takeAll(locks []lock.Lock) error {
 	woken := t.Exchange(t.a.c.Session, locks[0].Whole, locks)
 	for _, l := range locks {
-		if l.Owner.Session = t.a.c.Session; !l.Valid() {
+		l.Owner.Session = t.a.c.Session
+		if !l.Valid() {
 			return fault.New("regain locks", fault.Invalid, "bytes [%d, %d)", l.From, l.End)
 		}
 		if err := t.checkRivals(l); err != nil {

@@ -194,7 +194,8 @@ func TestManyLocksOfASessionEndInSteps(t *testing.T) {
 	steps := 0
 	for more := true; more; steps++ {
 		r, err := again.op(EndLocks{Session: 10})
-		if more = r.More; err != nil {
+		more = r.More
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

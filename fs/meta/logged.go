@@ -136,7 +136,8 @@ func (a *apply) stored(op Stored) error {
 		if i < 0 {
 			continue
 		}
-		if w.Waiting, w.Stored = slices.Delete(w.Waiting, i, i+1), true; len(w.Waiting) > 0 {
+		w.Waiting, w.Stored = slices.Delete(w.Waiting, i, i+1), true
+		if len(w.Waiting) > 0 {
 			err = a.tx.Set(awaitedKey(id), wire.AppendFields(nil, w.fields))
 		} else {
 			err = a.dropLogged(w)

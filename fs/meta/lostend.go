@@ -61,7 +61,8 @@ func (a *apply) reportEnd(op ReportEnd) error {
 			return err
 		}
 		rest := rec.Extent
-		switch rest.Location.Peers = without(rest.Location.Peers, reporter); {
+		rest.Location.Peers = without(rest.Location.Peers, reporter)
+		switch {
 		case len(rest.Location.Peers) > 0:
 			err = a.replace(Replace{Ino: n.Ino, Old: extent.Map{rec.Extent}, New: extent.Map{rest}}, a.addNew, false)
 		case n.Ino.IsShadow():

@@ -110,7 +110,8 @@ func (v *Image) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
 		n, open, readErr := openCut(v.r, ino)
-		if err = cmp.Or(err, readErr); open && n.Nlink > 0 {
+		err = cmp.Or(err, readErr)
+		if open && n.Nlink > 0 {
 			files = append(files, n)
 		}
 	}
@@ -129,7 +130,8 @@ func (v *Image) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err e
 		if n.LostEnd() {
 			found = append(found, ino)
 		}
-		if limit--; limit == 0 {
+		limit--
+		if limit == 0 {
 			next = ino
 		}
 		return limit > 0, err

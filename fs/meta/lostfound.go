@@ -48,7 +48,8 @@ func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (Entr
 
 // CreateInLostFoundOf is CreateInLostFound with another parent than the root.
 func CreateInLostFoundOf(top Ino, op Create, s Store, apply func(Op) (Result, error)) (_ Entry, r Result, err error) {
-	if op.Dir, err = lostFoundOf(top, op, s, apply); err != nil {
+	op.Dir, err = lostFoundOf(top, op, s, apply)
+	if err != nil {
 		return Entry{}, r, err
 	}
 	op.Delegate = false
@@ -72,7 +73,8 @@ func lostFoundOf(top Ino, file Create, s Store, apply func(Op) (Result, error)) 
 		}
 		st, err := v.Lookup(top, op.Name)
 		private := st.Mode&0o077 == 0 || top != Root && st.Shared != 0 && st.Mode&0o007 == 0
-		if v.Close(); err != nil || st.Type == Dir && st.UID == op.UID && private {
+		v.Close()
+		if err != nil || st.Type == Dir && st.UID == op.UID && private {
 			return st.Ino, err
 		}
 		op.Name = fmt.Sprint(first, "-", n)

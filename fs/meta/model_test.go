@@ -169,7 +169,8 @@ func (m *model) apply(op Op) fault.Kind {
 		if k != 0 {
 			return k
 		}
-		if d.rule = &op.Keep; op.Inherit {
+		d.rule = &op.Keep
+		if op.Inherit {
 			d.rule = nil
 		}
 	}

@@ -37,7 +37,8 @@ func (d *drive) followMoves() {
 		for _, stage := range []MoveStage{MovedDirs, MovedFiles} {
 			v := d.view()
 			list, err := v.Moved(stage, 0, 1)
-			if v.Close(); err != nil {
+			v.Close()
+			if err != nil {
 				d.t.Fatal(err)
 			}
 			for _, ino := range list {

@@ -383,7 +383,8 @@ func (a *apply) unname(n *node, at Time) error {
 
 // orphan records that n has no name.
 func (a *apply) orphan(n *node) error {
-	if a.ch.Orphaned = append(a.ch.Orphaned, n.Ino); n.InTrash() {
+	a.ch.Orphaned = append(a.ch.Orphaned, n.Ino)
+	if n.InTrash() {
 		a.ch.Trashed = append(a.ch.Trashed, n.Ino)
 		return nil
 	}

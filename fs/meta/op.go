@@ -218,7 +218,8 @@ func ResultOf(raw []byte) (Result, error) {
 	d := wire.NewReader(b)
 	r := Result{Index: d.Uint(), More: d.Bool()}
 	if d.Bool() {
-		if r.Inode, err = readInode(d); err != nil {
+		r.Inode, err = readInode(d)
+		if err != nil {
 			return Result{}, err
 		}
 	}

@@ -249,7 +249,8 @@ func commitFields(f *wire.Fields, o *Commit) {
 	if !f.Reading() {
 		return
 	}
-	if o.Extents = placed; inline != nil {
+	o.Extents = placed
+	if inline != nil {
 		o.Extents = slices.Insert(placed, 0, *inline)
 	}
 }
@@ -378,7 +379,8 @@ func inosFields(f *wire.Fields, inos *[]Ino) {
 // truncated is a number of which a reader keeps the low bits. All versions must read an op alike.
 func truncated[T ~uint16 | ~uint32](f *wire.Fields, v *T) {
 	wide := uint64(*v)
-	if wire.Uints(f, &wide); f.Reading() {
+	wire.Uints(f, &wide)
+	if f.Reading() {
 		*v = T(wide)
 	}
 }

@@ -217,11 +217,13 @@ func (a *apply) restore(op Restore) (Result, error) {
 		if n == nil || n.Nlink >= LinkMax {
 			continue
 		}
-		if bytes += n.storedBytes() + len(r.To.Name); bytes > endBytes {
+		bytes += n.storedBytes() + len(r.To.Name)
+		if bytes > endBytes {
 			done.More = true
 			break
 		}
-		if done.More, err = a.unmark(e, n, &marks); err != nil || done.More {
+		done.More, err = a.unmark(e, n, &marks)
+		if err != nil || done.More {
 			return done, err
 		}
 		left := n.trash.entries
@@ -232,7 +234,8 @@ func (a *apply) restore(op Restore) (Result, error) {
 			bytes -= n.storedBytes() + len(r.To.Name)
 			continue
 		}
-		if done.Inode.Nlink++; n.Type != Dir {
+		done.Inode.Nlink++
+		if n.Type != Dir {
 			done.Inode.Size += min(n.Size, SizeMax-done.Inode.Size)
 		}
 	}
@@ -372,7 +375,8 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 			continue
 		}
 		more, err := lost.add(a, e, &n.Inode)
-		if bytes += more; err != nil {
+		bytes += more
+		if err != nil {
 			return Result{}, err
 		}
 		t.DroppedAt = op.Time

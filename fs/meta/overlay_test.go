@@ -27,7 +27,8 @@ func TestViewsOfAnOverlayDoNotChange(t *testing.T) {
 			v.Close()
 		}
 	}
-	if o.Drop(written); o.Len() != 0 {
+	o.Drop(written)
+	if o.Len() != 0 {
 		t.Errorf("%d keys are left", o.Len())
 	}
 	for want, v := range views {

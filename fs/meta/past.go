@@ -208,7 +208,8 @@ func mergeMaps(r reader, maps []Ino, snapshot uint64, off, end int64, fn func(ma
 				if rec.born < snapshot {
 					list = append(list, mapped{in, rec})
 				}
-				if looked++; looked == mergeStep {
+				looked++
+				if looked == mergeStep {
 					upto = rec.End()
 				}
 				return looked < mergeStep, nil

@@ -123,7 +123,8 @@ func (a *apply) merge(m Merge, left *int) (more bool, err error) {
 			return false, err
 		}
 	}
-	if s.gone = !more; more {
+	s.gone = !more
+	if more {
 		return true, nil
 	}
 	return false, a.tx.Delete(shadowKey(m.File, m.Number))

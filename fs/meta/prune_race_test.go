@@ -26,7 +26,8 @@ func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 	v := d.view()
 	late, _, err := new(Pruner).Next(v)
 	shadow := must(v.Shadows(f))[1]
-	if v.Close(); err != nil || len(late.Shadows) == 0 {
+	v.Close()
+	if err != nil || len(late.Shadows) == 0 {
 		t.Fatal(late, err)
 	}
 	d.do(DropSnapshot{Dir: Root, Name: "middle"})

@@ -137,7 +137,8 @@ func (r *reach) judge(k []byte, op *Prune) error {
 func (p *Pruner) shadows(r *reach, stale staleness) (list []Merge, err error) {
 	next, looked := append(prefix('H'), 'a'), 0 // the first kind of versions
 	err = scan(r.r, prefix('Y'), p.from, func(k, b []byte) (more bool, err error) {
-		if looked++; looked > pruneLook || len(list) == pruneShadows {
+		looked++
+		if looked > pruneLook || len(list) == pruneShadows {
 			next = bytes.Clone(k)
 			return false, nil
 		}
@@ -162,7 +163,8 @@ func (p *Pruner) versions(r *reach, stale staleness) (list [][]byte, err error) 
 	looked, before := 0, uint64(0)
 	err = scan(r.r, prefix('H'), p.from, func(k, b []byte) (more bool, err error) {
 		of, n := splitVersionKey(k)
-		if looked++; !bytes.Equal(of, key) {
+		looked++
+		if !bytes.Equal(of, key) {
 			key, before = bytes.Clone(of), 0
 		}
 		if len(list) == pruneVersions || looked > pruneLook && before == 0 {
@@ -219,7 +221,8 @@ func (v *Image) Held(of []Snapshot) (size int64, err error) {
 // merge returns the future of a shadow, and whether that needs an op.
 func (r *reach) merge(s shadow) (m Merge, needed bool, err error) {
 	m = Merge{File: s.file, Number: s.number}
-	if m.Into, err = r.newest(s.file, 0, s.number); err != nil || m.Into == 0 {
+	m.Into, err = r.newest(s.file, 0, s.number)
+	if err != nil || m.Into == 0 {
 		return m, true, err
 	}
 	n, _, err := getInode(r.r, s.ino)

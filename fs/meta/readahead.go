@@ -45,7 +45,8 @@ func aheadOfInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 	r := &readAhead{tx, make(map[string][]byte, len(inos))}
 	var run [][]byte
 	for i, ino := range inos {
-		if run = append(run, inodeKey(ino)); i+1 < len(inos) && inos[i+1]-ino <= nearInodes {
+		run = append(run, inodeKey(ino))
+		if i+1 < len(inos) && inos[i+1]-ino <= nearInodes {
 			continue
 		}
 		if len(run) >= nearInodes {

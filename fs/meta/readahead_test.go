@@ -53,7 +53,8 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 				}
 			}
 		}
-		if compare(); c.cheap != (below.gets == 0) {
+		compare()
+		if c.cheap != (below.gets == 0) {
 			t.Errorf("%+v: %d single reads", c, below.gets)
 		}
 		for i, k := range keys {

@@ -129,7 +129,8 @@ func (a *apply) dropDoomed(n *node, rec record) error {
 }
 
 func (a *apply) putRecord(n *node, rec record, count uint64, err error) error {
-	if n.dirty = true; err != nil || rec.farOnly() {
+	n.dirty = true
+	if err != nil || rec.farOnly() {
 		return err
 	}
 	c, err := a.counters()

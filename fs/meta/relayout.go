@@ -233,7 +233,8 @@ func (a *apply) recount(op Recount) error {
 				return err
 			}
 		}
-		if left -= len(list); left <= 0 {
+		left -= len(list)
+		if left <= 0 {
 			return nil
 		}
 	}

@@ -189,7 +189,8 @@ func (a *apply) ofOtherPeer(session uint64) (bool, error) {
 func onlyRights(op Op, written bool) (_ Op, has bool) {
 	switch o := op.(type) {
 	case SetAttr:
-		if o.Mask &= SetRights; written {
+		o.Mask &= SetRights
+		if written {
 			o.Mode = WithoutPriv(o.Mode)
 		}
 		return o, o.Mask != 0

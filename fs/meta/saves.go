@@ -127,7 +127,8 @@ func (m saveMarks) justRemoved(e dent, at Time) bool {
 // exchangeSaves notes that two files have exchanged their names. Programs usually name the new contents first.
 // name is the one that the second file has lost.
 func (a *apply) exchangeSaves(first, second *node, name Entry, at Time) (err error) {
-	if second.saves.replaces, err = a.marksSaves(&second.Inode); err != nil {
+	second.saves.replaces, err = a.marksSaves(&second.Inode)
+	if err != nil {
 		return err
 	}
 	return a.setAside(&second.Inode, first, name, at)

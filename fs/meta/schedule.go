@@ -96,12 +96,14 @@ var whenFull = regexp.MustCompile(`(?:^|[\s,])when-full\s*=\s*([^\s,]*)`)
 func ParseSchedule(text string) (s Schedule, err error) {
 	lower := strings.ToLower(text)
 	if found := whenFull.FindAllStringSubmatch(lower, 2); found != nil {
-		if s.Yields = found[0][1] == "delete"; len(found) > 1 || !s.Yields && found[0][1] != "keep" {
+		s.Yields = found[0][1] == "delete"
+		if len(found) > 1 || !s.Yields && found[0][1] != "keep" {
 			return Schedule{}, fault.New("schedule", fault.Invalid, "when-full is either keep or delete")
 		}
 		text = whenFull.ReplaceAllString(lower, "")
 	}
-	switch s.Keep, err = ParseRetention(text); {
+	s.Keep, err = ParseRetention(text)
+	switch {
 	case err != nil:
 		return Schedule{}, err
 	case s.Yields && s.Keep == Retention{}:

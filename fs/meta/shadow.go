@@ -215,7 +215,8 @@ func (v *Image) seams(g ages, ino Ino, off, n int64) (seams []int64, err error) 
 		if err == nil && last != nil {
 			seam, err = g.seam(*last, rec)
 		}
-		if last = &rec; seam {
+		last = &rec
+		if seam {
 			seams = append(seams, rec.Off)
 		}
 		return rec.End() < off+n, err

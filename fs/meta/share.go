@@ -137,8 +137,10 @@ func (a *apply) share(id blockstore.ID, peer cluster.PeerID) (*share, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.stored = ok; ok {
-		if s.ts, err = decodeTallies(b); err != nil {
+	s.stored = ok
+	if ok {
+		s.ts, err = decodeTallies(b)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -184,7 +186,8 @@ func (a *apply) hold(s blockstore.Span, peers []cluster.PeerID) error {
 			return err
 		}
 		var most uint32
-		if h.ts, most = h.ts.add(s.First, s.First+s.Count); most > refsMax {
+		h.ts, most = h.ts.add(s.First, s.First+s.Count)
+		if most > refsMax {
 			return fault.New("share", fault.TooManyLinks, "%d records name %v", most, s.Extent)
 		}
 		h.changed = true
@@ -270,7 +273,8 @@ func (a *apply) addNew(n *node, rec record) error {
 	if err != nil {
 		return err
 	}
-	if rec.shared = shared; shared {
+	rec.shared = shared
+	if shared {
 		if err := a.hold(rec.Span, rec.Location.Peers); err != nil {
 			return err
 		}

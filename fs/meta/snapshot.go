@@ -322,7 +322,8 @@ func (a *apply) dropSnapshot(op DropSnapshot) error {
 	if err := a.unshelve(shelf, all[i], now); err != nil {
 		return err
 	}
-	if shelf.gone = shelf.Size == 0; shelf.gone {
+	shelf.gone = shelf.Size == 0
+	if shelf.gone {
 		a.ch.Names = append(a.ch.Names, Name{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})
 	}
 	return a.leaveEra(all[i], all)

@@ -38,7 +38,8 @@ func (d *drive) prune() {
 		v := d.view()
 		op, last, err := p.Next(v)
 		v.Close()
-		if done = last; err != nil {
+		done = last
+		if err != nil {
 			d.t.Fatal(err)
 		}
 		for d.do(op).More {
@@ -208,7 +209,8 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 		t.Errorf("the snapshot has %d names, and holds %d bytes", len(names), held)
 	}
 	d.do(DropSnapshot{Dir: Root, Name: "s"})
-	if d.prune(); d.keysUnder('H')+d.keysUnder('Y')+d.keysUnder('x') > 0 {
+	d.prune()
+	if d.keysUnder('H')+d.keysUnder('Y')+d.keysUnder('x') > 0 {
 		t.Errorf("%d versions and %d shadows are left", d.keysUnder('H'), d.keysUnder('Y'))
 	}
 }

@@ -125,7 +125,8 @@ func (a *apply) stable(op Stable) (Result, error) {
 	var synced []unsyncedPart
 	looked, freed, more := 0, 0, false
 	err = scan(a.tx, prefix('v'), nil, func(k, v []byte) (bool, error) {
-		if looked++; looked > stableLook || freed >= stableFree {
+		looked++
+		if looked > stableLook || freed >= stableFree {
 			more = true
 			return false, nil
 		}
@@ -171,7 +172,8 @@ func (v *Image) Settles(op Stable) (ripe bool, err error) {
 	marks := op.marks()
 	looked := 0
 	err = scan(v.r, prefix('v'), nil, func(k, b []byte) (more bool, err error) {
-		if looked++; looked > stableLook {
+		looked++
+		if looked > stableLook {
 			return false, nil
 		}
 		w, err := decodeUnsynced(k, b)

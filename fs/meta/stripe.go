@@ -204,7 +204,8 @@ func (a *apply) leaveShard(gone blockstore.Span) error {
 		err = fault.New("free", fault.Invalid, "%v has fewer than %d live blocks", gone.Extent, gone.Count)
 		return corrupt("stripe", err)
 	}
-	if s.Live -= gone.Count; s.Live == 0 {
+	s.Live -= gone.Count
+	if s.Live == 0 {
 		for i, p := range s.Peers {
 			a.free(s.Shard(i).Span, []cluster.PeerID{p})
 		}
@@ -359,7 +360,8 @@ func (a *apply) stripeOne(s *stripe, p Packed, leftOut []cluster.PeerID) error {
 		count := min(left, s.Blocks-first)
 		next.Extent.Off = off
 		next.Span = blockstore.Span{Extent: placement.ShardOf(s.ID, int(at/s.Blocks)), First: first, Count: count}
-		if left -= count; left == 0 {
+		left -= count
+		if left == 0 {
 			next.Tail = rec.Tail
 		}
 		if err := a.hold(next.Span, next.holders()); err != nil {
@@ -485,7 +487,8 @@ func (v *Image) eachStripe(after Place, examine int, fn func(Stripe)) (next Plac
 		if id == after.Stripe {
 			return true, nil
 		}
-		if examine--; examine < 0 {
+		examine--
+		if examine < 0 {
 			done = false
 			return false, nil
 		}

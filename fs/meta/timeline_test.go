@@ -233,7 +233,8 @@ func (w *timeline) pruneStep() (done bool) {
 	v := w.view()
 	defer v.Close()
 	var err error
-	if w.stale, done, err = w.pruner.Next(v); err != nil {
+	w.stale, done, err = w.pruner.Next(v)
+	if err != nil {
 		w.t.Fatal(err)
 	}
 	return done
@@ -356,7 +357,8 @@ func (w *timeline) compareSnapshots() {
 			w.compareXattrs(v, ino, f)
 			names := map[string]Ino{}
 			for _, e := range must(v.Entries(ino, 0, 100)) {
-				if names[e.Name] = Live(e.Inode.Ino); must(v.Lookup(ino, e.Name)).Ino != e.Inode.Ino {
+				names[e.Name] = Live(e.Inode.Ino)
+				if must(v.Lookup(ino, e.Name)).Ino != e.Inode.Ino {
 					w.t.Fatalf("snapshot %d: %q is listed as another inode", c.Number, e.Name)
 				}
 			}

@@ -118,7 +118,8 @@ func (e *Trashed) encode() []byte {
 	b := appendUints(append(make([]byte, 0, 48+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
 		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
 	b = wire.AppendInt(wire.AppendInt(b, int64(e.Time)), int64(e.Uptime))
-	if b = wire.AppendBool(b, e.inherited); e.Origin.recorded() {
+	b = wire.AppendBool(b, e.inherited)
+	if e.Origin.recorded() {
 		b[0] |= hasOrigin
 		b = append(wire.AppendUint(b, uint64(e.Origin.Removal)), byte(e.Origin.Kind))
 	}

@@ -113,7 +113,8 @@ func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 	back := Restore{Names: []Restored{{entries[0].Key, entries[0].Entry}}}
 	d.refuse(fault.Delegated, back)
 	d.do(EndDelegation{Session: d.Session()})
-	if d.do(back); d.last().Session != 0 || len(d.last().Names) != 1 {
+	d.do(back)
+	if d.last().Session != 0 || len(d.last().Names) != 1 {
 		t.Errorf("the proposer's kernel is not told of %+v", d.last())
 	}
 }
@@ -189,7 +190,8 @@ func TestTrashAndQuotas(t *testing.T) {
 	d.write(d.do(Create{Dir: top, Name: "other", Type: File}).Inode.Ino, d.extent(0, 1, 2))
 	d.refuse(fault.Quota, back)
 	d.do(Unlink{Dir: top, Name: "other"})
-	if d.do(back); before[0].Bytes != 4096 || !slices.Equal(quotas(), before) {
+	d.do(back)
+	if before[0].Bytes != 4096 || !slices.Equal(quotas(), before) {
 		t.Errorf("%+v, want %+v", quotas(), before)
 	}
 }

@@ -152,7 +152,8 @@ func (a *apply) doom(n *node, old cuts, c cut) error {
 			if rec.Off >= to {
 				return false
 			}
-			if look--; look >= 0 && ok(rec) {
+			look--
+			if look >= 0 && ok(rec) {
 				blocks += uint64(rec.Span.Count)
 			}
 			return look >= 0

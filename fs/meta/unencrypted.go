@@ -10,7 +10,8 @@ func (v *Image) Unencrypted(after Place, examine int) (list []Convertible, next 
 	next, done = after, true
 	at := convertibles{v: v}
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		if examine--; examine < 0 {
+		examine--
+		if examine < 0 {
 			done = false
 			return false, nil
 		}

@@ -109,7 +109,8 @@ func (v *Image) List(dir Ino, after Cursor, limit int) ([]Dentry, error) {
 
 func (v *Image) withInodes(list []Dentry) (_ []Dentry, err error) {
 	for i := range list {
-		if list[i].Inode, err = v.Stat(list[i].Inode.Ino); err != nil {
+		list[i].Inode, err = v.Stat(list[i].Inode.Ino)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -198,7 +199,8 @@ func (v *Image) Blocks(st Inode) (uint64, error) {
 	}
 	blocks, look := uint64(0), blocksLook
 	err = scanRecords(v.r, &st, 0, func(rec record) bool {
-		if look--; look >= 0 && !cs.doomed(rec) {
+		look--
+		if look >= 0 && !cs.doomed(rec) {
 			blocks += uint64(rec.Span.Count)
 		}
 		return look >= 0

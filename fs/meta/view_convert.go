@@ -51,7 +51,8 @@ func (v *Image) ToConvertIn(inos []Ino, after Place, examine int, before time.Ti
 	for _, ino := range inos[first:] {
 		if ino != after.Ino {
 			after = Place{Ino: ino}
-			if examine--; examine <= 0 {
+			examine--
+			if examine <= 0 {
 				return at.found, after, false, nil
 			}
 		}
@@ -66,7 +67,8 @@ func (v *Image) ToConvertIn(inos []Ino, after Place, examine int, before time.Ti
 func (u *convertibles) scan(prefix []byte, after Place, examine *int) (next Place, done bool, err error) {
 	next, done = after, true
 	err = scan(u.v.r, prefix, extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		if *examine--; *examine < 0 {
+		*examine--
+		if *examine < 0 {
 			done = false
 			return false, nil
 		}
@@ -117,11 +119,13 @@ func (u *convertibles) enter(ino Ino) (err error) {
 	if u.file.Ino == ino {
 		return nil
 	}
-	if u.file, err = u.v.Stat(ino); err != nil {
+	u.file, err = u.v.Stat(ino)
+	if err != nil {
 		return err
 	}
 	u.known = false
-	if u.goal, err = goalOf(u.v.r, &u.file); err != nil {
+	u.goal, err = goalOf(u.v.r, &u.file)
+	if err != nil {
 		return err
 	}
 	u.cs, err = loadCuts(u.v.r, &u.file)
@@ -164,7 +168,8 @@ func (u *convertibles) look(rec record) error {
 func (u *convertibles) rewritable(rec record) (piece *Convertible, young bool, err error) {
 	u.noteFile()
 	if !u.known {
-		if u.busy, err = isUnsynced(u.v.r, u.file.Ino); err != nil {
+		u.busy, err = isUnsynced(u.v.r, u.file.Ino)
+		if err != nil {
 			return nil, false, err
 		}
 		u.known = true

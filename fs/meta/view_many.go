@@ -35,7 +35,8 @@ func (v *Image) StatEach(inos []Ino, fn func(i int, n Inode)) error {
 			}
 			return i < end, nil
 		})
-		if i = end; err != nil {
+		i = end
+		if err != nil {
 			return err
 		}
 	}

@@ -75,7 +75,8 @@ func (v *Image) Paths(inos ...Ino) ([]string, error) {
 	paths := make([]string, len(inos))
 	for i, ino := range inos {
 		var err error
-		if paths[i], err = v.Path(ino); err != nil {
+		paths[i], err = v.Path(ino)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -163,7 +163,8 @@ func (v *Image) WithoutReplicaOn(stay []cluster.PeerID, after Place, examine, li
 	stay = sortPeers(slices.Clone(stay))
 	next, done = after, true
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		if examine--; examine < 0 || len(inos) >= limit {
+		examine--
+		if examine < 0 || len(inos) >= limit {
 			done = false
 			return false, nil
 		}

@@ -91,7 +91,8 @@ func (v *Image) eachRecord(after Place, examine int, fn func(Ino, record)) (
 		return examine, next, true, nil
 	}
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		if examine--; examine < 0 {
+		examine--
+		if examine < 0 {
 			done = false
 			return false, nil
 		}

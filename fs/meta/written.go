@@ -84,7 +84,8 @@ func (h *HistoryChanges) Applied(a state.Applied) {
 			h.layouts.Add(1)
 		}
 	}
-	if h.index.Store(a.Index); changed {
+	h.index.Store(a.Index)
+	if changed {
 		h.n.Add(1)
 	}
 }

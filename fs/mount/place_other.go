@@ -78,7 +78,8 @@ func namesWithFiles(dir *os.File) (names []string) {
 // emptyTree reports whether an entry certainly consists only of directories of its parent's file system. It uses no
 // paths, because a mount may cover the parent.
 func emptyTree(parent *os.File, name string, budget *int) bool {
-	if *budget--; *budget < 0 {
+	*budget--
+	if *budget < 0 {
 		return false
 	}
 	fd, err := unix.Openat(int(parent.Fd()), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)

@@ -40,7 +40,8 @@ func (set *Set) fetchAll(ctx context.Context) {
 		tries := set.nextTries(ctx)
 		set.fetch(ctx, tries)
 		n, err := set.record(ctx, tries)
-		if failed += n; err != nil && !told && ctx.Err() == nil {
+		failed += n
+		if err != nil && !told && ctx.Err() == nil {
 			set.o.Log.Warn("pinned files cannot be fetched yet; see dfsctl pin list", "err", err)
 			told = true
 		}
@@ -125,7 +126,8 @@ func (set *Set) fetch(ctx context.Context, tries []*try) {
 		}
 		for from := int64(0); from >= 0 && ctx.Err() == nil; {
 			m, next, err := set.extents(t.ino, from)
-			if from = next; !errors.Is(err, fault.NotExist) {
+			from = next
+			if !errors.Is(err, fault.NotExist) {
 				fail(err)
 			}
 			for _, e := range m {

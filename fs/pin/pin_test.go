@@ -81,7 +81,8 @@ func (r *rig) restart(size int64) {
 		RightsOf: func(Pin) Rights { return others{} }, Log: slog.New(slog.DiscardHandler),
 		Touched: &r.touched, SaveState: r.saveState,
 		Fetch: func(_ context.Context, _ blockstore.Span, _ placement.Location, dst []byte) error {
-			if clear(dst); r.offline.Load() {
+			clear(dst)
+			if r.offline.Load() {
 				return fault.Unreachable
 			}
 			return nil
@@ -275,7 +276,8 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 	r.expect("packed", Complete)
 	r.do(meta.MakeStripe{Stripe: meta.Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 1, Peers: r.Peers()},
 		Pieces: []meta.Packed{{Ino: ino, Span: old().Span}}})
-	if r.expect("striped", Complete); r.o.Cache.Usage().Held != 2*page {
+	r.expect("striped", Complete)
+	if r.o.Cache.Usage().Held != 2*page {
 		t.Errorf("%+v", r.o.Cache.Usage())
 	}
 }

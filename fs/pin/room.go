@@ -43,7 +43,8 @@ func (set *Set) shareRoom() {
 				need -= inner.need
 			}
 		}
-		if t.setFits(need <= left); t.fits {
+		t.setFits(need <= left)
+		if t.fits {
 			left -= need
 			fitting = append(slices.DeleteFunc(fitting, func(inner *tree) bool { return inner.within(t) }), t)
 		}

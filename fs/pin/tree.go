@@ -104,7 +104,8 @@ func (t *tree) update(v *meta.Image, limit int) error {
 // find returns the inode at the pin's path, or 0.
 func (t *tree) find(v *meta.Image) (meta.Ino, error) {
 	n, err := Root(v, t.rights, t.Path)
-	if t.beside = 0; err != nil || n.Type != meta.Dir {
+	t.beside = 0
+	if err != nil || n.Type != meta.Dir {
 		if dir, err := t.rights.Find(v, path.Dir(t.Path)); err == nil {
 			t.beside = dir.Ino
 		}
@@ -160,7 +161,8 @@ func (t *tree) read(v *meta.Image, ino meta.Ino, had int) (n node, err error) {
 		}
 		return n, err
 	}
-	if n.crowded = st.Size-int64(had) > int64(inodesMax-t.set.inodes); n.crowded {
+	n.crowded = st.Size-int64(had) > int64(inodesMax-t.set.inodes)
+	if n.crowded {
 		return n, nil
 	}
 	list, err := v.Entries(ino, 0, inodesMax)
@@ -231,7 +233,8 @@ func (t *tree) unname(inos []meta.Ino) {
 		if n == nil {
 			continue
 		}
-		if n.names--; n.names == 0 {
+		n.names--
+		if n.names == 0 {
 			t.release(n.spans)
 			delete(t.nodes, inos[0])
 			delete(t.lacking, inos[0])
@@ -252,7 +255,8 @@ func (t *tree) clear() {
 
 func (t *tree) hold(spans []blockstore.Span, fits bool) {
 	for _, s := range spans {
-		if t.need += cache.Room(s); fits {
+		t.need += cache.Room(s)
+		if fits {
 			t.set.o.Cache.Hold(s.Extent)
 		} else {
 			t.set.o.Cache.HoldLoosely(s.Extent)
@@ -262,7 +266,8 @@ func (t *tree) hold(spans []blockstore.Span, fits bool) {
 
 func (t *tree) release(spans []blockstore.Span) {
 	for _, s := range spans {
-		if t.need -= cache.Room(s); t.fits {
+		t.need -= cache.Room(s)
+		if t.fits {
 			t.set.o.Cache.Release(s.Extent)
 		} else {
 			t.set.o.Cache.ReleaseLoose(s.Extent)

@@ -109,7 +109,8 @@ func (a *Audit) check(ctx context.Context, list []*Release, passed map[string]bo
 		n := releaseBatch(list)
 		a.Gate.Check(ctx, list[:n]...)
 		for _, r := range list[:n] {
-			if refusal = cmp.Or(refusal, r.Err); r.Err == nil {
+			refusal = cmp.Or(refusal, r.Err)
+			if r.Err == nil {
 				passed[key(r)] = true
 				a.note(func(p *AuditProgress) { p.Bytes, p.Waits = p.Bytes+r.Extent.Span.Bytes(), nil })
 			}

@@ -113,7 +113,8 @@ func TestShardsMoveToANewPeer(t *testing.T) {
 	for i, ino := range inos {
 		r.same(ino, blocks(8, byte(i)))
 		peers := r.extents(ino)[0].Location.Peers
-		if slices.SortFunc(peers, cluster.PeerID.Compare); len(slices.Compact(peers)) != 3 {
+		slices.SortFunc(peers, cluster.PeerID.Compare)
+		if len(slices.Compact(peers)) != 3 {
 			t.Errorf("two shards are on one peer: %v", peers)
 		}
 	}

@@ -33,7 +33,8 @@ func inBatches(pieces []meta.MapEntry, propose func([]meta.MapEntry) error) []er
 			err := propose(part)
 			singly := len(part) > 1 && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig))
 			for i := range part {
-				if results[i] = err; singly {
+				results[i] = err
+				if singly {
 					results[i] = propose(part[i : i+1])
 				}
 				<-slots

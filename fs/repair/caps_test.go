@@ -94,7 +94,8 @@ func TestConversionReachesAllClones(t *testing.T) {
 		o.From, more = done.Next, done.Partial()
 	}
 	for i, ino := range inos {
-		if r.same(ino, blocks(10, byte(i%10))); !r.extents(ino)[0].Location.Striped() {
+		r.same(ino, blocks(10, byte(i%10)))
+		if !r.extents(ino)[0].Location.Striped() {
 			t.Errorf("file %d has replicas", i)
 		}
 	}
@@ -111,7 +112,8 @@ func testOneRunBalancesManyClones(t *testing.T) {
 	o := rewrite.Balancing{Shared: &rewrite.Shared{}, Go: func(context.Context) error { return nil },
 		Moved: func(_, _ cluster.PeerID, _ int64) {}}
 	for walks := 0; walks < 24 || o.Shared.Unfinished(); walks++ {
-		if o.Plan = nil; !o.Shared.Unfinished() {
+		o.Plan = nil
+		if !o.Shared.Unfinished() {
 			o.Plan = balance.NewPlan(r.loads(1000), 0)
 		}
 		if err := r.Balance(ctx, o); err != nil {
@@ -131,7 +133,8 @@ func TestAlignFreesMoreCopiesThanItsTableHas(t *testing.T) {
 	if _, left, err := r.Align(ctx, always); left != 0 || err != nil || !caps.Reached()["shared extents that move"] {
 		t.Fatal(left, err, caps.Reached())
 	}
-	if r.quiet(); r.total() != 240 {
+	r.quiet()
+	if r.total() != 240 {
 		t.Errorf("%v blocks", r.spread())
 	}
 }

@@ -126,7 +126,8 @@ func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 	after := func(what string, want bool, do func()) {
 		t.Helper()
 		before := h.Count()
-		if do(); h.Count() > before != want {
+		do()
+		if h.Count() > before != want {
 			t.Errorf("%s: counted %d", what, h.Count()-before)
 		}
 	}
@@ -146,7 +147,8 @@ func TestHistoryCountsNewLayouts(t *testing.T) {
 	after := func(what string, want bool, op meta.Op) {
 		t.Helper()
 		before := h.Layouts()
-		if r.do(op); h.Layouts() > before != want {
+		r.do(op)
+		if h.Layouts() > before != want {
 			t.Errorf("%s: counted %d", what, h.Layouts()-before)
 		}
 	}

@@ -72,7 +72,8 @@ func (c *Claims) Applied(ch *meta.Change) {
 		if !slices.Contains(k.Extent.Holders(), c.Self) {
 			continue
 		}
-		if c.news = append(c.news, k); claimsMax.Full(len(c.news) - 1) {
+		c.news = append(c.news, k)
+		if claimsMax.Full(len(c.news) - 1) {
 			c.news, c.many = nil, true
 		}
 	}

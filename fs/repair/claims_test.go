@@ -31,7 +31,8 @@ func TestCommitAfterAPowerCut(t *testing.T) {
 		op := r.commit(ino, 0, r.put(ino, data))
 		r.stores[1].Crash()
 		r.verify(1)
-		if op.Synced = synced; synced { // as far as the writer can tell
+		op.Synced = synced
+		if synced { // as far as the writer can tell
 			if err := r.pool.Sync(ctx, r.ids); err != nil {
 				t.Fatal(err)
 			}
@@ -89,7 +90,8 @@ func TestSurveyFindsLostReplicas(t *testing.T) {
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
 	c, elsewhere := r.claims[1], false
 	c.Elsewhere = func(context.Context, extent.Extent) bool { return elsewhere }
-	if c.Survey(); !c.Surveying() {
+	c.Survey()
+	if !c.Surveying() {
 		t.Fatal("the store counts as checked before the survey")
 	}
 	if lost := r.claimed(1); lost != 0 || len(r.damaged) != 1 || r.below() != 0 || c.Surveying() {

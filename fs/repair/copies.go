@@ -47,7 +47,8 @@ func (rp *Repairer) Raise(ctx context.Context) (raised, left int, err error) {
 		}
 		if r.postponed && !r.worse && err == nil {
 			r.overLine = true
-			if r.known, err = rp.lossMargins(); err == nil {
+			r.known, err = rp.lossMargins()
+			if err == nil {
 				left, err = r.walk(ctx, math.MaxInt)
 			}
 		}
@@ -102,7 +103,8 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 			r.raised, left = r.raised+ok, left+n-ok
 			below = below[n:]
 			now, err := r.lossMargins()
-			if r.worse = len(now) > 0 && len(r.known) > 0 && now[0] < r.known[0]; r.worse || err != nil {
+			r.worse = len(now) > 0 && len(r.known) > 0 && now[0] < r.known[0]
+			if r.worse || err != nil {
 				return left, err
 			}
 		}
@@ -136,7 +138,8 @@ func (rp *Repairer) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err e
 	for i, s := range below {
 		plans[i].Short = s
 		if s.Ino != meta.Striped { // the map always has the whole shard
-			if plans[i].Pieces, err = around.Count(v, s); err != nil {
+			plans[i].Pieces, err = around.Count(v, s)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -170,7 +173,8 @@ func (rp *Repairer) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 	var taken chosen
 	EachCopy(len(plans), size, func(i int) {
 		p := &plans[i]
-		if p.Err = rp.copy(ctx, p, &taken); rp.metDamage(p.Extent, p.Err) && !p.Extent.Location.Striped() {
+		p.Err = rp.copy(ctx, p, &taken)
+		if rp.metDamage(p.Extent, p.Err) && !p.Extent.Location.Striped() {
 			p.Err = rp.raiseRemains(ctx, p)
 		}
 	})

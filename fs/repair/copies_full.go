@@ -31,7 +31,8 @@ func (j *Jobs) raiseUnlessFull(ctx context.Context) (raised, left int, err error
 		return 0, 0, nil
 	}
 	raised, left, err = j.raise(ctx)
-	if j.full = (noRoom{}); raised == 0 && cmp.Or(roomErr, err) == nil && room < blockstore.MaxBlocks*blockstore.Size {
+	j.full = (noRoom{})
+	if raised == 0 && cmp.Or(roomErr, err) == nil && room < blockstore.MaxBlocks*blockstore.Size {
 		j.full = noRoom{room, time.Now().Add(min(fullRest*time.Since(began), fullRestMax))}
 	}
 	return raised, left, err

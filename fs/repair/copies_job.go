@@ -102,7 +102,8 @@ const stuckAfter = 3
 // walked takes the result of a walk. It returns true once when a repair gets stuck.
 func (r *episode) walked(raised int) (stuck bool) {
 	r.copied += raised
-	if r.idle++; raised > 0 || !r.running {
+	r.idle++
+	if raised > 0 || !r.running {
 		r.idle = 0
 	}
 	return r.idle == stuckAfter

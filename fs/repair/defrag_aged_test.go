@@ -76,7 +76,8 @@ func TestRecordsAreJoinedAfterTheirSnapshot(t *testing.T) {
 		t.Errorf("three writes caused a rewrite of %d bytes", bytes)
 	}
 	y.drop("s", old)
-	if y.defragment(0); len(y.extents(ino)) != 1 {
+	y.defragment(0)
+	if len(y.extents(ino)) != 1 {
 		t.Errorf("%d records", len(y.extents(ino)))
 	}
 	y.check()
@@ -173,7 +174,8 @@ func TestRivalRewritesWasteFewReads(t *testing.T) {
 				t.Error(err)
 			}
 			r.quiet()
-			if first.Wait(); reads.count.Load() > most || len(r.extents(ino)) != 1 {
+			first.Wait()
+			if reads.count.Load() > most || len(r.extents(ino)) != 1 {
 				t.Errorf("%d reads instead of %d left %d pieces", reads.count.Load(), most, len(r.extents(ino)))
 			}
 			r.same(ino, data)

@@ -198,7 +198,8 @@ func TestWriteWinsOverDefragmentation(t *testing.T) {
 		defer stop()
 		calls := 0
 		r.before = func(meta.Op) {
-			if calls++; calls == 1 {
+			calls++
+			if calls == 1 {
 				b := blocks(3, 99)
 				r.mustWrite(ino, 0, b)
 				copy(data, b)

@@ -92,7 +92,8 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	}
 	stop, calls := errors.New("on purpose"), 0
 	if _, err := r.Encrypt(ctx, rewrite.Encrypting{Done: func(int64) {}, May: func() error {
-		if calls++; calls > 2 {
+		calls++
+		if calls > 2 {
 			return stop
 		}
 		return nil

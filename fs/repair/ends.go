@@ -47,7 +47,8 @@ func (c *EndChecker) Continue(ctx context.Context) (shortened []meta.Ino, err er
 	return c.each((*meta.Image).CheckedEnds, func(ino meta.Ino) (changed bool, _ error) {
 		for range endSteps {
 			done, err := c.step(ctx, ino, c.nextOps)
-			if changed = changed || slices.ContainsFunc(done, changesFile); err != nil || len(done) == 0 {
+			changed = changed || slices.ContainsFunc(done, changesFile)
+			if err != nil || len(done) == 0 {
 				return changed, err
 			}
 		}
@@ -68,13 +69,15 @@ func (c *EndChecker) each(
 			return chosen, err
 		}
 		inos, err := list(v, after, verifyInos)
-		if v.Close(); err != nil || len(inos) == 0 {
+		v.Close()
+		if err != nil || len(inos) == 0 {
 			return chosen, cmp.Or(err, failed)
 		}
 		yes, errs := make([]bool, len(inos)), make([]error, len(inos))
 		EachCopy(len(inos), func(int) int64 { return 0 }, func(i int) { yes[i], errs[i] = fn(inos[i]) })
 		for i, ino := range inos {
-			if after, failed = ino, cmp.Or(failed, errs[i]); yes[i] {
+			after, failed = ino, cmp.Or(failed, errs[i])
+			if yes[i] {
 				chosen = append(chosen, ino)
 			}
 		}
@@ -93,17 +96,20 @@ func (c *EndChecker) step(
 	ctx context.Context, ino meta.Ino, plan func(context.Context, checkedFile) ([]meta.Op, error),
 ) (ops []meta.Op, err error) {
 	var f checkedFile
-	if f.v, err = c.View(); err != nil {
+	f.v, err = c.View()
+	if err != nil {
 		return nil, err
 	}
-	if f.st, err = f.v.Stat(ino); err == nil || errors.Is(err, fault.NotExist) {
+	f.st, err = f.v.Stat(ino)
+	if err == nil || errors.Is(err, fault.NotExist) {
 		f.st.Ino = ino
 		f.checks, err = f.v.EndChecks(ino)
 	}
 	if err == nil {
 		ops, err = plan(ctx, f)
 	}
-	if f.v.Close(); err == nil && f.st.DelegatedTo != 0 && slices.ContainsFunc(ops, changesFile) {
+	f.v.Close()
+	if err == nil && f.st.DelegatedTo != 0 && slices.ContainsFunc(ops, changesFile) {
 		err = c.Recall(ctx, f.st.DelegatedTo, ino)
 	}
 	if err != nil {
@@ -203,7 +209,8 @@ func (c *EndChecker) reports(f checkedFile, check meta.EndCheck, found endFindin
 		}
 	}
 	op := c.emptyReport(f, check)
-	if op.Final = len(found.missing) == 0 && !found.more; op.Final {
+	op.Final = len(found.missing) == 0 && !found.more
+	if op.Final {
 		return []meta.Op{op}
 	}
 	for _, op.In = range slices.Sorted(maps.Keys(news)) {

@@ -63,11 +63,13 @@ func TestShortenedFileStaysNamed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newEndRig(t, two)
 			r.fact(state.SetLevel{Level: level.OnlyCopy})
-			if r.loseEnd(); !r.named(false) {
+			r.loseEnd()
+			if !r.named(false) {
 				t.Fatal("the file is not named")
 			}
 			r.do(c.op(r))
-			if r.do(accept(r, 0)); r.named(true) != c.stays {
+			r.do(accept(r, 0))
+			if r.named(true) != c.stays {
 				t.Errorf("named: %v", !c.stays)
 			}
 		})
@@ -76,12 +78,14 @@ func TestShortenedFileStaysNamed(t *testing.T) {
 
 func TestFileThatAReleaseHasShortenedIsNamed(t *testing.T) {
 	r := newEndRig(t, two)
-	if r.loseEnd(); r.named(false) || !r.named(true) {
+	r.loseEnd()
+	if r.named(false) || !r.named(true) {
 		t.Fatal("the file has a key at a released level, or no search finds it")
 	}
 	r.fact(state.SetLevel{Level: level.OnlyCopy})
 	r.do(meta.NoteCuts{Inos: []meta.Ino{r.ino, meta.Root, 999}})
-	if r.do(r.growth()); !r.named(false) {
+	r.do(r.growth())
+	if !r.named(false) {
 		t.Error("the file is not named")
 	}
 }

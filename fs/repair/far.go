@@ -198,7 +198,8 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 		shards[placement.ShardOf(id, i)] = []*Plan{p}
 	}
 	err = errors.Join(err, FindDropping(v, to, shards))
-	if v.Close(); err != nil || !there {
+	v.Close()
+	if err != nil || !there {
 		return err
 	}
 	if len(p.Dropping) > 0 || slices.Contains(s.Peers, to) {

@@ -62,7 +62,8 @@ func (rp *Repairer) judgeShadows(ctx context.Context, find func(*meta.Image) ([]
 	if err == nil && len(places) > 0 {
 		op, err = v.FarOnlyAmong(places)
 	}
-	if v.Close(); err != nil {
+	v.Close()
+	if err != nil {
 		return err
 	}
 	if len(op.Leave)+len(op.Return) == 0 {

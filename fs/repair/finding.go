@@ -43,7 +43,8 @@ type Health struct {
 
 // noteRot records whether only a read can clear a suspect. Known rot stays so while its disk is away.
 func (s *suspect) noteRot(c blockstore.Condition) {
-	if s.rotten = len(c.Bad) > 0 || s.found == Rotten; s.rotten && s.found == Missing {
+	s.rotten = len(c.Bad) > 0 || s.found == Rotten
+	if s.rotten && s.found == Missing {
 		s.found = Rotten
 	}
 }
@@ -104,7 +105,8 @@ func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone blockset.
 	}
 	h.mu.Lock()
 	first := len(s.damaged) == 0
-	if s.damaged, s.goneAt = list, h.now(); !slices.Equal(s.gone, gone) {
+	s.damaged, s.goneAt = list, h.now()
+	if !slices.Equal(s.gone, gone) {
 		s.gone, s.goneSince = gone, s.goneAt
 	}
 	h.mu.Unlock()

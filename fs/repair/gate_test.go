@@ -94,7 +94,8 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 		r.stores[1].Rot(e.Span.Extent, c.rotten)
 		c.change(r, g)
 		release := repair.ReleaseOf(e, r.ids[0])
-		if g.Check(ctx, release); (release.Err == nil) != c.passes {
+		g.Check(ctx, release)
+		if (release.Err == nil) != c.passes {
 			t.Errorf("%s: %v", name, release.Err)
 		}
 	}
@@ -135,7 +136,8 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 		if _, err := r.Thin(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if r.quiet(); len(r.held(0)) > 0 || readable() != before {
+		r.quiet()
+		if len(r.held(0)) > 0 || readable() != before {
 			t.Errorf("the peer still has %v; %d of %d blocks are readable", r.held(0), readable(), before)
 		}
 	}
@@ -170,7 +172,8 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		r.drops[1].Store = blockmem.New() // the disk misses the delete
 		r.settle()
 		r.settle()
-		if r.setAway(c.away, r.ids[0]); c.rot {
+		r.setAway(c.away, r.ids[0])
+		if c.rot {
 			r.stores[0].Rot(e.Span.Extent, 2)
 		}
 		o := repair.Outdated{Gate: r.gate(), Latest: func(context.Context) (*meta.Image, error) { return r.newest() },
@@ -198,7 +201,8 @@ func TestCleanCheckForgetsADoubt(t *testing.T) {
 		g.Confirm = time.Minute
 		for i, stay := range []int{0, 2, 0} {
 			release := &repair.Release{Extent: e, Going: r.ids[1:2], Stay: r.ids[stay : stay+1]}
-			if g.Check(ctx, release); (release.Err == nil) != (stay == 2) {
+			g.Check(ctx, release)
+			if (release.Err == nil) != (stay == 2) {
 				t.Errorf("check %d: %v", i, release.Err)
 			}
 			time.Sleep(g.Confirm)

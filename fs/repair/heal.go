@@ -128,7 +128,8 @@ func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) { h.add(&suspect{id: id
 // once.
 func (h *Healer) Missing(k meta.MapEntry) {
 	s := suspectOf(k)
-	if s.missing = true; k.Ino != meta.Striped {
+	s.missing = true
+	if k.Ino != meta.Striped {
 		holders := k.Extent.Holders()
 		counting := slices.DeleteFunc(NotDead(h.Members()),
 			func(id cluster.PeerID) bool { return !slices.Contains(holders, id) })
@@ -229,7 +230,8 @@ func (h *Healer) Pending() (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	o := &h.overflow
-	if n = o.count.waiting - o.count.damaged; o.marked != nil && o.news || o.walk != nil && o.walk.news {
+	n = o.count.waiting - o.count.damaged
+	if o.marked != nil && o.news || o.walk != nil && o.walk.news {
 		n = max(n, 1) // unchecked reports are not counted
 	}
 	for _, s := range h.suspects {

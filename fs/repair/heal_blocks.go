@@ -361,7 +361,8 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set blockset.Set) erro
 		func() ([]meta.MapEntry, error) { return refresh(v, s.own) },
 		func() ([]meta.MapEntry, error) { return v.Pieces(s.id, s.ino, 0, meta.SizeMax) }, // before any deletion
 	} {
-		if s.own, err = search(); err != nil {
+		s.own, err = search()
+		if err != nil {
 			return err
 		}
 		pieces, _, err := h.pieces(v, s, blockstore.Condition{})

@@ -59,7 +59,8 @@ func TestLostParityIsNoUnreadableData(t *testing.T) {
 	r, inos, _ := stripes(t, 6)
 	v := r.image()
 	s, _, err := v.Stripe(r.extents(inos[0])[0].Span.Extent)
-	if v.Close(); err != nil {
+	v.Close()
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, i := range []int{0, 4, 5} {
@@ -74,7 +75,8 @@ func TestLostParityIsNoUnreadableData(t *testing.T) {
 	if data, parity := unreadable(0), unreadable(4); data != s.Shard(0).Span.Bytes() || parity != 0 {
 		t.Errorf("%d bytes of data, %d of parity", data, parity)
 	}
-	if r.remove(s.Peers[0]); unreadable(4) == 0 {
+	r.remove(s.Peers[0])
+	if unreadable(4) == 0 {
 		t.Error("nobody counts the shard of a removed peer")
 	}
 }

@@ -30,7 +30,8 @@ func (h *Healer) rebuildsInVain(ctx context.Context, e extent.Extent) bool {
 	}
 	needed := e.Location.Data
 	for i := 0; i < len(e.Location.Peers) && needed > 0; i++ {
-		if e.Span.Extent = placement.ShardOf(e.Span.Extent, i); h.Elsewhere(ctx, e) {
+		e.Span.Extent = placement.ShardOf(e.Span.Extent, i)
+		if h.Elsewhere(ctx, e) {
 			needed--
 		}
 	}

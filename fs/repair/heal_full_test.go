@@ -46,7 +46,8 @@ func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 		t.Fatalf("%d reads: %+v", reads.Load(), h)
 	}
 	w.store.kind = fault.Other
-	if w.rest(time.Minute); w.Health().Healed != shards {
+	w.rest(time.Minute)
+	if w.Health().Healed != shards {
 		t.Errorf("with room: %+v", w.Health())
 	}
 }

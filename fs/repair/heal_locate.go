@@ -37,7 +37,8 @@ func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.Condi
 		} else if found {
 			continue
 		}
-		if live[s] = s.ino; s.ino.IsShadow() {
+		live[s] = s.ino
+		if s.ino.IsShadow() {
 			if shadow, err := v.Stat(s.ino); err == nil {
 				live[s] = shadow.Parent
 			} else if !errors.Is(err, fault.NotExist) {

@@ -140,7 +140,8 @@ func (h *Healer) recountSome(ctx context.Context, w *recount) {
 		h.endRecount(w)
 	}
 	if err != nil {
-		if w.resume = h.now().Add(healAgain); h.Log != nil {
+		w.resume = h.now().Add(healAgain)
+		if h.Log != nil {
 			h.Log.Debug("the recount of bad replicas is interrupted", "err", err)
 		}
 	}

@@ -38,7 +38,8 @@ func TestNoReportOfRotIsForgotten(t *testing.T) {
 		w.Suspect(e.Span.Extent, 0)
 	}
 	w.wantDamaged(0)
-	if w.good(film); w.Health().Healed != manyExtents || w.Health().Rotten != manyExtents {
+	w.good(film)
+	if w.Health().Healed != manyExtents || w.Health().Rotten != manyExtents {
 		t.Fatalf("%+v", w.Health())
 	}
 }
@@ -62,7 +63,8 @@ func TestLargeLossIsCountedExactly(t *testing.T) {
 	}
 	for _, pause := range []bool{false, true, false} {
 		for _, e := range w.rig.extents(film) {
-			if w.Suspect(e.Span.Extent, 0); pause {
+			w.Suspect(e.Span.Extent, 0)
+			if pause {
 				w.rest(0)
 			}
 		}

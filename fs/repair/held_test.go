@@ -67,7 +67,8 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 				for i := range files {
 					x.unlink(fmt.Sprint(i))
 				}
-				if x.check(); len(x.want) != files {
+				x.check()
+				if len(x.want) != files {
 					t.Fatalf("%d files are held", len(x.want))
 				}
 				x.converted()
@@ -76,7 +77,8 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 				x.rebalanced()
 				x.drainedAndRepaired()
 				release()
-				if x.check(); x.total() != 0 {
+				x.check()
+				if x.total() != 0 {
 					t.Errorf("%d blocks are left", x.total())
 				}
 			})
@@ -133,7 +135,8 @@ func (x *removedFiles) rebalanced() {
 	x.join()
 	x.join()
 	x.balanceOnce(3000)
-	if x.check(); slices.Min(x.spread()) == 0 {
+	x.check()
+	if slices.Min(x.spread()) == 0 {
 		x.t.Errorf("after rebalancing, the peers have %v blocks", x.spread())
 	}
 }
@@ -149,7 +152,8 @@ func (x *removedFiles) drainedAndRepaired() {
 		x.remove(gone)
 		x.sameAll(x.want)
 		x.setAway(false, x.ids...)
-		if x.check(); x.below() > 0 {
+		x.check()
+		if x.below() > 0 {
 			x.t.Errorf("%d extents lack copies", x.below())
 		}
 	}

@@ -76,7 +76,8 @@ func (j *Jobs) Jobs() []job.Job {
 
 func (j *Jobs) measure(ctx context.Context) (job.Result, error) {
 	left := j.c.Safety().Below.Bytes()
-	if j.Progress.Look(time.Now(), left); left == 0 {
+	j.Progress.Look(time.Now(), left)
+	if left == 0 {
 		return job.Done, nil
 	}
 	return job.Done, job.Count(ctx, nil)

@@ -182,7 +182,8 @@ func (j *Jobs) serve(ctx context.Context, b *backlog, to *cluster.Peer) (more bo
 		return false, err
 	}
 	if j.rp.allTake([]cluster.PeerID{to.ID}, 1) == nil {
-		if err = b.advance(ctx, j, to); b.pass != nil {
+		err = b.advance(ctx, j, to)
+		if b.pass != nil {
 			return true, err
 		}
 	}
@@ -224,7 +225,8 @@ func (b *backlog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error 
 	if !l.done() {
 		return nil
 	}
-	if b.pass = nil; l.failed == nil && !l.deferred {
+	b.pass = nil
+	if l.failed == nil && !l.deferred {
 		b.cleared.Store(l.began.UnixNano())
 	}
 	return l.failed
@@ -322,7 +324,8 @@ func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
 	if len(late) > 0 {
 		plans, err = l.plansFor(v, late)
 	}
-	if v.Close(); err != nil {
+	v.Close()
+	if err != nil {
 		return err
 	}
 	for i := range plans {
@@ -355,7 +358,8 @@ func (l *latePass) copyStripes(ctx context.Context, plans []Plan) {
 		if _, tried := errs[id]; !tried {
 			errs[id] = l.copyStripe(ctx, id, l.to.ID)
 		}
-		if plans[i].Err = errs[id]; errs[id] == nil {
+		plans[i].Err = errs[id]
+		if errs[id] == nil {
 			l.shadows.Forget() // the op writes no record
 		}
 	}

@@ -94,12 +94,14 @@ func TestLoggedExtentWaitsForAnAbsentPeer(t *testing.T) {
 		t.Fatalf("%d lost, %d damaged, %v", lost, damaged, err)
 	}
 	r.setAway(true, holders[0])
-	if r.quiet(); len(r.logged()) != 1 {
+	r.quiet()
+	if len(r.logged()) != 1 {
 		t.Fatal("the extent does not wait")
 	}
 	r.setAway(true, holders[1])
 	r.setAway(false, holders[0])
-	if r.quiet(); len(r.logged()) != 0 {
+	r.quiet()
+	if len(r.logged()) != 0 {
 		t.Fatal("the extent still waits")
 	}
 	r.setAway(false, holders[1])

@@ -75,7 +75,8 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 	v.Close()
 	v = newer
 	if len(rp.orphans) == 0 {
-		if rp.orphans, err = rp.nextOrphans(v, listed, all, mayBeOpen); err != nil {
+		rp.orphans, err = rp.nextOrphans(v, listed, all, mayBeOpen)
+		if err != nil {
 			rp.unjudged.Forget()
 			return err
 		}
@@ -141,7 +142,8 @@ func (rp *Repairer) nextOrphans(
 // followingOrphans continues after the last orphan and then starts again, so that open orphans do not block the others.
 func (rp *Repairer) followingOrphans(v *meta.Image) ([]meta.Ino, error) {
 	list, err := v.Orphans(rp.lastOrphan, orphansMax.Max())
-	if rp.lastOrphan = 0; err == nil && orphansMax.Full(len(list)) {
+	rp.lastOrphan = 0
+	if err == nil && orphansMax.Full(len(list)) {
 		rp.lastOrphan = list[len(list)-1]
 	}
 	return list, err

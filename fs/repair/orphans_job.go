@@ -29,7 +29,8 @@ func (j *Jobs) reap(ctx context.Context) (job.Result, error) {
 	var ids []uint64
 	var absent []Absent
 	for _, s := range sessions {
-		if ids = append(ids, s.ID); unseen[s.Peer] > 0 {
+		ids = append(ids, s.ID)
+		if unseen[s.Peer] > 0 {
 			absent = append(absent, Absent{Session: s.ID, Unseen: unseen[s.Peer]})
 		}
 	}

@@ -96,7 +96,8 @@ func (o *Outdated) decide(
 	if err == nil {
 		plans, err = o.judge(v, named)
 	}
-	if v.Close(); err != nil {
+	v.Close()
+	if err != nil {
 		return false, err
 	}
 	if err := drop(unnamed); err != nil {
@@ -179,7 +180,8 @@ func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstor
 			continue
 		}
 		kept.add(p.Extent.Span)
-		if all = false; errors.Is(list[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
+		all = false
+		if errors.Is(list[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
 			c, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
 			if err == nil && len(blocksOf(p.Extent).Minus(c.Live.Minus(c.Bad))) == 0 {
 				_ = o.reclaim(ctx, []*Plan{p}) // the copy stays in any case

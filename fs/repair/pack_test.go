@@ -331,7 +331,8 @@ func playSmall(s *small, rng *rand.Rand) {
 		s.settle()
 		time.Sleep(time.Second)
 		done, err := s.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true, Files: s.inos()})
-		if packed += done.Packed; err != nil {
+		packed += done.Packed
+		if err != nil {
 			s.t.Fatal(err)
 		}
 		s.before = nil

@@ -55,7 +55,8 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 			}
 		}
 		pass("while the other peer is there", 0, 1)
-		if r.setAway(true, r.ids[1]); removed {
+		r.setAway(true, r.ids[1])
+		if removed {
 			r.remove(r.ids[1])
 		}
 		pass("before the delete is confirmed", 0, 1)
@@ -98,7 +99,8 @@ func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
 		t.Fatalf("%d copies were entered with %d ops: %v", n, r.proposed()-before, err)
 	}
 	release := repair.ReleaseOf(r.extents(ino)[7], r.ids[0])
-	if r.gate().Check(ctx, release); release.Err == nil {
+	r.gate().Check(ctx, release)
+	if release.Err == nil {
 		t.Error("the good copy may go")
 	}
 	r.same(ino, data)

@@ -59,7 +59,8 @@ func (rp *Repairer) raiseRemains(ctx context.Context, p *Plan) error {
 		return err
 	}
 	file, err := v.Stat(p.Ino)
-	if v.Close(); err != nil {
+	v.Close()
+	if err != nil {
 		return err
 	}
 	have := p.Extent.Location.Peers

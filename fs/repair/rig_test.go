@@ -453,7 +453,8 @@ func (r *rig) claimed(i int) (lost int) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		if lost += n; done {
+		lost += n
+		if done {
 			return lost
 		}
 	}

@@ -277,10 +277,12 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	for i, k := range list { // in order, so that the position never passes an extent that was not read
 		id, bad := k.Extent.Span.Extent, false
 		if r := reads[id]; r != nil {
-			if <-r.ended; !r.made {
+			<-r.ended
+			if !r.made {
 				return false, r.err
 			}
-			if bad = len(lacks([]meta.MapEntry{k}, r.found)) > 0; shared[id] {
+			bad = len(lacks([]meta.MapEntry{k}, r.found)) > 0
+			if shared[id] {
 				s.remember(id, r.found)
 			}
 		}

@@ -49,11 +49,13 @@ func (s *Scrubber) beginReads(
 func (s *Scrubber) readDisk(ctx context.Context, disk int, list []*scrubRead) {
 	for _, r := range list {
 		began := s.Now()
-		if r.err = ctx.Err(); r.err == nil && !s.waits(s.State()) {
+		r.err = ctx.Err()
+		if r.err == nil && !s.waits(s.State()) {
 			r.found, r.err = s.Store.Examine(ctx, r.id)
 			r.made = r.err == nil
 		}
-		if close(r.ended); r.made {
+		close(r.ended)
+		if r.made {
 			s.pace(ctx, disk, int64(r.found.Live.Len())*blockstore.Size, s.Now().Sub(began))
 		}
 	}

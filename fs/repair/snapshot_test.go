@@ -84,7 +84,8 @@ func (y *yesterday) pack() {
 func (y *yesterday) gather(name string) {
 	v := y.image()
 	inos, err := v.AllShadows(0, 1000)
-	if v.Close(); y.files[name] != 0 {
+	v.Close()
+	if y.files[name] != 0 {
 		inos = append(inos, y.files[name])
 	}
 	for i := 0; i < len(inos) && err == nil; i++ {
@@ -210,7 +211,8 @@ func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
 			y.quiet()
 			y.join()
 			y.remove(y.ids[1+rng.IntN(4)])
-			if y.quiet(); y.below() > 0 {
+			y.quiet()
+			if y.below() > 0 {
 				t.Fatalf("%d extents lack copies", y.below())
 			}
 		default:

@@ -43,7 +43,8 @@ func (rp *Repairer) improves(p *Plan, peers []cluster.PeerID) bool {
 	if !p.late.IsZero() {
 		return !placement.JudgeOf(rp.o.Members()).Weakens(p.Goal, p.Extent.Location.Peers, peers)
 	}
-	if peers = Without(peers, p.far); p.Crowded == 0 {
+	peers = Without(peers, p.far)
+	if p.Crowded == 0 {
 		return len(peers) > p.Have
 	}
 	next := placement.JudgeOf(rp.o.Members()).Verdict(p.Goal, peers)

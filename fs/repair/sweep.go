@@ -90,7 +90,8 @@ func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
 		}
 		for part := range slices.Chunk(batch, sweepStep) {
 			n, err := s.step(ctx, part)
-			if swept += n; err != nil {
+			swept += n
+			if err != nil {
 				return swept, err
 			}
 		}
@@ -117,7 +118,8 @@ func (s *Sweeper) markMapped(ctx context.Context, batch []storedExtent) error {
 				batch[i].mapped = true
 			}
 		}
-		if at = next; err != nil || done {
+		at = next
+		if err != nil || done {
 			return err
 		}
 		if err := s.Rest(ctx, time.Since(began)); err != nil {
@@ -241,7 +243,8 @@ func Names(v *meta.Image, list []pool.Stray) ([]bool, error) {
 		ino := x.Note.Ino
 		var err error
 		if replaced[ino] == nil {
-			if replaced[ino], err = v.Replaced(meta.Ino(ino)); err != nil {
+			replaced[ino], err = v.Replaced(meta.Ino(ino))
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -249,7 +252,8 @@ func Names(v *meta.Image, list []pool.Stray) ([]bool, error) {
 			named[i] = true
 			continue
 		}
-		if named[i], err = near(v, x); err != nil {
+		named[i], err = near(v, x)
+		if err != nil {
 			return nil, err
 		}
 		if !named[i] {

@@ -23,7 +23,8 @@ func TestCopyThatAPowerCutCouldTakeReplacesNone(t *testing.T) {
 	e := r.extents(ino)[0]
 	r.faults[0].Set(faulty.Rule{Method: faulty.Sync, Err: fault.ReadOnly})
 	release := repair.ReleaseOf(e, r.ids[0])
-	if r.gate().Check(ctx, release); release.Err == nil {
+	r.gate().Check(ctx, release)
+	if release.Err == nil {
 		t.Error("the gate lets the other copy go")
 	}
 	h := repair.Healer{Self: r.ids[0], Store: neverSyncs{r.stores[0]}, Read: r.pool.ReadStored,

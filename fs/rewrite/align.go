@@ -29,7 +29,8 @@ func (rw *Rewriter) Align(ctx context.Context, may func() error) (aligned, left 
 	for {
 		models := map[blockstore.ID]model{}
 		n, left, err := rw.alignSome(ctx, may, models)
-		if aligned += n; err != nil || n == 0 || !sharedMax.Full(len(models)) {
+		aligned += n
+		if err != nil || n == 0 || !sharedMax.Full(len(models)) {
 			return aligned, left, err
 		}
 	}

@@ -29,7 +29,8 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	expect := func(what string, after time.Duration, want int) {
 		t.Helper()
 		now = now.Add(after)
-		if a.pass(t.Context(), now); walks != want {
+		a.pass(t.Context(), now)
+		if walks != want {
 			t.Fatalf("%s: %d walks, want %d", what, walks, want)
 		}
 	}

@@ -166,14 +166,16 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 	var taken []cluster.PeerID // peers that get a shard of it
 	for _, kept := range list {
 		m := &move{Plan: repair.Plan{Short: meta.Short{Ino: kept.Ino, Extent: kept.Extent}}}
-		if m.from, m.to, m.follows = o.Shared.follows(kept); m.follows {
+		m.from, m.to, m.follows = o.Shared.follows(kept)
+		if m.follows {
 			moves = append(moves, m)
 			continue
 		}
 		if p == nil {
 			continue
 		}
-		if m.item, err = movable(v, kept); err != nil {
+		m.item, err = movable(v, kept)
+		if err != nil {
 			return nil, at, false, err
 		}
 		if id := placement.ShardOf(kept.Extent.Span.Extent, 0); kept.Ino == meta.Striped {
@@ -183,7 +185,8 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 			m.item.Others = slices.Concat(m.item.Others, taken)
 		}
 		var ok bool
-		if m.from, m.to, ok = p.Move(m.item); !ok {
+		m.from, m.to, ok = p.Move(m.item)
+		if !ok {
 			continue
 		}
 		if ok, err = rw.whole(v, &around, o, m); err != nil {
@@ -233,12 +236,14 @@ func (rw *Rewriter) whole(v *meta.Image, around *repair.PieceCounts, o Balancing
 		return true, nil
 	}
 	var err error
-	if m.Pieces, err = around.Count(v, m.Short); err != nil {
+	m.Pieces, err = around.Count(v, m.Short)
+	if err != nil {
 		return false, err
 	}
 	shared, err := v.Shared(m.Extent.Span.Extent)
 	if err == nil && len(shared) > 0 && !m.Plan.Whole(shared) {
-		if m.packed, err = v.AloneInPack(m.Extent); m.packed && err == nil {
+		m.packed, err = v.AloneInPack(m.Extent)
+		if m.packed && err == nil {
 			m.file, err = v.Stat(m.Ino)
 		}
 		return m.packed, err

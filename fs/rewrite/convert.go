@@ -107,7 +107,8 @@ func (c *converting) all(ctx context.Context) error {
 		return err
 	}
 	usage, err := v.Usage()
-	if v.Close(); err != nil {
+	v.Close()
+	if err != nil {
 		return err
 	}
 	todo, everything := changes.takeFiles(usage.Extents)
@@ -332,7 +333,8 @@ func (rw *Rewriter) makeStripe(
 	}
 	op.Stripe = meta.Stripe{ID: s.ID, Data: w.Data, Parity: w.Parity, Blocks: s.Blocks, Peers: s.Peers, Key: s.Key}
 	err = rw.repairer.SendStripe(ctx, &op.Stripe, note, far...)
-	if op.Stripe.Far = far; err != nil {
+	op.Stripe.Far = far
+	if err != nil {
 		rw.forgetStripe(&op.Stripe)
 		return 0, err
 	}
@@ -381,7 +383,8 @@ func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Convertible, d
 		u := pieces[distinct[i]]
 		from := int64(places[i]) * blockstore.Size
 		dst := data[from : from+size(i)]
-		if errs[i] = rw.o.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst); errs[i] != nil {
+		errs[i] = rw.o.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst)
+		if errs[i] != nil {
 			clear(dst)
 		} else if u.Extent.Tail != 0 && u.Names == 1 {
 			clear(dst[len(dst)-blockstore.Size+int(u.Extent.Tail):])

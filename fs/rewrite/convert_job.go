@@ -66,7 +66,8 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 	if done.Packed > 0 {
 		j.log.Info("packed small files", "pieces", done.Packed)
 	}
-	switch err = errors.Join(err, done.Err); {
+	err = errors.Join(err, done.Err)
+	switch {
 	case err != nil:
 		return job.More, fmt.Errorf("%d pieces: %w", done.Left, err)
 	case done.Young || done.Unripe || done.Partial() || done.Left+done.Recount > 0:
@@ -106,7 +107,8 @@ func (j *Jobs) Request(path string, files []meta.Ino) (Request, error) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.requests = append(j.requests, r); len(j.requests) > requestQueue {
+	j.requests = append(j.requests, r)
+	if len(j.requests) > requestQueue {
 		j.requests = j.requests[1:]
 	}
 	return begun, nil

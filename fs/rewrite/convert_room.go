@@ -34,7 +34,8 @@ func (rw *Rewriter) findRoom(load striping.Load[meta.Convertible]) (relieved []c
 	}
 	var all []cluster.PeerID
 	for _, p := range members.Peers {
-		if all = append(all, p.ID); freed[p.ID] >= shard {
+		all = append(all, p.ID)
+		if freed[p.ID] >= shard {
 			relieved = append(relieved, p.ID)
 		}
 	}

@@ -187,7 +187,8 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w window, todo []stretch, 
 	policy, members := rw.o.Pick(layout, nil), placement.SpareMaintenance(rw.o.Members())
 	for _, run := range w.stretchesBetween(cuts) {
 		s := stretch{old: run}
-		if s.price, err = w.priceOf(v, run); err != nil {
+		s.price, err = w.priceOf(v, run)
+		if err != nil {
 			return w, nil, err
 		}
 		picked, _, err := policy.Pick(members, placement.Target(layout, counted(&members)), layout.Unit(), nil)
@@ -285,7 +286,8 @@ func (rw *Rewriter) readAll(ctx context.Context, m extent.Map, data []byte) erro
 		}
 		e := m[i]
 		from := e.Off - m[0].Off
-		if errs[i] = rw.o.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()]); errs[i] != nil {
+		errs[i] = rw.o.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
+		if errs[i] != nil {
 			failed.Store(true)
 		}
 	})

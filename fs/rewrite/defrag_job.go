@@ -21,7 +21,8 @@ func (j *Jobs) defragJob() job.Job {
 	step := func(ctx context.Context) (job.Result, error) {
 		began := time.Now()
 		bytes, young, err := j.rw.Defragment(ctx, &j.Changes, calm, defragRate)
-		if j.defragmented.Add(bytes); bytes > 0 {
+		j.defragmented.Add(bytes)
+		if bytes > 0 {
 			j.log.Info("defragmented", "bytes", bytes, "took", time.Since(began).Round(time.Millisecond))
 		}
 		if err != nil || young {
@@ -51,7 +52,8 @@ func (j *Jobs) fragmentedJob() job.Job {
 		case <-ctx.Done():
 		case w := <-j.fragmented:
 			bytes, err := j.rw.DefragmentWindow(ctx, w.ino, w.off)
-			if j.defragmented.Add(bytes); err != nil && ctx.Err() == nil {
+			j.defragmented.Add(bytes)
+			if err != nil && ctx.Err() == nil {
 				j.log.Debug("a window with many pieces was not defragmented", "ino", w.ino, "off", w.off, "err", err)
 			}
 		}

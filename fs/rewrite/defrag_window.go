@@ -26,7 +26,8 @@ type window struct {
 
 // readWindow returns the window at off. That of a removed file has no pieces.
 func readWindow(v *meta.Image, ino meta.Ino, off int64) (w window, err error) {
-	if w.file, err = v.Stat(ino); err != nil || removed(&w.file) {
+	w.file, err = v.Stat(ino)
+	if err != nil || removed(&w.file) {
 		return w, err
 	}
 	all, err := v.Extents(ino, off, meta.WindowBytes)

@@ -26,7 +26,8 @@ func (j *Jobs) encryptJob() job.Job {
 func (j *Jobs) Encryption() (run state.Encryption, keys int, err error) {
 	run, err = fact(j, func(v state.View) (state.Encryption, error) {
 		all, err := v.DataKeys()
-		if keys = len(all); err != nil {
+		keys = len(all)
+		if err != nil {
 			return state.Encryption{}, err
 		}
 		return v.Encryption()
@@ -57,7 +58,8 @@ func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
 		return job.Done, err
 	}
 	note := func() error { return j.record(ctx, state.SetEncryption{Encryption: run}) }
-	if run.Left, err = j.rw.Plain(ctx); err != nil {
+	run.Left, err = j.rw.Plain(ctx)
+	if err != nil {
 		return job.Retry, err
 	}
 	if run.Left == 0 {
@@ -78,7 +80,8 @@ func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
 		run.Done, run.Left = run.Done+bytes, max(0, run.Left-bytes)
 		report()
 	}})
-	if run.Note, err = "", errors.Join(err, done.Err); err != nil {
+	run.Note, err = "", errors.Join(err, done.Err)
+	if err != nil {
 		run.Note = fault.Text(err)
 	}
 	return job.Retry, cmp.Or(err, note())

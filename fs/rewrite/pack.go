@@ -73,7 +73,8 @@ func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) erro
 
 // loadFor returns the load of some peers, with room for so many pieces in one place.
 func (c *converting) loadFor(ctx context.Context, key string, pieces int) (l *load, err error) {
-	switch l = c.packs[key]; {
+	l = c.packs[key]
+	switch {
 	case l == nil && len(c.packs) == loadsMost:
 		err = c.packRemainder(ctx)
 	case l == nil:

@@ -143,7 +143,8 @@ func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Resul
 // walked returns the result of a walk that has thinned so many extents. The first fruitless walks are repeated soon,
 // because the bad copies that the gate has found are being healed.
 func (s *surplus) walked(thinned int) job.Result {
-	if s.idle++; thinned > 0 {
+	s.idle++
+	if thinned > 0 {
 		s.idle = 0
 	}
 	if s.idle > int(eagerFor/s.every) {

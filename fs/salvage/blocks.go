@@ -50,7 +50,8 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 	}
 	r.o.Progress(progress)
 	for _, dir := range stores {
-		if remains.OnExtent = nil; m.unsure && !m.foreignStore(dir) {
+		remains.OnExtent = nil
+		if m.unsure && !m.foreignStore(dir) {
 			remains.OnExtent = d.sawExtent
 		}
 		err := remains.Add(ctx, disk.ReadOnly(dir), func(name string, skipped error) {
@@ -107,7 +108,8 @@ func anywhere(e extent.Extent) placement.Location {
 	}
 	l.Peers, l.Far = make([]cluster.PeerID, int(l.Data)+int(l.Parity)), nil
 	for i := range l.Peers {
-		if l.Peers[i] = (cluster.PeerID{1, byte(i)}); i == placement.ShardNumber(e.Span.Extent) {
+		l.Peers[i] = (cluster.PeerID{1, byte(i)})
+		if i == placement.ShardNumber(e.Span.Extent) {
 			l.Peers[i] = self
 		}
 	}

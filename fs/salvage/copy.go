@@ -113,7 +113,8 @@ func (c *copier) file(ctx context.Context, a attributes, from string, at place) 
 	loss, to := s.loss, ""
 	loss.Path, loss.Size = c.shown(from), a.Size
 	delete(c.links, a.Ino)
-	if at.partial = loss.Cause != ""; s.path != "" {
+	at.partial = loss.Cause != ""
+	if s.path != "" {
 		to, err = c.to.put(at, func(to string) error {
 			if s.names > 1 && c.to.link(s.path, to) == nil {
 				s.names--
@@ -208,11 +209,13 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 		}
 		for _, e := range list {
 			c.drive.mapped(st.Ino, e)
-			if off, end = e.End(), min(e.Shown(), st.Size); err == nil {
+			off, end = e.End(), min(e.Shown(), st.Size)
+			if err == nil {
 				err = c.blocks.read(ctx, e, good, lost)
 			}
 		}
-		if more = len(list) == page; err != nil {
+		more = len(list) == page
+		if err != nil {
 			return err
 		}
 	}

@@ -100,7 +100,8 @@ func (r *run) loadSide(ctx context.Context, s *side) error {
 			s.state = m
 			return nil
 		}
-		if m.close(); ctx.Err() != nil || isFull(err) {
+		m.close()
+		if ctx.Err() != nil || isFull(err) {
 			return errors.Join(err, ctx.Err())
 		}
 	}

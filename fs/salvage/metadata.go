@@ -249,7 +249,8 @@ func (r *run) advance(
 	m.final = m.final && m.machine.Applied() == from
 	view := meta.NewView(m.machine.At(0))
 	_, noRoot := view.Stat(meta.Root)
-	if view.Close(); noRoot != nil && (m.gaps == nil || from == 0) {
+	view.Close()
+	if noRoot != nil && (m.gaps == nil || from == 0) {
 		m.close()
 		return nil, err
 	}
@@ -291,7 +292,8 @@ func (r *run) patchState(m *metadata, s *source, dir string) error {
 	if err != nil {
 		return fault.NotExist // copyState has told the damage
 	}
-	if m.final = closed && dir == s.at("state"); len(gaps) > 0 {
+	m.final = closed && dir == s.at("state")
+	if len(gaps) > 0 {
 		m.gaps = &gapped{gaps: gaps}
 	}
 	if err := r.openState(m, key); err != nil {

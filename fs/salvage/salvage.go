@@ -93,7 +93,8 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 	if err := r.findSources(); err != nil {
 		return Report{}, err
 	}
-	if r.to, err = newTarget(o.To, append(o.Data[:len(o.Data):len(o.Data)], o.MetadataFrom)); err != nil {
+	r.to, err = newTarget(o.To, append(o.Data[:len(o.Data):len(o.Data)], o.MetadataFrom))
+	if err != nil {
 		return Report{}, err
 	}
 	root, err := r.copyAll(ctx)
@@ -139,13 +140,15 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	r.offerFarStates(d)
 	c := &copier{run: r, drive: d, links: map[meta.Ino]*staged{}}
 	d.beginWalk(top.Ino)
-	if c.total, err = d.measure(ctx, top.Ino, map[meta.Ino]bool{}); err != nil {
+	c.total, err = d.measure(ctx, top.Ino, map[meta.Ino]bool{})
+	if err != nil {
 		return root, err
 	}
 	if err := c.measureTrash(ctx); err != nil {
 		return root, err
 	}
-	if c.blocks, err = r.openBlocks(ctx, m, d); err != nil {
+	c.blocks, err = r.openBlocks(ctx, m, d)
+	if err != nil {
 		return root, err
 	}
 	defer c.blocks.close()
@@ -175,7 +178,8 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 // finish completes the target. Its files are on the disk before the mark of an unfinished run goes.
 func (r *run) finish(root attributes) (err error) {
 	if !r.report.Whole() {
-		if r.report.List, err = r.to.writeList(r.report); err != nil {
+		r.report.List, err = r.to.writeList(r.report)
+		if err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,8 @@ func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	d, err := r.applyJournals(t.Context(),
 		&metadata{machine: c.log.Machine(), sources: []*source{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(t, err)
-	if r.noteSnapshots(d); !strings.Contains(strings.Join(r.report.Notes, "\n"), "/work/.snapshots/s") {
+	r.noteSnapshots(d)
+	if !strings.Contains(strings.Join(r.report.Notes, "\n"), "/work/.snapshots/s") {
 		t.Errorf("%q", r.report.Notes)
 	}
 	top, err := d.directory("work/.snapshots/s/sub/")

@@ -111,7 +111,8 @@ func (r *run) findSources() error {
 		return fault.Advise(fault.New(op, fault.Conflict, "the directories belong to different clusters: %s",
 			strings.Join(clusters, ", ")), "salvage each cluster into a directory of its own")
 	}
-	if r.cluster = id; !id.IsZero() {
+	r.cluster = id
+	if !id.IsZero() {
 		r.report.Cluster = id.Name()
 	}
 	return nil
@@ -139,7 +140,8 @@ func newSource(path string) (*source, error) {
 	}
 	isPart := func(e fs.DirEntry) bool { return slices.Contains(parts, e.Name()) }
 	if err == nil && !slices.ContainsFunc(entries, isPart) {
-		if s.keysOnly = hasAny(path, "key.pem"); !s.keysOnly {
+		s.keysOnly = hasAny(path, "key.pem")
+		if !s.keysOnly {
 			err = fmt.Errorf("%s has none of %s", path, strings.Join(parts, ", "))
 		}
 	}
@@ -185,10 +187,12 @@ func (r *run) loadKeys() error {
 	for _, s := range r.peers {
 		var fatal error
 		s.keys, failures[s] = s.identity().Keys(r.cluster, func(slots keylock.Slots) (k keylock.Key, err error) {
-			if err = fault.Locked; r.o.Unlock != nil {
+			err = fault.Locked
+			if r.o.Unlock != nil {
 				k, err = r.o.Unlock(s.path, slots)
 			}
-			if s.locked = errors.Is(err, fault.Locked); !s.locked {
+			s.locked = errors.Is(err, fault.Locked)
+			if !s.locked {
 				fatal = err
 			}
 			return k, err

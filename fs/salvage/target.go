@@ -58,7 +58,8 @@ func newTarget(path string, sources []string) (*target, error) {
 	}
 	t := &target{path: path, unset: map[string]int{}}
 	entries, err := os.ReadDir(path)
-	if t.created = errors.Is(err, fs.ErrNotExist); t.created {
+	t.created = errors.Is(err, fs.ErrNotExist)
+	if t.created {
 		err = os.MkdirAll(path, 0o700)
 	}
 	if err != nil {
@@ -68,7 +69,8 @@ func newTarget(path string, sources []string) (*target, error) {
 		return nil, fault.Advise(fault.New(op, fault.NotEmpty, "%s has %q in it", path, entries[i].Name()),
 			"give --to a new or empty directory")
 	}
-	if t.root, err = os.OpenRoot(path); err != nil {
+	t.root, err = os.OpenRoot(path)
+	if err != nil {
 		return nil, unusable(err)
 	}
 	if err := t.root.Mkdir(scratchName, 0o700); err != nil {

@@ -65,7 +65,8 @@ func (c *copier) trash(ctx context.Context) error {
 		}
 		at := place{dir: ".", name: trashName, ino: ino}
 		if rel != "." {
-			if at.dir, err = directory(path.Dir(rel), ino); err != nil {
+			at.dir, err = directory(path.Dir(rel), ino)
+			if err != nil {
 				return "", err
 			}
 			at.name = path.Base(rel)

@@ -32,7 +32,8 @@ func UnsentOfStopped(ctx context.Context, o Options) (u Unsent, err error) {
 	if err := r.loadKeys(); err != nil {
 		return u, err
 	}
-	if r.to, err = newTarget(o.To, o.Data); err != nil {
+	r.to, err = newTarget(o.To, o.Data)
+	if err != nil {
 		return u, err
 	}
 	defer func() { err = errors.Join(err, r.to.removeScratch(), r.to.close()) }()

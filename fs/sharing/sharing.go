@@ -78,7 +78,8 @@ func (s *Conversion) Survey(ctx context.Context, v *meta.Image, most int) (f Fin
 	s.listed = map[meta.Ino]bool{}
 	err = s.eachUnconverted(ctx, v, func(d *descent.Walk, e meta.Dentry) error {
 		list := func(in *Sample) {
-			if in.Count++; len(in.Paths) < most {
+			in.Count++
+			if len(in.Paths) < most {
 				in.Paths = append(in.Paths, d.Path(e.Name))
 			}
 		}

@@ -69,7 +69,8 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 			t.Helper()
 			reads = 0
 			_, err := c.count(t.Context())
-			if r.must(err); *c.held.Load() != shadows*4<<20 {
+			r.must(err)
+			if *c.held.Load() != shadows*4<<20 {
 				t.Errorf("%d bytes in %d shadows", *c.held.Load(), shadows)
 			}
 		}
@@ -78,7 +79,8 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 		}
 		count(files - 1)
 		overwrite()
-		if count(files); reads > groupSize+10 {
+		count(files)
+		if reads > groupSize+10 {
 			t.Errorf("%d keys were read", reads)
 		}
 		r.do(meta.Prune{Shadows: []meta.Merge{{File: meta.Root + 1, Number: 1}}})

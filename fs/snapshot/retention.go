@@ -65,7 +65,8 @@ func expired(keep meta.Retention, taken []meta.Snapshot) (drop []meta.Snapshot) 
 			if i > 0 && of(i-1) == of(i) {
 				continue
 			}
-			if visits++; visits <= int(n) {
+			visits++
+			if visits <= int(n) {
 				kept[i] = true
 			}
 			if _, counted := firsts[of(i)]; counted || len(firsts) < int(n) {

@@ -81,7 +81,8 @@ func plansOf(v *meta.Image) (plans []plan, err error) {
 	}
 	for _, s := range schedules {
 		p := plan{Schedule: s, taken: taken[s.Dir]}
-		if p.gone, err = Gone(v, s.Dir); err != nil {
+		p.gone, err = Gone(v, s.Dir)
+		if err != nil {
 			return nil, err
 		}
 		plans = append(plans, p)
@@ -161,7 +162,8 @@ func (s *Scheduler) follow(ctx context.Context, p plan) error {
 		}
 		return nil
 	}
-	if f.at = now; now.Sub(f.told).Abs() >= failedTell {
+	f.at = now
+	if now.Sub(f.told).Abs() >= failedTell {
 		f.told = now
 		s.Event("snapshot failed", fmt.Sprintf("a scheduled snapshot was not taken: %v", fault.KindOf(err)))
 	}

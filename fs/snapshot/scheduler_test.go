@@ -36,7 +36,8 @@ func TestScheduleOverMonths(t *testing.T) {
 	r.now = time.Date(2026, 1, 14, 10, 30, 0, 0, time.UTC)
 	for range 120 {
 		r.run(day, 30*time.Minute)
-		if r.begin(); len(r.names()) > 1+3+2+2+3 { // a new leader every day
+		r.begin()
+		if len(r.names()) > 1+3+2+2+3 { // a new leader every day
 			t.Fatalf("at %v: %q", r.now, r.names())
 		}
 	}

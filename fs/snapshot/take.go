@@ -71,7 +71,8 @@ func (t *Taker) take(
 				return err
 			}
 			now := wall()
-			if op.Time, unnamed = meta.Time(now.UnixNano()), op.Name == ""; unnamed {
+			op.Time, unnamed = meta.Time(now.UnixNano()), op.Name == ""
+			if unnamed {
 				op.Name, op.Replace = now.UTC().Format(NameFormat), false
 			}
 			r, err := t.Apply(ctx, op)

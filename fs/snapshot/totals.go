@@ -112,12 +112,14 @@ func (c *Counter) Totals(now time.Time) (t Totals, err error) {
 	if err != nil {
 		return t, err
 	}
-	if t.Count, t.Held = len(all), c.held.Load(); t.Count == 0 {
+	t.Count, t.Held = len(all), c.held.Load()
+	if t.Count == 0 {
 		t.Held = new(int64)
 	}
 	plans, err := plansOf(v)
 	for _, p := range plans {
-		if t.Schedules++; p.gone {
+		t.Schedules++
+		if p.gone {
 			t.Resting++
 		} else if p.overdue(now) {
 			t.Overdue++

@@ -72,7 +72,8 @@ func (r *record) fields(f *wire.Fields) {
 
 // encode prefers the plain format, because a service of dfs 0.5.0 may still run when a newer command adds a folder.
 func (r record) encode() []byte {
-	if r.format = plainFormat; slices.ContainsFunc(r.changes, func(c change) bool { return c.version != 0 }) {
+	r.format = plainFormat
+	if slices.ContainsFunc(r.changes, func(c change) bool { return c.version != 0 }) {
 		r.format = versionsFormat
 	}
 	return seal(wire.AppendFields(append(make([]byte, headBytes), r.format), r.fields))
@@ -205,14 +206,16 @@ func (b *base) writeTo(t Tree, name string) (Info, error) {
 		r.changes = r.changes[:0]
 	}
 	b.top.walk(".", func(path string, n *node) {
-		if r.changes = append(r.changes, change{path: path, entry: n.entry}); len(r.changes) == batchFiles {
+		r.changes = append(r.changes, change{path: path, entry: n.entry})
+		if len(r.changes) == batchFiles {
 			flush()
 		}
 	})
 	for _, c := range b.intents {
 		r.changes = append(r.changes, c)
 	}
-	if flush(); err == nil {
+	flush()
+	if err == nil {
 		err = syncPaths(t, name)
 	}
 	if err != nil {

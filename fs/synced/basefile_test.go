@@ -60,7 +60,8 @@ func FuzzReadBase(f *testing.F) {
 			return
 		}
 		nodes := -1
-		if b.top.walk(".", func(string, *node) { nodes++ }); nodes != b.nodes || nothing.kids != nil {
+		b.top.walk(".", func(string, *node) { nodes++ })
+		if nodes != b.nodes || nothing.kids != nil {
 			t.Errorf("%d nodes are counted as %d", nodes, b.nodes)
 		}
 	})

@@ -149,7 +149,8 @@ func (b *base) count(top string, n *node, sign int) {
 }
 
 func (b *base) noteClosed(path string, closed bool) {
-	if delete(b.closed, path); closed {
+	delete(b.closed, path)
+	if closed {
 		b.closed[path] = true
 	}
 }

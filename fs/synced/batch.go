@@ -115,7 +115,8 @@ func (b *batch) each(work func(*job) error) {
 	}
 	InParallel(workers, len(b.jobs), func(i int) {
 		j := b.jobs[i]
-		if j.err = cmp.Or(j.err, context.Cause(b.ctx), j.obstacle()); j.err == nil {
+		j.err = cmp.Or(j.err, context.Cause(b.ctx), j.obstacle())
+		if j.err == nil {
 			j.err = b.noticed(work(j))
 		}
 		if ordered {
@@ -146,7 +147,8 @@ func (b *batch) record(changeOf func(*job) (c *change, newSerial bool)) error {
 	newSerial := false
 	b.noteFailures()
 	for j := range b.live {
-		if j.err = j.obstacle(); j.err != nil { // the base takes no entry without its directory
+		j.err = j.obstacle()
+		if j.err != nil { // the base takes no entry without its directory
 			continue
 		}
 		if c, needs := changeOf(j); c != nil {

@@ -72,7 +72,8 @@ func (r *round) carry(from, to string, sure bool) {
 		if slices.ContainsFunc(has, u.same) {
 			continue
 		}
-		if has = append(has, u); len(u.Dir) == 0 {
+		has = append(has, u)
+		if len(u.Dir) == 0 {
 			u.Unsure = u.Unsure || !sure && strings.ContainsAny(u.Parts[0], "*?[")
 		}
 		u.Dir = append([]byte(to+"/"), u.Dir...)

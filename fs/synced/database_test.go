@@ -43,7 +43,8 @@ func TestDatabaseThatIsOpenedAtAnyCallKeepsItsJournal(t *testing.T) {
 		w.a.write("db", sqliteMagic+"2")
 		opened = nil
 	}, func(w *world) {
-		if w.settle(); opened != nil {
+		w.settle()
+		if opened != nil {
 			w.require(w.drive.find("db") == opened, "the journal is beside another database")
 			w.drive.writeTo(opened, "db", sqliteMagic+"3")
 			w.drive.remove("db-wal")

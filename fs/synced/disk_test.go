@@ -69,7 +69,8 @@ func (d *disk) newInode(as Info) *inode {
 		d.lastIno++
 		n.Ino = d.lastIno
 	}
-	if n.durable = n.contents; as.Kind == Dir {
+	n.durable = n.contents
+	if as.Kind == Dir {
 		n.kids = map[string]*inode{}
 	}
 	return n
@@ -97,7 +98,8 @@ func (d *disk) link(p string) (link, error) {
 }
 
 func (l link) set(n *inode) {
-	if delete(l.dir.kids, l.name); n != nil {
+	delete(l.dir.kids, l.name)
+	if n != nil {
 		l.dir.kids[l.name] = n
 	}
 }
@@ -105,7 +107,8 @@ func (l link) set(n *inode) {
 func (d *disk) change(links nameChange, to ...*inode) {
 	d.journal = append(d.journal, links)
 	for i, l := range links {
-		if l.set(to[i]); to[i] != nil {
+		l.set(to[i])
+		if to[i] != nil {
 			to[i].Ctime = d.now()
 		}
 	}
@@ -261,7 +264,8 @@ func (d *disk) Create(p string, as Info, replaces string, content io.Reader) err
 		as.Perm = WithExecutable(old.Perm, as)
 	}
 	n := d.newInode(as)
-	if d.change(nameChange{l}, n); !as.hasBytes() {
+	d.change(nameChange{l}, n)
+	if !as.hasBytes() {
 		return nil
 	}
 	data, err := io.ReadAll(content)

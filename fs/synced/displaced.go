@@ -46,7 +46,8 @@ func (r *round) examine(list []*leftover) {
 	q.ask(r, Tree.Writers)
 	InParallel(r.o.Workers, len(staged), func(i int) {
 		if l := staged[i]; l.err == nil {
-			if l.err = on(l.side, r.compare(l)); l.err == nil || l.needsName() {
+			l.err = on(l.side, r.compare(l))
+			if l.err == nil || l.needsName() {
 				l.err = cmp.Or(on(l.side, unsure(r.findStrayJournal(l))), l.err)
 			}
 		}

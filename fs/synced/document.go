@@ -81,7 +81,8 @@ func unpacks(ctx context.Context, file io.ReaderAt, size int64) bool {
 			return false
 		}
 		n, err := io.CopyN(io.Discard, part, left)
-		if part.Close(); err != io.EOF { // which follows only the right checksum
+		part.Close()
+		if err != io.EOF { // which follows only the right checksum
 			return false
 		}
 		left -= n

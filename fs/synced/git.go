@@ -161,7 +161,8 @@ func (r *round) checkRepository(repo *repository) (err error) {
 	path := repo.git.path()
 	again := &item{name: repo.git.name, base: r.base.find(path)}
 	for _, s := range sides {
-		if again.now[s], err = r.stat(s, path); err != nil {
+		again.now[s], err = r.stat(s, path)
+		if err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,8 @@ func (p *place) fsck() (commits string) {
 		for id := range strings.FieldsSeq(list) {
 			pack := git + "/objects/pack/pack-1"
 			packed := files[pack+".idx"] != "" && strings.Contains(files[pack+".pack"], id)
-			if p.w.require(!is || packed || files[git+"/objects/ab/"+id] == id, "%s lacks %s", p.name, id); is {
+			p.w.require(!is || packed || files[git+"/objects/ab/"+id] == id, "%s lacks %s", p.name, id)
+			if is {
 				commits += " " + id
 			}
 		}
@@ -71,7 +72,8 @@ func TestCommitAtAnyCallIsKept(t *testing.T) {
 		w.a.commit(git, "mine")
 		locked = false
 	}, func(w *world) {
-		if w.settle(); !locked {
+		w.settle()
+		if !locked {
 			return
 		}
 		w.a.isStuck("r", "lock file")

@@ -53,7 +53,8 @@ func (h *rightsHistory) act(p *place) {
 		p.chmod(name, n.Perm|bits)
 	case action == 1 || n.Kind == Dir:
 		bits := pick(h.world, []uint16{0o004, 0o040, 0o044})
-		if h.set[p][name] &^= bits; strings.HasPrefix(name, "ann") {
+		h.set[p][name] &^= bits
+		if strings.HasPrefix(name, "ann") {
 			h.removed[name] |= bits
 		}
 		p.chmod(name, n.Perm&^bits)

@@ -43,7 +43,8 @@ func newJob(r *round, s step) *job {
 	case move:
 		c.from, c.entry = s.from.path(), s.from.base.entry
 	}
-	if j.change = c; s.op == remove {
+	j.change = c
+	if s.op == remove {
 		j.err = s.it.awaited()
 	}
 	return j
@@ -269,7 +270,8 @@ func (j *job) publish() error {
 	if err := j.tree().Rename(j.draft, name, NoReplace); err != nil {
 		return err
 	}
-	if j.draft = ""; j.staged == nil {
+	j.draft = ""
+	if j.staged == nil {
 		return nil
 	}
 	if err := j.r.expect(j.target, j.path, j.it.now[j.target]); err != nil { // the rename took a round trip

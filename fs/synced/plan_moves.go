@@ -31,7 +31,8 @@ func (p *planner) findMoves(top *item, unmovable map[string]bool) {
 			it.withheld = closedOnlyOn(target, was)
 			return
 		}
-		if it.withheld = 0o077 &^ from.now[target].Perm; unmovable[from.path()] {
+		it.withheld = 0o077 &^ from.now[target].Perm
+		if unmovable[from.path()] {
 			return
 		}
 		if s := (step{op: move, target: target, it: it, from: from}); it.hasBytes() {

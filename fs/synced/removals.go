@@ -48,7 +48,8 @@ func (r *round) guardRemovals(p *plan) {
 				k.added++
 			} else if s.takes() {
 				if !(s.op == remove && s.it.inGit && s.repo.hasPacks(s.source())) {
-					if lost++; !k.gone[s.it.path()] {
+					lost++
+					if !k.gone[s.it.path()] {
 						k.lost++
 					}
 				}

@@ -137,7 +137,8 @@ func (r *round) reunite() error {
 	top := s.scan(nil) // it also notes the directories that have carried patterns away
 	r.notes.Precedence = nil
 	if original {
-		if r.notes.Precedence, err = r.findPrecedence(top, serial); err != nil {
+		r.notes.Precedence, err = r.findPrecedence(top, serial)
+		if err != nil {
 			return err
 		}
 	}

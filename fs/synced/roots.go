@@ -31,7 +31,8 @@ func (p *Pair) withTrees(ctx context.Context, work func(*round) error) error {
 		}
 		defer t.Close()
 		r.trees[s] = t
-		if r.roots[s], err = t.Stat("."); err != nil {
+		r.roots[s], err = t.Stat(".")
+		if err != nil {
 			return err
 		}
 	}
@@ -62,7 +63,8 @@ func (r *round) load() error {
 	if err := r.loadNotes(t); err != nil {
 		return err
 	}
-	if r.base, err = r.readBase(); r.base != nil {
+	r.base, err = r.readBase()
+	if r.base != nil {
 		r.base.file.ino = info.Ino
 	}
 	if !errors.Is(err, errDamaged) {

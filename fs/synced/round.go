@@ -57,7 +57,8 @@ func (r *round) run() error {
 		r.again.Store(false)
 		h := r.takeHints()
 		err = r.pass(h, unsettled)
-		if r.endPass(h, err); err != nil {
+		r.endPass(h, err)
+		if err != nil {
 			return err
 		}
 		if !r.again.Load() {
@@ -222,7 +223,8 @@ func (r *round) hashItem(it *item) error {
 	path, err := it.path(), context.Cause(r.ctx)
 	for _, s := range sides {
 		if err == nil && it.needsHash(s) {
-			if it.hashes[s] = it.base.hash; s == local || !it.hasBaseVersion() {
+			it.hashes[s] = it.base.hash
+			if s == local || !it.hasBaseVersion() {
 				it.hashes[s], err = r.hashFile(s, path, path)
 			}
 			if err == nil {

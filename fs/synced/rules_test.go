@@ -431,7 +431,8 @@ func TestRenameWaitsForASilentPeer(t *testing.T) {
 	w.a.move("d", "e")
 	w.a.move("g", "h")
 	w.hook = func(c *call) {
-		if w.require(c.op != "create", "it copies"); c.op == "writers" && c.side == drive {
+		w.require(c.op != "create", "it copies")
+		if c.op == "writers" && c.side == drive {
 			c.err = ErrMaybeWriter
 		}
 	}

@@ -11,7 +11,8 @@ func (r *round) settle() (unsettled map[string]error, err error) {
 	for i, name := range paths {
 		c := r.base.intents[name]
 		happened, err := r.happened(&c)
-		if c.phase = abandoned; happened && err == nil {
+		c.phase = abandoned
+		if happened && err == nil {
 			c.phase = agreed
 			err = r.syncChange(c, &q, &errs[i])
 		}
@@ -29,7 +30,8 @@ func (r *round) settle() (unsettled map[string]error, err error) {
 			settled, anyAgreed = append(settled, c), anyAgreed || c.phase == agreed
 		}
 		for _, name := range c.paths() {
-			if unsettled[name] = errs[i]; errs[i] != nil || c.phase == agreed {
+			unsettled[name] = errs[i]
+			if errs[i] != nil || c.phase == agreed {
 				r.revisit(name)
 			}
 		}

@@ -163,7 +163,8 @@ func (p *Pair) beginRound() bool {
 			p.hints.add(name)
 		}
 	}
-	if p.running = !p.hints.empty() || p.failure.err != nil; p.running {
+	p.running = !p.hints.empty() || p.failure.err != nil
+	if p.running {
 		p.counts.Done, p.counts.Total = Amount{}, Amount{}
 	}
 	return p.running

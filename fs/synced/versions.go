@@ -70,7 +70,8 @@ func (r *round) addMissingVersions() error {
 		var changes []change
 		for i, version := range r.trees[drive].Versions(paths) {
 			c := change{path: paths[i], entry: r.base.find(paths[i]).entry}
-			if c.version = version; version != 0 && r.expect(drive, c.path, c.info[drive]) == nil {
+			c.version = version
+			if version != 0 && r.expect(drive, c.path, c.info[drive]) == nil {
 				changes = append(changes, c)
 			}
 		}

@@ -112,7 +112,8 @@ func (l *laptop) start() {
 	l.pair, err = New(Options{ID: strings.Repeat(l.name, 8), Local: open(local, l.place), Drive: open(drive, w.drive),
 		Ignore: l.ignore, Workers: 1, Now: func() time.Time { return w.now },
 		Sleep: func(_ context.Context, d time.Duration) bool {
-			if w.now = w.now.Add(max(d, 0)); w.onSleep != nil {
+			w.now = w.now.Add(max(d, 0))
+			if w.onSleep != nil {
 				w.onSleep()
 			}
 			return true
@@ -400,7 +401,8 @@ func atCalls(t *testing.T, seed uint64, stride int, accidents []accident, prepar
 			prepare(w)
 			w.rng = rand.New(rand.NewPCG(seed, uint64(n)))
 			w.hook = func(c *call) {
-				if calls++; calls > n {
+				calls++
+				if calls > n {
 					w.hook = nil
 					a.strike(w, c)
 				}

@@ -70,7 +70,8 @@ func (a *Alarm) step(ctx context.Context) (job.Result, error) {
 		return now.Sub(at) >= remindAfter || now.Sub(a.seen[s]) >= overAfter
 	})
 	for _, s := range found {
-		if a.seen[s] = now; a.told[s].IsZero() && slices.Contains(a.last, s) {
+		a.seen[s] = now
+		if a.told[s].IsZero() && slices.Contains(a.last, s) {
 			a.told[s] = now
 			a.Event(s.kind, s.advice(v))
 			err = job.Count(ctx, err)

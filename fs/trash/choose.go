@@ -222,7 +222,8 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 		if err != nil || !kept || c.open[e.ino] {
 			return true, err
 		}
-		if some[e.ino] = append(some[e.ino], e); len(some[e.ino]) < int(st.TrashEntries()) {
+		some[e.ino] = append(some[e.ino], e)
+		if len(some[e.ino]) < int(st.TrashEntries()) {
 			return true, nil
 		}
 		t.entries = append(t.entries, some[e.ino]...)
@@ -230,7 +231,8 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 		if err := f.File(st); err != nil {
 			return false, err
 		}
-		if unchecked += int(min(st.Blocks, 1<<20)); unchecked < len(f.Missing) { // a check takes that long
+		unchecked += int(min(st.Blocks, 1<<20))
+		if unchecked < len(f.Missing) { // a check takes that long
 			return true, nil
 		}
 		if f.Size < asked+asked/askShare {
@@ -298,7 +300,8 @@ func (c *chooser) helpful(t *trial) (due []meta.Trashed, err error) {
 	}
 	var needy []cluster.PeerID
 	for _, p := range c.members.Peers {
-		if o.freed[p.ID] = c.anyway.freed[p.ID]; !t.goal(o) {
+		o.freed[p.ID] = c.anyway.freed[p.ID]
+		if !t.goal(o) {
 			o.freed[p.ID], needy = t.Bytes[p.ID], append(needy, p.ID)
 		}
 	}

@@ -57,7 +57,8 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	}
 	o.v.Close()
 	took := pg.Running() - pg.running
-	if pg.nextLook = pg.running + took + reportedAfter; vain || err != nil {
+	pg.nextLook = pg.running + took + reportedAfter
+	if vain || err != nil {
 		pg.restUntil = pg.running + restShare*took
 	}
 	if pg.restUntil > pg.nextLook && len(pg.wanted) == 0 && len(c.entries)+len(c.snapshots) == 0 {
@@ -103,10 +104,12 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		pg.coming = nil
 		return choice{}, false, err
 	}
-	if pg.coming, err = c.begin(earlier); err != nil || earlier == nil {
+	pg.coming, err = c.begin(earlier)
+	if err != nil || earlier == nil {
 		return choice{}, false, err
 	}
-	if c.surplus, err = c.order.surplus(ctx); err != nil {
+	c.surplus, err = c.order.surplus(ctx)
+	if err != nil {
 		return choice{}, false, err
 	}
 	space, err := pg.Size.space(c.v, c.members, nil)

@@ -115,7 +115,8 @@ func TestNothingMoreGoesIfDeletionsBringNoRoom(t *testing.T) {
 			c.then(r.peer(0))
 			r.running += yieldWithin
 			r.waits(2, 4)
-			if r.leaves(c.want); r.events != c.events {
+			r.leaves(c.want)
+			if r.events != c.events {
 				t.Errorf("%d events", r.events)
 			}
 			r.peer(0).Capacity, r.peer(0).Reserve = 400*mib, 0
@@ -308,7 +309,8 @@ func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 		if s, _ := r.view().Trash(); s.Wanted.Unit() != 2 {
 			t.Errorf("%+v", s)
 		}
-		if r.discard(1, "/more"); !waits(600) {
+		r.discard(1, "/more")
+		if !waits(600) {
 			t.Error("it does not wait for new trash")
 		}
 	})
@@ -341,7 +343,8 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 		for _, s := range all {
 			got += s.Name + " "
 		}
-		if r.must(err); got != want {
+		r.must(err)
+		if got != want {
 			t.Errorf("with %d MiB too little, %q are left, want %q", lack, got, want)
 		}
 	}

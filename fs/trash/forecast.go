@@ -144,7 +144,8 @@ func (f *Forecast) holdings(members cluster.View, v *meta.Image) (_ *holdings, e
 		return h, nil
 	}
 	h := &holdings{index: v.Index(), at: time.Now(), dropping: bytesByPeer{}}
-	if h.mapped, err = v.BlocksByPeer(); err != nil {
+	h.mapped, err = v.BlocksByPeer()
+	if err != nil {
 		return nil, err
 	}
 	within := reapedWithin
@@ -155,7 +156,8 @@ func (f *Forecast) holdings(members cluster.View, v *meta.Image) (_ *holdings, e
 			return nil, err
 		}
 	}
-	if h.deleted, err = freedBy(v, f.closedAndDeleted(within)); err != nil {
+	h.deleted, err = freedBy(v, f.closedAndDeleted(within))
+	if err != nil {
 		return nil, err
 	}
 	f.last.Store(h)

@@ -69,7 +69,8 @@ func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error)
 	for dir, list := range byDir {
 		if inside(dir) {
 			d, failed := b.directory(dir)
-			if err = cmp.Or(err, failed); d.reached && b.allowed(d.access, acl.MayRead) {
+			err = cmp.Or(err, failed)
+			if d.reached && b.allowed(d.access, acl.MayRead) {
 				h.losses = append(h.losses, list...)
 			}
 		}

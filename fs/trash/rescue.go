@@ -95,7 +95,8 @@ func (pg *Purger) rescue(ctx context.Context) error {
 	} else {
 		err = l.readWritten(ctx, v, &pg.Changes.staged, written)
 	}
-	if l.index = v.Index(); err != nil {
+	l.index = v.Index()
+	if err != nil {
 		l.files = nil
 	}
 	maps.DeleteFunc(l.files, func(_ meta.Ino, e meta.Trashed) bool {
@@ -105,7 +106,8 @@ func (pg *Purger) rescue(ctx context.Context) error {
 		}
 		failure := pg.rescueFile(ctx, v, e)
 		if errors.Is(failure, fault.Quota) {
-			if l.refused[e.Ino] = pg.Running(); !refused {
+			l.refused[e.Ino] = pg.Running()
+			if !refused {
 				pg.Event("trash", "a conflict copy of a synced folder waits in the trash, because its quota is full")
 			}
 			return false

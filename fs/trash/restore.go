@@ -141,7 +141,8 @@ func (b *Bin) checkReadable(ctx context.Context, it Item) error {
 
 // planBelow plans the entries of all directories that are in the tree.
 func (p *planner) planBelow(at string) error {
-	if p.Path = at; len(p.below) == 0 {
+	p.Path = at
+	if len(p.below) == 0 {
 		return fault.Advise(fault.New("restore", fault.NotExist,
 			"the trash has only temporary and replaced files from %q", at),
 			"dfsctl trash list --all shows them; --all restores them")
@@ -309,7 +310,8 @@ func (p *planner) checkBorder(it Item, dir meta.Ino, at string) error {
 	}
 	want := uint32(acl.MayRead)
 	if st.Type == meta.Dir {
-		if want, p.shared[st.Ino] = want|acl.MaySearch, folder; folder == 0 && st.Shared == st.Ino {
+		want, p.shared[st.Ino] = want|acl.MaySearch, folder
+		if folder == 0 && st.Shared == st.Ino {
 			p.shared[st.Ino] = st.Ino
 		}
 	}

@@ -138,7 +138,8 @@ func (r *rig) lists(who acl.Subject, dir, want string) {
 		paths = append(paths, it.Path)
 		return nil
 	}))
-	if slices.Sort(paths); strings.Join(paths, " ") != want {
+	slices.Sort(paths)
+	if strings.Join(paths, " ") != want {
 		r.t.Errorf("user %d sees %q in %s, want %q", who.UID, paths, dir, want)
 	}
 }

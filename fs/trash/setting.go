@@ -64,7 +64,8 @@ func CutRule(dir meta.Ino, text string) (set *meta.SetTrash, rest string, err er
 			return nil, "", fault.New("layout", fault.Invalid, "the top of the drive has nothing to inherit from")
 		}
 		if !set.Inherit {
-			if set.Keep, err = ParseKeep(value); err != nil {
+			set.Keep, err = ParseKeep(value)
+			if err != nil {
 				return nil, "", err
 			}
 		}

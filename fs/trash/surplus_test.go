@@ -46,7 +46,8 @@ func TestSnapshotsBeyondAQuotaGoBeforeTheTrashOfOthers(t *testing.T) {
 			for _, s := range all {
 				got += s.Name + " "
 			}
-			if r.must(err); got != c.snapshots {
+			r.must(err)
+			if got != c.snapshots {
 				t.Errorf("the snapshots %q are left, want %q", got, c.snapshots)
 			}
 		})

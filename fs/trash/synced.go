@@ -31,7 +31,8 @@ func undisplaced(e meta.Trashed) meta.Trashed {
 		return e
 	}
 	if m := displacedName.FindStringSubmatch(e.Name); m != nil && m[2] != "." && m[2] != ".." {
-		if e.Name, e.Origin.Kind = m[2], meta.Superseded; strings.Trim(m[1], "0") == "" {
+		e.Name, e.Origin.Kind = m[2], meta.Superseded
+		if strings.Trim(m[1], "0") == "" {
 			e.Origin.Kind = meta.Deliberate
 		}
 	}

@@ -51,7 +51,8 @@ func TestDisplacedFileThatIsWrittenGetsAName(t *testing.T) {
 			r.open = map[meta.Ino]bool{file: true}
 			c.meanwhile(r)
 			r.grow(file, 1)
-			if r.after(time.Hour, ""); r.stat(c.want).Ino != file || r.events != 1 {
+			r.after(time.Hour, "")
+			if r.stat(c.want).Ino != file || r.events != 1 {
 				t.Errorf("%s is %+v, after %d events", c.want, r.stat(c.want), r.events)
 			}
 		})
@@ -74,7 +75,8 @@ func TestRescuedFileWaitsForRoomInItsQuota(t *testing.T) {
 	r.after(time.Hour, "/q/p/a.txt")
 	r.after(time.Hour, "/q/p/a.txt")
 	limit(10)
-	if r.after(time.Hour, ""); r.stat("/q/lost+found-7/a.txt").Ino != file || r.events != 2 {
+	r.after(time.Hour, "")
+	if r.stat("/q/lost+found-7/a.txt").Ino != file || r.events != 2 {
 		t.Errorf("%d events", r.events)
 	}
 }
@@ -89,7 +91,8 @@ func TestFileThatWasDeletedByAnotherNameIsNotRescued(t *testing.T) {
 	r.remove(staged)
 	r.grow(file, 1)
 	r.remove("/other")
-	if r.after(time.Hour, ""); r.events != 0 {
+	r.after(time.Hour, "")
+	if r.events != 0 {
 		t.Errorf("%d events", r.events)
 	}
 }
@@ -106,7 +109,8 @@ func TestWriteJustBeforeTheRemovalOfADisplacedFile(t *testing.T) {
 	r.grow(file, 1)
 	r.after(time.Second, "")
 	r.remove("/"+prefix+"late", "/"+prefix+"quiet")
-	if r.after(time.Second, "/quiet"); r.stat("/late.conflict-1").Ino != file {
+	r.after(time.Second, "/quiet")
+	if r.stat("/late.conflict-1").Ino != file {
 		t.Error("the conflict copy is another file")
 	}
 }
@@ -124,7 +128,8 @@ func TestWriteWhileADisplacedFileExpires(t *testing.T) {
 		}
 		return r.Apply(ctx, op)
 	}
-	if r.after(365*24*time.Hour, ""); r.stat("/late.conflict-1").Ino != file {
+	r.after(365*24*time.Hour, "")
+	if r.stat("/late.conflict-1").Ino != file {
 		t.Error("the conflict copy is another file")
 	}
 }

@@ -195,7 +195,8 @@ func (b *Bin) directory(ino meta.Ino) (_ *directory, err error) {
 		s := step{directory: &directory{path: fmt.Sprintf("/(lost directory %d)", at), reached: b.who.UID == 0}}
 		b.dirs[at] = s.directory
 		s.Trashed, s.removed = b.removed[at]
-		if s.Entry, err = b.read(at, s.directory); err == nil && s.Name != "" {
+		s.Entry, err = b.read(at, s.directory)
+		if err == nil && s.Name != "" {
 			way, at = append(way, s), s.Dir
 		}
 	}
@@ -226,7 +227,8 @@ func (b *Bin) read(ino meta.Ino, d *directory) (name meta.Entry, err error) {
 		d.access, err = b.v.Access(st)
 		d.shared = st.Shared
 	}
-	switch d.live = st.Nlink > 0; {
+	d.live = st.Nlink > 0
+	switch {
 	case err != nil:
 		return name, err
 	case ino == meta.Root:
@@ -253,7 +255,8 @@ func (b *Bin) nameOf(dir meta.Inode) (meta.Entry, error) {
 	for after := meta.Cursor(0); ; { // it has no backlink yet
 		list, err := b.v.Entries(dir.Parent, after, page)
 		for _, e := range list {
-			if after = e.Cursor; e.Inode.Ino == dir.Ino {
+			after = e.Cursor
+			if e.Inode.Ino == dir.Ino {
 				return meta.Entry{Dir: dir.Parent, Name: e.Name}, nil
 			}
 		}

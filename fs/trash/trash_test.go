@@ -123,7 +123,8 @@ func TestEntriesComeInTheOrderOfTheirRemoval(t *testing.T) {
 	}
 	r.must(r.bin(root).Each(t.Context(), "/", func(it Item) error {
 		key, err := ParseID(ID(it.Key))
-		if got = append(got, it.Path); key.Compare(it.Key) != 0 {
+		got = append(got, it.Path)
+		if key.Compare(it.Key) != 0 {
 			t.Errorf("%+v became %+v", it.Key, key)
 		}
 		return err

@@ -80,7 +80,8 @@ func (w *Waiter) read() (t meta.Trash, s supply, err error) {
 	snapshots, err := expendable(v)
 	listed, listErr := v.Snapshots()
 	farState, farErr := unfinishedFarState(v)
-	if s = (supply{t.Blocks, len(snapshots), t.DroppedAt, len(listed)}); farState != 0 {
+	s = (supply{t.Blocks, len(snapshots), t.DroppedAt, len(listed)})
+	if farState != 0 {
 		s.snapshots++
 	}
 	return t, s, cmp.Or(err, listErr, farErr)

@@ -34,7 +34,8 @@ func (c *Changes) Applied(e state.Applied) {
 			}
 			anyStaged := c.staged.note(what.Names, e.Index)
 			for _, ino := range what.Trashed {
-				if c.files.Add(ino); anyStaged {
+				c.files.Add(ino)
+				if anyStaged {
 					c.written.Add(ino)
 				}
 			}
@@ -78,7 +79,8 @@ func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*order, error)
 	} else {
 		err = s.readChanged(ctx, v, changed)
 	}
-	if s.index = v.Index(); err != nil {
+	s.index = v.Index()
+	if err != nil {
 		s.files = nil
 		v.Close()
 		return nil, err
@@ -121,7 +123,8 @@ func (s *intruders) readChanged(ctx context.Context, v *meta.Image, changed []me
 			return err
 		}
 		if !kept || len(s.files[ino].entries) != int(st.TrashEntries()) {
-			if delete(s.files, ino); kept {
+			delete(s.files, ino)
+			if kept {
 				sought[ino] = st
 			}
 		}

@@ -85,7 +85,8 @@ func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
 			delete(pg.yields, id)
 		case !placement.Known(p):
 		case y.barren(p):
-			if barren = append(barren, id); age >= yieldLate && !y.told {
+			barren = append(barren, id)
+			if age >= yieldLate && !y.told {
 				y.told = true
 				pg.Event("trash",
 					fmt.Sprintf("deleting %s has brought no room on %s, so the trash and snapshots stay: "+

@@ -50,7 +50,8 @@ func (u *Upkeep) followOlderCuts(ctx context.Context) error {
 		c.inos, c.entered = inos, false
 		c.mu.Unlock()
 	}
-	if c.heard = news.Next; c.entered || u.Store.Machine.Level() < level.OnlyCopy {
+	c.heard = news.Next
+	if c.entered || u.Store.Machine.Level() < level.OnlyCopy {
 		return nil
 	}
 	for part := range slices.Chunk(c.get(), meta.ReportMax) {

@@ -108,7 +108,8 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		if there := repair.NotDead(members); len(there) < len(members.Peers) || u.Store.Safety().Below.Extents > 0 {
 			now.unreadable, err = v.Unreadable(there)
 		}
-		if v.Close(); err != nil || now == last {
+		v.Close()
+		if err != nil || now == last {
 			continue
 		}
 		var reclaimed, later int
@@ -139,7 +140,8 @@ func (u *Upkeep) takeBack(ctx context.Context) {
 		}
 		began, surveyed := time.Now(), !u.Claims.Walking()
 		n, later, err := u.reclaimUnread(ctx)
-		if total += n; n > 0 || err != nil && u.Blocks.Failed() == nil {
+		total += n
+		if n > 0 || err != nil && u.Blocks.Failed() == nil {
 			moved = time.Now()
 		}
 		if err == nil && surveyed && n+later == 0 || began.Sub(moved) > takeBackPatience {

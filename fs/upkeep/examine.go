@@ -53,7 +53,8 @@ func (m *Examined) Decode(b []byte) error {
 }
 
 func (m *Examined) read(r *wire.Reader) (err error) {
-	if m.Live, err = blockset.Read(r, blockstore.MaxBlocks); err != nil {
+	m.Live, err = blockset.Read(r, blockstore.MaxBlocks)
+	if err != nil {
 		return err
 	}
 	m.Bad, err = blockset.Read(r, blockstore.MaxBlocks)

@@ -80,7 +80,8 @@ func (u *Upkeep) readFromMembers(ctx context.Context, s blockstore.Span, l place
 		}
 	}
 	if !l.Striped() {
-		if l.Peers = slices.DeleteFunc(l.Peers, cluster.PeerID.IsZero); len(l.Peers) == 0 {
+		l.Peers = slices.DeleteFunc(l.Peers, cluster.PeerID.IsZero)
+		if len(l.Peers) == 0 {
 			return fault.New("heal", fault.Damaged, "no other member has %v", s.Extent)
 		}
 	}

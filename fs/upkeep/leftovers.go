@@ -133,7 +133,8 @@ func (l *Leftovers) delete(ctx context.Context, spans []blockstore.Span) error {
 	}
 	index := v.Index()
 	unnamed, _, err := repair.Unnamed(ctx, v, spans)
-	if v.Close(); err != nil || len(unnamed) == 0 {
+	v.Close()
+	if err != nil || len(unnamed) == 0 {
 		return err
 	}
 	for !u.stable(index) { // replaced blocks stay until the new ones are on disk

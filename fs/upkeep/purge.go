@@ -42,7 +42,8 @@ type purger struct {
 }
 
 func (p *purger) run(ctx context.Context) (err error) {
-	if p.done, err = p.load(); err != nil {
+	p.done, err = p.load()
+	if err != nil {
 		return err
 	}
 	for local := false; ; {

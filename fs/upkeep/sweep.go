@@ -50,7 +50,8 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 			continue
 		}
 		if !u.maySweep() {
-			if due.idle++; !u.awaitSweep(ctx, every) {
+			due.idle++
+			if !u.awaitSweep(ctx, every) {
 				next.Reset(0)
 				continue
 			}
@@ -65,7 +66,8 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 		}
 		if sessions, v, err := u.latest(ctx); err == nil {
 			index := v.Index()
-			if v.Close(); !due.look(sessions, index) {
+			v.Close()
+			if !due.look(sessions, index) {
 				next.Reset(every)
 				continue
 			}

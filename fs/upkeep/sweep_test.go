@@ -14,7 +14,8 @@ func TestSweepFollowsTheSessions(t *testing.T) {
 			session = 2
 		}
 		if s.look([]uint64{session}, index) {
-			if passes = append(passes, hour); hour != 10 { // that pass fails
+			passes = append(passes, hour)
+			if hour != 10 { // that pass fails
 				s.passed()
 			}
 		}

@@ -120,7 +120,8 @@ func (u *Upkeep) verifyReturned() error {
 	if exists && (damaged || (changes != u.steadyAt && st.Ever != n.settled)) {
 		return u.noteUnverified()
 	}
-	if u.steadyAt = changes; !exists {
+	u.steadyAt = changes
+	if !exists {
 		return nil
 	}
 	u.scrubPace.passes.Store(n.passes)

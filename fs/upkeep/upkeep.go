@@ -121,7 +121,8 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	o.Reclaims = true
 	o.First.OnBad = func(id blockstore.ID) { u.Healer.Suspect(id, 0) } // only while the store runs
 	o.First.OnIndex = func(err error) { u.distrust("the block index", err) }
-	if u.Blocks, err = disks.Open(o); err != nil {
+	u.Blocks, err = disks.Open(o)
+	if err != nil {
 		return nil, err
 	}
 	u.held.holding = !u.Blocks.Whole()
@@ -264,7 +265,8 @@ func (u *Upkeep) lookAtClaims(ctx context.Context) (done bool) {
 	for end := time.Now().Add(surveySlice); ; {
 		var n int
 		n, done, err = u.Claims.Look(ctx)
-		if lost += n; err != nil || !u.Claims.Walking() || time.Now().After(end) {
+		lost += n
+		if err != nil || !u.Claims.Walking() || time.Now().After(end) {
 			break
 		}
 	}

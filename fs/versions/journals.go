@@ -18,7 +18,8 @@ func (h *History) journalsRemovedWith(ctx context.Context, v Version) (list []me
 	if v.Type != meta.File || v.Entry == nil || v.Entry.Origin.Kind != meta.Deliberate {
 		return nil, nil
 	}
-	if h.bin, err = trash.Open(ctx, h.View, h.Who); err != nil { // after trash.Find it knows only v
+	h.bin, err = trash.Open(ctx, h.View, h.Who)
+	if err != nil { // after trash.Find it knows only v
 		return nil, err
 	}
 	err = h.bin.Each(ctx, path.Dir(v.Entry.Path), func(it trash.Item) error {

@@ -119,7 +119,8 @@ func (h *History) find(ctx context.Context, at, id string) (p place, v Version, 
 	id = strings.ToLower(strings.TrimSpace(id))
 	if !strings.HasPrefix(id, "@") {
 		var it trash.Item
-		if h.bin, it, err = trash.Find(ctx, h.View, h.Who, id); err != nil {
+		h.bin, it, err = trash.Find(ctx, h.View, h.Who, id)
+		if err != nil {
 			return p, v, fault.Advise(err, next)
 		}
 		if it.Ino != 0 {

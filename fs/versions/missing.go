@@ -118,7 +118,8 @@ func (pl *planner) directoryStep(p place, s *Step) error {
 	if err != nil {
 		return err
 	}
-	if s.in, err = pl.directory(s.Path, way); err != nil {
+	s.in, err = pl.directory(s.Path, way)
+	if err != nil {
 		return err
 	}
 	pl.plan.Steps = append(pl.plan.Steps, s)

@@ -253,7 +253,8 @@ func (pl *planner) stays(ctx context.Context, p place, v Version) (bool, error) 
 // top plans a folder that the user has named.
 func (pl *planner) top(ctx context.Context, p place) (err error) {
 	pl.plan.Folder = true
-	if pl.excluded, err = pl.excludedAt(pl.At); err != nil {
+	pl.excluded, err = pl.excludedAt(pl.At)
+	if err != nil {
 		return err
 	}
 	if _, err := pl.target(p); err != nil {
@@ -471,7 +472,8 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	if err != nil {
 		return err
 	}
-	if s.in, err = pl.directory(path.Dir(s.Path), way); err != nil {
+	s.in, err = pl.directory(path.Dir(s.Path), way)
+	if err != nil {
 		return err
 	}
 	if !isCopy && !pl.Newest && s.Over.Ino == 0 && s.in.up == nil && v.hasOtherNames() {
@@ -492,7 +494,8 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	if err := pl.addNoReaders(ctx, p, s); err != nil {
 		return err
 	}
-	if s.doubtful, err = pl.mayDiffer(p, v); err != nil {
+	s.doubtful, err = pl.mayDiffer(p, v)
+	if err != nil {
 		return err
 	}
 	pl.plan.Steps = append(pl.plan.Steps, s)
@@ -521,7 +524,8 @@ func (pl *planner) directory(at string, models []meta.Inode) (*directory, error)
 	case p.now.Ino != 0 || len(models) == 0:
 		err = OtherType
 	default:
-		if d.up, err = pl.directory(path.Dir(at), models[1:]); err == nil {
+		d.up, err = pl.directory(path.Dir(at), models[1:])
+		if err == nil {
 			d.existing = d.up.existing
 			d.attributes, err = pl.forNew(models[0], d.existing, pl.To != "")
 		}

@@ -80,7 +80,8 @@ func (h *History) accessOnWay(dir meta.Ino, in *Snapshot) (list []acl.File, _ er
 }
 
 func (h *History) exposureOf(v Version) (e acl.Exposure, err error) {
-	if e.File, err = h.View.Access(v.Inode); err != nil {
+	e.File, err = h.View.Access(v.Inode)
+	if err != nil {
 		return e, err
 	}
 	e.Way, err = h.accessOnWay(v.dir, v.Snapshot)

@@ -68,7 +68,8 @@ func (r *Restorer) Review(ctx context.Context, p *Plan) error {
 			continue
 		}
 		if _, known := trashes[s.in]; !known {
-			if trashes[s.in], err = r.trashStateOf(v, s.in.existing, replaced); err != nil {
+			trashes[s.in], err = r.trashStateOf(v, s.in.existing, replaced)
+			if err != nil {
 				return err
 			}
 		}

@@ -83,7 +83,8 @@ type attributes struct {
 // attributesOf leaves out the extended attributes that only root may set, unless they are those of the present file.
 func (h *History) attributesOf(n meta.Inode, present bool) (a attributes, err error) {
 	a = attributes{layout: n.Layout, flags: n.Flags}
-	if a.File, err = h.View.Access(n); err != nil {
+	a.File, err = h.View.Access(n)
+	if err != nil {
 		return a, err
 	}
 	names, err := h.View.Xattrs(n.Ino)

@@ -68,7 +68,8 @@ func (h *History) Sources(ctx context.Context, at string) (s Sources, _ error) {
 		}
 	}
 	if s.InTrash.Type == meta.Dir {
-		if s.RemovalBegan, err = h.bin.RemovalBegan(ctx, *s.InTrash.Entry); err != nil {
+		s.RemovalBegan, err = h.bin.RemovalBegan(ctx, *s.InTrash.Entry)
+		if err != nil {
 			return s, err
 		}
 	}

@@ -109,7 +109,8 @@ func (p place) had(t meta.Type) bool {
 // load reads the entries of the trash at a path, below it and on the way to it, and returns its place. Of the entries
 // up to the given time, it keeps only the last of each name.
 func (h *History) load(ctx context.Context, at string, since meta.Time) (_ place, err error) {
-	if h.bin, err = trash.Open(ctx, h.View, h.Who); err != nil {
+	h.bin, err = trash.Open(ctx, h.View, h.Who)
+	if err != nil {
 		return place{}, err
 	}
 	p, err := h.placeOf(at)
@@ -154,7 +155,8 @@ func isSlash(r rune) bool { return r == '/' }
 // placeOf walks from the root to a path.
 func (h *History) placeOf(at string) (p place, err error) {
 	p.path = "/"
-	if p.now.Inode, err = h.View.Stat(meta.Root); err != nil {
+	p.now.Inode, err = h.View.Stat(meta.Root)
+	if err != nil {
 		return p, err
 	}
 	if err := h.addSnapshotsOf(&p); err != nil {
@@ -180,7 +182,8 @@ func (h *History) placeOf(at string) (p place, err error) {
 // child returns the place of a name in a directory.
 func (h *History) child(dir place, name string) (p place, err error) {
 	p.path = path.Join(dir.path, name)
-	if p.now, err = h.lookup(dir.now, name); err != nil {
+	p.now, err = h.lookup(dir.now, name)
+	if err != nil {
 		return p, err
 	}
 	for _, then := range dir.snapshots {

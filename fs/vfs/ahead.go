@@ -284,7 +284,8 @@ func (a *ahead) dropLocked(x *fetched) {
 
 // leaveLocked ends one use of x. The last one gives its memory back.
 func (x *fetched) leaveLocked() {
-	if x.users--; x.users == 0 {
+	x.users--
+	if x.users == 0 {
 		bufpool.Put(x.data)
 		x.data = nil
 	}
@@ -357,7 +358,8 @@ func (a *ahead) leave(steps []*fetched) {
 func (a *ahead) taken(x *fetched, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if x.left -= int64(n); x.left <= 0 {
+	x.left -= int64(n)
+	if x.left <= 0 {
 		a.dropLocked(x)
 	}
 }

@@ -25,7 +25,8 @@ type deadPeer struct {
 }
 
 func (d *deadPeer) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
-	if d.reads++; len(l.Peers) == 1 && l.Peers[0] == d.Peer {
+	d.reads++
+	if len(l.Peers) == 1 && l.Peers[0] == d.Peer {
 		return fault.Unreachable
 	}
 	return d.Blocks.Read(ctx, s, l, p)
@@ -69,7 +70,8 @@ type healing struct {
 }
 
 func (h *healing) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
-	if h.rotten--; h.rotten >= 0 {
+	h.rotten--
+	if h.rotten >= 0 {
 		return fault.Because("read", fault.Unreachable, fault.Corrupt)
 	}
 	return h.Blocks.Read(ctx, s, l, p)

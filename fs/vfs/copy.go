@@ -181,7 +181,8 @@ func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done i
 			try = 0
 			continue
 		case errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig): // another writer was faster: try again
-			if try++; try < triesMax {
+			try++
+			if try < triesMax {
 				continue
 			}
 		case errors.Is(err, fault.TooManyLinks):
@@ -246,7 +247,8 @@ func fitting(v meta.View, op meta.Clone) (size int64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		if met += len(src) + len(dst); met > cloneMax && size > 0 {
+		met += len(src) + len(dst)
+		if met > cloneMax && size > 0 {
 			break
 		} else if met > cloneMax && step > blockstore.Size {
 			step, met = extent.Floor(step/2), 0

@@ -51,7 +51,8 @@ func (g *endings) endCreate(ino meta.Ino) (recalled bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	recalled = g.recalled[ino]
-	if g.creating--; g.creating == 0 {
+	g.creating--
+	if g.creating == 0 {
 		clear(g.recalled)
 	}
 	return recalled
@@ -91,7 +92,8 @@ type recaller struct {
 // It also returns the error of coherence.Denials.
 func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	now := f.o.Boot()
-	if r.tries++; r.tries == 1 {
+	r.tries++
+	if r.tries == 1 {
 		r.since = now
 	} else if waited := now - r.since; waited >= f.o.Stretch(cmp.Or(r.limit, f.o.RecallWait)) {
 		return fault.New("vfs recall", fault.CutOff, "another mount has not given up inode %d after %v", st.Ino,

@@ -120,7 +120,8 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, le
 	ok := f.coh.Clean(names)
 	err := f.newest(func(v meta.View) error {
 		return statListed(v, dir, ls, func(l *Listed, st meta.Inode) (err error) {
-			if st.Blocks, err = f.blocksOf(v, st); err != nil {
+			st.Blocks, err = f.blocksOf(v, st)
+			if err != nil {
 				return err
 			}
 			a, known := f.tryOverlay(Attr{st, until}, v.Index())
@@ -144,7 +145,8 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, le
 	for i := range ls {
 		l := &ls[i]
 		l.EntryUntil, l.AttrUntil = until, min(l.AttrUntil, until)
-		if l.Full = l.Full && ok; !l.Full {
+		l.Full = l.Full && ok
+		if !l.Full {
 			drop(refs, l.Inode.Ino)
 			l.Entry = Entry{Inode: l.Inode.Bare()}
 		}

@@ -251,7 +251,8 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 		if refs[ino] != 0 {
 			t.Errorf("%d references during the recall", refs[ino])
 		}
-		if tries++; tries < 3 {
+		tries++
+		if tries < 3 {
 			return fault.Unreachable
 		}
 		return d.FS.AnswerRecall(ctx, ino)

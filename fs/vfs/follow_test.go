@@ -51,7 +51,8 @@ func TestAFollowedLogHasNoZeros(t *testing.T) {
 		look("before the flush")
 		must(t, writer.Flush(bg, h))
 		at += n
-		if look("after the flush"); seen != at {
+		look("after the flush")
+		if seen != at {
 			t.Fatalf("%d bytes of %d are visible after a flush", seen, at)
 		}
 	}

@@ -14,7 +14,8 @@ func (n *node) countFragmentsLocked(list []extent.Extent, limit int) (windows []
 		if n.fragments == nil || len(n.fragments) > countedWindowsMax {
 			n.fragments = map[int64]int{}
 		}
-		if n.fragments[off]++; n.fragments[off] > limit {
+		n.fragments[off]++
+		if n.fragments[off] > limit {
 			delete(n.fragments, off)
 			windows = append(windows, off)
 		}

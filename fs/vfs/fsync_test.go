@@ -77,7 +77,8 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 	if n := store.n.Load(); n != 0 {
 		t.Errorf("%d reads of the map", n)
 	}
-	if d.Blocks.Cut(); content(t, fs, ino) != "bytes" {
+	d.Blocks.Cut()
+	if content(t, fs, ino) != "bytes" {
 		t.Error("the bytes were not synced")
 	}
 

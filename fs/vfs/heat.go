@@ -42,7 +42,8 @@ func (h *heat[S]) read(s S, hot int) bool {
 	}
 	h.order.MoveToFront(el)
 	w := el.Value.(*readCount[S])
-	if w.reads++; w.reads < hot {
+	w.reads++
+	if w.reads < hot {
 		return false
 	}
 	h.order.Remove(el)

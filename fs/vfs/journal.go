@@ -130,7 +130,8 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) {
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", r.Ino)
 	}
-	if r = r.Over(st); changed {
+	r = r.Over(st)
+	if changed {
 		r = r.AfterOthers(st, sessions)
 	}
 	n := f.files.pin(r.Ino)

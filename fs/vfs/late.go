@@ -36,7 +36,8 @@ func (f *FS) Reset() {
 func (f *FS) hear(cs []meta.Change) {
 	var index uint64
 	for _, c := range cs {
-		if index = c.Index; len(c.Writes) == 0 || !f.foreign(c.Session) {
+		index = c.Index
+		if len(c.Writes) == 0 || !f.foreign(c.Session) {
 			continue
 		}
 		for _, w := range c.Writes {
@@ -79,7 +80,8 @@ func (f *FS) appliedIndex() uint64 {
 func (f *FS) writersOf(st meta.Inode) (writeback.Writers, error) {
 	w := writeback.Writers{Foreign: st.Writer != 0 && f.foreign(st.Writer), HeardFrom: math.MaxUint64}
 	if to := f.heard.to.Load(); to != 0 {
-		if w.HeardFrom = f.heard.from.Load(); w.Foreign && st.DataGen > to {
+		w.HeardFrom = f.heard.from.Load()
+		if w.Foreign && st.DataGen > to {
 			return w, fault.New("vfs", fault.Busy, "a write of inode %d is being applied", st.Ino)
 		}
 	}
@@ -133,7 +135,8 @@ func (f *FS) divert(ctx context.Context, n *node, a writeback.Divert) writeback.
 	}
 	c.copy, c.more, c.grows = a.To.Ino, a.More, a.More
 	err := f.copyConflict(ctx, c)
-	if a.To.Ino = c.copy; err != nil {
+	a.To.Ino = c.copy
+	if err != nil {
 		return writeback.Stopped{Err: err}
 	}
 	return writeback.Diverted{}

@@ -173,7 +173,8 @@ func TestLateBytes(t *testing.T) {
 			r.save(0, "a")
 			r.B.FlushAll(bg)
 			st, err := fstest.Paths(r.A).Stat("lost+found-0/f")
-			if must(t, err); content(t, r.A, meta.Ino(st.Ino)) != "bb" || content(t, r.B, r.ino) != "a..." {
+			must(t, err)
+			if content(t, r.A, meta.Ino(st.Ino)) != "bb" || content(t, r.B, r.ino) != "a..." {
 				t.Error("the file or its copy has wrong bytes")
 			}
 		},
@@ -190,7 +191,8 @@ func TestLateBytes(t *testing.T) {
 			put(t, r.B, r.hb, 0, strings.Repeat("b", 512))
 			tries := 0
 			r.Hold = func(meta.Op) {
-				if tries++; tries == 5 {
+				tries++
+				if tries == 5 {
 					r.Hold = nil
 					r.B.LoseDelegations()
 					r.Skipped.Add(int64(meta.RaceWindow))

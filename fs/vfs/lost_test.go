@@ -290,7 +290,8 @@ func TestAWaitForFlushesIsOne(t *testing.T) {
 		}
 		looks := 0
 		ctx := watched{bg, func() {
-			if looks++; looks == 100 {
+			looks++
+			if looks == 100 {
 				close(slow)
 			}
 		}}

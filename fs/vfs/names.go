@@ -325,7 +325,8 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	defer f.coh.Hold(true, alsoDir([]meta.Ino{dir}, st)...)()
 	o, done := f.removing(ctx, origin.Name{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
 	_, err := f.locks.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
-	if done(err); errors.Is(err, fault.NotEmpty) {
+	done(err)
+	if errors.Is(err, fault.NotEmpty) {
 		f.origins.NotEmpty(threadOf(ctx), st.Ino)
 	}
 	return err

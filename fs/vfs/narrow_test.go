@@ -147,7 +147,8 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 			close(s.k.begin)
 			synctest.Wait()
 			pushed := s.k.taken()
-			if s.check(pushed); len(pushed) == 0 {
+			s.check(pushed)
+			if len(pushed) == 0 {
 				s.t.Errorf("the unchanged step was not pushed: %v", slices.Sorted(maps.Keys(pushed)))
 			}
 		})

@@ -49,7 +49,8 @@ func (f *FS) beginOpen(ctx context.Context, m Mode) error {
 		return nil
 	}
 	p := &f.noWriters
-	if p.opening.Add(1); !p.given.Load() {
+	p.opening.Add(1)
+	if !p.given.Load() {
 		return nil
 	}
 	f.coh.Wake(ctx)

@@ -93,7 +93,8 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	n := f.files.pin(ino)
 	var at uint64
 	a, err := f.stat(ctx, ino, nil, func(v meta.View) {
-		if at = v.Index(); m.Write {
+		at = v.Index()
+		if m.Write {
 			f.findName(v, n)
 		}
 	})

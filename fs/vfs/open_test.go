@@ -34,7 +34,8 @@ func TestPagesOutlastAChangeOfAttributes(t *testing.T) {
 	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
 	keeps := func(when string, want bool) vfs.Handle {
 		o, err := fs.Open(bg, ino, update)
-		if must(t, err); o.KeepCache != want {
+		must(t, err)
+		if o.KeepCache != want {
 			t.Errorf("%s: KeepCache is %v", when, o.KeepCache)
 		}
 		return o.Handle

@@ -21,7 +21,8 @@ type forgetful struct {
 
 func (s *forgetful) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	if c, ok := op.(meta.Commit); ok && c.Appends() {
-		if s.appends++; s.appends == 1 {
+		s.appends++
+		if s.appends == 1 {
 			outcome := func(context.Context) (bool, uint64, error) { return false, 0, fault.Ended }
 			return meta.Result{}, &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}
 		}

@@ -64,7 +64,8 @@ func (ps *pushing) putBuffer(b []byte) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.free = append(ps.free, b)
-	if ps.active--; ps.active == 0 {
+	ps.active--
+	if ps.active == 0 {
 		ps.free = nil
 	}
 }
@@ -174,7 +175,8 @@ func (n *node) beginPush(pages bool) (wanted context.Context, ok bool) {
 	if p.blocked > 0 || (pages && (n.writers > 0 || n.file.Unflushed())) {
 		return nil, false
 	}
-	if p.active++; p.active == 1 {
+	p.active++
+	if p.active == 1 {
 		p.done = make(chan struct{})
 		p.wanted, p.stop = context.WithCancel(context.Background())
 	}
@@ -185,7 +187,8 @@ func (n *node) endPush() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p := &n.pushed
-	if p.active--; p.active == 0 {
+	p.active--
+	if p.active == 0 {
 		p.stop()
 		close(p.done)
 	}

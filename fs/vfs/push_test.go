@@ -99,7 +99,8 @@ func testGiven(t *testing.T, page int) {
 		must(t, err)
 		defer fs.Release(o.Handle)
 		readPagesOf(t, fs, o.Handle, page, 0, 3)
-		if synctest.Wait(); len(k.taken()) > 0 {
+		synctest.Wait()
+		if len(k.taken()) > 0 {
 			t.Fatal("given after three reads")
 		}
 		readPagesOf(t, fs, o.Handle, page, 3, 1)
@@ -128,7 +129,8 @@ func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
 		w, err := fs.Open(bg, ino, vfs.Mode{Read: true, Write: true})
 		must(t, err)
 		readPages(t, fs, r.Handle, 0, 20)
-		if synctest.Wait(); len(k.taken()) > 0 {
+		synctest.Wait()
+		if len(k.taken()) > 0 {
 			t.Fatal("given while the file is open for writing")
 		}
 		fs.Release(w.Handle)
@@ -167,7 +169,8 @@ func TestReadsThatTheKernelDoesNotKeepAreNoReasonToGiveItAny(t *testing.T) {
 		must(t, err)
 		defer fs.Release(o.Handle)
 		readPages(t, fs, o.Handle, 0, 20)
-		if synctest.Wait(); len(k.taken()) > 0 {
+		synctest.Wait()
+		if len(k.taken()) > 0 {
 			t.Fatal("given")
 		}
 	})

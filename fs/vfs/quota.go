@@ -62,7 +62,8 @@ func (c *charges) change(file *charge, bytes int64) {
 	file.bytes += bytes
 	c.total += bytes
 	for _, q := range file.quotas {
-		if c.dirs[q.Dir] += bytes; c.dirs[q.Dir] == 0 {
+		c.dirs[q.Dir] += bytes
+		if c.dirs[q.Dir] == 0 {
 			delete(c.dirs, q.Dir)
 		}
 	}
@@ -286,7 +287,8 @@ func (c *charges) settle(ctx context.Context, flush func(*charge) bool) (failed 
 	defer c.mu.Unlock()
 	for _, r := range refunds {
 		file := c.files[r.ino]
-		if c.change(file, -r.bytes); file.bytes == 0 {
+		c.change(file, -r.bytes)
+		if file.bytes == 0 {
 			delete(c.files, r.ino)
 		}
 	}

@@ -112,7 +112,8 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 			return 0, fault.Wrap("vfs read", unreachable)
 		}
 		got := int(max(0, min(max(st.Size, over.End)-off, int64(len(p)))))
-		if loan.Return(); !over.Empty() || st.Size < off+int64(got) {
+		loan.Return()
+		if !over.Empty() || st.Size < off+int64(got) {
 			loan = nil // some of the map's bytes are replaced below
 		}
 		// The kernel drops a file's pages after each write, so editors often read their own bytes again.

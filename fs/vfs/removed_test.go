@@ -31,7 +31,8 @@ func TestWrittenToAPeerThatIsRemoved(t *testing.T) {
 			d.Blocks.Peer = cluster.PeerID{9}
 			writes := 0
 			d.Blocks.OnWrite = func([]byte) error {
-				if writes++; writes > 1 {
+				writes++
+				if writes > 1 {
 					d.Blocks.Peer = member
 				}
 				return nil

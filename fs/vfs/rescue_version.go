@@ -69,7 +69,8 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *versionPiece) ([]by
 	if goneForGood(err) && f.o.DiskAway(p.extent.Location) {
 		return nil, fault.New("vfs rescue", fault.Unreachable, "a disk that may have the bytes is away")
 	}
-	if p.lost = goneForGood(err); p.lost {
+	p.lost = goneForGood(err)
+	if p.lost {
 		return nil, nil
 	}
 	if err != nil {

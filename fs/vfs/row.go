@@ -63,7 +63,8 @@ func (r *row) list(v meta.View) error {
 			return err
 		}
 		for _, e := range entries {
-			if after = e.Cursor; e.Inode.Type == meta.File {
+			after = e.Cursor
+			if e.Inode.Type == meta.File {
 				files = append(files, rowFile{e.Inode.Ino, e.Cursor, e.Name, strings.Map(collated, e.Name)})
 			}
 		}
@@ -108,7 +109,8 @@ func (r *row) next(before, ino meta.Ino) []int32 {
 	}
 	r.marks[to] = consumed
 	if from, listed := slices.BinarySearch(r.inos, before); listed {
-		if r.marks[from] = consumed; !r.chooseOrder(from, to) {
+		r.marks[from] = consumed
+		if !r.chooseOrder(from, to) {
 			return nil
 		}
 	}

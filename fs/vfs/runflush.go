@@ -193,14 +193,17 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 	var l writeback.Looked
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		l = writeback.Looked{Index: v.Index()}
-		if l.Inode, err = v.Stat(ino); err != nil {
+		l.Inode, err = v.Stat(ino)
+		if err != nil {
 			return err
 		}
 		l.Level = f.store.Level()
-		if l.Writers, err = f.writersOf(l.Inode); err != nil {
+		l.Writers, err = f.writersOf(l.Inode)
+		if err != nil {
 			return err
 		}
-		if l.Under, err = a.Under(v, l.Inode); err != nil {
+		l.Under, err = a.Under(v, l.Inode)
+		if err != nil {
 			return err
 		}
 		for _, off := range a.Partial(l.Inode.Size) {

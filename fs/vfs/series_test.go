@@ -34,7 +34,8 @@ func (s *interrupted) Released(context.Context, uint64) error { return nil }
 
 func (s *interrupted) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 	c, ok := op.(meta.Commit)
-	if s.commits++; !ok || s.commits != 2 {
+	s.commits++
+	if !ok || s.commits != 2 {
 		return s.Apply(ctx, op)
 	}
 	s.rewrite(c.Ino)

@@ -83,7 +83,8 @@ func (s *siblings) follow(v meta.View, st *meta.Inode, fetched bool) error {
 		return nil
 	}
 	r.last = st.Ino
-	if r.reads++; before == 0 && !proven {
+	r.reads++
+	if before == 0 && !proven {
 		return nil
 	}
 	if r.inos == nil {

@@ -91,7 +91,8 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 	for range testenv.ByTier(12, 200, 5000) {
 		clocktest.Run(t, round) // ends the round's drive and timers, which hold its memory
 	}
-	if t.Logf("%d losses in %d crashes", losses, crashes); losses > crashes/3 {
+	t.Logf("%d losses in %d crashes", losses, crashes)
+	if losses > crashes/3 {
 		t.Fail()
 	}
 }

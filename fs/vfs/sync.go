@@ -84,7 +84,8 @@ func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
 // extents were stored. The result lists the peers that did not sync, and those that have restarted after that
 // timestamp.
 func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o writeback.Outcome, err error) {
-	if o.Failed, err = f.blocks.Sync(ctx, at, false); err != nil {
+	o.Failed, err = f.blocks.Sync(ctx, at, false)
+	if err != nil {
 		return o, err
 	}
 	for _, l := range at {

@@ -113,7 +113,8 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 			if o != coherence.Attr(ino) {
 				return
 			}
-			if looks++; looks == 2 { // the first was for the name
+			looks++
+			if looks == 2 { // the first was for the name
 				c.lease += lost
 			}
 		}
@@ -368,7 +369,8 @@ func (p *pending) Clean(coherence.Object) bool { return true } // as it was a mo
 
 func (p *pending) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
 	if o == coherence.Attr(p.ino) && p.hits < 2 {
-		if p.hits++; ctx.Err() != nil {
+		p.hits++
+		if ctx.Err() != nil {
 			return 0, fault.Because("read metadata", fault.Timeout, ctx.Err())
 		}
 		if p.refs[p.ino] != 0 {
@@ -403,7 +405,8 @@ type restless struct {
 func (r *restless) Clean(o coherence.Object) bool { return !o.IsAttr() }
 
 func (r *restless) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
-	if r.waits++; r.waits > 100 {
+	r.waits++
+	if r.waits > 100 {
 		return 0, fault.New("read", fault.Other, "asked for ever")
 	}
 	if o.IsAttr() && ctx.Err() != nil {

@@ -42,7 +42,8 @@ func (p *past) pass(i int) {
 		p.ahead[e.Ino] = list[1:]
 	}
 	if n := p.known[e.Ino]; n != nil {
-		if n.rename(e.From, e.To); e.Was != nil {
+		n.rename(e.From, e.To)
+		if e.Was != nil {
 			n.access = n.access[1:]
 		}
 	}
@@ -75,7 +76,8 @@ func (p *past) inode(ino meta.Ino) (*inode, error) {
 	}
 	for _, i := range slices.Backward(p.ahead[ino]) {
 		e := p.events[i]
-		if n.rename(e.To, e.From); e.Was != nil {
+		n.rename(e.To, e.From)
+		if e.Was != nil {
 			n.access = append(n.access, *e.Was)
 		}
 	}

@@ -52,7 +52,8 @@ func (t *Touched) Applied(a state.Applied) {
 }
 
 func (t *Touched) addLocked(inos ...meta.Ino) {
-	if t.whole = t.whole || len(t.inos) >= Kept; t.whole {
+	t.whole = t.whole || len(t.inos) >= Kept
+	if t.whole {
 		return
 	}
 	if t.inos == nil {

@@ -144,7 +144,8 @@ func mirror(t *testing.T, tree map[string]meta.Ino, e Event) {
 		}
 	default:
 		moved, other := take(e.From), take(e.Path)
-		if put(e.Path, moved); e.Kind == meta.EventExchange {
+		put(e.Path, moved)
+		if e.Kind == meta.EventExchange {
 			put(e.From, other)
 		}
 	}

@@ -19,7 +19,8 @@ func (c *change) appended(off, end int64) {
 // clipped returns the parts of list in [from, to).
 func clipped(list []Range, from, to int64) (out []Range) {
 	for _, r := range list {
-		if r.Off, r.End = max(r.Off, from), min(r.End, to); r.Off < r.End {
+		r.Off, r.End = max(r.Off, from), min(r.End, to)
+		if r.Off < r.End {
 			out = append(out, r)
 		}
 	}

@@ -152,7 +152,8 @@ func TestATruncationOvertakesPendingAttributes(t *testing.T) {
 	l.size = 10
 	l.flushAll()
 	st, set := meta.Inode{Mode: 0o644, Mtime: at.time()}, l.ops[0].Attrs
-	if set.On(&st); st.Mode != 0o755 || st.Mtime != at.time() || set.Mask&meta.SetSize != 0 {
+	set.On(&st)
+	if st.Mode != 0o755 || st.Mtime != at.time() || set.Mask&meta.SetSize != 0 {
 		t.Errorf("mode %o and mtime %d after %+v", st.Mode, st.Mtime, set)
 	}
 }

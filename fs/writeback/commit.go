@@ -47,7 +47,8 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 	t, ino := &fl.try, f.Ino
 	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
 	if op.Time == 0 { // The program has set the mtime after its last write. Use the time of that call.
-		if op.Time = fl.attrs.Time; op.Time == 0 {
+		op.Time = fl.attrs.Time
+		if op.Time == 0 {
 			op.Time = at.time()
 		}
 	}
@@ -90,7 +91,8 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		}
 	}
 	if at.Numbered && f.Recorded() {
-		if op.Record = fl.record; !last || fl.record == 0 {
+		op.Record = fl.record
+		if !last || fl.record == 0 {
 			op.Record, op.Partial = fl.follows, true
 		}
 	}
@@ -116,7 +118,8 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 		for _, c := range t.chunks[:p.chunks] {
 			c.part.committed = c.part.committed || c.last
 		}
-		if t.chunks = t.chunks[p.chunks:]; len(t.chunks) == 0 {
+		t.chunks = t.chunks[p.chunks:]
+		if len(t.chunks) == 0 {
 			fl.continueWithMoved()
 		}
 		return f.next(at, fl)

@@ -65,7 +65,8 @@ func (l *lab) carry(fl *Flush) error {
 		if end, ok := action.(End); ok {
 			return end.Err
 		}
-		if a = l.act(action); l.answer != nil {
+		a = l.act(action)
+		if l.answer != nil {
 			a = l.answer(a)
 		}
 	}
@@ -160,7 +161,8 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 	next := File{Ino: 7}
 	next.Replay(l.now(), r)
 	var st meta.Inode
-	if next.Stat(0, &st); st.Size != 3000 || next.Cost() != 0 {
+	next.Stat(0, &st)
+	if st.Size != 3000 || next.Cost() != 0 {
 		t.Errorf("the next daemon has %d bytes of a file of %d", next.Cost(), st.Size)
 	}
 }
@@ -184,7 +186,8 @@ func TestAnAppendFollowsEarlierBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	var st meta.Inode
-	if l.f.Stat(0, &st); st.Size != 111 {
+	l.f.Stat(0, &st)
+	if st.Size != 111 {
 		t.Errorf("the file has %d bytes while nothing takes them", st.Size)
 	}
 	for l.f.Pending() {
@@ -238,7 +241,8 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 		if _, ok := a.(Proposed); !ok {
 			return a
 		}
-		switch answers++; answers {
+		answers++
+		switch answers {
 		case 1:
 			return Proposed{Err: fault.TooBig}
 		case 2:

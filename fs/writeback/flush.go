@@ -170,7 +170,8 @@ func (f *File) Take(h How) *Flush {
 	fl.change = *c
 	if len(f.retries) > 0 {
 		fl.record = f.recordUpTo(fl.covers)
-		if f.retries = f.retries[1:]; !f.Pending() {
+		f.retries = f.retries[1:]
+		if !f.Pending() {
 			fl.record = f.lastRecord()
 		}
 		return f.start(fl)
@@ -426,7 +427,8 @@ func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
 	f.grown(u.op)
 	fl.size = max(fl.size, u.op.End)
 	f.maxLogSize = max(f.maxLogSize, f.committedSize)
-	if fl.done = u.last; fl.done {
+	fl.done = u.last
+	if fl.done {
 		fl.endDelegation = fl.endDelegation || u.op.EndDelegation
 		return
 	}

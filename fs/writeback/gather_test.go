@@ -88,7 +88,8 @@ func TestGatheringEnds(t *testing.T) {
 			fl := l.gathered(2)
 			l.reach(fl, Gather{})
 			event(l)
-			if l.reach(fl, End{}); len(l.ops) != 1 || len(l.ops[0].Extents) != 2 || !l.ops[0].Synced {
+			l.reach(fl, End{})
+			if len(l.ops) != 1 || len(l.ops[0].Extents) != 2 || !l.ops[0].Synced {
 				t.Errorf("ops %+v", l.ops)
 			}
 		})

@@ -223,7 +223,8 @@ func (f *File) yield(fl *Flush, op *meta.Commit) {
 		f.yieldAtOldLevel(fl, op)
 		return
 	}
-	if op.YieldsFrom = t.base.inode.DataGen + 1; t.base.inode.DataGen > t.base.index { // a queued op has no index yet
+	op.YieldsFrom = t.base.inode.DataGen + 1
+	if t.base.inode.DataGen > t.base.index { // a queued op has no index yet
 		op.YieldsFrom = fl.index + 1
 	}
 	switch {

@@ -260,7 +260,8 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		return Place{ls, t.base.inode.Layout, t.hard, t.base.session, size, fl.promised, mayLog}
 	}
 	if shares {
-		if t.ready = true; before != nil {
+		t.ready = true
+		if before != nil {
 			return Await{}
 		}
 		if a := f.gather(at, fl); a != nil {

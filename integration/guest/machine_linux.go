@@ -55,7 +55,8 @@ func (m *Machine) Boot(t testing.TB) {
 	}
 	ours, theirs := os.NewFile(uintptr(ends[0]), "agent"), os.NewFile(uintptr(ends[1]), "agent")
 	defer ours.Close()
-	if m.agent, err = net.FileConn(ours); err != nil {
+	m.agent, err = net.FileConn(ours)
+	if err != nil {
 		t.Fatal(err)
 	}
 	m.in, m.out = gob.NewDecoder(m.agent), gob.NewEncoder(m.agent)
@@ -119,7 +120,8 @@ func (m *Machine) ShutDown(t testing.TB) {
 	err := m.out.Encode(call.Command{Lines: lines, Within: time.Minute})
 	m.agent.SetReadDeadline(time.Now().Add(silentMax))
 	for result := (call.Result{}); err == nil; { // until qemu closes the socket
-		if err = m.in.Decode(&result); result.Code > 0 {
+		err = m.in.Decode(&result)
+		if result.Code > 0 {
 			m.lost(t, lines, fmt.Errorf("exit code %d: %s", result.Code, result.Output))
 		}
 	}

@@ -26,7 +26,8 @@ func TestMount(t *testing.T) {
 		run := func(name, lines string) {
 			t.Run(name, func(t *testing.T) {
 				r := machine(t).Run(t, 10*time.Minute, "cd /given; PATH=$PATH:$DFS_PROGRAMS\n"+lines)
-				if t.Log(r.Output); r.Code != 0 || strings.Contains(r.Output, "no tests to run") {
+				t.Log(r.Output)
+				if r.Code != 0 || strings.Contains(r.Output, "no tests to run") {
 					t.Errorf("exit code %d", r.Code)
 				}
 			})

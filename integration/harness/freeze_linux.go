@@ -38,11 +38,13 @@ func (f *frozenPeers) set(p *Peer, now bool) {
 	switch {
 	case f.peers[p] == now:
 	case now:
-		if f.peers[p] = true; len(f.peers) == 1 {
+		f.peers[p] = true
+		if len(f.peers) == 1 {
 			f.percent = debug.SetGCPercent(-1)
 		}
 	default:
-		if delete(f.peers, p); len(f.peers) == 0 {
+		delete(f.peers, p)
+		if len(f.peers) == 0 {
 			debug.SetGCPercent(f.percent)
 		}
 	}

@@ -168,7 +168,8 @@ func Copies(t testing.TB, p *Peer, root string, copies int) (extents int) {
 				}
 			}
 			if good < copies {
-				if bad++; bad <= 5 {
+				bad++
+				if bad <= 5 {
 					t.Errorf("%s at %d has %d of %d copies: %+v", rel, e.Offset, good, copies, e.Replicas)
 				}
 			}

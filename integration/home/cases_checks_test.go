@@ -142,7 +142,8 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 			}
 			c.Await("the drive is durable", func() error { return unless(scanAndWalk(c.a)) })
 		}
-		if t.Log(answers); answers[true] == 0 || answers[false] == 0 {
+		t.Log(answers)
+		if answers[true] == 0 || answers[false] == 0 {
 			t.Fail()
 		}
 	})
@@ -157,7 +158,8 @@ func TestDurableCountsNoCopyOnAnAbsentDisk(t *testing.T) {
 		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/f", c.dice.bytes(40*kiB)) }))
 		c.Await("the drive is durable", func() error { return unless(scanAndWalk(c.a)) })
 		plugIn := b.UnplugDisk()
-		if time.Sleep(noticedWithin); scanAndWalk(c.a) || scanAndWalk(b) {
+		time.Sleep(noticedWithin)
+		if scanAndWalk(c.a) || scanAndWalk(b) {
 			c.Failf("the drive is durable without the disk")
 		}
 		plugIn()
@@ -175,7 +177,8 @@ func TestDurableScanKnowsStripesAndAbsentPeers(t *testing.T) {
 		})
 		for i, m := range c.members[1:] {
 			m.Crash()
-			if time.Sleep(noticedWithin); scanAndWalk(c.a) != (i == 0) {
+			time.Sleep(noticedWithin)
+			if scanAndWalk(c.a) != (i == 0) {
 				c.Failf("a wrong answer without %d peers", i+1)
 			}
 		}

@@ -120,7 +120,8 @@ func TestReturnedDiskKeepsItsShards(t *testing.T) {
 		})
 		c.awaitHealth()
 		plugIn := c.nas.UnplugDisk()
-		if time.Sleep(4 * diskGrace); durable(c.a, "/wide") {
+		time.Sleep(4 * diskGrace)
+		if durable(c.a, "/wide") {
 			c.Failf("the shards on an absent disk count")
 		}
 		c.wantNothingSent(plugIn)

@@ -26,7 +26,8 @@ func TestDurableRecallsAllDelegationsAtOnce(t *testing.T) {
 			}
 			time.Sleep(time.Second) // the names reach both logs
 			durable(c.a, "/scans")
-			if time.Sleep(time.Second); !durable(c.a, "/scans") {
+			time.Sleep(time.Second)
+			if !durable(c.a, "/scans") {
 				c.Failf("one question has not ended all delegations")
 			}
 			return nil
@@ -87,7 +88,8 @@ func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
 						return n.Durable(ctx, "/new")
 					})))
 				}
-				if b.Move(0); name == "crash, no mount" {
+				b.Move(0)
+				if name == "crash, no mount" {
 					c.wantUnsafeWithoutMount(b)
 				}
 				if name != "cut" {
@@ -167,7 +169,8 @@ func TestDurableSeesAFlushDuringItsWalk(t *testing.T) {
 				return nil
 			}))
 		}))
-		if question.Wait(); claimed || asked != nil {
+		question.Wait()
+		if claimed || asked != nil {
 			c.Failf("durable: %v (%v)", claimed, asked)
 		}
 		c.members[1].Move(0)

@@ -112,7 +112,8 @@ func TestFarStateAdvancesUnderSteadyWrites(t *testing.T) {
 		c.awaitHealth()
 		first := *peerStatus(c.a, far).Far.State
 		c.anHourLater()
-		if time.Sleep(10 * time.Second); !peerStatus(c.a, far).Far.State.Equal(first) {
+		time.Sleep(10 * time.Second)
+		if !peerStatus(c.a, far).Far.State.Equal(first) {
 			c.Failf("a state was taken without a change")
 		}
 		c.rewrite("/database")

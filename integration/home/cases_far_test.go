@@ -156,7 +156,8 @@ func farPeerDelaysNobody(c *farCase) {
 		c.Failf("the far peer has received %d bytes in all", n)
 	}
 	before := traffic(far, "sent")
-	if c.checkSaved(laptop); traffic(far, "sent")-before >= 64*kiB {
+	c.checkSaved(laptop)
+	if traffic(far, "sent")-before >= 64*kiB {
 		c.Failf("the laptop has read from the far peer")
 	}
 	if len(c.servers()) == 2 {
@@ -313,7 +314,8 @@ func TestDrainWaitsForFarCopy(t *testing.T) {
 		b.Stop()
 		b.Capacity = 0
 		b.Start()
-		if time.Sleep(time.Minute); c.holders("/letter") != 2 {
+		time.Sleep(time.Minute)
+		if c.holders("/letter") != 2 {
 			c.Failf("only one copy is left")
 		}
 		far.Start()

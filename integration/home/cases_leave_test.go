@@ -133,7 +133,8 @@ func (c *farCase) checkRescued(laptop *Machine, want ...string) {
 	c.checkSaved(c.a)
 	c.Must(c.a.Use(func(d Mount) error {
 		names, err := d.List(lostFound)
-		if slices.Sort(names); !slices.Equal(names, want) {
+		slices.Sort(names)
+		if !slices.Equal(names, want) {
 			c.Failf("%s has %v, want %v", lostFound, names, want)
 		}
 		return err

@@ -80,7 +80,8 @@ func TestForwardingHolderCrashes(t *testing.T) {
 		}()
 		var first *Machine
 		for first == nil || linkBytes(first, "sent") < miB {
-			if time.Sleep(100 * time.Millisecond); len(saved) > 0 {
+			time.Sleep(100 * time.Millisecond)
+			if len(saved) > 0 {
 				h.Failf("no holder has forwarded: %v", <-saved)
 			}
 			first = slices.MaxFunc(servers, func(a, b *Machine) int {

@@ -27,7 +27,8 @@ func (c *farCase) locksInLog(evict bool) (locks uint64) {
 	c.Must(c.a.Ctl(func(ctx context.Context, n *node.Node) error {
 		doc, err := n.Sessions(ctx)
 		for _, s := range doc.Sessions {
-			if locks += s.Locks; evict && s.Locks > 0 {
+			locks += s.Locks
+			if evict && s.Locks > 0 {
 				_, err = n.EvictSession(ctx, s.ID, true)
 			}
 		}
@@ -71,7 +72,8 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 			}
 			nap := func() {
 				defer laptop.Sleep(false, 2*time.Second)()
-				if time.Sleep(tc.after); tc.meanwhile == nil {
+				time.Sleep(tc.after)
+				if tc.meanwhile == nil {
 					c.locksInLog(true)
 				} else {
 					c.Must(c.a.Use(func(d Mount) error { return tc.meanwhile(d, path(tc.file)) }))
@@ -166,7 +168,8 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 					}
 					c.Must(cmp.Or(d.Open(path, File.LockShared), f.LockShared()))
 					_, err := f.ReadAll()
-					if c.Must(err); meanwhile != nil {
+					c.Must(err)
+					if meanwhile != nil {
 						c.Must(c.a.Use(func(d Mount) error { return meanwhile(d, path) }))
 					}
 					c.Must(d.Open(last, func(saved File) error {

@@ -35,7 +35,8 @@ func TestRoundTripsOfSavesSoonAfterAMove(t *testing.T) {
 			took += time.Since(began)
 		}
 		trips := float64(took) / float64(documents*laptopTrip)
-		if t.Logf("%.2f round trips", trips); trips > 3 {
+		t.Logf("%.2f round trips", trips)
+		if trips > 3 {
 			t.Fail()
 		}
 	})
@@ -64,7 +65,8 @@ func TestTrickleOfFsyncsSharesItsUpkeep(t *testing.T) {
 			}
 		})()
 		c.trickle(times)
-		if t.Logf("%d syncs for %d fsyncs", syncs.Load(), times); syncs.Load() > 3*times {
+		t.Logf("%d syncs for %d fsyncs", syncs.Load(), times)
+		if syncs.Load() > 3*times {
 			t.Fail()
 		}
 	})
@@ -83,10 +85,12 @@ func duringPause(t *testing.T, play func(c *oneVote)) {
 
 func TestWaitDurableEndsThePauseOfATrickle(t *testing.T) {
 	duringPause(t, func(c *oneVote) {
-		if time.Sleep(time.Second); durable(c.laptop, "/note") {
+		time.Sleep(time.Second)
+		if durable(c.laptop, "/note") {
 			c.Failf("the servers have not paused")
 		}
-		if time.Sleep(time.Second); !durable(c.laptop, "/note") {
+		time.Sleep(time.Second)
+		if !durable(c.laptop, "/note") {
 			c.Failf("the servers still pause")
 		}
 	})

@@ -25,7 +25,8 @@ func TestAccessTimeKeepsPages(t *testing.T) {
 				c.Must(reader.Use(func(d Mount) error {
 					return d.at(path, func(ino meta.Ino) error {
 						o, err := d.call().fs.Open(d.ctx, ino, vfs.Mode{Read: true})
-						if d.call().fs.Release(o.Handle); !o.KeepCache {
+						d.call().fs.Release(o.Handle)
+						if !o.KeepCache {
 							dropped++
 						}
 						return err

@@ -76,7 +76,8 @@ func TestSmallFilesInARowShareRoundTrips(t *testing.T) {
 					}
 				}
 				trips := float64(time.Since(began)) / float64(hotelTrip) / float64(len(names))
-				if t.Logf("order %d: %.3f round trips for each file", i, trips); trips > 0.15 {
+				t.Logf("order %d: %.3f round trips for each file", i, trips)
+				if trips > 0.15 {
 					t.Fail()
 				}
 			}
@@ -101,7 +102,8 @@ func TestReadAheadFitsTheLink(t *testing.T) {
 					h.Must(err)
 				}
 				waited := time.Since(began) - onLink(size)
-				if t.Logf("%d Mbit: %d KiB took %v more than the link", rate/mbit, size>>10, waited); waited > mayWait {
+				t.Logf("%d Mbit: %d KiB took %v more than the link", rate/mbit, size>>10, waited)
+				if waited > mayWait {
 					t.Fail()
 				}
 			}
@@ -139,7 +141,8 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 			read.Store(0)
 			check()
 			each := float64(read.Load()) / float64(size)
-			if t.Logf("%s: %.2f bytes for each byte", what, each); each < 1 || each > 1.1 {
+			t.Logf("%s: %.2f bytes for each byte", what, each)
+			if each < 1 || each > 1.1 {
 				t.Fail()
 			}
 		}

@@ -60,7 +60,8 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 			defer answer()
 			for n := range 8 {
 				began := time.Now()
-				if saved.save(well[n%2], 100*kiB); time.Since(began) > promised {
+				saved.save(well[n%2], 100*kiB)
+				if time.Since(began) > promised {
 					h.Failf("a program has waited for %v", time.Since(began))
 				}
 			}
@@ -94,17 +95,20 @@ func TestFurtherDiskHangs(t *testing.T) {
 		answer := a.FurtherDisk().Hang()
 		defer answer()
 		h.Await("the disk is out of use", func() error {
-			if saved.save(a, 100*kiB); state() == admin.DiskOK {
+			saved.save(a, 100*kiB)
+			if state() == admin.DiskOK {
 				return errors.New("it is in use")
 			}
 			return nil
 		})
-		if saved.save(a, 100*kiB, 100*kiB); a.Healthy() == nil {
+		saved.save(a, 100*kiB, 100*kiB)
+		if a.Healthy() == nil {
 			h.Failf("the status hides the disk")
 		}
 		h.Must(readBack(b, saved.soFar()))
 		answer()
-		if awaitAllHealthy(h); state() != admin.DiskOK {
+		awaitAllHealthy(h)
+		if state() != admin.DiskOK {
 			h.Failf("the disk is %s", state())
 		}
 		found := ask(a, func(ctx context.Context, n *node.Node) (admin.Fsck, error) { return n.Fsck(ctx, "/", false) })
@@ -123,7 +127,8 @@ type motor struct {
 
 func (m *motor) request(c disk.Call) error {
 	m.start.Do(func() { m.up = time.Now().Add(10 * time.Second) })
-	if m.requests.Add(1); c.Op == disk.OpRead {
+	m.requests.Add(1)
+	if c.Op == disk.OpRead {
 		m.read.Add(c.N)
 	} else {
 		m.written.Add(c.N)
@@ -172,7 +177,8 @@ func TestFurtherDisksSleepAndWake(t *testing.T) {
 			}
 		}
 		var log strings.Builder
-		if h.print(&log); strings.Contains(log.String(), "put failed") || strings.Contains(log.String(), "out of use") {
+		h.print(&log)
+		if strings.Contains(log.String(), "put failed") || strings.Contains(log.String(), "out of use") {
 			h.Failf("a daemon takes a waking disk for a faulty one")
 		}
 	})

@@ -152,11 +152,13 @@ func TestIdleLaptopIsCheap(t *testing.T) {
 				}))
 				text += "a line\n"
 			}
-			if stop(); syncs.Load() > 4 { // on ext4, each costs three flushes
+			stop()
+			if syncs.Load() > 4 { // on ext4, each costs three flushes
 				c.Failf("%d syncs in a minute", syncs.Load())
 			}
 			began := time.Now()
-			if c.wantText(f, text); time.Since(began) > 100*time.Millisecond {
+			c.wantText(f, text)
+			if time.Since(began) > 100*time.Millisecond {
 				c.Failf("the first call has waited %v for a timer", time.Since(began))
 			}
 		})
@@ -202,7 +204,8 @@ func TestDeathsAreNoticedDespiteStandby(t *testing.T) {
 		}
 		for _, m := range []*Machine{c.a, c.b} {
 			c.awaitStandby()
-			if unplug(m); m == c.b && c.info().Batched {
+			unplug(m)
+			if m == c.b && c.info().Batched {
 				c.Failf("the only other copy of the log gets batches")
 			}
 			m.Move(0)
@@ -241,7 +244,8 @@ func TestWhichOpenFilesPreventRest(t *testing.T) {
 	runStandbyCase(t, soon, func(c *standbyCase) {
 		staysAwake := func(why string) {
 			for range 20 {
-				if time.Sleep(time.Second); !c.info().Lease {
+				time.Sleep(time.Second)
+				if !c.info().Lease {
 					c.Failf("the laptop rests with %s", why)
 				}
 			}
@@ -254,7 +258,8 @@ func TestWhichOpenFilesPreventRest(t *testing.T) {
 			}), d.Create("/new/open", func(f File) error {
 				c.Must(f.WriteAt([]byte("one"), 0))
 				c.awaitStandby()
-				if c.Must(f.WriteAt([]byte("two"), 3)); !c.info().Lease {
+				c.Must(f.WriteAt([]byte("two"), 3))
+				if !c.info().Lease {
 					return errors.New("a write was answered without a lease")
 				}
 				c.wantText(f, "onetwo")
@@ -296,7 +301,8 @@ func TestFirstCallOnOpenFileIsFresh(t *testing.T) {
 			writeElsewhere(c.dice.bytes(miB))
 			applied := func(m *Machine) uint64 { return m.daemon.Load().node.Observer.Store.Machine.Applied() }
 			written := applied(c.a)
-			if c.Must(f.Sync()); applied(c.laptop) < written {
+			c.Must(f.Sync())
+			if applied(c.laptop) < written {
 				c.Failf("fsync has succeeded without knowing the bytes of another mount")
 			}
 		})
@@ -367,7 +373,8 @@ func TestCommandsInARowDoNotSilenceARestingLeader(t *testing.T) {
 				time.Sleep(time.Millisecond)
 				return nil
 			}))
-			if time.Sleep(20 * time.Millisecond); i%50 == 0 && !c.info().Batched {
+			time.Sleep(20 * time.Millisecond)
+			if i%50 == 0 && !c.info().Batched {
 				c.Failf("after %d commands, the leader has lost touch with the others", i)
 			}
 		}

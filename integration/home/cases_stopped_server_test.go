@@ -80,13 +80,15 @@ func TestQuestionsEndWhileCutOff(t *testing.T) {
 			defer cancel()
 			began := time.Now()
 			ended := func(command string, err error) {
-				if t.Logf("%s: %v", command, err); time.Since(began) >= time.Second {
+				t.Logf("%s: %v", command, err)
+				if time.Since(began) >= time.Second {
 					t.Errorf("%s has waited for %v", command, time.Since(began))
 				}
 				began = time.Now()
 			}
 			all, err := n.Locks(ctx, "")
-			if ended("lock list", err); len(all.Files) != 1 {
+			ended("lock list", err)
+			if len(all.Files) != 1 {
 				t.Errorf("locked files: %+v", all)
 			}
 			ended("lock list PATH", errorOf(n.Locks(ctx, "/d/db")))

@@ -66,7 +66,8 @@ func stopJustAfterLossOfVoter(t *testing.T, whenCutOff string) {
 		})
 		h.Must(<-written)
 		began := time.Now()
-		if other.Stop(); time.Since(began) > stopWithin/2 {
+		other.Stop()
+		if time.Since(began) > stopWithin/2 {
 			h.Failf("the stop took %v", time.Since(began))
 		}
 	})
@@ -87,7 +88,8 @@ func TestStopJustAfterStopOfVoter(t *testing.T) {
 				voter.Move(1)
 				voter.Stop()
 				began := time.Now()
-				if other.Stop(); time.Since(began) > 8*time.Second {
+				other.Stop()
+				if time.Since(began) > 8*time.Second {
 					h.Failf("the stop took %v", time.Since(began))
 				}
 			})

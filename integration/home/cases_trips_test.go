@@ -62,7 +62,8 @@ func (c *oneVote) checkTrips(what string, most float64, step func() error) {
 		c.Must(step())
 	}
 	trips := float64(time.Since(began)) / float64(times*laptopTrip)
-	if c.t.Logf("%s: %.2f round trips", what, trips); trips > most {
+	c.t.Logf("%s: %.2f round trips", what, trips)
+	if trips > most {
 		c.t.Errorf("%s may take %v round trips", what, most)
 	}
 }
@@ -110,7 +111,8 @@ func TestSmallFsyncOfTheOnlyVoterSyncsOnce(t *testing.T) {
 				return d.Edit("/note", func(f File) error { return writeAndSync(f, 4120) })
 			}))
 		}
-		if t.Logf("%d syncs for %d fsyncs", syncs.Load(), times); syncs.Load() > times*3/2 {
+		t.Logf("%d syncs for %d fsyncs", syncs.Load(), times)
+		if syncs.Load() > times*3/2 {
 			t.Fail()
 		}
 	})
@@ -138,7 +140,8 @@ func TestSmallFsyncOutlivesEitherServer(t *testing.T) {
 				c.CutPower(c.members...)
 				survivor.revive(disks)
 				survivor.Start()
-				if c.members = []*Machine{survivor}; survivor != c.voter {
+				c.members = []*Machine{survivor}
+				if survivor != c.voter {
 					c.recoverFrom(c.members)
 				}
 				c.Await("it serves", survivor.Ready)

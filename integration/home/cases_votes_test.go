@@ -31,7 +31,8 @@ func saveNote(d Mount) error { return d.SaveFile("/note", []byte("buy milk")) }
 func (s *story) checkWaitsFor(m, voter *Machine, wait time.Duration) {
 	time.Sleep(wait)
 	st, err := m.Status()
-	if s.Must(err); st.Self.Ready || !strings.Contains(st.Self.Reason, voter.Name+" has the only vote") ||
+	s.Must(err)
+	if st.Self.Ready || !strings.Contains(st.Self.Reason, voter.Name+" has the only vote") ||
 		!strings.Contains(st.Self.Meanwhile, "read") || st.Self.Next != "" {
 		s.Failf("%+v", st.Self)
 	}
@@ -67,7 +68,8 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 		wake()
 		s.checkWaitsFor(holder, spare, 2*time.Minute)
 		spare.Start()
-		if s.awaitHealth(); !s.votesAlone(holder) {
+		s.awaitHealth()
+		if !s.votesAlone(holder) {
 			h.Failf("the vote has not gone back")
 		}
 	})
@@ -118,7 +120,8 @@ func TestBothStopAtOnce(t *testing.T) {
 			spare.Move(1)
 			holder.Start()
 			spare.Start()
-			if time.Sleep(15 * time.Second); (holder.Ready() == nil) == (spare.Ready() == nil) {
+			time.Sleep(15 * time.Second)
+			if (holder.Ready() == nil) == (spare.Ready() == nil) {
 				h.Failf("after a pause of %v: %v, and %v", pause, holder.Ready(), spare.Ready())
 			}
 			spare.Move(0)
@@ -143,7 +146,8 @@ func TestRottenLogBesideSpare(t *testing.T) {
 		h.Must(os.WriteFile(logs[0], data, 0o600))
 		holder.Start()
 		spare.Start()
-		if time.Sleep(noticedWithin); holder.Ready() == nil {
+		time.Sleep(noticedWithin)
+		if holder.Ready() == nil {
 			h.Failf("it has taken the vote")
 		}
 		s.recoverFrom([]*Machine{spare, holder})

@@ -34,13 +34,15 @@ func (s *story) checkFilesStay() {
 	for _, f := range s.folders() {
 		seen, err := read(m, f.path)
 		s.Must(err)
-		if err = f.mayEndAs(seen); f.unsure {
+		err = f.mayEndAs(seen)
+		if f.unsure {
 			f.files = seen
 		}
 		if f.crossed {
 			s.takeFsyncErrors(f)
 		}
-		if f.synced(); err != nil {
+		f.synced()
+		if err != nil {
 			s.Failf("files do not stay: %s on %s: %v", f.path, m, err)
 		}
 	}
@@ -246,7 +248,8 @@ func (s *story) checkAllIsFreed() {
 		m.Configure = func(c *node.Config) { c.SweepEvery = 5 * time.Second }
 	}
 	night(s)
-	if s.awaitHealth(); !s.freesAllWithin(3 * time.Minute) {
+	s.awaitHealth()
+	if !s.freesAllWithin(3 * time.Minute) {
 		s.Failf("space is not freed: %v", s.disksInUse())
 	}
 }

@@ -34,7 +34,8 @@ func TestConversionFillsTheLink(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 			}
 			share := float64(done.Bytes*8) / time.Since(began).Seconds() / float64(server.Link.Rate)
-			if t.Logf("%.2f of the link", share); done.Bytes != int64(len(film)) || share < 0.8 {
+			t.Logf("%.2f of the link", share)
+			if done.Bytes != int64(len(film)) || share < 0.8 {
 				h.Failf("%+v", done)
 			}
 			return err

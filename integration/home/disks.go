@@ -118,7 +118,8 @@ func (m *Machine) copyDisks(luck float64) (dir string) {
 // Restore replaces the disks of a machine that is off. It uses the backup up.
 func (m *Machine) Restore(b Backup) {
 	m.home.Must(errors.Join(os.RemoveAll(m.dir), os.Rename(b.dir, m.dir)))
-	if m.disks.Settle(); b.rebooted {
+	m.disks.Settle()
+	if b.rebooted {
 		m.disks.Reboot()
 		m.boots.Add(1)
 	}

@@ -74,7 +74,8 @@ func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
 		c.Must(useDatabase(laptop, path, func(f File) error {
 			check := func(when string) {
 				began := time.Now()
-				if c.Must(transact(f)); time.Since(began) > 0 {
+				c.Must(transact(f))
+				if time.Since(began) > 0 {
 					c.Failf("%s: the locks of a transaction take %v", when, time.Since(began))
 				}
 			}

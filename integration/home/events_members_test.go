@@ -79,7 +79,8 @@ func olderCopy(s *story) {
 	m.Stop()
 	s.Logf("%s is restored from its backup", m)
 	m.Restore(backup)
-	if m.Start(); !alone {
+	m.Start()
+	if !alone {
 		return
 	}
 	s.Await(m.Name+" serves alone", m.Ready)

@@ -86,7 +86,8 @@ func outage(begin mishap) func(*story) {
 			s.weather.trouble()
 			m, end := begin(s, s.members)
 			away := s.absence()
-			if time.Sleep(away); m.Stores() && away >= noticedWithin {
+			time.Sleep(away)
+			if m.Stores() && away >= noticedWithin {
 				s.checkStatusWarns(s.those(func(o *Machine) bool { return o != m && (m.side == 0 || o.side == 0) }))
 			}
 			end()

@@ -37,7 +37,8 @@ func twoWriters(s *story) {
 			for n := 1; clock.Sleep(ctx, dice.upTo(time.Duration(n)*100*time.Millisecond)); n++ {
 				path, data := fmt.Sprint(dir, "/scan", n), dice.bytes(pick(dice, 100, 3*kiB, 40*kiB))
 				err := m.Use(func(d Mount) error { return closeNew(d, path, data) })
-				if s.Logf("    %s: create %s with %v: %v", m, path, file{data: data}, err); err == nil {
+				s.Logf("    %s: create %s with %v: %v", m, path, file{data: data}, err)
+				if err == nil {
 					closed[i] = append(closed[i], data)
 					s.announce(m)
 				}
@@ -102,7 +103,8 @@ func lateLetter(s *story) {
 		return except(rival.Use(func(d Mount) error { return rivalries[deed](d, work) }), fs.ErrNotExist)
 	})
 	time.Sleep(s.absence())
-	if back(); err == nil {
+	back()
+	if err == nil {
 		s.awaitNamesFor(data)
 	}
 	s.awaitHealth()

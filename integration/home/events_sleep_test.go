@@ -33,7 +33,8 @@ func lidCloses(s *story) {
 	nap := func() {
 		s.weather.trouble()
 		defer s.suspend(m)()
-		if time.Sleep(s.absence()); alone {
+		time.Sleep(s.absence())
+		if alone {
 			return
 		}
 		text = s.dice.bytes(pick(s.dice, 5*kiB, 6*kiB))

@@ -50,7 +50,8 @@ func (d Disk) OnRequest(hook disktest.Hook) (end func()) {
 func (d Disk) Slow(sync time.Duration) (end func()) {
 	d.m.home.Logf("a sync of %s takes %v", d, sync)
 	return d.OnRequest(func(c disk.Call) error {
-		if time.Sleep(time.Duration(c.N) * time.Second / 20e6); isSync(c) {
+		time.Sleep(time.Duration(c.N) * time.Second / 20e6)
+		if isSync(c) {
 			time.Sleep(sync)
 		}
 		return nil

@@ -77,7 +77,8 @@ func (h *Home) Failed() bool { return h.t.Failed() }
 
 // Must fails the test if there is an error.
 func (h *Home) Must(err error) {
-	if h.t.Helper(); err != nil {
+	h.t.Helper()
+	if err != nil {
 		h.Failf("%v", err)
 	}
 }

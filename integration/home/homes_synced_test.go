@@ -182,13 +182,15 @@ func (s *story) checkFoldersSync() {
 	}
 	s.Await("further rounds change nothing", func() (err error) {
 		for _, l := range s.desks.laptops {
-			if err = cmp.Or(err, l.round()); l.pair.Report().State == synced.Paused {
+			err = cmp.Or(err, l.round())
+			if l.pair.Report().State == synced.Paused {
 				l.resume()
 				united = true
 			}
 		}
 		before := agreed
-		if agreed = nil; err == nil {
+		agreed = nil
+		if err == nil {
 			agreed = s.documentsOnDrive()
 		}
 		return cmp.Or(err, unless(before != nil && maps.Equal(before, agreed)))
@@ -244,7 +246,8 @@ var syncState = regexp.MustCompile(`^\.dfs-sync(-.{8})?$`)
 func (ds documents) read(t synced.Reader, dir string) error {
 	entries, err := t.List(dir)
 	for name, info := range entries {
-		switch name = path.Join(dir, name); {
+		name = path.Join(dir, name)
+		switch {
 		case err != nil, syncState.MatchString(name):
 		case info.Kind == synced.Dir:
 			ds[name], err = "/", ds.read(t, name)

@@ -43,7 +43,8 @@ func storyWithVotes(h *Home, d dice, words string) *story {
 	s := newStory(h, d, 1)
 	for i, word := range strings.Fields(words) {
 		vote, err := cluster.ParseVote(strings.Replace(word, "witness", "yes", 1))
-		if h.Must(err); i == 0 {
+		h.Must(err)
+		if i == 0 {
 			s.setVote(s.members[0], vote)
 			continue
 		}
@@ -140,7 +141,8 @@ func voteIsDropped(s *story) {
 		}
 		going.Wait()
 		time.Sleep(s.dice.upTo(6 * time.Second))
-		if end(); !back {
+		end()
+		if !back {
 			on()
 		}
 	})

@@ -76,7 +76,8 @@ func TestReplayWorks(t *testing.T) {
 		s.album = s.guest().newFolder()
 		s.play(event{"a crash after a close", always, crashAfterClose})
 		var history strings.Builder
-		if s.print(&history); !regexp.MustCompile(`had journaled" ops=\d+ files=[1-9]`).MatchString(history.String()) {
+		s.print(&history)
+		if !regexp.MustCompile(`had journaled" ops=\d+ files=[1-9]`).MatchString(history.String()) {
 			s.Failf("no file was replayed")
 		}
 	})

@@ -178,7 +178,8 @@ func TestModel(t *testing.T) {
 				f.next()
 				f.files = parseFiles(state)
 			}
-			if f.earlier, f.unsure = f.earlier[1:], true; f.mayEndAs(parseFiles(c.seen)) == nil {
+			f.earlier, f.unsure = f.earlier[1:], true
+			if f.mayEndAs(parseFiles(c.seen)) == nil {
 				accepted = append(accepted, doubt)
 			}
 		}

@@ -54,7 +54,8 @@ func (k *kernel) Has(ino meta.Ino) bool { return k.count(ino, 0) > 0 }
 func (k *kernel) count(ino meta.Ino, more int) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.refs[ino] += more; k.refs[ino] == 0 {
+	k.refs[ino] += more
+	if k.refs[ino] == 0 {
 		delete(k.refs, ino)
 	}
 	return k.refs[ino]

@@ -160,7 +160,8 @@ func (m *Machine) run(ctx context.Context) (err error) {
 	if m.Configure != nil {
 		m.Configure(&cfg)
 	}
-	if d.node, err = node.Open(ctx, cfg); err != nil {
+	d.node, err = node.Open(ctx, cfg)
+	if err != nil {
 		return err
 	}
 	if !d.killed.Load() {

@@ -304,7 +304,8 @@ func (f File) CopyFrom(from File) error {
 	defer f.m.d.attrs.drop(f.ino)
 	for off := int64(0); ; {
 		n, err := f.m.call().fs.CopyRange(f.m.ctx, from.handle, off, f.handle, off, 1<<30, false)
-		if off += n; n == 0 || err != nil {
+		off += n
+		if n == 0 || err != nil {
 			return err
 		}
 	}

@@ -43,7 +43,8 @@ func TestClosedFileIsWholeAfterPause(t *testing.T) {
 
 		closeAndVanish("/gone")
 		began := time.Now()
-		if read("/gone"); time.Since(began) > 4*time.Second {
+		read("/gone")
+		if time.Since(began) > 4*time.Second {
 			h.Failf("a machine that is gone has held up a reader for %v", time.Since(began))
 		}
 		writer.Move(0)

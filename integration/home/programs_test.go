@@ -147,7 +147,8 @@ func (p *person) takeNamedSnapshot(m *Machine, f *folder, name string) error {
 }
 
 func (p *person) restoreFromTrash(m *Machine, f *folder) error {
-	if f.expireTrash(); len(f.trash) == 0 || len(f.earlier) > 0 {
+	f.expireTrash()
+	if len(f.trash) == 0 || len(f.earlier) > 0 {
 		return nil
 	}
 	t := f.trash[0]

@@ -133,7 +133,8 @@ func (s *story) busy(meanwhile func()) {
 		for _, m := range s.members {
 			m.programs.Thaw() // meanwhile may have failed during a sleep
 		}
-		if programs.Wait(); s.Failed() {
+		programs.Wait()
+		if s.Failed() {
 			runtime.Goexit()
 		}
 	}()

@@ -59,7 +59,8 @@ func (l *laptop) restart() {
 // use calls a method of the pair.
 func (l *laptop) use(method func(*synced.Pair, context.Context) error) error {
 	return l.machine.Use(func(d Mount) error {
-		if l.mount = d; l.boot != l.machine.boots.Load() {
+		l.mount = d
+		if l.boot != l.machine.boots.Load() {
 			l.restart()
 		}
 		return method(l.pair, d.ctx)
@@ -79,7 +80,8 @@ func (l *laptop) round() error {
 	l.pair.Hint(".")
 	err := l.use((*synced.Pair).Round)
 	r := l.pair.Report()
-	if l.Logf("    %s: %s's round: %v, %+v", l.machine, l.name, err, r); err == nil && r.State != synced.Equal {
+	l.Logf("    %s: %s's round: %v, %+v", l.machine, l.name, err, r)
+	if err == nil && r.State != synced.Equal {
 		return errors.New(l.name + "'s folder is " + string(r.State))
 	}
 	return err

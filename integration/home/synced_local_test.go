@@ -26,7 +26,8 @@ func (l *laptop) openLocal(ctx context.Context) (synced.Tree, error) {
 }
 
 func (t localTree) change(call func() error) error {
-	if t.l.mount.call(); t.l.mount.d.killed.Load() {
+	t.l.mount.call()
+	if t.l.mount.d.killed.Load() {
 		return ErrOff
 	}
 	return call()

@@ -322,7 +322,8 @@ func (w *worker) look(o Op) bool {
 	switch o.Do {
 	case Stat:
 		o.Ino, err = inode(os.Lstat(filepath.Join(w.dir, "names", o.Name)))
-		if o.There = err == nil; errors.Is(err, unix.ENOENT) {
+		o.There = err == nil
+		if errors.Is(err, unix.ENOENT) {
 			err = nil
 		}
 	case List:

@@ -24,7 +24,8 @@ func advice(t *testing.T) map[string][]string {
 		t.Fatal(err)
 	}
 	for i, f := range files {
-		if files[i].Syntax, err = parser.ParseFile(token.NewFileSet(), f.Path, f.Source, 0); err != nil {
+		files[i].Syntax, err = parser.ParseFile(token.NewFileSet(), f.Path, f.Source, 0)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

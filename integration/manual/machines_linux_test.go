@@ -201,7 +201,8 @@ func (s *session) end(code int) string {
 	for s.read() == nil {
 	}
 	s.pty.Close()
-	if s.cmd.Wait(); s.cmd.ProcessState.ExitCode() != code {
+	s.cmd.Wait()
+	if s.cmd.ProcessState.ExitCode() != code {
 		s.check(fmt.Errorf("%v, want %d", s.cmd.ProcessState, code))
 	}
 	s.t.Log(s.screen)

@@ -27,7 +27,8 @@ func (x terminal) serve(lines, addr string) {
 		x.t.Fatal(err)
 	}
 	x.t.Cleanup(func() {
-		if cmd.Wait(); x.t.Failed() {
+		cmd.Wait()
+		if x.t.Failed() {
 			x.t.Logf("%s\n%s", lines, &log)
 		}
 	})

@@ -78,13 +78,15 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	key := crypt.Key{1}
 	cipher := crypt.NewLocal(key)
 	cipher.Begin()
-	if s.kv, err = badger.Open(filepath.Join(dir, "state"), badger.Options{
+	s.kv, err = badger.Open(filepath.Join(dir, "state"), badger.Options{
 		Log: log, MemtableBytes: 1 << 20, Key: (*[32]byte)(&key), Encrypt: cipher.On,
-	}); err != nil {
+	})
+	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
-	if s.machine, err = state.New(s.kv,
-		state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}, Log: log}); err != nil {
+	s.machine, err = state.New(s.kv,
+		state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}, Log: log})
+	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
 	port := simnet.NewLoop(1).Port(s.self.ID)

@@ -48,7 +48,8 @@ func versionOf(p []byte, file string, at uint64) (uint64, error) {
 	}
 	version := binary.LittleEndian.Uint64(p[32:])
 	want := make([]byte, blockBytes)
-	if block(want, file, version, at); !bytes.Equal(p, want) {
+	block(want, file, version, at)
+	if !bytes.Equal(p, want) {
 		return 0, fmt.Errorf("bytes that say %q, version %d, block %d", strings.TrimRight(string(p[:32]), "\x00"),
 			version, binary.LittleEndian.Uint64(p[40:]))
 	}
@@ -127,7 +128,8 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 				return fmt.Errorf("read %s block %d: %d bytes, %w", name, at, n, err)
 			default:
 				version, err := versionOf(p, name, at)
-				if what = fmt.Sprint(version); err != nil {
+				what = fmt.Sprint(version)
+				if err != nil {
 					what = "bad " + err.Error()
 				}
 			}

@@ -125,7 +125,8 @@ func (f *files) compare(found map[string]bool) error {
 			}
 		}
 	}
-	if slices.Sort(lost); len(lost) > 0 {
+	slices.Sort(lost)
+	if len(lost) > 0 {
 		return fmt.Errorf("%d of %d confirmed records are lost, first:\n%s", len(lost), confirmed,
 			strings.Join(lost[:min(len(lost), 10)], "\n"))
 	}

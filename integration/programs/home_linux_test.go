@@ -73,7 +73,8 @@ func newHome(t *testing.T, k kind, seed uint64, from string) *home {
 			h.add(p, near)
 		}
 	}
-	if h.eachProgram((*files).create); t.Failed() {
+	h.eachProgram((*files).create)
+	if t.Failed() {
 		t.FailNow()
 	}
 	server := h.machines[0]

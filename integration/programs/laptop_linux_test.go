@@ -43,7 +43,8 @@ func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
 			h.add(p, h.laptop)
 		}
 	}
-	if h.eachProgram((*files).create); t.Failed() {
+	h.eachProgram((*files).create)
+	if t.Failed() {
 		t.FailNow()
 	}
 	h.sync("add", h.laptop.folder, h.laptop.Path("work"), "--no-service")

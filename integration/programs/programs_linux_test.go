@@ -22,7 +22,8 @@ var (
 
 func TestMain(m *testing.M) {
 	fstest.Apart()
-	if flag.Parse(); testenv.OnlyQuick() { // the test skips, so it needs no programs
+	flag.Parse()
+	if testenv.OnlyQuick() { // the test skips, so it needs no programs
 		m.Run()
 		return
 	}

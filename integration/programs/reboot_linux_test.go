@@ -66,7 +66,8 @@ func (h *home) endPrograms(machines ...*machine) []*writer {
 // shutDown stops a peer, and mounts its disk anew. The next daemon takes that for another boot.
 func (h *home) shutDown(m *machine) {
 	out, code := m.Dfsd("stop")
-	if h.note("dfsd stop on the %s: %q", m.name, out); code != 0 {
+	h.note("dfsd stop on the %s: %q", m.name, out)
+	if code != 0 {
 		h.t.Errorf("dfsd stop on the %s ends with %d: %s", m.name, code, out)
 	}
 	m.Ended()

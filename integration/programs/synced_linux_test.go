@@ -45,7 +45,8 @@ func TestSyncedFoldersLoseNothing(t *testing.T) {
 			harness.Together(t)
 			h := newSyncedHome(t, seed)
 			for h.faults < min(left, perHome) && !t.Failed() {
-				if h.travel(); h.faults%4 == 0 {
+				h.travel()
+				if h.faults%4 == 0 {
 					h.awaitEqual()
 				}
 			}

@@ -10,7 +10,8 @@ func (h *home) watchAnew() {
 	}
 	for _, m := range h.machines {
 		old := m.watch
-		if m.watch = harness.WatchTree(h.t, m.Mount); old != nil {
+		m.watch = harness.WatchTree(h.t, m.Mount)
+		if old != nil {
 			old.Close()
 		}
 		h.repeated = max(h.repeated, m.Repeated())
@@ -22,7 +23,8 @@ func (h *home) checkWatched() {
 	if !h.watched {
 		return
 	}
-	if h.note("one daemon has repeated %d changes for inotify", h.repeated); h.repeated == 0 {
+	h.note("one daemon has repeated %d changes for inotify", h.repeated)
+	if h.repeated == 0 {
 		h.t.Error("no change was repeated for inotify")
 	}
 }

@@ -71,7 +71,8 @@ func run(only, homes string) error {
 			continue
 		}
 		failed, err := tests.notice(s, homes)
-		switch tried++; {
+		tried++
+		switch {
 		case err != nil:
 			return fmt.Errorf("%s: %w", s, err)
 		case failed == "":
@@ -81,7 +82,8 @@ func run(only, homes string) error {
 			fmt.Printf("noticed  %s: %s\n", s, failed)
 		}
 	}
-	if fmt.Printf("tests notice %d of %d removed syncs\n", tried-missed, tried); missed > 0 {
+	fmt.Printf("tests notice %d of %d removed syncs\n", tried-missed, tried)
+	if missed > 0 {
 		return errors.New("add a test for each missed sync, or a reason to integration/syncs/unnoticed.txt")
 	}
 	return nil

@@ -77,7 +77,8 @@ func findSites(root string) (all []site, files map[string][]byte, err error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if all = append(all, sites...); len(sites) > 0 {
+		all = append(all, sites...)
+		if len(sites) > 0 {
 			files[f.Path] = source
 			files[f.Dir+"/removed_sync.go"] = fmt.Appendf(nil, switchSource, f.Syntax.Name, switchName)
 		}
@@ -103,7 +104,8 @@ func addSwitches(file string, source []byte) (sites []site, changed []byte, err 
 		}
 		from, to := positions.Position(sync.Pos()), positions.Position(sync.End())
 		s := site{name: file + ":" + function, dir: path.Dir(file), line: from.Line}
-		if seen[function]++; seen[function] > 1 {
+		seen[function]++
+		if seen[function] > 1 {
 			s.name += fmt.Sprint("#", seen[function])
 		}
 		changed = append(changed, source[copied:from.Offset]...)

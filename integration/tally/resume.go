@@ -36,7 +36,8 @@ func openRecord(ctx context.Context, t *totals, o options, packages []string) (*
 	r := &record{path: o.resume, sums: map[string]string{}, earlier: map[key]bool{}}
 	if o.byPackage {
 		for _, pkg := range packages {
-			if r.sums[pkg], err = fingerprint(ctx, pkg); err != nil {
+			r.sums[pkg], err = fingerprint(ctx, pkg)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -140,7 +140,8 @@ func TestCIAcceptsOnlyListedSkips(t *testing.T) {
 		{"dfs/fs/meta.TestMount", "slow: " + testenv.ForAll}:                          1,
 	} {
 		n := newTotals(io.Discard, true)
-		if n.skip(s.name, "    a_test.go:1: a seed\n    a_test.go:2: "+s.why+"\n--- SKIP\n"); n.failed != failed {
+		n.skip(s.name, "    a_test.go:1: a seed\n    a_test.go:2: "+s.why+"\n--- SKIP\n")
+		if n.failed != failed {
 			t.Errorf("%v: %d failed", s, n.failed)
 		}
 	}

@@ -52,7 +52,8 @@ func TestWindowsPeer(t *testing.T) {
 		{"stops and starts", x.stopsAndStarts},
 	} {
 		t.Log("the Windows peer", step.name)
-		if step.run(); t.Failed() {
+		step.run()
+		if t.Failed() {
 			return
 		}
 	}

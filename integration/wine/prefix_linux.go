@@ -32,7 +32,8 @@ func Open() (*Prefix, error) {
 	}
 	p := &Prefix{Dir: os.Getenv("DFS_WINEPREFIX")}
 	var err error
-	if p.temporary = p.Dir == ""; p.temporary {
+	p.temporary = p.Dir == ""
+	if p.temporary {
 		p.Dir, err = os.MkdirTemp("", "dfs-wine-")
 	} else if p.Dir, err = filepath.Abs(p.Dir); err == nil {
 		err = os.MkdirAll(p.Dir, 0o700)

@@ -127,7 +127,8 @@ func (w Words) MarshalJSON() ([]byte, error) {
 func (w *Words) UnmarshalJSON(b []byte) error {
 	var texts []Text
 	err := json.Unmarshal(b, &texts)
-	if *w = nil; texts != nil {
+	*w = nil
+	if texts != nil {
 		*w = make(Words, len(texts))
 	}
 	for i, t := range texts {

@@ -108,7 +108,8 @@ func TestStandbySlowsTickers(t *testing.T) {
 		}
 		time.Sleep(time.Second / 4)
 		now := time.Now()
-		if s.Set(false); !(<-tick.C).Equal(now) || !tick.Slowed() || tick.Slowed() {
+		s.Set(false)
+		if !(<-tick.C).Equal(now) || !tick.Slowed() || tick.Slowed() {
 			t.Error("the end of the standby has not caused one late tick at once")
 		}
 	})

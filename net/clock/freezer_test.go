@@ -19,7 +19,8 @@ func TestFreezerHoldsOnlyItsOwnWaits(t *testing.T) {
 			began, own := time.Now(), f.Context(t.Context())
 			endsAt := func(ctx context.Context, want time.Duration) {
 				t.Helper()
-				if wait(ctx); time.Since(began) != want {
+				wait(ctx)
+				if time.Since(began) != want {
 					t.Errorf("a %s ends at %v, want %v", name, time.Since(began), want)
 				}
 			}

@@ -37,7 +37,8 @@ func ParseTimeOfDay(text string) (time.Duration, error) {
 
 // sinceMidnight is ParseTimeOfDay, but 24:00 is Day.
 func sinceMidnight(text string) (_ time.Duration, ok bool) {
-	switch text = strings.ToLower(strings.TrimSpace(text)); text {
+	text = strings.ToLower(strings.TrimSpace(text))
+	switch text {
 	case "midnight":
 		return 0, true
 	case "noon":
@@ -53,7 +54,8 @@ func sinceMidnight(text string) (_ time.Duration, ok bool) {
 		if hour < 1 || hour > 12 {
 			return 0, false
 		}
-		if hour %= 12; half == "p" {
+		hour %= 12
+		if half == "p" {
 			hour += 12
 		}
 	}

@@ -31,7 +31,8 @@ func TestHoursBeginOnceOnEveryDay(t *testing.T) {
 			days := map[time.Time]bool{}
 			for now := time.Date(2025, 1, 1, 3, 0, 0, 0, zone); now.Year() == 2025; now = now.Add(time.Hour) {
 				last, next := h.Around(now)
-				if days[last] = true; last.After(now) || !next.After(now) {
+				days[last] = true
+				if last.After(now) || !next.After(now) {
 					t.Fatalf("%v is not between %v and %v", now, last, next)
 				}
 			}

@@ -184,7 +184,8 @@ func (c *conn) Write(p []byte) (done int, _ error) {
 		n := min(len(p)-done, windowBytes-s.buffer.Len())
 		s.buffer.Write(p[done : done+n])
 		s.send()
-		if done += n; done == len(p) {
+		done += n
+		if done == len(p) {
 			return done, nil
 		}
 	}

@@ -70,7 +70,8 @@ func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.
 		eventually(t, want.String(), func() bool { return from.wayTo(to) == want })
 		eventually(t, "the worse connections end", func() bool { return from.worstWayTo(to) == want })
 	}
-	if stop(); served.Load() != answered.Load() {
+	stop()
+	if served.Load() != answered.Load() {
 		t.Errorf("%d requests were served, and %d answered", served.Load(), answered.Load())
 	}
 }

@@ -22,7 +22,8 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 	deadline, ok := ctx.Deadline() // of the handler
 	if !ok {
 		limit, bound := latency.Stretch(n.o.CallTimeout, n.orCongested(n.Delay(to))), progress.WithPatience
-		if deadline = time.Now().Add(limit); to == n.self {
+		deadline = time.Now().Add(limit)
+		if to == n.self {
 			bound = context.WithTimeout
 		}
 		var cancel context.CancelFunc
@@ -195,7 +196,8 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) an
 	}
 	select {
 	case a := <-done:
-		if c.reclaim(o); a.err == nil && c.bulk {
+		c.reclaim(o)
+		if a.err == nil && c.bulk {
 			progress.Report(ctx)
 		}
 		return a

@@ -81,7 +81,8 @@ func (s *stream) end(close func() error) error {
 		n := s.net
 		n.mu.Lock()
 		rest := slices.DeleteFunc(n.gossip[s.peer], func(other *stream) bool { return other == s })
-		if n.gossip[s.peer] = rest; len(rest) == 0 {
+		n.gossip[s.peer] = rest
+		if len(rest) == 0 {
 			delete(n.gossip, s.peer)
 		}
 		n.mu.Unlock()

@@ -60,7 +60,8 @@ func (c *conn) greeted(g greeting) error {
 	if !c.dialled {
 		c.postGreeting(answer)
 	}
-	if c.approved.Store(err == nil); err == nil {
+	c.approved.Store(err == nil)
+	if err == nil {
 		return nil
 	}
 	c.net.mu.Lock()

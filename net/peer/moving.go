@@ -56,7 +56,8 @@ func (c *conn) watchFlow() {
 	}
 	if received-f.received >= arrivingBytes && (c.bulk || same) {
 		id := uint64(idArriving)
-		if f.ticks++; f.ticks >= crawlTicks {
+		f.ticks++
+		if f.ticks >= crawlTicks {
 			id = idCrawling
 		}
 		c.noteFlow(id)
@@ -111,7 +112,8 @@ func (c *conn) lastMoved() int64 {
 // noteFlow records idArriving or idCrawling, for either direction.
 func (c *conn) noteFlow(id uint64) {
 	now := c.net.clock()
-	if c.moved.Store(now); c.bulk {
+	c.moved.Store(now)
+	if c.bulk {
 		c.wire.tally.moved.Store(now)
 		c.net.moves.Add(1)
 	}

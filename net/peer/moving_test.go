@@ -67,7 +67,8 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 	var arrived atomic.Int32
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
 		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-			if arrived.Add(1); bytes.IndexByte(body.Payload, 0) >= 0 {
+			arrived.Add(1)
+			if bytes.IndexByte(body.Payload, 0) >= 0 {
 				t.Error("a payload was read after its call had returned")
 			}
 			return nil, nil

@@ -319,7 +319,8 @@ func (n *Net) remove(c *conn) {
 		return
 	}
 	rest := slices.DeleteFunc(n.inbound[c.peer], func(other *conn) bool { return other == c })
-	if n.inbound[c.peer] = rest; len(rest) == 0 {
+	n.inbound[c.peer] = rest
+	if len(rest) == 0 {
 		delete(n.inbound, c.peer)
 	}
 	if n.control[c.peer] == c {

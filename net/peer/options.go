@@ -133,7 +133,8 @@ func (o Options) withDefaults() Options {
 func (o *Options) backoff(fails int) time.Duration {
 	d := o.BackoffMin
 	for range min(fails-1, 30) {
-		if d *= 2; d >= o.BackoffMax {
+		d *= 2
+		if d >= o.BackoffMax {
 			return o.BackoffMax
 		}
 	}

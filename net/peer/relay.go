@@ -131,7 +131,8 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 			if a.err == nil {
 				a.err = a.body.Into(&m)
 			}
-			if all[i].rtt += m.rtt; a.err != nil || !m.linked {
+			all[i].rtt += m.rtt
+			if a.err != nil || !m.linked {
 				all[i].conn = nil
 			}
 		})

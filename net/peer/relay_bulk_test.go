@@ -202,7 +202,8 @@ func TestReplacedBulkConnectionEndsWithSilence(t *testing.T) {
 				case <-time.After(time.Second):
 					t.Error("the call still waits")
 				}
-				if synctest.Wait(); who == "relay" && current[0].ctx.Err() != nil {
+				synctest.Wait()
+				if who == "relay" && current[0].ctx.Err() != nil {
 					t.Error("the connection by the other relay has ended")
 				}
 			})

@@ -31,7 +31,8 @@ func TestWhichLinksRest(t *testing.T) {
 		c := &conn{net: n, link: n.link(cluster.PeerID{1}), way: Direct, dialled: true}
 		c.pings.Store(newPings)
 		c.lastSent.Store(now - int64(4*time.Second))
-		if wake(c); c.due(now, 10) != (name != "") {
+		wake(c)
+		if c.due(now, 10) != (name != "") {
 			t.Errorf("%q: pinged: %v", name, name == "")
 		}
 	}

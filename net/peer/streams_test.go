@@ -166,7 +166,8 @@ func TestBytesDoNotWaitForADial(t *testing.T) {
 	dialling := func(p *pipe, yes bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.dial = nil; yes {
+		p.dial = nil
+		if yes {
 			p.dial = make(chan struct{})
 		}
 	}

@@ -73,7 +73,8 @@ func (c unidentifiedConns) oldest(host string) *unidentifiedConn {
 func (c unidentifiedConns) busiestHost() (host string) {
 	counts := map[string]int{}
 	for _, s := range c {
-		if counts[s.host]++; counts[s.host] > counts[host] {
+		counts[s.host]++
+		if counts[s.host] > counts[host] {
 			host = s.host
 		}
 	}

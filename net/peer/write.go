@@ -193,7 +193,8 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 		case o = <-c.out:
 		default:
 			// A yield lets other senders share the flush: a third more small calls a second.
-			if runtime.Gosched(); len(c.out) > 0 {
+			runtime.Gosched()
+			if len(c.out) > 0 {
 				continue
 			}
 			if held > 0 {
@@ -208,7 +209,8 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 				return context.Cause(c.ctx)
 			}
 		}
-		if held++; held == 1 {
+		held++
+		if held == 1 {
 			c.turn.Lock() // until these frames are sent, so that no other frame overtakes them
 		}
 		if !o.state.CompareAndSwap(queued, taken) {
@@ -217,7 +219,8 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 		}
 		c.writing.Store(c.net.clock())
 		err := c.writeFrame(w, o)
-		if c.finish(o); err == nil && o.done != nil && c.wire.endSpill() {
+		c.finish(o)
+		if err == nil && o.done != nil && c.wire.endSpill() {
 			err = c.wire.drain() // before the next frame, which could be spilled too
 		}
 		if err != nil {

@@ -152,7 +152,8 @@ func Bytes(f *Fields, v *[]byte, limit int) {
 
 // OwnBytes is Bytes that reads into a new slice. An empty one becomes nil.
 func OwnBytes(f *Fields, v *[]byte, limit int) {
-	if Bytes(f, v, limit); f.in != nil {
+	Bytes(f, v, limit)
+	if f.in != nil {
 		*v = append([]byte(nil), *v...)
 	}
 }
@@ -170,7 +171,8 @@ func List[T any](f *Fields, v *[]T, limit int, one func(*T)) {
 	for i := range f.in.Count(limit) {
 		var e T
 		*v = append(*v, e)
-		if one(&(*v)[i]); f.in.err != nil {
+		one(&(*v)[i])
+		if f.in.err != nil {
 			return
 		}
 	}

@@ -252,7 +252,8 @@ func FuzzReader(f *testing.F) {
 		r := wire.NewReader(b)
 		left := len(b)
 		take := func(n int) {
-			if left -= n; left < 0 && r.Err() == nil {
+			left -= n
+			if left < 0 && r.Err() == nil {
 				t.Fatal("more bytes came out than went in")
 			}
 		}

@@ -19,7 +19,8 @@ func TestPayloadsReuseMemory(t *testing.T) {
 				t.Fatalf("%d bytes: %d of them, %v", n, len(got), err)
 			}
 			b := Body{Payload: got, spare: true}
-			if b.Reuse(); b.Payload != nil {
+			b.Reuse()
+			if b.Payload != nil {
 				t.Errorf("the memory of %d bytes was not kept for reuse", n)
 			}
 			if _, err := readPayload(bytes.NewReader(want[1:]), n); !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -29,7 +30,8 @@ func TestPayloadsReuseMemory(t *testing.T) {
 	}
 	theirs := make([]byte, bufpool.Max)
 	b := Body{Payload: theirs}
-	if b.Reuse(); b.Payload == nil {
+	b.Reuse()
+	if b.Payload == nil {
 		t.Error("Reuse took memory that the reader did not allocate")
 	}
 }

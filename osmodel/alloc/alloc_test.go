@@ -18,7 +18,8 @@ func TestErrorsAreDefined(t *testing.T) {
 	}
 	all := map[Name]Allocator{"slab": slabs}
 	for _, n := range Names {
-		if all[n], err = New(n, 64); err != nil {
+		all[n], err = New(n, 64)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

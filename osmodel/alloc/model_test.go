@@ -261,7 +261,8 @@ func TestAlignmentAndHeaders(t *testing.T) {
 				if i > 0 && b.Start != end && b.Start != end+1 {
 					t.Fatalf("seed %d: block %+v after %d", s, b, end)
 				}
-				if end = b.End(); b.Used && held[b.Start+o.Header] != b.Requested {
+				end = b.End()
+				if b.Used && held[b.Start+o.Header] != b.Requested {
 					t.Fatalf("seed %d: block %+v, held %v", s, b, held)
 				}
 			}

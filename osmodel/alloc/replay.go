@@ -139,12 +139,14 @@ func opsOf(t trace.Table) (_ []Op, err error) {
 			return nil, l.Errorf("want allocate NAME SIZE, free NAME or compact")
 		}
 		if want > 1 {
-			if op.Name, err = l.Name(l.Words[1], "NAME"); err != nil {
+			op.Name, err = l.Name(l.Words[1], "NAME")
+			if err != nil {
 				return nil, err
 			}
 		}
 		if want > 2 {
-			if op.Size, err = l.Number64(trace.PlainSize(l.Words[2]), "SIZE", 0); err != nil {
+			op.Size, err = l.Number64(trace.PlainSize(l.Words[2]), "SIZE", 0)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -200,7 +202,8 @@ func (r *Replay) Do(op Op) Step {
 			s.Err = ErrNameInUse
 			return s
 		}
-		if s.Grant, s.Err = r.a.Allocate(op.Size); s.Err != nil {
+		s.Grant, s.Err = r.a.Allocate(op.Size)
+		if s.Err != nil {
 			r.stats.failed++
 			if Measure(r.a.Blocks()).Free >= op.Size {
 				r.stats.fragmented++

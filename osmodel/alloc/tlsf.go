@@ -69,7 +69,8 @@ func (t *twoLevel) remove(p *piece) {
 	if p.prev != nil {
 		p.prev.next = p.next
 	} else if t.lists[f][s] = p.next; p.next == nil {
-		if t.second[f] &^= 1 << s; t.second[f] == 0 {
+		t.second[f] &^= 1 << s
+		if t.second[f] == 0 {
 			t.first &^= 1 << f
 		}
 	}
@@ -139,7 +140,8 @@ func (t *twoLevel) Free(address int64) (int64, error) {
 func (t *twoLevel) join(low, high *piece) {
 	delete(t.pieces, high.Start)
 	low.Size += high.Size
-	if low.above = high.above; low.above != nil {
+	low.above = high.above
+	if low.above != nil {
 		low.above.below = low
 	}
 }

@@ -68,7 +68,8 @@ func problemOf(lines []trace.Line) (p Problem, err error) {
 			if len(rest) == 0 || len(rest) > MaxTypes {
 				return Problem{}, l.Errorf("%d types of resources, want 1 to %d", len(rest), MaxTypes)
 			}
-			if p.Total, err = numbers(l, rest, len(rest)); err != nil {
+			p.Total, err = numbers(l, rest, len(rest))
+			if err != nil {
 				return Problem{}, err
 			}
 			continue
@@ -102,7 +103,8 @@ func operation(l trace.Line, verb string, rest []string, m int) (op Op, err erro
 	if len(rest) == 0 {
 		return op, l.Errorf("want process, request, release or exit, and an ID")
 	}
-	if op.ID, err = l.Name(rest[0], "ID"); err != nil {
+	op.ID, err = l.Name(rest[0], "ID")
+	if err != nil {
 		return op, err
 	}
 	rest = rest[1:]
@@ -111,7 +113,8 @@ func operation(l trace.Line, verb string, rest []string, m int) (op Op, err erro
 		if len(rest) != 2*m+2 || !strings.EqualFold(rest[0], "max") || !strings.EqualFold(rest[m+1], "allocated") {
 			return op, l.Errorf("want process ID max and %d numbers, allocated and %d numbers", m, m)
 		}
-		if op.Max, err = numbers(l, rest[1:m+1], m); err != nil {
+		op.Max, err = numbers(l, rest[1:m+1], m)
+		if err != nil {
 			return op, err
 		}
 		op.Allocated, err = numbers(l, rest[m+2:], m)
@@ -132,7 +135,8 @@ func numbers(l trace.Line, words []string, m int) ([]int64, error) {
 	v := make([]int64, m)
 	for i, w := range words {
 		var err error
-		if v[i], err = l.Number64(w, "R", 0); err != nil {
+		v[i], err = l.Number64(w, "R", 0)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -116,7 +116,8 @@ func schedule(processes []Process, o Options, see func(Moment) bool) (Result, er
 	m := newMachine(processes, o, q)
 	m.see = see
 	for m.left > 0 {
-		if m.decisions++; m.decisions > MaxDecisions {
+		m.decisions++
+		if m.decisions > MaxDecisions {
 			return Result{}, ErrTooLong
 		}
 		m.step()
@@ -154,7 +155,8 @@ func Validate(processes []Process, o Options) error {
 			if b < 1 || b > MaxTicks {
 				return fmt.Errorf("cpu: %s has a burst of %d, want 1 to %d", p.ID, b, int64(MaxTicks))
 			}
-			if total += b; total > MaxTicks {
+			total += b
+			if total > MaxTicks {
 				return fmt.Errorf("cpu: all bursts together exceed %d ticks", int64(MaxTicks))
 			}
 		}

@@ -101,7 +101,8 @@ func (m *machine) step() {
 				continue
 			}
 			c.decided = m.decisions
-			if m.giveUp(c); c.running < 0 {
+			m.giveUp(c)
+			if c.running < 0 {
 				m.dispatch(c)
 			}
 		}

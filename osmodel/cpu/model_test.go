@@ -135,7 +135,8 @@ func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
 			ready = append(ready[:k:k], ready[k+1:]...)
 			s := &st[running]
 			s.ran, s.slice = 0, min(quantum, allotment-s.used)
-			if s.raised = 0; o.Aging > 0 {
+			s.raised = 0
+			if o.Aging > 0 {
 				s.raised = (now - s.since) / o.Aging
 			}
 		}

@@ -163,10 +163,12 @@ func process(l trace.Line, d Decimals) (p Process, err error) {
 	if len(l.Words) < 3 || len(l.Words) > 4 {
 		return p, l.Errorf("%d words, want ID ARRIVAL BURST [PRIORITY]", len(l.Words))
 	}
-	if p.ID, err = l.Name(l.Words[0], "ID"); err != nil {
+	p.ID, err = l.Name(l.Words[0], "ID")
+	if err != nil {
 		return p, err
 	}
-	if p.Arrival, err = d.ticks(l, l.Words[1], "ARRIVAL", 0); err != nil {
+	p.Arrival, err = d.ticks(l, l.Words[1], "ARRIVAL", 0)
+	if err != nil {
 		return p, err
 	}
 	bursts := strings.Split(l.Words[2], ",")

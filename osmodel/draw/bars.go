@@ -69,7 +69,8 @@ func row(bars []Bar, scale float64, width int, place func(int64) string, b *stri
 		pad := cells - utf8.RuneCountInString(label)
 		line += strings.Repeat(" ", pad/2) + label + strings.Repeat(" ", pad-pad/2) + "|"
 		places += strings.Repeat(" ", max(1, at+cells-len(places))) + end
-		if n++; b == nil && len(line) > 4000 {
+		n++
+		if b == nil && len(line) > 4000 {
 			break // it is too long for any row
 		}
 	}

@@ -69,7 +69,8 @@ func parse(name, text string) Exercise {
 		if !strings.HasPrefix(line, "#") || !ok {
 			continue
 		}
-		switch value = strings.TrimSpace(value); key {
+		value = strings.TrimSpace(value)
+		switch key {
 		case "title":
 			e.Title = value
 		case "source":

@@ -46,7 +46,8 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 			return nil, l.Errorf("want %s", want)
 		}
 		c := Call{Buffer: -1}
-		if c.Who, err = l.Name(l.Words[0], "WHO"); err != nil {
+		c.Who, err = l.Name(l.Words[0], "WHO")
+		if err != nil {
 			return nil, err
 		}
 		c.Verb, c.Try = strings.CutPrefix(l.Words[1], "try-")
@@ -94,7 +95,8 @@ func (c *Call) send(l trace.Line, rest []string, object string) (err error) {
 
 func (c *Call) receive(l trace.Line, rest []string, object string) (err error) {
 	if object == SystemVObject && len(rest) > 0 {
-		if c.Number, err = l.Number64(rest[0], "TYPE", -trace.MaxNumber); err != nil {
+		c.Number, err = l.Number64(rest[0], "TYPE", -trace.MaxNumber)
+		if err != nil {
 			return err
 		}
 		rest = rest[1:]
@@ -106,7 +108,8 @@ func (c *Call) receive(l trace.Line, rest []string, object string) (err error) {
 		}
 		c.Buffer, rest = int(n), rest[1:]
 	}
-	if c.Truncate = object == SystemVObject && len(rest) == 1 && strings.EqualFold(rest[0], "truncate"); c.Truncate {
+	c.Truncate = object == SystemVObject && len(rest) == 1 && strings.EqualFold(rest[0], "truncate")
+	if c.Truncate {
 		rest = nil
 	}
 	if len(rest) > 0 {

@@ -90,7 +90,8 @@ func (r Result) SVG(title string) *draw.Picture {
 				fill, words = "#ffffff", r.Labels.Text(pages[f])
 			}
 			if f == s.Frame {
-				if fill = draw.Good; s.Fault {
+				fill = draw.Good
+				if s.Fault {
 					fill = draw.Alarm
 				}
 			}

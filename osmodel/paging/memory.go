@@ -61,7 +61,8 @@ func (p *opt) describe(m *Memory) {
 		if r.version != p.ranks.version[r.frame] {
 			continue
 		}
-		if m.Frames[r.frame].Next = -r.first; -r.first == math.MaxInt {
+		m.Frames[r.frame].Next = -r.first
+		if -r.first == math.MaxInt {
 			m.Frames[r.frame].Next = -1
 		}
 	}

@@ -160,7 +160,8 @@ func refsOf(lines []trace.Line, pageOf func(trace.Line, string) (int64, error)) 
 			if last := len(word) - 1; last > 0 && strings.EqualFold(word[last:], "w") {
 				word, ref.Write = word[:last], true
 			}
-			if ref.Page, err = pageOf(l, word); err != nil {
+			ref.Page, err = pageOf(l, word)
+			if err != nil {
 				return nil, err
 			}
 			if len(refs) == MaxRefs {

@@ -98,7 +98,8 @@ func (b *bank) register(ctx context.Context, a BankAsk) (BankDone, error) {
 		open, cancel := withinOrDefault(ctx, 0)
 		defer cancel()
 		var err error
-		if op.Session, _, err = b.sessions.session(open, *a.Hold); err != nil {
+		op.Session, _, err = b.sessions.session(open, *a.Hold)
+		if err != nil {
 			return BankDone{}, err
 		}
 	}

@@ -59,7 +59,8 @@ func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, 
 		return nil, nil, fault.Because("plane", fault.Other, err)
 	}
 	if chain := secure.ConnectionState().PeerCertificates; len(chain) > 0 && !who.known {
-		if who.peer, err = self.Verify(chain); err == nil {
+		who.peer, err = self.Verify(chain)
+		if err == nil {
 			err = g.recheck(ctx, who)
 		}
 	}
@@ -79,7 +80,8 @@ func (p peeked) Read(b []byte) (int, error) { return p.in.Read(b) }
 func (g *Gate) admit(ctx context.Context, who *clientAuth, m map[string]any) error {
 	token, _ := m["token"].(string)
 	token = strings.TrimSpace(token) // a file that is read whole ends with a line break
-	if who.known = who.known || subtle.ConstantTimeCompare([]byte(token), []byte(g.token)) == 1; who.known {
+	who.known = who.known || subtle.ConstantTimeCompare([]byte(token), []byte(g.token)) == 1
+	if who.known {
 		return nil
 	}
 	if who.peer.IsZero() {

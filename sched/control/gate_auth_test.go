@@ -56,14 +56,16 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 		t.Fatal(err)
 	}
 	d, lock := &door{t: t}, keylock.NewKey()
-	if d.self, d.ca, err = identity.Create(key, nil); err == nil {
+	d.self, d.ca, err = identity.Create(key, nil)
+	if err == nil {
 		err = identity.Dir{Path: filepath.Join(data, "identity"), Lock: lock}.Save(d.self)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	d.service = serve(t, newLog(t))
-	if d.Gate, err = d.service.NewGate(data, false, func() string { return "" }); err != nil {
+	d.Gate, err = d.service.NewGate(data, false, func() string { return "" })
+	if err != nil {
 		t.Fatal(err)
 	}
 	d.Lock = lock

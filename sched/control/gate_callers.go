@@ -104,7 +104,8 @@ func (x *connState) session(ctx context.Context, name string) (uint64, error) {
 		p.session, _, err = x.all.sessions.session(ctx, Hold{PID: os.Getpid(), Owner: p.name})
 		return p.session, err
 	}
-	if p.session, err = x.all.find(ctx, name); err != nil {
+	p.session, err = x.all.find(ctx, name)
+	if err != nil {
 		return 0, err
 	}
 	x.all.sessions.startRenewing(p.session)
@@ -138,7 +139,8 @@ func (x *connState) holds() bool { return x.self.session != 0 || len(x.named) > 
 func (x *connState) leave() {
 	x.all.mu.Lock()
 	for name, p := range x.named {
-		if p.conns--; p.conns == 0 {
+		p.conns--
+		if p.conns == 0 {
 			delete(x.all.named, name)
 			x.all.sessions.stopRenewing(p.session)
 		}

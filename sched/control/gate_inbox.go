@@ -50,7 +50,8 @@ func (b *inbox) read(known, holds bool) (inMessage, error) {
 		b.next = b.next[1:]
 		return x, nil
 	}
-	if b.conn.SetReadDeadline(time.Now().Add(idleGate)); holds {
+	b.conn.SetReadDeadline(time.Now().Add(idleGate))
+	if holds {
 		b.conn.SetReadDeadline(time.Time{})
 	}
 	first, err := b.in.Peek(1)
@@ -128,7 +129,8 @@ func (b *inbox) readText(most int) (inMessage, error) {
 	parts := 0
 	body, err := readObject(b.in, most, func() {
 		b.conn.SetReadDeadline(time.Now().Add(partWithin))
-		if parts++; parts == 2 {
+		parts++
+		if parts == 2 {
 			b.large <- struct{}{}
 		}
 	})
@@ -203,7 +205,8 @@ func readObject(in io.ByteReader, limit int, part func()) (body []byte, err erro
 		case c == '{' || c == '[':
 			depth++
 		case c == '}' || c == ']':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return body, nil
 			}
 		}

@@ -80,7 +80,8 @@ func (n *names) find(ctx context.Context, name string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if n.next = next; n.ids == nil {
+	n.next = next
+	if n.ids == nil {
 		n.ids = ids
 	}
 	maps.Copy(n.ids, ids)

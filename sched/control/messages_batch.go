@@ -14,7 +14,8 @@ import (
 // It answers when all have ended, or at once if the client does not wait.
 func (t *taskMessages) batch(ctx context.Context, f *fields) (map[string]any, error) {
 	var all []json.RawMessage
-	if field[[]any](f, "tasks", true); f.err == nil {
+	field[[]any](f, "tasks", true)
+	if f.err == nil {
 		_ = json.Unmarshal(f.raw("tasks"), &all) // it is an array
 	}
 	wait := f.yes("wait", true)

@@ -90,7 +90,8 @@ func (q queueMessages) broadcast(ctx context.Context, name string, all bool, bod
 	copies := int64(0)
 	for _, name := range to {
 		doc, err := q.queues.broadcast(ctx, QueueAsk{Name: name, Body: body})
-		if copies += doc.Copies; err != nil {
+		copies += doc.Copies
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -38,7 +38,8 @@ func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any,
 	a := SemaphoreAsk{Name: f.text("name"), Timeout: f.seconds("timeout"), Consume: !f.yes("undo", true)}
 	caller := f.caller()
 	var err error
-	if a.Hold, err = f.hold(ctx, caller); err != nil {
+	a.Hold, err = f.hold(ctx, caller)
+	if err != nil {
 		return nil, err
 	}
 	done := f.waits(ctx, caller)

@@ -106,7 +106,8 @@ func (p *processes) change(ctx context.Context, do uint8, a ProcessAsk) (Process
 	res, err := p.log.propose(ctx, op)
 	doc := ProcessDone{Schema: Schema, PID: a.PID, PIDs: res.Gone}
 	if do == plane.ProcessCreate {
-		if doc.PID = res.ID; err == nil && op.Node == p.log.Self() {
+		doc.PID = res.ID
+		if err == nil && op.Node == p.log.Self() {
 			p.bind(ctx)
 		}
 	}

@@ -108,7 +108,8 @@ func TestSessionsOfOneProcess(t *testing.T) {
 	}
 	looks := 0
 	s.started = func(pid int) string { looks++; return started(pid) }
-	if s.closeEnded(t.Context()); looks != 1 || len(s.open) != 1000 {
+	s.closeEnded(t.Context())
+	if looks != 1 || len(s.open) != 1000 {
 		t.Errorf("%d looks, %d sessions are left", looks, len(s.open))
 	}
 }

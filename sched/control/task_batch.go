@@ -48,7 +48,8 @@ func (s *submitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 			propose = s.proposeConfidential
 		}
 		doc, err := s.tasks.unlessClosed(ctx, op.Submit, propose)
-		if all.IDs = append(all.IDs, doc.IDs...); err != nil {
+		all.IDs = append(all.IDs, doc.IDs...)
+		if err != nil {
 			if n := len(all.IDs); n > 0 {
 				err = fault.Advise(err, "dfsctl task list: the first %d of the batch were submitted, %s to %s",
 					n, all.IDs[0], all.IDs[n-1])
@@ -70,7 +71,8 @@ func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission,
 		if err != nil {
 			return nil, fault.Wrap(fmt.Sprintf("task %d of the batch", i+1), err)
 		}
-		if count += len(op.Tasks); count > plane.TasksMax && memberOf(ctx) != "" {
+		count += len(op.Tasks)
+		if count > plane.TasksMax && memberOf(ctx) != "" {
 			return nil, fault.New("task batch", fault.Quota, "at most %d tasks", plane.TasksMax)
 		}
 		next := submission{

@@ -178,7 +178,8 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 	reply, err := askRemote(ctx, o.log, t.Peer, "output", ask, o.local)
 	switch {
 	case err == nil:
-		if doc.Next = reply.Next; len(reply.Pieces) > 0 {
+		doc.Next = reply.Next
+		if len(reply.Pieces) > 0 {
 			doc.Pieces = reply.Pieces
 		} else if reply.Ended {
 			ended()

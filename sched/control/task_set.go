@@ -109,7 +109,8 @@ func (t *tasks) endedNow(ctx context.Context, ids []string, fresh bool) (Ended, 
 	}
 	known := map[string]bool{}
 	for _, x := range found {
-		if known[taskID(x.ID)] = true; x.State.Ended() {
+		known[taskID(x.ID)] = true
+		if x.State.Ended() {
 			doc.Tasks = append(doc.Tasks, t.describe(x))
 		} else if x.State == plane.TaskRunning {
 			doc.Running++
@@ -214,7 +215,8 @@ func (t *tasks) cancelSingly(ctx context.Context, ids []uint64) error {
 		for i, id := range some {
 			ops.Go(func() { errs[i] = t.proposeCancel(ctx, &plane.Cancel{ID: id}) })
 		}
-		if ops.Wait(); cmp.Or(errs...) != nil {
+		ops.Wait()
+		if cmp.Or(errs...) != nil {
 			return cmp.Or(errs...)
 		}
 	}

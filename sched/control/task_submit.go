@@ -65,7 +65,8 @@ func (s *submitter) op(ctx context.Context, a TaskAsk, languages *chooser) (op *
 			return nil, err
 		}
 	}
-	if a.Peer, err = languages.chosenPeer(ctx, a); err != nil {
+	a.Peer, err = languages.chosenPeer(ctx, a)
+	if err != nil {
 		return nil, err
 	}
 	spec, err := s.spec(ctx, a, languages)
@@ -133,7 +134,8 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (pl
 	x.Mount = plane.SeenAs(x.Mount)
 	x.Near, x.Input = plane.Nearest(inputs)
 	x.Reads = readDirs(a, inputs)
-	if x.Same, err = cacheKey(a, options, inputs); err != nil {
+	x.Same, err = cacheKey(a, options, inputs)
+	if err != nil {
 		return x, err
 	}
 	for _, id := range a.After {

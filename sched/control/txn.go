@@ -75,7 +75,8 @@ func (k *keys) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
 	if err := k.asStored(bound, op.If); err != nil {
 		return doc, err
 	}
-	if doc.Lease, err = k.lease(bound, q); err != nil {
+	doc.Lease, err = k.lease(bound, q)
+	if err != nil {
 		return doc, err
 	}
 	for _, steps := range [][]kv.Step{op.Then, op.Else} {
@@ -146,10 +147,12 @@ func (q KVTxn) op() (op *plane.Commit, err error) {
 			Key: c.Key, Field: field, Is: is, Number: c.Number, Value: c.Value, Absent: c.Absent,
 		})
 	}
-	if op.Then, err = stepsOf(q.Then); err != nil {
+	op.Then, err = stepsOf(q.Then)
+	if err != nil {
 		return nil, err
 	}
-	if op.Else, err = stepsOf(q.Else); err != nil {
+	op.Else, err = stepsOf(q.Else)
+	if err != nil {
 		return nil, err
 	}
 	for _, f := range q.Fences {

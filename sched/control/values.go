@@ -53,7 +53,8 @@ func valueOf(b []byte) any {
 
 // answerValue puts stored bytes into an answer. JSON cannot carry those that are no UTF-8, so base64 has them as well.
 func answerValue(answer map[string]any, name string, b []byte) {
-	if answer[name] = valueOf(b); !utf8.Valid(b) {
+	answer[name] = valueOf(b)
+	if !utf8.Valid(b) {
 		answer[name+"_base64"] = b
 	}
 }

@@ -36,7 +36,8 @@ func (l *lines) join(name string) (its ctxMutex, leave func()) {
 	return x.ctxMutex, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if x.members--; x.members == 0 {
+		x.members--
+		if x.members == 0 {
 			delete(l.all, name)
 		}
 	}

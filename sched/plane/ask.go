@@ -202,7 +202,8 @@ func (v View) Answer(a Ask) (r Reply, err error) {
 }
 
 func (v View) answerKeys(a Ask) (r Reply, err error) {
-	if r.Revision, err = v.Revision(); err != nil {
+	r.Revision, err = v.Revision()
+	if err != nil {
 		return r, err
 	}
 	switch a.What {
@@ -243,7 +244,8 @@ func (v View) answerQueue(a Ask) (r Reply, err error) {
 	}
 	r.Queues = []Queue{q}
 	if a.What == AskReady {
-		if r.Ready, err = v.HasCopy(a.Name, a.Number); err != nil || r.Ready || a.Variant {
+		r.Ready, err = v.HasCopy(a.Name, a.Number)
+		if err != nil || r.Ready || a.Variant {
 			return r, err
 		}
 		ms, err := v.Ready(q, 1)
@@ -251,11 +253,13 @@ func (v View) answerQueue(a Ask) (r Reply, err error) {
 		return r, err
 	}
 	size := func(m Message) int { return len(m.Body) }
-	if r.Messages, err = v.Ready(q, a.limit()+1); err != nil {
+	r.Messages, err = v.Ready(q, a.limit()+1)
+	if err != nil {
 		return r, err
 	}
 	r.Messages, r.More = cut(r.Messages, a.limit(), size)
-	if r.InFlight, err = v.InFlight(q, a.limit()); err != nil {
+	r.InFlight, err = v.InFlight(q, a.limit())
+	if err != nil {
 		return r, err
 	}
 	r.InFlight, _ = cut(r.InFlight, a.limit(), size)
@@ -263,13 +267,16 @@ func (v View) answerQueue(a Ask) (r Reply, err error) {
 }
 
 func (v View) answerGraph() (r Reply, err error) {
-	if r.Sessions, err = v.Sessions(); err != nil {
+	r.Sessions, err = v.Sessions()
+	if err != nil {
 		return r, err
 	}
-	if r.Semaphores, err = v.Semaphores(); err != nil {
+	r.Semaphores, err = v.Semaphores()
+	if err != nil {
 		return r, err
 	}
-	if r.Listeners, err = v.listeners(r.Sessions); err != nil {
+	r.Listeners, err = v.listeners(r.Sessions)
+	if err != nil {
 		return r, err
 	}
 	r.Bank, err = v.Bank()

@@ -56,7 +56,8 @@ func (l *Local) Answer(a Ask) (r Reply, err error) {
 			return len(e.Key) + len(e.Value)
 		})
 	case AskSince:
-		if r.Events, err = l.store.Since(a.From, a.limit()); errors.Is(err, kv.ErrCompacted) {
+		r.Events, err = l.store.Since(a.From, a.limit())
+		if errors.Is(err, kv.ErrCompacted) {
 			err = fault.New("kv watch", fault.Stale, "revision %d: the history no longer reaches back so far", a.From)
 		}
 	default:

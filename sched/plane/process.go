@@ -253,7 +253,8 @@ func (o *Processes) do(m *machine, ps *processes) (res Result, err error) {
 		err = fault.New("process", fault.Invalid, "no such request")
 	}
 	for _, p := range hit {
-		if res.Gone = append(res.Gone, uint64(p)); err == nil {
+		res.Gone = append(res.Gone, uint64(p))
+		if err == nil {
 			m.signalTask(ps.tasks[p], signal)
 		}
 	}

@@ -133,10 +133,12 @@ func (o *CreateQueue) apply(m *machine) (Result, error) {
 		}
 	}
 	q.Name, q.TriesMax, q.Dead = o.Name, o.TriesMax, o.Dead
-	if q.MessagesMax = o.MessagesMax; q.MessagesMax == 0 {
+	q.MessagesMax = o.MessagesMax
+	if q.MessagesMax == 0 {
 		q.MessagesMax = MessagesDefault
 	}
-	if q.Visible = o.Visible; q.Visible == 0 {
+	q.Visible = o.Visible
+	if q.Visible == 0 {
 		q.Visible = ttl(VisibleDefault)
 	}
 	m.saveQueue(&q)

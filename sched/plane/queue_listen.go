@@ -120,11 +120,13 @@ func (v View) addHolders(l *Listener, sessions []Session) error {
 	if err != nil {
 		return err
 	}
-	if l.Open = !there || q.Ready > 0; l.Open {
+	l.Open = !there || q.Ready > 0
+	if l.Open {
 		return nil
 	}
 	flying, err := v.InFlight(q, askedMax+1)
-	if l.Open = len(flying) > askedMax; l.Open {
+	l.Open = len(flying) > askedMax
+	if l.Open {
 		return err // there are too many to list
 	}
 	for _, msg := range flying {

@@ -104,7 +104,8 @@ func (o *SetQuota) fields(f *wire.Fields) {
 
 func (o *SetQuota) check() error {
 	kind, name, _ := strings.Cut(o.Account, ":")
-	if kind += ":"; kind != UserAccount && kind != PeerAccount {
+	kind += ":"
+	if kind != UserAccount && kind != PeerAccount {
 		return fault.New("quota", fault.Invalid,
 			"%q: a quota is that of user:NAME or peer:NAME, or with * for a name of anybody", o.Account)
 	}
@@ -164,7 +165,8 @@ func (m *machine) saveAccounts() {
 			m.delete(key(keyAccount, name))
 			c().Accounts--
 		case there && !a.stored:
-			if c().Accounts++; c().Accounts > AccountsMax {
+			c().Accounts++
+			if c().Accounts > AccountsMax {
 				m.forgetAccount()
 			}
 		}
@@ -206,7 +208,8 @@ func (m *machine) chargeTasks(user, peer string, tasks uint64) error {
 			a.Tasks = 0
 			continue
 		}
-		if a.Tasks = a.Submitted(l, m.c.Time); a.Tasks == 0 {
+		a.Tasks = a.Submitted(l, m.c.Time)
+		if a.Tasks == 0 {
 			a.Since = m.c.Time
 		}
 		if a.Tasks+tasks > l.Most {

@@ -79,7 +79,8 @@ func (s *Schedule) rankOf(t *Task) uint64 {
 			v = 1 << 62 // an unknown time counts as long
 		}
 	case discipline.Priority:
-		if v = -t.Priority; s.Aging > 0 {
+		v = -t.Priority
+		if s.Aging > 0 {
 			v = t.Submitted - t.Priority*s.Aging
 		}
 	}

@@ -126,7 +126,8 @@ func (m *machine) pruneEnded(s *Schedule) {
 		if !m.load(key(keyBatch, t.Batch), &b) {
 			continue
 		}
-		if b.Stored--; b.Stored > 0 {
+		b.Stored--
+		if b.Stored > 0 {
 			m.save(key(keyBatch, b.First), &b)
 			continue
 		}

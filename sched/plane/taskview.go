@@ -9,27 +9,32 @@ import (
 
 // answerTasks answers questions about tasks.
 func (v View) answerTasks(a Ask) (r Reply, err error) {
-	if r.Schedule, err = v.Schedule(); err != nil {
+	r.Schedule, err = v.Schedule()
+	if err != nil {
 		return r, err
 	}
 	switch a.What {
 	case AskTask:
 		r.Tasks = make([]Task, 1)
-		if r.Tasks[0], err = v.Task(a.Number); err != nil || !a.Variant {
+		r.Tasks[0], err = v.Task(a.Number)
+		if err != nil || !a.Variant {
 			return r, err
 		}
-		if r.Program, _, err = v.r.Get(key(keyProgram, r.Tasks[0].Batch)); err != nil {
+		r.Program, _, err = v.r.Get(key(keyProgram, r.Tasks[0].Batch))
+		if err != nil {
 			return r, err
 		}
 		r.Checkpoint, _, err = v.r.Get(key(keyCheckpoint, a.Number))
 	case AskTasks:
-		if r.Tasks, err = v.Tasks(a.From, a.limit()+1); err == nil {
+		r.Tasks, err = v.Tasks(a.From, a.limit()+1)
+		if err == nil {
 			r.Tasks, r.More = cut(r.Tasks, a.limit(), taskSize)
 		}
 	case AskEnded:
 		r.Tasks, r.More, err = v.Ended(a.From, a.limit())
 	case AskWork:
-		if r.Work, r.More, err = v.Work(a.Variant); err == nil {
+		r.Work, r.More, err = v.Work(a.Variant)
+		if err == nil {
 			r.Attempts, err = v.Attempts()
 		}
 		if err == nil {
@@ -124,7 +129,8 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 			}
 			if behind {
 				need := fmt.Sprint(r.Runtime, r.Memory, r.Terminal, r.Claims)
-				if alike[need]++; alike[need] > readyPerList {
+				alike[need]++
+				if alike[need] > readyPerList {
 					more = true
 					return true
 				}

@@ -41,7 +41,8 @@ func newOwnDir(s *jail.Spec) (ownDir, error) {
 	if err != nil {
 		return "", err
 	}
-	if s.Bare, err = os.MkdirTemp(parent, "dfs-task-"); err != nil {
+	s.Bare, err = os.MkdirTemp(parent, "dfs-task-")
+	if err != nil {
 		return "", err
 	}
 	d := ownDir(s.Bare)

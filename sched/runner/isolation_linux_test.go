@@ -265,7 +265,8 @@ func TestEscapes(t *testing.T) {
 		t.Errorf("only %d probes", len(got))
 	}
 	victim.Process.Signal(unix.SIGTERM)
-	if victim.Wait(); victim.ProcessState.Sys().(syscall.WaitStatus).Signal() != unix.SIGTERM {
+	victim.Wait()
+	if victim.ProcessState.Sys().(syscall.WaitStatus).Signal() != unix.SIGTERM {
 		t.Errorf("the stranger ended before: %v", victim.ProcessState)
 	}
 }

@@ -131,7 +131,8 @@ func (p *pool) give(w *interpreter) {
 	w.since = time.Now()
 	p.mu.Lock()
 	var surplus *interpreter
-	if p.idle = append(p.idle, w); w.tasks > 0 && !p.watched {
+	p.idle = append(p.idle, w)
+	if w.tasks > 0 && !p.watched {
 		clock.Wake(p.wake)
 	}
 	switch used := slices.IndexFunc(p.idle, func(w *interpreter) bool { return w.tasks > 0 }); {

@@ -41,10 +41,12 @@ func (s *stdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 		return p, conn, err
 	}
 	var err error
-	if p.Stdin, err = s.input(j.Stdin); err != nil {
+	p.Stdin, err = s.input(j.Stdin)
+	if err != nil {
 		return p, nil, err
 	}
-	if p.Stdout, err = s.output(j.Stdout); err != nil {
+	p.Stdout, err = s.output(j.Stdout)
+	if err != nil {
 		return p, nil, err
 	}
 	p.Stderr = p.Stdout

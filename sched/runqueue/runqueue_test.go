@@ -96,7 +96,8 @@ func drive(t *testing.T, o discipline.Options, ps []cpu.Process) (chart []string
 		case left[running] == 0:
 			q.Done(running)
 			running = ""
-			if done++; done == len(ps) {
+			done++
+			if done == len(ps) {
 				return chart
 			}
 		case !end.IsZero() && !c.now.Before(end), q.Preempts(running):
@@ -105,7 +106,8 @@ func drive(t *testing.T, o discipline.Options, ps []cpu.Process) (chart []string
 		}
 		if running == "" {
 			id, slice, ok := q.Pop()
-			if running, end = id, (time.Time{}); ok && slice > 0 {
+			running, end = id, (time.Time{})
+			if ok && slice > 0 {
 				end = c.now.Add(slice)
 			}
 		}
@@ -205,7 +207,8 @@ func TestTheQueueIsBounded(t *testing.T) {
 	if err := q.Push(Task{ID: "c"}); !errors.Is(err, fault.Quota) {
 		t.Error(err)
 	}
-	if q.Done("b"); q.Push(Task{ID: "c"}) != nil {
+	q.Done("b")
+	if q.Push(Task{ID: "c"}) != nil {
 		t.Error("no room after one was done")
 	}
 }

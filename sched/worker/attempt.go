@@ -116,7 +116,8 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		return err
 	}
 	if w.o.Trust != nil {
-		if j.Trusted, err = w.o.Trust.Has(ctx, trust.OfTasks(a.ID, j.Program, j.Task.Spec)[0]); err != nil {
+		j.Trusted, err = w.o.Trust.Has(ctx, trust.OfTasks(a.ID, j.Program, j.Task.Spec)[0])
+		if err != nil {
 			return w.redact(private, refused(op, err))
 		}
 	}

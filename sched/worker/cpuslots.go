@@ -161,7 +161,8 @@ func (t *turns) letFinish(id string) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.ending, e.stopped = true, false; e.proc != nil && !e.halted {
+	e.ending, e.stopped = true, false
+	if e.proc != nil && !e.halted {
 		_ = e.proc.Thaw() // fails only if the program has ended
 	}
 }
@@ -274,7 +275,8 @@ func (e *turn) setFrozenBy(reason *bool, still bool) {
 func (e *turn) started(p Process) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.proc = p; e.stopped || e.halted {
+	e.proc = p
+	if e.stopped || e.halted {
 		_ = p.Freeze() // fails only if the program has ended
 	}
 }
@@ -304,7 +306,8 @@ func (e *turn) suspend() time.Duration {
 	if e.proc == nil {
 		return 0
 	}
-	if e.hasSlot = false; !e.ending {
+	e.hasSlot = false
+	if !e.ending {
 		_ = e.proc.Freeze() // an attempt that cannot be frozen gets more than its share
 	}
 	used := e.proc.CPU()

@@ -101,7 +101,8 @@ func (p *sleeper) run() {
 		case <-t.C:
 		case <-p.turned:
 		}
-		if t.Stop(); p.ctx.Err() != nil {
+		t.Stop()
+		if p.ctx.Err() != nil {
 			break
 		}
 	}
@@ -130,7 +131,8 @@ func (p *sleeper) freeze(frozen bool) error {
 		return nil
 	}
 	p.runs(!frozen)
-	if p.frozen = frozen; frozen {
+	p.frozen = frozen
+	if frozen {
 		p.used += time.Since(p.since)
 	}
 	p.since = time.Now()

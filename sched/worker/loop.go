@@ -71,7 +71,8 @@ func (w *Worker) workUntilUnused(ctx context.Context) {
 			quiet = 0
 			continue
 		case <-tick.C:
-			if quiet++; w.unused && quiet >= restAfter && w.o.Rest != nil {
+			quiet++
+			if w.unused && quiet >= restAfter && w.o.Rest != nil {
 				return
 			}
 			if w.clock()-began > reportEvery/2 { // before that, the meter still has the load from before the rest
@@ -197,7 +198,8 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	if len(take.IDs) == 0 {
 		return nil
 	}
-	if take.Session, err = w.ensureSession(bound, self); err != nil {
+	take.Session, err = w.ensureSession(bound, self)
+	if err != nil {
 		return err
 	}
 	res, err := w.o.Daemon.Propose(bound, take)

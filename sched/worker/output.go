@@ -88,7 +88,8 @@ func (o *outputs) file(name string) (*os.File, *crypt.Local, error) {
 		return nil, nil, err
 	}
 	o.mu.Lock()
-	if o.created++; o.created%pruneAfter == 0 {
+	o.created++
+	if o.created%pruneAfter == 0 {
 		o.pruneLocked()
 	}
 	o.mu.Unlock()
@@ -116,7 +117,8 @@ func (o *outputs) pruneLocked() {
 	slices.SortFunc(files, func(a, b file) int { return b.at.Compare(a.at) })
 	sum := int64(0)
 	for i, f := range files {
-		if sum += f.size; i >= outputFilesMax || sum > outputBytesMax {
+		sum += f.size
+		if i >= outputFilesMax || sum > outputBytesMax {
 			os.Remove(filepath.Join(o.dir, f.name))
 		}
 	}
@@ -170,7 +172,8 @@ func (o *Output) write(stream byte, b []byte) error {
 
 func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 	if o.f == nil {
-		if o.f, o.cipher, err = o.create(); err != nil {
+		o.f, o.cipher, err = o.create()
+		if err != nil {
 			return err
 		}
 	}
@@ -276,7 +279,8 @@ func (o *outputs) read(name string, from int64) (ps []Piece, next int64, err err
 		p := Piece{b[0], b[headBytes : headBytes+size]}
 		if p.Stream&encrypted != 0 {
 			p.Stream &^= encrypted
-			if p.Data, err = o.decrypt(p.Data, pieceAssocData(name, next, p.Stream)); err != nil {
+			p.Data, err = o.decrypt(p.Data, pieceAssocData(name, next, p.Stream))
+			if err != nil {
 				return nil, from, err
 			}
 		}

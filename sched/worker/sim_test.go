@@ -453,7 +453,8 @@ func play(t *testing.T, seed uint64) {
 			h.log.Lose(1 + r.IntN(3))
 		default:
 			s := sleep(time.Duration(r.IntN(30_000)) * time.Millisecond)
-			if s.Retries = uint64(r.IntN(2)); r.IntN(5) == 0 {
+			s.Retries = uint64(r.IntN(2))
+			if r.IntN(5) == 0 {
 				s.Name = "fail"
 			}
 			submitted[l.submitSurely(s)] = s

@@ -53,7 +53,8 @@ func TestSlowRenewalsFailNoTask(t *testing.T) {
 			h.options = func(o *Options) {
 				o.Daemon = d
 				o.Deadline = func(after time.Duration) {
-					if kill.Stop(); after > 0 {
+					kill.Stop()
+					if after > 0 {
 						kill.Reset(after)
 					}
 				}

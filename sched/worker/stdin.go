@@ -123,7 +123,8 @@ func (f *Feed) takeLocked(x StdinChunk) (int64, error) {
 	}
 	f.ended = f.ended || x.End
 	if size := [2]uint16{x.Columns, x.Rows}; x.Columns > 0 && size != f.size {
-		if f.size = size; f.resize != nil {
+		f.size = size
+		if f.resize != nil {
 			f.resize(x.Columns, x.Rows) // this system call does not block
 		}
 	}
@@ -135,7 +136,8 @@ func (f *Feed) takeLocked(x StdinChunk) (int64, error) {
 func (f *Feed) Resized(fn func(columns, rows uint16)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.resize = fn; f.size[0] > 0 {
+	f.resize = fn
+	if f.size[0] > 0 {
 		fn(f.size[0], f.size[1])
 	}
 }

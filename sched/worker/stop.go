@@ -17,7 +17,8 @@ func (w *Worker) endLocked(a *attempt) {
 	if a.ending {
 		return
 	}
-	if a.ending = true; a.proc == nil {
+	a.ending = true
+	if a.proc == nil {
 		a.cancel()
 		return
 	}

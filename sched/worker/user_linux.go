@@ -25,7 +25,8 @@ func asUser(id *plane.Identity, mount string, confined bool, fn func(mount strin
 			if err == nil {
 				err = unix.Chroot(mount)
 			}
-			if mount = "/"; err != nil {
+			mount = "/"
+			if err != nil {
 				return err
 			}
 		}
@@ -40,7 +41,8 @@ func asUser(id *plane.Identity, mount string, confined bool, fn func(mount strin
 func onOwnThread(fn func() error) error {
 	done := make(chan error)
 	go func() {
-		if runtime.LockOSThread(); unix.Gettid() != os.Getpid() {
+		runtime.LockOSThread()
+		if unix.Gettid() != os.Getpid() {
 			done <- fn()
 			return
 		}

@@ -58,7 +58,8 @@ func (d *Driver) changeBytes(c disk.Call) error {
 	f := d.files[idOf(info, nil)]
 	if f == nil {
 		f = &dirtyFile{lost: map[int64][]byte{}}
-		if f.File, err = os.OpenFile(pathOf(c.File), os.O_RDWR, 0); err != nil {
+		f.File, err = os.OpenFile(pathOf(c.File), os.O_RDWR, 0)
+		if err != nil {
 			return err
 		}
 		d.files[idOf(info, nil)] = f
@@ -77,7 +78,8 @@ func (d *Driver) changeBytes(c disk.Call) error {
 func (d *Driver) syncBytes(file *os.File) {
 	id := idOf(file.Stat())
 	if f := d.files[id]; f != nil {
-		if f.writes = nil; len(f.lost) == 0 {
+		f.writes = nil
+		if len(f.lost) == 0 {
 			f.Close()
 			delete(d.files, id)
 		}

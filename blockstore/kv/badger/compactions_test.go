@@ -73,7 +73,8 @@ func TestManyCompactionsLoseNothing(t *testing.T) {
 			x.Set(fmt.Append(nil, rng.IntN(6000)), make([]byte, 4000))
 		}
 		err := x.Commit()
-		if s.SetFloor(v); err == nil && v%50 == 0 {
+		s.SetFloor(v)
+		if err == nil && v%50 == 0 {
 			err = s.Verify()
 		}
 		if err != nil {

@@ -49,7 +49,8 @@ func imageOfSuffix(t *testing.T, dir, suffix string) image {
 // with returns a copy in which one file has another content. With nil, the file is missing.
 func (files image) with(name string, content []byte) image {
 	files = maps.Clone(files)
-	if files[name] = content; content == nil {
+	files[name] = content
+	if content == nil {
 		delete(files, name)
 	}
 	return files

@@ -102,7 +102,8 @@ func (gen *generation) limitPayload(version uint64) error {
 	if now != p.memtable {
 		p.memtable, p.checked = now, 0
 	}
-	if p.checked, p.recent = p.checked+p.recent, 0; p.checked < payloadMax {
+	p.checked, p.recent = p.checked+p.recent, 0
+	if p.checked < payloadMax {
 		return nil
 	}
 	return gen.fill(context.Background(), version)

@@ -101,18 +101,21 @@ func TestKeysOfStores(t *testing.T) {
 	write := func(version uint64) {
 		t.Helper()
 		x := s.Begin(version)
-		if x.Set([]byte("a secret key"), []byte("a secret value")); x.Commit() != nil {
+		x.Set([]byte("a secret key"), []byte("a secret value"))
+		if x.Commit() != nil {
 			t.Fatal("no commit")
 		}
 	}
-	if write(1); !shows(t, dir, "a secret") {
+	write(1)
+	if !shows(t, dir, "a secret") {
 		t.Error("encrypted too early")
 	}
 	on = true
 	if err := s.Wipe(); err != nil {
 		t.Fatal(err)
 	}
-	if write(1); shows(t, dir, "a secret") {
+	write(1)
+	if shows(t, dir, "a secret") {
 		t.Error("a new database is plain")
 	}
 	left := killed(t, s)

@@ -55,7 +55,8 @@ func Patch(dir string, key [32]byte) (gaps []Gap, err error) {
 	}
 	p := patcher{flips: flipTries}
 	for id, t := range c.tables {
-		if p.key, err = c.key(t.KeyID); err == nil {
+		p.key, err = c.key(t.KeyID)
+		if err == nil {
 			p.compressed = t.Compression == options.Snappy
 			err = p.table(table.NewFilename(id, dir))
 		}
@@ -140,11 +141,13 @@ func (p *patcher) sound(raw []byte) bool {
 
 // flipBack corrects one flipped bit in raw, and reports whether that has made the block sound.
 func (p *patcher) flipBack(raw []byte) bool {
-	if p.flips--; p.flips < 0 || len(raw) > flipBytesMax {
+	p.flips--
+	if p.flips < 0 || len(raw) > flipBytesMax {
 		return false
 	}
 	for bit := range 8 * len(raw) {
-		if raw[bit/8] ^= 1 << (bit % 8); p.sound(raw) {
+		raw[bit/8] ^= 1 << (bit % 8)
+		if p.sound(raw) {
 			return true
 		}
 		raw[bit/8] ^= 1 << (bit % 8)

@@ -39,7 +39,8 @@ func TestPatchOfACopy(t *testing.T) {
 			tables, _ := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
 			b, err := os.ReadFile(tables[0])
 			check(err)
-			if b[len(b)/3] ^= 8; sector {
+			b[len(b)/3] ^= 8
+			if sector {
 				clear(b[len(b)/3:][:4096])
 			}
 			check(os.WriteFile(tables[0], b, 0o600))
@@ -53,7 +54,8 @@ func TestPatchOfACopy(t *testing.T) {
 			r, lost := s.At(1), 0
 			for i := range keys {
 				v, _, err := r.Get(name(i))
-				if check(err); slices.ContainsFunc(gaps, func(g Gap) bool { return g.Meets(name(i), name(i)) }) {
+				check(err)
+				if slices.ContainsFunc(gaps, func(g Gap) bool { return g.Meets(name(i), name(i)) }) {
 					lost++
 				} else if string(v) != string(name(i*i)) {
 					t.Fatalf("key %d has %q", i, v)

@@ -70,7 +70,8 @@ func (r *reader) withoutMemtable(err *error) {
 	}
 	r.gen.committing.Lock()
 	defer r.gen.committing.Unlock()
-	if *err = r.gen.log.flushError(); *err == nil {
+	*err = r.gen.log.flushError()
+	if *err == nil {
 		panic(cause)
 	}
 	r.txn = nil // it may count an iterator that was never made, so Discard would panic
@@ -137,7 +138,8 @@ func (r *reader) Close() {
 	r.gen = nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if gen.readers[r.version]--; gen.readers[r.version] == 0 {
+	gen.readers[r.version]--
+	if gen.readers[r.version] == 0 {
 		delete(gen.readers, r.version)
 		s.applyFloorLocked()
 	}

@@ -15,7 +15,8 @@ func TestAdviceAboutCachesIsNoWarning(t *testing.T) {
 	if out.Len() > 0 {
 		t.Errorf("logged: %s", &out)
 	}
-	if l.Warningf("Found %d bad blocks", 2); !bytes.Contains(out.Bytes(), []byte("level=WARN")) {
+	l.Warningf("Found %d bad blocks", 2)
+	if !bytes.Contains(out.Bytes(), []byte("level=WARN")) {
 		t.Errorf("logged: %s", &out)
 	}
 }

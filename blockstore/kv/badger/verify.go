@@ -103,7 +103,8 @@ type catalog struct {
 
 func readCatalog(o bdg.Options) (c *catalog, err error) {
 	c = &catalog{dir: o.Dir, encrypted: len(o.EncryptionKey) > 0}
-	if c.keys, err = readRegistry(o); err == nil {
+	c.keys, err = readRegistry(o)
+	if err == nil {
 		err = c.readManifest(o)
 	}
 	return c, err

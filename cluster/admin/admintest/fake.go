@@ -299,7 +299,8 @@ func (f *Fake) Recover(_ context.Context, yes bool) (admin.Recovery, error) {
 	if f.status.Cluster.Leader != "" {
 		r.Refused, r.Next = "the cluster has a leader", "dfsctl status"
 	}
-	if r.Begun = yes && r.Refused == ""; r.Begun {
+	r.Begun = yes && r.Refused == ""
+	if r.Begun {
 		f.status.Cluster.Epoch, f.status.Cluster.Leader = "1-abcdefgh", f.status.Self.ID
 	}
 	return r, nil

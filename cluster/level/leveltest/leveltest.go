@@ -108,7 +108,8 @@ func read(t *testing.T, n uint32) (all []*sample) {
 		}
 		body, meaning, _ := strings.Cut(lines.Text(), " ")
 		s := &sample{level: n, was: parse(t, []byte(meaning))}
-		if s.body, err = hex.DecodeString(body); err != nil || len(s.body) < 2 {
+		s.body, err = hex.DecodeString(body)
+		if err != nil || len(s.body) < 2 {
 			t.Fatalf("level %d: %q: %v", n, body, err)
 		}
 		all = append(all, s)

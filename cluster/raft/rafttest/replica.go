@@ -218,7 +218,8 @@ func (r *Replica) flush() {
 func (r *Replica) tick() {
 	r.After(raft.Tick, r.tick)
 	if pause := r.Core.Pause(); pause != raft.Tick {
-		if r.skipped += raft.Tick; r.skipped >= pause {
+		r.skipped += raft.Tick
+		if r.skipped >= pause {
 			r.resting, r.behind, r.skipped = false, false, 0
 			r.Core.Doze(r.Clock())
 		}
@@ -384,7 +385,8 @@ func (r *Replica) apply(a *raft.Apply) {
 		r.c.History[e.Index] = bodies
 		if len(e.Proposals) > 0 && e.Index > r.machine.Applied() {
 			var err error
-			if e.Results, err = r.machine.Apply(e.Index, e.Proposals); !r.ok("apply", err) {
+			e.Results, err = r.machine.Apply(e.Index, e.Proposals)
+			if !r.ok("apply", err) {
 				return
 			}
 		}

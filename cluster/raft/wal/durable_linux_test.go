@@ -14,7 +14,8 @@ func TestPowerCutUndoesNoOpening(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	d := disk.Dir(m.Root())
 	must := func(err error) {
-		if t.Helper(); err != nil {
+		t.Helper()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -88,7 +88,8 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 	m := disktest.NewMemory()
 	calls := 0
 	d := disktest.Faulty(m, func(disktest.Op, string) error {
-		if calls++; calls == n {
+		calls++
+		if calls == n {
 			return errno
 		}
 		return nil

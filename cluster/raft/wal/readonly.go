@@ -39,7 +39,8 @@ func OpenReadOnly(d disk.ReadOnly, cipher *crypt.Local) (*ReadOnly, error) {
 	names, first := segmentsOf(d)
 	for _, name := range names {
 		if err := l.load(d, name); err != nil {
-			if l.Ragged = true; first == nil {
+			l.Ragged = true
+			if first == nil {
 				first = err
 			}
 		}
@@ -57,7 +58,8 @@ func (l *ReadOnly) load(d disk.ReadOnly, name string) error {
 		return err
 	}
 	seg := &segment{seq: seq, size: int64(len(b))}
-	if seg.file, err = d.Open(name, false); err != nil {
+	seg.file, err = d.Open(name, false)
+	if err != nil {
 		return err
 	}
 	l.files = append(l.files, seg.file)

@@ -167,7 +167,8 @@ func (r *record) entry(c *crypt.Local) (Entry, error) {
 		return e, err
 	}
 	place := secretPlace(r.payload[:len(r.payload)-len(e.Data)])
-	if e.Data, err = c.Open(nil, e.Data, place); err != nil { // the sum is right, so the bytes are, too
+	e.Data, err = c.Open(nil, e.Data, place)
+	if err != nil { // the sum is right, so the bytes are, too
 		return Entry{}, fault.New("log entry", fault.Refused,
 			"entry %d is encrypted with another key than that in identity/", e.Index)
 	}

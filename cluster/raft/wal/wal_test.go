@@ -138,7 +138,8 @@ func powerCuts(t *testing.T, seed uint64) error {
 		if !op.Changes() {
 			return nil
 		}
-		if left--; left < 0 {
+		left--
+		if left < 0 {
 			return cut
 		}
 		return nil

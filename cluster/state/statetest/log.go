@@ -50,7 +50,8 @@ func New(kvs kv.Store, parts map[byte]state.Part, members int, session uint64, n
 	facts := []state.Fact{state.OpenSession{Peer: Member(0).ID}, state.Genesis{First: Member(0)},
 		state.TokenCreate{Token: token}}
 	for i := range members {
-		if l.peers = append(l.peers, Member(i).ID); i > 0 {
+		l.peers = append(l.peers, Member(i).ID)
+		if i > 0 {
 			facts = append(facts, state.Admit{Token: token.ID, Member: Member(i)})
 		}
 	}
@@ -112,7 +113,8 @@ func (l *Log) Record() {
 func (l *Log) Replay(kvs kv.Store) (err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.machine, err = state.New(kvs, state.Options{Parts: l.parts}); err != nil {
+	l.machine, err = state.New(kvs, state.Options{Parts: l.parts})
+	if err != nil {
 		return err
 	}
 	for _, e := range l.kept {

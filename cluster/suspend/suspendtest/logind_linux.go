@@ -47,7 +47,8 @@ func Start(t *testing.T) *Logind {
 	t.Helper()
 	l := &Logind{Address: Bus(t), t: t, held: make(chan Lock, 16), locks: map[Lock]inhibitor{}}
 	var err error
-	if l.conn, err = dbus.Connect(l.Address); err != nil {
+	l.conn, err = dbus.Connect(l.Address)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.conn.Close() })

@@ -116,7 +116,8 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 			return err
 		}
 		if t.File != "" && b.Programs[t.File] == nil {
-			if b.Programs[t.File], err = program(t.File); err != nil {
+			b.Programs[t.File], err = program(t.File)
+			if err != nil {
 				return err
 			}
 		}

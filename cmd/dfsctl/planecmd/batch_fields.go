@@ -132,7 +132,8 @@ func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, e
 		if request[f.as] != nil {
 			return t, nil, batchError(fmt.Sprintf("the field %s is there twice", name))
 		}
-		if request[f.as], err = f.value(given[name]); err != nil || !acceptsField(f.as, request[f.as]) {
+		request[f.as], err = f.value(given[name])
+		if err != nil || !acceptsField(f.as, request[f.as]) {
 			return t, nil, batchError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(given[name]), f.want))
 		}
 	}

@@ -94,7 +94,8 @@ func (e *eachRun) awaitOutput(doc control.Output) bool {
 	if doc.Task.State != "done" {
 		return false
 	}
-	if e.waited[doc.Peer]++; e.waited[doc.Peer] <= outputPatience && clock.Sleep(e.untilSignal, time.Second) {
+	e.waited[doc.Peer]++
+	if e.waited[doc.Peer] <= outputPatience && clock.Sleep(e.untilSignal, time.Second) {
 		return true
 	}
 	e.lostOutput = true
@@ -102,10 +103,12 @@ func (e *eachRun) awaitOutput(doc control.Output) bool {
 }
 
 func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err error) {
-	if e.typed, e.inputs, err = splitInputs(args, e.c.InOrStdin()); err != nil {
+	e.typed, e.inputs, err = splitInputs(args, e.c.InOrStdin())
+	if err != nil {
 		return err
 	}
-	if e.numbers, err = parseNumbers(numbers, len(e.inputs)); err != nil {
+	e.numbers, err = parseNumbers(numbers, len(e.inputs))
+	if err != nil {
 		return err
 	}
 	paths := append([]string{f.out}, f.inputs...)
@@ -114,7 +117,8 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 		defer func() { f.out, f.inputs = e.paths.out, e.paths.inputs }()
 		f.out, f.inputs = "", nil
 	}
-	if e.ask, err = f.request(e.Commands, e.c, e.typed, e.c.ArgsLenAtDash() == 0); err != nil {
+	e.ask, err = f.request(e.Commands, e.c, e.typed, e.c.ArgsLenAtDash() == 0)
+	if err != nil {
 		return err
 	}
 	if text := e.confidentialNote(e.typed[0], &e.ask); text != "" {
@@ -202,7 +206,8 @@ func (e *eachRun) submit(client *control.Client, i *interrupt, from, to int) ([]
 	}
 	var doc control.Submitted
 	err = client.Ask(e.c.Context(), "task/batch", ask, &doc)
-	if e.closed = fault.KindOf(err) == fault.Stale; e.closed {
+	e.closed = fault.KindOf(err) == fault.Stale
+	if e.closed {
 		return nil, nil
 	}
 	if from == 0 { // all parts have the same program

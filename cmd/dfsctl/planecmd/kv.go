@@ -109,7 +109,8 @@ func addBindings(c *cobra.Command) bindings {
 // txn starts a transaction with these flags.
 func (b bindings) txn(peer *string) (t control.KVTxn, err error) {
 	t.Owner, t.Peer, t.Lease = owner(), peer, *b.lease
-	if t.TTL, err = duration(*b.ttl); err != nil {
+	t.TTL, err = duration(*b.ttl)
+	if err != nil {
 		return t, err
 	}
 	if *b.fence != "" {

@@ -34,13 +34,16 @@ The steps are atomic: nobody sees only some of them.
 		if err != nil {
 			return err
 		}
-		if t.If, err = parseEach(*ifs, parseCondition); err != nil {
+		t.If, err = parseEach(*ifs, parseCondition)
+		if err != nil {
 			return err
 		}
-		if t.Then, err = parseEach(*then, parseStep); err != nil {
+		t.Then, err = parseEach(*then, parseStep)
+		if err != nil {
 			return err
 		}
-		if t.Else, err = parseEach(*otherwise, parseStep); err != nil {
+		t.Else, err = parseEach(*otherwise, parseStep)
+		if err != nil {
 			return err
 		}
 		if len(t.Then)+len(t.Else) == 0 {
@@ -97,7 +100,8 @@ func parseStep(s string) (x control.KVStep, err error) {
 	switch do {
 	case "set":
 		key, value, ok := strings.Cut(rest, "=")
-		if x.Key, x.Value = key, []byte(value); ok {
+		x.Key, x.Value = key, []byte(value)
+		if ok {
 			return x, nil
 		}
 	case "remove":

@@ -58,7 +58,8 @@ func followKeys(c *cobra.Command, ask control.KVAsk, count int, timeout time.Dur
 		for _, e := range doc.Entries {
 			last = time.Now()
 			printChange(c, c.OutOrStdout(), e)
-			if seen++; seen == count {
+			seen++
+			if seen == count {
 				return nil
 			}
 		}

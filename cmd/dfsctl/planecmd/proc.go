@@ -64,7 +64,8 @@ func procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.RangeArgs(least, maxN)}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var ask control.ProcessAsk
-		if ask.PID, err = pid(args[0]); err != nil {
+		ask.PID, err = pid(args[0])
+		if err != nil {
 			return err
 		}
 		if more != nil && len(args) > 1 {
@@ -151,15 +152,18 @@ func procWait() *cobra.Command {
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var ask control.ProcessAsk
-		if ask.PID, err = pid(args[0]); err != nil {
+		ask.PID, err = pid(args[0])
+		if err != nil {
 			return err
 		}
 		if len(args) > 1 {
-			if ask.Other, err = pid(args[1]); err != nil {
+			ask.Other, err = pid(args[1])
+			if err != nil {
 				return err
 			}
 		}
-		if ask.Timeout, err = duration(*timeout); err != nil {
+		ask.Timeout, err = duration(*timeout)
+		if err != nil {
 			return err
 		}
 		return planeDo(c, "proc/wait", ask, func(w io.Writer, d control.ProcessDone) {

@@ -66,7 +66,8 @@ func queueCreate() *cobra.Command {
 	c.Flags().StringVar(&ask.Dead, "dead", "", "the queue for dead letters")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		ask.Name = args[0]
-		if ask.Visible, err = duration(*visible); err != nil {
+		ask.Visible, err = duration(*visible)
+		if err != nil {
 			return err
 		}
 		doc, err := planeAsk[control.Done](c, "queue/create", ask)
@@ -162,13 +163,15 @@ in the check; the message then belongs to the process, and is given back when th
 	count := c.Flags().Int("count", 0, "with --subscribe: end after this many")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		ask := control.QueueAsk{Name: args[0], Subscribe: *subscribe, From: from, Lent: *lent}
-		if ask.Timeout, err = duration(*timeout); err != nil {
+		ask.Timeout, err = duration(*timeout)
+		if err != nil {
 			return err
 		}
 		if *timeout != "" && ask.Timeout == 0 {
 			ask.Timeout = -1
 		}
-		if ask.Visible, err = duration(*visible); err != nil {
+		ask.Visible, err = duration(*visible)
+		if err != nil {
 			return err
 		}
 		command := args[1:]

@@ -80,7 +80,8 @@ with --dry-run it has input, number, command and out.`,
 	}
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		_, foreign := errors.AsType[*pflag.NotExistError](err)
-		if err = c.Root().FlagErrorFunc()(c, err); foreign && len(c.Flags().Args()) > 0 {
+		err = c.Root().FlagErrorFunc()(c, err)
+		if foreign && len(c.Flags().Args()) > 0 {
 			return cli.Hint(err, "flags of the program come after --: dfsctl run -- ls -l, or dfsctl run x.py -- -v")
 		}
 		return err

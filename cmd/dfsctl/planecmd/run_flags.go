@@ -37,7 +37,8 @@ func (f *taskFlags) add(c *cobra.Command) {
 	s.StringVar(&a.Function, "function", "",
 		"call this function of PROGRAM; its result is the last line on standard output, as JSON")
 	f.text(s, "args", "[]", "arguments of the function: a JSON array", func(text string) error {
-		if a.Args = json.RawMessage(text); !json.Valid(a.Args) || !strings.HasPrefix(strings.TrimSpace(text), "[") {
+		a.Args = json.RawMessage(text)
+		if !json.Valid(a.Args) || !strings.HasPrefix(strings.TrimSpace(text), "[") {
 			return fault.New("run", fault.Invalid, "--args is a JSON array, such as '[5, \"five\"]'")
 		}
 		return nil
@@ -53,7 +54,8 @@ func (f *taskFlags) add(c *cobra.Command) {
 	f.text(s, "grace", "", "time between SIGTERM and SIGKILL when it has to end (default: 10s)",
 		func(text string) error {
 			d, err := duration(text)
-			if a.Grace = d; d == 0 {
+			a.Grace = d
+			if d == 0 {
 				a.Grace = -1
 			}
 			return err
@@ -119,7 +121,8 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 	command bool) (ask control.TaskAsk, err error) {
 	file := args[0]
 	if !command {
-		if f.ask.Program, err = program(file); err != nil {
+		f.ask.Program, err = program(file)
+		if err != nil {
 			return f.ask, asCommand(c, err, args)
 		}
 		f.ask.Name, args = filepath.Base(file), args[1:]

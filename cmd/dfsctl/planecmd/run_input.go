@@ -124,7 +124,8 @@ func (a *inputSender) send(ctx context.Context, id string) {
 		}
 		select {
 		case b, more := <-typed:
-			if ask.Data = b; !more {
+			ask.Data = b
+			if !more {
 				ask.End, typed = true, nil
 			}
 		case <-resized:

@@ -65,7 +65,8 @@ func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interrupt {
 		var more sync.WaitGroup
 		defer more.Wait()
 		more.Go(func() { i.killOnAnother(c, ids) })
-		if i.err = cancelTasks(c, ids(), nil); i.err != nil {
+		i.err = cancelTasks(c, ids(), nil)
+		if i.err != nil {
 			i.cancel() // the sidecar is unreachable, so dfsctl cannot wait for the tasks to end
 		}
 	})

@@ -80,7 +80,8 @@ func untilEnded(c *cobra.Command, ids []string, printResults bool,
 			if err != nil {
 				return err
 			}
-			if ended = append(ended, t); code == 0 {
+			ended = append(ended, t)
+			if code == 0 {
 				code = exitCode(t)
 			}
 		}
@@ -125,7 +126,8 @@ func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 
 func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.TaskInfo, err error) {
 	if v.client == nil {
-		if v.client, err = planeClient(c); err != nil {
+		v.client, err = planeClient(c)
+		if err != nil {
 			return control.TaskInfo{}, err
 		}
 	}
@@ -139,7 +141,8 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 		var doc control.Output
 		err := v.client.Ask(ctx, "task/output", ask, &doc)
 		timeToExplain := ctx.Err() != nil && c.Context().Err() == nil
-		if cancel(); timeToExplain && err != nil {
+		cancel()
+		if timeToExplain && err != nil {
 			explainWait(c, v.client, ask.ID)
 			continue
 		}

@@ -35,10 +35,12 @@ func schedCommand() *cobra.Command {
 		"priority: a task that has waited this long gains one step of priority (default 10s; 0 never)")
 	set.RunE = func(c *cobra.Command, args []string) (err error) {
 		ask := control.DisciplineAsk{Discipline: human.Discipline.Respell(args[0])}
-		if ask.Quantum, err = duration(*quantum); err != nil {
+		ask.Quantum, err = duration(*quantum)
+		if err != nil {
 			return err
 		}
-		if ask.Aging, err = duration(*aging); err != nil {
+		ask.Aging, err = duration(*aging)
+		if err != nil {
 			return err
 		}
 		if *aging != "" && ask.Aging == 0 {
@@ -85,7 +87,8 @@ func schedCache() *cobra.Command {
 	set.Flags().Uint64Var(&ask.Most, "entries", 100, "how many results are kept; 0: none, so that every task runs")
 	keep := human.Retention.Flag(set.Flags(), "keep", "1h", "how long they are kept")
 	set.RunE = func(c *cobra.Command, _ []string) (err error) {
-		if ask.Fresh, err = duration(*keep); err != nil {
+		ask.Fresh, err = duration(*keep)
+		if err != nil {
 			return err
 		}
 		return planeDo(c, "cache/set", ask, show)

@@ -91,7 +91,8 @@ func processNamed(as string) string { return cmp.Or(as, os.Getenv(processVariabl
 // dfsctl lives. If dfsctl runs a command, it is held while dfsctl itself lives.
 func (h holding) hold(command bool) (hold control.Hold, err error) {
 	hold = control.Hold{Owner: processNamed(*h.owner), PID: *h.pid}
-	if hold.TTL, err = duration(*h.ttl); err != nil {
+	hold.TTL, err = duration(*h.ttl)
+	if err != nil {
 		return hold, err
 	}
 	switch {
@@ -136,13 +137,15 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 		var err error
 		ask.Name = args[0]
 		command := args[1:]
-		if ask.Hold, err = h.hold(len(command) > 0); err != nil {
+		ask.Hold, err = h.hold(len(command) > 0)
+		if err != nil {
 			return err
 		}
 		if ask.Consume && ask.Hold.TTL > 0 {
 			return fault.New("sem wait", fault.Invalid, "--consume and --hold exclude each other")
 		}
-		if ask.Timeout, err = duration(*timeout); err != nil {
+		ask.Timeout, err = duration(*timeout)
+		if err != nil {
 			return err
 		}
 		g, err := planeAsk[control.Grant](c, "sem/wait", ask)

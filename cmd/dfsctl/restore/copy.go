@@ -93,7 +93,8 @@ func (c *copier) copy(from, to entry, only []string) error {
 	if err != nil {
 		return err
 	}
-	if c.count(); linked {
+	c.count()
+	if linked {
 		return nil
 	}
 	if a.links > 1 && !a.IsDir() {
@@ -111,7 +112,8 @@ func (c *copier) copy(from, to entry, only []string) error {
 
 // count notes a restored file.
 func (c *copier) count() {
-	if c.Files++; c.Progress != nil {
+	c.Files++
+	if c.Progress != nil {
 		c.Progress(c.Result)
 	}
 }
@@ -147,7 +149,8 @@ func (c *copier) eachName(src *dir, restore func(name string) error) error {
 	for _, name := range names {
 		switch err := restore(name); {
 		case errors.Is(err, errUnreadable):
-			if c.Unreadable++; len(c.Skipped) < skippedMax {
+			c.Unreadable++
+			if len(c.Skipped) < skippedMax {
 				c.Skipped = append(c.Skipped, entry{src, name}.path())
 			}
 		case err != nil:

@@ -122,7 +122,8 @@ func exchange(a, b entry) error {
 }
 
 func attributesOf(e entry) (a attributes, err error) {
-	if a.FileInfo, err = os.Lstat(e.at()); err != nil {
+	a.FileInfo, err = os.Lstat(e.at())
+	if err != nil {
 		return a, err
 	}
 	st := a.Sys().(*syscall.Stat_t)

@@ -49,7 +49,8 @@ func exchange(a, b entry) error {
 }
 
 func attributesOf(e entry) (a attributes, err error) {
-	if a.FileInfo, err = os.Lstat(e.at()); err == nil {
+	a.FileInfo, err = os.Lstat(e.at())
+	if err == nil {
 		a.atime, a.mtime = a.ModTime(), a.ModTime()
 	}
 	return a, err

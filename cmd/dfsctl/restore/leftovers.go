@@ -29,7 +29,8 @@ func (l *Leftovers) note(path string, names []string) (found []string) {
 		} else if !isStage(name) {
 			continue
 		}
-		if found = append(found, name); !slices.Contains(*list, filepath.Join(path, name)) {
+		found = append(found, name)
+		if !slices.Contains(*list, filepath.Join(path, name)) {
 			*list = append(*list, filepath.Join(path, name))
 		}
 	}

@@ -92,10 +92,12 @@ func (s *site) makePrivate(name string) (*dir, error) {
 }
 
 func (s *site) open() (err error) {
-	if s.dir, err = s.at.open(); err == nil {
+	s.dir, err = s.at.open()
+	if err == nil {
 		s.was, err = attributesOf(s.self())
 	}
-	if s.stay = map[string]bool{}; err == nil {
+	s.stay = map[string]bool{}
+	if err == nil {
 		s.present, err = s.names()
 	}
 	return s.at.failed(err)
@@ -103,7 +105,8 @@ func (s *site) open() (err error) {
 
 // prepare does all work for a site that needs room.
 func (c *copier) prepare(s *site, from entry) (err error) {
-	if s.then, err = attributesOf(from); err != nil {
+	s.then, err = attributesOf(from)
+	if err != nil {
 		return c.unreadable(from, err)
 	}
 	src, err := from.open()
@@ -159,7 +162,8 @@ func (c *copier) prepareEntry(s *site, from entry) (err error) {
 		return nil
 	}
 	if s.stage == nil {
-		if s.stage, err = s.makePrivate(stageName()); err != nil {
+		s.stage, err = s.makePrivate(stageName())
+		if err != nil {
 			return err
 		}
 		c.try("layouts", setLayout(s.stage.self(), s.layout)) // for the files that are created in it

@@ -188,7 +188,8 @@ func missing(path string) bool {
 // staged calls fn with a private directory inside in, and then removes that directory.
 func (c *copier) staged(in *dir, fn func() error) (err error) {
 	e := entry{in, stageName()}
-	if c.stage, err = e.makePrivate(); err != nil {
+	c.stage, err = e.makePrivate()
+	if err != nil {
 		return &fs.PathError{Op: "write to", Path: in.path, Err: cause(err)}
 	}
 	defer c.stage.Close()

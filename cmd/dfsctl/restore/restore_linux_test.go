@@ -67,7 +67,8 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 	for _, name := range []string{"/a", "/b", "/c"} {
 		want(t, top+name, "then")
 	}
-	if want(t, top+"/b"+asideSuffix, "meanwhile"); !slices.Equal(c.Displaced, []string{top + "/b" + asideSuffix}) {
+	want(t, top+"/b"+asideSuffix, "meanwhile")
+	if !slices.Equal(c.Displaced, []string{top + "/b" + asideSuffix}) {
 		t.Errorf("displaced: %q", c.Displaced)
 	}
 }

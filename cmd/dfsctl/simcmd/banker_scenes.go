@@ -34,7 +34,8 @@ func bankerScenes(f *film, p banker.Problem) {
 	}
 	first := 0
 	for first < len(p.Ops) && p.Ops[first].Verb == "process" && b.Do(p.Ops[first]).Err == nil {
-		if first++; f.tooMany(first, "processes") {
+		first++
+		if f.tooMany(first, "processes") {
 			return
 		}
 	}
@@ -69,7 +70,8 @@ func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
 	turns := []turn{}
 	now := func(text string) scene {
 		s := bankScene(f, b, turns)
-		if s.Text, s.Row = text, row; row > 0 {
+		s.Text, s.Row = text, row
+		if row > 0 {
 			s.Figures = "This is the state as if the request were granted."
 		}
 		return s

@@ -36,7 +36,8 @@ func classicScenes(f *film, problem string, d classicDoc) {
 				slices.DeleteFunc(slices.Clone(waiting), func(who string) bool { return last[who] != what })...))
 		}
 		if i == len(d.Moves)-1 {
-			if s.Text, s.Tone = s.Text+"; "+classicEnd(d), good; len(d.Deadlocked) > 0 {
+			s.Text, s.Tone = s.Text+"; "+classicEnd(d), good
+			if len(d.Deadlocked) > 0 {
 				s.Tone = bad
 			}
 		}

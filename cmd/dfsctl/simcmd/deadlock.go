@@ -131,14 +131,16 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 	doc := newDeadlockDoc(g)
 	if f.Changed("chase") {
 		initiator, _ := f.GetString("chase")
-		if doc.Chase, err = chase(g, initiator); err != nil {
+		doc.Chase, err = chase(g, initiator)
+		if err != nil {
 			return nil, err
 		}
 	}
 	show := deadlockText
 	if f.Changed("prevent") {
 		rule, _ := f.GetString("prevent")
-		if doc.Prevention, err = prevent(g, rule); err != nil {
+		doc.Prevention, err = prevent(g, rule)
+		if err != nil {
 			return nil, err
 		}
 	}

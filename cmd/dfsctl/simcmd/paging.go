@@ -128,14 +128,16 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 		}
 		doc.Steps = append(doc.Steps, p)
 	}
-	if doc.Access, err = accessTime(f, r.Faults, len(refs)); err != nil {
+	doc.Access, err = accessTime(f, r.Faults, len(refs))
+	if err != nil {
 		return nil, err
 	}
 	if n, _ := f.GetInt("curve"); f.Changed("curve") {
 		if n < 1 || n > 1000 {
 			return nil, fmt.Errorf("--curve %d: 1 to 1000", n)
 		}
-		if doc.Curve, err = paging.FaultCurve(refs, n, paging.Name(policy)); err != nil {
+		doc.Curve, err = paging.FaultCurve(refs, n, paging.Name(policy))
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -336,7 +338,8 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) 
 		doc.Frames = max(doc.Frames, s.Size)
 		doc.Steps = append(doc.Steps, p)
 	}
-	if doc.Access, err = accessTime(f, doc.Faults, len(refs)); err != nil {
+	doc.Access, err = accessTime(f, doc.Faults, len(refs))
+	if err != nil {
 		return nil, err
 	}
 	title := fmt.Sprintf("working-set, window %d, up to %d frames", window, doc.Frames)

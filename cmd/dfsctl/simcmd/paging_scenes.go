@@ -65,7 +65,8 @@ func pagingScenes(f *film, refs []paging.Ref, d pagingDoc, tlbs [][]paging.Mappi
 	i, faults := 0, 0
 	_, _ = paging.Watch(refs, d.Frames, policy, func(step paging.Step, m paging.Memory) bool { // it had no error for d
 		cells := frameCells(policy, m, d.Labels, d.Frames)
-		if cells[step.Frame].Tone = good; step.Fault {
+		cells[step.Frame].Tone = good
+		if step.Fault {
 			cells[step.Frame].Tone = bad
 		}
 		s := referenceScene(d, i, cells, &faults)

@@ -159,24 +159,29 @@ func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, 
 		if !f.Changed("years") && !f.Changed("failures") {
 			o.Years, o.Failures = 0, 0
 		}
-		if o.Steps, err = readSteps(c, f); err != nil {
+		o.Steps, err = readSteps(c, f)
+		if err != nil {
 			return o, err
 		}
 	}
 	text := func(name string) string { s, _ := f.GetString(name); return s }
-	if o.Layout, err = placement.ParseLayout(human.PlainLayout(text("layout"))); err != nil {
+	o.Layout, err = placement.ParseLayout(human.PlainLayout(text("layout")))
+	if err != nil {
 		return o, err
 	}
-	if o.Capacity, err = human.ParseSize(text("capacity")); err != nil {
+	o.Capacity, err = human.ParseSize(text("capacity"))
+	if err != nil {
 		return o, err
 	}
-	if o.Rate, err = human.ParseRate(text("rate")); err != nil {
+	o.Rate, err = human.ParseRate(text("rate"))
+	if err != nil {
 		return o, err
 	}
 	o.Grace = absence.Default
 	for name, to := range map[string]*time.Duration{"replace-after": &o.Replace, "repair-after": &o.Grace.Vanished,
 		"repair-after-stop": &o.Grace.Planned} {
-		if *to, err = human.ParseDuration(text(name)); err != nil {
+		*to, err = human.ParseDuration(text(name))
+		if err != nil {
 			return o, err
 		}
 	}

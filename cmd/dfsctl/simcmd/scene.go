@@ -118,7 +118,8 @@ type edge struct {
 // add appends a scene. It returns false if the film is full.
 func (f *film) add(s scene) bool {
 	b, _ := json.Marshal(s) // it has only strings and whole numbers
-	if f.bytes += len(b); len(f.Scenes) == mostScenes || f.bytes > mostFilmBytes {
+	f.bytes += len(b)
+	if len(f.Scenes) == mostScenes || f.bytes > mostFilmBytes {
 		f.full = true
 		f.Cut = fmt.Sprintf("Only the first %d steps are drawn. The result is that of all steps.", len(f.Scenes))
 		return false
@@ -194,7 +195,8 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 		lab.Text = withoutHints(text)
 	}
 	if s.sheet != nil {
-		if lab.Sheet = s.sheet(); len(lab.Sheet.Rows) > mostRows {
+		lab.Sheet = s.sheet()
+		if len(lab.Sheet.Rows) > mostRows {
 			lab.Sheet = nil
 		}
 	}

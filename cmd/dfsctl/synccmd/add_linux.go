@@ -145,10 +145,12 @@ func (a *addition) begin(f keeper.Folder) error {
 	if err != nil {
 		return err
 	}
-	if a.doc.Plan, err = a.preview(f, missing); err != nil {
+	a.doc.Plan, err = a.preview(f, missing)
+	if err != nil {
 		return err
 	}
-	if a.doc.Readers, err = a.planAccess(f, missing, mode, a.doc.Plan.ClosedHere); err != nil {
+	a.doc.Readers, err = a.planAccess(f, missing, mode, a.doc.Plan.ClosedHere)
+	if err != nil {
 		return err
 	}
 	if !cli.JSON(a.Command) {
@@ -208,7 +210,8 @@ func printPlan(w io.Writer, f keeper.Folder, missing string, plan *synced.Previe
 	}
 	printAmounts(w, plan)
 	fmt.Fprintf(w, "  equal already:\t%s\n", cli.Count(plan.Equal, "file"))
-	if printNames(w, "differs", plan.Conflicts); len(plan.Conflicts) > 0 {
+	printNames(w, "differs", plan.Conflicts)
+	if len(plan.Conflicts) > 0 {
 		fmt.Fprintln(w, "    the drive's version keeps the name, and the local one becomes a conflict copy")
 	}
 	printStuck(w, plan.Stuck)

@@ -73,7 +73,8 @@ func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, er
 	err := a.Context().Err()
 	if err == nil && !cli.JSON(a.Command) {
 		err = cli.Answer(a.Command, nil, func(w io.Writer) {
-			if printChange(w, f, dropped, plan, unknown); unknown == nil {
+			printChange(w, f, dropped, plan, unknown)
+			if unknown == nil {
 				a.doc.Readers.print(w)
 			}
 		})

@@ -115,7 +115,8 @@ func printReport(w io.Writer, r keeper.Report) {
 	printOld(w, r.Old)
 	printNames(w, "ignored", r.Ignore)
 	printStuck(w, r.Stuck)
-	if printNames(w, "conflict", r.Conflicts); len(r.Conflicts) > 0 {
+	printNames(w, "conflict", r.Conflicts)
+	if len(r.Conflicts) > 0 {
 		fmt.Fprintln(w, "    next: compare such a copy with the file beside it, then remove or rename the copy")
 		fmt.Fprintln(w, "          in the copy of a repository with linked work trees, first run: git worktree repair")
 	}
@@ -126,7 +127,8 @@ func printOld(w io.Writer, old synced.Old) {
 		fmt.Fprintf(w, "  note: %s/old may take a tenth of the free space, so it dropped earlier versions on %s\n",
 			synced.StateDir, old.TrimmedOn)
 	}
-	if printNames(w, "kept", old.Changed); len(old.Changed) > 0 {
+	printNames(w, "kept", old.Changed)
+	if len(old.Changed) > 0 {
 		fmt.Fprintln(w, "    a program has changed such an earlier version, so it neither travels nor expires\n"+
 			"    next: move it out, or delete it")
 	}
@@ -138,7 +140,8 @@ func printStuck(w io.Writer, all []synced.Stuck) {
 	names := map[synced.Stuck][]string{}
 	for _, s := range all {
 		kind := synced.Stuck{Reason: s.Reason, Cure: s.Cure, Skipped: s.Skipped}
-		if names[kind] = append(names[kind], s.Path); len(names[kind]) == 1 {
+		names[kind] = append(names[kind], s.Path)
+		if len(names[kind]) == 1 {
 			kinds = append(kinds, kind)
 		}
 	}

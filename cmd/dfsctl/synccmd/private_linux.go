@@ -150,7 +150,8 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 		plan.mode = there.Narrow(mode, gid)
 		here = here.Behind(plan.mode, gid, false)
 	case missing == f.Drive:
-		if plan.mode = here.Narrow(mode, gid); a.private {
+		plan.mode = here.Narrow(mode, gid)
+		if a.private {
 			plan.mode &= 0o700
 		} else if f.Open {
 			plan.mode = mode
@@ -228,7 +229,8 @@ func (a *addition) changeAccess(f keeper.Folder, open bool) (_ keeper.Folder, er
 	}
 	wasOpen := f.Open
 	f.Open = open
-	if a.doc.Readers, err = a.planAccess(f, "", 0, nil); err == nil && !cli.JSON(a.Command) {
+	a.doc.Readers, err = a.planAccess(f, "", 0, nil)
+	if err == nil && !cli.JSON(a.Command) {
 		err = cli.Answer(a.Command, nil, func(w io.Writer) {
 			fmt.Fprintf(w, "plan for the rights of %s:\n", shown(f.Drive))
 			a.doc.Readers.print(w)

@@ -91,7 +91,8 @@ func (c *Certificate) read() error {
 	if err != nil {
 		return err
 	}
-	if c.text = text; c.current.Swap(&pair) != nil {
+	c.text = text
+	if c.current.Swap(&pair) != nil {
 		c.Log.Info("new certificate", "sha256", certificate.Fingerprint(&pair))
 	}
 	return nil

@@ -28,7 +28,8 @@ func TestAnswersForAMac(t *testing.T) {
 	r, w := httptest.NewRequest("MOVE", "/a", nil), httptest.NewRecorder()
 	r.Header.Set("User-Agent", agent)
 	(&request{Server: f.Server, w: &response{ResponseWriter: w}, r: r}).fail(refusal{409, "use mv"})
-	if f.says(w, "use mv"); w.Code != 403 {
+	f.says(w, "use mv")
+	if w.Code != 403 {
 		t.Errorf("status %d for a refused move", w.Code)
 	}
 
@@ -103,7 +104,8 @@ func TestFirstRequestsOnThePortForTLS(t *testing.T) {
 			_, err := io.WriteString(c, "PROPFIND /a%20b?c HTTP/1.1\r\nHost: nas:7422\r\n"+header+"\r\n")
 			f.must(err)
 			got, err := http.ReadResponse(bufio.NewReader(c), nil)
-			if f.must(err); got.StatusCode != status || got.Header.Get("Location") != location {
+			f.must(err)
+			if got.StatusCode != status || got.Header.Get("Location") != location {
 				t.Errorf("%s %v, want %d %s", got.Status, got.Header, status, location)
 			}
 		}

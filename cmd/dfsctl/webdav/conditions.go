@@ -126,7 +126,8 @@ func (q *request) conditions(info fs.FileInfo) error {
 // matches reports whether one of the entity tags in the values of a header is that of info.
 func matches(values []string, info fs.FileInfo, weak bool) bool {
 	for tag := range strings.SplitSeq(strings.Join(values, ","), ",") {
-		if tag = strings.TrimSpace(tag); weak {
+		tag = strings.TrimSpace(tag)
+		if weak {
 			tag = strings.TrimPrefix(tag, "W/")
 		}
 		if info != nil && (tag == "*" || tag == etag(info)) {

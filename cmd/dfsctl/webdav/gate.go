@@ -103,7 +103,8 @@ func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s, seen := g.sources[from]
-	switch wait = g.wait(s, now); {
+	wait = g.wait(s, now)
+	switch {
 	case wait > 0:
 		return false, false, wait
 	case ofLogin || subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1:

@@ -93,7 +93,8 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	install(PublicFile, "given.crt")
 	install("private.pem", "given.key")
 	given := load(&Certificate{File: f.path("given.crt"), KeyFile: f.path("given.key")})
-	if f.now = f.now.Add(ownLasts - renewBefore); shown(own(f.dir)) != first {
+	f.now = f.now.Add(ownLasts - renewBefore)
+	if shown(own(f.dir)) != first {
 		t.Error("a restart has changed the certificate")
 	}
 	f.now = f.now.Add(time.Second)
@@ -106,7 +107,8 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	if shown(given) != first || strings.Count(f.log.String(), "stays in use") != 1 {
 		t.Errorf("half a renewal: %s", &f.log)
 	}
-	if install("private.pem", "given.key"); shown(given) != second {
+	install("private.pem", "given.key")
+	if shown(given) != second {
 		t.Error("the given certificate was not read again")
 	}
 }

@@ -55,7 +55,8 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 			f.ask(403, line, "", "Sec-Fetch-Site: same-origin")
 		}
 		cookie, err := http.ParseSetCookie(w.Header().Get("Set-Cookie"))
-		if f.must(err); !cookie.HttpOnly || cookie.Path+"/" != link || w.Header().Get("Location") != link+"a?b" {
+		f.must(err)
+		if !cookie.HttpOnly || cookie.Path+"/" != link || w.Header().Get("Location") != link+"a?b" {
 			t.Error(w.Header())
 		}
 		ticket = "Cookie: " + ticketCookie + "=" + cookie.Value

@@ -46,7 +46,8 @@ func (l ownLinks) use(fn func(*access.Table) error) error {
 
 // LinkTo sets the kind and the object of a link to an open file or folder. It checks the calling goroutine's rights.
 func LinkTo(link *access.Row, f *os.File, upload bool) (err error) {
-	if link.Kind, err = linkKind(f, upload); err == nil {
+	link.Kind, err = linkKind(f, upload)
+	if err == nil {
 		link.Object, err = identityOf(f)
 	}
 	return err

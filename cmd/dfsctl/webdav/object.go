@@ -37,7 +37,8 @@ func (q *request) checkObject() error {
 		return nil
 	}
 	object, info, err := objectAt(q.root, cmp.Or(q.file, "."))
-	if q.shared = info; err == nil && object != q.row.Object {
+	q.shared = info
+	if err == nil && object != q.row.Object {
 		return errEnded
 	}
 	return err

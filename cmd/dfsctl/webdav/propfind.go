@@ -33,7 +33,8 @@ type query struct {
 
 func queryOf(asked *element) (query, error) {
 	f := query{all: asked == nil || asked.child("allprop") != nil, namesOnly: asked.child("propname") != nil}
-	if f.all = f.all || f.namesOnly; !f.all && asked.child("prop") == nil {
+	f.all = f.all || f.namesOnly
+	if !f.all && asked.child("prop") == nil {
 		return f, badRequest("the propfind asks for nothing")
 	}
 	for _, e := range cmp.Or(asked.child("prop"), asked.child("include")).elements() {
@@ -177,7 +178,8 @@ func (q *request) computed(local string, e entry) (text string, ok bool) {
 			text = "<D:collection/>"
 		}
 	case "displayname":
-		if text = path.Base(e.name); e.name == "." {
+		text = path.Base(e.name)
+		if e.name == "." {
 			text = q.title()
 		}
 		text = escape(text)

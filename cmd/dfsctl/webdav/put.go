@@ -28,13 +28,16 @@ func (q *request) newDraft(name string, perm fs.FileMode) (*draft, error) {
 	}
 	defer dir.Close()
 	d := &draft{}
-	if d.File, err = drafts.CreateUnnamed(dir, perm); !errors.Is(err, errors.ErrUnsupported) {
+	d.File, err = drafts.CreateUnnamed(dir, perm)
+	if !errors.Is(err, errors.ErrUnsupported) {
 		return d, err
 	}
-	if d.staged, d.end, err = q.stage(name); err != nil {
+	d.staged, d.end, err = q.stage(name)
+	if err != nil {
 		return nil, err
 	}
-	if d.File, err = q.root.OpenFile(d.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm); err != nil {
+	d.File, err = q.root.OpenFile(d.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	if err != nil {
 		d.end()
 	}
 	return d, err
@@ -68,7 +71,8 @@ func (q *request) publish(d *draft, name string, replace bool) error {
 		}
 		return syncOpen(dir)
 	}
-	if d.staged, d.end, err = q.stage(name); err != nil { // a link cannot replace a name
+	d.staged, d.end, err = q.stage(name)
+	if err != nil { // a link cannot replace a name
 		return err
 	}
 	if err := drafts.Link(d.File, dir, path.Base(d.staged)); err != nil {

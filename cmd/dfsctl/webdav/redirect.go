@@ -26,7 +26,8 @@ func (c *redirectConn) Read(p []byte) (int, error) {
 	if c.begun || n == 0 {
 		return n, err
 	}
-	if c.begun = true; p[0] < 'A' || p[0] > 'Z' { // TLS begins with the byte 22, and HTTP with a method
+	c.begun = true
+	if p[0] < 'A' || p[0] > 'Z' { // TLS begins with the byte 22, and HTTP with a method
 		return n, err
 	}
 	_ = c.SetDeadline(time.Now().Add(localrpc.AskWithin)) // fails only without deadlines

@@ -9,7 +9,8 @@ import (
 func (q *request) scope() filepage.Scope {
 	s := filepage.Scope{Root: q.root, Prefix: q.prefix + "/", Title: q.title(), ReadOnly: !q.writes(),
 		History: q.history(), File: q.file, Shared: q.shared, Until: q.row.Until, Account: q.account}
-	if s.UploadOnly = q.row.Kind == access.Upload; s.UploadOnly {
+	s.UploadOnly = q.row.Kind == access.Upload
+	if s.UploadOnly {
 		s.Room = q.row.Limit - q.budgets.of(q.row).Load()
 	}
 	if q.writes() && q.o.Table != nil {

@@ -64,7 +64,8 @@ func (b *body) Read(p []byte) (int, error) {
 	}
 	_ = b.control.SetReadDeadline(time.Now().Add(stallMax))
 	n, err := b.ReadCloser.Read(p)
-	if b.ended = err == io.EOF; err != nil && !b.ended {
+	b.ended = err == io.EOF
+	if err != nil && !b.ended {
 		err = badRequest("the request was cut off")
 	}
 	return n, err

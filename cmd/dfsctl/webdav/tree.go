@@ -141,10 +141,12 @@ func (q *request) destination() (string, error) {
 // mayTransfer checks all conditions of a COPY or MOVE, except the locks of the source.
 func (q *request) mayTransfer(to string) (t transfer, err error) {
 	t.to = to
-	if t.source, err = q.existing(); err != nil {
+	t.source, err = q.existing()
+	if err != nil {
 		return t, err
 	}
-	if t.target, err = q.look(to); err != nil {
+	t.target, err = q.look(to)
+	if err != nil {
 		return t, err
 	}
 	into, err := q.liesIn(to, t.source)

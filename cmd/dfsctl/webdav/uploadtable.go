@@ -76,11 +76,13 @@ func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*keptUpload
 		if u.ended {
 			count, most, lasts = &ended, endedMax, endedLasts
 		}
-		if *count++; *count > most || now.Sub(u.used) > lasts {
+		*count++
+		if *count > most || now.Sub(u.used) > lasts {
 			dropped, all = append(dropped, u), slices.Delete(all, i, i+1)
 		}
 	}
-	if t.byVisitor[visitor] = all; len(all) == 0 {
+	t.byVisitor[visitor] = all
+	if len(all) == 0 {
 		delete(t.byVisitor, visitor)
 	}
 	return dropped

@@ -71,10 +71,12 @@ func (q *request) admit(row access.Row) (err error) {
 	if !inside {
 		return refusal{http.StatusForbidden, "the server now serves another directory"}
 	}
-	if q.row, q.dir = row, dir; row.Kind == access.File {
+	q.row, q.dir = row, dir
+	if row.Kind == access.File {
 		q.dir, q.file = path.Dir(dir), path.Base(dir)
 	}
-	if q.account, err = access.Lookup(row.Account); err != nil {
+	q.account, err = access.Lookup(row.Account)
+	if err != nil {
 		return q.unavailable(err)
 	}
 	return nil

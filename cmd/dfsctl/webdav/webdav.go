@@ -197,10 +197,12 @@ func (q *request) serve() (err error) {
 	case resumes:
 		handle = (*request).resume
 	}
-	if q.name, err = nameOf(strings.TrimPrefix(q.r.URL.Path, q.prefix)); err != nil {
+	q.name, err = nameOf(strings.TrimPrefix(q.r.URL.Path, q.prefix))
+	if err != nil {
 		return err
 	}
-	if q.ifs, err = parseIf(q.r.Header.Get("If")); err != nil {
+	q.ifs, err = parseIf(q.r.Header.Get("If"))
+	if err != nil {
 		return err
 	}
 	return q.enter(func(q *request) error {

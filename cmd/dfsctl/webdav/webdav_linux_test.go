@@ -91,7 +91,8 @@ func (f *fixture) send(want int, line string, body io.Reader, headers ...string)
 		name, value, _ := strings.Cut(h, ": ")
 		r.Header.Set(name, value)
 	}
-	if f.ServeHTTP(w, r); w.Code != want {
+	f.ServeHTTP(w, r)
+	if w.Code != want {
 		f.Errorf("%s %q: %d %s, want %d", line, headers, w.Code, w.Body, want)
 	}
 	return w
@@ -325,10 +326,12 @@ func TestNewFilesAreAskedForPropertiesAgain(t *testing.T) {
 	var bare bareFiles
 	changed := time.Unix(0, versionOf(info).changed)
 	later := changed.Add(time.Hour)
-	if bare.add(info, changed); !bare.has(info, changed) || bare.has(info, later) {
+	bare.add(info, changed)
+	if !bare.has(info, changed) || bare.has(info, later) {
 		t.Error("the answer for a new file is not kept, or kept for ever")
 	}
-	if bare.add(info, later); !bare.has(info, later) {
+	bare.add(info, later)
+	if !bare.has(info, later) {
 		t.Error("the answer for an old file is not kept")
 	}
 }
@@ -421,7 +424,8 @@ func TestCutConnections(t *testing.T) {
 		fmt.Fprintf(c, "PUT /a HTTP/1.1\r\nHost: x\r\n%s\r\n%s", basic(password), rest)
 		f.must(c.(*net.TCPConn).CloseWrite())
 		answer, err := io.ReadAll(c)
-		if c.Close(); !bytes.HasPrefix(answer, []byte("HTTP/1.1 400")) {
+		c.Close()
+		if !bytes.HasPrefix(answer, []byte("HTTP/1.1 400")) {
 			t.Errorf("%q: %s, %v", rest, answer, err)
 		}
 	}

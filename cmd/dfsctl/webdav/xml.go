@@ -75,7 +75,8 @@ func parseXML(text []byte) (*element, error) {
 		switch t := token.(type) {
 		case xml.StartElement:
 			e, ok := newElement(t)
-			if count++; !ok || count > elementsMax {
+			count++
+			if !ok || count > elementsMax {
 				return nil, bad
 			}
 			parent.children, open = append(parent.children, e), append(open, e)

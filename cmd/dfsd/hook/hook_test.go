@@ -22,7 +22,8 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 	refuse := 1 // the first call
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var e admin.Event
-		if refuse--; refuse >= 0 {
+		refuse--
+		if refuse >= 0 {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		} else if err := json.NewDecoder(r.Body).Decode(&e); err != nil || r.Method != http.MethodPost {
 			t.Errorf("%s, %v", r.Method, err)
@@ -126,7 +127,8 @@ func TestALostMajorityCallsTheHookAfterTheGraceTime(t *testing.T) {
 		calls  int
 	}{{lost, 0, 0}, {lost, h.grace - 1, 0}, {lost, h.grace, 1}, {lost, 2 * h.grace, 1}, {over, time.Hour, 1},
 		{over, 2 * time.Hour, 1}} {
-		if h.lookAtOutage(t.Context(), step.events, began.Add(step.after)); len(kinds()) != step.calls {
+		h.lookAtOutage(t.Context(), step.events, began.Add(step.after))
+		if len(kinds()) != step.calls {
 			t.Errorf("step %d: called for %q", i, kinds())
 		}
 	}

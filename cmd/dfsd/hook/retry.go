@@ -41,7 +41,8 @@ func (q *alerts) add(a alert) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	a.pause, a.due = retryFirst, time.Now().Add(retryFirst)
-	if q.list, q.unsaved = append(q.list, &a), true; len(q.list) > alertsMax {
+	q.list, q.unsaved = append(q.list, &a), true
+	if len(q.list) > alertsMax {
 		i := slices.IndexFunc(q.list, func(b *alert) bool { return b.Event.Severity != admin.SeverityError || b == &a })
 		q.list = slices.Delete(q.list, i, i+1)
 	}

@@ -71,7 +71,8 @@ func (h *Hook) watch(ctx context.Context) {
 			if h.looping.Swap(false) {
 				h.fail(ctx, fmt.Sprintf("its daemon has crashed %d times, and is restarted again", loopCrashes))
 			}
-			if silent += hookEvery; silent == limit {
+			silent += hookEvery
+			if silent == limit {
 				h.fail(ctx, fmt.Sprintf("its daemon has not answered for %.0f minutes", limit.Minutes()))
 			}
 		}
@@ -101,7 +102,8 @@ func (h *Hook) tellStuck(
 			continue
 		}
 		at := e.Time.UnixNano()
-		if waiting[at] = before[at] + hookEvery; waiting[at] == stuckAfter && h.claim(e) {
+		waiting[at] = before[at] + hookEvery
+		if waiting[at] == stuckAfter && h.claim(e) {
 			h.tell(ctx, e)
 		}
 	}

@@ -79,7 +79,8 @@ func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
 	h, kinds := listening(t, nil)
 	expect := func(trouble string, served bool, calls int) {
 		t.Helper()
-		if h.tellEnd(t.Context(), trouble, "it has ended", served); len(kinds()) != calls {
+		h.tellEnd(t.Context(), trouble, "it has ended", served)
+		if len(kinds()) != calls {
 			t.Errorf("%d calls, want %d", len(kinds()), calls)
 		}
 	}

@@ -22,7 +22,8 @@ func TestActivity(t *testing.T) {
 		t.Helper()
 		doc := a.until(now.Add(-time.Second), day)
 		for _, s := range doc.Steps {
-			if want[s.Written]--; s.Start.Before(doc.From) || !s.Start.Before(doc.To) {
+			want[s.Written]--
+			if s.Start.Before(doc.From) || !s.Start.Before(doc.To) {
 				t.Errorf("%s: a step at %v, outside of %v to %v", what, s.Start, doc.From, doc.To)
 			}
 		}

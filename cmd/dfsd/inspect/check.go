@@ -56,7 +56,8 @@ func (in *Inspector) judgeExtents(
 	defer cancel()
 	state := func(n, k int) *string { return &w.Extents[n].Replicas[k].State }
 	for n, why := range in.checks().Unsafe(ctx, v, layout, m, state) {
-		if w.Extents[n].Safe = why == ""; why != "" && w.Unsafe == "" {
+		w.Extents[n].Safe = why == ""
+		if why != "" && w.Unsafe == "" {
 			w.Unsafe = fmt.Sprintf("the extent at %d %s", m[n].Off, why)
 		}
 	}

@@ -152,7 +152,8 @@ func planOf(w placement.Layout, members int) admin.LayoutPlan {
 // directory returns the inode that a path names, which must be a directory.
 func (in *Inspector) directory(ctx context.Context, path string) (top meta.Inode, err error) {
 	err = in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
-		if top = i; i.Type != meta.Dir {
+		top = i
+		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "a layout is a directory's")
 		}
 		return nil

@@ -50,7 +50,8 @@ func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 	if err != nil {
 		return doc, err
 	}
-	if doc.More = len(inos) > admin.LockedMax; doc.More {
+	doc.More = len(inos) > admin.LockedMax
+	if doc.More {
 		inos = inos[:admin.LockedMax]
 	}
 	silent := silentSessions{}

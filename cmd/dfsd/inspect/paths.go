@@ -63,7 +63,8 @@ func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, 
 			trail = append(trail, next)
 			continue
 		}
-		if links++; links > linksMax || strings.HasPrefix(next.Target, "/") {
+		links++
+		if links > linksMax || strings.HasPrefix(next.Target, "/") {
 			return next, fault.New(path, fault.Loop, "the symlink %s leads out of the drive, or round and round", name)
 		}
 		rest = append(strings.Split(next.Target, "/"), rest...)

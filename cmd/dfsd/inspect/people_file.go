@@ -47,7 +47,8 @@ func (f *RegisterFile) Change(fn func(people.Register) (people.Register, error))
 	if refused != nil {
 		return refused
 	}
-	if f.newest.Store(reg); err == nil && !slices.Equal(reg, f.saved) {
+	f.newest.Store(reg)
+	if err == nil && !slices.Equal(reg, f.saved) {
 		text, _ := json.Marshal(reg) // texts and numbers cannot fail
 		if err = disk.Replace(f.Dir, peopleFile, f.Cipher.Seal(nil, text, []byte(peopleFile))); err == nil {
 			f.saved = reg

@@ -90,7 +90,8 @@ func (p *Pinner) add(ctx context.Context, q pin.Pin) error {
 		return err
 	}
 	_, err = pin.Root(v, p.Files.PinRights(q), q.Path)
-	if v.Close(); err != nil {
+	v.Close()
+	if err != nil {
 		return err
 	}
 	return p.Pins.Add(ctx, q)

@@ -97,7 +97,8 @@ func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLim
 		op.MaxFiles = *l.Files
 	}
 	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
-		switch op.Dir = i.Ino; {
+		op.Dir = i.Ino
+		switch {
 		case i.Type != meta.Dir:
 			return fault.New(path, fault.NotDir, "only a directory can have a quota")
 		case op.MaxBytes == meta.NoLimit && op.MaxFiles == meta.NoLimit && i.Tree != i.Ino:

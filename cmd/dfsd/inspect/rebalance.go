@@ -42,7 +42,8 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 	members := b.Jobs.Peers()
 	if verb == admin.RebalancePlan {
 		r.LeftBytes = 0
-		if r.Moves, err = b.preview(ctx, plan, members); err != nil {
+		r.Moves, err = b.preview(ctx, plan, members)
+		if err != nil {
 			return r, err
 		}
 		for _, m := range r.Moves {

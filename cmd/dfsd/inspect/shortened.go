@@ -24,7 +24,8 @@ func (o *Observer) shortenedStatus(ctx context.Context) admin.Shortened {
 
 // describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
 func describeShortened(v *meta.Image, who caller, files []meta.Inode) (s admin.Shortened) {
-	if s.Count = len(files); s.Count > 0 {
+	s.Count = len(files)
+	if s.Count > 0 {
 		s.Files = []admin.Path{}
 	}
 	for _, n := range files {

@@ -143,7 +143,8 @@ func (s *sum) list(ctx context.Context, dir found) error {
 		for i := range list {
 			d := &list[i]
 			f := found{d.Inode.Ino, dir.entry}
-			if after = d.Cursor; f.entry < 0 {
+			after = d.Cursor
+			if f.entry < 0 {
 				f.entry = len(s.entries)
 				s.entries = append(s.entries, admin.SizedEntry{Path: d.Name, Type: typeText[d.Inode.Type]})
 			}

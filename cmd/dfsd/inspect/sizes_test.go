@@ -165,7 +165,8 @@ func BenchmarkSizes(b *testing.B) {
 	for b.Loop() {
 		v := meta.NewView(d.Machine().At(0))
 		got, err := sizesOf(b.Context(), v, caller{}, "/", 10)
-		if v.Close(); err != nil || got.Files != files {
+		v.Close()
+		if err != nil || got.Files != files {
 			b.Fatal(got.Files, err)
 		}
 	}

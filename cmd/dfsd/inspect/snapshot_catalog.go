@@ -59,7 +59,8 @@ func newCatalog(op string, v *meta.Image, who caller, users *people.Map) (*catal
 			p.path = s.Path
 		}
 		if one := (listed{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone, users)}); p.seen {
-			if one.doc.Excluded, err = c.leftOut(s); err != nil {
+			one.doc.Excluded, err = c.leftOut(s)
+			if err != nil {
 				return nil, err
 			}
 			c.all = append(c.all, one)
@@ -94,7 +95,8 @@ func (c *catalog) placeOf(dir meta.Ino, recorded string) (p place, err error) {
 }
 
 func (c *catalog) locate(dir meta.Ino) (p place, err error) {
-	if p.gone, err = snapshot.Gone(c.v, dir); err != nil {
+	p.gone, err = snapshot.Gone(c.v, dir)
+	if err != nil {
 		return p, err
 	}
 	way := "/" + meta.ShelfName(dir)
@@ -105,7 +107,8 @@ func (c *catalog) locate(dir meta.Ino) (p place, err error) {
 		}
 		p.path, way = paths[0], paths[0]
 	}
-	if p.seen = c.who.UID == 0; p.seen || way == "" {
+	p.seen = c.who.UID == 0
+	if p.seen || way == "" {
 		return p, nil
 	}
 	n, err := c.descend(meta.Root, way)
@@ -150,10 +153,12 @@ func (c *catalog) having(at string) (list []listed, err error) {
 	for _, f := range c.all {
 		for _, dir := range []string{string(f.doc.Dir), f.Path} {
 			var covers bool
-			if f.below, covers = relative(dir, at); !covers {
+			f.below, covers = relative(dir, at)
+			if !covers {
 				continue
 			}
-			if f.inode, err = c.descend(f.Root(), f.below); err != nil {
+			f.inode, err = c.descend(f.Root(), f.below)
+			if err != nil {
 				return nil, err
 			}
 			if f.inode.Ino != 0 {

@@ -46,10 +46,12 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 			doc.Snapshots = append(doc.Snapshots, f.doc)
 		}
 	}
-	if doc.Schedules, err = c.schedules(at); err != nil {
+	doc.Schedules, err = c.schedules(at)
+	if err != nil {
 		return doc, err
 	}
-	if doc.Excluded, err = c.exclusions(at); err != nil {
+	doc.Excluded, err = c.exclusions(at)
+	if err != nil {
 		return doc, err
 	}
 	newest := now
@@ -61,7 +63,8 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 		return doc, fault.Advise(fault.New(c.op, fault.NotExist,
 			"neither the drive nor a snapshot has %q, or you may not see it", at), "dfsctl trash list")
 	}
-	if doc.File = newest.Ino != 0 && newest.Type != meta.Dir; !doc.File {
+	doc.File = newest.Ino != 0 && newest.Type != meta.Dir
+	if !doc.File {
 		return doc, nil
 	}
 	seen := []meta.Inode{now}
@@ -124,7 +127,8 @@ func (s *Snapshotter) DiffSnapshots(ctx context.Context, at, a, b string, after 
 		doc, err = c.diff(ctx, path.Clean("/"+at), a, b, (*string)(after))
 		return err
 	})
-	if doc.Missed = []string{}; b == "" {
+	doc.Missed = []string{}
+	if b == "" {
 		doc.Missed = missed
 	}
 	return doc, err
@@ -149,7 +153,8 @@ func (c *catalog) diff(ctx context.Context, at, a, b string, after *string) (doc
 	run := snapshot.Comparison{View: c.v, Excluded: append(from.Excluded(), to.Excluded()...),
 		MayList: func(n meta.Inode) (bool, error) { return c.who.may(c.v, n, mayList) },
 		Found: func(d snapshot.Difference) bool {
-			if doc.More = room <= 0; !doc.More {
+			doc.More = room <= 0
+			if !doc.More {
 				room -= len(d.Path) + diffEntry
 				doc.Changes = append(doc.Changes,
 					admin.Difference{Change: d.Kind, Path: admin.Path(d.Path), Type: typeText[d.Type]})

@@ -168,7 +168,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.FullQuotas = fullQuotas(o.Store)
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	var err error
-	if s.Cluster.Losses, err = o.Store.Losses(); err != nil && s.Self.Ready {
+	s.Cluster.Losses, err = o.Store.Losses()
+	if err != nil && s.Self.Ready {
 		return s, err
 	}
 	s.Self.Unmounted, s.Self.Resting = o.Mounted.Unmounted.Load(), o.Mounted.Driver.Resting()
@@ -261,7 +262,8 @@ func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.P
 	if err != nil {
 		return err
 	}
-	if s.Repair.UnreadableBytes, s.Cluster.Unreadable = e.unreadable, e.headline(); e.unreadable > 0 {
+	s.Repair.UnreadableBytes, s.Cluster.Unreadable = e.unreadable, e.headline()
+	if e.unreadable > 0 {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
 	}

@@ -77,14 +77,16 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 		counted, room := map[meta.Ino]bool{}, listBytes
 		for _, it := range found.Rows {
 			st, err := v.Stat(it.Ino)
-			if room -= len(it.Path); err != nil || room < 0 && len(l.Entries) > 0 {
+			room -= len(it.Path)
+			if err != nil || room < 0 && len(l.Entries) > 0 {
 				l.More = true
 				return err
 			}
 			e := admin.TrashEntry{ID: trash.ID(it.Key), Path: it.Path, Type: typeText[it.Type], Size: st.Size,
 				UID: in.IDs.Users.Here(st.UID), Removed: timeOf(it.Time), Expires: timeOf(it.Expires()),
 				Replaced: it.Replaced(), Older: it.Older}
-			if l.Entries = append(l.Entries, e); !counted[it.Ino] {
+			l.Entries = append(l.Entries, e)
+			if !counted[it.Ino] {
 				counted[it.Ino], l.Bytes = true, l.Bytes+trashBytes(st)
 			}
 		}
@@ -185,7 +187,8 @@ func (in *Inspector) restore(ctx context.Context, steps []trash.Step) (names int
 		r, err := in.Store.Apply(ctx, op)
 		if !errors.Is(err, fault.Delegated) {
 			n, bytes := r.Restored()
-			if names, size = names+n, size+bytes; err != nil || !r.More {
+			names, size = names+n, size+bytes
+			if err != nil || !r.More {
 				return names, size, err
 			}
 			continue
@@ -278,7 +281,8 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 		}
 		return err
 	})
-	if e.Entries = len(drop); err != nil || !ask.Yes {
+	e.Entries = len(drop)
+	if err != nil || !ask.Yes {
 		return e, err
 	}
 	e.Done = true
@@ -291,7 +295,8 @@ func addTrashRule(l *admin.Layout, v *meta.Image, dir meta.Inode) error {
 		return nil
 	}
 	keep, from, err := v.TrashRule(dir)
-	if l.Trash = trash.KeepText(keep); from > meta.Root || from == meta.Root && keep != trash.Default {
+	l.Trash = trash.KeepText(keep)
+	if from > meta.Root || from == meta.Root && keep != trash.Default {
 		l.Text += ",trash=" + l.Trash
 	}
 	return err

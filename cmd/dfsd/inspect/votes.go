@@ -35,7 +35,8 @@ func (o *Observer) ifStopped(v cluster.View, e exposure) string {
 	all, others := 0, 0
 	for _, p := range v.Peers {
 		if p.Voter {
-			if all++; p.ID != v.Self && serves(&p) {
+			all++
+			if p.ID != v.Self && serves(&p) {
 				others++
 			}
 		}

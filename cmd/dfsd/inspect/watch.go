@@ -91,7 +91,8 @@ func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.Watch
 	if errors.Is(err, fault.NotExist) && ask.From > 0 { // its removal may be among the events
 		at, err = path.Join("/", string(ask.Path)), nil
 	}
-	if ask.Path = admin.Path(at); ask.From == 0 {
+	ask.Path = admin.Path(at)
+	if ask.From == 0 {
 		ask.From = v.Index() + 1
 	}
 	return ask, err

@@ -239,7 +239,8 @@ func (a *arrival) openSession(ctx context.Context) error {
 		}
 		err = a.persist(ctx, func(ctx context.Context) (err error) {
 			open := state.OpenSession{Peer: a.id.ID(), Incarnation: i.Number}
-			if open.Inherits, err = a.mounted.InheritsLocks(ctx); err == nil {
+			open.Inherits, err = a.mounted.InheritsLocks(ctx)
+			if err == nil {
 				_, err = a.store.Propose(ctx, open)
 			}
 			return err

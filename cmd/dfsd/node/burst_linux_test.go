@@ -45,7 +45,8 @@ func watchDisk(t *testing.T, dir string) func() string {
 	return func() string {
 		for _, path := range cached {
 			var st unix.Stat_t
-			if must(t, unix.Stat(path, &st)); st.Atim.Sec != 1 {
+			must(t, unix.Stat(path, &st))
+			if st.Atim.Sec != 1 {
 				t.Fatalf("%s has a new access time", path)
 			}
 		}
@@ -111,7 +112,8 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 		a = up(t, a.data, server)
 		a.until("it makes up for the scrub", func() bool { return a.upkeep.Scrubber.State().Extents == 20 })
 		time.Sleep(4 * hour)
-		if a.stop(); up(t, a.data, server).upkeep.Burst.Open() {
+		a.stop()
+		if up(t, a.data, server).upkeep.Burst.Open() {
 			t.Error("a restart repeats the burst")
 		}
 	})
@@ -149,7 +151,8 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 			}
 		}
 		must(t, <-synced)
-		if commit(); pieces[0].Degraded || waking.Load() != 0 {
+		commit()
+		if pieces[0].Degraded || waking.Load() != 0 {
 			t.Errorf("the disk has no copy: %+v", pieces)
 		}
 

@@ -44,7 +44,8 @@ func TestRetiredKeysOpenNothing(t *testing.T) {
 					}
 				}
 			}
-			if retired = append(retired, key); len(stored) != int(want) {
+			retired = append(retired, key)
+			if len(stored) != int(want) {
 				t.Errorf("%d data keys, want %d", len(stored), want)
 			}
 			x.until("it reads the old file", func() bool { return x.holds("/f", content(7)) })

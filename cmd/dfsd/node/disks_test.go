@@ -106,7 +106,8 @@ func TestLateDiskRaisesNoAlarm(t *testing.T) {
 		startWithoutDisk()
 		time.Sleep(time.Minute)
 		must(t, os.Rename(away, store))
-		if time.Sleep(time.Minute); alarms() != "" {
+		time.Sleep(time.Minute)
+		if alarms() != "" {
 			t.Fatal(alarms())
 		}
 		startWithoutDisk()

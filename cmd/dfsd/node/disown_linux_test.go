@@ -33,7 +33,8 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 
 		// Syncing a file that was removed fails, see disk.File.
 		files, err := filepath.Glob(filepath.Join(a.data, "blocks", "*.seg"))
-		if must(t, err); len(files) == 0 {
+		must(t, err)
+		if len(files) == 0 {
 			t.Fatal("no segments")
 		}
 		for _, f := range files {

@@ -113,7 +113,8 @@ func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
 		must(t, c.Leave(t.Context()))
 		a.until("c is gone", func() bool { return len(a.roster.View().Peers) == 2 })
 		w, err := a.Where(t.Context(), "/f")
-		if must(t, err); len(w.Extents[0].Replicas) != 2 {
+		must(t, err)
+		if len(w.Extents[0].Replicas) != 2 {
 			t.Errorf("where lists %+v", w.Extents[0].Replicas)
 		}
 		if f, err := a.Fsck(t.Context(), "/", false); err != nil || f.Bad > 0 {

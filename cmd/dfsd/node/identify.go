@@ -54,7 +54,8 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 		return nil, err
 	}
 	if n.cfg.Token == "" {
-		if n.id, n.ca, err = identity.Create(key, nil); err != nil {
+		n.id, n.ca, err = identity.Create(key, nil)
+		if err != nil {
 			return nil, err
 		}
 		n.id.Encrypts.Store(true) // see create
@@ -133,7 +134,8 @@ func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
 
 // openPort takes this peer's port, and holds it until the peer ends.
 func (n *Node) openPort() (err error) {
-	if n.port, err = peer.OpenPort(n.cfg.Machine.Network, n.cfg.Listen); err == nil {
+	n.port, err = peer.OpenPort(n.cfg.Machine.Network, n.cfg.Listen)
+	if err == nil {
 		n.cfg.Listen = n.port.Addr()
 	}
 	return err

@@ -42,7 +42,8 @@ func (n *Node) open(ctx context.Context) error {
 	// The drive appears now, because the next steps may take long after a power cut.
 	mount := n.cfg.mount()
 	mount.Identity = fmt.Sprintf("%x %x", n.id.Cluster[:], n.id.Epoch.ID[:])
-	if n.early, err = drive.Appear(ctx, mount, n.roster, n.log); err != nil {
+	n.early, err = drive.Appear(ctx, mount, n.roster, n.log)
+	if err != nil {
 		return err
 	}
 	if err := n.openState(); err != nil {
@@ -80,8 +81,10 @@ func (n *Node) prepareData() (err error) {
 	if err := drive.CanMount(n.cfg.mount()); err != nil {
 		return err
 	}
-	if n.given = n.cfg.Capacity; n.cfg.Capacity == 0 {
-		if n.cfg.Capacity, err = n.data.Offer(); err != nil {
+	n.given = n.cfg.Capacity
+	if n.cfg.Capacity == 0 {
+		n.cfg.Capacity, err = n.data.Offer()
+		if err != nil {
 			return err
 		}
 	}

@@ -91,7 +91,8 @@ const keptSegment = 256 << 10
 
 // openMachine opens the state, and checks it while it can still be replaced.
 func (n *Node) openMachine() (_ *state.Machine, err error) {
-	if n.state, err = n.data.OpenState(n.id); err != nil {
+	n.state, err = n.data.OpenState(n.id)
+	if err != nil {
 		return nil, err
 	}
 	m, err := state.New(n.state, state.Options{Parts: stateParts(n.log), Members: n.roster, Log: n.log})

@@ -103,7 +103,8 @@ func TestRolesOfPeers(t *testing.T) {
 			t.Errorf("its mount after the refusal: %v", err)
 		}
 		for _, hold := range []bool{true, false} {
-			if b.Settle(t.Context(), hold); (b.LeavingErr() != nil) != hold {
+			b.Settle(t.Context(), hold)
+			if (b.LeavingErr() != nil) != hold {
 				t.Errorf("changes are held: %v, want %v", !hold, hold)
 			}
 		}

@@ -210,7 +210,8 @@ func (n *Node) finishCopies(stopped time.Time) {
 	ctx, cancel := context.WithDeadline(context.Background(), stopped.Add(copiesWithin))
 	defer cancel()
 	_ = n.upkeep.Blocks.Sync(ctx) // the closing syncs again, and reports errors
-	if n.checkpoints.FinishCopies(ctx); ctx.Err() != nil {
+	n.checkpoints.FinishCopies(ctx)
+	if ctx.Err() != nil {
 		n.log.Warn("the stop had no time to renew the checkpoint on every further disk")
 	}
 }

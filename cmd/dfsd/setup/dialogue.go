@@ -115,7 +115,8 @@ func (d *dialogue) answer(p prompt) (text string, explicit bool, err error) {
 		if err != nil {
 			return "", false, err
 		}
-		if text = p.fallback; typed != "" {
+		text = p.fallback
+		if typed != "" {
 			text, err = p.parse(typed)
 		} else if text == "" {
 			err = invalid("this question needs an answer")

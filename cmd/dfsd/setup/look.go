@@ -122,7 +122,8 @@ func (s *state) readDataDirectory() error {
 	}
 	s.settings = map[string]string{}
 	for name, v := range in.Values() {
-		if s.settings[name] = v.Text; v.Source == peerconf.FromVariable {
+		s.settings[name] = v.Text
+		if v.Source == peerconf.FromVariable {
 			s.variables = append(s.variables, v.Where)
 		}
 	}
@@ -132,11 +133,13 @@ func (s *state) readDataDirectory() error {
 		return err
 	}
 	s.checkMount = func(data, point string) error { return peerconf.CheckMount(data, point, false) }
-	if s.mount = cfg.Mount; s.mount == "" && !s.member {
+	s.mount = cfg.Mount
+	if s.mount == "" && !s.member {
 		s.mount = s.freeMount()
 	}
 	token, err := peerconf.PendingToken(s.data)
-	if s.joining = token != ""; err != nil {
+	s.joining = token != ""
+	if err != nil {
 		return err
 	}
 	_, err = s.readAccounts()
@@ -178,7 +181,8 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 	for name, v := range doc.Settings {
 		s.settings[name] = v.Text
 	}
-	if s.logins, err = client.CompareLogins(ctx); err != nil {
+	s.logins, err = client.CompareLogins(ctx)
+	if err != nil {
 		return err
 	}
 	if err := s.readUnguarded(ctx, client); err != nil {

@@ -121,7 +121,8 @@ func TestOnlyBadNewsAndTestsRing(t *testing.T) {
 	}
 	got := make(chan string, 1)
 	ntfy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if got <- r.Header.Get("Priority"); r.URL.Path == "/moved" {
+		got <- r.Header.Get("Priority")
+		if r.URL.Path == "/moved" {
 			http.Redirect(w, r, "/login", http.StatusFound)
 		}
 	}))

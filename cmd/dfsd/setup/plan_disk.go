@@ -110,7 +110,8 @@ func (p *planner) chooseDisk() {
 		}
 	}
 	p.ask(prompt{askDisk, text + "Where should this machine store the data?", usual, func(data string) error {
-		if p.data = data; slices.ContainsFunc(p.places, func(x place) bool {
+		p.data = data
+		if slices.ContainsFunc(p.places, func(x place) bool {
 			return x.data == filepath.Join(data, dataFolder)
 		}) {
 			p.data = filepath.Join(data, dataFolder)

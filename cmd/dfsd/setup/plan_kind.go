@@ -47,7 +47,8 @@ func (s state) presentKind() string {
 
 // chooseKind reports whether the answer was explicit. A script changes votes and storing only by its flags.
 func (p *planner) chooseKind(usual string) (explicit bool) {
-	if p.kind = keep; p.flag(askKind) != "" || p.present() {
+	p.kind = keep
+	if p.flag(askKind) != "" || p.present() {
 		p.kind, explicit = p.ask(prompt{askKind, "The machines that are always on keep the drive going for the " +
 			"others.\nIs this machine always on, sometimes off, or a laptop?", usual, nil})
 	}
@@ -194,7 +195,8 @@ func (s state) undeclared() (names []string) {
 		if storesAtOnce(x) {
 			storing++
 		}
-		if declared = declared || x.Vote != "auto"; x.Vote == "auto" && countsAsVoter(x) {
+		declared = declared || x.Vote != "auto"
+		if x.Vote == "auto" && countsAsVoter(x) {
 			names = append(names, x.Name)
 		}
 	}

@@ -36,7 +36,8 @@ func (p *planner) planNumbers() {
 		p.say("  %s", c.Text)
 	}
 	p.say("Files that these accounts have already stored on the drive keep their numbers, and may need a chown.")
-	if p.unmapped = !p.agrees(askMap, p.usualTranslation(), "Translate this machine's numbers?"); p.unmapped {
+	p.unmapped = !p.agrees(askMap, p.usualTranslation(), "Translate this machine's numbers?")
+	if p.unmapped {
 		return
 	}
 	args, guess := []string{"dfsd", "config", "set"}, fixes[0].If
@@ -86,13 +87,15 @@ func (p *planner) planPeople() {
 	known := !slices.ContainsFunc(all, func(name string) bool { return !slices.Contains(usual, name) })
 	_, explicit := p.askUnlessKnown(known, prompt{askPeople,
 		"Accounts of this machine: " + list(all) + ".\nWho gets a private folder?", list(usual), p.choosePeople})
-	if p.completes = explicit || p.creates || p.joins; len(p.people) > 0 {
+	p.completes = explicit || p.creates || p.joins
+	if len(p.people) > 0 {
 		p.planGroup()
 	}
 }
 
 func (p *planner) choosePeople(names string) error {
-	if p.people = nil; names == none {
+	p.people = nil
+	if names == none {
 		return nil
 	}
 	for name := range strings.SplitSeq(names, ",") {
@@ -120,7 +123,8 @@ func (p *planner) choosePeople(names string) error {
 func (p *planner) planGroup() {
 	usual, gid := none, uint32(usualGID)
 	if p.shared != nil {
-		if gid = p.shared.gid; p.shared.name != "" && p.checkGroup(p.shared.name) == nil {
+		gid = p.shared.gid
+		if p.shared.name != "" && p.checkGroup(p.shared.name) == nil {
 			usual = p.shared.name
 		}
 	} else if p.creates && len(p.people) > 1 {
@@ -132,7 +136,8 @@ func (p *planner) planGroup() {
 		p.say("The folder stays shared. \"dfsctl shared remove\" ends that.")
 	}
 	has, exists := p.findGroup(name)
-	if p.completes = p.completes || explicit; name == none || p.err != nil {
+	p.completes = p.completes || explicit
+	if name == none || p.err != nil {
 		return
 	}
 	var newcomers []account
@@ -147,7 +152,8 @@ func (p *planner) planGroup() {
 		p.say("This machine has no group %s. To create it: dfsd setup --group %[1]s", name)
 		return
 	}
-	if p.group = name; !exists {
+	p.group = name
+	if !exists {
 		for has = gid; p.groupTaken(has); {
 			has++
 		}

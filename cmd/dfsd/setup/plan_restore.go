@@ -98,7 +98,8 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 	}
 	if p.content != backup.NoFiles {
 		command := step{args: []string{"dfsctl", "backup", "restore", p.onDrive("restored"), "--from", repository}}
-		if p.say("%s\nThey stay. To get their files: %s --confirm", text, command); wanted {
+		p.say("%s\nThey stay. To get their files: %s --confirm", text, command)
+		if wanted {
 			p.err = cli.Hint(invalid("the drive has files, and a restore replaces none"), "leave --restore out")
 		}
 		return wanted

@@ -58,7 +58,8 @@ func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 		}
 		return nil
 	}
-	if p.chooseDisk(); p.err != nil || !strings.Contains(out.String(), "/srv/disk/dfs-data has a peer") {
+	p.chooseDisk()
+	if p.err != nil || !strings.Contains(out.String(), "/srv/disk/dfs-data has a peer") {
 		t.Error(p.err, &out)
 	}
 }

@@ -13,7 +13,8 @@ func TestCatchUpLines(t *testing.T) {
 	lines := catchUpLines{out: &out}
 	for _, percent := range []int{-1, 3, 5, 9, 10, 31, 39, 99, 99} {
 		st := admin.Status{}
-		if st.Self.Reason = "starting"; percent >= 0 {
+		st.Self.Reason = "starting"
+		if percent >= 0 {
 			st.Self.Reason, st.Self.CatchUpPercent = fmt.Sprintf("catching up, %d %%", percent), &percent
 		}
 		lines.see(st)

@@ -85,7 +85,8 @@ func New(c *cobra.Command, cfg peerconf.Config, store StoreFunc, log *slog.Logge
 		s.values = in.Values()
 	}
 	var err error
-	if s.self, err = os.Executable(); err != nil {
+	s.self, err = os.Executable()
+	if err != nil {
 		return nil, fault.Because("start", fault.Other, err)
 	}
 	if cfg.Plane == "off" {
@@ -164,7 +165,8 @@ func (s *Supervisor) run(wanted context.Context) error {
 	stop()
 	hangUp()
 	if reloads() {
-		if parts.Wait(); reloads() {
+		parts.Wait()
+		if reloads() {
 			err = s.reloader.execute()
 		}
 	}

@@ -35,7 +35,8 @@ func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Tran
 		if _, err := u.replaced(ctx); err != nil { // before the bytes travel
 			return err
 		}
-		if u.draft, err = k.newDraft(dir.Ino); err != nil {
+		u.draft, err = k.newDraft(dir.Ino)
+		if err != nil {
 			return err
 		}
 		defer k.endDraft(t.life, t.FS, dir.Ino, u.draft)

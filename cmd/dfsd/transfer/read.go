@@ -110,7 +110,8 @@ func (t tree) list(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry
 		for _, l := range page {
 			after = l.Cursor
 			if !l.Full { // another mount has newer attributes
-				if l.Entry, err = t.Lookup(ctx, dir, l.Name, nil); err != nil {
+				l.Entry, err = t.Lookup(ctx, dir, l.Name, nil)
+				if err != nil {
 					return nil, err
 				}
 			}

@@ -131,7 +131,8 @@ func PasswordFile(given string) string {
 // none of them is set.
 func Password(ctx context.Context, file string) (password []byte, err error) {
 	command := os.Getenv("RESTIC_PASSWORD_COMMAND")
-	switch file = PasswordFile(file); {
+	file = PasswordFile(file)
+	switch {
 	case file != "":
 		f, err := os.Open(file)
 		if err == nil {

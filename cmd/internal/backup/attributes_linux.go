@@ -58,7 +58,8 @@ func (a *attributes) put(dir *os.File) error {
 	at := mounttab.PathOfOpen(dir)
 	err := unix.Chown(at, a.UID, a.GID)
 	if os.Geteuid() != 0 {
-		if err = nil; unix.Chown(at, -1, a.GID) != nil {
+		err = nil
+		if unix.Chown(at, -1, a.GID) != nil {
 			a.Mode = forAnyGroup(a.Mode, a.Xattrs)
 		}
 	}

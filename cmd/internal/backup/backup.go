@@ -154,7 +154,8 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	if err := checkOwner(j.Client.Data()); err != nil {
 		return r.result, err
 	}
-	if r.status, err = j.Client.Status(ctx); err != nil {
+	r.status, err = j.Client.Status(ctx)
+	if err != nil {
 		return r.result, err
 	}
 	if err := checkPeer(r.status); err != nil {
@@ -322,7 +323,8 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	tool.exclude = excludeFlags(snap.dir.Name(), r.chooseReadings())
 	began := time.Now()
 	sum, err := tool.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
-		if r.progress.Store(&p); r.Progress != nil {
+		r.progress.Store(&p)
+		if r.Progress != nil {
 			r.Progress(p)
 		}
 	})

@@ -49,7 +49,8 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 				return text, nil
 			}}}
 		got, err := r.choose(t.Context(), runs, func(s *saved) {
-			if measured, s.Size = measured+1, (&size{Files: 20}); s.ID < want {
+			measured, s.Size = measured+1, (&size{Files: 20})
+			if s.ID < want {
 				s.Size.Files = 10
 			}
 		})

@@ -126,7 +126,8 @@ func (o *output) readError(line []byte) {
 		if m.During != "archival" { // the count of the files meets the same errors
 			return
 		}
-		if o.unread++; len(o.names) < namesMax {
+		o.unread++
+		if len(o.names) < namesMax {
 			o.names = append(o.names, o.clean(strings.TrimSuffix(m.Item+" ("+m.Error.Message+")", " ()")))
 		}
 		return

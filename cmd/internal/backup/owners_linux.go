@@ -30,7 +30,8 @@ type rights struct {
 }
 
 func rightsOf(path string) (r rights, err error) {
-	if r.FileInfo, err = os.Lstat(path); err != nil {
+	r.FileInfo, err = os.Lstat(path)
+	if err != nil {
 		return r, err
 	}
 	st := r.Sys().(*syscall.Stat_t)
@@ -151,7 +152,8 @@ func forAnyGroup(mode uint32, xattrs map[string][]byte) uint32 {
 			&list[len(list)-1]
 		other.Perm &= group.Perm & uint16(list.Mode()>>3)
 		group.Perm = other.Perm
-		if xattrs[name] = list.Append(nil); name == meta.AccessACL {
+		xattrs[name] = list.Append(nil)
+		if name == meta.AccessACL {
 			mode = mode&^0o777 | list.Mode()
 		}
 	}

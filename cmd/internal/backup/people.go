@@ -81,7 +81,8 @@ func (c census) names(o owner) (names []string) {
 	account := c.nameOf(o)
 	for _, p := range c.drive {
 		if (owner{p.Kind, p.Number}) == o {
-			if names = append(names, p.Name); account == p.Name || account == p.Account {
+			names = append(names, p.Name)
+			if account == p.Name || account == p.Account {
 				return names
 			}
 		}

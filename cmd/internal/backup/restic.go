@@ -79,7 +79,8 @@ func FindProgram(stored string) (string, error) {
 func newRestic(
 	r Repository, a admin.BackupAccess, cache string, scheduled bool, note func(string),
 ) (_ *restic, err error) {
-	if a.Program, err = FindProgram(a.Program); err != nil {
+	a.Program, err = FindProgram(a.Program)
+	if err != nil {
 		return nil, err
 	}
 	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, environment(a.Env, os.Environ(), scheduled),
@@ -129,7 +130,8 @@ func (t *restic) backUp(
 	var last admin.BackupProgress
 	watch := func(p admin.BackupProgress) {
 		progress(p)
-		if p.SecondsLeft = 0; p != last {
+		p.SecondsLeft = 0
+		if p != last {
 			last = p
 			stall.Reset(t.stallMax)
 		}

@@ -202,7 +202,8 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 			r.Note("the snapshot " + s.String() + " lacks the files that its run could not read")
 		}
 	}
-	switch r.settings, r.sameRun, err = tool.settingsOf(ctx, all, files); {
+	r.settings, r.sameRun, err = tool.settingsOf(ctx, all, files)
+	switch {
 	case err != nil:
 		err = cli.Hint(fault.Wrap("the settings of the backup cannot be read", fault.Plain(err)),
 			"try again; for the files alone: restic restore %.8s --target DIR", files.ID)
@@ -266,7 +267,8 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 	r.noteFailure(".", "the patterns of --exclude", writePatterns(folderOf(r.Client),
 		backups.ID(r.self.ID, r.Dir, string(r.Repository))+restoredSuffix, r.Exclude))
 	r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, before).put(dir))
-	if r.putSharing(ctx); r.failures > 0 {
+	r.putSharing(ctx)
+	if r.failures > 0 {
 		return cli.Hint(fault.New(opRestore, fault.Other, "the files are back, but %s failed",
 			cli.Count(r.failures, "setting")), "set those by hand")
 	}
@@ -314,7 +316,8 @@ func (r *restoration) putFiles(ctx context.Context, tool *restic, files saved) e
 	}
 	if r.sameRun {
 		r.dropExcluded(ctx, tool, files)
-		if r.putLayouts(ctx); r.Empty {
+		r.putLayouts(ctx)
+		if r.Empty {
 			return ctx.Err()
 		}
 	}

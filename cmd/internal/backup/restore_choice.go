@@ -139,7 +139,8 @@ func compare(runs []saved, now time.Time, measure func(*saved)) (shown []saved, 
 		ids = slices.Compact(ids) // an id that is left twice has run beside another, perhaps on a split drive
 		several = several || len(slices.Compact(slices.Sorted(slices.Values(ids)))) < len(ids)
 		some, lost := sample(runs, measure)
-		if shown = append(shown, some...); lost {
+		shown = append(shown, some...)
+		if lost {
 			doubt = "the newest run has lost half of its files or more"
 		}
 	}

@@ -70,7 +70,8 @@ func markIncomplete(ctx context.Context, mark string, work func() error) error {
 	})
 	err = work()
 	cancel()
-	if renewing.Wait(); err != nil {
+	renewing.Wait()
+	if err != nil {
 		renew(0)
 		return err
 	}

@@ -31,7 +31,8 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 	owners := map[owner]bool{}
 	// Damage must not stop a restore. The owners that this list lacks are added when their files are met.
 	_ = tool.list(ctx, func(e entry) {
-		if owners[userOf(e.UID)], owners[groupOf(e.GID)] = true, true; root {
+		owners[userOf(e.UID)], owners[groupOf(e.GID)] = true, true
+		if root {
 			return
 		}
 		if gid, twice := r.groups[e.Path]; twice && gid != e.GID { // see asListed

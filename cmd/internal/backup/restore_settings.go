@@ -95,7 +95,8 @@ func (r *restoration) putLayout(ctx context.Context, at, text string) error {
 	if err != nil {
 		return err
 	}
-	if text = want.String(); want.Zones == 0 { // a setting that the text omits would stay as inherited
+	text = want.String()
+	if want.Zones == 0 { // a setting that the text omits would stay as inherited
 		text += ",zones=0"
 	}
 	if !want.CommitClose {

@@ -45,7 +45,8 @@ func (r *restoration) awaitRound(ctx context.Context) bool {
 	var begin, end uint64
 	for wait := time.Duration(0); clock.Sleep(ctx, wait) && ctx.Err() == nil; {
 		st, err := r.Client.Status(ctx)
-		if wait = time.Second; err != nil || st.Space == nil {
+		wait = time.Second
+		if err != nil || st.Space == nil {
 			continue
 		}
 		written, round := st.Self.WrittenBytes, st.Space.FreeBytes/roundShare

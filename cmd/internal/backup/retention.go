@@ -69,7 +69,8 @@ func surplus(runs []record, all []saved, backup string, keep int) (old []record,
 		if files == "" || settings == "" {
 			continue
 		}
-		if keep--; keep < 0 {
+		keep--
+		if keep < 0 {
 			old, ids = append(old, r), append(ids, files, settings)
 		}
 	}
@@ -129,7 +130,8 @@ func (r *run) thin(ctx context.Context, runs []record) error {
 		return err
 	}
 	gone, refused := r.forget(ctx, old, ids)
-	if r.result.Removed = len(gone); len(gone) == 0 {
+	r.result.Removed = len(gone)
+	if len(gone) == 0 {
 		return refused
 	}
 	if err := r.saveRecords(without(runs, gone)); err != nil {

@@ -79,7 +79,8 @@ func (r *run) readSettings(ctx context.Context, snap snapshot, owners map[owner]
 		return noDirectory(err)
 	})
 	if hasOwners {
-		if s.People, err = r.readPeople(ctx, slices.Collect(maps.Keys(owners))); err != nil {
+		s.People, err = r.readPeople(ctx, slices.Collect(maps.Keys(owners)))
+		if err != nil {
 			return s, err
 		}
 	}
@@ -100,7 +101,8 @@ func (t *restic) saveSettings(ctx context.Context, s settings, host, id string, 
 	if runtime.GOOS != "windows" { // restic reads a local time, which can be ambiguous
 		once.env, began = append(slices.Clone(t.env), "TZ=UTC"), began.UTC()
 	}
-	if once.input, err = json.MarshalIndent(s, "", "  "); err != nil {
+	once.input, err = json.MarshalIndent(s, "", "  ")
+	if err != nil {
 		return "", err
 	}
 	out, err := once.callLocking(ctx, nil, nil, "backup", "--json", "--force", "--host="+host, "--tag="+settingsTag,

@@ -67,7 +67,8 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 	if err != nil {
 		return s, err
 	}
-	if r.result.Missed = taken.Missed; len(taken.Missed) > 0 {
+	r.result.Missed = taken.Missed
+	if len(taken.Missed) > 0 {
 		r.Note("the backup may lack the newest changes of peers that did not answer: " +
 			strings.Join(taken.Missed, ", "))
 	}

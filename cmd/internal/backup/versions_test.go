@@ -40,7 +40,8 @@ func TestOnlyNewSnapshotsEndStandby(t *testing.T) {
 	if done := UncoverVersions(t.Context(), c, 3); done != 3 || peer.woken.Load() > 0 {
 		t.Errorf("without a new snapshot: result %d, woken %d times", done, peer.woken.Load())
 	}
-	if UncoverVersions(t.Context(), c, 2); peer.woken.Load() == 0 {
+	UncoverVersions(t.Context(), c, 2)
+	if peer.woken.Load() == 0 {
 		t.Error("a new snapshot is ignored")
 	}
 }

@@ -47,7 +47,8 @@ func wrongArguments(use string, args []string) string {
 	}
 	many := false
 	for i, w := range words {
-		if many = many || strings.HasSuffix(w, "..."); i >= len(args) && !strings.HasPrefix(w, "[") {
+		many = many || strings.HasSuffix(w, "...")
+		if i >= len(args) && !strings.HasPrefix(w, "[") {
 			return w + " is missing"
 		}
 	}

@@ -157,7 +157,8 @@ func TestAdviceLeadsOnward(t *testing.T) {
 			}})
 		root.SetArgs([]string{c.command})
 		var errs strings.Builder
-		if Main(t.Context(), root, &errs); !strings.HasSuffix(errs.String(), "\nnext: "+c.want+"\n") {
+		Main(t.Context(), root, &errs)
+		if !strings.HasSuffix(errs.String(), "\nnext: "+c.want+"\n") {
 			t.Errorf("%s %s: %s", c.program, c.command, errs.String())
 		}
 	}

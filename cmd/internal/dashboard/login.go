@@ -60,7 +60,8 @@ func (d *logins) open(key, password, needed string) (secret string, known bool) 
 		return "", false
 	}
 	if subtle.ConstantTimeCompare([]byte(password), []byte(needed)) != 1 && needed != "" {
-		if l.misses++; l.misses >= mostMisses {
+		l.misses++
+		if l.misses >= mostMisses {
 			delete(d.links, k)
 		}
 		return "", true

@@ -64,7 +64,8 @@ func (h *Handler) Page(w http.ResponseWriter, r *http.Request, s Scope, dir stri
 		parts["Deferred"] = true
 	default:
 		q := &request{Handler: h, Scope: s, r: r, name: dir}
-		if parts["Index"], err = q.index(); err != nil {
+		parts["Index"], err = q.index()
+		if err != nil {
 			return err
 		}
 	}

@@ -177,7 +177,8 @@ func (q *request) restoreRemoved() error {
 		return err
 	}
 	ask := admin.TrashAsk{Path: admin.Path(p.path), ID: q.query("id")}
-	if ask.To, err = q.otherName(p); err != nil {
+	ask.To, err = q.otherName(p)
+	if err != nil {
 		return err
 	}
 	r, err := p.client.RestoreTrash(q.r.Context(), ask)
@@ -260,7 +261,8 @@ func (q *request) earlier() error {
 		return err
 	}
 	defer f.Close()
-	if then.Root, err = os.OpenRoot(mounttab.PathOfOpen(f)); err != nil {
+	then.Root, err = os.OpenRoot(mounttab.PathOfOpen(f))
+	if err != nil {
 		return err
 	}
 	defer then.Root.Close()
@@ -287,7 +289,8 @@ func (q *request) restoreVersion() error {
 		return err
 	}
 	o := outcome{Incomplete: err != nil || r.Unreadable > 0}
-	if o.note(err == nil, "Restored %s.", cli.Printable(path.Base(q.name))); err != nil {
+	o.note(err == nil, "Restored %s.", cli.Printable(path.Base(q.name)))
+	if err != nil {
 		o.note(true, "The restore has failed: %s.", cause(err))
 	}
 	for _, aside := range slices.Concat([]string{r.Aside}, r.AsideToo, r.Displaced) {

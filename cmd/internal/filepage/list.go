@@ -57,7 +57,8 @@ func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
 	case info.Mode().IsRegular():
 		e.Kind, e.File = "file", true
 	case info.Mode()&fs.ModeSymlink != 0:
-		if e.Kind = "link"; s.Dashboard {
+		e.Kind = "link"
+		if s.Dashboard {
 			target, _ := here.Readlink(base)
 			e.Target = cli.Printable(target)
 		}
@@ -129,7 +130,8 @@ func (q *request) readPage(here *os.Root, l *listing, most int) error {
 		return err
 	}
 	ranks, more, _ := sorted.page(after, most)
-	if l.Total = sorted.total; more {
+	l.Total = sorted.total
+	if more {
 		l.More = "after=" + url.QueryEscape(string(ranks[len(ranks)-1]))
 	}
 	for _, r := range ranks {

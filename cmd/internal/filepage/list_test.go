@@ -111,7 +111,8 @@ func TestALargeDirectoryIsSortedAcrossItsPages(t *testing.T) {
 	var got []string
 	for more := ""; ; {
 		l, paths := p.listed("/list/?" + more)
-		if got, more = append(got, paths...), l.More; l.Total != len(want) {
+		got, more = append(got, paths...), l.More
+		if l.Total != len(want) {
 			t.Errorf("%d names in all", l.Total)
 		}
 		if more == "" {

@@ -97,15 +97,18 @@ type window struct {
 func readWindow(ctx context.Context, here *os.Root, v view, after rank, most int) (*window, error) {
 	w, matches, looked := &window{view: v, after: after}, matcher(v.find), 0
 	cut := func() {
-		if slices.Sort(w.ranks); len(w.ranks) > most {
+		slices.Sort(w.ranks)
+		if len(w.ranks) > most {
 			w.ranks, w.more = w.ranks[:most], true
 		}
 	}
 	err := readNames(here, func(name string, dir bool) bool {
-		if looked++; matches(name) && !v.scope.hides(name) {
+		looked++
+		if matches(name) && !v.scope.hides(name) {
 			w.total++
 			if r := v.rank(here, name, dir); r > after && (!w.more || r < w.ranks[most-1]) {
-				if w.ranks = append(w.ranks, r); len(w.ranks) == 2*most {
+				w.ranks = append(w.ranks, r)
+				if len(w.ranks) == 2*most {
 					cut()
 				}
 			}
@@ -156,7 +159,8 @@ func (ws *windows) at(ctx context.Context, here *os.Root, v view, after rank, mo
 		w.dir, w.ends = dir, time.Now().Add(max(windowLasts, 20*time.Since(began)))
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
-		if ws.kept = append(ws.kept, w); len(ws.kept) > mostWindows {
+		ws.kept = append(ws.kept, w)
+		if len(ws.kept) > mostWindows {
 			ws.kept = slices.Delete(ws.kept, 0, 1)
 		}
 	}

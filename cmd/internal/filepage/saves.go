@@ -73,7 +73,8 @@ func (q *request) restoreSave() error {
 	if err != nil {
 		return err
 	}
-	if ask.To, err = q.otherName(p); err != nil {
+	ask.To, err = q.otherName(p)
+	if err != nil {
 		return err
 	}
 	r, err := p.client.RestoreVersions(q.r.Context(), ask)

@@ -111,7 +111,8 @@ func Resolve(root *os.Root, name string) (string, error) {
 	real, links := ".", 0
 	for rest := strings.Split(name, "/"); len(rest) > 0; {
 		next := path.Join(real, rest[0])
-		if rest = rest[1:]; next == ".." {
+		rest = rest[1:]
+		if next == ".." {
 			return "", errLeadsOut
 		}
 		switch info, err := root.Lstat(next); {
@@ -128,7 +129,8 @@ func Resolve(root *os.Root, name string) (string, error) {
 			return "", err
 		}
 		target = filepath.ToSlash(target)
-		if links++; links > mostLinks || path.IsAbs(target) || filepath.VolumeName(target) != "" {
+		links++
+		if links > mostLinks || path.IsAbs(target) || filepath.VolumeName(target) != "" {
 			return "", errLeadsOut
 		}
 		rest = append(strings.Split(target, "/"), rest...)

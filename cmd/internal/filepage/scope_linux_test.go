@@ -104,11 +104,13 @@ func TestArchives(t *testing.T) {
 		for _, f := range z.File {
 			r, _ := f.Open()
 			content, err := io.ReadAll(r)
-			if got = append(got, f.Name+"="+string(content)); err != nil {
+			got = append(got, f.Name+"="+string(content))
+			if err != nil {
 				t.Error(err)
 			}
 		}
-		if slices.Sort(got); strings.Join(got, " ") != want {
+		slices.Sort(got)
+		if strings.Join(got, " ") != want {
 			t.Errorf("%s: %q", address, got)
 		}
 	}

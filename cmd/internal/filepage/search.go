@@ -96,12 +96,14 @@ func (f *finder) read(ctx context.Context, dir string) error {
 		if f.hides(name) {
 			return true
 		}
-		if f.left--; isDir {
+		f.left--
+		if isDir {
 			below := path.Join(dir, name)
 			f.pending, f.bytes = append(f.pending, below), f.bytes+len(below)
 		}
 		if f.matches(name) {
-			if f.l.Stopped = len(f.l.Entries)+len(found) == onePage; !f.l.Stopped {
+			f.l.Stopped = len(f.l.Entries)+len(found) == onePage
+			if !f.l.Stopped {
 				found = append(found, rankOf(name, isDir))
 			}
 		}

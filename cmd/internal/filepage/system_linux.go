@@ -32,7 +32,8 @@ func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
 			length, kind := int(binary.NativeEndian.Uint16(rest[16:])), rest[18]
 			text, _, _ := bytes.Cut(rest[19:length], []byte{0})
 			name, dir := string(text), kind == syscall.DT_DIR
-			if rest = rest[length:]; name == "." || name == ".." {
+			rest = rest[length:]
+			if name == "." || name == ".." {
 				continue
 			}
 			if kind == syscall.DT_UNKNOWN {

@@ -58,7 +58,8 @@ func (q *request) zip() error {
 	if top == "." {
 		top = "files"
 	}
-	if Announce(q.w, "application/zip", "attachment", top+".zip"); q.r.Method == http.MethodHead {
+	Announce(q.w, "application/zip", "attachment", top+".zip")
+	if q.r.Method == http.MethodHead {
 		return nil
 	}
 	out := bufio.NewWriterSize(q.w, zipChunk)
@@ -123,7 +124,8 @@ func (a *archive) add(name string) error {
 	if base := path.Base(name); a.q.hides(base) || cluster.IsStaged(base) {
 		return nil
 	}
-	if a.count, a.paths = a.count+1, a.paths+len(name); a.count > mostZipped || a.paths > mostPaths {
+	a.count, a.paths = a.count+1, a.paths+len(name)
+	if a.count > mostZipped || a.paths > mostPaths {
 		return errors.New("too many names")
 	}
 	info, err := a.q.Root.Lstat(name)
@@ -198,7 +200,8 @@ func (a *archive) pathOf(name string) string {
 
 func (a *archive) create(name string, info fs.FileInfo) (io.Writer, error) {
 	h := &zip.FileHeader{Name: a.pathOf(name), Modified: info.ModTime()}
-	if h.SetMode(info.Mode() & (fs.ModeDir | fs.ModePerm)); !info.IsDir() {
+	h.SetMode(info.Mode() & (fs.ModeDir | fs.ModePerm))
+	if !info.IsDir() {
 		h.Method = zip.Deflate
 	}
 	if info.IsDir() || !needsZip64(info.Size()) {

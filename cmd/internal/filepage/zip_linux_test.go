@@ -22,7 +22,8 @@ func TestTheDeflatedSizeIsExact(t *testing.T) {
 		var out bytes.Buffer
 		w, _ := flate.NewWriter(&out, flate.NoCompression)
 		w.Write(make([]byte, size))
-		if w.Close(); int64(out.Len()) != deflatedSize(size) {
+		w.Close()
+		if int64(out.Len()) != deflatedSize(size) {
 			t.Errorf("%d bytes become %d, not %d", size, out.Len(), deflatedSize(size))
 		}
 	}

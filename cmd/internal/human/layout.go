@@ -28,7 +28,8 @@ func PlainLayout(args ...string) string {
 	parts := SplitSettings(JoinSettings(args))
 	for i, part := range parts {
 		name, value, assigned := strings.Cut(part, "=")
-		switch name = SettingName(Word(name)); name {
+		name = SettingName(Word(name))
+		switch name {
 		case "unit":
 			if n, err := ParseSize(value); err == nil {
 				value = fmt.Sprint(n)

@@ -26,7 +26,8 @@ func Through(mounts []Mount, path string) (Mount, bool) {
 		}
 		links++
 		root, names := splitRoot(target)
-		if rest = append(names, rest...); filepath.IsAbs(target) {
+		rest = append(names, rest...)
+		if filepath.IsAbs(target) {
 			at = root
 		}
 	}

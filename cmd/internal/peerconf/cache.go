@@ -11,7 +11,8 @@ func setCache(c *Config, s string) (err error) {
 	if human.IsOff(s) {
 		s = "0"
 	}
-	if c.Cache, err = human.ParseSize(s); err == nil && c.Cache > 0 && c.Cache < 1<<20 {
+	c.Cache, err = human.ParseSize(s)
+	if err == nil && c.Cache > 0 && c.Cache < 1<<20 {
 		return cli.Hint(fault.New("size", fault.Invalid, "%d bytes are less than 1 MiB", c.Cache),
 			"give it a unit, such as 20G, or 0 for no cache")
 	}

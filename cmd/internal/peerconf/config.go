@@ -383,7 +383,8 @@ func (in *Sources) Config() (c Config, err error) {
 		c.Name = defaultName()
 	}
 	if c.UnlockFile != "" {
-		if c.UnlockFile, err = expandHome(c.UnlockFile); err != nil {
+		c.UnlockFile, err = expandHome(c.UnlockFile)
+		if err != nil {
 			return c, fault.Wrap("unlock-file", err)
 		}
 		if !filepath.IsAbs(c.UnlockFile) {
@@ -400,7 +401,8 @@ func (in *Sources) Config() (c Config, err error) {
 			c.Mount = letter
 			return c, nil
 		}
-		if c.Mount, err = expandHome(c.Mount); err != nil {
+		c.Mount, err = expandHome(c.Mount)
+		if err != nil {
 			return c, fault.Wrap("mount", err)
 		}
 		if !filepath.IsAbs(c.Mount) {

@@ -53,7 +53,8 @@ func ParseChange(args []string) (Change, error) {
 				"add it; for the default: dfsd config unset %s", s.name)
 		}
 		var text string
-		switch text, args = s.kind.CutValue(args[1:]); {
+		text, args = s.kind.CutValue(args[1:])
+		switch {
 		case !utf8.ValidString(text):
 			return ch, fault.New(s.name, fault.Invalid, "the value is not UTF-8")
 		case f.Changed(s.name) && !s.list && s.name != "disk":
@@ -61,7 +62,8 @@ func ParseChange(args []string) (Change, error) {
 		case f.Set(s.name, text) != nil: // only switches check their value here
 			return ch, human.BadSwitch(s.name, text)
 		}
-		if ch.Set[s.name], err = absolute(s.name, f.Lookup(s.name).Value.String(), f); err != nil {
+		ch.Set[s.name], err = absolute(s.name, f.Lookup(s.name).Value.String(), f)
+		if err != nil {
 			return ch, err
 		}
 	}
@@ -71,7 +73,8 @@ func ParseChange(args []string) (Change, error) {
 // SettingInWords says how a setting understands a valid text: "6m" is "6 minutes". Texts without a unit stay.
 func SettingInWords(name, text string) string {
 	s, _ := settingNamed(name)
-	switch text = s.respell(text); {
+	text = s.respell(text)
+	switch {
 	case text == "0" && s.zero != "":
 		return "0 (" + s.zero + ")"
 	case s.kind.InWords(text) != "":

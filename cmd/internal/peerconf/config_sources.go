@@ -39,19 +39,22 @@ type Sources struct {
 // ReadSources reads the settings of the peer in data.
 func ReadSources(data string, f *pflag.FlagSet, env Env) (_ *Sources, err error) {
 	in := &Sources{data: data, filePath: filepath.Join(data, "dfsd.toml")}
-	if in.user, err = userFile(); err != nil {
+	in.user, err = userFile()
+	if err != nil {
 		return nil, err
 	}
 	in.file, err = readTOML(in.filePath)
 	if in.file == nil && err == nil && data == machineData { // the link went with the data of an earlier peer
-		if in.file, err = readTOML(machineFile); in.file != nil {
+		in.file, err = readTOML(machineFile)
+		if in.file != nil {
 			in.filePath = machineFile
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	if in.kept, err = Remembered(data); err != nil {
+	in.kept, err = Remembered(data)
+	if err != nil {
 		return nil, err
 	}
 	in.given, in.givenBy = map[string]string{}, map[string]string{}
@@ -63,7 +66,8 @@ func ReadSources(data string, f *pflag.FlagSet, env Env) (_ *Sources, err error)
 		}
 		if given {
 			in.givenBy[s.name] = by
-			if in.given[s.name], err = absolute(s.name, s.respell(text), f); err != nil {
+			in.given[s.name], err = absolute(s.name, s.respell(text), f)
+			if err != nil {
 				return nil, fault.Wrap(by, err)
 			}
 		}

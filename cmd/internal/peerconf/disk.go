@@ -25,7 +25,8 @@ func ParseDisk(text, base string) (d admin.DiskAsk, err error) {
 	}
 	dir, size := splitDisk(text, runtime.GOOS == "windows")
 	if size != "" {
-		if d.Bytes, err = human.ParseSize(size); err != nil {
+		d.Bytes, err = human.ParseSize(size)
+		if err != nil {
 			if _, serr := os.Stat(text); serr != nil {
 				return d, err
 			}

@@ -10,7 +10,8 @@ import (
 
 func setMountAs(c *Config, s string) error {
 	person, err := mount.ParsePerson(s)
-	if c.MountAs = ""; person == nil && !mount.NamesPerson(s) {
+	c.MountAs = ""
+	if person == nil && !mount.NamesPerson(s) {
 		return err
 	}
 	if runtime.GOOS != "windows" {

@@ -21,7 +21,8 @@ func TestMountAs(t *testing.T) {
 			t.Errorf("%s on %s: %v", text, runtime.GOOS, err)
 		}
 	}
-	if c.NoMount = true; c.RightsOnWindows() != "" {
+	c.NoMount = true
+	if c.RightsOnWindows() != "" {
 		t.Errorf("without a mount: %q", c.RightsOnWindows())
 	}
 }

@@ -20,7 +20,8 @@ func mapSetting(k people.Kind) setting {
 			"may be repeated",
 		set: func(c *Config, s string) error {
 			m, err := people.Parse(k, s)
-			if *c.mapOf(k) = m.String(); m != nil && runtime.GOOS == "windows" {
+			*c.mapOf(k) = m.String()
+			if m != nil && runtime.GOOS == "windows" {
 				return cli.Hint(fault.New(string(k), fault.Invalid, "accounts of Windows have no numbers on the drive"),
 					"--%s off", k.Setting())
 			}
@@ -68,7 +69,8 @@ func keepNumbers(keep map[string]string) {
 
 // setTaskGroup does not look the group up: the peer must still start after the group was deleted.
 func setTaskGroup(c *Config, s string) error {
-	if c.TaskGroup = s; s == "off" {
+	c.TaskGroup = s
+	if s == "off" {
 		c.TaskGroup = ""
 	}
 	if strings.ContainsAny(s, ",:") {

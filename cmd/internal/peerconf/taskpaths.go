@@ -17,7 +17,8 @@ import (
 
 // setTaskPaths checks only the spelling: the peer must still start after a link has changed, or a disk was added.
 func setTaskPaths(c *Config, list string) error {
-	if c.TaskPaths = ""; list == "off" {
+	c.TaskPaths = ""
+	if list == "off" {
 		return nil
 	}
 	var all []string

@@ -27,7 +27,8 @@ func TestPlainTextIsAlignedAsByTabwriter(t *testing.T) {
 		var want strings.Builder
 		w := tabwriter.NewWriter(&want, 0, 8, gap, ' ', 0)
 		fmt.Fprintf(w, "%s\n", text)
-		if w.Flush(); Align(string(text)+"\n") != want.String() {
+		w.Flush()
+		if Align(string(text)+"\n") != want.String() {
 			t.Fatalf("%q becomes %q, want %q", text, Align(string(text)+"\n"), &want)
 		}
 	}

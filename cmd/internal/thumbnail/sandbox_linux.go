@@ -33,7 +33,8 @@ func sandboxed(ctx context.Context, argv []string, file *io.SectionReader, spans
 	}
 	defer output.Close()
 	box, err := startSandbox(argv, input, theirs)
-	if theirs.Close(); err != nil {
+	theirs.Close()
+	if err != nil {
 		return nil, err
 	}
 	limited, cancel := context.WithTimeout(ctx, sandboxTime)

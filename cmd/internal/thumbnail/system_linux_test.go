@@ -19,7 +19,8 @@ func TestTheDecoderIsNotRoot(t *testing.T) {
 	_, err = in.Write(append(quarters(t, 1)[0], make([]byte, 2<<20)...)) // more than a pipe holds, so it has read some
 	must(t, err)
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Process.Pid))
-	if must(t, err); regexp.MustCompile(`(?m)^Uid:.*\b0\b|^CapPrm:\s0*[1-9a-f]`).Match(status) {
+	must(t, err)
+	if regexp.MustCompile(`(?m)^Uid:.*\b0\b|^CapPrm:\s0*[1-9a-f]`).Match(status) {
 		t.Errorf("%s", status)
 	}
 	in.Close()

@@ -21,7 +21,8 @@ func versionOf(f *os.File, info fs.FileInfo) string {
 
 // confine refuses root. The limit of memory is only a goal here, so the limit of pixels has to do.
 func confine() error {
-	if debug.SetMemoryLimit(mostMemory); os.Geteuid() == 0 {
+	debug.SetMemoryLimit(mostMemory)
+	if os.Geteuid() == 0 {
 		return errors.New("root decodes no pictures")
 	}
 	return nil

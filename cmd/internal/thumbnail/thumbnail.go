@@ -73,7 +73,8 @@ func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size)
 	if !known {
 		var other sync.WaitGroup // the caller's thread may act for an account, and a child of it could not give up root
 		other.Go(func() { small, err = m.render(ctx, io.NewSectionReader(f, 0, info.Size()), size) })
-		if other.Wait(); err != nil {
+		other.Wait()
+		if err != nil {
 			return nil, err
 		}
 		kept.keep(key, small)

@@ -59,7 +59,8 @@ func quartersOf(t *testing.T, small []byte) (names string) {
 func shows(t *testing.T, small []byte, want string, size image.Point) {
 	t.Helper()
 	c, err := jpeg.DecodeConfig(bytes.NewReader(small))
-	if must(t, err); quartersOf(t, small) != want || image.Pt(c.Width, c.Height) != size {
+	must(t, err)
+	if quartersOf(t, small) != want || image.Pt(c.Width, c.Height) != size {
 		t.Errorf("%s in %dx%d, want %s in %v", quartersOf(t, small), c.Width, c.Height, want, size)
 	}
 }
@@ -83,7 +84,8 @@ func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
 	for turn, want := range []string{"abcd", "abcd", "badc", "dcba", "cdab", "acbd", "cadb", "dbca", "bdac", "abcd"} {
 		for _, photo := range quarters(t, byte(turn)) {
 			small, err := of(t, m, name, append(photo, make([]byte, turn)...)) // whatever the clock's tick
-			if must(t, err); quartersOf(t, small) != want {
+			must(t, err)
+			if quartersOf(t, small) != want {
 				t.Errorf("%.4q with orientation %d shows %s, want %s", photo, turn, quartersOf(t, small), want)
 			}
 			preview, err := ofFile(t, m, name, 16)
@@ -147,7 +149,8 @@ func TestPreviewsKeepTheirColoursAndDoNotGrow(t *testing.T) {
 	for _, photo := range photosWithProfile(t) {
 		preview, err := decode(t.Context(), bytes.NewReader(photo), order{size: Preview(1)})
 		must(t, err)
-		if shows(t, preview, "abcd", image.Pt(64, 32)); !bytes.Contains(preview, someProfile) {
+		shows(t, preview, "abcd", image.Pt(64, 32))
+		if !bytes.Contains(preview, someProfile) {
 			t.Errorf("%.4q has lost its profile", photo)
 		}
 	}
@@ -168,7 +171,8 @@ func FuzzContainers(f *testing.F) {
 		must(t, err)
 		var end, sum int64
 		for _, s := range spans {
-			if sum += s.length; s.at < end || s.length < 0 || s.at+s.length > file.Size() || sum > mostRead {
+			sum += s.length
+			if s.at < end || s.length < 0 || s.at+s.length > file.Size() || sum > mostRead {
 				t.Fatal(spans)
 			}
 			end = s.at + s.length

@@ -367,7 +367,8 @@ func (p *peer) alter(c *change) (r nameReply) {
 	}
 	a := p.propose(c)
 	r.did = a
-	if r.failed = a.failed; r.failed {
+	r.failed = a.failed
+	if r.failed {
 		return r
 	}
 	if names := c.requested(); c.kind == opRename {

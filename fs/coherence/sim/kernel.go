@@ -236,7 +236,8 @@ func (k *kernel) forget(ino meta.Ino, n int) {
 	k.start(func() {
 		k.travel()
 		k.p.pass()
-		if k.p.count[ino] -= n; k.p.count[ino] == 0 {
+		k.p.count[ino] -= n
+		if k.p.count[ino] == 0 {
 			delete(k.p.count, ino)
 			k.p.marks.Forget(ino)
 		}

@@ -234,7 +234,8 @@ func (l *leader) round(n uint64) {
 				return
 			}
 			s.send(q.n, l.p.n, func() {
-				if yes++; yes == len(s.peers)/2+1 && l.p.leads == l {
+				yes++
+				if yes == len(s.peers)/2+1 && l.p.leads == l {
 					l.table.Confirmed(l.p.clock(), n, commit)
 					l.act()
 				}

@@ -206,7 +206,8 @@ func (p *peer) tellPrepared() {
 		return
 	}
 	e, ok := p.holder.Prepared(p.clock(), p.prepared.did.Index, p.preparedBy.term)
-	if p.preparedTold = ok; !ok {
+	p.preparedTold = ok
+	if !ok {
 		return
 	}
 	l := p.preparedBy

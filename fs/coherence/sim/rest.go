@@ -104,7 +104,8 @@ func (p *peer) watchUse() {
 	}
 	// The real time before a rest is longer than any freeze that a lease survives.
 	frozen := now-r.looked > coherence.DeliverySlack
-	if r.looked = now; r.emptying {
+	r.looked = now
+	if r.emptying {
 		return
 	}
 	if r.used || frozen || len(p.calls) > 0 || p.usesFile() {

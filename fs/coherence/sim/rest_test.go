@@ -29,11 +29,13 @@ func TestSimWithRests(t *testing.T) {
 					o.Trace = func(line string) { t.Log(line) }
 				}
 				r := Run(o)
-				if rests += r.Rests; len(r.Faults) > 0 {
+				rests += r.Rests
+				if len(r.Faults) > 0 {
 					t.Fatalf("seed %d: %v", o.Seed, r.Faults[0])
 				}
 			}
-			if t.Logf("%d histories, %d rests", n, rests); rests == 0 && n > 1 {
+			t.Logf("%d histories, %d rests", n, rests)
+			if rests == 0 && n > 1 {
 				t.Error("no mount has rested")
 			}
 		})

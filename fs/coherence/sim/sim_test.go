@@ -65,7 +65,8 @@ func TestSim(t *testing.T) {
 				if len(r.Faults) > 0 {
 					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run Sim$/%s$ -sim.seed=%d -sim.runs=1 -v",
 						o.Seed, r.Faults[0], w.name, o.Seed)
-					if failed++; failed == 3 {
+					failed++
+					if failed == 3 {
 						break
 					}
 				}

@@ -151,7 +151,8 @@ func (w *world) apply(c *change) *applied {
 	w.log = append(w.log, a)
 	if c.kind != opNone {
 		id := proposal{c.session, c.seq}
-		if a.repeat = w.first[id]; a.repeat == nil {
+		a.repeat = w.first[id]
+		if a.repeat == nil {
 			w.first[id] = a
 		}
 	}

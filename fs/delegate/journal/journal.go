@@ -248,7 +248,8 @@ func (j *Journal) decrypt(session uint64, rs []Record) error {
 		}
 		r.Kind &^= encrypted
 		var err error
-		if r.Body, err = j.o.Cipher.Open(nil, r.Body, associatedData(session, r.Kind)); err != nil { // its sum is right
+		r.Body, err = j.o.Cipher.Open(nil, r.Body, associatedData(session, r.Kind))
+		if err != nil { // its sum is right
 			return fault.Advise(fault.New("journal", fault.Refused,
 				"%s is encrypted with another key than that in identity/", j.dir),
 				"put back the identity/ or the journal/ that belongs here")

@@ -127,7 +127,8 @@ func (c *Caller) start(ctx context.Context) error {
 		return ctx.Err()
 	}
 	c.started = time.Now()
-	if c.failure = c.launch(ctx); c.failure != nil {
+	c.failure = c.launch(ctx)
+	if c.failure != nil {
 		c.stop()
 	}
 	return c.failure
@@ -152,7 +153,8 @@ func (c *Caller) launch(ctx context.Context) error {
 	p := &process{cmd: cmd, line: ours, orders: gob.NewEncoder(ours), answers: gob.NewDecoder(ours)}
 	c.process = p
 	var recorded thread
-	if p.thread, err = p.ask(ctx, nil); err == nil {
+	p.thread, err = p.ask(ctx, nil)
+	if err == nil {
 		recorded, err = c.Threads.add(p.thread)
 	}
 	go func() { // ends with the process

@@ -72,7 +72,8 @@ func (r *Replayer) read(ino meta.Ino) (n meta.Inode, names []meta.Entry, err err
 func (r *Replayer) watchedNames(it item, names []meta.Entry) (selected []meta.Entry, v verdict) {
 	for _, name := range names {
 		one := r.judgeParent(name.Dir, it)
-		if v = max(v, one); one == watched {
+		v = max(v, one)
+		if one == watched {
 			selected = append(selected, name)
 		}
 	}

@@ -20,7 +20,8 @@ inotify wd:5 ino:7 sdev:2f`
 
 func TestMarksOfOtherDevicesAndCutLinesAreLeftOut(t *testing.T) {
 	marks := map[meta.Ino]bool{1: true}
-	if addMarks(marks, fdinfo, 0x2f); !maps.Equal(marks, map[meta.Ino]bool{1: true, 0x7ef82a: true, 1<<64 - 1: true}) {
+	addMarks(marks, fdinfo, 0x2f)
+	if !maps.Equal(marks, map[meta.Ino]bool{1: true, 0x7ef82a: true, 1<<64 - 1: true}) {
 		t.Error(marks)
 	}
 }

@@ -121,11 +121,13 @@ func (q *Queue) changeLocked(ino meta.Ino, typ meta.Type, index uint64, now time
 func (q *Queue) appendLocked(e *event) {
 	clock.Wake(q.wake)
 	q.arrived[q.added%floodEvents] = time.Now()
-	if q.added++; len(q.events) >= queueMax {
+	q.added++
+	if len(q.events) >= queueMax {
 		q.lost = true
 		return
 	}
-	if q.events = append(q.events, e); e.ofName() {
+	q.events = append(q.events, e)
+	if e.ofName() {
 		q.countLocked(e, 1)
 	} else {
 		q.changed[e.ino] = e
@@ -133,12 +135,14 @@ func (q *Queue) appendLocked(e *event) {
 }
 
 func (q *Queue) countLocked(e *event, more int) {
-	if q.named[e.ino] += more; q.named[e.ino] == 0 {
+	q.named[e.ino] += more
+	if q.named[e.ino] == 0 {
 		delete(q.named, e.ino)
 	}
 	for _, entry := range []meta.Entry{e.from, e.to} {
 		n := q.names[entry]
-		if n.events += more; n.events == 0 || entry.Dir == 0 {
+		n.events += more
+		if n.events == 0 || entry.Dir == 0 {
 			delete(q.names, entry)
 		} else {
 			q.names[entry] = n
@@ -234,7 +238,8 @@ func (q *Queue) floodEnd() time.Time {
 func (q *Queue) finish(e *event, handled news) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	switch e.done = e.latest == handled; {
+	e.done = e.latest == handled
+	switch {
 	case !e.done:
 	case e.ofName():
 		q.countLocked(e, -1)

@@ -56,7 +56,8 @@ func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 		expect(true, true)
 		q.finish(e, e.latest)
 	}
-	if expect(false, false); len(q.names)+len(q.named) > 0 {
+	expect(false, false)
+	if len(q.names)+len(q.named) > 0 {
 		t.Errorf("left: %v, %v", q.names, q.named)
 	}
 }

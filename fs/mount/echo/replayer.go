@@ -186,11 +186,13 @@ func (r *Replayer) ready(ctx context.Context, it item, v verdict) bool {
 // settle ends an event after its steps, or leaves it for another try. A true event that is refused is a gap.
 func (r *Replayer) settle(it item, err error) {
 	if transient(err) {
-		if it.tries++; it.tries < triesMax {
+		it.tries++
+		if it.tries < triesMax {
 			r.postpone(it)
 			return
 		}
-		if r.gap = time.Now(); !r.warned {
+		r.gap = time.Now()
+		if !r.warned {
 			r.Log.Warn("cannot tell inotify of a change; status counts further gaps", "inode", it.ino, "err", err)
 		}
 		r.warned = true
@@ -247,7 +249,8 @@ func (r *Replayer) locate(places ...*Place) error {
 
 // tellGap gives ATTRIB to the watched directories.
 func (r *Replayer) tellGap(ctx context.Context) {
-	if r.watches.search(); r.watches.searched.Before(r.gap) {
+	r.watches.search()
+	if r.watches.searched.Before(r.gap) {
 		r.againIn(retryAfter)
 		return
 	}
@@ -255,7 +258,8 @@ func (r *Replayer) tellGap(ctx context.Context) {
 	if r.All {
 		inos = r.Mount.Remembered()
 	}
-	if r.gap = (time.Time{}); len(inos) > 0 {
+	r.gap = (time.Time{})
+	if len(inos) > 0 {
 		r.Counts.addGap()
 	}
 	for _, ino := range inos {

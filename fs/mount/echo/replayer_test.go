@@ -141,7 +141,8 @@ func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
 		r.expect("touch g", r.Chmod("g", 0o755))
 		r.expect("remove g", r.Remove("g"))
 		r.replayer.undecided = nil // each pass sets it
-		if r.wait(24 * time.Hour); r.replayer.undecided != nil || len(r.replayer.Queue.events) > 1 {
+		r.wait(24 * time.Hour)
+		if r.replayer.undecided != nil || len(r.replayer.Queue.events) > 1 {
 			t.Error("an idle replayer has woken up, or has kept events")
 		}
 	})
@@ -154,7 +155,8 @@ func TestAnEventIsDiscardedOnlyAfterALaterSearch(t *testing.T) {
 		r.marks[meta.Root] = true
 		r.expect("", r.Mkdir("late"))
 		r.expect("create late")
-		if r.expect("create known", r.Mkdir("known")); r.searches != 2 {
+		r.expect("create known", r.Mkdir("known"))
+		if r.searches != 2 {
 			t.Errorf("%d searches", r.searches)
 		}
 	})
@@ -190,7 +192,8 @@ func TestAFloodInBurstsIsFollowedFromBehind(t *testing.T) {
 			}
 		}
 		during := len(r.steps)
-		if r.wait(floodTime + events*r.stepCost); during == 0 || during > 2*chunkSize || len(r.steps) != events {
+		r.wait(floodTime + events*r.stepCost)
+		if during == 0 || during > 2*chunkSize || len(r.steps) != events {
 			t.Errorf("%d steps during the flood, and %d after it", during, len(r.steps))
 		}
 	})
@@ -276,7 +279,8 @@ func TestWatchedDirectoriesHearOfAGap(t *testing.T) {
 		r.expect("touch .", r.Mkdir("d"))
 		r.marks = nil
 		r.replayer.Queue.Lose()
-		if r.expect(""); r.replayer.Counts.Gaps.Load() != 2 {
+		r.expect("")
+		if r.replayer.Counts.Gaps.Load() != 2 {
 			t.Errorf("%d gaps", r.replayer.Counts.Gaps.Load())
 		}
 	})

@@ -120,7 +120,8 @@ func (cs *calls) run(ctx context.Context) {
 	for range clock.Ticks(ctx, dyingEvery) {
 		now := map[*call]bool{}
 		for _, c := range cs.all() {
-			if now[c] = true; before[c] && dying(c.thread) {
+			now[c] = true
+			if before[c] && dying(c.thread) {
 				c.stop()
 			}
 		}

@@ -115,7 +115,8 @@ func (l echoLife) live(r *echoRig) {
 	c := echoCalls[l.Call]
 	step, redo := r.step(c.call, c.from, c.to), r.undo()
 	check := r.unchanged()
-	if r.mount(l.Point, Options{Holder: holder.Dial()}); r.Ledger().Inherited() != (l.Orphan != 0) {
+	r.mount(l.Point, Options{Holder: holder.Dial()})
+	if r.Ledger().Inherited() != (l.Orphan != 0) {
 		r.t.Fatal("the mount has ended")
 	}
 	d := r.drive
@@ -135,7 +136,8 @@ func (l echoLife) live(r *echoRig) {
 		r.t.Fatal("an outdated step has succeeded")
 	}
 	awaitEndOf(r.t, l.Orphan)
-	if check(); l.End == "" {
+	check()
+	if l.End == "" {
 		until(r.t, "a ledger without threads", func() bool { return !r.Ledger().Any(ledger.Echo) })
 		return
 	}
@@ -176,13 +178,15 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 		_, err := r.loop.halt()
 		r.must(err)
 	}
-	if r.awaitHalt(held.Load()); l.End != killedBefore {
+	r.awaitHalt(held.Load())
+	if l.End != killedBefore {
 		close(reply)
 		r.awaitHalt(0)
 		begin()
 		until(r.t, "the next request", func() bool { return r.loop.pending() || len(result) > 0 })
 	}
-	if check(); l.End != reloaded {
+	check()
+	if l.End != reloaded {
 		r.must(unix.Kill(os.Getpid(), unix.SIGKILL))
 	}
 	r.must(<-handedOver)

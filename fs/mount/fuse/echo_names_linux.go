@@ -39,7 +39,8 @@ func (r *raw) lookupName(ctx *call, name meta.Entry) (vfs.Entry, error) {
 		if err != nil || !r.events.See(name) {
 			return e, err
 		}
-		if e.EntryUntil = 0; e.Inode.Type != meta.Dir {
+		e.EntryUntil = 0
+		if e.Inode.Type != meta.Dir {
 			return e, nil
 		}
 		_, hidden := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))

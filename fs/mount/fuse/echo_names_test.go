@@ -108,7 +108,8 @@ func TestEchoTakesNoPathFromAProgramThatEnters(t *testing.T) {
 		r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"))
 	}
 	r.must(shell.Process.Kill())
-	if _ = shell.Wait(); wrong.Len() > 0 {
+	_ = shell.Wait()
+	if wrong.Len() > 0 {
 		t.Error(&wrong)
 	}
 }

@@ -223,7 +223,8 @@ func (r *echoRig) watch(paths ...string) (expect func(events string)) {
 		for b = b[:max(n, 0)]; len(b) > 0; {
 			mask, end := binary.NativeEndian.Uint32(b[4:]), unix.SizeofInotifyEvent+binary.NativeEndian.Uint32(b[12:])
 			name := string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00"))
-			if b = b[end:]; mask&unix.IN_ISDIR != 0 {
+			b = b[end:]
+			if mask&unix.IN_ISDIR != 0 {
 				name += "/"
 			}
 			if kind, ok := eventNames[mask&^unix.IN_ISDIR]; ok {

@@ -346,7 +346,8 @@ func TestEchoProcessLastsAndIsReplaced(t *testing.T) {
 	for range 8 { // enough garbage for several collections
 		r.refused(r.Repeat(t.Context(), long), unix.ENAMETOOLONG)
 	}
-	if r.repeatEachCall(); r.thread.Load() != first {
+	r.repeatEachCall()
+	if r.thread.Load() != first {
 		t.Error("dfs-echo has changed its thread")
 	}
 	fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", first))

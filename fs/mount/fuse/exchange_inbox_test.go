@@ -78,7 +78,8 @@ func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
 		}
 		ledger.Open(memory) // by a daemon that dies at once
 		l = ledger.Open(memory)
-		if emptyInboxes(l); l.Valid() == c.ends {
+		emptyInboxes(l)
+		if l.Valid() == c.ends {
 			t.Errorf("%s: the mount goes on: %v", name, l.Valid())
 		}
 	}

@@ -44,7 +44,8 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 		defer running.Wait()
 		defer cancel()
 		must := func(err error) {
-			if t.Helper(); err != nil {
+			t.Helper()
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -127,7 +128,8 @@ func askBehindPage(t *testing.T, o Options, ask func(dir int, name string)) {
 	defer running.Wait()
 	defer cancel()
 	must := func(err error) {
-		if t.Helper(); err != nil {
+		t.Helper()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -84,10 +84,12 @@ func findPredecessor(point string, o Options) (p predecessor) {
 	defer unix.Close(held.Ledger)
 	p = predecessor{device: held.Device, waited: waited, below: mount.CoveredFrom(held.Below, point)}
 	var err error
-	if p.memory, err = ledger.Map(held.Ledger); err != nil {
+	p.memory, err = ledger.Map(held.Ledger)
+	if err != nil {
 		o.Log.Warn("cannot read the ledger of the last daemon", "err", err)
 	}
-	if p.ledger = ledger.Open(p.memory); p.ledger != nil {
+	p.ledger = ledger.Open(p.memory)
+	if p.ledger != nil {
 		emptyInboxes(p.ledger)
 	}
 	return p

@@ -112,7 +112,8 @@ func (r *raw) listingOf(in *fuse.ReadIn) *listing {
 
 // sent notes an entry of a reply. The kernel divides no entry between two pages.
 func (l *listing) sent(e fuse.DirEntry) {
-	if l.next = e.Off; l.bytes < 0 {
+	l.next = e.Off
+	if l.bytes < 0 {
 		return
 	}
 	page, size := os.Getpagesize(), (direntBytes+len(e.Name)+7)&^7

@@ -113,7 +113,8 @@ func (l *listed) expect(f *os.File, fromCache bool, want ...string) {
 	before := l.requests("readdirplus")
 	_, err := f.Seek(0, io.SeekStart)
 	got, err2 := f.Readdirnames(0)
-	if slices.Sort(got); !slices.Equal(got, want) || err != nil || err2 != nil {
+	slices.Sort(got)
+	if !slices.Equal(got, want) || err != nil || err2 != nil {
 		l.Fatalf("the listing is %q, want %q: %v, %v", got, want, err, err2)
 	}
 	if asked := l.requests("readdirplus") - before; fromCache != (asked == 0) {

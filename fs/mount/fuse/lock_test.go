@@ -36,7 +36,8 @@ func start(t *testing.T, dir string) *program {
 	p.cmd.Env = append(os.Environ(), "LOCK_PROGRAM="+dir)
 	p.cmd.Stderr = os.Stderr
 	var err error
-	if p.in, err = p.cmd.StdinPipe(); err != nil {
+	p.in, err = p.cmd.StdinPipe()
+	if err != nil {
 		t.Fatal(err)
 	}
 	out, err := p.cmd.StdoutPipe()

@@ -50,7 +50,8 @@ func TestAbortDuringAReadEndsTheConnection(t *testing.T) {
 		ended := false
 		l := &loop{readers: newReaders(1), log: slog.New(slog.DiscardHandler), ended: func() { ended = true },
 			done: make(chan struct{})}
-		if l.fail(errno); ended != want {
+		l.fail(errno)
+		if ended != want {
 			t.Errorf("%v: ended is %v", errno, ended)
 		}
 	}

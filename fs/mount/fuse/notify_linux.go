@@ -46,7 +46,8 @@ func (n *notifier) count(more int) (allowed bool) {
 func (n *notifier) stop(first func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.stopped = n.sending == 0; n.stopped {
+	n.stopped = n.sending == 0
+	if n.stopped {
 		first()
 	}
 	return n.stopped

@@ -33,7 +33,8 @@ func (o *overlays) add(dir meta.Ino, known *refs) {
 	if o.dirs == nil {
 		o.dirs = map[meta.Ino]bool{}
 	}
-	if o.dirs[dir] = true; len(o.dirs) > 2*o.kept {
+	o.dirs[dir] = true
+	if len(o.dirs) > 2*o.kept {
 		o.prune(known)
 	}
 }

@@ -56,7 +56,8 @@ func TestPanicInARequestEndsTheDaemon(t *testing.T) {
 		t.Errorf("the daemon has answered statfs: %v", err)
 		cmd.Process.Kill()
 	}
-	if cmd.Wait(); cmd.ProcessState.ExitCode() != 2 {
+	cmd.Wait()
+	if cmd.ProcessState.ExitCode() != 2 {
 		t.Errorf("the daemon ended with %v", cmd.ProcessState)
 	}
 	for _, want := range []string{"level=ERROR", `panic="a bug"`, "fuse.buggyStatfs"} {

@@ -104,7 +104,8 @@ func TestParentWithoutNotifyShowsNoOldTimes(t *testing.T) {
 		skips, checks := 0, 0
 		for seed := range testenv.Seeds(t, 200) {
 			var m parentModel
-			if m.play(seed, threads); m.stale {
+			m.play(seed, threads)
+			if m.stale {
 				t.Fatalf("%d threads, seed %d: stat shows the times from before a change", threads, seed)
 			}
 			if threads == 1 && m.skips != m.state {

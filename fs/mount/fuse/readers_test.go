@@ -149,7 +149,8 @@ func TestStallsDoNotAddUp(t *testing.T) {
 	}
 	stalls := 0
 	for i := range uint32(threads) {
-		if w.request(origin{thread: 1 + i}); w.idle == 0 {
+		w.request(origin{thread: 1 + i})
+		if w.idle == 0 {
 			stalls++
 			w.tick()
 			w.tick()

@@ -79,7 +79,8 @@ func (r *refs) forget(ino meta.Ino, n uint64) {
 		r.oldSizes.remove(ino)
 		return
 	}
-	if c.n -= n; c.n < c.surplus { // its FORGET was only late
+	c.n -= n
+	if c.n < c.surplus { // its FORGET was only late
 		c.surplus = 0
 	}
 	c.record.SetCount(c.n)

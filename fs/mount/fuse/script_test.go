@@ -94,7 +94,8 @@ func (s script) playWith(t *testing.T, dir string, before func(who string)) {
 	for line := range strings.Lines(string(s)) {
 		line, _, _ = strings.Cut(strings.TrimSpace(line), "#")
 		step, want, ok := strings.Cut(line, "->")
-		if want = strings.TrimSpace(want); !ok {
+		want = strings.TrimSpace(want)
+		if !ok {
 			want = "ok"
 		}
 		words := strings.Fields(step)

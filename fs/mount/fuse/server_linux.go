@@ -149,7 +149,8 @@ func (s *Server) closeUnused() {
 // openLoop prepares the loop, with a descriptor of its own.
 func (s *Server) openLoop() error {
 	device, err := mount.Device(s.dup).Clone()
-	if s.cloned = err == nil; !s.cloned {
+	s.cloned = err == nil
+	if !s.cloned {
 		if device, err = unix.FcntlInt(uintptr(s.dup), unix.F_DUPFD_CLOEXEC, 0); err != nil {
 			return err
 		}

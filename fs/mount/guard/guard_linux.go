@@ -195,13 +195,15 @@ func (g *Guard) launch(ctx context.Context) (*process, error) {
 		return nil, errors.Join(err, ours.Close())
 	}
 	theirs.Close() // with this end open, the end of the process would go unnoticed here
-	if p.pid, err = atWork(ctx, ours); err != nil {
+	p.pid, err = atWork(ctx, ours)
+	if err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
 	go func() { // ends with the process, or when life is closed
 		defer close(p.gone)
 		why, _ := io.ReadAll(io.LimitReader(ours, whyMax))
-		if p.why = string(why); p.why == "" {
+		p.why = string(why)
+		if p.why == "" {
 			p.why = "killed, or crashed"
 		}
 	}()

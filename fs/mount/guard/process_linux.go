@@ -148,20 +148,24 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 			expire, wait = coherence.GuardDue(now, end)
 			if !expire && now < end && first != end {
 				if wait <= lookAhead {
-					if first = end; c.Nested(wait) {
+					first = end
+					if c.Nested(wait) {
 						nested = end
 					}
 					continue
 				}
 				wait -= lookAhead
 			}
-			if wait = min(wait, checkEvery); !expire && now > end { // the daemon wakes this process for the next lease
-				if wait = checkEvery; resting {
+			wait = min(wait, checkEvery)
+			if !expire && now > end { // the daemon wakes this process for the next lease
+				wait = checkEvery
+				if resting {
 					wait = restEvery
 				}
 			}
 			if expire && nested != end && last != end {
-				if last = end; c.Nested(coherence.GuardMargin / 3) {
+				last = end
+				if c.Nested(coherence.GuardMargin / 3) {
 					nested = end
 				}
 			}
@@ -189,7 +193,8 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 		if err != nil {
 			return err
 		}
-		if resting = !woken; ended {
+		resting = !woken
+		if ended {
 			// A held mount lives on, and so must the mounts inside it. Without a lease no name is cached for long.
 			if w.Names && (!w.Held || lease.Load() != 0 && !c.Nested(coherence.GuardMargin)) {
 				_ = c.ExpireNames() // nobody is left to get an error

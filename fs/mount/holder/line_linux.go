@@ -81,7 +81,8 @@ func (l *line) run(answer func(message)) {
 		if err != nil || json.Unmarshal(text[:n], &m) != nil {
 			return
 		}
-		if m.mount = mountIn(rights[:k], m.Ended); m.Ask == "" {
+		m.mount = mountIn(rights[:k], m.Ended)
+		if m.Ask == "" {
 			l.replies <- m
 		} else {
 			answer(m)

@@ -26,7 +26,8 @@ func Dial() *Link {
 	}
 	os.Unsetenv(variable)
 	l := &Link{}
-	if l.line, err = newLine(socket); err != nil {
+	l.line, err = newLine(socket)
+	if err != nil {
 		return nil
 	}
 	go l.line.run(func(m message) { go func() { l.line.send(l.answer(m)) }() })

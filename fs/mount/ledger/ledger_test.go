@@ -14,7 +14,8 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 	l, want := New(memory, Terms{Sum: [32]byte{7}}), map[*Record]Entry{}
 	for range 100 {
 		for r, e := range l.All(Lock) {
-			if e.Count = rng.Uint64(); e.Count%3 == 0 {
+			e.Count = rng.Uint64()
+			if e.Count%3 == 0 {
 				l.Remove(r)
 				delete(want, r)
 				continue

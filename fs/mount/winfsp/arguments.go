@@ -11,7 +11,8 @@ import (
 
 func (o *Options) setDefaults() {
 	o.Source = cmp.Or(o.Source, "dfs")
-	if o.Label = label(o.Label); o.Label == "" {
+	o.Label = label(o.Label)
+	if o.Label == "" {
 		o.Label = "dfs"
 	}
 	o.Windows = o.Windows || runtime.GOOS == "windows"

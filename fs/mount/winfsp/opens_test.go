@@ -146,7 +146,8 @@ func TestPathOfARequest(t *testing.T) {
 	sent.nameAt, sent.nameBytes = 4, uint16(2*len(name))
 	for kind, want := range map[uint32]string{cleanupRequest: "/Büro/a.txt", setInfoRequest: "/Büro/a.txt",
 		openRequest: ""} {
-		if sent.kind = kind; sent.path() != want {
+		sent.kind = kind
+		if sent.path() != want {
 			t.Errorf("request of kind %d: %q, want %q", kind, sent.path(), want)
 		}
 	}

@@ -125,7 +125,8 @@ const findTries = 8
 func (t *tree) find(p *place) error {
 	for range findTries {
 		e, err := t.fs.Lookup(t.ctx, p.dir.Ino, p.name, nil)
-		if p.node = e.Inode; err != nil || e.Inode.Ino != 0 || !t.windows {
+		p.node = e.Inode
+		if err != nil || e.Inode.Ino != 0 || !t.windows {
 			return err
 		}
 		p.name = p.asked
@@ -243,7 +244,8 @@ func (t *tree) rename(c vfs.Caller, from, to string, flags uint32) error {
 		return fault.New("rename", fault.Busy, "the root")
 	}
 	if a.dir.Ino == b.dir.Ino && a.name == b.name {
-		if b.name = b.asked; t.windows && a.name == b.name {
+		b.name = b.asked
+		if t.windows && a.name == b.name {
 			return nil
 		}
 	}
@@ -406,7 +408,8 @@ func (t *tree) create(c vfs.Caller, path string, mode uint32, m vfs.Mode) (uint6
 		return noHandle, vfs.Opened{}, err
 	}
 	isNew := p.node.Ino == 0
-	if p.node = e.Inode; isNew {
+	p.node = e.Inode
+	if isNew {
 		if err := t.noteCreated(p, asked); err != nil {
 			t.fs.Release(o.Handle)
 			return noHandle, vfs.Opened{}, err

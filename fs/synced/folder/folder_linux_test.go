@@ -45,7 +45,8 @@ func newRig(t *testing.T, programs ...string) *rig {
 }
 
 func (r *rig) must(err error) {
-	if r.Helper(); err != nil {
+	r.Helper()
+	if err != nil {
 		r.Fatal(err)
 	}
 }
@@ -72,7 +73,8 @@ func (r *rig) prints(script, want string) {
 func (r *rig) syncTo(want synced.State) {
 	r.Helper()
 	r.pair.Hint(".")
-	if r.must(r.pair.Round(r.Context())); r.pair.Report().State != want {
+	r.must(r.pair.Round(r.Context()))
+	if r.pair.Report().State != want {
 		r.Fatalf("%+v, want %s", r.pair.Report(), want)
 	}
 }

@@ -28,7 +28,8 @@ func (t *tree) grantIn(dir int, as synced.Info) (grant, error) {
 	special := g.perm & 0o070 &^ (g.perm << 3)
 	if st.Mode&(0o020|unix.S_ISVTX) == 0o020 && (t.joinsGroup || given == st.Gid) && special&0o050 == 0 {
 		// The directory's group may replace the file anyway, so the umask or the ACL decides whether it may write.
-		if special = 0; g.perm&0o240 == 0o240 {
+		special = 0
+		if g.perm&0o240 == 0o240 {
 			g.perm |= 0o020
 		}
 	}

@@ -123,7 +123,8 @@ func (t *Tracker) Syncs(id uint64) {
 		if r := h.by.removal; r != nil && r.unsynced && r.busy(h.use.last) { // a slow disk is no pause
 			r.last, r.unsynced = t.now(), false
 		}
-		if h.use.last = h.before; h.before.IsZero() && h.use.open == 0 {
+		h.use.last = h.before
+		if h.before.IsZero() && h.use.open == 0 {
 			delete(h.by.listed.of, h.listed)
 		}
 	}
@@ -151,10 +152,12 @@ func (t *Tracker) end(id uint64) {
 		return
 	}
 	delete(t.handles, id)
-	if h.use.open--; h.use.open == 0 {
+	h.use.open--
+	if h.use.open == 0 {
 		delete(h.by.open, h.use)
 	}
-	if h.by.last = t.now(); h.listed == 0 {
+	h.by.last = t.now()
+	if h.listed == 0 {
 		h.use.last = h.by.last
 	}
 }
@@ -180,7 +183,8 @@ func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error
 	var ino meta.Ino
 	if n.IsDir || len(p.written.of) > 0 {
 		unlocked(func() { ino = n.Ino() })
-		if o.Kind = p.kindOf(ino, n.Dir, now); o.Kind == meta.SideFile {
+		o.Kind = p.kindOf(ino, n.Dir, now)
+		if o.Kind == meta.SideFile {
 			return o, func(error) {}
 		}
 	}
@@ -199,7 +203,8 @@ func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error
 	return o, func(err error) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if p.last, t.processes[p.id] = t.now(), p; err == nil {
+		p.last, t.processes[p.id] = t.now(), p
+		if err == nil {
 			r.add(n.Dir, way, p.last)
 			delete(r.dirs, ino) // a directory may be restored while r lasts
 		}
@@ -215,7 +220,8 @@ func (t *Tracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time
 			break
 		}
 	}
-	if r.line = line; len(line) > 0 && !rmdir {
+	r.line = line
+	if len(line) > 0 && !rmdir {
 		r.program = line[0].Name
 	}
 	r.processes++

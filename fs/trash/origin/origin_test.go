@@ -73,7 +73,8 @@ func TestWhereARemovalEnds(t *testing.T) {
 		r := newRig()
 		c.before(r)
 		first := r.remove(2)
-		if c.between(r); (r.remove(c.next) == first) != c.same {
+		c.between(r)
+		if (r.remove(c.next) == first) != c.same {
 			t.Errorf("%s: one removal is not %v", name, c.same)
 		}
 	}
@@ -91,7 +92,8 @@ func TestTemporaryFiles(t *testing.T) {
 		"listed":    {func(r *rig) { r.write(2, 9); r.write(2, file); r.list(2) }, meta.Deliberate},
 	} {
 		r := newRig()
-		if c.before(r); r.remove(2).Kind != c.want {
+		c.before(r)
+		if r.remove(2).Kind != c.want {
 			t.Errorf("%s does not have the kind %d", name, c.want)
 		}
 	}

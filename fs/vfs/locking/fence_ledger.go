@@ -89,7 +89,8 @@ func adoptFences(ended, next *ledger.Ledger) {
 			continue
 		}
 		e.ID = x.ID
-		if next.Add(e); e.Flags == notedStake {
+		next.Add(e)
+		if e.Flags == notedStake {
 			next.Add(ledger.Entry{Kind: ledger.Orphan, ID: x.ID, Ino: x.Ino, PID: x.PID, Count: uint64(e.PID)})
 		}
 	}

@@ -94,7 +94,8 @@ func (fc *fences) judge(x *fence, e edit) (j judgement, err error) {
 		})
 		for _, st := range append(subjects, dirs...) {
 			inside, below, failed := locate(v, st, x.dir)
-			if err = cmp.Or(err, failed); inside || below && fc.changedByOthers(x, st) {
+			err = cmp.Or(err, failed)
+			if inside || below && fc.changedByOthers(x, st) {
 				j.refused = !exempt
 			} else if below {
 				j.below = append(j.below, st.Ino)

@@ -151,7 +151,8 @@ func (m *fenced) save(fs *vfs.FS, ctx context.Context, dir meta.Ino, name string
 	mode := vfs.Mode{Write: true, Trunc: true, Excl: excl}
 	var o vfs.Opened
 	e, err := fs.Lookup(ctx, dir, name, nil)
-	if must(m.t, err); e.Inode.Ino != 0 {
+	must(m.t, err)
+	if e.Inode.Ino != 0 {
 		o, err = fs.Open(ctx, e.Inode.Ino, mode)
 	} else {
 		_, o, err = fs.Create(ctx, vfs.Caller{}, dir, name, 0o644, mode, nil)
@@ -282,7 +283,8 @@ func TestFenceStopsBufferedWrites(t *testing.T) {
 		t.Errorf("the file has %q", got)
 	}
 	e, err := m.B.Lookup(bg, m.db, "data.conflict-1", nil)
-	if must(t, err); e.Inode.Ino == 0 || content(t, m.B, e.Inode.Ino) != "late" {
+	must(t, err)
+	if e.Inode.Ino == 0 || content(t, m.B, e.Inode.Ino) != "late" {
 		t.Error("no conflict copy has the bytes")
 	}
 }
@@ -303,7 +305,8 @@ func TestFenceSeesARemovalBehindAQueuedCommit(t *testing.T) {
 func TestFenceNamesItsProcessOnce(t *testing.T) {
 	for _, announced := range []bool{false, true} {
 		m := newFenced(t, true)
-		if m.A.Locks().RevokeAll(); announced {
+		m.A.Locks().RevokeAll()
+		if announced {
 			m.named = m.A.Locks().ReportFenced()
 		}
 		for range 2 {

@@ -357,7 +357,8 @@ func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
 			t, err = v.Locks(ino)
 			return err
 		})
-		if m.reserved.merge(&t, ino, own.Session); !t.Holds(own, false) {
+		m.reserved.merge(&t, ino, own.Session)
+		if !t.Holds(own, false) {
 			break
 		}
 	}

@@ -28,7 +28,8 @@ func AdoptOrphans(ended, next *ledger.Ledger) {
 		if !open || !e.Has(exclusive) {
 			continue
 		}
-		if next.Add(e); adopted[holderOf(e)] {
+		next.Add(e)
+		if adopted[holderOf(e)] {
 			continue
 		}
 		id, kind := firstOrphan+uint64(len(adopted)), e.Flags&wholeFile

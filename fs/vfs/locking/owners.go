@@ -162,7 +162,8 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, offline bool) (a *lo
 		x.through[id] = k.ledger.Add(ledger.Entry{Kind: ledger.Locker, Flags: wholeFile.If(o.whole), Ino: uint64(ino),
 			ID: o.id, Count: uint64(id)})
 	}
-	if x.converting = l.Whole && !x.table.Empty() && x.table.Held[0].Write != l.Write; x.converting {
+	x.converting = l.Whole && !x.table.Empty() && x.table.Held[0].Write != l.Write
+	if x.converting {
 		k.record(ino, x)
 	}
 	a.hadLocks = x.holds
@@ -250,7 +251,8 @@ func (k *locks) forget(ino meta.Ino, o ownerOf) {
 		return
 	}
 	k.unrecord(k.files[ino][o])
-	if delete(k.files[ino], o); len(k.files[ino]) == 0 {
+	delete(k.files[ino], o)
+	if len(k.files[ino]) == 0 {
 		delete(k.files, ino)
 		delete(k.dataFiles, ino)
 		if u := k.unconfirmed.Load(); u != nil {
@@ -302,7 +304,8 @@ func (k *locks) closeHandle(ino meta.Ino, id Handle) (owners []ownerOf) {
 			continue
 		}
 		k.ledger.Remove(x.through[id])
-		if delete(x.through, id); len(x.through) == 0 {
+		delete(x.through, id)
+		if len(x.through) == 0 {
 			k.beginUnlockLocked(holder{ino, o})
 			owners = append(owners, o)
 		}
@@ -329,7 +332,8 @@ func (k *locks) endUnlock(h holder) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	e := k.unlocking[h]
-	if e.n--; e.n == 0 {
+	e.n--
+	if e.n == 0 {
 		delete(k.unlocking, h)
 		close(e.over)
 	}

@@ -72,7 +72,8 @@ func (k *locks) record(ino meta.Ino, x *lockOwner) {
 	x.records = make(map[lock.Lock]*ledger.Record, len(held))
 	for _, l := range held {
 		r, there := old[l]
-		if delete(old, l); !there {
+		delete(old, l)
+		if !there {
 			r = k.ledger.Add(ledger.Entry{Kind: ledger.Lock, Flags: wholeFile.If(l.Whole) | exclusive.If(l.Write),
 				PID: l.PID, Ino: uint64(ino), ID: l.Owner.ID, Count: l.From, End: l.End})
 		}

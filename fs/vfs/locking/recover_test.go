@@ -27,7 +27,8 @@ func TestLocksOfCallsThatACrashHasEndedAreGivenUp(t *testing.T) {
 	}
 	put(t, d.FS, h, 0, "x")
 	must(t, d.FS.Flush(bg, h))
-	if d.FS.Release(h); len(d.Logged(t)) > 0 {
+	d.FS.Release(h)
+	if len(d.Logged(t)) > 0 {
 		t.Errorf("after the close: %v", d.Logged(t))
 	}
 }

@@ -100,7 +100,8 @@ func (rs *reservations) unlessReserved(k lockKind, send func()) (called bool) {
 	send()
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if rs.sending[k]--; rs.sending[k] == 0 {
+	rs.sending[k]--
+	if rs.sending[k] == 0 {
 		delete(rs.sending, k)
 		rs.sent.Send()
 	}
@@ -285,7 +286,8 @@ func (rs *reservations) reserve(ctx context.Context, k lockKind, a *lockRequest,
 		return nil
 	}
 	done := rs.awaitSent(ctx, k) && (tied && rs.tie(ctx, k, x, a, wait) || !tied && rs.reserveUnlocked(ctx, k, a))
-	if rs.end(k, x, done, rs.mount.Now()); !done {
+	rs.end(k, x, done, rs.mount.Now())
+	if !done {
 		return nil
 	}
 	return x

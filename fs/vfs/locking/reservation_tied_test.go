@@ -132,7 +132,8 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 				runtime.Gosched()
 			}
 			work(m.A, a, 9, round%2 == 0)
-			if all.Wait(); !emptyTable(m, t, ino) {
+			all.Wait()
+			if !emptyTable(m, t, ino) {
 				t.Fatalf("round %d has left %+v", round, m.Table(t, ino))
 			}
 			time.Sleep(11 * time.Second)

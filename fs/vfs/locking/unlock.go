@@ -81,7 +81,8 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end
 		return err
 	}
 	if err != nil {
-		if m.queueUnlock(op); flushErr == nil && m.grantsOffline() {
+		m.queueUnlock(op)
+		if flushErr == nil && m.grantsOffline() {
 			m.queuedAll(ino, o)
 		}
 		return flushErr

@@ -72,7 +72,8 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 		dirs: map[meta.Ino]error{}}
 	counts := map[uint64]uint64{} // 0.5.0 counts the errors of each file, and those that each handle has reported
 	for r, e := range l.All(ledger.File) {
-		if counts[e.Ino] = max(counts[e.Ino], e.Count); e.Has(Unreported) {
+		counts[e.Ino] = max(counts[e.Ino], e.Count)
+		if e.Has(Unreported) {
 			b.keep(meta.Ino(e.Ino), r)
 		}
 	}
@@ -93,7 +94,8 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 // Open adds a handle, which has the entry e in the record r.
 func (b *Book) Open(h *Handle, r *ledger.Record, e ledger.Entry) {
 	h.record = r
-	if h.flags.Store(uint32(e.Flags)); e.Has(untold) {
+	h.flags.Store(uint32(e.Flags))
+	if e.Has(untold) {
 		h.untold = fault.New("vfs", fault.Ended, "a change of inode %d failed under an earlier daemon", e.Ino)
 	}
 	b.mu.Lock()
@@ -141,7 +143,8 @@ func (b *Book) keep(ino meta.Ino, r *ledger.Record) {
 	b.mu.Lock()
 	old := b.unreported[ino]
 	b.unreported[ino] = cmp.Or(old, r)
-	if b.mu.Unlock(); old != nil {
+	b.mu.Unlock()
+	if old != nil {
 		b.ledger.Remove(r)
 	}
 }
@@ -161,7 +164,8 @@ func (b *Book) Report(call Call, ino meta.Ino, h *Handle, err error) error {
 	if owed = owed && call == Sync; owed {
 		delete(b.unreported, ino)
 	}
-	if b.mu.Unlock(); owed {
+	b.mu.Unlock()
+	if owed {
 		b.ledger.Remove(r)
 		b.store(ino, false)
 	}

@@ -209,7 +209,8 @@ func (s *sim) settleJoined() {
 		case s.o.Appends:
 			read = func() bool { return m.answer(coherence.Ask(coherence.Bytes(s.ino))) }
 		}
-		if s.await("the last read", nil, read); s.o.Appends && s.fault == "" {
+		s.await("the last read", nil, read)
+		if s.o.Appends && s.fault == "" {
 			s.compareRecords(m)
 		}
 		sessions = append(sessions, m.session)

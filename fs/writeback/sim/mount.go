@@ -348,7 +348,8 @@ func (m *mount) kill() {
 	m.journal = nil
 	v, _ := m.log.At(0)
 	st, err := v.Stat(m.ino)
-	if v.Close(); err != nil {
+	v.Close()
+	if err != nil {
 		m.fail("stat: %v", err)
 	}
 	revoked := uint64(0)

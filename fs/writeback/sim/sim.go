@@ -185,7 +185,8 @@ func (s *sim) run() {
 	for step := 0; step < o.Steps && s.fault == ""; step++ {
 		s.step(programs)
 	}
-	if s.calm = true; o.Shared {
+	s.calm = true
+	if o.Shared {
 		s.settleShared()
 	} else {
 		s.settle()
@@ -324,7 +325,8 @@ func (s *sim) moment(m *mount) writeback.EventContext {
 	s.record++
 	skew := time.Duration(m.n) * time.Duration(int(s.o.Seed%3)-1) * 5 * time.Second
 	at := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
-	if at.Applied = m.heardTo; !slices.Contains(m.sessions, m.session) {
+	at.Applied = m.heardTo
+	if !slices.Contains(m.sessions, m.session) {
 		m.sessions = append(m.sessions, m.session)
 	}
 	if s.o.Break == KeepPlaces {

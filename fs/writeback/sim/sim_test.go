@@ -97,7 +97,8 @@ func TestSim(t *testing.T) {
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
 						o.Seed, r.Fault, k.name, o.Seed)
-					if failed++; failed == 3 {
+					failed++
+					if failed == 3 {
 						break
 					}
 				}

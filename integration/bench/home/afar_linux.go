@@ -73,7 +73,8 @@ func savesFromAfar(t *trial) {
 
 func (t *trial) expect(path string, want []byte) {
 	got, err := os.ReadFile(path)
-	if t.check(err); !bytes.Equal(got, want) {
+	t.check(err)
+	if !bytes.Equal(got, want) {
 		t.Fatalf("%s has wrong bytes", path)
 	}
 }

@@ -60,7 +60,8 @@ func diskTime(t *trial, s files, unit string, unitSize float64, overwrite bool) 
 		d = t.start(writer, t.withDisk(harness.HardDisk))
 	default:
 		d = t.start(writer, t.withDisk(harness.HardDisk), t.withDisk(harness.HardDisk))
-		if d.mkdir(s); overwrite {
+		d.mkdir(s)
+		if overwrite {
 			t.check(s.blank(d.machines[1].mount))
 			d.durable(writer, s)
 		}
@@ -78,7 +79,8 @@ func diskTime(t *trial, s files, unit string, unitSize float64, overwrite bool) 
 			t.syncDisk(writer.disk)
 		}
 		d.durable(writer, s)
-		if took = time.Since(began); writer.peer != nil {
+		took = time.Since(began)
+		if writer.peer != nil {
 			time.Sleep(settleTime)
 			t.syncDisk(writer.disk)
 		}

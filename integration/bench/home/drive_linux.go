@@ -43,7 +43,8 @@ func (m *machine) dataDir(t *trial) string {
 }
 
 func (m *machine) plug(h harness.Host) {
-	if m.host = h; m.mbit > 0 {
+	m.host = h
+	if m.mbit > 0 {
 		h.Shape(m.mbit)
 	}
 }
@@ -208,7 +209,8 @@ func (d drive) short(m *machine, s files, copies int) (count int) {
 // verify lifts the limits of the hardware, and checks bytes and copies. The reader should not have them in its cache.
 func (d drive) verify(reader *machine, copies int, sets ...files) {
 	for _, m := range d.machines {
-		if m.host.Shape(unshaped); m.disk != nil {
+		m.host.Shape(unshaped)
+		if m.disk != nil {
 			m.disk.Pace(false)
 		}
 	}

@@ -193,7 +193,8 @@ func compare(ctx context.Context) (failures error) {
 			n++
 		}
 		for round := 1; round <= *rounds; round++ {
-			if failures = errors.Join(failures, runRound(ctx, rest[:n], round)); ctx.Err() != nil {
+			failures = errors.Join(failures, runRound(ctx, rest[:n], round))
+			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
 		}

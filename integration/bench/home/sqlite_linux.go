@@ -28,7 +28,8 @@ func (t *trial) converse(cmd *exec.Cmd) func(line, want string) {
 	answers := bufio.NewScanner(out)
 	return func(line, want string) {
 		_, err := fmt.Fprintln(in, line)
-		if t.check(err); !answers.Scan() || answers.Text() != want {
+		t.check(err)
+		if !answers.Scan() || answers.Text() != want {
 			t.Fatalf("%s: got %q, want %q", line, answers.Text(), want)
 		}
 	}

@@ -35,7 +35,8 @@ func (t *trial) startSSHFS(machines []*machine) {
 	t.daemon(server, sshd, "-D", "-e", "-f", config)
 	t.await("sshd", func() bool { return listens(server.host, "22") })
 	for _, m := range machines {
-		if m.mount = data; !m.laptop {
+		m.mount = data
+		if !m.laptop {
 			continue
 		}
 		m.mount = t.TempDir()

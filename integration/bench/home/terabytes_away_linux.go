@@ -71,7 +71,8 @@ func (a *archive) awaitHealth() bool {
 func (a *archive) diskReturns() {
 	a.absence()
 	c := a.measure("until all copies count and the peers are idle", func() {
-		if a.plugIn(); a.awaitHealth() {
+		a.plugIn()
+		if a.awaitHealth() {
 			a.settle(time.Minute)
 		}
 	})
@@ -92,7 +93,8 @@ func (a *archive) diskReturnsAlone() {
 			return a.status().Repair.UnreadableBytes == 0 && a.readSample(1) == nil
 		})
 	})
-	if a.tell("% of its bytes read", 100*float64(c.disk.Read)/a.share); readable {
+	a.tell("% of its bytes read", 100*float64(c.disk.Read)/a.share)
+	if readable {
 		a.check(a.readSample(sampleSize))
 	}
 	a.up(a.desktop)

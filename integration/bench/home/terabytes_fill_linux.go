@@ -30,7 +30,8 @@ func (a *archive) fillTiny(extents int) {
 }
 
 func (a *archive) fillFull(extents int) {
-	if a.full = true; *stripes {
+	a.full = true
+	if *stripes {
 		extents *= 2 // a peer holds half of each
 	}
 	c := a.fill(files{"archive", extents * *diskCount, fullExtent}, fullExtent)

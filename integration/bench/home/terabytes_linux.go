@@ -141,7 +141,8 @@ func (a *archive) tell(name string, value float64) {
 // require notes a wrong result or a missed time limit. The trial goes on, and only that of -bin fails.
 func (a *archive) require(ok bool, what string) bool {
 	if !ok {
-		if a.tell("FAILED: "+what, 1); a.system != "base" {
+		a.tell("FAILED: "+what, 1)
+		if a.system != "base" {
 			a.failed.Store(true)
 		}
 	}

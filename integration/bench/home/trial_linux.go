@@ -58,7 +58,8 @@ func runTrial(ctx context.Context) error {
 		return fmt.Errorf("%s is for internal use; unset it", trialVariable)
 	}
 	measure := found[0].measure
-	if t.system = parts[1]; t.system == "tcp" {
+	t.system = parts[1]
+	if t.system == "tcp" {
 		measure = rawTCP
 	}
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed pipe must not prevent abortMounts

@@ -223,7 +223,8 @@ func (s standIn) read(file string, access int) (text string) {
 	defer h.close()
 	for {
 		piece, err := hex.DecodeString(h.do("read", len(text))[0])
-		if s.must(err); len(piece) == 0 {
+		s.must(err)
+		if len(piece) == 0 {
 			return text
 		}
 		text += string(piece)

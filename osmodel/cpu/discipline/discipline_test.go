@@ -69,14 +69,16 @@ func TestFeedbackLevels(t *testing.T) {
 		t.Error("the allotment is used up across the wait")
 	}
 	run(11, 2)
-	if q.Push(13, Item{ID: "B", Burst: 1}); !q.Preempts(13, "A") {
+	q.Push(13, Item{ID: "B", Burst: 1})
+	if !q.Preempts(13, "A") {
 		t.Error("a new item at the top does not preempt level 1")
 	}
 	q.Return(13, "A")
 	if q.Level("A") != 1 || q.Next(13) != 100 {
 		t.Error(q.Level("A"), q.Next(13))
 	}
-	if q.Charge(100, "", 0); q.Level("A") != 0 {
+	q.Charge(100, "", 0)
+	if q.Level("A") != 0 {
 		t.Error("the boost left A below")
 	}
 }

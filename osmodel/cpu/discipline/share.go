@@ -26,7 +26,8 @@ func (r draw) pick(_ int64, waiting []*entity) int {
 	}
 	winner := r.random.Int64N(total)
 	for i, e := range waiting {
-		if winner -= tickets(e); winner < 0 {
+		winner -= tickets(e)
+		if winner < 0 {
 			return i
 		}
 	}

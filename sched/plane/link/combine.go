@@ -111,7 +111,8 @@ func (g *group) nextLocked() (all []*proposal) {
 	size := 0
 	for len(g.waiting) > 0 && len(all) < plane.TogetherMax {
 		p := g.waiting[0]
-		if size += p.size; size > joinedMax && len(all) > 0 {
+		size += p.size
+		if size > joinedMax && len(all) > 0 {
 			break
 		}
 		g.waiting = g.waiting[1:]

@@ -85,7 +85,8 @@ func TestFilterOfEveryNumber(t *testing.T) {
 		for nr := range 2 * unknownCall {
 			verdict, listed := want[nr]
 			if !listed {
-				if verdict = refused; nr >= unknownCall {
+				verdict = refused
+				if nr >= unknownCall {
 					verdict = absent
 				}
 			}

@@ -121,12 +121,14 @@ func spawn(r *request, fds []int32) {
 	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
 		uintptr(unsafe.Pointer(&first.mask)), 8) // Go's handlers must not run in the child
 	pid, errno := uintptr(0), unix.ENOSYS
-	if fds = fds[1:]; r.unified {
+	fds = fds[1:]
+	if r.unified {
 		first.clone[0], first.clone[10] = r.namespaces|unix.CLONE_PARENT|unix.CLONE_INTO_CGROUP, uint64(fds[0])
 		pid, errno = raw(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&first.clone)), unsafe.Sizeof(first.clone), 0, 0)
 		fds = fds[1:]
 	}
-	if first.hello.born = errno == 0; errno != 0 {
+	first.hello.born = errno == 0
+	if errno != 0 {
 		pid, errno = raw(unix.SYS_CLONE, uintptr(r.namespaces|unix.CLONE_PARENT), 0, 0, 0)
 	}
 	if errno != 0 {
@@ -164,7 +166,8 @@ func arrive(socket uintptr, groups []int32) {
 		raw(unix.SYS_FCNTL, runnerFD, unix.F_SETFD, unix.FD_CLOEXEC, 0)
 		errno = closeOthers()
 	}
-	if greet(socket, errno); errno != 0 {
+	greet(socket, errno)
+	if errno != 0 {
 		exit(1)
 	}
 	// The kernel drops signals for a process 1 without handlers. And the program must not inherit ignored signals.
@@ -252,7 +255,8 @@ func run(i uint32) {
 		case errno == 0 && s.nr == unix.SYS_CLONE && result == 0:
 			i++
 		case errno == 0:
-			if i = s.next; s.result != 0 {
+			i = s.next
+			if s.result != 0 {
 				*valueOf(s.result) = int32(result)
 			}
 		case errno == unix.EINTR: // the sandbox was frozen during the call, so repeat it
@@ -290,7 +294,8 @@ func supervise() {
 	orders.Fd, children.Fd = runnerFD, *valueOf(first.signals)
 	orders.Events, children.Events, connects.Events = unix.POLLIN, unix.POLLIN, unix.POLLIN
 	for ended, terminated, failed := false, false, false; ; {
-		if connects.Fd = first.listener; *connector > 0 {
+		connects.Fd = first.listener
+		if *connector > 0 {
 			connects.Fd = -1
 		}
 		timeout := uintptr(0)
@@ -332,7 +337,8 @@ func supervise() {
 				*connector, failed = -1, true
 				run(first.abandon)
 			} else if pid == *valueOf(first.program) && !ended {
-				if first.report.code = int32(first.status >> 8 & 0xff); first.status&0x7f != 0 {
+				first.report.code = int32(first.status >> 8 & 0xff)
+				if first.status&0x7f != 0 {
 					first.report.code = 128 + int32(first.status&0x7f)
 				}
 				run(first.measure)

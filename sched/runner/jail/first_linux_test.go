@@ -76,7 +76,8 @@ func TestConnectorsStartEarlyOrLate(t *testing.T) {
 // At the limit of processes, a connect call does not hang, and signals still arrive.
 func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 	s := startShell(t)
-	if s.expect("trap 'exit 5' TERM; echo ready", "ready"); !s.group.bounded {
+	s.expect("trap 'exit 5' TERM; echo ready", "ready")
+	if !s.group.bounded {
 		testenv.Lacks(t, testenv.ControlGroups, "the sandbox got none")
 	}
 	limit := func(processes int) {

@@ -142,7 +142,8 @@ func (s *script) execute(argv, env []string) {
 		s.explain = func(unix.Errno) error { return &startError{program: name, cause: cause} }
 	}
 	asSaid := func(errno unix.Errno) error { return &startError{program: name, cause: errno} }
-	if s.explain = asSaid; strings.Contains(name, "/") {
+	s.explain = asSaid
+	if strings.Contains(name, "/") {
 		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, name+"/", unix.F_OK).tolerate()
 		s.call(unix.SYS_EXECVE, name, args, vars)
 		isDir.succeedsToHere()
@@ -159,7 +160,8 @@ func (s *script) execute(argv, env []string) {
 		file := filepath.Join(dir, name)
 		missing := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file, unix.X_OK).tolerate()
 		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file+"/", unix.F_OK).tolerate()
-		if s.explain = asSaid; filepath.IsAbs(file) {
+		s.explain = asSaid
+		if filepath.IsAbs(file) {
 			s.call(unix.SYS_EXECVE, file, args, vars)
 		} else {
 			because(exec.ErrDot)

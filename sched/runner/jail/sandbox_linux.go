@@ -162,7 +162,8 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 	if err == nil {
 		asked, err = spawnerOf(binary).ask(r, fds)
 	}
-	if closeAll(fds); err != nil {
+	closeAll(fds)
+	if err != nil {
 		return h, err
 	}
 	answer, control := []hello{{}}, make([]byte, unix.CmsgSpace(unix.SizeofUcred))
@@ -182,7 +183,8 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 		}
 		b.first, _ = os.FindProcess(int(sender.Pid)) // always succeeds on Linux
 	}
-	if b.group.born = h.born; h.errno != 0 {
+	b.group.born = h.born
+	if h.errno != 0 {
 		return h, fmt.Errorf("start a process in new namespaces: %w", unix.Errno(h.errno))
 	}
 	return h, nil
@@ -258,7 +260,8 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	if r, ok := b.readReport(!errors.Is(err, unix.ECHILD)); ok {
 		b.end = r.end(reasons)
 	}
-	if b.CPU(); b.group.unified == "" && err == nil {
+	b.CPU()
+	if b.group.unified == "" && err == nil {
 		b.recordCPU(state.UserTime() + state.SystemTime())
 	}
 	b.end.Peak, b.end.OutOfMemory = b.group.memoryPeak(), b.group.outOfMemory()

@@ -98,7 +98,8 @@ func (b *Sandbox) start(s Spec, p Pipes) error {
 			b.cmd.Env = append(b.cmd.Env, e)
 		}
 	}
-	if b.job, err = newJob(s.Memory, s.Processes); err != nil {
+	b.job, err = newJob(s.Memory, s.Processes)
+	if err != nil {
 		return err
 	}
 	if err := b.job.start(b.cmd); err != nil {

@@ -131,7 +131,8 @@ func (s *spawner) startLocked() error {
 func (s *spawner) discard(c *exec.Cmd) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c.Process.Kill(); s.cmd == c {
+	c.Process.Kill()
+	if s.cmd == c {
 		s.stopLocked()
 	}
 }

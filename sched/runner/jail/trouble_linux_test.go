@@ -95,7 +95,8 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 	copy(memory, slices.Concat(steps, s.data))
 	first.list = uintptr(unsafe.Pointer(&memory[0]))
 	first.data = first.list + uintptr(len(steps))
-	if run(0); *valueOf(ready) != 0 {
+	run(0)
+	if *valueOf(ready) != 0 {
 		t.Error("the interrupted call was not repeated")
 	}
 }

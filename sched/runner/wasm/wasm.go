@@ -118,7 +118,8 @@ func call(ctx context.Context, module api.Module, j *protocol.Run) (json.RawMess
 	words := make([]uint64, len(args))
 	for i, t := range types {
 		var err error
-		if words[i], err = toWord(t, args[i]); err != nil {
+		words[i], err = toWord(t, args[i])
+		if err != nil {
 			return nil, fmt.Errorf("%s: argument %d: %w", j.Function, i+1, err)
 		}
 	}

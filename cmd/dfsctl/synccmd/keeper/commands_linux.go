@@ -29,7 +29,8 @@ func (s Store) Report(ctx context.Context, f Folder) Report {
 	defer cancel()
 	r, err := s.ask(ctx, f, "report", NoDecision)
 	if err != nil {
-		if r = s.lastReport(f); !unkept(err) {
+		r = s.lastReport(f)
+		if !unkept(err) {
 			r.Reason = fault.Text(err)
 		}
 	}
@@ -39,7 +40,8 @@ func (s Store) Report(ctx context.Context, f Folder) Report {
 // lastReport describes a folder without a keeper.
 func (s Store) lastReport(f Folder) (r Report) {
 	_ = s.read(f.ID+reportExt, &r) // the next round finds it all again
-	if r.Folder, r.Note = f, ""; r.State != synced.Paused {
+	r.Folder, r.Note = f, ""
+	if r.State != synced.Paused {
 		r.State, r.Reason = Stopped, "no process keeps it equal"
 		r.Cure = "dfsctl sync run; or for a service: dfsctl sync add " + cli.Quoted(f.Local) + " " +
 			cli.Quoted(f.Drive)

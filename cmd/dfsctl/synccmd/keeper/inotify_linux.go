@@ -49,7 +49,8 @@ type treeWatch struct {
 func newTreeWatch(root string, ignores func(string) bool, to listener) *treeWatch {
 	w := &treeWatch{root: root, ignores: ignores, to: to, dirs: map[int]string{}, unwatched: map[string]bool{}}
 	var err error
-	if w.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK); err == nil {
+	w.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
+	if err == nil {
 		w.events = os.NewFile(uintptr(w.fd), "inotify")
 	}
 	return w
@@ -102,7 +103,8 @@ func (w *treeWatch) handle(wd int, mask uint32, name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	dir, known := w.dirs[wd]
-	switch name = path.Join(dir, name); {
+	name = path.Join(dir, name)
+	switch {
 	case mask&unix.IN_Q_OVERFLOW != 0: // not renew, whose own events could fill the queue again
 		w.add(".")
 		w.to.changed(".")

@@ -116,11 +116,13 @@ func TestDirectoriesWithoutAWatchArePolled(t *testing.T) {
 	r.start()
 	r.after("echo 2"+limit+"; mkdir -p a/b/c; touch 1", "1")
 	r.heard.Clear()
-	if r.poll(); !strings.Contains(r.note(), "max_user_watches") {
+	r.poll()
+	if !strings.Contains(r.note(), "max_user_watches") {
 		t.Errorf("note: %q", r.note())
 	}
 	r.after("echo 9"+limit, "a/b")
-	if r.poll(); r.note() != "" {
+	r.poll()
+	if r.note() != "" {
 		t.Error(r.note())
 	}
 	r.after("touch a/b/c/f", "a/b/c/f")

@@ -49,7 +49,8 @@ func (s Store) keep(ctx context.Context, id, bus string, log *slog.Logger) error
 	}
 	k := &keeper{Folder: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
 		turn: make(chan struct{}, 1), reported: make(chan struct{}, 1)}
-	if k.pair, err = synced.New(f.Options()); err != nil {
+	k.pair, err = synced.New(f.Options())
+	if err != nil {
 		return err
 	}
 	last := s.lastReport(f)
@@ -215,7 +216,8 @@ func (k *keeper) save(r Report) {
 	defer clock.Wake(k.reported)
 	r.Files, r.Done, r.Total = 0, synced.Amount{}, synced.Amount{}
 	if r.State == synced.Copying {
-		if r.State = synced.Equal; r.StuckCount > 0 {
+		r.State = synced.Equal
+		if r.StuckCount > 0 {
 			r.State = synced.Waiting
 		}
 	}

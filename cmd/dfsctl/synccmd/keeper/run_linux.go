@@ -86,7 +86,8 @@ func (s Store) keepUntilRemoved(ctx context.Context, f Folder, log *slog.Logger)
 			err = s.keep(ctx, f.ID, sessionBus(), log)
 			lock.Release()
 		}
-		if pause = lockAgain; err != nil && !errors.Is(err, fault.Busy) {
+		pause = lockAgain
+		if err != nil && !errors.Is(err, fault.Busy) {
 			log.Error("cannot keep the folder", "folder", f.Local, "err", err)
 			pause = pollEvery
 		}

@@ -135,7 +135,8 @@ func (t *Table) AddLink(r, maker Row, password string, now time.Time) (id, secre
 		return "", "", fault.New("link", fault.Invalid, "its end must be in the future")
 	}
 	secret = randomText(26)
-	if r.Hash, err = linkHash(secret, password); err != nil {
+	r.Hash, err = linkHash(secret, password)
+	if err != nil {
 		return "", "", err
 	}
 	r.Name, r.Maker = randomText(8), maker.Name

@@ -174,7 +174,8 @@ var _ link.Daemon = (*Peer)(nil)
 func (p *Peer) Cut(off bool) {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	if p.cut = off; !off {
+	p.cut = off
+	if !off {
 		p.hub.Publish(nil)
 	}
 }
