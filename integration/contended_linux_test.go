@@ -35,7 +35,7 @@ func churn(t *testing.T, writer, watcher *harness.Peer, prefix string, rounds in
 			took = append(took, time.Since(began))
 			for _, name := range []string{first, second} {
 				_, err := os.Lstat(watcher.Path(name))
-				if name == step.exists && err != nil || name != step.exists && !errors.Is(err, fs.ErrNotExist) {
+				if (name == step.exists && err != nil) || (name != step.exists && !errors.Is(err, fs.ErrNotExist)) {
 					t.Errorf("round %d, step %d: the other mount shows the old state of %s: %v", round, i, name, err)
 					return took
 				}

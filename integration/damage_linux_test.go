@@ -181,7 +181,7 @@ func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injur
 	x.write(p)
 	// After a kill, the end of a single peer's log is the only copy of the last second.
 	onlyCopy := alone && kind.pattern == "log/*.log" && h.damage != nil
-	killed := kind.killed || rng.IntN(3) == 0 && !kind.stopped && (!onlyCopy || h.name == "bit")
+	killed := kind.killed || (rng.IntN(3) == 0 && !kind.stopped && (!onlyCopy || h.name == "bit"))
 	share := 1.0
 	if killed {
 		p.Kill()
@@ -224,7 +224,7 @@ func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injur
 	t.Logf("killed %v, %s, served %v", killed, path, served)
 	if !served {
 		part, _, _ := strings.Cut(kind.pattern, "/")
-		if !kind.unique && !(onlyCopy && killed) || !strings.Contains(said(), part) ||
+		if (!kind.unique && !(onlyCopy && killed)) || !strings.Contains(said(), part) ||
 			!strings.Contains(said(), "next: ") {
 			t.Errorf("a needless refusal, or one without the cause and a next step:\n%s", said())
 		}

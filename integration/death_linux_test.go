@@ -94,7 +94,7 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 		var x task
 		survivor.CtlJSON(&x, "task", "wait", id, "--timeout", "60s")
 		if x.State != "done" ||
-			ran[id] == victim.Name() && x.Attempt < 2 {
+			(ran[id] == victim.Name() && x.Attempt < 2) {
 			t.Errorf("%s: %+v, which ran on %q", dir, x, ran[id])
 		}
 		if x.Attempt > 1 && ran[id] != victim.Name() {

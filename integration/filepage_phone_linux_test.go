@@ -28,7 +28,7 @@ type weakSignal struct {
 }
 
 func (s *weakSignal) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if s.down.Load() || s.noThumbs.Load() && strings.Contains(r.URL.Path, "/thumb/") {
+	if s.down.Load() || (s.noThumbs.Load() && strings.Contains(r.URL.Path, "/thumb/")) {
 		s.broken.Add(1)
 		panic(http.ErrAbortHandler)
 	}

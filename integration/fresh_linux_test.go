@@ -304,7 +304,7 @@ func contend(t *testing.T, o harness.Options) {
 			t.Errorf("one %s took %v", kind, d)
 		}
 	}
-	if left, err := os.ReadDir(c.Peer(3).Path("busy")); err != nil || len(left) > 0 && !t.Failed() {
+	if left, err := os.ReadDir(c.Peer(3).Path("busy")); err != nil || (len(left) > 0 && !t.Failed()) {
 		t.Errorf("left over: %v, %v", left, err)
 	}
 }
@@ -316,7 +316,7 @@ func comeAndGo(s *stalls, own, other, name string, steps *int) error {
 	look := func(path string, there bool) error {
 		return s.measure("look", func() error {
 			got, err := os.ReadFile(filepath.Join(other, filepath.Base(path)))
-			if there && string(got) != name || !there && !errors.Is(err, fs.ErrNotExist) {
+			if (there && string(got) != name) || (!there && !errors.Is(err, fs.ErrNotExist)) {
 				return fmt.Errorf("%s is there: %v; the other mount reads %q, %v", path, there, got, err)
 			}
 			return nil

@@ -234,7 +234,8 @@ func (m *memory) end() {
 	for i := range memories {
 		name := m.name(i)
 		got, err := os.ReadFile(m.frozen.Path(name))
-		if want := m.told(name); (want == gone) != errors.Is(err, fs.ErrNotExist) || err == nil && string(got) != want {
+		if want := m.told(name); (want == gone) != errors.Is(err, fs.ErrNotExist) ||
+			(err == nil && string(got) != want) {
 			m.t.Errorf("after waking %s reads %q, %v instead of %q", name, got, err, want)
 		}
 	}

@@ -369,7 +369,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		until(t, "the snapshot begins, or the peer serves", func() bool {
 			st, err := away.Admin.Status(t.Context())
 			begun = away.Logged(begins) > seen
-			return begun || err == nil && st.Self.Ready
+			return begun || (err == nil && st.Self.Ready)
 		})
 		return begun
 	}

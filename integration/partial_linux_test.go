@@ -163,7 +163,7 @@ func (s *split) across(c cut) {
 				len(data), from, err)
 		}
 		for _, who := range s.replicas(name, c.bridge) {
-			if !c.relayed && slices.Contains(who, s.id(to)) || len(who) != 2 {
+			if (!c.relayed && slices.Contains(who, s.id(to))) || len(who) != 2 {
 				s.t.Errorf("%s: written on mount %d, its copies are with %v", c.name, from, who)
 			}
 		}

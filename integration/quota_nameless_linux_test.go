@@ -60,7 +60,7 @@ func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 		t.Helper()
 		before := p.Status().Self.WrittenBytes
 		status, _, _ := s.send("PUT", "large", body) // the connection may end before the answer is read
-		if wrote := p.Status().Self.WrittenBytes - before; status != 507 && status != 0 || wrote > most {
+		if wrote := p.Status().Self.WrittenBytes - before; (status != 507 && status != 0) || wrote > most {
 			t.Errorf("status %d after %d bytes", status, wrote)
 		}
 	}

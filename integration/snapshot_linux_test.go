@@ -102,7 +102,7 @@ func snapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 		}
 		for n := range files {
 			info, err := os.Stat(c.Peer(2).Path(at, name(n)))
-			if err != nil || info.Size() != 600 && (n < len(files)-1 || n < had) { // the last one may have been open
+			if err != nil || (info.Size() != 600 && (n < len(files)-1 || n < had)) { // the last one may have been open
 				t.Fatalf("%s has %d files, but not the whole file %d: %v", at, len(files), n, err)
 			}
 		}

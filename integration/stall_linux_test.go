@@ -182,7 +182,7 @@ func (l *load) readOne(s *stalls, p *harness.Peer, i int) error {
 			back = l.random.IntN(min(l.next, 8))
 		}
 		n = l.next - 1 - back
-		if _, closed := l.files[l.name(n)]; !closed || l.olderWriter[n] == p && p.From != "" {
+		if _, closed := l.files[l.name(n)]; !closed || (l.olderWriter[n] == p && p.From != "") {
 			n = -1
 		}
 	}
@@ -226,7 +226,7 @@ func rename(s *stalls, p, other *harness.Peer, name string) error {
 	look := func(name string, there bool) error {
 		return s.measure("stat", func() error {
 			if _, err := os.Lstat(other.Path(name)); there != (err == nil) ||
-				!there && !errors.Is(err, fs.ErrNotExist) {
+				(!there && !errors.Is(err, fs.ErrNotExist)) {
 				return fmt.Errorf("%s: there %v, but stat says %v", other.Path(name), there, err)
 			}
 			return nil

@@ -62,7 +62,7 @@ func (p traveller) runsSync() (stop func(syscall.Signal)) {
 	stop = func(signal syscall.Signal) {
 		once.Do(func() {
 			must(p.t, cmd.Process.Signal(signal))
-			if err := cmd.Wait(); err != nil && signal == syscall.SIGTERM || p.t.Failed() {
+			if err := cmd.Wait(); (err != nil && signal == syscall.SIGTERM) || p.t.Failed() {
 				p.t.Errorf("dfsctl sync run: %v\n%s", err, &log)
 			}
 		})

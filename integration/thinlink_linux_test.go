@@ -69,7 +69,7 @@ func TestLaptopOnAThinLink(t *testing.T) {
 	go func() { written <- ddSynced(laptop.Path("up"), up) }()
 	until(t, "the file is in the laptop's buffer", func() bool {
 		info, err := os.Stat(laptop.Path("up"))
-		return len(written) > 0 || err == nil && info.Size() >= int64(len(up)/2)
+		return len(written) > 0 || (err == nil && info.Size() >= int64(len(up)/2))
 	})
 	_, err := os.Stat(server.Path("up"))
 	must(t, errors.Join(err, <-written))

@@ -66,7 +66,7 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 			} {
 				out, code := q.Ctl(args...)
 				refused := code != 0 && strings.Contains(out, "all peers must be updated")
-				if hasTrash && code != 0 || !hasTrash && !refused {
+				if (hasTrash && code != 0) || (!hasTrash && !refused) {
 					t.Errorf("dfsctl %q: exit code %d: %s", args, code, out)
 				}
 			}

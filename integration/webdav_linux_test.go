@@ -233,7 +233,7 @@ func TestWebDAVClients(t *testing.T) {
 			s := serve(t, "litmus", flags...)
 			out := harness.Shell(t, t.TempDir(), `"$0" "$@"`, litmus, s.url, "ann", s.password)
 			if strings.Count(out, " 0 failed. 100.0%") != 5 || strings.Contains(out, "WARNING") ||
-				flags != nil && strings.Contains(out, "SKIPPED") {
+				(flags != nil && strings.Contains(out, "SKIPPED")) {
 				t.Error(out)
 			}
 		}

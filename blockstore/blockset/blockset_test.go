@@ -31,7 +31,7 @@ func random(rng *rand.Rand) Set {
 func check(t *testing.T, s Set) {
 	t.Helper()
 	for i, r := range s {
-		if r.First >= r.End || i > 0 && s[i-1].End >= r.First {
+		if r.First >= r.End || (i > 0 && s[i-1].End >= r.First) {
 			t.Fatalf("malformed: %v", s)
 		}
 	}

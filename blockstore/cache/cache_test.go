@@ -211,7 +211,7 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 			case "doubt":
 				r.Doubt()
 			}
-			if r.sound(s) || finder != "restart" && !clock.Closed(r.Doubted()) {
+			if r.sound(s) || (finder != "restart" && !clock.Closed(r.Doubted())) {
 				t.Errorf("%s, %s: it counts as sound, or nobody was told", name, finder)
 			}
 			must(t, r.keep(s))
@@ -302,8 +302,8 @@ func TestForeignNamesAreLeftAlone(t *testing.T) {
 			b[rnd.IntN(len(b))] = "0123456789abcdefF."[rnd.IntN(18)]
 		}
 		p, ok := parseName(string(b))
-		if ok && (p.name() != string(b) || p.span.Count == 0 || end(p.span) > blockstore.MaxBlocks) ||
-			!ok && string(b) == good {
+		if (ok && (p.name() != string(b) || p.span.Count == 0 || end(p.span) > blockstore.MaxBlocks)) ||
+			(!ok && string(b) == good) {
 			t.Fatalf("%s: %+v, %v", b, p, ok)
 		}
 	}

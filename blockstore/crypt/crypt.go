@@ -62,7 +62,7 @@ func HasAES() bool {
 	case "amd64", "386":
 		return cpu.X86.HasAES && cpu.X86.HasPCLMULQDQ
 	case "arm64":
-		return runtime.GOOS == "darwin" || cpu.ARM64.HasAES && cpu.ARM64.HasPMULL
+		return runtime.GOOS == "darwin" || (cpu.ARM64.HasAES && cpu.ARM64.HasPMULL)
 	case "s390x":
 		return cpu.S390X.HasAES && cpu.S390X.HasAESGCM
 	}

@@ -38,7 +38,7 @@ func (f file) readAt(b []byte, off int64) (n int, err error) {
 		var got int
 		got, err = f.reader.read(b[n:min(n+most, len(b))], off+int64(n))
 		n += got
-		if err == nil && got == 0 || errors.Is(err, windows.ERROR_HANDLE_EOF) {
+		if (err == nil && got == 0) || errors.Is(err, windows.ERROR_HANDLE_EOF) {
 			return n, io.EOF
 		}
 	}

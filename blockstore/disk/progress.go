@@ -18,7 +18,7 @@ type activity struct {
 // advanced reports whether the requests of a file system have come closer to their end since an earlier sample. They
 // may wait behind reads, or behind the requests of another partition. But these also go on beside a frozen file system.
 func (a activity) advanced(before activity, frozen bool) bool {
-	return a.written > before.written || a.all > before.all && a.queued && !frozen
+	return a.written > before.written || (a.all > before.all && a.queued && !frozen)
 }
 
 // meter counts the progress of the device beneath a Watched.

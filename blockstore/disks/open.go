@@ -121,7 +121,7 @@ func (d *opened) inPlace() error {
 	if err == nil {
 		stamp, err = disk.ReadOnly(d.dir).ReadAll(stampFile)
 	}
-	if errors.Is(err, fs.ErrNotExist) || err == nil && (!os.SameFile(info, d.stampFile) || string(stamp) != d.stamp) {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && (!os.SameFile(info, d.stampFile) || string(stamp) != d.stamp)) {
 		return fault.NotExist
 	}
 	return err

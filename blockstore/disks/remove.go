@@ -352,7 +352,7 @@ func (s *Store) handOver(ctx context.Context, from, to *opened, blocks []blockst
 		return err
 	}
 	for i, b := range blocks {
-		if to == from || i > 0 && blocks[i-1].Extent == b.Extent {
+		if to == from || (i > 0 && blocks[i-1].Extent == b.Extent) {
 			continue
 		}
 		if c, err := to.Examine(ctx, b.Extent); err != nil {

@@ -92,14 +92,14 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 		}
 		var still int32
 		waiting := max(d.watched.Waiting(), d.watched.Reading())
-		if waiting >= lookEvery || h.looking%2 == 1 && h.looking == before[d].looking {
+		if waiting >= lookEvery || (h.looking%2 == 1 && h.looking == before[d].looking) {
 			h.looks, h.progress = before[d].looks+1, d.watched.Progress()
 			if h.looks == 1 || h.progress == before[d].progress || h.looks > busyLooks {
 				still = d.still.Load() + 1
 			}
 		}
 		d.still.Store(still)
-		d.overdue.Store(still >= wakeLooks || still >= tellLooks && h.rested-h.looks < restLooks)
+		d.overdue.Store(still >= wakeLooks || (still >= tellLooks && h.rested-h.looks < restLooks))
 		after[d] = h
 		if still >= hangLooks {
 			s.lose(d, Missing, noAnswer)
@@ -224,7 +224,7 @@ func (s *Store) check(d *opened) bool {
 	s.measure(d)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !d.dropped && (d.state == OK || d.state == Failed && !d.reopen)
+	return !d.dropped && (d.state == OK || (d.state == Failed && !d.reopen))
 }
 
 // scarce reports whether err comes from a lack of space, memory or file descriptors, or from another program that has

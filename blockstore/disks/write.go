@@ -84,7 +84,7 @@ func (s *Store) putAgain(ctx context.Context, b blockstore.Extent, put putter) (
 func (d *opened) dropUnlessWhole(ctx context.Context, b blockstore.Extent) func([]blockstore.Span) error {
 	return func(missed []blockstore.Span) error {
 		c, err := d.Examine(ctx, b.ID)
-		if err != nil || int(c.Blocks) == len(b.Sums) && c.Live.Minus(c.Bad).Len() == c.Blocks {
+		if err != nil || (int(c.Blocks) == len(b.Sums) && c.Live.Minus(c.Bad).Len() == c.Blocks) {
 			return err
 		}
 		return d.Delete(ctx, missed...)

@@ -44,7 +44,7 @@ func (j *Judge) Far() []cluster.PeerID { return j.far }
 // FarFor returns Far, or nothing if the goal keeps data from the far members: it asks for one copy or for one zone.
 // They get no place in a stripe either; see Location.Far.
 func (j *Judge) FarFor(g Goal) []cluster.PeerID {
-	if g.Parity > 0 || g.Copies == 1 || g.Zones == 1 && !j.NeedsFar(g) {
+	if g.Parity > 0 || g.Copies == 1 || (g.Zones == 1 && !j.NeedsFar(g)) {
 		return nil
 	}
 	return j.far

@@ -211,7 +211,8 @@ func (j *Judge) Best(g Goal, peers []cluster.PeerID, n int) (ids []cluster.PeerI
 // Weakens reports whether data would be less safe on the peers in "after" than it is on those in "before".
 func (j *Judge) Weakens(g Goal, before, after []cluster.PeerID) bool {
 	was, now := j.Verdict(g, before), j.Verdict(g, after)
-	return now.Have < min(was.Have, was.Want) || was.Have >= was.Want && now.Crowded > was.Crowded || now.Far < was.Far
+	return now.Have < min(was.Have, was.Want) || (was.Have >= was.Want && now.Crowded > was.Crowded) ||
+		now.Far < was.Far
 }
 
 // Crowding returns a function that tells the crowding of a piece on a member, if the other pieces are on the peers in

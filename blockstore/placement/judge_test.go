@@ -114,7 +114,8 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 			if len(other) != n {
 				continue
 			}
-			if better := survives(v, g, other); better.host && !got.host || better.zone && !got.zone && g.Zones != 1 {
+			if better := survives(v, g, other); (better.host && !got.host) ||
+				(better.zone && !got.zone && g.Zones != 1) {
 				t.Fatalf("seed %d: %v in %v: %v survives more than %v", seed, w, places, other, on)
 			}
 		}

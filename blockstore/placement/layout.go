@@ -87,7 +87,7 @@ func (l Layout) With(text string) (Layout, error) {
 		if key == "replicas" {
 			key = "copies"
 		}
-		if !ok || seen[key] || key == "ec" && seen["copies"] || key == "copies" && seen["ec"] {
+		if !ok || seen[key] || (key == "ec" && seen["copies"]) || (key == "copies" && seen["ec"]) {
 			return Layout{}, fault.New("layout", fault.Invalid, "%q: name each of them once, as key=value; %s",
 				part, known)
 		}
@@ -191,7 +191,7 @@ func (l Layout) valid() bool {
 	coded := l.Copies == 0 && l.Data >= 2 && l.Data <= MaxData && l.Parity >= 1 && l.Parity <= MaxParity
 	copied := l.Copies <= MaxCopies && l.Data == 0 && l.Parity == 0
 	return (coded || copied) && l.Zones <= MaxZones && l.UnitBlocks < blockstore.MaxBlocks &&
-		(l.Policy == "" || l.Policy != Balanced && slices.Contains(Names, l.Policy))
+		(l.Policy == "" || (l.Policy != Balanced && slices.Contains(Names, l.Policy)))
 }
 
 func (l Layout) checkText() error {

@@ -13,7 +13,7 @@ func (l Layout) MovedTo(dir Layout, inherits bool) Layout {
 	default:
 		l = l.As(dir.Redundancy())
 	}
-	if dir.Zones > max(l.Zones, 1) || dir.Zones == 0 && l.Zones == 1 { // 0 asks for as many as possible
+	if dir.Zones > max(l.Zones, 1) || (dir.Zones == 0 && l.Zones == 1) { // 0 asks for as many as possible
 		l.Zones = dir.Zones
 	}
 	return l

@@ -207,7 +207,7 @@ func TestPickProperties(t *testing.T) {
 		}
 		eligible := 0
 		for i, w := range why {
-			if w.Peer != v.Peers[i].ID || w.Chosen != slices.Contains(got, w.Peer) || w.Chosen && w.Filter != "" {
+			if w.Peer != v.Peers[i].ID || w.Chosen != slices.Contains(got, w.Peer) || (w.Chosen && w.Filter != "") {
 				t.Fatalf("seed %d: %+v against %v", seed, w, got)
 			}
 			if w.Filter == "" {

@@ -70,7 +70,7 @@ func (m *Missing) place(v *cluster.View) bool {
 	for _, id := range m.From {
 		if p := v.Find(id); p != nil {
 			readable = readable || p.Seen != cluster.Dead
-			aroundDead = aroundDead || p.State == cluster.Dead && !p.NoStore
+			aroundDead = aroundDead || (p.State == cluster.Dead && !p.NoStore)
 		}
 	}
 	each := int64(float64(m.Bytes) * m.Growth)

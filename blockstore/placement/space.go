@@ -166,7 +166,7 @@ func grouped(v *cluster.View) bool {
 			}
 		}
 	}
-	return 1 < len(hosts) && len(hosts) < n || 1 < len(zones) && len(zones) < n
+	return (1 < len(hosts) && len(hosts) < n) || (1 < len(zones) && len(zones) < n)
 }
 
 // forecastSteps is the number of parts in which forecast places the data.

@@ -52,7 +52,7 @@ type spread struct {
 func sameZone(a, b *cluster.Member) bool { return a.Zone == b.Zone }
 
 // sameHost reports whether two members run on one machine. A member that reports none counts as alone on its machine.
-func sameHost(a, b *cluster.Member) bool { return a.Host == b.Host && a.Host != "" || a.ID == b.ID }
+func sameHost(a, b *cluster.Member) bool { return (a.Host == b.Host && a.Host != "") || a.ID == b.ID }
 
 // crowding returns the crowding of a piece on m, if the other pieces are on rest.
 func (s spread) crowding(rest []*cluster.Member, m *cluster.Member) (c Crowding) {

@@ -93,13 +93,13 @@ func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64,
 	anyFast := false
 	for id, g := range p.gauges {
 		expected, known := g.sample.expect(bytes, now)
-		anyFast = anyFast || id != peer && id != p.o.Self && known && took > muchSlower*expected
+		anyFast = anyFast || (id != peer && id != p.o.Self && known && took > muchSlower*expected)
 	}
 	for _, id := range spares {
 		g := p.gaugeLocked(id)
 		expected, known := g.sample.expect(bytes, now)
-		faster := stands || known && took > muchSlower*expected || !known && anyFast
-		if onlySilent || faster && now.Sub(g.bypassed) >= bypassedFor {
+		faster := stands || (known && took > muchSlower*expected) || (!known && anyFast)
+		if onlySilent || (faster && now.Sub(g.bypassed) >= bypassedFor) {
 			p.gaugeLocked(peer).bypassed = now
 			return true
 		}

@@ -182,7 +182,7 @@ func (h *hop) put(caller context.Context, hard bool) error {
 	if h.before != nil && (h.arrived || caller.Err() == nil) {
 		h.judgeRoute()
 	}
-	if answered || caller.Err() != nil && !h.depends() {
+	if answered || (caller.Err() != nil && !h.depends()) {
 		return err
 	}
 	h.pool.o.Log.Debug("a chain of puts has failed", "peer", h.peer.Short(), "err", context.Cause(ctx))

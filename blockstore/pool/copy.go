@@ -23,7 +23,7 @@ type Order struct {
 
 func (o Order) check() error {
 	s := o.Span
-	if s.First != 0 || s.Count == 0 || s.Count > blockstore.MaxBlocks || o.From.Sealed() && s.Count != o.From.Blocks {
+	if s.First != 0 || s.Count == 0 || s.Count > blockstore.MaxBlocks || (o.From.Sealed() && s.Count != o.From.Blocks) {
 		return fault.New("pool copy", fault.Invalid, "not a whole extent: %+v", s)
 	}
 	return nil

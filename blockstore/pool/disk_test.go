@@ -49,7 +49,7 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 		if !armed.Load() {
 			return nil
 		}
-		if n := calls.Add(1); n == failAt || forGood && n > failAt {
+		if n := calls.Add(1); n == failAt || (forGood && n > failAt) {
 			return errno
 		}
 		return nil

@@ -61,8 +61,8 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 				}
 			}
 			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, c.w)
-			if c.copies == 0 && !errors.Is(err, fault.NoSpace) ||
-				c.copies > 0 && (err != nil || len(x[0].Location.Peers) != c.copies) {
+			if (c.copies == 0 && !errors.Is(err, fault.NoSpace)) ||
+				(c.copies > 0 && (err != nil || len(x[0].Location.Peers) != c.copies)) {
 				t.Errorf("%s with %v: %v, %v; want %d copies", c.peers, c.w, x, err, c.copies)
 			}
 		})

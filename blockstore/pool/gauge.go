@@ -89,8 +89,8 @@ func (p *Pool) View() cluster.View {
 	v.Peers = slices.Clone(v.Peers)
 	for i := range v.Peers {
 		peer := &v.Peers[i]
-		if peer.Seen == cluster.Alive && p.o.Silent(peer.ID) ||
-			peer.Seen == cluster.Dead && (p.o.Answers(peer.ID) || p.o.Loaded(peer.ID)) {
+		if (peer.Seen == cluster.Alive && p.o.Silent(peer.ID)) ||
+			(peer.Seen == cluster.Dead && (p.o.Answers(peer.ID) || p.o.Loaded(peer.ID))) {
 			peer.Seen = cluster.Suspect
 		}
 		peer.Relayed = p.o.Relayed(peer.ID)

@@ -219,7 +219,7 @@ func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Polic
 func target(w placement.Layout, v *cluster.View) int {
 	members := 0
 	for i := range v.Peers {
-		if p := &v.Peers[i]; p.Near() || p.Counts() && !v.Far(p.ID) {
+		if p := &v.Peers[i]; p.Near() || (p.Counts() && !v.Far(p.ID)) {
 			members++
 		}
 	}

@@ -64,7 +64,7 @@ func TestReadFailsOver(t *testing.T) {
 		if kind == fault.Corrupt || kind == fault.NotExist {
 			want = 2
 		}
-		if len(r.bad) != want || want > 0 && r.bad[0] != fmt.Sprint("0 ", kind) {
+		if len(r.bad) != want || (want > 0 && r.bad[0] != fmt.Sprint("0 ", kind)) {
 			t.Errorf("%v: reported %v", kind, r.bad)
 		}
 	}
@@ -317,8 +317,8 @@ func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
 		{[]placement.Location{on()}, 0, false},
 	} {
 		failed, err := r.SyncLocations(t.Context(), c.layouts)
-		if len(failed) != c.failed || (err == nil) != c.ok || c.failed > 0 && err != nil &&
-			!errors.Is(err, fault.Unreachable) {
+		if len(failed) != c.failed || (err == nil) != c.ok || (c.failed > 0 && err != nil &&
+			!errors.Is(err, fault.Unreachable)) {
 			t.Errorf("%v: failed %v, error %v", c.layouts, failed, err)
 		}
 	}

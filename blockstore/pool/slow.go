@@ -40,7 +40,7 @@ func (p *Pool) whileAnswering(ctx context.Context, peer cluster.PeerID) (context
 	}
 	ctx, cancel := p.whileMoving(ctx, peer, p.o.GetTimeout+lastPatience)
 	stop := progress.Repeat(p.o.GetTimeout, func() time.Duration {
-		if p.slow(peer) || p.o.Answers(peer) && !p.o.Silent(peer) {
+		if p.slow(peer) || (p.o.Answers(peer) && !p.o.Silent(peer)) {
 			return p.o.GetTimeout
 		}
 		cancel()

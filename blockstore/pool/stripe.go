@@ -237,7 +237,7 @@ func (p *Pool) probablyDown(id cluster.PeerID) bool {
 	}
 	v := p.o.View()
 	peer := v.Find(id)
-	return peer == nil || p.o.Silent(id) || !peer.Available() && !p.o.Answers(id)
+	return peer == nil || p.o.Silent(id) || (!peer.Available() && !p.o.Answers(id))
 }
 
 // readDirect reads blocks from the peer that has them. If that takes much longer than usual, it also rebuilds them,

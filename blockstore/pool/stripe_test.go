@@ -211,7 +211,7 @@ func TestABusyPeerIsNotAFullOne(t *testing.T) {
 		r := newRig(3, 3)
 		r.stores[1].set(fails("put", put))
 		_, err := r.WriteStripe(t.Context(), blocks(4, 7), blockstore.Note{Ino: 9}, twoAndOne)
-		if !errors.Is(err, want) || want != fault.NoSpace && errors.Is(err, fault.NoSpace) {
+		if !errors.Is(err, want) || (want != fault.NoSpace && errors.Is(err, fault.NoSpace)) {
 			t.Errorf("a put fails with %v, the stripe with %v", put, err)
 		}
 	}

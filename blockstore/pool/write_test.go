@@ -414,7 +414,7 @@ func TestWriteProperties(t *testing.T) {
 			}
 			off += x.Span.Bytes()
 		}
-		if err == nil && off != int64(len(data)) || err != nil && pieces != nil {
+		if (err == nil && off != int64(len(data))) || (err != nil && pieces != nil) {
 			t.Fatalf("seed %d: %d of %d bytes, %v", seed, off, len(data), err)
 		}
 		for i, s := range r.stores {

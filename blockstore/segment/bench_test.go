@@ -20,7 +20,7 @@ func benchPut(b *testing.B, blocks int) {
 		if err := s.Put(ctx, x); err != nil {
 			b.Fatal(err)
 		}
-		if n%4096 == 0 || blocks > 1000 && n%64 == 0 { // keep the disk small
+		if n%4096 == 0 || (blocks > 1000 && n%64 == 0) { // keep the disk small
 			if err := s.Delete(ctx, listed(s)...); err != nil {
 				b.Fatal(err)
 			}

@@ -220,7 +220,7 @@ func (s *Store) chooseVictim() *segment {
 		left = min(left, c-s.diskBytes)
 	}
 	share := fewAlive
-	if err == nil && s.diskBytes/3 > left || s.starved.Load() {
+	if (err == nil && s.diskBytes/3 > left) || s.starved.Load() {
 		share = mostAlive
 	}
 	first := s.segments[s.victim]
@@ -245,8 +245,8 @@ func (s *Store) chooseVictim() *segment {
 func (s *Store) emptiestLocked(share float64, most int64) (best *segment) {
 	var least float64
 	for _, seg := range s.segments {
-		if seg == s.active || seg.stuck && (seg.live > 0 || seg.spent) || seg.live > most ||
-			seg.hidden > 0 && !seg.purge {
+		if seg == s.active || (seg.stuck && (seg.live > 0 || seg.spent)) || seg.live > most ||
+			(seg.hidden > 0 && !seg.purge) {
 			continue
 		}
 		mine := float64(seg.live) / float64(max(seg.size, 1))
@@ -377,7 +377,7 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segment, r *scanned) 
 	s.mu.Lock()
 	needed := r.from != victim.number && s.segments[r.from] != nil
 	for _, seg := range s.segments { // these segments may hold records that were moved out and deleted since
-		needed = needed || seg != victim && (seg.stuck || seg.number == s.victim)
+		needed = needed || (seg != victim && (seg.stuck || seg.number == s.victim))
 	}
 	s.mu.Unlock()
 	if !needed {

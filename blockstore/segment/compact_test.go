@@ -154,7 +154,7 @@ func TestCompactionKeepsRot(t *testing.T) {
 	}
 	for i := range uint32(8) {
 		err := s.Get(ctx, blockstore.Span{Extent: b.ID, First: i, Count: 1}, make([]byte, 512))
-		if rotten := fault.KindOf(err) == fault.Corrupt; rotten != (i == 3) || !rotten && err != nil {
+		if rotten := fault.KindOf(err) == fault.Corrupt; rotten != (i == 3) || (!rotten && err != nil) {
 			t.Errorf("block %d: %v", i, err)
 		}
 	}

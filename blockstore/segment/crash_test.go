@@ -349,7 +349,7 @@ func TestFaultsOfTheIndex(t *testing.T) {
 		for failAt := 1; ; failAt += testenv.ByTier(3, 1, 1) {
 			index, full, calls, well := mem.New(), errors.Is(err, fault.NoSpace), 0, false
 			faulty := kvtest.Faulty(allVersions{index}, func(c kvtest.Call) error {
-				if well || full && c != kvtest.Commit { // only commits need room
+				if well || (full && c != kvtest.Commit) { // only commits need room
 					return nil
 				}
 				calls++

@@ -31,7 +31,7 @@ func (s *Store) persistLoop(ctx context.Context) {
 		grown, size = grown+max(0, s.diskBytes-size), s.diskBytes
 		s.mu.Unlock()
 		lacks := indexed - persisted
-		if indexed == seen && lacks >= restRecords || lacks >= bulkRecords && grown >= bulkRecords*bulkBytes {
+		if (indexed == seen && lacks >= restRecords) || (lacks >= bulkRecords && grown >= bulkRecords*bulkBytes) {
 			if err := index.Flush(ctx); err != nil { // the segments have every change
 				s.o.Log.Debug("segment: cannot persist the index", "err", err)
 			}

@@ -68,8 +68,8 @@ func (s *Store) remains(ctx context.Context, seg *segment) (plain, dead bool, er
 		}
 		plain = true
 		e, err := s.lookup(r.extent)
-		dead = dead || err == nil &&
-			(e == nil || e.segment != seg.number || e.offset != r.offset || e.alive().Len() < r.held)
+		dead = dead || (err == nil &&
+			(e == nil || e.segment != seg.number || e.offset != r.offset || e.alive().Len() < r.held))
 		return err
 	})
 	return plain, dead, err

@@ -45,7 +45,7 @@ func TestPurge(t *testing.T) {
 		}
 		for _, f := range files {
 			text, err := os.ReadFile(f)
-			found = found || err == nil && bytes.Contains(text, b.Data[:blockstore.Size])
+			found = found || (err == nil && bytes.Contains(text, b.Data[:blockstore.Size]))
 		}
 		return found
 	}

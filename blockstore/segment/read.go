@@ -99,7 +99,7 @@ func (s *Store) withRecord(ctx context.Context, op string, id blockstore.ID, fn 
 		e, err := s.lookup(id)
 		// The entry may be outdated if compaction has just moved the record. If the same segment is missing twice, it
 		// is lost.
-		if err != nil || e == nil || last != nil && last.segment == e.segment {
+		if err != nil || e == nil || (last != nil && last.segment == e.segment) {
 			return err
 		}
 		seg := s.acquire(e.segment)

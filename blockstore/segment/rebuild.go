@@ -56,7 +56,7 @@ func (s *Store) newMeter(from position) *meter {
 			m.first += from.offset
 		}
 	}
-	if s.noted || from == (position{}) && len(s.segments) > 1 {
+	if s.noted || (from == (position{}) && len(s.segments) > 1) {
 		m.told = time.Time{}
 	}
 	return m

@@ -67,7 +67,7 @@ func (h *header) writtenAt() place {
 func (p place) note() blockstore.Note { return blockstore.Note{Session: p.segment, Off: p.offset} }
 
 func (p place) before(q place) bool {
-	return p.segment < q.segment || p.segment == q.segment && p.offset < q.offset
+	return p.segment < q.segment || (p.segment == q.segment && p.offset < q.offset)
 }
 
 func (h *header) metaLen() int { return int(h.runs)*8 + int(h.held)*4 }
@@ -201,7 +201,7 @@ func (h *header) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, error)
 	at, last := 0, uint32(0)
 	for i := range h.runs {
 		r := blockset.Run{First: le.Uint32(meta[at:]), End: le.Uint32(meta[at+4:])}
-		if r.First >= r.End || r.End > h.blocks || i > 0 && r.First <= last {
+		if r.First >= r.End || r.End > h.blocks || (i > 0 && r.First <= last) {
 			return nil, nil, fault.New("segment header", fault.Corrupt, "runs of extent %v", h.extent)
 		}
 		set, last = append(set, r), r.End

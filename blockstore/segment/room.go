@@ -136,7 +136,7 @@ func (s *Store) compactedLocked(seg *segment, live int64) int64 {
 // countFreed lets a full file system count a removed segment at once, because puts may wait for its room.
 func (s *Store) countFreed() {
 	d, can := s.disk.(interface{ CountFreed() error })
-	if room, err := s.Left(); !can || err != nil || room > s.segmentBytes.Load() && !s.starved.Load() {
+	if room, err := s.Left(); !can || err != nil || (room > s.segmentBytes.Load() && !s.starved.Load()) {
 		return
 	}
 	if err := d.CountFreed(); err != nil {

@@ -40,7 +40,7 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, index bool) erro
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.failed == nil && (s.synced < target || index && s.indexed < target) {
+	for s.failed == nil && (s.synced < target || (index && s.indexed < target)) {
 		if s.syncing == nil {
 			done := make(chan struct{})
 			s.syncing = done
@@ -50,7 +50,7 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, index bool) erro
 			s.mu.Lock()
 			s.syncing = nil
 			close(done)
-			if err != nil || index && s.synced >= target { // do not wait for an index that has no room on the disk
+			if err != nil || (index && s.synced >= target) { // do not wait for an index that has no room on the disk
 				return err
 			}
 			continue
@@ -125,7 +125,7 @@ func (s *Store) syncOnce(index bool) error {
 
 // safeLocked records that all records before a place are on disk. Syncs may end in a different order than they began.
 func (s *Store) safeLocked(to position) {
-	if to.segment > s.safe.segment || to.segment == s.safe.segment && to.offset > s.safe.offset {
+	if to.segment > s.safe.segment || (to.segment == s.safe.segment && to.offset > s.safe.offset) {
 		s.safe = to
 	}
 }
@@ -135,7 +135,7 @@ func (s *Store) Safe(ctx context.Context, id blockstore.ID) (live blockset.Set, 
 	err = s.withRecord(ctx, "segment safe", id, func(_ *segment, e *entry) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if e.segment < s.safe.segment || e.segment == s.safe.segment && e.offset < s.safe.offset {
+		if e.segment < s.safe.segment || (e.segment == s.safe.segment && e.offset < s.safe.offset) {
 			live = e.alive()
 		}
 		return nil

@@ -114,7 +114,7 @@ func TestNoDaemon(t *testing.T) {
 		t.Fatal(err)
 	}
 	raw, err := os.Stat(filepath.Join(data, admin.SocketName))
-	if err != nil || runtime.GOOS != "windows" && raw.Mode().Perm() != 0o600 {
+	if err != nil || (runtime.GOOS != "windows" && raw.Mode().Perm() != 0o600) {
 		t.Errorf("mode %v, %v", raw.Mode(), err)
 	}
 	l.Close()

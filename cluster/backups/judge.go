@@ -31,7 +31,7 @@ func nextRun(b state.Backup, at string, now time.Time) time.Time {
 	if b.Failures > 0 {
 		next = believed(b.Failed, now).Add(min(retryMin<<min(b.Failures-1, 16), retryMax, every))
 	}
-	if b.Good == 0 && b.Failures == 0 || next.Before(now) {
+	if (b.Good == 0 && b.Failures == 0) || next.Before(now) {
 		return now.UTC()
 	}
 	return next

@@ -84,7 +84,7 @@ func (p *Plan) receiver(e Extent, giver int) int {
 		if c.Worse(before) {
 			continue
 		}
-		if over := l.over(l.stored); best < 0 || c < bestCrowd || c == bestCrowd && over < least {
+		if over := l.over(l.stored); best < 0 || c < bestCrowd || (c == bestCrowd && over < least) {
 			best, least, bestCrowd = i, over, c
 		}
 	}

@@ -8,7 +8,7 @@ type Watch struct{ since time.Time }
 // Look records how far the fills are apart now, and reports whether balancing must start. rest is the difference that
 // the last run could not remove. It is no reason for another run.
 func (w *Watch) Look(now time.Time, apart, rest float64, calm time.Duration) bool {
-	if apart < StartSpread || rest >= StartSpread && apart < rest+StartSpread/2 {
+	if apart < StartSpread || (rest >= StartSpread && apart < rest+StartSpread/2) {
 		w.since = time.Time{}
 		return false
 	}

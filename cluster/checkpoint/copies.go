@@ -71,7 +71,7 @@ func (c *diskCopy) due(now time.Time, index uint64, daily bool) bool {
 	if c.err != nil && c.retry < copyIdle && since >= c.retry {
 		return true
 	}
-	return (c.index != index || c.err != nil) && (daily || c.used && since >= copyInUse)
+	return (c.index != index || c.err != nil) && (daily || (c.used && since >= copyInUse))
 }
 
 // CopyProblem returns why a further disk lacks a recent copy of the checkpoint, or nil.
@@ -97,7 +97,7 @@ func (sv *Saver) runCopies(ctx context.Context) {
 
 // renewCopies writes the copies of an occasion. now has no monotonic reading, so that a suspension counts.
 func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on occasion) {
-	if sv.o.Disks == nil || !sv.o.Serves() && on != atStop || sv.Applied() == 0 {
+	if sv.o.Disks == nil || (!sv.o.Serves() && on != atStop) || sv.Applied() == 0 {
 		return
 	}
 	sv.copies.mu.Lock()
@@ -124,7 +124,7 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on occasion) {
 	var kept string
 	for _, d := range disks {
 		c := sv.copies.on[d]
-		daily := on == atStop || open && !c.burst.Equal(burst)
+		daily := on == atStop || (open && !c.burst.Equal(burst))
 		due := func() bool { return on == always || c.due(now, sv.Applied(), daily) }
 		if due() {
 			c.burst = burst

@@ -16,7 +16,7 @@ func TestPowerCutLeavesAWholeCheckpoint(t *testing.T) {
 	}
 	write(1)
 	m.CutEverywhere(func() { write(2) }, func(left string, done bool) {
-		if head, err := Verify(Path(filepath.Join(left, "checkpoint")), nil); err != nil || done && head.Index != 2 {
+		if head, err := Verify(Path(filepath.Join(left, "checkpoint")), nil); err != nil || (done && head.Index != 2) {
 			t.Fatalf("%+v, %v; done: %v", head, err, done)
 		}
 	})

@@ -24,7 +24,7 @@ func (sv *Saver) lostEntries() func(Head) bool {
 	applied, first := sv.Applied(), sv.copies.first
 	return func(h Head) bool {
 		earlier := first == 0 || h.Taken < first
-		return h.Index > applied || earlier && h.Owner == sv.o.Owner && sv.began > 0 && h.Index > sv.began
+		return h.Index > applied || (earlier && h.Owner == sv.o.Owner && sv.began > 0 && h.Index > sv.began)
 	}
 }
 

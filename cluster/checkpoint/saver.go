@@ -231,7 +231,7 @@ func (sv *Saver) renew(ctx context.Context, asked bool) error {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 	replaces, applied := sv.damaged.Load() && sv.o.Serves(), sv.Applied()
-	if applied == 0 || applied == sv.index.Load() && !sv.lacking() {
+	if applied == 0 || (applied == sv.index.Load() && !sv.lacking()) {
 		return nil
 	}
 	var err error

@@ -83,7 +83,7 @@ func (d *Dir) readParts() (p parts, marked bool, err error) {
 func (d *Dir) MarkParts(store segment.Identity) error {
 	want := parts{Schema: 1, Peer: d.id.ID(), Store: storeText(store)}
 	want.Sum = want.sum()
-	if p, marked, err := d.readParts(); err != nil || marked && p == want {
+	if p, marked, err := d.readParts(); err != nil || (marked && p == want) {
 		return err
 	}
 	text, err := json.Marshal(want)

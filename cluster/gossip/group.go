@@ -76,7 +76,7 @@ func (g *Gossip) forgetGroup() {
 	defer g.mu.Unlock()
 	g.list, g.leaving = nil, false
 	for _, h := range g.heard {
-		h.owed = h.owed || h.up && !h.direct
+		h.owed = h.owed || (h.up && !h.direct)
 		h.up, h.direct = false, h.direct || h.up
 	}
 }

@@ -226,7 +226,7 @@ func reachable(addr, from string) string {
 	if err != nil {
 		return addr
 	}
-	if ip := net.ParseIP(h); h == "" || ip != nil && ip.IsUnspecified() {
+	if ip := net.ParseIP(h); h == "" || (ip != nil && ip.IsUnspecified()) {
 		return net.JoinHostPort(from, port)
 	}
 	return addr

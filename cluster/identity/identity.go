@@ -134,7 +134,7 @@ func (i *Identity) RenewAt() time.Time { return i.cert.Load().Leaf.NotAfter.Add(
 // would be. Old versions made certificates valid only from the time of issue, by a clock that may have been ahead.
 func (i *Identity) Due() bool {
 	now, from := i.now(), i.cert.Load().Leaf.NotBefore
-	return !now.Before(i.RenewAt()) || now.Before(from) && from.After(i.ca.NotBefore)
+	return !now.Before(i.RenewAt()) || (now.Before(from) && from.After(i.ca.NotBefore))
 }
 
 // String contains no secret.

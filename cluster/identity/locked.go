@@ -95,7 +95,7 @@ func (d Dir) Relock(on bool) error {
 	}
 	for _, name := range secrets {
 		raw, err := readFile(d.Path, name)
-		if errors.Is(err, fault.NotExist) || err == nil && (lockedBytes(raw) != nil) == on {
+		if errors.Is(err, fault.NotExist) || (err == nil && (lockedBytes(raw) != nil) == on) {
 			continue
 		}
 		if err == nil {

@@ -26,7 +26,7 @@ func refusesFlag(err error) bool {
 	if !errors.As(err, &r) {
 		return false
 	}
-	return r.ofFlag || r.why == fault.Invalid && strings.Contains(r.text, "trailing bytes")
+	return r.ofFlag || (r.why == fault.Invalid && strings.Contains(r.text, "trailing bytes"))
 }
 
 // olderCluster returns the error for the user, for an error that satisfies refusesFlag.

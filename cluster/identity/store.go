@@ -68,7 +68,7 @@ func (d Dir) Save(i *Identity) error {
 	if err := d.make(); err != nil {
 		return err
 	}
-	if locked, err := d.Locked(); err != nil || locked && d.Lock.IsZero() {
+	if locked, err := d.Locked(); err != nil || (locked && d.Lock.IsZero()) {
 		return cmp.Or(err, fault.New("save identity", fault.Refused, "%s is locked", d.Path))
 	}
 	if err := d.saveKey(i.key); err != nil {

@@ -161,7 +161,7 @@ func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Co
 	var backOff time.Duration
 	for ok := ctx.Err() == nil; ok && runner.Err() == nil; ok = wait(ctx) {
 		at := r.Index()
-		if at == 0 || j.OnChange && at == done || r.Levels.Level() < j.Level || !j.Early && !r.Serving() {
+		if at == 0 || (j.OnChange && at == done) || r.Levels.Level() < j.Level || (!j.Early && !r.Serving()) {
 			continue
 		}
 		began := time.Now()

@@ -49,7 +49,7 @@ func (s *Places[P]) Take(compare func(a, b P) int) (list []P, everything bool) {
 	taken := s.set
 	s.set = map[P]struct{}{}
 	s.moved = s.moved || len(taken) > 0
-	if everything = taken == nil || s.moved && time.Since(s.whole) >= WholeWalkAfter; everything {
+	if everything = taken == nil || (s.moved && time.Since(s.whole) >= WholeWalkAfter); everything {
 		s.whole, s.moved, taken = time.Now(), false, nil
 	}
 	s.mu.Unlock()

@@ -107,11 +107,11 @@ func (h *Holder) Acknowledged(now time.Duration, lease, index uint64) bool {
 func (h *Holder) Report(now time.Duration) (Report, bool) {
 	h.check(now)
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
-	renew := h.renewEarly || now-h.lastRenewal >= h.period() || h.Waking() && h.dirty
+	renew := h.renewEarly || now-h.lastRenewal >= h.period() || (h.Waking() && h.dirty)
 	again := h.seen.Prefix > h.released.Prefix && now-h.lastReport >= Resend
 	// A peer without a mount, or one that rests, delays no release. So it need not report its progress early.
 	leases := h.mounted && h.state != Resting
-	news := h.mustReport || leases && (again || h.dirty)
+	news := h.mustReport || (leases && (again || h.dirty))
 	if !renew && !news {
 		return Report{}, false
 	}
@@ -174,7 +174,7 @@ func (h *Holder) Released() Seen { return h.released }
 // Installed records that a snapshot at index replaced the state. Any object may have changed, so the holder loses its
 // lease. A mount that rests, or still waits for its first grant, also becomes Lost.
 func (h *Holder) Installed(index uint64) {
-	if h.state == Held || h.state != Lost && h.mounted {
+	if h.state == Held || (h.state != Lost && h.mounted) {
 		h.lose()
 	}
 	h.seen = NewSeen(index, nil)

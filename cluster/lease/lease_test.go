@@ -533,7 +533,7 @@ func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 		due  bool
 	}{{5, "a", true}, {5, "b", true}, {6, "b", true}, {6, "b", false}} {
 		h.Acked(NewSeen(step.seen, nil), []byte(step.note))
-		if r, due := h.Report(1); due != step.due || due && string(r.Note) != step.note {
+		if r, due := h.Report(1); due != step.due || (due && string(r.Note) != step.note) {
 			t.Errorf("%+v: due %v, %+v", step, due, r)
 		}
 	}

@@ -67,7 +67,7 @@ func (t *Table) NextLimit(now time.Duration) (limit time.Duration, wanted bool) 
 		limit, end = max(limit, (t.needs[id]+Length-1)/Length*Length), max(end, h.end)
 	}
 	// The next leader may be elected at once, and waits only for the new limit.
-	return limit, limit > t.limit || limit < t.limit && now-t.changed >= lowerAfter && end <= now+Span(limit)
+	return limit, limit > t.limit || (limit < t.limit && now-t.changed >= lowerAfter && end <= now+Span(limit))
 }
 
 // ProposedLimit records that the leader has appended the result of NextLimit.

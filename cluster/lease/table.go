@@ -208,7 +208,7 @@ func (t *Table) Holds(id cluster.PeerID) bool { return t.holders[id] != nil }
 // this peer still leads. The caller starts the round as a read-index request of Raft under that number, and passes the
 // answer to Table.Confirmed. A round that gets no answer is eventually forgotten.
 func (t *Table) NextRound(now time.Duration) (number uint64, wanted bool) {
-	if t.termIndex == 0 || len(t.renewals) == 0 && !t.mustConfirm(now) {
+	if t.termIndex == 0 || (len(t.renewals) == 0 && !t.mustConfirm(now)) {
 		return 0, false
 	}
 	t.round++

@@ -64,7 +64,7 @@ func (nb *Beacons) beacon(advertised string, addrs []string) discover.Beacon {
 func onLoopback(listen string) bool {
 	host, _, _ := net.SplitHostPort(listen)
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
+	return host == "localhost" || (err == nil && ip.IsLoopback())
 }
 
 // reachedFrom returns the networks in which others reach a listener: all, or that of its address.

@@ -18,7 +18,7 @@ func TestBeaconsGoWhereOthersReachThePeer(t *testing.T) {
 		}
 	}
 	for _, listen := range []string{"127.0.0.1:9001", "[::1]:9001", "localhost:0"} {
-		if !onLoopback(listen) || len(reachedFrom(listen, all)) > 0 && listen != "localhost:0" {
+		if !onLoopback(listen) || (len(reachedFrom(listen, all)) > 0 && listen != "localhost:0") {
 			t.Errorf("%s is announced", listen)
 		}
 	}

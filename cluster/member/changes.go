@@ -32,7 +32,7 @@ func (c *memberWatch) look(members []cluster.Peer, away map[cluster.PeerID]state
 		is.dead = is.away && !p.NoStore && (was.dead || p.State == cluster.Dead)
 		now[p.ID] = is
 		switch {
-		case c.seen == nil || known && was.away == is.away:
+		case c.seen == nil || (known && was.away == is.away):
 		case !known:
 			news = append(news, userEvent{"peer joined", p.Name + " is a member now"})
 		case is.away && away[p.ID].Planned:

@@ -57,7 +57,7 @@ func (a *Absences) depart(ctx context.Context) {
 func (l *Leader) MoveVote(ctx context.Context) {
 	for range stage.CheckEvery / handOverPoll {
 		s, err := l.Absences.situation()
-		if err != nil || !l.Absences.voteMoves() || len(s.Log.Voters) == 1 && (s.Left == 0 || s.Heir() == nil) {
+		if err != nil || !l.Absences.voteMoves() || (len(s.Log.Voters) == 1 && (s.Left == 0 || s.Heir() == nil)) {
 			return
 		}
 		if s.Log.Applied >= s.Log.Commit { // otherwise a new leader may not know yet that the old one leaves
@@ -75,7 +75,7 @@ func (a *Absences) voteMoves() bool {
 		return false
 	}
 	st := a.Group.Status()
-	return len(st.Voters) == 2 || len(st.Voters) == 1 && !st.Leader.IsZero()
+	return len(st.Voters) == 2 || (len(st.Voters) == 1 && !st.Leader.IsZero())
 }
 
 // situation returns the facts that decide where the only vote belongs.

@@ -77,8 +77,8 @@ func (mb *Membership) ReadMembers() error {
 		}
 		return err
 	})
-	if errors.Is(err, statelog.ErrFetching) || err == nil &&
-		len(ms) == 0 { // this peer has just joined, and the answer to its join request is newer
+	if errors.Is(err, statelog.ErrFetching) || (err == nil &&
+		len(ms) == 0) { // this peer has just joined, and the answer to its join request is newer
 		return nil
 	}
 	if err != nil {

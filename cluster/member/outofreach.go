@@ -79,7 +79,7 @@ func quorate(v cluster.View) bool {
 	all, there, others := 0, 0, false
 	for _, p := range v.Peers {
 		self := p.ID == v.Self
-		if known && !p.Voter || !known && self {
+		if (known && !p.Voter) || (!known && self) {
 			continue
 		}
 		all++

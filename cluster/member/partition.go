@@ -22,7 +22,7 @@ const handAgain = 10 * time.Second
 // missed counts for misses, with a view and a test for silence. A firewall may let gossip pass but no links.
 func missed(v cluster.View, silent func(cluster.PeerID) bool) (count uint64) {
 	for _, p := range v.Peers {
-		if p.ID != v.Self && (p.Seen == cluster.Suspect || p.Seen == cluster.Alive && silent(p.ID)) {
+		if p.ID != v.Self && (p.Seen == cluster.Suspect || (p.Seen == cluster.Alive && silent(p.ID))) {
 			count++
 		}
 	}

@@ -62,7 +62,8 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 				t.Errorf("%s: handed over to %d after %v", c.name, to[0], at)
 			}
 		}
-		if to, ok := l.handTo(st, all, silent, now.Add(handOverAfter)); ok != (c.want != 0) || ok && to != pid(c.want) {
+		if to, ok := l.handTo(st, all, silent, now.Add(handOverAfter)); ok != (c.want != 0) ||
+			(ok && to != pid(c.want)) {
 			t.Errorf("%s: handed over to %d (%v), not %d", c.name, to[0], ok, c.want)
 		}
 		l.handTo(st, all, func(cluster.PeerID) bool { return false }, now.Add(handOverAfter))

@@ -87,7 +87,7 @@ func (r *Records) EncryptLocalData() error {
 		return nil
 	}
 	number, _, err := r.Keys.Current()
-	if errors.Is(err, statelog.ErrFetching) || err == nil && number == 0 {
+	if errors.Is(err, statelog.ErrFetching) || (err == nil && number == 0) {
 		return nil
 	}
 	if err == nil {

@@ -230,7 +230,7 @@ func (mb *Membership) LeavingErr() error {
 	if err := cmp.Or(mb.Early(), mb.Removed()); err != nil {
 		return err
 	}
-	if until := mb.held.Load(); mb.Roster.Role() == cluster.Reader || until != 0 && int64(clock.Boot()) < until {
+	if until := mb.held.Load(); mb.Roster.Role() == cluster.Reader || (until != 0 && int64(clock.Boot()) < until) {
 		return errReader
 	}
 	return nil
@@ -266,7 +266,7 @@ func (mb *Membership) stalled(ctx context.Context, id cluster.PeerID, s *standst
 		all, _, err := mb.Holdings.Without(id)
 		return err == nil && s.over(time.Now(), all.Less.Extents, patience)
 	}
-	if !over() || s.left > 0 && mb.copying(ctx) {
+	if !over() || (s.left > 0 && mb.copying(ctx)) {
 		return false
 	}
 	// A long batch may just have ended, and this peer may not have its result yet.
@@ -440,7 +440,7 @@ func (l *Leader) RemoveLeavers(ctx context.Context) error {
 		}
 		v, hints := l.Roster.View(), l.Roster.AllHints()
 		if !released(all, there, l.leavesFor(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
-			awaitsSurvey(v, hints, p.ID, all) || !VerifiesItself(&p) && !l.Verifier.Verified(p.ID) {
+			awaitsSurvey(v, hints, p.ID, all) || (!VerifiesItself(&p) && !l.Verifier.Verified(p.ID)) {
 			continue
 		}
 		l.Log.Info("a member leaves", "peer", p.ID.Short(), "name", p.Name)
@@ -464,5 +464,5 @@ const waitForSilent = 10 * time.Second
 // released reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
 // come back soon, as many copies as the present members can hold are enough. The absent ones get theirs later.
 func released(all, there RemovalEffect, waited time.Duration) bool {
-	return all.Less.Extents == 0 || waited >= waitForSilent && there.Less.Extents == 0 && there.Only.Extents == 0
+	return all.Less.Extents == 0 || (waited >= waitForSilent && there.Less.Extents == 0 && there.Only.Extents == 0)
 }

@@ -47,7 +47,7 @@ func (l Logins) Equal(o Logins) bool {
 func (l Logins) Checked() Logins {
 	checked := func(list []Login) []Login {
 		return slices.DeleteFunc(slices.Clone(list[:min(len(list), loginsMax)]), func(l Login) bool {
-			return l.Name != "" && !plainName(l.Name) || l.Alias != "" && !plainName(l.Alias) ||
+			return (l.Name != "" && !plainName(l.Name)) || (l.Alias != "" && !plainName(l.Alias)) ||
 				!mappable(l.Here) || !mappable(l.Drive)
 		})
 	}
@@ -72,9 +72,11 @@ func (ids IDs) Local(everybody bool) Logins {
 	further, _ := os.Getgroups()
 	person := func(n int) bool { return firstPerson <= n && n <= lastPerson }
 	return Logins{
-		Users: ids.Users.logins(string(users), func(n int) bool { return n == os.Getuid() || everybody && person(n) }),
+		Users: ids.Users.logins(string(users), func(n int) bool {
+			return n == os.Getuid() || (everybody && person(n))
+		}),
 		Groups: ids.Groups.logins(string(groups), func(n int) bool {
-			return n == os.Getgid() || person(n) && (everybody || slices.Contains(further, n))
+			return n == os.Getgid() || (person(n) && (everybody || slices.Contains(further, n)))
 		}),
 	}.Checked()
 }

@@ -76,7 +76,7 @@ const off = "off"
 // be ALIAS:NUMBER. An account that loses its number to a pair gets the number that has become free.
 func Parse(k Kind, text string) (*Map, error) {
 	list := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(", \n", r) })
-	if len(list) == 0 || len(list) == 1 && list[0] == off {
+	if len(list) == 0 || (len(list) == 1 && list[0] == off) {
 		return nil, nil
 	}
 	m := &Map{drive: map[uint32]uint32{}, here: map[uint32]uint32{}}

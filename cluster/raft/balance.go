@@ -83,7 +83,7 @@ func (b *balance) first(node *etcd.RawNode, m *pb.Message, applied uint64) uint6
 			pr = p
 		}
 	})
-	if pr.State == tracker.StateSnapshot || pr.State == tracker.StateReplicate && !refused {
+	if pr.State == tracker.StateSnapshot || (pr.State == tracker.StateReplicate && !refused) {
 		delete(b.owed, id)
 		return 0
 	}

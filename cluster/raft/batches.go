@@ -52,7 +52,7 @@ type sleeper struct {
 func (c *Core) noteRest(from cluster.PeerID, r lease.Report) {
 	id := from.Raft()
 	s := c.sleepers.all[id]
-	if s != nil && (s.batches && !r.Batches || s.standby && !r.Standby) {
+	if s != nil && ((s.batches && !r.Batches) || (s.standby && !r.Standby)) {
 		c.heard[id] = c.now // its last heartbeat may be old
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 	}
@@ -99,7 +99,7 @@ func (c *Core) patient(id uint64) bool {
 // batched reports whether a peer's entries are delayed, too.
 func (c *Core) batched(id uint64) bool {
 	s := c.dormant(id)
-	return s != nil && c.patient(id) && (len(c.conf.state.GetVoters()) >= batchVoters || s.standby && c.logHasCopy())
+	return s != nil && c.patient(id) && (len(c.conf.state.GetVoters()) >= batchVoters || (s.standby && c.logHasCopy()))
 }
 
 // noteUrgent finds the urgent ones among the leader's new entries.

@@ -407,7 +407,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	if leads(m) && !c.mayLead(from) {
 		return fault.New("raft message", fault.Permission, "%s may not lead", from.Short())
 	}
-	if c.winTie(m) || m.GetTerm() <= c.term && c.shuns(from) {
+	if c.winTie(m) || (m.GetTerm() <= c.term && c.shuns(from)) {
 		return nil
 	}
 	c.learn(from)

@@ -71,7 +71,7 @@ func (h History) entry(index uint64) (Entry, bool) {
 	var proven []uint64
 	for i, l := range h.logs {
 		next := l.From(index)
-		if next.Index == 0 || i > 0 && next.Index > l.Commit && !slices.Contains(proven, next.Term) {
+		if next.Index == 0 || (i > 0 && next.Index > l.Commit && !slices.Contains(proven, next.Term)) {
 			continue
 		}
 		proven = append(proven, next.Term)

@@ -260,7 +260,7 @@ func (c *Core) CancelRead(token uint64) {
 
 // startRounds begins one round for all waiting readers.
 func (c *Core) startRounds() {
-	if len(c.reads) == 0 || c.leader.IsZero() || c.leading && c.termIndex == 0 {
+	if len(c.reads) == 0 || c.leader.IsZero() || (c.leading && c.termIndex == 0) {
 		return
 	}
 	reading := 0 // over slow links, many rounds for leases are in progress too

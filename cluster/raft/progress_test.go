@@ -20,7 +20,7 @@ func TestLag(t *testing.T) {
 		l.see(c.applied, c.committed)
 		got := l.catchUp(c.applied)
 		percent, known := got.Percent()
-		if got.Active != (c.percent >= 0) || got.Active && (!known || percent != c.percent) {
+		if got.Active != (c.percent >= 0) || (got.Active && (!known || percent != c.percent)) {
 			t.Errorf("applied %d of %d: %+v, %d %%, want %d", c.applied, c.committed, got, percent, c.percent)
 		}
 	}

@@ -130,7 +130,7 @@ func (c *Core) watchRest() {
 
 // inTouch reports whether the leader answers this peer's reports, and this peer can follow its log.
 func (c *Core) inTouch() bool {
-	if c.leader.IsZero() || c.installing() || c.o.Stalls != nil && c.o.Stalls.LogStalled() {
+	if c.leader.IsZero() || c.installing() || (c.o.Stalls != nil && c.o.Stalls.LogStalled()) {
 		return false
 	}
 	return c.leading || c.now-c.rest.answered < c.restLimit(c.rest.standby)
@@ -170,7 +170,7 @@ func (g *Group) Attend(catchUp func() error) (end func()) {
 // rests reports whether a peer has just told this leader that it needs no lease.
 func (c *Core) rests(id cluster.PeerID) bool {
 	s := c.sleepers.all[id.Raft()]
-	if s == nil || s.seen < s.asked && c.now-max(s.askedAt, s.reported) >= c.restLimit(false) {
+	if s == nil || (s.seen < s.asked && c.now-max(s.askedAt, s.reported) >= c.restLimit(false)) {
 		return false
 	}
 	return c.now-s.reported < c.restLimit(s.standby)

@@ -166,7 +166,7 @@ func (c *Core) takeShortcut() {
 func (c *Core) majority(t *conditions) bool {
 	n := 0
 	for _, v := range t.voters {
-		if m := c.shortcut.heard[v]; v == c.id || v == c.leader.Raft() || m.Term == t.term && m.Index >= t.index {
+		if m := c.shortcut.heard[v]; v == c.id || v == c.leader.Raft() || (m.Term == t.term && m.Index >= t.index) {
 			n++
 		}
 	}

@@ -157,7 +157,7 @@ func (r *simReplica) released(seq uint64) {
 		if other.Core == nil || other.Epoch != r.Epoch {
 			continue
 		}
-		if other.acked >= index || other.early == index && other.acked == index-1 && other.guess == s.History[index] {
+		if other.acked >= index || (other.early == index && other.acked == index-1 && other.guess == s.History[index]) {
 			continue
 		}
 		if state, _ := other.Core.Lease(other.Clock()); state == lease.Held {

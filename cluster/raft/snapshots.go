@@ -101,7 +101,7 @@ func (s *servedSnapshots) expire(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range slices.Clone(s.open) {
-		if idle := now - e.used; idle > pulledIdle || idle > servedIdle && e.puller.IsZero() {
+		if idle := now - e.used; idle > pulledIdle || (idle > servedIdle && e.puller.IsZero()) {
 			s.dropLocked(e)
 		}
 	}

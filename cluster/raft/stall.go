@@ -26,7 +26,7 @@ func (c *Core) stalled(id cluster.PeerID) bool { return c.o.Stalls != nil && c.o
 // peer would take over by itself. The lease goes first, or the next leader would wait for this peer's mount.
 func (c *Core) watchDisk() {
 	c.holder.Abstain(c.o.Stalls != nil && c.o.Stalls.LogStalled())
-	if !c.leading || !c.overtaken() && !c.stalled(c.o.Self) || c.Transferring() {
+	if !c.leading || (!c.overtaken() && !c.stalled(c.o.Self)) || c.Transferring() {
 		return
 	}
 	if c.Transfer(c.now, cluster.PeerID{}) == nil {
@@ -51,7 +51,7 @@ func (c *Core) overtaken() bool {
 		if c.o.Stalls != nil && c.o.Stalls.Shared() { // the others wrote just before a common disk stalled
 			return false
 		}
-		return w.committed-w.tick <= promptTicks && c.ticks-w.tick >= writeTicks || c.ticks-w.committed >= laggedTicks
+		return (w.committed-w.tick <= promptTicks && c.ticks-w.tick >= writeTicks) || c.ticks-w.committed >= laggedTicks
 	}
 	return false
 }

@@ -63,7 +63,7 @@ func (s *Survivor) Check(m Machine) error {
 	if applied == 0 && s.log.Last() == 0 {
 		return fault.New(op, fault.Refused, "no state here: the log and the state are empty")
 	}
-	if applied == 0 && s.log.First() > 1 || applied+1 < s.log.First() {
+	if (applied == 0 && s.log.First() > 1) || applied+1 < s.log.First() {
 		return fault.New(op, fault.Refused,
 			"the state is that of entry %d, and the log begins with entry %d: this peer has not the whole drive",
 			applied, s.log.First())

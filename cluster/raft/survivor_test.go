@@ -43,8 +43,8 @@ func TestAloneAfterCompaction(t *testing.T) {
 			}
 		}
 		entries, more, since := aloneIn(log, cluster.Epoch{Index: 5, Term: 2})
-		if entries != c.entries || more != c.more || since.IsZero() != (entries == 0) || entries > 0 && !since.Equal(
-			time.Unix(0, 7)) {
+		if entries != c.entries || more != c.more || since.IsZero() != (entries == 0) || (entries > 0 && !since.Equal(
+			time.Unix(0, 7))) {
 			t.Errorf("%s: %d entries, more %v, since %v", c.what, entries, more, since)
 		}
 		if err := log.Close(); err != nil {

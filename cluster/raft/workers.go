@@ -116,7 +116,7 @@ func (g *Group) forget(c *compaction) error {
 	if err := g.log.Compact(c.to, c.conf); err != nil {
 		return err
 	}
-	if plain || g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull() {
+	if plain || (g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull()) {
 		return g.log.Compact(c.most, c.conf)
 	}
 	if g.log.Size() > g.o.KeepBytes {

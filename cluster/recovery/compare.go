@@ -81,7 +81,7 @@ func (h *ownHistory) logged(c state.Chapter) bool {
 
 // compare returns the standing of the peer that sent g. It calls a history different only with proof.
 func (h *ownHistory) compare(g greeting) (standing, error) {
-	if p := h.printAt(g.end.Index); g.differs || p.Index != 0 && p.Term == g.end.Term && p != g.end {
+	if p := h.printAt(g.end.Index); g.differs || (p.Index != 0 && p.Term == g.end.Term && p != g.end) {
 		return different, nil // Raft replaces an uncommitted entry only if its term differs
 	}
 	r, applied := h.machine.At(0)

@@ -154,7 +154,7 @@ func (h *Histories) Ahead(id cluster.PeerID) bool {
 	h.mu.Lock()
 	c := h.others[id]
 	h.mu.Unlock()
-	return c.standing == different || c.standing == ahead && !h.own.logged(c.tip)
+	return c.standing == different || (c.standing == ahead && !h.own.logged(c.tip))
 }
 
 // with returns the members of one standing.
@@ -163,7 +163,7 @@ func (h *Histories) with(s standing) map[cluster.PeerID]compared {
 	all := maps.Clone(h.others)
 	h.mu.Unlock()
 	maps.DeleteFunc(all, func(id cluster.PeerID, c compared) bool {
-		return c.standing != s || !h.stopped && !h.e.Roster.IsMember(id)
+		return c.standing != s || (!h.stopped && !h.e.Roster.IsMember(id))
 	})
 	return all
 }
@@ -232,7 +232,7 @@ func (h *Histories) mark(ctx context.Context) bool {
 func (h *Histories) admins(ids []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool {
 		m, ok := h.e.Roster.Member(id)
-		return ok && m.Role != cluster.Admin || !ok && !h.stopped // a stopped peer has not replayed its log
+		return (ok && m.Role != cluster.Admin) || (!ok && !h.stopped) // a stopped peer has not replayed its log
 	})
 }
 

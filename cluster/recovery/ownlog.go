@@ -137,9 +137,9 @@ func (o *OwnLog) votesAlone(m *state.Machine, left raft.Remains) (alone bool, ot
 	nearVotes := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Near() && m.MayVote() })
 	members = slices.DeleteFunc(members, func(m cluster.Member) bool { // these do not raise the number of voters
 		return !m.MayVote() || m.Vote == cluster.VoteNo ||
-			m.Vote == cluster.VoteAuto && (m.NoStore || nearVotes && m.CopyLater > 0)
+			(m.Vote == cluster.VoteAuto && (m.NoStore || (nearVotes && m.CopyLater > 0)))
 	})
-	return others == 0 || len(members) <= 2 && slices.Equal(left.Voters, []cluster.PeerID{o.ID.ID()}), others, err
+	return others == 0 || (len(members) <= 2 && slices.Equal(left.Voters, []cluster.PeerID{o.ID.ID()})), others, err
 }
 
 func (o *OwnLog) discard(cause error) error {

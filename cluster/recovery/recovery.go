@@ -81,7 +81,7 @@ func bootID() string {
 // current returns an error if the request is not meant for a start at the time now. The lost peers may be back by then,
 // and no peer can be asked before the recovery.
 func (w request) current(now time.Time, boot string) error {
-	if now.Sub(w.Asked).Abs() > askedWithin || w.Boot != "" && w.Boot != boot {
+	if now.Sub(w.Asked).Abs() > askedWithin || (w.Boot != "" && w.Boot != boot) {
 		return fault.New("recover", fault.Refused, "the request of %s is too old: the lost peers may be back",
 			w.Asked.Format(time.RFC3339))
 	}

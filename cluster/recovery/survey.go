@@ -68,7 +68,7 @@ func (e *Epochs) own() logSummary {
 		w.tail = raft.Tail{Last: e.State.Machine.Applied()}
 	}
 	// An empty state is no loss while the log begins with its first entry.
-	w.stateless = err == nil && !there || e.State.Machine.Applied() == 0 && st.First > 1
+	w.stateless = (err == nil && !there) || (e.State.Machine.Applied() == 0 && st.First > 1)
 	if !st.Leader.IsZero() {
 		w.leader = e.nameOf(st.Leader)
 	}

@@ -175,7 +175,7 @@ func TestShrinkingFromSixToFour(t *testing.T) {
 		o.Fill = c.fill
 		r := play(t, o)
 		if r.Lost > 0 || strings.Contains(said(r), "find no room") == c.fits || r.Least < c.least ||
-			c.fits && r.Least > 0 {
+			(c.fits && r.Least > 0) {
 			t.Errorf("%.0f %% full: %d bytes lost, the emptiest has %.2f\n%s", 100*c.fill, r.Lost, r.Least, said(r))
 		}
 	}

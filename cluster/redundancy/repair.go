@@ -197,7 +197,7 @@ func (w *world) repair(e *extent) (bytes int64, do func()) {
 func (w *world) replace(e *extent, id cluster.PeerID) {
 	i := slices.IndexFunc(e.location.Peers, func(old cluster.PeerID) bool {
 		p := w.peer(old)
-		return p == nil || !p.Counts() && (e.location.Striped() || w.gone[old] || p.State == cluster.Draining)
+		return p == nil || (!p.Counts() && (e.location.Striped() || w.gone[old] || p.State == cluster.Draining))
 	})
 	if i < 0 {
 		e.location.Peers = append(e.location.Peers, id)

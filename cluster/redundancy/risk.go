@@ -178,7 +178,7 @@ func (l *life) pass(now, until float64) {
 // next returns the group that is repaired next, and how many replicas or shards each of its extents lacks.
 func (l *life) next(known uint64) (next uint64, lacks int) {
 	for mask := range l.masses {
-		if n := bits.OnesCount64(mask & known); n > lacks || n == lacks && n > 0 && mask < next {
+		if n := bits.OnesCount64(mask & known); n > lacks || (n == lacks && n > 0 && mask < next) {
 			next, lacks = mask, n
 		}
 	}
@@ -201,7 +201,7 @@ func (l *life) critical() (sum float64) {
 // add adds the expected losses for a time in which the critical share changes linearly.
 func (l *life) add(took, before, after float64) {
 	live := l.peers - float64(len(l.dead))
-	if before == 0 && after == 0 || live < 1 {
+	if (before == 0 && after == 0) || live < 1 {
 		return
 	}
 	at := func(share float64) float64 {

@@ -36,7 +36,7 @@ func (r Reader) Read(words []string) (s Step, err error) {
 	switch {
 	case !known:
 		return s, r.Wrong("%q: want one of %s", words[1], strings.Join(Verbs(), ", "))
-	case len(rest) > 1 || len(rest) == 0 && needs != "size?":
+	case len(rest) > 1 || (len(rest) == 0 && needs != "size?"):
 		return s, r.Wrong("%s wants one %s", s.Verb, strings.TrimSuffix(needs, "?"))
 	case len(rest) == 0:
 	case needs == "peer":

@@ -70,7 +70,7 @@ func (r Roles) Admins() (names []string) {
 // Advise adds to a refusal because of this peer's role where the same request works.
 func (r Roles) Advise(err error) error {
 	kind := fault.KindOf(err)
-	if r.Roster.Role() == cluster.Admin || err == nil || kind != fault.Permission && kind != fault.ReadOnly {
+	if r.Roster.Role() == cluster.Admin || err == nil || (kind != fault.Permission && kind != fault.ReadOnly) {
 		return err
 	}
 	admins := r.Admins()

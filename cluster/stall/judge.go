@@ -65,7 +65,7 @@ func (j *judge) look(looks, age, still int) Verdict {
 	}
 	j.calm = 0
 	// Flash memory under load pauses for seconds.
-	j.busy = age < busyLooks && (still < stalledLooks || j.busy && still < lateLooks)
+	j.busy = age < busyLooks && (still < stalledLooks || (j.busy && still < lateLooks))
 	j.behind = j.busy && (j.behind || j.rounds >= promptRounds)
 	switch {
 	case j.busy:

@@ -320,7 +320,8 @@ func (a *factApplier) tokenCreate(f TokenCreate) error {
 		if t.ID == f.Token.ID {
 			return fault.New("token create", fault.Exist, "%x", t.ID)
 		}
-		if t.Dead(a.c.Time) && (len(all) >= tokensMax || t.Expiry != 0 && t.Expiry+expiredTokenRetention <= a.c.Time) {
+		if t.Dead(a.c.Time) &&
+			(len(all) >= tokensMax || (t.Expiry != 0 && t.Expiry+expiredTokenRetention <= a.c.Time)) {
 			if err := a.tx.Delete(tokenKey(t.ID)); err != nil {
 				return err
 			}

@@ -65,7 +65,7 @@ func beginsChapters(p raft.Proposal) bool {
 // Continues reports whether c is the chapter tip, perhaps with further entries. If tip ends inside c, only the
 // beginnings can be compared.
 func (c Chapter) Continues(tip Chapter) bool {
-	return c == tip || c.First == tip.First && c.FirstSum == tip.FirstSum && c.Last > tip.Last
+	return c == tip || (c.First == tip.First && c.FirstSum == tip.FirstSum && c.Last > tip.Last)
 }
 
 // Tip returns the newest chapter.

@@ -83,7 +83,7 @@ type SetMember struct {
 }
 
 // Dead reports whether t is used up or has expired. now is in UTC nanoseconds.
-func (t Token) Dead(now int64) bool { return t.Uses == 0 || t.Expiry != 0 && t.Expiry <= now }
+func (t Token) Dead(now int64) bool { return t.Uses == 0 || (t.Expiry != 0 && t.Expiry <= now) }
 
 // RemoveMember ends a membership and the member's sessions. It returns fault.NotExist if there is no such member, and
 // fault.Refused for the last one, and for the last admin.

@@ -77,7 +77,7 @@ func TestEveryStoreCallFails(t *testing.T) {
 			calls, failed := 0, kvtest.Call("")
 			s := kvtest.Faulty(disk, func(call kvtest.Call) error {
 				calls++
-				if calls == at || c.forGood && calls > at {
+				if calls == at || (c.forGood && calls > at) {
 					failed = call
 					return c.err
 				}

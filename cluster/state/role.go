@@ -105,8 +105,8 @@ func (a *factApplier) checkRole(f Fact) error {
 			if err != nil {
 				return err
 			}
-			back := m.State == cluster.Lost || m.State == cluster.Dead && now >= level.Safety
-			ok = f.State == cluster.Lost || back && f.State == cluster.Alive
+			back := m.State == cluster.Lost || (m.State == cluster.Dead && now >= level.Safety)
+			ok = f.State == cluster.Lost || (back && f.State == cluster.Alive)
 		}
 	case SetAbsence:
 		ok = f.Peer == a.c.Peer && f.Mask == SetAway

@@ -91,7 +91,7 @@ func Room(w placement.Layout) uint32 {
 // too.
 func (p *Collector[P]) Rest(awaited bool) (list []Load[P]) {
 	for w, l := range p.loads {
-		if len(l.Pieces) == 0 || !awaited && int64(l.Blocks)*blockstore.Size < least {
+		if len(l.Pieces) == 0 || (!awaited && int64(l.Blocks)*blockstore.Size < least) {
 			continue
 		}
 		// A few blocks would leave most data shards empty, and such a stripe is refused. They stay replicated.

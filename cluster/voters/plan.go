@@ -73,7 +73,7 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 		voters = full[:len(full)-1]
 	}
 	switch away := len(without(voters, able...)); {
-	case len(voters) == 2 || len(voters) > 0 && 2*away >= len(voters):
+	case len(voters) == 2 || (len(voters) > 0 && 2*away >= len(voters)):
 		voters = slices.Clone(st.Voters)
 	case len(voters) > 1 && Same(voters, st.Voters): // the only vote has its own rules, see Situation.Heir
 		if next, ok := promote(peers, voters, able, st.Self); ok {
@@ -120,7 +120,7 @@ func byAge(peers []cluster.Peer) []cluster.Peer {
 // can take its vote. With fewer voters the drive would stop at the next failure, although the dead one may come back.
 func remaining(peers []cluster.Peer, st raft.Status) []cluster.Peer {
 	return slices.DeleteFunc(byAge(peers), func(p cluster.Peer) bool {
-		return p.State == cluster.Lost || p.State == cluster.Dead && !slices.Contains(st.Voters, p.ID)
+		return p.State == cluster.Lost || (p.State == cluster.Dead && !slices.Contains(st.Voters, p.ID))
 	})
 }
 

@@ -141,7 +141,8 @@ func TestSpreadingComesToRest(t *testing.T) {
 		for step := range 30 {
 			l.Now, l.Log.Self = l.Now.Add(time.Minute), l.Log.Voters[rng.IntN(count)]
 			next, _ := l.Look(l.Situation)
-			if moved := len(without(next, l.Log.Voters...)); len(next) != count || moved > 1 || moved > 0 && step > 5 ||
+			if moved := len(without(next, l.Log.Voters...)); len(next) != count || moved > 1 ||
+				(moved > 0 && step > 5) ||
 				!slices.Contains(next, l.Log.Self) {
 				t.Fatalf("seed %d, step %d: %v became %v", seed, step, l.Log.Voters, next)
 			}

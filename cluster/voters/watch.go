@@ -65,7 +65,7 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 			needs = trustedAfter
 		}
 		switch {
-		case p.Stalled || p.Seen == cluster.Dead && !s.Log.Match[p.ID].Recent:
+		case p.Stalled || (p.Seen == cluster.Dead && !s.Log.Match[p.ID].Recent):
 			if slices.Contains(s.Log.Voters, p.ID) && lasted(w.away, away, p.ID) >= s.Grace {
 				absent, unreliable[p.ID] = append(absent, p.ID), true
 			}

@@ -142,7 +142,7 @@ made the backup is gone.`,
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, dir, err := x.forPath(c, args[0])
-		if err != nil || !x.mounted && !filepath.IsAbs(args[0]) {
+		if err != nil || (!x.mounted && !filepath.IsAbs(args[0])) {
 			if client, err = x.client(c); err != nil {
 				return err
 			}
@@ -176,7 +176,7 @@ made the backup is gone.`,
 // chooseBackup returns the only backup of dir, or whose id begins with word.
 func chooseBackup(all []admin.Backup, word, dir string) (admin.Backup, error) {
 	all = slices.DeleteFunc(all, func(b admin.Backup) bool {
-		return word == "" || string(b.Path) != dir && !strings.HasPrefix(b.ID, strings.ToLower(word))
+		return word == "" || (string(b.Path) != dir && !strings.HasPrefix(b.ID, strings.ToLower(word)))
 	})
 	switch len(all) {
 	case 0:

@@ -27,7 +27,7 @@ func aboutCluster(c *cobra.Command, args []string) bool {
 		return false
 	}
 	_, path, _ := strings.Cut(c.CommandPath(), " ")
-	if path == "events test" || path == "wait" && slices.Contains(args, admin.WaitReady) {
+	if path == "events test" || (path == "wait" && slices.Contains(args, admin.WaitReady)) {
 		return false
 	}
 	return among(c, clusterCommands)

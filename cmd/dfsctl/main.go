@@ -106,7 +106,7 @@ func notRunning(client *admin.Client, err error) error {
 	case fault.NotExist, fault.Unreachable:
 		// Other users may not look at the socket, although the peer runs and has answered them.
 		_, serr := os.Stat(filepath.Join(client.Data(), admin.SocketName))
-		if serr != nil && !os.IsPermission(serr) || fault.KindOf(err) == fault.Unreachable {
+		if (serr != nil && !os.IsPermission(serr)) || fault.KindOf(err) == fault.Unreachable {
 			data := client.Data()
 			switch {
 			case !peerconf.NoPeer(data):

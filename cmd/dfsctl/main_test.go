@@ -274,8 +274,8 @@ func TestWhichPeerIsAsked(t *testing.T) {
 			daemons: []string{"/d/1", "/d/2", "/h"}}, "/d/2", ""},
 	} {
 		data, err := c.s.pick()
-		if data != c.want || (err == nil) != (c.problem == "") || err != nil &&
-			!strings.Contains(err.Error(), c.problem) {
+		if data != c.want || (err == nil) != (c.problem == "") || (err != nil &&
+			!strings.Contains(err.Error(), c.problem)) {
 			t.Errorf("%s: %q, %v", c.what, data, err)
 		}
 	}

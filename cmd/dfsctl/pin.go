@@ -193,7 +193,7 @@ func pinBusy(p admin.Pin) bool {
 // pinsEnd reports whether the wait for pins is over, and its result.
 func pinsEnd(ctx context.Context, doc admin.Pins, stuck bool) (over bool, err error) {
 	open := slices.DeleteFunc(slices.Clone(doc.Pins), pinWhole)
-	mayHeal := func(p admin.Pin) bool { return pinBusy(p) || p.State == admin.PinIncomplete && !p.NoRoom && !stuck }
+	mayHeal := func(p admin.Pin) bool { return pinBusy(p) || (p.State == admin.PinIncomplete && !p.NoRoom && !stuck) }
 	switch {
 	case len(open) == 0:
 		return true, nil

@@ -21,7 +21,7 @@ func TestLimitsOfDirectories(t *testing.T) {
 		"tasks=1/1h": "", "bytes=1,500G": "", "files=1,files=2": "", "files=9999999999999m": "", "bytes=9999P": "",
 	} {
 		l, err := parseDirLimits(text)
-		if want == "" && !errors.Is(err, fault.Invalid) || want != "" && (err != nil || l.String() != want) {
+		if (want == "" && !errors.Is(err, fault.Invalid)) || (want != "" && (err != nil || l.String() != want)) {
 			t.Errorf("%q: %v (%v), want %q", text, l, err, want)
 		}
 	}

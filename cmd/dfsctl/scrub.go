@@ -60,7 +60,7 @@ func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err er
 	for {
 		doc, err = client.Scrub(ctx, admin.ScrubStatus)
 		busy := slices.ContainsFunc(doc.Peers, func(p admin.ScrubPeer) bool {
-			return p.State != "idle" && p.State != "paused" || p.Pending > 0
+			return (p.State != "idle" && p.State != "paused") || p.Pending > 0
 		})
 		if err == nil && !busy {
 			return doc, nil

@@ -96,7 +96,7 @@ func (n serverNote) names(leaf *x509.Certificate) (all []string) {
 	if n.OwnCertificate {
 		names = []string{localName()}
 	}
-	if isLoopback(host) || n.OwnCertificate && host != "" && !net.ParseIP(host).IsUnspecified() {
+	if isLoopback(host) || (n.OwnCertificate && host != "" && !net.ParseIP(host).IsUnspecified()) {
 		return nil
 	}
 	for _, name := range names {

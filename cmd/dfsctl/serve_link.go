@@ -238,7 +238,7 @@ func removeLink(c *cobra.Command, args []string) error {
 	return removeRows(c, func(t *access.Table) (access.Rows, error) {
 		return t.Remove(func(r access.Row) bool {
 			_, addressed := access.Rows{r}.Link(secret)
-			return addressed || r.Kind.IsLink() && r.Name == args[0]
+			return addressed || (r.Kind.IsLink() && r.Name == args[0])
 		})
 	})
 }

@@ -101,7 +101,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
 			continue
 		}
-		if os.IsPermission(err) || err == nil && !access.Owned(info) { // the server could not read root's table
+		if os.IsPermission(err) || (err == nil && !access.Owned(info)) { // the server could not read root's table
 			return nil, cli.Hint(fault.New("serve", fault.Permission, "the server of %s belongs to another user",
 				cli.Printable(state)), "the same command as that user")
 		}

@@ -116,7 +116,7 @@ func argument(args []string, i int) string {
 // snapshotName returns the name in an argument, which the shell may have completed to the snapshot's path.
 func snapshotName(arg string) string {
 	dir, name := filepath.Split(strings.TrimRight(filepath.ToSlash(arg), "/"))
-	if name == "" || dir != "" && filepath.Base(dir) != ".snapshots" {
+	if name == "" || (dir != "" && filepath.Base(dir) != ".snapshots") {
 		return arg
 	}
 	return name

@@ -102,7 +102,7 @@ func TestSnapshotByTime(t *testing.T) {
 		if end, ok := endOf(typed, at(29, 20)); ok {
 			s.byTime, err = newestBefore(end, typed, listed, all)
 		}
-		if errors.Is(err, fault.NotExist) != (want == "") || err == nil && s.name() != want {
+		if errors.Is(err, fault.NotExist) != (want == "") || (err == nil && s.name() != want) {
 			t.Errorf("%s: %s, %v; want %s", typed, s.name(), err, want)
 		}
 	}
@@ -160,7 +160,7 @@ func TestLinkUntil(t *testing.T) {
 		"7d": "", "23": "", "23.12": "", "1/2/2027": "", "never": "", "2027-02-30": "", "today 25:00": "",
 	} {
 		end, err := linkEnd("7d", typed, now)
-		if (err != nil) != (want == "") || err == nil && end.In(now.Location()).Format("01-02 15:04") != want {
+		if (err != nil) != (want == "") || (err == nil && end.In(now.Location()).Format("01-02 15:04") != want) {
 			t.Errorf("%s: %v, %v; want %s", typed, end, err, want)
 		}
 	}

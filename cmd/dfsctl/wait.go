@@ -37,8 +37,8 @@ ready also waits for a daemon that is just starting.`,
 		if err != nil {
 			return err
 		}
-		if (len(args) == 2) != (args[0] == admin.WaitDurable) || args[0] != admin.WaitReady &&
-			args[0] != admin.WaitHealthy && args[0] != admin.WaitDurable {
+		if (len(args) == 2) != (args[0] == admin.WaitDurable) || (args[0] != admin.WaitReady &&
+			args[0] != admin.WaitHealthy && args[0] != admin.WaitDurable) {
 			return fault.New("wait", fault.Invalid, "wait for ready, healthy or durable PATH")
 		}
 		client, path := (*admin.Client)(nil), ""

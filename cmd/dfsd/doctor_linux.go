@@ -83,7 +83,7 @@ func kernelLacks(release string) (lacks []string) {
 		return nil
 	}
 	for _, n := range kernelFeatures {
-		if major < n.major || major == n.major && minor < n.minor {
+		if major < n.major || (major == n.major && minor < n.minor) {
 			lacks = append(lacks, n.what)
 		}
 	}

@@ -105,7 +105,7 @@ func (t timeshift) snapshots(mounts []mountinfo.Mount, dir string) bool {
 		}
 	}
 	top, _, _ := strings.Cut(strings.TrimPrefix(at.Root, "/"), "/")
-	return at.Type == "btrfs" && (top == "@" || top == "@home" && t.BtrfsHome)
+	return at.Type == "btrfs" && (top == "@" || (top == "@home" && t.BtrfsHome))
 }
 
 // copies reports whether rsync takes the files in dir. The first filter that matches decides.

@@ -42,7 +42,7 @@ func checkKeyAtStart(cfg peerconf.Config, fresh, joins bool, log *slog.Logger) e
 		return nil
 	}
 	err := checkKeyPlace(cfg, cfg.UnlockFile, joins)
-	if locked, _ := peerdir.Identity(cfg.Data).Locked(); err == nil || fresh && !locked {
+	if locked, _ := peerdir.Identity(cfg.Data).Locked(); err == nil || (fresh && !locked) {
 		return err
 	}
 	log.Warn("copy the key file to another device, and name the copy with --unlock-file", "err", err)

@@ -24,7 +24,7 @@ func TestLock(t *testing.T) {
 		t.Helper()
 		r := start(t, dir, stdin, args...)
 		code, said := r.end(t), r.stdout()+r.err.String()
-		if code != want || !strings.Contains(said, say) || want != 0 && !strings.Contains(said, "next: ") {
+		if code != want || !strings.Contains(said, say) || (want != 0 && !strings.Contains(said, "next: ")) {
 			t.Errorf("dfsd %s: exit code %d, want %d and %q: %s", strings.Join(args, " "), code, want, say, said)
 		}
 	}

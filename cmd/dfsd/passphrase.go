@@ -147,7 +147,7 @@ func readLine(in io.Reader) (string, error) {
 	var line []byte
 	for b := make([]byte, 1); len(line) < lineMax; {
 		n, err := in.Read(b)
-		if n == 1 && b[0] == '\n' || errors.Is(err, io.EOF) {
+		if (n == 1 && b[0] == '\n') || errors.Is(err, io.EOF) {
 			return string(keylock.Trim(line)), nil
 		}
 		if err != nil {

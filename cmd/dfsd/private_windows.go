@@ -65,8 +65,8 @@ func checkOwners(data string) error {
 		if err == nil {
 			owner, _, err = sd.Owner()
 		}
-		if err != nil || owner == nil || !owner.Equals(user.User.Sid) &&
-			!owner.IsWellKnown(windows.WinLocalSystemSid) && !owner.IsWellKnown(windows.WinBuiltinAdministratorsSid) {
+		if err != nil || owner == nil || (!owner.Equals(user.User.Sid) &&
+			!owner.IsWellKnown(windows.WinLocalSystemSid) && !owner.IsWellKnown(windows.WinBuiltinAdministratorsSid)) {
 			return cli.Hint(fault.New(op, fault.Permission, "%s belongs to another user, who could control the service",
 				cli.Printable(path)), `choose another --data; or if you trust these files: takeown /A /R /F "%s"`, data)
 		}

@@ -180,7 +180,7 @@ func awaitEnd(ctx context.Context, ended <-chan error, cfg supervisor.DaemonConf
 // only this machine can connect.
 func httpKey(cfg peerconf.Config) (string, error) {
 	host, _, err := net.SplitHostPort(cfg.HTTP)
-	if ip := net.ParseIP(host); err != nil || host == "localhost" || ip != nil && ip.IsLoopback() {
+	if ip := net.ParseIP(host); err != nil || host == "localhost" || (ip != nil && ip.IsLoopback()) {
 		return "", nil
 	}
 	return identity.Password(cfg.Data, "http.key")

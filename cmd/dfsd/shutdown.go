@@ -65,8 +65,8 @@ func othersAreEnding(jobs string) bool {
 		var id, unit, verb, state string
 		fmt.Sscan(line, &id, &unit, &verb, &state) // a shorter line is no job
 		programs := strings.HasSuffix(unit, ".service") || strings.HasSuffix(unit, ".scope")
-		shutdown = shutdown || unit == "shutdown.target" && verb == "start"
-		others = others || programs && unit != unitName && verb == "stop" && state == "running"
+		shutdown = shutdown || (unit == "shutdown.target" && verb == "start")
+		others = others || (programs && unit != unitName && verb == "stop" && state == "running")
 	}
 	return shutdown && others
 }

@@ -28,7 +28,7 @@ func unitData(c *cobra.Command, manager peerUnit) (string, error) {
 		return "", err
 	}
 	own, _ := peerconf.DataDir()
-	if !manager.User && (err != nil || data == own && !peerconf.KnownPeer(own)) {
+	if !manager.User && (err != nil || (data == own && !peerconf.KnownPeer(own))) {
 		return admin.MachineData, nil
 	}
 	return data, nil

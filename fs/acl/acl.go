@@ -87,7 +87,8 @@ func (a ACL) check() error {
 	if len(a) != seen[UserObj]+seen[User]+seen[GroupObj]+seen[Group]+seen[Mask]+seen[Other] {
 		return fault.New("acl", fault.Invalid, "an unknown tag")
 	}
-	if seen[UserObj] == 0 || seen[GroupObj] == 0 || seen[Other] == 0 || seen[User]+seen[Group] > 0 && seen[Mask] == 0 {
+	if seen[UserObj] == 0 || seen[GroupObj] == 0 || seen[Other] == 0 ||
+		(seen[User]+seen[Group] > 0 && seen[Mask] == 0) {
 		return fault.New("acl", fault.Invalid, "an entry is missing")
 	}
 	return nil

@@ -19,7 +19,9 @@ func (d *durability) inFarState(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 	f, err := d.v.FarStates()
-	covers := func(s *meta.FarState) bool { return s != nil && (d.changed < s.Index || f.Current && s == f.Newest()) }
+	covers := func(s *meta.FarState) bool {
+		return s != nil && (d.changed < s.Index || (f.Current && s == f.Newest()))
+	}
 	if err != nil || !slices.ContainsFunc(d.judge.Far(), func(id cluster.PeerID) bool {
 		return !covers(f.On(id)) || !f.On(id).WholeOn(id)
 	}) {

@@ -48,7 +48,7 @@ type asker struct {
 func (a *asker) plan(p cluster.PeerID, s blockstore.Span, bytes int64) {
 	r := replica{p, s.Extent}
 	q := a.batch[r]
-	if _, away := a.away.Load(p); away || a.known.covers(p, s) || q != nil && q.answered {
+	if _, away := a.away.Load(p); away || a.known.covers(p, s) || (q != nil && q.answered) {
 		a.done.Add(bytes)
 		return
 	}

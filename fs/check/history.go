@@ -123,7 +123,7 @@ func filesInTrash(
 	}
 	seen := map[meta.Ino]bool{}
 	return b.Each(ctx, top, func(it trash.Item) error {
-		if it.Type != meta.File || seen[it.Ino] || only != nil && !only(it.Ino) {
+		if it.Type != meta.File || seen[it.Ino] || (only != nil && !only(it.Ino)) {
 			return nil
 		}
 		st, err := v.Stat(it.Ino)

@@ -35,7 +35,7 @@ func (d *dir) cool(now time.Duration) {
 func (m *Core) MayCacheNames(ino meta.Ino) bool {
 	// A pending notify may have to wait until the cached names time out. Another name would prolong that wait.
 	d := m.dirs[ino]
-	return d == nil || d.pending == 0 && !d.contended() && !d.closed
+	return d == nil || (d.pending == 0 && !d.contended() && !d.closed)
 }
 
 // uncached reports whether the kernel has no valid name in the directory, and gets none from a reply on its way.

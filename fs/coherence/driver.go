@@ -233,7 +233,7 @@ func (d *Driver) notifyNow() (left bool) {
 			// inode up.
 			k.Moved(n.Ino)
 			d.core.Done(n.ID)
-		case k == nil || !k.Has(n.Ino) && d.pushes[n.Ino] == nil:
+		case k == nil || (!k.Has(n.Ino) && d.pushes[n.Ino] == nil):
 			d.core.Begun(n.ID)
 			d.core.Done(n.ID)
 		case n.Kind == InvalAttr:

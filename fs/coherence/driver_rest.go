@@ -95,7 +95,7 @@ func (d *Driver) Serves() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.o.Now()
-	return d.held && now < d.until || d.rest.phase == asleep || d.rest.phase > asleep && now < d.lostAt
+	return (d.held && now < d.until) || d.rest.phase == asleep || (d.rest.phase > asleep && now < d.lostAt)
 }
 
 // Waking reports whether a request has ended a rest, and still waits for the lease.

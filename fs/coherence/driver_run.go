@@ -95,7 +95,7 @@ func (d *Driver) idle() bool {
 	if d.drop || d.dropAgainAt > 0 || len(d.core.waiting) > 0 {
 		return false
 	}
-	return d.held && d.until-d.o.Now() > GuardMargin+4*poll || !d.held && d.kernel == nil
+	return (d.held && d.until-d.o.Now() > GuardMargin+4*poll) || (!d.held && d.kernel == nil)
 }
 
 // start runs fn on a new goroutine that occupies a slot. Run waits for it.

@@ -74,7 +74,7 @@ func MarksDue(now, leaseEnd time.Duration) bool {
 // leaseEnd. Names are also limited to NameValidity.
 func Validity(obj Object, now, leaseEnd time.Duration, guarded bool) time.Duration {
 	left := leaseEnd - now
-	if guarded && left > GuardMargin && (obj.kind == entry || obj.kind == attr && obj.ino != meta.Root) {
+	if guarded && left > GuardMargin && (obj.kind == entry || (obj.kind == attr && obj.ino != meta.Root)) {
 		return GuardedValidity
 	}
 	// An expiry does not cover the names in a listing that is on its way, so the reply must arrive before the first

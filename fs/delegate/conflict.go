@@ -162,7 +162,7 @@ func (m *Manager) applyPatiently(ctx context.Context, op meta.Op) (meta.Result, 
 		if _, unknown := errors.AsType[*meta.UnknownOutcome](err); unknown { // no extent may be committed twice
 			return r, err
 		}
-		if ctx.Err() != nil || !errors.Is(err, fault.CutOff) && (m.leased() || !errors.Is(err, fault.ReadOnly)) {
+		if ctx.Err() != nil || (!errors.Is(err, fault.CutOff) && (m.leased() || !errors.Is(err, fault.ReadOnly))) {
 			return r, err
 		}
 		pause(ctx)

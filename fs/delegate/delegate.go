@@ -413,7 +413,7 @@ func (m *Manager) End(ctx context.Context) error {
 	m.lock()
 	begun, left := m.begun, m.last-m.applied
 	m.mu.Unlock()
-	if left > 0 || m.o.Journal != nil && m.o.Journal.Live() > 0 {
+	if left > 0 || (m.o.Journal != nil && m.o.Journal.Live() > 0) {
 		return nil
 	}
 	for _, s := range begun {

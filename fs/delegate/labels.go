@@ -96,7 +96,7 @@ func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
 func nameless(v *meta.Image, ino meta.Ino) bool {
 	defer v.Close()
 	st, err := v.Stat(ino)
-	return v.Index() > 0 && (errors.Is(err, fault.NotExist) || err == nil && st.Nlink == 0)
+	return v.Index() > 0 && (errors.Is(err, fault.NotExist) || (err == nil && st.Nlink == 0))
 }
 
 // readLabels restores the labels of the files that a journal writes to. It may no longer have the creation of a file.

@@ -103,7 +103,7 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 	defer v.Close()
 	if d, err := v.Lookup(meta.Root, "own"); err != nil {
 		t.Error(err)
-	} else if st, err := v.Lookup(d.Ino, "f"); err != nil || closed == nil && st.Size != 4 {
+	} else if st, err := v.Lookup(d.Ino, "f"); err != nil || (closed == nil && st.Size != 4) {
 		t.Errorf("closed without a lease and without a commit: %d bytes, %v", st.Size, err)
 	}
 	lost.Store(false)

@@ -541,7 +541,7 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 // too old, or some are outdated. The caller holds mu.
 func (m *Manager) full() bool {
 	n := m.last - m.applied
-	return n >= queueMax || m.bytes >= bytesMax || n > 0 && m.o.Now().Sub(m.oldest) >= oldestMax ||
+	return n >= queueMax || m.bytes >= bytesMax || (n > 0 && m.o.Now().Sub(m.oldest) >= oldestMax) ||
 		m.applied < m.outdated
 }
 

@@ -139,7 +139,7 @@ func (m *Manager) cacheable(ino meta.Ino) bool {
 		}
 		v.Close()
 	}
-	if last := m.touched[ino]; h.typ == 0 || h.typ != meta.Dir && last != 0 && last != h.harmless {
+	if last := m.touched[ino]; h.typ == 0 || (h.typ != meta.Dir && last != 0 && last != h.harmless) {
 		return false
 	}
 	h.cached = true

@@ -236,7 +236,7 @@ func (m *Manager) changedSince(
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return nil, false, err
 		}
-		changed[ino] = err == nil && (marks && st.ChangedByOthers(sessions) || !marked && st.Ctime > ended)
+		changed[ino] = err == nil && ((marks && st.ChangedByOthers(sessions)) || (!marked && st.Ctime > ended))
 	}
 	return changed, marked, nil
 }

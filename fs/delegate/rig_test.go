@@ -107,7 +107,7 @@ func (l *log) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure, err
 		if !l.closed {
 			l.batches++
 			l.ops += len(b.Ops)
-			refused := l.refuse != nil && slices.ContainsFunc(b.Ops, l.refuse) || l.most > 0 && len(b.Ops) > l.most
+			refused := (l.refuse != nil && slices.ContainsFunc(b.Ops, l.refuse)) || (l.most > 0 && len(b.Ops) > l.most)
 			carried := l.carried
 			l.mu.Unlock()
 			if refused {

@@ -151,7 +151,7 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 				waited = m.o.Now().Sub(b[len(b)-1].at)
 			}
 			pause := pauseAfter(b, took, waited)
-			if mayPause && (pause > 0 && stopped || (pause > 0 || took < batchEvery) && b[len(b)-1].n >= last) {
+			if mayPause && ((pause > 0 && stopped) || ((pause > 0 || took < batchEvery) && b[len(b)-1].n >= last)) {
 				return stopped, pause, nil
 			}
 			most = meta.BatchMax
@@ -304,7 +304,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 	m.undecided = slices.DeleteFunc(m.undecided, func(u undecided) bool { return u.n <= last })
 	for w := range m.waits {
 		for _, r := range refused {
-			if w.from == r.n || w.from < r.n && r.n <= w.upto && !r.awaited {
+			if w.from == r.n || (w.from < r.n && r.n <= w.upto && !r.awaited) {
 				w.err = r.err
 			}
 		}

@@ -54,7 +54,7 @@ func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
 		n, op, err := readOp(rec)
 		s, has := byNumber[n]
 		c, writes := op.(meta.Commit)
-		if err != nil || !has || !s.Refused && !a.m.RemovedByOthers(c.Ino) {
+		if err != nil || !has || (!s.Refused && !a.m.RemovedByOthers(c.Ino)) {
 			continue
 		}
 		if meta.AsTried(op).Awaited() {

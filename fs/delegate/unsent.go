@@ -32,7 +32,7 @@ func UnsentIn(
 			return u, err
 		}
 		u.Ops += uint64(len(setbacks))
-		u.Unknown = u.Unknown || left.Gaps || upto == 0 && len(left.Records) > 0
+		u.Unknown = u.Unknown || left.Gaps || (upto == 0 && len(left.Records) > 0)
 		u.Files += uint64(len(owedCopies(left)))
 		last := newestRecords(left, files)
 		for at, rec := range left.Records {

@@ -49,7 +49,7 @@ func (d *Mount) giveUp(why string) error {
 // PassesSession reports whether the session must outlive this daemon, because the next one needs its locks or its
 // unlinked files.
 func (d *Mount) PassesSession() bool {
-	return d.HandedOver.Load() || d.succeeded.Load() && d.Early.ledger().Any(ledger.Lock)
+	return d.HandedOver.Load() || (d.succeeded.Load() && d.Early.ledger().Any(ledger.Lock))
 }
 
 // continues reports whether programs may have made changes through this mount under an earlier daemon.
@@ -164,7 +164,7 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 		case <-tick.C:
 		}
 	}
-	unsent := d.FS.HasSpools() || d.continues() && d.Unsent() != (delegate.Unsent{})
+	unsent := d.FS.HasSpools() || (d.continues() && d.Unsent() != (delegate.Unsent{}))
 	if unsent || d.FS.Locks().Unrecoverable(nil) || !d.Early.ledger().Valid() {
 		return false, d.giveUp("its changes and locks cannot be restored while this peer is cut off")
 	}

@@ -74,7 +74,7 @@ func (l *LogCopies) await(
 	if len(s.Voters) == 1 && s.Voters[0] != s.Self {
 		have = append(have, s.Voters[0])
 	}
-	if enough(have) || !s.Joint && len(s.Voters)%2 == 1 && everyMajority(s.Self, s.Voters, enough) {
+	if enough(have) || (!s.Joint && len(s.Voters)%2 == 1 && everyMajority(s.Self, s.Voters, enough)) {
 		return true, nil
 	}
 	type answer struct {
@@ -183,7 +183,7 @@ func (l *LogCopies) skips(id cluster.PeerID) bool {
 func (l *LogCopies) away(id cluster.PeerID) bool {
 	members := l.Members()
 	p := members.Find(id)
-	return p == nil || p.Stalled || (p.Seen == cluster.Dead || l.Silent(id)) && !l.Loaded(id)
+	return p == nil || p.Stalled || ((p.Seen == cluster.Dead || l.Silent(id)) && !l.Loaded(id))
 }
 
 // stuck records the last entry of a log that lacks some, or 0 if that is unknown. It reports whether the log has

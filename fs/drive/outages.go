@@ -33,9 +33,9 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 		// A write that finds no peer to ask fails with NoSpace.
 		absent := !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Counts() && p.Available() })
 		unanswered := kind == fault.Unreachable || kind == fault.Timeout ||
-			kind == fault.NoSpace && (absent || wasAbsent)
+			(kind == fault.NoSpace && (absent || wasAbsent))
 		restarts := func(p cluster.Peer) bool {
-			needed := holders == nil && p.Counts() || slices.Contains(holders, p.ID)
+			needed := (holders == nil && p.Counts()) || slices.Contains(holders, p.ID)
 			return needed && worthAwaiting(v, p) && d.Net.Broke(p.ID, limit)
 		}
 		pause := restartPoll
@@ -43,8 +43,8 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 			began, pause = clock.Boot(), waitPoll
 		}
 		waited := clock.Boot() - began
-		passing := waited < limit && slices.ContainsFunc(v.Peers, restarts) ||
-			waited < d.Driver.Patience()+returnWithin && d.latelyOffline()
+		passing := (waited < limit && slices.ContainsFunc(v.Peers, restarts)) ||
+			(waited < d.Driver.Patience()+returnWithin && d.latelyOffline())
 		if !unanswered || !passing || d.Ending.Load() || d.outOfPatience() || !clock.Sleep(ctx, pause) {
 			stores := func(p cluster.Peer) bool { return p.Counts() }
 			if kind == fault.NoSpace && absent && slices.ContainsFunc(v.Peers, stores) {

@@ -146,7 +146,7 @@ func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan st
 			before = now.Add(-unleasedWait)
 		}
 		waiting := front.EndWaits(before)
-		if released || waiting > 0 && passed < sleepFlush+sleepEnd {
+		if released || (waiting > 0 && passed < sleepFlush+sleepEnd) {
 			continue
 		}
 		select {

@@ -106,7 +106,7 @@ func (d *Mount) Remainder() Remainder {
 		s.last.Lost = len(atRisk) + len(d.FS.Uncopied())
 		d.markAtRisk(atRisk, true)
 	}
-	s.last.Sealed = d.FS == nil || d.Journal.Sealed() || s.ended && s.last.Changes == 0 && s.last.Bytes == 0
+	s.last.Sealed = d.FS == nil || d.Journal.Sealed() || (s.ended && s.last.Changes == 0 && s.last.Bytes == 0)
 	return s.last
 }
 
@@ -118,7 +118,7 @@ func (d *Mount) temporary(ino meta.Ino) bool {
 	}
 	defer v.Close()
 	st, err := v.Stat(ino)
-	return err == nil && st.Nlink == 0 || errors.Is(err, fault.NotExist) && v.Index() > 0
+	return (err == nil && st.Nlink == 0) || (errors.Is(err, fault.NotExist) && v.Index() > 0)
 }
 
 // FlushToLeave sends the mount's changes. It returns fault.Refused if bytes remain that only the journal has.

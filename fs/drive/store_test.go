@@ -95,7 +95,7 @@ func TestNamesAreRefusedFirst(t *testing.T) {
 	}
 	s.Cramped.Store(true)
 	for _, o := range ops {
-		if err := s.grows(o.op); errors.Is(err, fault.NoSpace) != o.grow || !o.grow && err != nil {
+		if err := s.grows(o.op); errors.Is(err, fault.NoSpace) != o.grow || (!o.grow && err != nil) {
 			t.Errorf("%T without room: %v", o.op, err)
 		}
 	}

@@ -129,7 +129,7 @@ func TestSliceIsAWindow(t *testing.T) {
 			}
 		}
 		e, ok := m.Find(off)
-		if ok != (all[off/512].id != blockstore.ID{}) || ok && e.Block(off&^511).First != all[off/512].block {
+		if ok != (all[off/512].id != blockstore.ID{}) || (ok && e.Block(off&^511).First != all[off/512].block) {
 			t.Fatalf("find %d: %v %v", off, e, ok)
 		}
 	}

@@ -214,7 +214,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 			if i == j { // a longer range would overlap the part by which the file grows
 				n = min(n, int64(len(model[i]))-off)
 			}
-			if n <= 0 || i == j && max(off-at, at-off) < n {
+			if n <= 0 || (i == j && max(off-at, at-off) < n) {
 				continue
 			}
 			_, err = copyAll(f[i], f[j], off, at, n)

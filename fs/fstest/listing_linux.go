@@ -36,7 +36,7 @@ func callListing(p *player, a []string) (any, error) {
 	}
 	for i := range n {
 		k := seen[fmt.Sprint(i)]
-		if stayed := i%2 == 0; stayed && k != 1 || k > 1 {
+		if stayed := i%2 == 0; (stayed && k != 1) || k > 1 {
 			return fmt.Sprintf("%d was listed %d times", i, k), nil
 		}
 	}

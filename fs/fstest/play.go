@@ -336,8 +336,8 @@ func (s Script) needsRoot() bool {
 		return true
 	}
 	return slices.ContainsFunc(s.steps, func(st step) bool {
-		return st.as != nil || st.verb == "chown" || st.verb == "fchown" || st.verb == "mknod" &&
-			slices.ContainsFunc(st.args, func(a string) bool { return a == "char" || a == "block" })
+		return st.as != nil || st.verb == "chown" || st.verb == "fchown" || (st.verb == "mknod" &&
+			slices.ContainsFunc(st.args, func(a string) bool { return a == "char" || a == "block" }))
 	})
 }
 

@@ -234,7 +234,7 @@ func data(word string) []byte {
 // holds reports whether the case is to run at a place.
 func (s Script) holds(place string) bool {
 	return s.Not[place] == "" && (s.Not["quick"] == "" || long()) && (s.Not["short"] == "" || testenv.All()) &&
-		(s.Not["quick-kernel"] == "" || long() || place == "core" && testenv.All())
+		(s.Not["quick-kernel"] == "" || long() || (place == "core" && testenv.All()))
 }
 
 // long reports whether this is a long run.

@@ -109,7 +109,7 @@ func (t *Table) check() error {
 			return fault.New("locks", fault.Invalid, "lock %d of %d is out of order", i, len(t.Held))
 		}
 		k := ownerKind{l.Owner, l.Whole}
-		if o, ok := last[k]; ok && (o.End > l.From || o.End == l.From && o.Write == l.Write) {
+		if o, ok := last[k]; ok && (o.End > l.From || (o.End == l.From && o.Write == l.Write)) {
 			return fault.New("locks", fault.Invalid, "locks of one owner overlap or are not merged at %d", l.From)
 		}
 		last[k] = l

@@ -46,7 +46,7 @@ type Lock struct {
 
 // Valid reports whether the range of l is valid for its kind.
 func (l Lock) Valid() bool {
-	return l.From < l.End && l.End <= EndOfAll && (!l.Whole || l.From == 0 && l.End == EndOfAll)
+	return l.From < l.End && l.End <= EndOfAll && (!l.Whole || (l.From == 0 && l.End == EndOfAll))
 }
 
 // ConflictsWith reports whether l and o have different owners and conflict.
@@ -238,7 +238,7 @@ func (t *Table) awaited(session uint64, waits []Wait) bool {
 func (t *Table) put(l Lock) {
 	t.clear(l.Owner, l.Whole, l.From, l.End)
 	t.Held = slices.DeleteFunc(t.Held, func(h Lock) bool {
-		if h.Owner != l.Owner || h.Whole != l.Whole || h.Write != l.Write || h.End != l.From && h.From != l.End {
+		if h.Owner != l.Owner || h.Whole != l.Whole || h.Write != l.Write || (h.End != l.From && h.From != l.End) {
 			return false
 		}
 		l.From, l.End = min(l.From, h.From), max(l.End, h.End)

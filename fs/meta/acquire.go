@@ -37,7 +37,7 @@ func (a *apply) acquire(op Acquire) error {
 		if err != nil {
 			return err
 		}
-		if n == nil || n.DelegatedTo != 0 || n.Nlink == 0 || n.Ino == Root || n.Type == Dir && n.Layout.CommitClose {
+		if n == nil || n.DelegatedTo != 0 || n.Nlink == 0 || n.Ino == Root || (n.Type == Dir && n.Layout.CommitClose) {
 			continue
 		}
 		bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name)

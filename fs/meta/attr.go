@@ -152,7 +152,7 @@ func (a *apply) accessed(op Accessed) error {
 		if err != nil {
 			return err
 		}
-		if n == nil || n.DelegatedTo != 0 && n.DelegatedTo != a.c.Session {
+		if n == nil || (n.DelegatedTo != 0 && n.DelegatedTo != a.c.Session) {
 			continue
 		}
 		// An atime after the ctime may have been set by a program.
@@ -168,7 +168,7 @@ func (a *apply) accessed(op Accessed) error {
 // wrote notes that n's bytes changed at the time "at". The flag "past" says that the write bypassed the page cache of
 // the writer's kernel.
 func (a *apply) wrote(n *node, at Time, past bool) {
-	a.ch.Data = append(a.ch.Data, Data{Ino: n.Ino, Merged: past || n.Writer != 0 && n.Writer != a.c.Session})
+	a.ch.Data = append(a.ch.Data, Data{Ino: n.Ino, Merged: past || (n.Writer != 0 && n.Writer != a.c.Session)})
 	n.DataGen, n.Writer = a.c.Index, a.c.Session
 	a.setDataTime(n, at)
 	n.replay.changedBy(a.c.Session)

@@ -26,7 +26,7 @@ func (w *world) compareNames(v *Image) {
 	keys := 0
 	for ino := range w.m.files {
 		got, complete, err := v.Names(ino)
-		if err != nil || complete != (len(got) == len(want[ino])) || all && !complete {
+		if err != nil || complete != (len(got) == len(want[ino])) || (all && !complete) {
 			w.t.Fatalf("inode %d has the names %v (complete: %v, %v), want %v", ino, got, complete, err, want[ino])
 		}
 		for i, e := range got {

@@ -41,7 +41,7 @@ func (a *apply) skipBacklinkWalk() error {
 
 func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
 	from, begun, err := a.tx.Get(backlinkWalkKey)
-	if err != nil || begun && len(from) == 0 {
+	if err != nil || (begun && len(from) == 0) {
 		return Result{}, err
 	}
 	var keys [][]byte

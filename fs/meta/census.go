@@ -127,7 +127,7 @@ func (c *Census) Exposure(v *Image, sure, maybe []cluster.PeerID) (e Exposure, e
 	c.asking.Lock()
 	defer c.asking.Unlock()
 	c.mu.Lock()
-	same := v.index != 0 && v.index == c.exposed || c.followsLocked(c.exposed, v.index) && c.counted <= c.exposed
+	same := (v.index != 0 && v.index == c.exposed) || (c.followsLocked(c.exposed, v.index) && c.counted <= c.exposed)
 	c.mu.Unlock()
 	if same && slices.Equal(sure, c.sure) && slices.Equal(maybe, c.maybe) {
 		return c.exposure, nil

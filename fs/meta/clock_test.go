@@ -44,7 +44,7 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 			if name == "read" {
 				got = d.stat(ino).Atime
 			}
-			if c.follows && got != now || !c.follows && got < wrong {
+			if (c.follows && got != now) || (!c.follows && got < wrong) {
 				t.Errorf("%+v: after %s the time is %v ahead", c, name, time.Duration(got-now))
 			}
 		}

@@ -31,7 +31,7 @@ func (w *world) clone(i Ino) {
 	op := Clone{Src: i, Dst: j, SrcOff: int64(from), DstOff: int64(to), N: int64(n), Time: Time(w.clock)}
 	apart := max(from-to, to-from)
 	switch {
-	case n == 0 || i == j && apart < int(extent.Ceil(int64(n))):
+	case n == 0 || (i == j && apart < int(extent.Ceil(int64(n)))):
 		w.refuse(fault.Invalid, op)
 	case n%512 != 0 && to+n < len(dst.data):
 		w.refuse(fault.Conflict, op)
@@ -177,7 +177,7 @@ func TestTallies(t *testing.T) {
 			var got [40]uint32
 			for i, x := range ts {
 				if x.first >= x.end || x.refs == 0 ||
-					i > 0 && (ts[i-1].end > x.first || ts[i-1].end == x.first && ts[i-1].refs == x.refs) {
+					(i > 0 && (ts[i-1].end > x.first || (ts[i-1].end == x.first && ts[i-1].refs == x.refs))) {
 					t.Fatalf("%+v", ts)
 				}
 				for k := x.first; k < x.end; k++ {
@@ -291,7 +291,7 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 		t.Fatal(list, err)
 	}
 	for _, h := range list {
-		if want := uint32(8); h.Peer == p && h.Blocks.Len() != 0 || h.Peer != p && h.Blocks.Len() != want {
+		if want := uint32(8); (h.Peer == p && h.Blocks.Len() != 0) || (h.Peer != p && h.Blocks.Len() != want) {
 			t.Fatalf("%+v", list)
 		}
 	}

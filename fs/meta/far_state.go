@@ -130,7 +130,7 @@ func (f *FarStates) Unfinished() *FarState {
 // over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
 // maps.
 func (v *Image) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
-	if lowest, any, err := v.UnsyncedCommits(); err != nil || any && lowest <= s.Index {
+	if lowest, any, err := v.UnsyncedCommits(); err != nil || (any && lowest <= s.Index) {
 		return false, err
 	}
 	if missed, err := v.Missed(id, 0, 1); err != nil || len(missed) > 0 {
@@ -182,7 +182,7 @@ func (v *Image) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(left, m.ID)
 	})
 	lost, lostErr := v.LostForFar(left)
-	if err = cmp.Or(err, lostErr); err != nil || homeStays && !lost {
+	if err = cmp.Or(err, lostErr); err != nil || (homeStays && !lost) {
 		return nil, err
 	}
 	return held, nil
@@ -205,6 +205,6 @@ func (v *Image) InFarStates() func(Inode) bool {
 	r := newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool { return !s.internal() }))
 	return func(n Inode) bool {
 		in, err := r.newest(n.Ino, 0, math.MaxUint64)
-		return cmp.Or(listErr, judgeErr, err) != nil || in != 0 && len(j.FarFor(n.Layout.Goal())) > 0
+		return cmp.Or(listErr, judgeErr, err) != nil || (in != 0 && len(j.FarFor(n.Layout.Goal())) > 0)
 	}
 }

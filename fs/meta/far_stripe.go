@@ -71,7 +71,7 @@ func (s *Stripe) needsFarCopy(j *placement.Judge) bool {
 		return false
 	}
 	v := j.Verdict(placement.Goal{Data: s.Data, Parity: s.Parity}, s.Peers)
-	return v.Spare() < 0 || !v.Safe() && slices.ContainsFunc(s.Far, j.Counts)
+	return v.Spare() < 0 || (!v.Safe() && slices.ContainsFunc(s.Far, j.Counts))
 }
 
 // readable reports whether the given peers, which are sorted, have all data of the stripes.

@@ -14,7 +14,7 @@ import (
 func Fold(name string) string { return foldBy(frozen.Fold, name) }
 
 func foldBy(foldRune func(rune) rune, name string) string {
-	if !strings.ContainsFunc(name, func(r rune) bool { return r >= utf8.RuneSelf || 'A' <= r && r <= 'Z' }) {
+	if !strings.ContainsFunc(name, func(r rune) bool { return r >= utf8.RuneSelf || ('A' <= r && r <= 'Z') }) {
 		return name
 	}
 	b := make([]byte, 0, len(name)+8)

@@ -40,7 +40,7 @@ func TestFragmentedWindows(t *testing.T) {
 		at, steps := Place{}, 0
 		for done := false; !done; steps++ {
 			list, next, end, err := v.FragmentedWindows(at, examine, 10)
-			if err != nil || !end && next == at {
+			if err != nil || (!end && next == at) {
 				t.Fatalf("examine %d: stuck at %+v, %v", examine, at, err)
 			}
 			for _, c := range list {

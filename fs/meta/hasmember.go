@@ -16,7 +16,7 @@ import (
 // anyway. Their writer has already been told of success and no longer has the bytes, so it could not store them
 // elsewhere. Reads of such an extent fail.
 func (a *apply) checkHasMember(peers []cluster.PeerID) error {
-	if a.late || len(peers) > 0 && slices.Equal(peers, a.house) {
+	if a.late || (len(peers) > 0 && slices.Equal(peers, a.house)) {
 		return nil
 	}
 	facts := state.NewView(a.tx)

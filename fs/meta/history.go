@@ -116,7 +116,7 @@ func (r *recorder) save(key []byte, deleting bool) error {
 		return err
 	}
 	value, there, err := r.Tx.Get(key)
-	if err != nil || !there && deleting {
+	if err != nil || (!there && deleting) {
 		return err
 	}
 	if key[1] == 'i' {

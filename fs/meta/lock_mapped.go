@@ -49,7 +49,7 @@ func (m mapFile) rivals(a, b lock.Lock) bool {
 // dataName returns the name of the data file, or the zero value if ino is no such map file.
 func (m mapFile) dataName(v *Image, ino Ino) (Entry, error) {
 	st, there, err := getInode(v.r, ino)
-	if err != nil || !there || m.common && st.Size == 0 {
+	if err != nil || !there || (m.common && st.Size == 0) {
 		return Entry{}, err
 	}
 	names, _, err := v.Names(ino)

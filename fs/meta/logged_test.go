@@ -38,7 +38,7 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 		v := d.view()
 		defer v.Close()
 		x, err := v.Logged(id)
-		if err != nil || (x != nil) != (blocks > 0) || x != nil && !bytes.Equal(x.Data, op.Logged.Data) {
+		if err != nil || (x != nil) != (blocks > 0) || (x != nil && !bytes.Equal(x.Data, op.Logged.Data)) {
 			t.Fatalf("the state has %v, %v", x, err)
 		}
 		if n, err := v.LoggedBlocks(); err != nil || n != blocks {

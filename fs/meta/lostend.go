@@ -98,7 +98,7 @@ func (a *apply) endChecksWith(ino Ino, dataGen uint64) (EndChecks, error) {
 func (a *apply) checkedPiece(file Ino, c *EndCheck, m MapEntry, holder cluster.PeerID) (*node, record, error) {
 	changed := fault.New("report", fault.Conflict, "inode %d changed at %d", m.Ino, m.Extent.Off)
 	n, err := a.node(m.Ino)
-	if err != nil || n == nil || n.Ino != file && !(n.Ino.IsShadow() && n.Parent == file) {
+	if err != nil || n == nil || (n.Ino != file && !(n.Ino.IsShadow() && n.Parent == file)) {
 		return nil, record{}, cmp.Or[error](err, changed)
 	}
 	cs, err := loadCuts(a.tx, &n.Inode)

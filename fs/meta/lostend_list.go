@@ -63,7 +63,7 @@ func openCut(r reader, ino Ino) (Inode, bool, error) {
 		return n, false, err
 	}
 	value, listed, err := r.Get(cutFileKey(ino))
-	return n, string(value) == cutOpen || !listed && n.LostEnd(), err
+	return n, string(value) == cutOpen || (!listed && n.LostEnd()), err
 }
 
 // setCut sets the key of a file that has ever lost its end. The value "" deletes it.

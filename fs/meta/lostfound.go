@@ -72,9 +72,9 @@ func lostFoundOf(top Ino, file Create, s Store, apply func(Op) (Result, error)) 
 			return 0, err
 		}
 		st, err := v.Lookup(top, op.Name)
-		private := st.Mode&0o077 == 0 || top != Root && st.Shared != 0 && st.Mode&0o007 == 0
+		private := st.Mode&0o077 == 0 || (top != Root && st.Shared != 0 && st.Mode&0o007 == 0)
 		v.Close()
-		if err != nil || st.Type == Dir && st.UID == op.UID && private {
+		if err != nil || (st.Type == Dir && st.UID == op.UID && private) {
 			return st.Ino, err
 		}
 		op.Name = fmt.Sprint(first, "-", n)

@@ -90,7 +90,7 @@ func (m *model) apply(op Op) fault.Kind {
 		m.next++
 	case Link:
 		f := m.files[op.Ino]
-		if f == nil || op.Ino != Root && f.links == 0 {
+		if f == nil || (op.Ino != Root && f.links == 0) {
 			return fault.NotExist
 		}
 		if f.typ == Dir {

@@ -49,7 +49,7 @@ func (a *apply) followsMoves() (bool, error) {
 // or nil. A directory whose layout was set separately keeps it.
 func (a *apply) arrive(n, from, to *node) error {
 	own := n.Layout.Redundancy()
-	if n.Type != File && n.Type != Dir || own == to.Layout.Redundancy() && n.Layout.Zones == to.Layout.Zones {
+	if (n.Type != File && n.Type != Dir) || (own == to.Layout.Redundancy() && n.Layout.Zones == to.Layout.Zones) {
 		return nil
 	}
 	if ok, err := a.followsMoves(); err != nil || !ok {

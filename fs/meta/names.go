@@ -147,7 +147,7 @@ func (a *apply) link(op Link) error {
 	switch {
 	case err != nil:
 		return err
-	case n == nil || n.Nlink == 0 && (n.Type == Dir || n.Parent == 0):
+	case n == nil || (n.Nlink == 0 && (n.Type == Dir || n.Parent == 0)):
 		return fault.New("link", fault.NotExist, "inode %d", op.Ino)
 	case n.Type == Dir:
 		return fault.New("link", fault.IsDir, "inode %d", op.Ino)
@@ -275,7 +275,7 @@ func (a *apply) named(dir Ino, name string, want Ino) (*node, dent, *node, error
 	if err != nil {
 		return nil, dent{}, nil, err
 	}
-	if !ok || want != 0 && e.ino != want {
+	if !ok || (want != 0 && e.ino != want) {
 		return nil, dent{}, nil, fault.New("name", fault.NotExist, "%q", name)
 	}
 	n, err := a.node(e.ino)

@@ -423,7 +423,7 @@ func (a *apply) mayRestore(op Restore) (bool, error) {
 		}
 		if dir, err := a.peek(r.To.Dir); err != nil {
 			return false, err
-		} else if dir.Shared != 0 || dir.Nlink == 0 && intoShared { // an earlier name may bring that directory in
+		} else if dir.Shared != 0 || (dir.Nlink == 0 && intoShared) { // an earlier name may bring that directory in
 			intoShared = true
 			if ok, err := a.open(n.Ino, acl.MayRead); err != nil || !ok {
 				return false, err
@@ -441,7 +441,7 @@ func (a *apply) mayRestore(op Restore) (bool, error) {
 // mayDropTrash permits the emptying of entries, unless both the file and its directory belong to root.
 func (a *apply) mayDropTrash(op DropTrash) (bool, error) {
 	for _, key := range op.Keys {
-		if e, n, err := a.trashed(key); err != nil || n != nil && n.UID == 0 && e.DirUID == 0 {
+		if e, n, err := a.trashed(key); err != nil || (n != nil && n.UID == 0 && e.DirUID == 0) {
 			return false, err
 		}
 	}

@@ -76,7 +76,7 @@ func Fingerprint(old extent.Map, extents []extent.Extent) uint64 {
 
 // checkYield checks Commit.YieldsFrom, Over and Races.
 func (a *apply) checkYield(n *node, cs cuts, op Commit) error {
-	if op.YieldsFrom == 0 || n.DataGen < op.YieldsFrom || op.Over == 0 && n.Writer == a.c.Session {
+	if op.YieldsFrom == 0 || n.DataGen < op.YieldsFrom || (op.Over == 0 && n.Writer == a.c.Session) {
 		return nil
 	}
 	// An unchanged ctime proves nothing: the writer's clock may be behind it.

@@ -76,7 +76,7 @@ func (a *apply) packSmallOne(op PackSmall, p Packed) (packed bool, err error) {
 	}
 	have := rec.Location.Peers
 	if rec.striped() || len(have) != len(op.Location.Peers) || len(without(have, op.Location.Peers)) > 0 ||
-		rec.Location.Sealed() && !op.Location.Sealed() {
+		(rec.Location.Sealed() && !op.Location.Sealed()) {
 		return false, nil
 	}
 	if err := a.dropRecord(n, rec); err != nil {

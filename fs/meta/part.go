@@ -237,7 +237,7 @@ func (a *apply) newNode(in Inode) *node {
 
 // node returns an inode, or nil if there is none. If it belongs to a snapshot, the error is fault.ReadOnly.
 func (a *apply) node(ino Ino) (*node, error) {
-	if ino.InSnapshot() || ino.IsShadow() && !a.upkeep {
+	if ino.InSnapshot() || (ino.IsShadow() && !a.upkeep) {
 		return nil, errInSnapshot(ino)
 	}
 	return a.loadNode(ino)

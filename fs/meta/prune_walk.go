@@ -167,7 +167,7 @@ func (p *Pruner) versions(r *reach, stale staleness) (list [][]byte, err error) 
 		if !bytes.Equal(of, key) {
 			key, before = bytes.Clone(of), 0
 		}
-		if len(list) == pruneVersions || looked > pruneLook && before == 0 {
+		if len(list) == pruneVersions || (looked > pruneLook && before == 0) {
 			next = slices.Concat(prefix('H'), key)
 			return false, nil
 		}
@@ -238,7 +238,7 @@ func (r *reach) layout(snapshot uint64, file Ino, now placement.Layout) (placeme
 	var was placement.Redundancy
 	for ino, depth := file, 0; ino != 0 && depth < depthMax; depth++ {
 		then, there, err := getInode(past{r.r, snapshot}, ino)
-		if err != nil || !there || ino != file && then.Layout.Redundancy() != was {
+		if err != nil || !there || (ino != file && then.Layout.Redundancy() != was) {
 			return now, err
 		}
 		n, _, err := getInode(r.r, ino)

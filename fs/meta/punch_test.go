@@ -76,7 +76,7 @@ func TestHugeHoleTakesManyOps(t *testing.T) {
 	rounds := 1
 	for d.do(Punch{Ino: f, Off: 100 * 512, N: 4900 * 512}).More {
 		rounds++
-		if m := d.extents(f); len(m) < 100 || len(m) > 100 && m[100].Off == 100*512 {
+		if m := d.extents(f); len(m) < 100 || (len(m) > 100 && m[100].Off == 100*512) {
 			t.Fatalf("%d extents after %d rounds", len(m), rounds)
 		}
 	}

@@ -184,7 +184,7 @@ func (a *apply) checkQuotas(op Op) error {
 			return fault.New("change", fault.Quota, "directory %d may hold %d bytes", q.Dir, q.MaxBytes)
 		case moreFiles && q.MaxFiles != NoLimit && q.Files > q.MaxFiles:
 			return fault.New("change", fault.Quota, "directory %d may hold %d files", q.Dir, q.MaxFiles)
-		case !t.limited() || !moreBytes && !moreFiles || create && q.MaxFiles == NoLimit:
+		case !t.limited() || (!moreBytes && !moreFiles) || (create && q.MaxFiles == NoLimit):
 			continue
 		case create:
 			fits = q.MaxFiles - q.Files + 1

@@ -250,7 +250,7 @@ func (d *drive) recount(limited map[Ino]bool) {
 			dirs = []Ino{ino}
 		}
 		i := slices.IndexFunc(dirs, func(dir Ino) bool { return above(dir)[0] == n.Tree })
-		if i < 0 || n.Tree == 0 && slices.ContainsFunc(dirs, func(dir Ino) bool { return above(dir)[0] != 0 }) {
+		if i < 0 || (n.Tree == 0 && slices.ContainsFunc(dirs, func(dir Ino) bool { return above(dir)[0] != 0 })) {
 			d.t.Fatalf("inode %d counts for %d, and has names in %v; quotas: %v", ino, n.Tree, dirs, limited)
 		}
 		for _, top := range above(dirs[i]) {

@@ -282,7 +282,7 @@ func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
 // checkBorder returns fault.Cross if a rename would take a directory, or one of a file's several names, to another
 // tree. A move that a mount has answered already is accepted, and a walk counts it.
 func (a *apply) checkBorder(n, from, to *node) error {
-	if a.late || from.Tree == to.Tree || n.Type != Dir && n.Nlink < 2 {
+	if a.late || from.Tree == to.Tree || (n.Type != Dir && n.Nlink < 2) {
 		return nil
 	}
 	old, err := a.finalTree(from.Inode)

@@ -86,7 +86,7 @@ func decodeRecord(end int64, b []byte) (record, error) {
 // scanRecords calls fn for the records of n that end after off, in order, until fn returns false. It includes records
 // that a truncation has doomed.
 func scanRecords(r reader, n *Inode, off int64, fn func(record) bool) error {
-	if n.inline != "" && off < blockstore.Size && !fn(n.inlineRecord()) || n.allInline() {
+	if (n.inline != "" && off < blockstore.Size && !fn(n.inlineRecord())) || n.allInline() {
 		return nil
 	}
 	// The first commit of each file comes here, and a scan is slow. Far-only records have no part in Blocks.
@@ -161,8 +161,8 @@ func checkExtents(list []extent.Extent) error {
 		if l.Data != 1 || l.Parity != 0 {
 			return fault.New("extents", fault.Unsupported, "layout %d+%d", l.Data, l.Parity)
 		}
-		if last := e.Span.First + e.Span.Count; l.Sealed() && (last > l.Blocks || l.Blocks > blockstore.MaxBlocks) ||
-			!l.Sealed() && l.Blocks != 0 {
+		if last := e.Span.First + e.Span.Count; (l.Sealed() && (last > l.Blocks || l.Blocks > blockstore.MaxBlocks)) ||
+			(!l.Sealed() && l.Blocks != 0) {
 			return fault.New("extents", fault.Invalid, "%v ends at %d of %d blocks", e.Span.Extent, last, l.Blocks)
 		}
 		if len(l.Peers) == 0 || len(sortPeers(slices.Clone(l.Peers))) != len(l.Peers) {

@@ -24,7 +24,7 @@ func (a *apply) rename(op Rename) error {
 	if err != nil {
 		return err
 	}
-	if op.Over != 0 && op.Over != Nothing && (!there || place.ino != op.Over) || op.Over == Nothing && there {
+	if (op.Over != 0 && op.Over != Nothing && (!there || place.ino != op.Over)) || (op.Over == Nothing && there) {
 		return fault.New("rename", fault.Conflict, "%q has another inode now", op.NewName)
 	}
 	if there && op.Flags&RenameNoReplace != 0 {

@@ -44,7 +44,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 		if err != nil {
 			return err
 		}
-		if !ok || !rec.is(e) || cs.doomed(rec) || rec.farOnly() && find(op.New, e) < 0 {
+		if !ok || !rec.is(e) || cs.doomed(rec) || (rec.farOnly() && find(op.New, e) < 0) {
 			return fault.New("replace", fault.Conflict, "inode %d changed at %d", n.Ino, e.Off)
 		}
 		old[i] = rec

@@ -138,7 +138,7 @@ func (a *apply) markSetter(n *node, rights bool) error {
 // markRecord notes the journal record that a commit names.
 func (a *apply) markRecord(n *node, op Commit) {
 	batched := a.late || a.tried
-	if op.Record != 0 && (op.Partial && n.replay.record != op.Record || !op.Partial && !batched) {
+	if op.Record != 0 && ((op.Partial && n.replay.record != op.Record) || (!op.Partial && !batched)) {
 		n.replay.record, n.replay.partial, n.dirty = op.Record, op.Partial, true
 	}
 }

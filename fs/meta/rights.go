@@ -88,7 +88,7 @@ func (a *apply) open(ino Ino, want uint32) (bool, error) {
 	if err != nil || n == nil || n.UID != 0 {
 		return err == nil, err
 	}
-	if n.Mode&want == want || n.GID != 0 && n.Mode>>3&want == want {
+	if n.Mode&want == want || (n.GID != 0 && n.Mode>>3&want == want) {
 		return true, nil
 	}
 	if n.Special&HasAccessACL == 0 {
@@ -136,7 +136,7 @@ func (a *apply) maySet(ino Ino, s SetAttr) (bool, error) {
 	if err != nil || n == nil {
 		return err == nil, err
 	}
-	if s.Mask&SetUID != 0 && s.UID != n.UID || s.Mask&SetGID != 0 && s.GID != n.GID && s.GID == 0 {
+	if (s.Mask&SetUID != 0 && s.UID != n.UID) || (s.Mask&SetGID != 0 && s.GID != n.GID && s.GID == 0) {
 		return false, nil
 	}
 	if s.Mask&^(ofWrites|SetAtime|SetMtime|SetCtime) != 0 {

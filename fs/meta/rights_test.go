@@ -136,7 +136,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 				op = e
 			}
 			_, err := g.roles[role].Apply(context.Background(), op)
-			if want == ok && err != nil || want != ok && !errors.Is(err, want) {
+			if (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
 				t.Errorf("%s by %v: %v, want %v", x.what, role, err, want)
 			}
 			if role == cluster.Admin { // in a batch the answer is the same

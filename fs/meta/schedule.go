@@ -97,7 +97,7 @@ func ParseSchedule(text string) (s Schedule, err error) {
 	lower := strings.ToLower(text)
 	if found := whenFull.FindAllStringSubmatch(lower, 2); found != nil {
 		s.Yields = found[0][1] == "delete"
-		if len(found) > 1 || !s.Yields && found[0][1] != "keep" {
+		if len(found) > 1 || (!s.Yields && found[0][1] != "keep") {
 			return Schedule{}, fault.New("schedule", fault.Invalid, "when-full is either keep or delete")
 		}
 		text = whenFull.ReplaceAllString(lower, "")

@@ -18,7 +18,7 @@ func TestRetentionAsPeopleWriteIt(t *testing.T) {
 		"daily=1,when-full=delete,when-full=keep": "", "daily=1when-full=delete": "",
 	} {
 		r, err := ParseSchedule(text)
-		if want == "" && !errors.Is(err, fault.Invalid) || want != "" && (err != nil || r.Text() != want) {
+		if (want == "" && !errors.Is(err, fault.Invalid)) || (want != "" && (err != nil || r.Text() != want)) {
 			t.Errorf("%q is %v, %v", text, r, err)
 		}
 	}

@@ -319,7 +319,7 @@ func (a *apply) unshared(id blockstore.ID, list []*share) (bool, error) {
 		if len(s.ts) > 0 {
 			return false, nil
 		}
-		emptied = emptied || s.changed && s.stored
+		emptied = emptied || (s.changed && s.stored)
 	}
 	if !emptied {
 		return false, nil

@@ -311,7 +311,7 @@ func (a *apply) dropSnapshot(op DropSnapshot) error {
 		return err
 	}
 	i := findSnapshot(all, op.Dir, op.Name)
-	if i < 0 || op.Number != 0 && op.Number != all[i].Number {
+	if i < 0 || (op.Number != 0 && op.Number != all[i].Number) {
 		return fault.New("snapshot", fault.NotExist, "%q", op.Name)
 	}
 	now := Time(a.c.Time)

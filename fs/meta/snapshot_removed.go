@@ -34,7 +34,7 @@ func closeIfRemoved(r reader, shelf *Inode) error {
 func (v *Image) shelfOfRemoved(name string) (Inode, error) {
 	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, shelfPrefix), 10, slotShift)
 	if ShelfName(Ino(dir)) == name {
-		if n, there, err := v.r.inode(shelves.of(Ino(dir))); err != nil || there && n.Parent != Ino(dir) {
+		if n, there, err := v.r.inode(shelves.of(Ino(dir))); err != nil || (there && n.Parent != Ino(dir)) {
 			return n, err
 		}
 	}

@@ -159,7 +159,7 @@ func (a *apply) stable(op Stable) (Result, error) {
 		more = more || !whole
 	}
 	keys, err := caughtUp(a.tx, marks, members, DropMax)
-	return Result{More: more && len(synced) > 0 || len(keys) == DropMax}, a.deleteAll(keys, err)
+	return Result{More: (more && len(synced) > 0) || len(keys) == DropMax}, a.deleteAll(keys, err)
 }
 
 // Settles reports whether op, applied to this state, would find commits that are synced now, or a peer that has synced

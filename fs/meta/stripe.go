@@ -305,7 +305,7 @@ func checkPacked(pieces []Packed, room uint64) error {
 	for i, p := range pieces {
 		m := extent.Map{{Off: p.Off, Span: p.Span, Tail: p.Tail}}
 		again := i > 0 && pieces[i-1].At == p.At && pieces[i-1].Span == p.Span
-		if m.Check() != nil || uint64(p.At) < end && !again {
+		if m.Check() != nil || (uint64(p.At) < end && !again) {
 			return fault.New("pack", fault.Invalid, "piece %d of %v", i, p.Span.Extent)
 		}
 		end = uint64(p.At) + uint64(p.Span.Count)

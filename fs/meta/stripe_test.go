@@ -255,7 +255,7 @@ func TestFailuresThatAStripeSurvives(t *testing.T) {
 			t.Errorf("without %v: %+v", c.gone, p)
 		}
 		inos, _, _, err := v.WithoutReplicaOn(stay, Place{}, 1<<20, 10)
-		if err != nil || len(inos) < c.homeless || c.homeless == 0 && len(inos) > 0 {
+		if err != nil || len(inos) < c.homeless || (c.homeless == 0 && len(inos) > 0) {
 			t.Errorf("without %v: %v (%v) of %d and %d are lost", c.gone, inos, err, a, b)
 		}
 	}

@@ -24,12 +24,12 @@ func (v *Image) Surplus(leave []cluster.PeerID) (a Amount, err error) {
 }
 
 func surplus(j *placement.Judge, g placement.Goal, v placement.Verdict, holders, leave []cluster.PeerID) (n int) {
-	if v.Have < v.Want || v.Late > 0 && j.NeedsFar(g) {
+	if v.Have < v.Want || (v.Late > 0 && j.NeedsFar(g)) {
 		return 0
 	}
 	n = v.Have - v.Want - v.Far
 	for _, id := range holders {
-		if slices.Contains(leave, id) && !j.Counts(id) || slices.Contains(j.Far(), id) {
+		if (slices.Contains(leave, id) && !j.Counts(id)) || slices.Contains(j.Far(), id) {
 			n++
 		}
 	}

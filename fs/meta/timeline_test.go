@@ -126,8 +126,8 @@ func (w *timeline) end() {
 	w.pruneAll()
 	w.settle()
 	for k := range w.dump() {
-		if strings.IndexByte("HYTQy", k[1]) >= 0 || k[1] == 'S' && len(k) > 2 || slotOfKey([]byte(k)) != live ||
-			k[1] == 'R' && w.m.files[Ino(number([]byte(k), 2))] == nil {
+		if strings.IndexByte("HYTQy", k[1]) >= 0 || (k[1] == 'S' && len(k) > 2) || slotOfKey([]byte(k)) != live ||
+			(k[1] == 'R' && w.m.files[Ino(number([]byte(k), 2))] == nil) {
 			w.t.Fatalf("%q is left", k)
 		}
 	}
@@ -362,7 +362,7 @@ func (w *timeline) compareSnapshots() {
 					w.t.Fatalf("snapshot %d: %q is listed as another inode", c.Number, e.Name)
 				}
 			}
-			if n.Type != f.typ || !maps.Equal(names, f.names) || f.typ != Dir && int(n.Nlink) != f.links {
+			if n.Type != f.typ || !maps.Equal(names, f.names) || (f.typ != Dir && int(n.Nlink) != f.links) {
 				w.t.Fatalf("snapshot %d: inode %d is %+v with %v, want %+v", c.Number, i, n, names, f)
 			}
 			if f.typ == Dir && int(n.Size) != len(names) {

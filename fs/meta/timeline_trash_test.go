@@ -75,7 +75,7 @@ func (w *timeline) restoreTrash() {
 		delegated = delegated || w.stat(e.Ino).DelegatedTo != 0 || w.stat(e.Dir).DelegatedTo != 0
 	}
 	r, err := w.Apply(context.Background(), op)
-	if w.byQuota(err) || delegated && errors.Is(err, fault.Delegated) {
+	if w.byQuota(err) || (delegated && errors.Is(err, fault.Delegated)) {
 		return
 	} else if err != nil || r.More {
 		w.t.Fatalf("%+v: %+v, %v", op, r, err)

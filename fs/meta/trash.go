@@ -367,7 +367,7 @@ func (a *apply) deleteEntry(e Trashed) error {
 func (a *apply) setRule(dir Ino, r rule) error {
 	t, err := a.trashState()
 	switch {
-	case err != nil || r == 0 && t.rules == 0 && dir != Root:
+	case err != nil || (r == 0 && t.rules == 0 && dir != Root):
 		return err
 	case dir == Root:
 		t.root = r

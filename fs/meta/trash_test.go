@@ -219,8 +219,8 @@ func TestRolesHoldForTheTrash(t *testing.T) {
 		if _, err := g.roles[cluster.Reader].Apply(t.Context(), c.op); !errors.Is(err, fault.ReadOnly) {
 			t.Errorf("%T%+v of a reader: %v", c.op, c.op, err)
 		}
-		if _, err := g.roles[cluster.User].Apply(t.Context(), c.op); c.may && err != nil ||
-			!c.may && !errors.Is(err, fault.Permission) {
+		if _, err := g.roles[cluster.User].Apply(t.Context(), c.op); (c.may && err != nil) ||
+			(!c.may && !errors.Is(err, fault.Permission)) {
 			t.Errorf("%T%+v of a user: %v", c.op, c.op, err)
 		}
 	}

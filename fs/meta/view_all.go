@@ -32,7 +32,7 @@ func (v *Image) eachMapOf(page []Inode, inode func(*Inode) error, piece func(ext
 	var n *Inode
 	var cs cuts
 	visit := func(rec record) error {
-		if rec.Off >= n.Size || cs.doomed(rec) || n.Ino.IsShadow() && rec.farOnly() {
+		if rec.Off >= n.Size || cs.doomed(rec) || (n.Ino.IsShadow() && rec.farOnly()) {
 			return nil
 		}
 		m := extent.Map{rec.Extent}

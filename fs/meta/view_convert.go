@@ -136,7 +136,7 @@ func (u *convertibles) look(rec record) error {
 	if u.file.Orphan() || u.cs.doomed(rec) || rec.farOnly() {
 		return nil
 	}
-	u.found.Plain = u.found.Plain || !rec.striped() && !rec.Location.Sealed()
+	u.found.Plain = u.found.Plain || (!rec.striped() && !rec.Location.Sealed())
 	if rec.goal.Version { // a stripe or a pack would take it to the far peers
 		return nil
 	}
@@ -242,7 +242,7 @@ func (v *Image) names(rec record) (uint32, error) {
 				continue
 			}
 			if whole := t.first <= rec.Span.First && t.end >= rec.Span.First+rec.Span.Count; !whole ||
-				i > 0 && t.refs != refs {
+				(i > 0 && t.refs != refs) {
 				return 0, nil
 			}
 			refs = t.refs

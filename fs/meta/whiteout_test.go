@@ -28,7 +28,7 @@ func TestUsersMayCreateWhiteoutsButNoDevices(t *testing.T) {
 	want := func(what string, op Op, allowed bool) {
 		t.Helper()
 		_, err := g.roles[cluster.User].Apply(t.Context(), op)
-		if allowed && err != nil || !allowed && !errors.Is(err, fault.Permission) {
+		if (allowed && err != nil) || (!allowed && !errors.Is(err, fault.Permission)) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -194,7 +194,7 @@ func (w *world) both(op Op) {
 	w.m.marksSaves, w.m.endsSave = w.machine.Level() >= level.NoSurprises, w.endedSave(op)
 	w.m.thinsSaves = w.machine.Level() >= level.Everyday
 	want := w.m.apply(op)
-	if got := fault.KindOf(err); (err != nil) != (want != 0) || err != nil && got != want {
+	if got := fault.KindOf(err); (err != nil) != (want != 0) || (err != nil && got != want) {
 		w.t.Fatalf("%T%+v: %v, want %v", op, op, err, want)
 	}
 }
@@ -492,7 +492,7 @@ func (w *world) settle() {
 	}
 	w.do(EndDelegation{Session: w.Session()})
 	for k := range w.dump() {
-		if strings.IndexByte("otgvwf", k[1]) >= 0 || k[1] == 's' && !w.isNamed(k) {
+		if strings.IndexByte("otgvwf", k[1]) >= 0 || (k[1] == 's' && !w.isNamed(k)) {
 			w.t.Fatalf("%q is left", k)
 		}
 	}

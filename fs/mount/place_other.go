@@ -136,7 +136,7 @@ func freeName(point string) string {
 // word quotes path as one word of a shell command, if necessary.
 func word(path string) string {
 	plain := func(r rune) bool {
-		return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' ||
+		return ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') ||
 			strings.ContainsRune("/._-+,:@%=", r)
 	}
 	if strings.IndexFunc(path, func(r rune) bool { return !plain(r) }) < 0 {

@@ -104,7 +104,7 @@ func (c *Claims) Survey() {
 func (c *Claims) Surveying() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.surveying || c.spared || c.Returning != nil && c.Returning()
+	return c.surveying || c.spared || (c.Returning != nil && c.Returning())
 }
 
 // Walking reports whether a survey may still find extents that no other peer has.
@@ -151,7 +151,7 @@ func (c *Claims) take() (list []meta.MapEntry) {
 		c.again = nil // the walk finds them
 	}
 	if c.many || c.survey {
-		c.urgent = c.many || c.walking && c.urgent
+		c.urgent = c.many || (c.walking && c.urgent)
 		c.many, c.survey, c.walking, c.at = false, false, true, meta.Place{}
 	}
 	list, c.news, c.again = append(c.again, c.news...), nil, nil
@@ -232,7 +232,7 @@ func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (lost int,
 	}
 	EachCopy(len(missing), func(int) int64 { return 0 }, func(i int) {
 		p := missing[i]
-		sole[i] = len(p.Extent.Holders()) == 1 || c.Elsewhere != nil && !c.Elsewhere(ctx, p.Extent)
+		sole[i] = len(p.Extent.Holders()) == 1 || (c.Elsewhere != nil && !c.Elsewhere(ctx, p.Extent))
 	})
 	var going []meta.MapEntry
 	for i, p := range missing {

@@ -398,7 +398,7 @@ func (rp *Repairer) mayRewrite(p *Plan, w placement.Layout) error {
 func (rp *Repairer) spareLine(p *Plan, members cluster.View) error {
 	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool {
 		far := members.Find(id) // a full one would keep the near peers from their replicas for ever
-		return !far.Counts() || far.Available() && placement.Lacks(far, p.Extent.Span.Bytes())
+		return !far.Counts() || (far.Available() && placement.Lacks(far, p.Extent.Span.Bytes()))
 	})
 	if p.urgent && len(p.far) > 0 {
 		return errOverLine

@@ -117,13 +117,13 @@ func (r *episode) look(members []cluster.Peer, complete func() bool) (copied int
 		p := &members[i]
 		_, known := r.counted[p.ID]
 		now[p.ID] = p.Counts()
-		r.running = r.running || !known && !p.Counts()
+		r.running = r.running || (!known && !p.Counts())
 	}
 	for id, counted := range r.counted {
-		r.running = r.running || counted && !now[id]
+		r.running = r.running || (counted && !now[id])
 	}
 	r.counted = now
-	if !r.running && r.copied == 0 || !complete() {
+	if (!r.running && r.copied == 0) || !complete() {
 		return 0
 	}
 	if r.running {

@@ -183,7 +183,7 @@ func TestPiecesAreRewritten(t *testing.T) {
 		}
 		copied := e.Span.Extent == before[1].Span.Extent // the piece that was written as a whole extent
 		if n, _, err := r.stores[1].NoteOf(ctx, e.Span.Extent); err != nil ||
-			n.Session != 1 && !copied || n.Off != e.Off {
+			(n.Session != 1 && !copied) || n.Off != e.Off {
 			t.Fatalf("noted as %+v, %v: the sweep needs the file and session", n, err)
 		}
 	}

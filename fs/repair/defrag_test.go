@@ -141,7 +141,7 @@ func TestTheUnitOfTheLayoutIsKept(t *testing.T) {
 		}
 		r.defragment(0)
 		m := r.extents(ino)
-		if want != 0 && len(m) != want || want == 0 && r.proposed() > 0 {
+		if (want != 0 && len(m) != want) || (want == 0 && r.proposed() > 0) {
 			t.Errorf("unit %d: %d pieces, %d ops", unit, len(m), r.proposed())
 		}
 		for _, e := range m {

@@ -131,7 +131,7 @@ func (c *EndChecker) firstReports(ctx context.Context, f checkedFile) ([]meta.Op
 	}
 	found, err := c.look(ctx, f, check)
 	// With others, this peer's sync will make the commits stable, although an absent peer may have lost its pieces.
-	if err != nil || len(found.missing) == 0 && !(found.writerEnded && found.others) {
+	if err != nil || (len(found.missing) == 0 && !(found.writerEnded && found.others)) {
 		return nil, err
 	}
 	if ops := c.reports(f, check, found); len(ops) > 0 {
@@ -188,7 +188,7 @@ func (c *EndChecker) look(ctx context.Context, f checkedFile, check meta.EndChec
 			found.missing = append(found.missing, m)
 		}
 	}
-	found.more, found.certain = more, len(found.missing) == 0 || wasWhole && c.Whole()
+	found.more, found.certain = more, len(found.missing) == 0 || (wasWhole && c.Whole())
 	found.writerEnded, err = f.v.WriterEnded(check)
 	return found, err
 }
@@ -202,7 +202,7 @@ func (c *EndChecker) reports(f checkedFile, check meta.EndCheck, found endFindin
 	news := map[meta.Ino]extent.Map{}
 	for _, m := range found.missing {
 		switch e := m.Extent; {
-		case len(e.Holders()) > 1 || m.Ino.IsShadow() || check.DataGen == f.st.DataGen && e.Off < check.Lost:
+		case len(e.Holders()) > 1 || m.Ino.IsShadow() || (check.DataGen == f.st.DataGen && e.Off < check.Lost):
 			news[m.Ino] = append(news[m.Ino], e)
 		case check.DataGen != f.st.DataGen && found.writerEnded:
 			holes = append(holes, e)

@@ -47,12 +47,12 @@ func (j *Jobs) keepFarStates(ctx context.Context) error {
 	if s := obsolete(f, members); s != nil {
 		return j.settle(ctx, s, meta.FarObsolete)
 	}
-	if f.Current || !f.Wanted && time.Since(time.Unix(0, int64(f.Last))).Abs() < farStateEvery {
+	if f.Current || (!f.Wanted && time.Since(time.Unix(0, int64(f.Last))).Abs() < farStateEvery) {
 		return nil
 	}
 	far := Present(members, placement.JudgeOf(members).Far())
 	switch s := f.Unfinished(); {
-	case len(far) == 0 || s == nil && len(f.List) > 1:
+	case len(far) == 0 || (s == nil && len(f.List) > 1):
 		return nil
 	case s != nil:
 		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
@@ -95,7 +95,7 @@ func obsolete(f meta.FarStates, members cluster.View) *meta.FarState {
 		s, newest := &f.List[i], f.Newest()
 		if !slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
 			keeps := slices.Contains(s.Holders, p.ID) && (s == newest || !newest.WholeOn(p.ID))
-			return p.CopyLater > 0 && p.Awaited() && (keeps || s == newest && members.Far(p.ID))
+			return p.CopyLater > 0 && p.Awaited() && (keeps || (s == newest && members.Far(p.ID)))
 		}) {
 			return s
 		}

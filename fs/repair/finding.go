@@ -116,7 +116,7 @@ func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone blockset.
 }
 
 func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.MapEntry, bad blockset.Set) {
-	if s.old || s.recounted && s.found != Rotten { // there may be millions
+	if s.old || (s.recounted && s.found != Rotten) { // there may be millions
 		return
 	}
 	f := Finding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}

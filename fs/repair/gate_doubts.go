@@ -40,7 +40,7 @@ func (d *doubts) repeat(s blockstore.Span, blocks uint32, ago time.Duration) boo
 		found = doubt{blocks, time.Now()}
 	}
 	d.forget(s)
-	if d.first == nil || time.Since(d.admitted) > doubtsStale && doubtsMax.Full(len(d.first)) {
+	if d.first == nil || (time.Since(d.admitted) > doubtsStale && doubtsMax.Full(len(d.first))) {
 		d.first = map[blockstore.Span]doubt{}
 	}
 	confirmed := time.Since(found.since) >= ago

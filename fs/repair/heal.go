@@ -177,7 +177,7 @@ func (h *Healer) add(s *suspect) {
 		return
 	}
 	n := len(h.suspects)
-	if suspectsMax.Full(n) || s.missing && (unhealedMax.Full(n) || h.overflow.marked.counted(s.id)) {
+	if suspectsMax.Full(n) || (s.missing && (unhealedMax.Full(n) || h.overflow.marked.counted(s.id))) {
 		h.spillLocked(s)
 		return
 	}
@@ -231,7 +231,7 @@ func (h *Healer) Pending() (n int) {
 	defer h.mu.Unlock()
 	o := &h.overflow
 	n = o.count.waiting - o.count.damaged
-	if o.marked != nil && o.news || o.walk != nil && o.walk.news {
+	if (o.marked != nil && o.news) || (o.walk != nil && o.walk.news) {
 		n = max(n, 1) // unchecked reports are not counted
 	}
 	for _, s := range h.suspects {
@@ -284,7 +284,7 @@ func (h *Healer) due() (list []*suspect, wait time.Duration) {
 	for _, s := range h.suspects {
 		if left := s.due.Sub(now); left > 0 {
 			wait = min(wait, left)
-		} else if (s.rotten || s.tries == 0 && !s.missing) && len(urgent) < healBatch/2 {
+		} else if (s.rotten || (s.tries == 0 && !s.missing)) && len(urgent) < healBatch/2 {
 			urgent = append(urgent, s)
 		} else if len(list) < healBatch {
 			list = append(list, s)
@@ -391,7 +391,7 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 				continue
 			}
 			// At most one file has unshared pieces. It is the best choice, because the counts tell of all others.
-			if counted, err := isCounted(v, k); s.ino == 0 || err == nil && !counted {
+			if counted, err := isCounted(v, k); s.ino == 0 || (err == nil && !counted) {
 				s.ino, s.sought = k.Ino, true
 			}
 		}
@@ -412,7 +412,7 @@ func (h *Healer) settle(s *suspect, o outcome, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.endsLocked(o) {
-		h.overflow.news = h.overflow.news || s.ino != noFile && h.overflow.marked.counted(s.id)
+		h.overflow.news = h.overflow.news || (s.ino != noFile && h.overflow.marked.counted(s.id))
 		delete(h.suspects, s.id)
 		return
 	}

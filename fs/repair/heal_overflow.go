@@ -196,7 +196,7 @@ func (h *Healer) sift(ctx context.Context, v *meta.Image, w *recount, pieces []m
 		i := marked[n]
 		s, e := list[i], pieces[i].Extent
 		live, err := h.Store.Live(ctx, s.id)
-		if err != nil || s.found == Rotten || s.rotten && len(live) > 0 {
+		if err != nil || s.found == Rotten || (s.rotten && len(live) > 0) {
 			return
 		}
 		lacking := len(blocksOf(e).Minus(live)) > 0

@@ -198,7 +198,7 @@ func (h *history) leave() {
 	for ino, want := range h.files {
 		h.same(ino, want)
 	}
-	for len(h.ids) < 3 || h.rng.IntN(2) == 0 && len(h.ids) < 5 {
+	for len(h.ids) < 3 || (h.rng.IntN(2) == 0 && len(h.ids) < 5) {
 		h.join()
 	}
 }

@@ -239,7 +239,7 @@ func EachCopy(n int, size func(i int) int64, fn func(i int)) {
 	}
 	for i := range n {
 		own := size(i)
-		for running == copies || running > 0 && bytes+own > copyBytes {
+		for running == copies || (running > 0 && bytes+own > copyBytes) {
 			wait()
 		}
 		running++

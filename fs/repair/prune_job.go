@@ -51,8 +51,8 @@ func (p *pruning) now() uint64 {
 
 func (p *pruning) step(ctx context.Context) (job.Result, error) {
 	began, history := time.Now(), p.rp.o.History
-	if age := began.Sub(p.since); age > rejudgeEvery && history.Layouts() != p.layouts ||
-		age > job.WholeWalkAfter && p.now() != p.index {
+	if age := began.Sub(p.since); (age > rejudgeEvery && history.Layouts() != p.layouts) ||
+		(age > job.WholeWalkAfter && p.now() != p.index) {
 		p.forget()
 	}
 	changes := history.Count()

@@ -90,7 +90,7 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 	var file meta.Inode
 	for _, k := range list {
 		id, holders := k.Extent.Span.Extent, k.Extent.Holders()
-		if k.Ino == meta.Striped || slices.Contains(holders, r.Self) || old(k) && !members.Far(r.Self) {
+		if k.Ino == meta.Striped || slices.Contains(holders, r.Self) || (old(k) && !members.Far(r.Self)) {
 			continue
 		}
 		if live, err := r.Store.Live(ctx, id); err != nil {

@@ -103,7 +103,7 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 // missing block. Halving the run would take thousands of reads for each extent that is lost completely.
 func (h *Healer) atGaps(ctx context.Context, e extent.Extent, l placement.Location, r blockset.Run) []blockset.Run {
 	whole := blockset.Set{r}
-	if r.End-r.First == 1 || l.Sealed() && r.End-r.First <= blockstore.RunBlocks {
+	if r.End-r.First == 1 || (l.Sealed() && r.End-r.First <= blockstore.RunBlocks) {
 		return whole
 	}
 	var gaps []meta.Holding

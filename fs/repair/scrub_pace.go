@@ -20,7 +20,7 @@ const (
 
 // waits reports whether the pass has to wait for a person or for the next burst.
 func (s *Scrubber) waits(st ScrubState) bool {
-	return st.Paused || !st.Fast && st.owed <= 0 && !s.Burst.Open()
+	return st.Paused || (!st.Fast && st.owed <= 0 && !s.Burst.Open())
 }
 
 // rateOf returns the highest rate of a pass in bytes a second.

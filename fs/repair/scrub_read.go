@@ -32,7 +32,7 @@ func (s *Scrubber) beginReads(
 	reads, byDisk := map[blockstore.ID]*scrubRead{}, map[int][]*scrubRead{}
 	for _, k := range list {
 		id := k.Extent.Span.Extent
-		if c, known := s.shared[id]; reads[id] != nil || known && len(lacks([]meta.MapEntry{k}, c)) == 0 {
+		if c, known := s.shared[id]; reads[id] != nil || (known && len(lacks([]meta.MapEntry{k}, c)) == 0) {
 			continue
 		}
 		disk := s.Disks.DiskOf(ctx, id)

@@ -49,7 +49,7 @@ func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
 		var only []meta.MapEntry
 		changed := false
 		for _, m := range missing {
-			if len(m.Extent.Holders()) == 1 || r.Elsewhere != nil && !r.Elsewhere(ctx, m.Extent) {
+			if len(m.Extent.Holders()) == 1 || (r.Elsewhere != nil && !r.Elsewhere(ctx, m.Extent)) {
 				only = append(only, m)
 				continue
 			}

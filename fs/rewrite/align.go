@@ -126,7 +126,7 @@ func findModels(v *meta.Image, members cluster.View, list []meta.MapEntry, model
 			m.fill += float64(p.Stored) / float64(max(1, p.Capacity))
 		}
 		old, known := models[e.Span.Extent]
-		if !reliable || known && !m.better(old) || !known && sharedMax.Full(len(models)) {
+		if !reliable || (known && !m.better(old)) || (!known && sharedMax.Full(len(models))) {
 			continue
 		}
 		shared, err := v.Shared(e.Span.Extent)

@@ -30,7 +30,7 @@ func (a *aligner) reset() { a.done, a.next = false, time.Time{} }
 // pass walks if there may be such replicas. It does nothing while balancing runs, because its moves are incomplete.
 func (a *aligner) pass(ctx context.Context, now time.Time) {
 	run, err := a.known()
-	if err != nil || run.Runs() || a.done && a.ended == run.Ended || now.Before(a.next) {
+	if err != nil || run.Runs() || (a.done && a.ended == run.Ended) || now.Before(a.next) {
 		return
 	}
 	n, left, err := a.align(ctx, func() error {

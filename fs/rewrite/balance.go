@@ -52,7 +52,7 @@ func (s *Shared) begin(id blockstore.ID) bool {
 	if s.moved == nil {
 		s.moved = map[blockstore.ID]*move{}
 	}
-	if m, known := s.moved[id]; known && m == nil || !known && sharedMax.Full(len(s.moved)) {
+	if m, known := s.moved[id]; (known && m == nil) || (!known && sharedMax.Full(len(s.moved))) {
 		return false
 	}
 	s.moved[id] = nil

@@ -72,7 +72,7 @@ func (j *Jobs) Balancing() (state.Balancing, error) { return fact(j, state.View.
 // StartBalancing asks the leader for a run, unless one goes on.
 func (j *Jobs) StartBalancing(ctx context.Context) error {
 	known, err := j.Balancing()
-	if err != nil || known.Runs() && !known.Held {
+	if err != nil || (known.Runs() && !known.Held) {
 		return err
 	}
 	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, Balancing: state.Balancing{Wanted: true}})
@@ -220,7 +220,7 @@ func (b *balancer) reported() bool {
 		if was == nil || is == nil {
 			continue
 		}
-		if seen := is.Stored - was.Stored; gained > 0 && seen < gained || gained < 0 && seen > gained {
+		if seen := is.Stored - was.Stored; (gained > 0 && seen < gained) || (gained < 0 && seen > gained) {
 			return false
 		}
 	}
@@ -273,7 +273,7 @@ func (j *Jobs) SecondsToMove(bytes int64) *float64 {
 	rate := float64(j.rw.o.Rate)
 	if known, err := j.Balancing(); err == nil && known.Moved > 0 {
 		ended := cmp.Or(known.Ended, time.Now().UnixNano())
-		if took := time.Duration(ended - known.Began); took >= steadyRun || known.Runs() && took > 0 {
+		if took := time.Duration(ended - known.Began); took >= steadyRun || (known.Runs() && took > 0) {
 			rate = float64(known.Moved) / took.Seconds()
 		}
 	}

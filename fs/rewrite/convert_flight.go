@@ -33,7 +33,7 @@ func (c *converting) beginStripe(ctx context.Context, load striping.Load[meta.Co
 		bytes: (int64(w.Data) + int64(w.Parity)) * int64(shard) * blockstore.Size}
 	// On a full drive, stripes could take the last room from each other, so that none succeeds.
 	_, tight := striping.Peers(c.Rewriter.o.Pick(w, nil), c.Rewriter.o.Members(), w, flightStripes*shard)
-	alone := tight != nil || c.o.Files == nil && c.courtesy.Busy()
+	alone := tight != nil || (c.o.Files == nil && c.courtesy.Busy())
 	beside := flightBytes - f.bytes
 	if alone {
 		beside = 0

@@ -42,7 +42,7 @@ func (j *Jobs) convertJob() job.Job {
 // convertAll is one step of convertJob. It advances from, see Conversion.From.
 func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockstore.Span) (job.Result, error) {
 	began := time.Now()
-	if dirs, err := j.rw.Relayout(ctx); dirs > 0 || err != nil && ctx.Err() == nil {
+	if dirs, err := j.rw.Relayout(ctx); dirs > 0 || (err != nil && ctx.Err() == nil) {
 		j.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
 			"err", err)
 	}
@@ -172,7 +172,7 @@ func (j *Jobs) convertNow(ctx context.Context, r *request) {
 		case done.Unripe && idle >= packTries:
 			r.Note = "some small files are not packed yet; the leader packs them later"
 		}
-		r.Running = (more || done.Unripe && idle < packTries) && !hopeless && ctx.Err() == nil
+		r.Running = (more || (done.Unripe && idle < packTries)) && !hopeless && ctx.Err() == nil
 		running := r.Running
 		j.mu.Unlock()
 		if !running {

@@ -127,6 +127,6 @@ func (s stretch) fits(members cluster.View, peers []cluster.PeerID) bool {
 			return true
 		}
 		left := placement.Room(p) - bytes
-		return left < p.Capacity/spareShare || s.price == costly && left < p.Stored+bytes
+		return left < p.Capacity/spareShare || (s.price == costly && left < p.Stored+bytes)
 	})
 }

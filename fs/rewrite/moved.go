@@ -48,7 +48,7 @@ func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (failed error)
 		}
 		after = list[len(list)-1]
 		done, err := rw.Convert(ctx, Conversion{Before: time.Now().Add(clock.SkewMax), Rate: rate, Files: list})
-		if errors.Is(err, fault.NoSpace) || err == nil && done.Left == 0 && !done.Young {
+		if errors.Is(err, fault.NoSpace) || (err == nil && done.Left == 0 && !done.Young) {
 			err = rw.relayoutAll(ctx, list)
 		}
 		if err != nil {

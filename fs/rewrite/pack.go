@@ -104,7 +104,7 @@ func (c *converting) packRemainder(ctx context.Context) error {
 // packSmall makes a pack if it is worth it. After a failure the files stay as they are, which is as their layouts ask.
 // So it returns an error only if ctx has ended.
 func (c *converting) packSmall(ctx context.Context, l *load) error {
-	if !l.sparse && (l.places < 2 || l.places < packLeast && c.o.Files == nil) {
+	if !l.sparse && (l.places < 2 || (l.places < packLeast && c.o.Files == nil)) {
 		return nil
 	}
 	if err := c.rate.Wait(ctx, int64(l.blocks)*blockstore.Size); err != nil {

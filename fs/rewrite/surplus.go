@@ -38,7 +38,7 @@ func (rw *Rewriter) Empty(ctx context.Context) (thinned int, err error) {
 	return rw.thinAll(ctx, reliable, func(v *cluster.View, s meta.Short, file meta.Inode) bool {
 		drained := false
 		for _, p := range v.Peers {
-			drained = drained || p.Drains() && slices.Contains(s.Extent.Location.Peers, p.ID)
+			drained = drained || (p.Drains() && slices.Contains(s.Extent.Location.Peers, p.ID))
 		}
 		return drained && s.Want >= placement.JudgeOf(*v).WithAbsent().Target(file.Layout)
 	})

@@ -71,7 +71,7 @@ func (s *surplus) step(ctx context.Context) job.Result {
 	case any:
 		s.names.reset() // the files of a shared extent may keep different copies
 		n, err := s.rw.Thin(ctx)
-		if n > 0 || err != nil && ctx.Err() == nil {
+		if n > 0 || (err != nil && ctx.Err() == nil) {
 			s.log.Info("deleted surplus copies", "extents", n, "err", err)
 		}
 		return s.walked(n)
@@ -134,7 +134,7 @@ func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Resul
 		return job.More
 	}
 	n, err := s.rw.Empty(ctx)
-	if n > 0 || err != nil && ctx.Err() == nil {
+	if n > 0 || (err != nil && ctx.Err() == nil) {
 		s.log.Info("deleted the copies of drained peers", "extents", n, "err", err)
 	}
 	return s.walked(n)

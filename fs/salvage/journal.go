@@ -43,7 +43,7 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 			r.report.note("%s is not used: %v", s.at("journal"), err)
 		}
 		waits := journal.AwaitsRescue(s.at("journal"))
-		read[s.peer] = read[s.peer] || err == nil && !damaged && !waits
+		read[s.peer] = read[s.peer] || (err == nil && !damaged && !waits)
 		p := &replay{drive: d, layer: layer, index: &index}
 		if err := p.run(ctx, lefts); err != nil {
 			layer.Close()

@@ -98,7 +98,7 @@ func (r *run) findSources() error {
 			return err
 		}
 		if !s.cluster.IsZero() {
-			mixed = mixed || !id.IsZero() && id != s.cluster
+			mixed = mixed || (!id.IsZero() && id != s.cluster)
 			id = s.cluster
 			clusters = append(clusters, fmt.Sprintf("%s is of %s (%.8s)", path, id.Name(), id))
 		}

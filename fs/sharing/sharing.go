@@ -65,7 +65,7 @@ func (s *Conversion) eachUnconverted(
 	}
 	d := descent.Walk{List: v.List}
 	_, err = d.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
-		if ctx.Err() != nil || e.Inode.Follows(&s.Top) || s.Top.Shared == 0 && e.Inode.Shared != s.Top.Ino {
+		if ctx.Err() != nil || e.Inode.Follows(&s.Top) || (s.Top.Shared == 0 && e.Inode.Shared != s.Top.Ino) {
 			return true, fault.Because("shared", fault.Canceled, ctx.Err())
 		}
 		return true, fn(&d, e)
@@ -102,7 +102,7 @@ func (s *Conversion) Survey(ctx context.Context, v *meta.Image, most int) (f Fin
 
 // private reports whether the group cannot read n yet. An empty directory hides nothing.
 func (s *Conversion) private(v *meta.Image, n meta.Inode) (bool, error) {
-	if s.Top.Shared == 0 || n.Type == meta.Dir && n.Size == 0 {
+	if s.Top.Shared == 0 || (n.Type == meta.Dir && n.Size == 0) {
 		return false, nil
 	}
 	want := uint32(acl.MayRead)

@@ -169,7 +169,7 @@ func (c *Comparison) kindOf(a, b meta.Inode) (string, error) {
 	if a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.Flags != b.Flags || a.Xattrs != b.Xattrs {
 		return Attributes, nil
 	}
-	if a.Xattrs == 0 || meta.Live(a.Ino) == meta.Live(b.Ino) && a.Ctime == b.Ctime {
+	if a.Xattrs == 0 || (meta.Live(a.Ino) == meta.Live(b.Ino) && a.Ctime == b.Ctime) {
 		return "", nil
 	}
 	names, err := c.View.Xattrs(a.Ino)

@@ -103,7 +103,7 @@ func (b *base) apply(c change) {
 	if c.phase == abandoned {
 		return
 	}
-	if old := b.find(c.path); old == b.top || c.from == "" && old.kind() == Dir && c.kind() == Dir {
+	if old := b.find(c.path); old == b.top || (c.from == "" && old.kind() == Dir && c.kind() == Dir) {
 		old.entry = c.entry
 		b.noteClosed(c.path, old != b.top && closedOnlyHere(c.info))
 		return

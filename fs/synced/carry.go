@@ -74,7 +74,7 @@ func (r *round) carry(from, to string, sure bool) {
 		}
 		has = append(has, u)
 		if len(u.Dir) == 0 {
-			u.Unsure = u.Unsure || !sure && strings.ContainsAny(u.Parts[0], "*?[")
+			u.Unsure = u.Unsure || (!sure && strings.ContainsAny(u.Parts[0], "*?["))
 		}
 		u.Dir = append([]byte(to+"/"), u.Dir...)
 		r.notes.Carried = append(r.notes.Carried, u)
@@ -101,7 +101,7 @@ func (s *scanner) carryInto(it *item, dir string) {
 	}
 	for _, side := range sides {
 		now, was := it.now[side], it.base.info[side]
-		if now.Kind != Dir && was.Kind != Dir || !s.r.roots[side].same(s.base.top.info[side]) {
+		if (now.Kind != Dir && was.Kind != Dir) || !s.r.roots[side].same(s.base.top.info[side]) {
 			continue
 		}
 		if s.origins[side] == nil {

@@ -35,7 +35,7 @@ var gitParts = strings.Fields(`annex branches common hooks info lfs logs modules
 // ignored files outlast the removal of their work tree.
 func (it *item) isWorkTree(l listing) bool {
 	return l[local][gitDir].Kind == File || l[drive][gitDir].Kind == File ||
-		it.parent.git && it.parent.name != gitDir && !slices.Contains(gitParts, it.name)
+		(it.parent.git && it.parent.name != gitDir && !slices.Contains(gitParts, it.name))
 }
 
 // inInnerWorkTree reports whether a path for which inGitDir holds is known to be in such a work tree.
@@ -51,7 +51,7 @@ func (r *round) inInnerWorkTree(s side, name string) bool {
 // hasPart is has for a git directory, without the work trees inside it.
 func (it *item) hasPart(test func(*item) bool) bool {
 	return test(it) ||
-		it.held == nil && slices.ContainsFunc(it.kids, func(k *item) bool { return k.inGit && k.hasPart(test) })
+		(it.held == nil && slices.ContainsFunc(it.kids, func(k *item) bool { return k.inGit && k.hasPart(test) }))
 }
 
 // inGitDir judges by the path alone, so it misses bare repositories with unusual names.

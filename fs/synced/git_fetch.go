@@ -42,7 +42,7 @@ func (it *item) hasOnlyFetched(s side) bool {
 			return false
 		}
 		path, added := it.pathInGit(), it.base == nothing && it.now[s.other()].Kind == Absent
-		fetched := it.recordsRemote() || added && (gitObject.MatchString(path) || gitTag.MatchString(path))
-		return !fetched || pruned && it.name != fetchHead // the fetched commits may need the removed objects
+		fetched := it.recordsRemote() || (added && (gitObject.MatchString(path) || gitTag.MatchString(path)))
+		return !fetched || (pruned && it.name != fetchHead) // the fetched commits may need the removed objects
 	})
 }

@@ -69,7 +69,7 @@ func (h *rightsHistory) check(settled bool) {
 	for p, modes := range h.set {
 		for name, set := range modes {
 			got, want := p.find(name).Perm, set&^h.removed[name]
-			h.require(got == want || !settled && got&^set == 0 && want&^got == 0,
+			h.require(got == want || (!settled && got&^set == 0 && want&^got == 0),
 				"%s has the mode %o on %s, not %o", name, got, p.name, want)
 		}
 	}

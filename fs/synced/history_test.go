@@ -170,7 +170,7 @@ func (h *history) play(events int, accidents []accident) {
 func (h *history) roundWith(l *laptop, accidents []accident) {
 	rarity := pick(h.world, []int{30, 100, 1000})
 	h.hook = func(c *call) {
-		if accidents != nil && (h.rng.IntN(rarity) == 0 || c.op == "rename" && h.rng.IntN(rarity/10) == 0) {
+		if accidents != nil && (h.rng.IntN(rarity) == 0 || (c.op == "rename" && h.rng.IntN(rarity/10) == 0)) {
 			pick(h.world, accidents).strike(h.world, c)
 		}
 	}
@@ -221,8 +221,8 @@ func (h *history) end() {
 		h.require(!strings.Contains(name, StateDir), "%s is left", name)
 		for _, l := range h.laptops() {
 			here, there := l.find(name), h.drive.find(name)
-			h.require(here.Kind == there.Kind && (here.Kind != File || here.executable() == there.executable() &&
-				here.Mtime == there.Mtime), "%s differs on %s: %+v, %+v", name, l.name, here.Info, there.Info)
+			h.require(here.Kind == there.Kind && (here.Kind != File || (here.executable() == there.executable() &&
+				here.Mtime == there.Mtime)), "%s differs on %s: %+v, %+v", name, l.name, here.Info, there.Info)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func (it *item) all() iter.Seq[*item] {
 
 // has reports whether an item of all passes the test.
 func (it *item) has(test func(*item) bool) bool {
-	return test(it) || it.held == nil && slices.ContainsFunc(it.kids, func(k *item) bool { return k.has(test) })
+	return test(it) || (it.held == nil && slices.ContainsFunc(it.kids, func(k *item) bool { return k.has(test) }))
 }
 
 // within reports whether the item or one above it passes the test.
@@ -81,14 +81,14 @@ func (it *item) hash(s side) digest {
 func (it *item) needsHash(s side) bool {
 	now := it.now[s]
 	alike := func(o Info) bool {
-		return o.Kind == now.Kind && (o.Size == now.Size || it.inGit && it.name == gitIndex)
+		return o.Kind == now.Kind && (o.Size == now.Size || (it.inGit && it.name == gitIndex))
 	}
 	return now.hasBytes() && !it.untouchedOn(s) && (alike(it.base.info[s]) || alike(it.now[s.other()]))
 }
 
 // changed reports whether a side has another kind or other bytes than the base.
 func (it *item) changed(s side) bool {
-	return it.now[s].Kind != it.base.kind() || it.now[s].hasBytes() && !it.hash(s).equals(it.base.hash)
+	return it.now[s].Kind != it.base.kind() || (it.now[s].hasBytes() && !it.hash(s).equals(it.base.hash))
 }
 
 // equal reports whether both sides have the same kind and the same bytes.

@@ -54,7 +54,7 @@ func (j *job) tree() Tree { return j.r.trees[j.target] }
 
 // obstacle fails if a step on which this one depends has failed.
 func (j *job) obstacle() error {
-	if j.it.parent.within((*item).isHeld) || j.it.inGit && j.repo.failed {
+	if j.it.parent.within((*item).isHeld) || (j.it.inGit && j.repo.failed) {
 		return errTurn
 	}
 	return nil
@@ -170,7 +170,7 @@ func (j *job) check() error {
 				continue
 			}
 			path := it.path()
-			if j.database || it.now[j.target].Kind == File && !it.inGit {
+			if j.database || (it.now[j.target].Kind == File && !it.inGit) {
 				if err := j.r.checkJournals(s, path); err != nil {
 					return err
 				}

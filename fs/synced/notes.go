@@ -38,7 +38,7 @@ func (p *Pair) loadNotes(t Tree) error {
 	if unlessAbsent(err) != nil {
 		return err
 	}
-	if err == nil && (json.Unmarshal([]byte(text), &n) != nil || n.ID != "" && !validID.MatchString(n.ID)) {
+	if err == nil && (json.Unmarshal([]byte(text), &n) != nil || (n.ID != "" && !validID.MatchString(n.ID))) {
 		return fault.Advise(fmt.Errorf("%s is damaged", notesPath),
 			"dfsctl sync remove DIR; delete that file; then repeat dfsctl sync add, which deletes nothing")
 	}

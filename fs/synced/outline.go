@@ -19,7 +19,7 @@ func (s *scanner) abridge(dir *item) {
 		return
 	}
 	matters := func(it *item) bool {
-		return it.held != nil || !it.hasBytes() || dir.base != nothing && !it.untouchedOn(has)
+		return it.held != nil || !it.hasBytes() || (dir.base != nothing && !it.untouchedOn(has))
 	}
 	s.r.holdOpenFiles(&item{kids: slices.DeleteFunc(slices.Clone(dir.kids), matters)})
 	var kept []*item

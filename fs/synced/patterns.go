@@ -108,7 +108,7 @@ func (ps patterns) match(p string) bool {
 // cover reports whether a path or one of its parents is left alone. Patterns take nothing out of a git directory.
 func (ps patterns) cover(p string) bool {
 	for ; p != "." && p != "/"; p = path.Dir(p) {
-		if strings.HasPrefix(path.Base(p), StateDir) || !inGitDir(p) && ps.match(p) {
+		if strings.HasPrefix(path.Base(p), StateDir) || (!inGitDir(p) && ps.match(p)) {
 			return true
 		}
 	}

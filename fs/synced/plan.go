@@ -160,7 +160,7 @@ func (p *planner) choose(it *item) (op, side) {
 // hasNews reports whether a side has changed the item, or has anything below it that must stay.
 func (p *planner) hasNews(it *item, s side) bool {
 	return it.changed(s) || it.has(func(it *item) bool {
-		return it.now[s].Kind != Absent && (p.isDecided(it) || !it.blocked() && it.changed(s))
+		return it.now[s].Kind != Absent && (p.isDecided(it) || (!it.blocked() && it.changed(s)))
 	})
 }
 

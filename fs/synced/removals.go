@@ -28,7 +28,7 @@ type streak struct {
 // takes reports whether a step removes or empties a file.
 func (s step) takes() bool {
 	return s.op == remove ||
-		s.op == copyFile && !s.conflict && s.it.now[s.source()].Size == 0 && s.it.now[s.target].Size > 0
+		(s.op == copyFile && !s.conflict && s.it.now[s.source()].Size == 0 && s.it.now[s.target].Size > 0)
 }
 
 // guardRemovals takes the removals out of a plan while more keep coming, and during a pause.
@@ -58,7 +58,7 @@ func (r *round) guardRemovals(p *plan) {
 		}
 	}
 	most := func(lost, files int) bool { return files >= guardedFrom && 2*lost > files }
-	r.notes.Paused = r.notes.Paused || most(lost, r.base.files) || lost > 0 && most(k.lost-k.added, k.files)
+	r.notes.Paused = r.notes.Paused || most(lost, r.base.files) || (lost > 0 && most(k.lost-k.added, k.files))
 	more := len(k.gone) - k.added - before
 	k.growing = !r.notes.Paused && k.files >= guardedFrom && more > 0 &&
 		(k.growing || more >= guardedFrom || r.hinted())
@@ -76,7 +76,7 @@ func (r *round) withhold(p *plan) {
 			if _, known := waits[s.repo]; s.takes() && s.it.inGit && !known {
 				waits[s.repo] = r.streak.growing || s.repo.gutted()
 			}
-			some = some || s.takes() && (!s.it.inGit || waits[s.repo])
+			some = some || (s.takes() && (!s.it.inGit || waits[s.repo]))
 		}
 	}
 	for stage := range p {
@@ -100,7 +100,7 @@ func (r *repository) gutted() bool {
 		packed := r.hasPacks(s)
 		return r.git.has(func(it *item) bool {
 			return it.base.info[s].Size > 0 && it.base.kind() == File && it.now[s].Size == 0 &&
-				(it == r.git.kid(gitHead) || (!packed || it.now[s].Kind == File) && gitObject.MatchString(it.path()))
+				(it == r.git.kid(gitHead) || ((!packed || it.now[s].Kind == File) && gitObject.MatchString(it.path())))
 		})
 	})
 }
@@ -128,7 +128,7 @@ func (r *round) endPause() {
 		return
 	}
 	for path, pr := range r.problems {
-		if errors.Is(pr.err, errWithheld) || !r.kept && !skipped(pr.err) && r.base.find(path) != nothing {
+		if errors.Is(pr.err, errWithheld) || (!r.kept && !skipped(pr.err) && r.base.find(path) != nothing) {
 			r.kept = false
 			return
 		}

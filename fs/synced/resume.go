@@ -111,7 +111,7 @@ func (it *item) needsModesOn(s side) bool {
 		return false
 	}
 	returns := func(kid *item) bool { return kid.held == nil && kid.now[s.other()].Kind != Absent }
-	return closedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.kids, returns)) ||
+	return (closedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.kids, returns))) ||
 		slices.ContainsFunc(it.kids, func(kid *item) bool { return kid.needsModesOn(s) })
 }
 

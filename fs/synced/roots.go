@@ -52,7 +52,7 @@ func (r *round) load() error {
 		r.base = nil
 		return cmp.Or(r.loadNotes(t), replaced(local))
 	}
-	if b := r.base; err != nil || b != nil && b.file.ino == info.Ino && (b.file.torn || b.file.size == info.Size) {
+	if b := r.base; err != nil || (b != nil && b.file.ino == info.Ino && (b.file.torn || b.file.size == info.Size)) {
 		return err
 	}
 	r.base = nil

@@ -149,7 +149,7 @@ func (r *round) awaitQuiet() {
 // time, unless a file system counts whole seconds, and so could hide a further write.
 func (r *round) mayDraftEarly(top *item) bool {
 	return r.base.files == 0 && !top.has(func(it *item) bool {
-		return it != top && (it.base != nothing || it.now[local].Kind != Absent && it.now[drive].Kind != Absent ||
+		return it != top && (it.base != nothing || (it.now[local].Kind != Absent && it.now[drive].Kind != Absent) ||
 			(it.now[local].Ctime+it.now[drive].Ctime)%int64(time.Second) == 0)
 	})
 }

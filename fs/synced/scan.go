@@ -44,7 +44,7 @@ func (s *scanner) scanDir(dir *item, path string, h *hints) error {
 		return s.r.noticed(err)
 	}
 	dir.inGit = dir.inGit && !dir.isWorkTree(list)
-	dir.git = dir.git || !dir.inGit && (list.isGitDir(local) || list.isGitDir(drive))
+	dir.git = dir.git || (!dir.inGit && (list.isGitDir(local) || list.isGitDir(drive)))
 	held := map[string]error{}
 	names = slices.DeleteFunc(names, func(name string) bool { return !s.travels(dir, path, name, list, held) })
 	names = slices.AppendSeq(names, maps.Keys(held))

@@ -119,7 +119,7 @@ func (i Info) private() bool    { return i.Perm&0o077 == 0 }
 // same reports whether nothing has happened between two looks at a name. The entries of a directory do not count.
 func (i Info) same(o Info) bool {
 	i.Group = o.Group
-	return i == o || i.Kind == Dir && o.Kind == Dir && i.Ino == o.Ino
+	return i == o || (i.Kind == Dir && o.Kind == Dir && i.Ino == o.Ino)
 }
 
 // sameButRenamed is like same, but allows for a rename, which moves the ctime.

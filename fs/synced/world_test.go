@@ -209,7 +209,7 @@ func (p *place) has(pairs ...string) {
 func (p *place) files() map[string]string {
 	files := map[string]string{}
 	for top, n := range p.root.kids {
-		if top == StateDir || strings.HasPrefix(top, StateDir) && len(top) == len(p.w.a.pair.marker()) {
+		if top == StateDir || (strings.HasPrefix(top, StateDir) && len(top) == len(p.w.a.pair.marker())) {
 			continue
 		}
 		n.walk(top, func(name string, n *inode) {

@@ -32,7 +32,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 		pg.coming = nil
 		return false, nil
 	}
-	if pg.running < pg.nextLook || pg.running < pg.restUntil && len(pg.wanted) == 0 {
+	if pg.running < pg.nextLook || (pg.running < pg.restUntil && len(pg.wanted) == 0) {
 		return false, nil
 	}
 	o, err := pg.openOrder(ctx, t.Entries)

@@ -41,7 +41,7 @@ func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error)
 		}
 		known[dir] = false
 		if e, removed := b.removed[dir]; removed {
-			is = dir == top.Ino || !cluster.IsStaged(e.Name) && inside(e.Dir)
+			is = dir == top.Ino || (!cluster.IsStaged(e.Name) && inside(e.Dir))
 		} else if top.Ino == 0 {
 			d, failed := b.directory(dir)
 			is = d.live && strings.HasPrefix(d.path+"/", strings.TrimSuffix(ask.Path, "/")+"/")
@@ -110,7 +110,7 @@ func (h *history) choose(e meta.Trashed) {
 	h.chosen[e.Origin.Removal], h.first = true, e
 	began := map[uint32]*meta.Trashed{}
 	for i, it := range slices.Backward(h.items) {
-		if deliberate(it) || it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile {
+		if deliberate(it) || (it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile) {
 			began[it.Origin.Removal] = &h.items[i].Trashed
 		}
 	}
@@ -145,7 +145,7 @@ func (h *history) newest(meets func(Item) bool) (found meta.Trashed, err error) 
 		if ok && !taken {
 			found = it.Trashed
 		}
-		if err != nil || deliberate(it) && !taken {
+		if err != nil || (deliberate(it) && !taken) {
 			break
 		}
 	}
@@ -209,7 +209,7 @@ func (b *Bin) RemovalBegan(ctx context.Context, top Item) (meta.Time, error) {
 // missing returns the number of names that the trash has dropped since the chosen removals began, or at all.
 func (h *history) missing(all bool) (names int) {
 	for _, l := range h.losses {
-		if all || h.chosen[l.Removal] || len(h.chosen) > 0 && l.Last.Compare(h.first.Key) > 0 {
+		if all || h.chosen[l.Removal] || (len(h.chosen) > 0 && l.Last.Compare(h.first.Key) > 0) {
 			names += int(l.Names)
 		}
 	}

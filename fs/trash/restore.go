@@ -225,7 +225,7 @@ func (p *planner) mayStandIn(created, removed meta.Ino) (bool, error) {
 		return false, err
 	}
 	now, was := a.access, b.access
-	wider := now.Mode&^was.Mode&0o077 != 0 || was.Mode&^now.Mode&acl.Sticky != 0 && now.Mode&0o022 != 0
+	wider := now.Mode&^was.Mode&0o077 != 0 || (was.Mode&^now.Mode&acl.Sticky != 0 && now.Mode&0o022 != 0)
 	sameGroups := now.GID == was.GID && slices.Equal(now.List, was.List)
 	return now.UID == was.UID && !wider && (sameGroups || now.Mode&0o077 == 0), nil
 }

@@ -283,12 +283,12 @@ func accessAtRemoval(e meta.Trashed, in *directory) acl.File {
 // allowedSinceRemoval reports whether the user had rights to an entry's directory at the removal, and still has them.
 func (b *Bin) allowedSinceRemoval(it Item, want uint32) bool {
 	return b.who.UID == 0 ||
-		it.in.reached && b.allowed(it.in.access, want) && b.allowed(accessAtRemoval(it.Trashed, it.in), want)
+		(it.in.reached && b.allowed(it.in.access, want) && b.allowed(accessAtRemoval(it.Trashed, it.in), want))
 }
 
 // owns reports whether the entry's file or its directory belongs to the user.
 func (b *Bin) owns(it Item) (bool, error) {
-	if b.who.UID == 0 || b.who.UID == it.DirUID && b.who.UID == it.in.access.UID {
+	if b.who.UID == 0 || (b.who.UID == it.DirUID && b.who.UID == it.in.access.UID) {
 		return true, nil
 	}
 	st, err := b.v.Stat(it.Ino)

@@ -58,8 +58,8 @@ func TestRestoringNeverOverwrites(t *testing.T) {
 		{Ask{Path: "/d", To: "/into"}, 0, "/into/d"},
 	} {
 		p, err := r.restore(root, c.ask)
-		if c.kind == 0 && (err != nil || p.Path != c.path || r.stat(c.path).Ino == 0) ||
-			c.kind != 0 && !errors.Is(err, c.kind) {
+		if (c.kind == 0 && (err != nil || p.Path != c.path || r.stat(c.path).Ino == 0)) ||
+			(c.kind != 0 && !errors.Is(err, c.kind)) {
 			t.Errorf("%+v: %+v, %v", c.ask, p, err)
 		}
 	}
@@ -142,8 +142,8 @@ func TestRulesInLayouts(t *testing.T) {
 		"trash": "", "trash=7": "", "trash=-1d": "", "trash=9999w": "", "trash=1d,trash=2d": "", "trash=inherit": "",
 	} {
 		set, rest, err := CutRule(meta.Root, text)
-		if want == "" && !errors.Is(err, fault.Invalid) ||
-			want != "" && (err != nil || KeepText(set.Keep)+" "+rest != want) {
+		if (want == "" && !errors.Is(err, fault.Invalid)) ||
+			(want != "" && (err != nil || KeepText(set.Keep)+" "+rest != want)) {
 			t.Errorf("%q: %+v, %q, %v", text, set, rest, err)
 		}
 	}

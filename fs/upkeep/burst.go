@@ -40,7 +40,7 @@ func (u *Upkeep) followBurst(ctx context.Context) error {
 			unsaved -= saved.Ran
 		}
 		over := st.Ran == u.Burst.Hours.Length
-		if unsaved >= saveBurstEvery || over && unsaved > 0 || !running && unsaved >= job.BurstLook {
+		if unsaved >= saveBurstEvery || (over && unsaved > 0) || (!running && unsaved >= job.BurstLook) {
 			u.saveProgress(burstFile, st)
 			saved = st
 		}

@@ -116,7 +116,7 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		if now.unreadable.Blocks > 0 {
 			reclaimed, later, err = u.reclaimUnread(ctx)
 		}
-		if reclaimed > 0 || err != nil && ctx.Err() == nil {
+		if reclaimed > 0 || (err != nil && ctx.Err() == nil) {
 			u.Log.Warn("a returned disk may have the last copies of some data", "used again", reclaimed, "err", err)
 		}
 		if err == nil && later == 0 {
@@ -141,10 +141,10 @@ func (u *Upkeep) takeBack(ctx context.Context) {
 		began, surveyed := time.Now(), !u.Claims.Walking()
 		n, later, err := u.reclaimUnread(ctx)
 		total += n
-		if n > 0 || err != nil && u.Blocks.Failed() == nil {
+		if n > 0 || (err != nil && u.Blocks.Failed() == nil) {
 			moved = time.Now()
 		}
-		if err == nil && surveyed && n+later == 0 || began.Sub(moved) > takeBackPatience {
+		if (err == nil && surveyed && n+later == 0) || began.Sub(moved) > takeBackPatience {
 			u.Log.Info("the copies on a returned disk count again", "extents", total, "left", later, "err", err)
 			end()
 			return

@@ -124,7 +124,7 @@ func (u *Upkeep) askStore(ctx context.Context, p cluster.PeerID, m Examine) (*Ex
 // ReportBad is SuspectAt for a check, which finds more bad replicas than the queue of reports takes.
 func (u *Upkeep) ReportBad(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
 	_, member := u.Roster.Member(p)
-	if p == u.ID.ID() || member && u.Net.Call(ctx, p, &suspect{id}, &suspected{}) != nil {
+	if p == u.ID.ID() || (member && u.Net.Call(ctx, p, &suspect{id}, &suspected{}) != nil) {
 		u.SuspectAt(p, id)
 	}
 }

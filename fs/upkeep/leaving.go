@@ -26,7 +26,7 @@ func (u *Upkeep) auditLeavers(ctx context.Context) error {
 		}
 	}()
 	concerns := func(p *cluster.Peer) bool {
-		return p != nil && p.State == cluster.Lost && (p.ID == u.ID.ID() || u.Leading() && !member.VerifiesItself(p))
+		return p != nil && p.State == cluster.Lost && (p.ID == u.ID.ID() || (u.Leading() && !member.VerifiesItself(p)))
 	}
 	holdings := drive.Holdings{Store: u.Store, Roster: u.Roster}
 	for range clock.Ticks(ctx, stage.CheckEvery) {

@@ -47,7 +47,7 @@ func (u *Upkeep) storeLogged(ctx context.Context) (deletable uint64) {
 		}
 		return v.Index()
 	}
-	if since := time.Since(u.storing.confirmed); since < confirmEvery || since < trickleEvery && u.trickles() {
+	if since := time.Since(u.storing.confirmed); since < confirmEvery || (since < trickleEvery && u.trickles()) {
 		return u.storing.deletable
 	}
 	known := u.storer.Refused()

@@ -84,7 +84,7 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 				due.owed = max(due.owed, 1)
 			}
 		}
-		if swept > 0 || err != nil && ctx.Err() == nil {
+		if swept > 0 || (err != nil && ctx.Err() == nil) {
 			u.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
 		}
 		next.Reset(every)

@@ -286,7 +286,7 @@ func (u *Upkeep) syncOwn(ctx context.Context, at uint64) bool {
 	_, waiting, err := v.UnsyncedCommits()
 	missed, missedErr := v.Missed(u.ID.ID(), 0, 1)
 	v.Close()
-	if err != nil || missedErr != nil || !waiting && len(missed) == 0 || at == u.Synced.Load() {
+	if err != nil || missedErr != nil || (!waiting && len(missed) == 0) || at == u.Synced.Load() {
 		return true
 	}
 	if err := u.Blocks.SyncPatiently(ctx); err != nil && (u.Blocks.Failed() == nil || !u.dropUnsyncedReplicas(ctx)) {
@@ -317,7 +317,7 @@ func (u *Upkeep) dropUnsyncedReplicas(ctx context.Context) bool {
 	v := repair.Verifier{Self: u.ID.ID(), View: u.Store.NewestImage, Store: onDisk{u.Blocks}, Propose: u.Store.Apply,
 		Elsewhere: elsewhere(u.Roster.View(), u.Holds)}
 	others, alone, err := v.Run(ctx)
-	if others > 0 || alone > 0 && !u.OnlyHere.Swap(true) {
+	if others > 0 || (alone > 0 && !u.OnlyHere.Swap(true)) {
 		u.Log.Error("the block store has stopped; other peers have its unsynced extents", "extents", others,
 			"only here", alone)
 	}

@@ -81,7 +81,7 @@ func (a *accessed) note(st *meta.Inode) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t, there := a.times[st.Ino]
-	if there && !accessCounts(t, st.Mtime, st.Ctime, now) || !there && len(a.times) >= accessMax {
+	if (there && !accessCounts(t, st.Mtime, st.Ctime, now)) || (!there && len(a.times) >= accessMax) {
 		return
 	}
 	if a.times == nil {

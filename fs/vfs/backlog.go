@@ -126,7 +126,7 @@ func (b *backlog) overtakes(bytes int64) bool {
 func (b *backlog) holdsUp(n *node, now time.Time) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.newest[n] == nil || b.bytes <= b.limit && now.Sub(b.debts[0].closed) <= backlogLate {
+	if b.newest[n] == nil || (b.bytes <= b.limit && now.Sub(b.debts[0].closed) <= backlogLate) {
 		return nil
 	}
 	return b.shrunk.C()

@@ -57,7 +57,8 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 		must(t, err)
 		must(t, fs.Fsync(bg, h))
 		n, err := fs.Read(bg, h, 0, make([]byte, 4096))
-		if added && (n != 4096 || err != nil) || !added && (!errors.Is(err, fault.Unreachable) || blocks.reads != 1) {
+		if (added && (n != 4096 || err != nil)) ||
+			(!added && (!errors.Is(err, fault.Unreachable) || blocks.reads != 1)) {
 			t.Errorf("replica added %v: %d bytes after %d reads, %v", added, n, blocks.reads, err)
 		}
 	}

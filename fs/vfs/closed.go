@@ -40,7 +40,7 @@ func (f *FS) LogClosed(ctx context.Context) error {
 func (n *node) owesFlush() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.file.Unflushed() && (n.file.Recorded() || n.writers == 0 && !n.file.Failing())
+	return n.file.Unflushed() && (n.file.Recorded() || (n.writers == 0 && !n.file.Failing()))
 }
 
 // LogAll is LogClosed, and also commits the bytes of open files. When ctx ends, the flushes continue in the background.

@@ -64,7 +64,7 @@ func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.An
 	stopped, _ := answer.(writeback.Stopped)
 	proposed, is := answer.(writeback.Proposed)
 	asked, _ := answer.(writeback.Asked)
-	gone, committed := stopped.Gone || proposed.Gone, is && proposed.Err == nil || asked.Happened
+	gone, committed := stopped.Gone || proposed.Gone, (is && proposed.Err == nil) || asked.Happened
 	if !gone && !committed {
 		return answer
 	}

@@ -33,7 +33,7 @@ func TestCreateWhereAnotherWasQuicker(t *testing.T) {
 		must(t, err)
 		d.FS.Release(o.Handle)
 		got, _, err := d.FS.Create(bg, alice, meta.Root, name, 0o644, c.mode, refs)
-		if !errors.Is(err, c.want) || err == nil && got.Inode.Ino != e.Inode.Ino {
+		if !errors.Is(err, c.want) || (err == nil && got.Inode.Ino != e.Inode.Ino) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if want := map[bool]int{true: 1}[c.want == nil]; refs[e.Inode.Ino] != want {

@@ -26,7 +26,7 @@ func TestTinyFilesLiveInTheirInodes(t *testing.T) {
 			t.Errorf("%s: the file is %q, want %q", what, got, want)
 		}
 		after, now := d.Blocks.Counts()
-		if after-before != puts || puts == 0 && now != reads {
+		if after-before != puts || (puts == 0 && now != reads) {
 			t.Errorf("%s: %d puts and %d reads, want %d puts", what, after-before, now-reads, puts)
 		}
 		if m := mapOf(t, d, ino); len(m) != 1 || m[0].Inline != "" != (puts == 0) {

@@ -137,7 +137,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	n := f.files.pin(r.Ino)
 	defer f.files.unpin(n)
 	kept, err := f.replay(ctx, n, r)
-	if err != nil || kept && f.delayed.stuck.Load() {
+	if err != nil || (kept && f.delayed.stuck.Load()) {
 		return err
 	}
 	if err = f.flushNode(ctx, n, flushOptions{skipRelease: true}); err == nil || ctx.Err() != nil {
@@ -183,7 +183,7 @@ func (f *FS) JournalWaits() (yes bool) {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		kind := fault.KindOf(n.file.LastError())
-		yes = yes || n.file.Recorded() && n.file.Failing() && (kind == fault.NoSpace || kind == fault.Quota)
+		yes = yes || (n.file.Recorded() && n.file.Failing() && (kind == fault.NoSpace || kind == fault.Quota))
 		n.mu.Unlock()
 		f.files.unpin(n)
 	}

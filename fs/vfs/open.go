@@ -135,7 +135,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// file that was ever truncated. The kernel may have an old size of such a file, because it ignores the attributes
 	// in a reply if an invalidation arrives first. If that size is too large, cached reads would end in zeros. If it is
 	// too small, they would miss appended bytes.
-	bypass := !m.Write && (m.Changing || m.RecentlyChanged && a.Inode.TruncGen > 0)
+	bypass := !m.Write && (m.Changing || (m.RecentlyChanged && a.Inode.TruncGen > 0))
 	m.Uncached = m.Uncached || bypass
 	o := f.opened(n, m)
 	if m.Write {

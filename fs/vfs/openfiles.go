@@ -71,7 +71,7 @@ func (of *openFiles) unpin(n *node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.created = nil
-	if n.file.Idle() && (!n.file.Delegated() || of.fs.delegations != nil && of.fs.delegations.InNewDir(n.ino)) {
+	if n.file.Idle() && (!n.file.Delegated() || (of.fs.delegations != nil && of.fs.delegations.InNewDir(n.ino))) {
 		delete(of.nodes, n.ino)
 		of.fs.o.Ledger.Remove(n.record)
 		n.record = nil

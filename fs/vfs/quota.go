@@ -143,7 +143,7 @@ func (c *charges) checkQuotas(ctx context.Context, n *node, off, size int64, wri
 		c.mu.Lock()
 		stale := seen != c.settled.Load() // the usage may lack bytes that are no longer charged
 		over := c.exceeded(quotas, need)
-		final := over != nil && (full >= settleTries || full > 0 && c.dirs[over.Dir] == 0)
+		final := over != nil && (full >= settleTries || (full > 0 && c.dirs[over.Dir] == 0))
 		ok := !stale && over == nil && (!write || c.total+need <= chargedMax)
 		if ok && write {
 			c.add(n.ino, quotas, need)

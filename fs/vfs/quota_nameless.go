@@ -76,7 +76,7 @@ func (c *charges) namelessNews(again bool) (op meta.CountNameless) {
 			op.Closed = append(op.Closed, ino)
 		case !isOpen:
 			delete(c.nameless, ino)
-		case !file.counted || file.session != c.fs.session.Load() || again && c.files[ino] != nil:
+		case !file.counted || file.session != c.fs.session.Load() || (again && c.files[ino] != nil):
 			op.Open, file.asked = append(op.Open, meta.Growing{Ino: ino, Exempt: file.exempt}), true
 		}
 	}

@@ -135,7 +135,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 			continue
 		}
 		gone := errors.Is(err, fault.NotExist) || errors.Is(err, fault.Damaged)
-		if !gone || try >= rereadsMax || try > 0 && m.SameSpans(last) {
+		if !gone || try >= rereadsMax || (try > 0 && m.SameSpans(last)) {
 			f.logReadError(ctx, n, err)
 			return 0, fault.Wrap("vfs read", err)
 		}
@@ -151,7 +151,7 @@ const logReadEvery = time.Second
 // logReadError logs why bytes cannot be read. The program only gets an I/O error.
 func (f *FS) logReadError(ctx context.Context, n *node, err error) {
 	now, last := int64(f.o.Boot()), f.loggedRead.Load()
-	if ctx.Err() != nil || last != 0 && time.Duration(now-last) < logReadEvery ||
+	if ctx.Err() != nil || (last != 0 && time.Duration(now-last) < logReadEvery) ||
 		!f.loggedRead.CompareAndSwap(last, now) {
 		return
 	}

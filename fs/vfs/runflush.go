@@ -148,7 +148,7 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	_, waited := t.next.(writeback.Await)
 	t.next = n.file.Step(at, t.flush, answer)
 	_, ended := t.next.(writeback.End)
-	if p, _ := t.next.(writeback.Propose); ok || ended || p.Op.Append && n.file.Appending() {
+	if p, _ := t.next.(writeback.Propose); ok || ended || (p.Op.Append && n.file.Appending()) {
 		f.renewSpool(n)
 	}
 	switch a := t.next.(type) {

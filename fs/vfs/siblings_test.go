@@ -151,7 +151,7 @@ func TestSiblingsHaveABudgetAndExpire(t *testing.T) {
 			_, inos := a.folder(60, size)
 			a.read(inos[:20]...)
 			time.Sleep(time.Minute)
-			if ahead := int(a.fetches.Load()) - 20; ahead > most || ahead == 0 && most > 0 {
+			if ahead := int(a.fetches.Load()) - 20; ahead > most || (ahead == 0 && most > 0) {
 				t.Errorf("%d files of %d bytes were fetched ahead", ahead, size)
 			}
 			if _, fetches := a.read(inos[20]); fetches != 1 {

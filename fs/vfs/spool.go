@@ -78,7 +78,7 @@ func (f *FS) renewSpool(n *node) {
 // fillSpool copies all uncommitted writes anew, unless they exceed limit.
 func (f *FS) fillSpool(n *node, limit int64) {
 	f.clearSpool(n)
-	if !n.file.Unflushed() || f.spooling.Load() && n.file.Cost() <= limit && n.file.Repeatable() {
+	if !n.file.Unflushed() || (f.spooling.Load() && n.file.Cost() <= limit && n.file.Repeatable()) {
 		n.spool.lacking, n.spool.edits = false, n.file.Edits()
 		n.file.Writes(func(off int64, p []byte) { f.addToSpool(n, off, p) })
 	}

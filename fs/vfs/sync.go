@@ -121,7 +121,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 		}
 	}
 	marksEnds := f.store.Level() >= level.Programs
-	if err == nil && (end != meta.EndFirm || len(peers) > 0 && (!marksEnds || ino.InSnapshot())) {
+	if err == nil && (end != meta.EndFirm || (len(peers) > 0 && (!marksEnds || ino.InSnapshot()))) {
 		err = f.findExtents(ctx, st, failed)
 	}
 	for r := (meta.Result{More: end != meta.EndFirm}); r.More && err == nil; {

@@ -118,7 +118,7 @@ func (f *FS) Setxattr(ctx context.Context, c Caller, ino meta.Ino, op meta.SetXa
 // Removexattr removes an extended attribute. fault.NotExist, those of meta.RemoveXattr.
 func (f *FS) Removexattr(ctx context.Context, ino meta.Ino, name string) error {
 	if meta.IsACL(name) { // cp removes the default ACL of a copied directory even if there is none
-		if a, err := f.Getattr(ctx, ino); err != nil || a.Inode.Xattrs == 0 && a.Inode.Type != meta.Symlink {
+		if a, err := f.Getattr(ctx, ino); err != nil || (a.Inode.Xattrs == 0 && a.Inode.Type != meta.Symlink) {
 			return err
 		}
 	}

@@ -82,7 +82,7 @@ func (s *selection) seen(e meta.Entry) (path string, depth int, err error) {
 		if i < len(s.top) {
 			want = acl.MaySearch
 		}
-		if i < len(s.top) && at.name != s.top[i] || !s.May(*at.dir, want) {
+		if (i < len(s.top) && at.name != s.top[i]) || !s.May(*at.dir, want) {
 			return "", 0, nil
 		}
 		b.WriteByte('/')

@@ -96,7 +96,7 @@ func checkPieces(t *testing.T, runs []run, model []byte, is []bool) {
 		for i, c := range p.fill(old) {
 			at := p.off + int64(i)
 			dirty := at < int64(len(is)) && is[at]
-			if dirty && c != model[at] || !dirty && c != 0xee {
+			if (dirty && c != model[at]) || (!dirty && c != 0xee) {
 				t.Fatalf("byte %d of piece [%d, +%d): %d, dirty %v", at, p.off, p.n, c, dirty)
 			}
 		}

@@ -256,7 +256,7 @@ func (f *File) changed(at EventContext) {
 // MustFlushBefore reports whether the caller must flush the file before it proposes the op s. It must if a later commit
 // of the older, uncommitted changes would overwrite the times or attributes that s sets.
 func (f *File) MustFlushBefore(s meta.SetAttr) bool {
-	return f.Attrs().Mask != 0 || s.Mask&meta.SetMtime != 0 && f.Unflushed() ||
+	return f.Attrs().Mask != 0 || (s.Mask&meta.SetMtime != 0 && f.Unflushed()) ||
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.attrs.Mask != 0 })
 }
 
@@ -302,7 +302,7 @@ func (f *File) Changed(t meta.Time) {
 // usually needs no flush, because it removes all bytes anyway. The caller must ensure that no other flush is in
 // progress. Changes that go into a conflict copy are always flushed.
 func (f *File) BeforeTruncate(size int64) *Flush {
-	if !f.Diverting() && (f.cutsTail(size) || len(f.retries) == 0 && len(f.buffered.tail) == 0) {
+	if !f.Diverting() && (f.cutsTail(size) || (len(f.retries) == 0 && len(f.buffered.tail) == 0)) {
 		return nil
 	}
 	return f.Take(How{})

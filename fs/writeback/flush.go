@@ -361,7 +361,7 @@ func (f *File) add(c change, from int64) {
 	}
 	o := &f.buffered
 	apart := !o.empty() && (o.copy != c.copy || o.unmergeable() || c.unmergeable())
-	if apart || len(c.tail) > 0 && (!o.bytes.empty() || o.extend > 0) {
+	if apart || (len(c.tail) > 0 && (!o.bytes.empty() || o.extend > 0)) {
 		f.retries = append(f.retries, *o)
 		*o = change{}
 	}

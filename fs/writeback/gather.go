@@ -75,7 +75,7 @@ func (fl *Flush) continues(earlier *Flush) bool {
 		return false
 	}
 	a, b := &earlier.try.base, &fl.try.base
-	return !fl.try.built || a.session == b.session && a.inode.TruncGen == b.inode.TruncGen
+	return !fl.try.built || (a.session == b.session && a.inode.TruncGen == b.inode.TruncGen)
 }
 
 // join moves the changes and extents of fl to the next flush, and ends fl. The bytes of a gathering flush end with a

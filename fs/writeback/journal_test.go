@@ -53,7 +53,7 @@ func TestRecordsOfTheFirstRelease(t *testing.T) {
 	number := uint64(0)
 	for _, s := range []string{firstKept, firstTaking, firstTaken} {
 		ino, n, err := ReadNumbers(unhex(t, s))
-		if err != nil || ino != 2 || number != 0 && n != number {
+		if err != nil || ino != 2 || (number != 0 && n != number) {
 			t.Errorf("file %d, number %d after %d, %v", ino, n, number, err)
 		}
 		number = n

@@ -137,7 +137,7 @@ func (f *File) conflicts() bool {
 
 // Diverting reports whether the file still has changes that belong in a conflict copy.
 func (f *File) Diverting() bool {
-	return f.conflicts() || len(f.retries) > 0 && f.retries[0].copy != nil ||
+	return f.conflicts() || (len(f.retries) > 0 && f.retries[0].copy != nil) ||
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.copy != nil })
 }
 

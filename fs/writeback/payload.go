@@ -178,7 +178,7 @@ func (x *part) build(size int64) (read []Old) {
 // the old extent must stay anyway, and the other parts keep using it.
 func unplacePayloads(parts []*part, redo func(*part) bool) {
 	for _, x := range parts {
-		if redo(x) || slices.ContainsFunc(x.samePayload, redo) && !slices.ContainsFunc(x.samePayload, isCommitted) {
+		if redo(x) || (slices.ContainsFunc(x.samePayload, redo) && !slices.ContainsFunc(x.samePayload, isCommitted)) {
 			x.extents = nil
 		}
 	}

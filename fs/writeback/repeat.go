@@ -68,7 +68,7 @@ func (f *File) Repeat(at EventContext, off int64, p []byte, othersWrote bool) (d
 	if done {
 		othersWrote = othersWrote || f.otherWrote > at.Applied
 		f.buffered.late = true
-		f.buffered.overtaken = f.buffered.overtaken || othersWrote && off != AtEnd
+		f.buffered.overtaken = f.buffered.overtaken || (othersWrote && off != AtEnd)
 	}
 	return done
 }

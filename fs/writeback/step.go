@@ -250,7 +250,7 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	if len(t.old) > 0 {
 		return Fetch{t.old}
 	}
-	shares := fl.gathers || before != nil && before.gathers // flushes that share a commit also share its sync
+	shares := fl.gathers || (before != nil && before.gathers) // flushes that share a commit also share its sync
 	if ls := payloads(fl.parts); len(ls) > 0 {
 		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
 		t.hard = len(ls) == 1 && !shares && !fl.together

@@ -86,7 +86,7 @@ type document map[string]string
 // lostIn returns the fields that now lacks, or has with another kind.
 func (d document) lostIn(now document) (lost []string) {
 	for _, name := range slices.Sorted(maps.Keys(d)) {
-		if kind, ok := now[name]; !ok || kind != d[name] && kind != "" && d[name] != "" {
+		if kind, ok := now[name]; !ok || (kind != d[name] && kind != "" && d[name] != "") {
 			lost = append(lost, name)
 		}
 	}

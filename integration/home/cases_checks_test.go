@@ -70,7 +70,7 @@ func TestFsckTellsAllOfALoss(t *testing.T) {
 				!reflect.DeepEqual(got, want) {
 				t.Errorf("%d files, %d extents: %v, want %v", all.DamagedFiles, all.Extents, got, want)
 			}
-			if last.Checked != all.Bytes || tiny && len(last.Damaged) > 1 {
+			if last.Checked != all.Bytes || (tiny && len(last.Damaged) > 1) {
 				t.Errorf("the last part has %d files, at %d of %d bytes", len(last.Damaged), last.Checked, all.Bytes)
 			}
 			caps.Shrink(t)

@@ -105,7 +105,7 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 					})
 				})
 			})
-			if tc.first == "own" && err != nil || tc.first != "own" && !errors.Is(err, fault.Ended) {
+			if (tc.first == "own" && err != nil) || (tc.first != "own" && !errors.Is(err, fault.Ended)) {
 				c.Failf("%s: the program ends with %v", tc.name, err)
 			}
 			c.saved = map[string][]byte{path("first"): []byte(tc.first), path("third"): []byte(tc.third)}
@@ -183,7 +183,7 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 					return err
 				})
 			})
-			if meanwhile == nil && err != nil || meanwhile != nil && !errors.Is(err, fault.Ended) {
+			if (meanwhile == nil && err != nil) || (meanwhile != nil && !errors.Is(err, fault.Ended)) {
 				c.Failf("case %d: the reader ends with %v", i, err)
 			}
 			c.wantLocks("closed", 0)

@@ -116,7 +116,7 @@ func (s *story) checkTrashLasts() {
 			}
 			_, moved := s.movedTo.Load(path)
 			same := func(e admin.TrashEntry) bool {
-				return e.ID == found[i].ID && (e.Path == path || moved && e.Replaced)
+				return e.ID == found[i].ID && (e.Path == path || (moved && e.Replaced))
 			}
 			if !slices.ContainsFunc(all, same) {
 				s.Failf("the list of the whole trash lacks %+v", found[i])

@@ -86,7 +86,7 @@ func spareDisk(s *story) bool   { return len(s.withSpareDisks()) > 0 }
 func furtherDisk(s *story) bool { return len(s.withDisks()) > 0 }
 
 // spareServer reports whether all layouts can be met with one server less. Stripes fall back to two copies.
-func spareServer(s *story) bool { return len(s.servers()) > 2 || twoServers(s) && !s.striped }
+func spareServer(s *story) bool { return len(s.servers()) > 2 || (twoServers(s) && !s.striped) }
 
 // smallAndFast reports whether the drive can be filled at little cost.
 func smallAndFast(s *story) bool {

@@ -38,7 +38,7 @@ func isSync(c disk.Call) bool { return c.Op == disk.OpSync || c.Op == disk.OpSyn
 func (d Disk) OnRequest(hook disktest.Hook) (end func()) {
 	return d.m.disks.Before(func(c disk.Call) error {
 		blocks := (c.Op == disk.OpRead || c.Op == disk.OpWrite) && filepath.Ext(c.Path) == ".seg"
-		if !disktest.Within(c.Path, d.dir) || !isSync(c) && !blocks ||
+		if !disktest.Within(c.Path, d.dir) || (!isSync(c) && !blocks) ||
 			neverWaits.MatchString(strings.TrimPrefix(c.Path, d.dir)) {
 			return nil
 		}

@@ -102,7 +102,7 @@ func (f file) origins(name string, states []files) (ids []string) {
 	for _, state := range states {
 		for at, was := range state {
 			copied := isCopy && len(states) > 1 && (at == stem || strings.HasPrefix(at, stem+mark))
-			if at == name && f.mixOf(versions(was.id, states)) || copied && f.partOf(versions(was.id, states)) {
+			if (at == name && f.mixOf(versions(was.id, states))) || (copied && f.partOf(versions(was.id, states))) {
 				ids = append(ids, was.id)
 			}
 		}
@@ -133,7 +133,7 @@ func (f file) mixOf(versions []file) bool {
 		return true
 	}
 	for i, b := range f.data {
-		if !some(func(v file) bool { return i < len(v.data) && v.data[i] == b || i >= len(v.data) && b == 0 }) {
+		if !some(func(v file) bool { return (i < len(v.data) && v.data[i] == b) || (i >= len(v.data) && b == 0) }) {
 			return false
 		}
 	}

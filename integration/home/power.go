@@ -103,7 +103,7 @@ func (h *Home) checkSynced(op meta.Commit) {
 			safe, err := store.Safe(context.Background(), id)
 			return err != nil || len(live) == 0 || len(safe) > 0
 		}
-		inLog := e.Inline != "" || op.Logged != nil && op.Logged.ID == id
+		inLog := e.Inline != "" || (op.Logged != nil && op.Logged.ID == id)
 		if !inLog && !slices.ContainsFunc(e.Location.Peers, mayHaveSynced) {
 			h.Logf("FAILURE: a commit of inode %d names the unsynced extent %v", op.Ino, id)
 			h.t.Errorf("a commit of inode %d names the unsynced extent %v", op.Ino, id)

@@ -79,7 +79,7 @@ func (p *person) newFolder() *folder {
 
 // certain reports whether all mounts must show the last state of a folder.
 func (s *story) certain(f *folder) bool {
-	return len(f.earlier) == 0 || !f.unsure && s.weather.calmSince(f.since)
+	return len(f.earlier) == 0 || (!f.unsure && s.weather.calmSince(f.since))
 }
 
 // edit makes some changes, and usually syncs them.
@@ -113,7 +113,7 @@ func (p *person) session(m *Machine, f *folder, sync bool, change func(editor) e
 		}
 		return err
 	})
-	f.crossed = f.crossed || inherits && !p.certain(f)
+	f.crossed = f.crossed || (inherits && !p.certain(f))
 	switch {
 	case err != nil, f.crossed:
 		f.unsure = len(f.earlier) > 0

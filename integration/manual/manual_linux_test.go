@@ -427,7 +427,7 @@ func (n numbers) like(want, got any) bool {
 	switch want := want.(type) {
 	case map[string]any:
 		got, ok := got.(map[string]any)
-		if !ok || n != nil && len(got) != len(want) { // the page of the protocol shows all fields
+		if !ok || (n != nil && len(got) != len(want)) { // the page of the protocol shows all fields
 			return false
 		}
 		for name, value := range want {

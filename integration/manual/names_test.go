@@ -84,7 +84,7 @@ func (n names) check(c command, words []string) (faults []string) {
 		case strings.HasPrefix(word, "-") && word != "-":
 			name, _, given := strings.Cut(strings.TrimLeft(end, "-"), "=")
 			i := slices.IndexFunc(flags, func(f option) bool {
-				return f.Name == name || f.Letter != "" && strings.Contains(name, f.Letter)
+				return f.Name == name || (f.Letter != "" && strings.Contains(name, f.Letter))
 			})
 			if i < 0 {
 				return append(faults, fmt.Sprintf("%s has no flag %s", c.Path, end))

@@ -155,7 +155,7 @@ func (p *process) listen(t *testing.T, a *account, enough func() bool) bool {
 		if err != nil {
 			t.Fatalf("%v\n%s", err, &p.stderr)
 		}
-		if ready || enough != nil && enough() {
+		if ready || (enough != nil && enough()) {
 			return ready
 		}
 	}

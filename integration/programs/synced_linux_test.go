@@ -74,7 +74,7 @@ func (h *syncedHome) travel() {
 	h.note("the link is cut for at least %v: %s, %d of %d files", lasts, r.State, r.Done.Files, r.Total.Files)
 	var closing, staying []*writer
 	for _, w := range h.work(func(*writer) bool { return first || h.rng.IntN(2) == 0 }) {
-		if first && w.machine == h.server || !first && h.rng.IntN(3) == 0 {
+		if (first && w.machine == h.server) || (!first && h.rng.IntN(3) == 0) {
 			staying = append(staying, w)
 		} else {
 			closing = append(closing, w)

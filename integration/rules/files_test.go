@@ -28,7 +28,7 @@ func TestStorageChangesFilesThroughDisk(t *testing.T) {
 	comment, used := regexp.MustCompile(`//.*`), map[string]bool{}
 files:
 	for _, f := range tree(t) {
-		if f.Test || !Within(f.Dir, "blockstore") && !Within(f.Dir, "cluster") && !Within(f.Dir, "fs") {
+		if f.Test || (!Within(f.Dir, "blockstore") && !Within(f.Dir, "cluster") && !Within(f.Dir, "fs")) {
 			continue
 		}
 		found := directChange.Find(comment.ReplaceAll(f.Source, nil))

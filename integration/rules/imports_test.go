@@ -136,7 +136,7 @@ func TestModelsImportTheStandardLibraryAlone(t *testing.T) {
 		}
 		for _, imp := range f.Imports {
 			first, _, _ := strings.Cut(imp, "/")
-			if strings.Contains(first, ".") || first == "dfs" && !Within(imp, "dfs/osmodel") {
+			if strings.Contains(first, ".") || (first == "dfs" && !Within(imp, "dfs/osmodel")) {
 				t.Errorf("%s imports %s", f.Path, imp)
 			}
 		}

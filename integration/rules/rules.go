@@ -58,7 +58,7 @@ func Tree(root string) ([]File, error) {
 		}
 		rel = filepath.ToSlash(rel)
 		if d.IsDir() {
-			if rel != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata") || rel == "bin" ||
+			if (rel != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata")) || rel == "bin" ||
 				rel == "dist" || rel == "run" {
 				return filepath.SkipDir
 			}

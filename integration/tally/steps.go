@@ -60,7 +60,7 @@ func (c checked) count(t *totals, r *record) {
 	switch {
 	case c.missing != "":
 		t.skip(c.name, c.missing)
-	case c.err != nil || c.silent && len(bytes.TrimSpace(c.out)) > 0:
+	case c.err != nil || (c.silent && len(bytes.TrimSpace(c.out)) > 0):
 		t.fail(c.name, fmt.Sprintf("%s%v\n", c.out, errText(c.err)))
 	default:
 		fmt.Fprintf(t.out, "ok   %s\n", c.name)

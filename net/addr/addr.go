@@ -79,7 +79,7 @@ func Own() []netip.Addr { return Rank(interfaces()) }
 func Of(listen string, own []netip.Addr) []string {
 	host, port, err := net.SplitHostPort(listen)
 	ip, _ := netip.ParseAddr(host)
-	if err != nil || host != "" && !ip.IsUnspecified() {
+	if err != nil || (host != "" && !ip.IsUnspecified()) {
 		return []string{listen}
 	}
 	var addrs []string

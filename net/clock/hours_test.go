@@ -57,7 +57,8 @@ func TestParseTimeOfDay(t *testing.T) {
 		"12am": "00:00", "12:15pm": "12:15", "24": "00:00", "Noon": "12:00", "3.30": "03:30",
 		"": "", "24:01": "", "13pm": "", "0am": "", "3:60": "", "3.5": "", "300": "", "-3": "", "3h": "",
 	} {
-		if got, err := ParseTimeOfDay(text); (err != nil) != (want == "") || err == nil && TimeOfDayText(got) != want {
+		if got, err := ParseTimeOfDay(text); (err != nil) != (want == "") ||
+			(err == nil && TimeOfDayText(got) != want) {
 			t.Errorf("%q: %v, %v; want %q", text, got, err, want)
 		}
 	}

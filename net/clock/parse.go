@@ -53,7 +53,7 @@ func ParseDuration(s string) (time.Duration, error) {
 		}
 		n, _ := strconv.ParseFloat(number, 64) // infinite if it is too large
 		millis := math.Round(n * float64(u.length.Milliseconds()))
-		if !decimal.MatchString(number) || thousands.MatchString(number) || millis == 0 && n > 0 ||
+		if !decimal.MatchString(number) || thousands.MatchString(number) || (millis == 0 && n > 0) ||
 			millis > float64((math.MaxInt64-sum).Milliseconds()/2) {
 			return 0, badDuration(s)
 		}

@@ -131,7 +131,7 @@ func (m *Member) Awaited() bool { return !m.NoStore && m.State != Lost && m.Stat
 func (m *Member) Near() bool { return m.CopyLater == 0 && m.Counts() }
 
 // Drains reports whether m stays a member, and loses its replicas once others have enough.
-func (m *Member) Drains() bool { return m.State == Draining || m.NoStore && m.State != Lost }
+func (m *Member) Drains() bool { return m.State == Draining || (m.NoStore && m.State != Lost) }
 
 // Peer is a member as one peer sees it now: the facts and the latest hints.
 type Peer struct {

@@ -15,5 +15,5 @@ const uploadRandom = 26
 // IsStaged reports whether a name is one of those.
 func IsStaged(name string) bool {
 	return strings.HasPrefix(name, RestorePrefix) ||
-		strings.HasPrefix(name, UploadPrefix) && len(name) == len(UploadPrefix)+uploadRandom
+		(strings.HasPrefix(name, UploadPrefix) && len(name) == len(UploadPrefix)+uploadRandom)
 }

@@ -228,7 +228,7 @@ func (d *Discover) handle(p []byte, source netip.AddrPort, now time.Time) []pack
 		return nil
 	}
 	b, proven, err := decode(p, d.o.Key, now)
-	if err != nil || b.kind == relayed && !proven {
+	if err != nil || (b.kind == relayed && !proven) {
 		d.dropped.Add(1)
 		return nil
 	}

@@ -57,5 +57,5 @@ func needless(k Kind, before string) bool {
 	case slices.Contains(vague, k) && len(strings.Fields(strings.Join(clauses[1:], " "))) >= 3:
 		return true
 	}
-	return negation.MatchString(last) || k != NotExist && statement.MatchString(last)
+	return negation.MatchString(last) || (k != NotExist && statement.MatchString(last))
 }

@@ -95,7 +95,7 @@ func (h *Host) Reset() {
 }
 
 func (h *Host) reaches(to *Host) bool {
-	return to == h || to != nil && h.side == to.side && h.side != Unplugged
+	return to == h || (to != nil && h.side == to.side && h.side != Unplugged)
 }
 
 func (h *Host) delay(to *Host) time.Duration { return h.link.Delay + to.link.Delay }

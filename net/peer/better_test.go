@@ -37,7 +37,7 @@ func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.
 	var all []*Net
 	var opened, served, answered atomic.Int32
 	all = newGroupInMemory(t, 3, closedOff(&all, func(from, to int) bool {
-		return to == 0 || from == 2 && to == 1 && opened.Load() > 0 || opened.Load() > 1
+		return to == 0 || (from == 2 && to == 1 && opened.Load() > 0) || opened.Load() > 1
 	}))
 	from, to := all[1], all[2]
 	to.Serve(req.Kind(), req.Kind(), func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {

@@ -48,5 +48,5 @@ func (n *Net) measureDelays(now int64, late time.Duration) {
 // Slow reports whether the link to a peer is up, but has an unusual Delay or may be full.
 func (n *Net) Slow(id cluster.PeerID) bool {
 	way, _ := n.Way(id)
-	return way != 0 && n.Delay(id) > latency.Usual || n.Loaded(id)
+	return (way != 0 && n.Delay(id) > latency.Usual) || n.Loaded(id)
 }

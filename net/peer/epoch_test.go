@@ -51,7 +51,7 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 		for _, other := range nets {
 			knows := false
 			for _, a := range all {
-				knows = knows || a.Peer == other.self && a.Epoch == other.o.Epoch && a.Member && !a.Older
+				knows = knows || (a.Peer == other.self && a.Epoch == other.o.Epoch && a.Member && !a.Older)
 			}
 			if knows == n.o.Epoch.Same(other.o.Epoch) {
 				t.Errorf("%s knows of %s: %v; it knows %+v", n.o.Epoch, other.o.Epoch, knows, all)

@@ -295,7 +295,7 @@ func (p *pipe) look() (c *conn, dial <-chan struct{}, briefly bool, err error) {
 	}
 	// A bulk connection falls silent with its control connection. That one is up again, so this dial will succeed.
 	revived := p.lead != nil && silent(p.failed)
-	return nil, p.dial, p.fails > 0 && !revived || live, nil
+	return nil, p.dial, (p.fails > 0 && !revived) || live, nil
 }
 
 // peek returns the live connection or nil. Like get, it starts a dial if necessary.

@@ -229,7 +229,7 @@ func (n *Net) relay(ctx context.Context, c *tls.Conn, raw net.Conn, from, to clu
 // reach returns a TCP connection that a member serves for somebody else. It does not look for a member to which there
 // is no link.
 func (n *Net) reach(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
-	if !n.o.Allowed(to) || n.near(to) == nil && n.caller(to) == nil {
+	if !n.o.Allowed(to) || (n.near(to) == nil && n.caller(to) == nil) {
 		return nil, fault.New("relay", fault.Unreachable, "no link with %s", to.Short())
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))

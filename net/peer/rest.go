@@ -30,7 +30,7 @@ func (c *conn) due(now int64, links int) bool {
 	n, l := c.net, c.link
 	rested := time.Duration(now - c.lastSent.Load())
 	if c.bulk {
-		return rested >= n.o.restFor(true, links) || rested >= bulkPingEvery*n.o.Ping && c.busy()
+		return rested >= n.o.restFor(true, links) || (rested >= bulkPingEvery*n.o.Ping && c.busy())
 	}
 	if c.pings.Load() >= newPings && n.o.Standby(c.peer) {
 		return l.asking.Load() > 0 || rested >= n.o.restFor(true, links)

@@ -275,7 +275,7 @@ func TestBackoffIsLimited(t *testing.T) {
 	last := time.Duration(0)
 	for fails := 1; fails < 100; fails++ {
 		d := o.backoff(fails)
-		if d < last || d > o.BackoffMax || fails == 1 && d != o.BackoffMin {
+		if d < last || d > o.BackoffMax || (fails == 1 && d != o.BackoffMin) {
 			t.Fatalf("after %d failures: %v", fails, d)
 		}
 		last = d

@@ -94,7 +94,7 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 	stopped := time.Duration(now-n.looked.Load()) > n.o.Quiet/2+n.o.Ping // this process was stopped, not the peer
 	if c == nil || c.ctx.Err() != nil {
 		p.peek() // dial again, or the peer would count as silent until the next call
-		return fails > 0 || slow && !stopped
+		return fails > 0 || (slow && !stopped)
 	}
 	if stopped {
 		return false

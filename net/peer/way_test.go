@@ -106,7 +106,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 	var all []*Net
 	var mode atomic.Int32 // how well the second peer can be dialled: by all, by the third alone, or by nobody
 	all = newGroup(t, 3, closedOff(&all, func(from, to int) bool {
-		return to == 2 || to == 1 && (mode.Load() == 0 || mode.Load() == 1 && from == 2)
+		return to == 2 || (to == 1 && (mode.Load() == 0 || (mode.Load() == 1 && from == 2)))
 	}))
 	var last, got atomic.Int64
 	all[1].Serve(wire.KindAdmin, wire.KindAdmin, func(_ context.Context, _ cluster.PeerID, _ wire.Kind,
@@ -136,7 +136,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 			c.close(errBetter)
 		}
 	}
-	if !seen[Direct] || !seen[Inbound] && !seen[Relayed] {
+	if !seen[Direct] || (!seen[Inbound] && !seen[Relayed]) {
 		t.Errorf("only these ways were used: %v", seen)
 	}
 }
@@ -146,7 +146,7 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var all []*Net
 		var opened atomic.Bool
-		closed := closedOff(&all, func(from, to int) bool { return to == 0 || from == 2 && to == 1 && opened.Load() })
+		closed := closedOff(&all, func(from, to int) bool { return to == 0 || (from == 2 && to == 1 && opened.Load()) })
 		all = newGroupInMemory(t, 3, func(i int, o *Options) {
 			closed(i, o)
 			o.Ping = 100 * time.Millisecond // the link looks for a better way only after many pings

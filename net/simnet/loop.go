@@ -78,7 +78,7 @@ func (l *Loop) pass(from, to cluster.PeerID) (at *Port, delay time.Duration, ok 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at = l.ports[to]
-	if at == nil || !l.links.open(from, to) || l.weather.Loss > 0 && l.rng.Float64() < l.weather.Loss {
+	if at == nil || !l.links.open(from, to) || (l.weather.Loss > 0 && l.rng.Float64() < l.weather.Loss) {
 		return nil, 0, false
 	}
 	return at, l.weather.delay(l.rng), true

@@ -53,7 +53,7 @@ func (n *Net) Open(from, to cluster.PeerID) bool { return n.links.open(from, to)
 
 // Send starts the delivery of a notice, or drops it.
 func (n *Net) Send(now time.Duration, from, to cluster.PeerID, m wire.Message) {
-	if !n.links.open(from, to) || n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss {
+	if !n.links.open(from, to) || (n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss) {
 		return
 	}
 	at := max(now+n.weather.delay(n.rng), n.last[way{from, to}])

@@ -119,7 +119,7 @@ func TestAgainstAByteMap(t *testing.T) {
 					}
 					continue
 				case err != nil:
-					if !errors.Is(err, ErrNoSpace) || place.start >= 0 && n != Buddy && n != TLSF {
+					if !errors.Is(err, ErrNoSpace) || (place.start >= 0 && n != Buddy && n != TLSF) {
 						t.Fatalf("seed %d: %s %d: %v, the model has %v", s, n, want, err, place)
 					}
 					continue
@@ -129,7 +129,7 @@ func TestAgainstAByteMap(t *testing.T) {
 				}
 				switch n {
 				case Buddy:
-					if g.Address%g.Block != 0 || g.Block&(g.Block-1) != 0 || g.Block >= 2*want && want > 1 {
+					if g.Address%g.Block != 0 || g.Block&(g.Block-1) != 0 || (g.Block >= 2*want && want > 1) {
 						t.Fatalf("seed %d: %d got %+v", s, want, g)
 					}
 				case TLSF:
@@ -162,8 +162,8 @@ func TestAgainstAByteMap(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := Measure(a.Blocks()); n != Buddy && got.Holes != len(regions) || n == Buddy &&
-			got.Holes != bits.OnesCount64(uint64(size)) {
+		if got := Measure(a.Blocks()); (n != Buddy && got.Holes != len(regions)) || (n == Buddy &&
+			got.Holes != bits.OnesCount64(uint64(size))) {
 			t.Fatalf("seed %d: %s: all is free, in %d holes", s, n, got.Holes)
 		}
 	}

@@ -60,7 +60,7 @@ func (s *Slab) Allocate(size int64) (Grant, error) {
 		if sl.gone || sl.count == s.perSlab {
 			continue
 		}
-		if chosen < 0 || s.slabs[chosen].count == 0 && sl.count > 0 {
+		if chosen < 0 || (s.slabs[chosen].count == 0 && sl.count > 0) {
 			chosen = i
 		}
 	}

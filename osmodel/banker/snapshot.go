@@ -56,7 +56,7 @@ func snapshotOf(lines []trace.Line) (Snapshot, error) {
 // resource adds the resource of a line, and sets its total if the line has it.
 func (s *Snapshot) resource(l trace.Line) error {
 	if len(l.Words) < 3 || len(l.Words) > 4 || !slices.Contains([]string{"has", "holds", "wants"}, l.Words[1]) ||
-		l.Words[1] == "has" && len(l.Words) != 3 {
+		(l.Words[1] == "has" && len(l.Words) != 3) {
 		return l.Errorf("want RESOURCE has N, PROCESS holds RESOURCE [N] or PROCESS wants RESOURCE [N]")
 	}
 	has := l.Words[1] == "has"

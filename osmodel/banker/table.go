@@ -140,7 +140,7 @@ func separate(text string) (rest string, taken []trace.Line, err error) {
 		}
 		// A header may begin with such a word too, but it ends with a name.
 		last := l.Words[len(l.Words)-1]
-		if verbOf(l.Words[0]) == "exit" || isVerb(l.Words[0]) && !strings.ContainsFunc(last, unicode.IsLetter) {
+		if verbOf(l.Words[0]) == "exit" || (isVerb(l.Words[0]) && !strings.ContainsFunc(last, unicode.IsLetter)) {
 			taken, texts[l.Number-1] = append(taken, l), ""
 		}
 	}

@@ -130,7 +130,7 @@ func Validate(processes []Process, o Options) error {
 	if len(processes) > MaxProcesses {
 		return fmt.Errorf("cpu: %d processes, at most %d", len(processes), MaxProcesses)
 	}
-	if o.CPUs < 0 || o.CPUs > MaxCPUs || o.CPUs > 1 && (o.SwitchCost > 0 || o.Trace) {
+	if o.CPUs < 0 || o.CPUs > MaxCPUs || (o.CPUs > 1 && (o.SwitchCost > 0 || o.Trace)) {
 		return fmt.Errorf("cpu: 1 to %d CPUs, and one alone if switches cost something or steps are kept", MaxCPUs)
 	}
 	for _, n := range []int64{o.SwitchCost, o.Quantum, o.Aging, o.Allotment, o.Boost, o.Latency, o.Granularity} {

@@ -46,17 +46,17 @@ func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
 		return int64(ps[i].Priority)
 	}
 	better := func(now int64, a, b int) bool { // a runs before b; the search goes from the front of ready
-		tie := ps[a].Arrival < ps[b].Arrival || ps[a].Arrival == ps[b].Arrival && a < b
+		tie := ps[a].Arrival < ps[b].Arrival || (ps[a].Arrival == ps[b].Arrival && a < b)
 		switch o.Name {
 		case d.SJF, d.SRTF:
-			return st[a].rest < st[b].rest || st[a].rest == st[b].rest && tie
+			return st[a].rest < st[b].rest || (st[a].rest == st[b].rest && tie)
 		case d.Priority:
 			ra, rb := base(a), base(b)
 			if o.Aging > 0 {
 				ra += (now - st[a].since) / o.Aging
 				rb += (now - st[b].since) / o.Aging
 			}
-			return ra > rb || ra == rb && o.Quantum == 0 && tie
+			return ra > rb || (ra == rb && o.Quantum == 0 && tie)
 		case d.MLFQ:
 			return st[a].level < st[b].level
 		}
@@ -230,8 +230,8 @@ func TestEverySchedule(t *testing.T) {
 			case Switch:
 				switching += g.End - g.Start
 			}
-			if i > 0 && (g.Start != got.Gantt[i-1].End || g.Kind == Run && got.Gantt[i-1].Kind == Run &&
-				g.ID == got.Gantt[i-1].ID) {
+			if i > 0 && (g.Start != got.Gantt[i-1].End || (g.Kind == Run && got.Gantt[i-1].Kind == Run &&
+				g.ID == got.Gantt[i-1].ID)) {
 				fail("the chart has a gap, or slices that touch")
 			}
 		}

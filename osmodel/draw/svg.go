@@ -133,7 +133,7 @@ func escape(words string) string {
 			b.WriteString("&amp;")
 		case r == '"':
 			b.WriteString("&quot;")
-		case r < 0x20 && r != '\t' || r == 0xFFFE || r == 0xFFFF:
+		case (r < 0x20 && r != '\t') || r == 0xFFFE || r == 0xFFFF:
 			b.WriteRune('\uFFFD')
 		default:
 			b.WriteRune(r)

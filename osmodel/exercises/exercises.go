@@ -172,7 +172,7 @@ func monitor(b *strings.Builder, r *rand.Rand) {
 	inside, left := "", []string{"A", "B", "C", "D"}
 	for range 12 {
 		switch {
-		case inside == "" || len(left) > 0 && r.IntN(3) == 0:
+		case inside == "" || (len(left) > 0 && r.IntN(3) == 0):
 			if len(left) == 0 {
 				return
 			}

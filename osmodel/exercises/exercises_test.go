@@ -94,8 +94,8 @@ func TestGeneratedBanksBeginSafe(t *testing.T) {
 		}
 		for _, op := range p.Ops {
 			s := b.Do(op)
-			if op.Verb == "process" && s.Err != nil || op.Verb == "request" && s.Outcome == banker.Granted &&
-				s.Safe == nil {
+			if (op.Verb == "process" && s.Err != nil) || (op.Verb == "request" && s.Outcome == banker.Granted &&
+				s.Safe == nil) {
 				t.Fatalf("seed %d: %+v", seed, s)
 			}
 			if op.Verb == "request" {

@@ -202,7 +202,7 @@ func TestSemaphoreInvariant(t *testing.T) {
 					order = slices.Delete(order, k, k+1)
 				}
 			}
-			if v := sem.Value(); v != initial+posts-done || v < 0 || v > 0 && len(order) > 0 ||
+			if v := sem.Value(); v != initial+posts-done || v < 0 || (v > 0 && len(order) > 0) ||
 				!slices.Equal(sem.Waiting(), order) {
 				t.Fatalf("seed %d: value %d = %d + %d - %d, waiting %v", s, v, initial, posts, done, order)
 			}
@@ -375,7 +375,7 @@ func TestReadWriteLockInvariant(t *testing.T) {
 				delete(waiting, w.Who)
 			}
 			readers, writer := l.Holders()
-			if writer != "" && len(readers) > 0 || writer == "" && len(readers) == 0 && len(waiting) > 0 {
+			if (writer != "" && len(readers) > 0) || (writer == "" && len(readers) == 0 && len(waiting) > 0) {
 				t.Fatalf("seed %d: readers %v, writer %q, waiting %v", s, readers, writer, waiting)
 			}
 		}

@@ -82,7 +82,7 @@ func (c *Call) monitor(l trace.Line, rest []string) (err error) {
 }
 
 func (c *Call) send(l trace.Line, rest []string, object string) (err error) {
-	if len(rest) < 1 || len(rest) > 2 || len(rest) == 1 && object == SystemVObject {
+	if len(rest) < 1 || len(rest) > 2 || (len(rest) == 1 && object == SystemVObject) {
 		return l.Errorf("want %s", shapes[object])
 	}
 	c.Text = rest[0]

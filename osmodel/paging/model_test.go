@@ -66,7 +66,7 @@ func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 				better = nextUse(mem[k]) > nextUse(mem[max(f, 0)])
 			case LFU:
 				a, b := uses[k], uses[max(f, 0)]
-				better = a < b || a == b && lastUse(mem[k]) < lastUse(mem[max(f, 0)])
+				better = a < b || (a == b && lastUse(mem[k]) < lastUse(mem[max(f, 0)]))
 			}
 			if f < 0 || better {
 				f = k
@@ -237,11 +237,11 @@ func TestTranslationInLevels(t *testing.T) {
 				off := r.Int64N(1 << space.offsetBits)
 				w, err := space.Translate(page<<space.offsetBits | off)
 				frame, mapped := model[page]
-				if mapped != (err == nil) || mapped && w.Address != frame<<space.offsetBits|off {
+				if mapped != (err == nil) || (mapped && w.Address != frame<<space.offsetBits|off) {
 					t.Fatalf("seed %d: page %d: %+v, %v, the model has %d %v", s, page, w, err, frame, mapped)
 				}
-				if want := len(space.levelBits) + 1; mapped && !w.TLBHit && w.Accesses != want || w.TLBHit &&
-					w.Accesses != 1 {
+				if want := len(space.levelBits) + 1; (mapped && !w.TLBHit && w.Accesses != want) || (w.TLBHit &&
+					w.Accesses != 1) {
 					t.Fatalf("seed %d: %d accesses", s, w.Accesses)
 				}
 				if !mapped && !errors.Is(err, ErrNotMapped) {
@@ -308,7 +308,7 @@ func TestTranslationsFollowThePolicy(t *testing.T) {
 		}
 		var want float64
 		for i, a := range all {
-			if a.Physical != int64(a.Frame)*16+a.Logical%16 || a.TLBHit && (a.Fault || tlb == 0 || a.Accesses != 1) {
+			if a.Physical != int64(a.Frame)*16+a.Logical%16 || (a.TLBHit && (a.Fault || tlb == 0 || a.Accesses != 1)) {
 				t.Fatalf("seed %d: access %d: %+v", s, i, a)
 			}
 			if !a.TLBHit && !a.Fault && a.Accesses != 3 {

@@ -34,7 +34,7 @@ func unwrapCells(text string) string {
 		if text[end] == '\n' {
 			b.WriteString(strings.Repeat("#\n", breaks))
 			breaks, comment = 0, false
-		} else if at := strings.IndexByte(text[:end], '#'); at == 0 || at > 0 && at < end-1 { // not "Process #"
+		} else if at := strings.IndexByte(text[:end], '#'); at == 0 || (at > 0 && at < end-1) { // not "Process #"
 			comment = true
 		}
 		text = text[end+1:]

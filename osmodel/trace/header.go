@@ -92,7 +92,7 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 	}
 	fit := func(h header) int { return -max(h.width-len(h.cells), len(h.cells)-h.width) }
 	for _, s := range []rune{sep, ';', ',', '\t', space} {
-		if s == 0 || s != space && !strings.ContainsRune(text, s) {
+		if s == 0 || (s != space && !strings.ContainsRune(text, s)) {
 			continue
 		}
 		if s == space && ok && best.fitsRows(below) {
@@ -254,7 +254,7 @@ func (f Form) isTitleOrData(h header) bool {
 	case len(h.cells) == 1 && f.required() == 1: // any word over a list
 		return true
 	case h.sep == space:
-		return len(h.cells) != h.width || unknown && h.named < 2
+		return len(h.cells) != h.width || (unknown && h.named < 2)
 	case narrow:
 		return !onlyColumns
 	}
@@ -265,7 +265,7 @@ func (f Form) isTitleOrData(h header) bool {
 // standsApart reports whether the first of rows, with header h that does not fit, is a title: an empty line and a plain
 // line of data follow it.
 func (f Form) standsApart(h header, rows []row, sep rune) bool {
-	if f.Data == nil || h.literal || !rows[0].last || len(rows) == 1 || h.missing < 0 && len(h.cells) >= h.width {
+	if f.Data == nil || h.literal || !rows[0].last || len(rows) == 1 || (h.missing < 0 && len(h.cells) >= h.width) {
 		return false
 	}
 	words := split(rows[1].text, sep)
@@ -291,7 +291,7 @@ func (f Form) guess(h header, line int, below []row) (notes []string) {
 	}
 	n := namesOf(f.Columns)
 	for k, c := range f.Columns[:len(h.cells)] {
-		if h.at[k] != nil || !numeric.MatchString(c.Default) || n.known(h.cells[k]) && key(h.cells[k]) != "time" {
+		if h.at[k] != nil || !numeric.MatchString(c.Default) || (n.known(h.cells[k]) && key(h.cells[k]) != "time") {
 			continue
 		}
 		if slices.ContainsFunc(below, func(r row) bool {

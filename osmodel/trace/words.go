@@ -51,10 +51,10 @@ func cut(line string, sep rune) []string {
 		if r == '"' {
 			quoted = !quoted
 		}
-		return !quoted && (r == sep || sep == space && unicode.IsSpace(r))
+		return !quoted && (r == sep || (sep == space && unicode.IsSpace(r)))
 	}
 	if strings.Count(line, `"`)%2 != 0 { // a quote without an end is an ordinary character
-		at = func(r rune) bool { return r == sep || sep == space && unicode.IsSpace(r) }
+		at = func(r rune) bool { return r == sep || (sep == space && unicode.IsSpace(r)) }
 	}
 	if sep == space {
 		return strings.FieldsFunc(line, at)

@@ -31,7 +31,7 @@ func ReadTrace(r io.Reader) (*Graph, error) {
 	}
 	g := NewGraph()
 	for _, l := range lines {
-		if len(l.Words) != 3 || l.Words[1] != "holds" && l.Words[1] != "wants" {
+		if len(l.Words) != 3 || (l.Words[1] != "holds" && l.Words[1] != "wants") {
 			return nil, l.Errorf("want PROCESS holds RESOURCE or PROCESS wants RESOURCE")
 		}
 		for i, what := range []string{"PROCESS", "", "RESOURCE"} {

@@ -124,7 +124,7 @@ func (b *bank) request(ctx context.Context, a BankAsk) (BankDone, error) {
 		defer cancel()
 		err = b.await(bound, a.Process)
 	}
-	if err == nil || !outcomeUnknown(err) && fault.KindOf(err) != fault.Canceled {
+	if err == nil || (!outcomeUnknown(err) && fault.KindOf(err) != fault.Canceled) {
 		return doc, err
 	}
 	return doc, b.giveUp(ctx, a.Process, err)

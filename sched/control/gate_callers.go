@@ -184,6 +184,6 @@ func (f *fields) waits(ctx context.Context, caller string) (done func()) {
 		return func() {}
 	}
 	return f.from.all.processes.showWaiting(ctx, func(x plane.Process) bool {
-		return strconv.FormatInt(int64(x.PID), 10) == caller || x.Name == caller && x.Task == 0
+		return strconv.FormatInt(int64(x.PID), 10) == caller || (x.Name == caller && x.Task == 0)
 	})
 }

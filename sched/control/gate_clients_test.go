@@ -29,8 +29,8 @@ func TestClientsBeginWithALargeMessage(t *testing.T) {
 		defer c.Close()
 		err = c.Ask(ctx, "GET_MEM", client.Fields{"key": "k", "note": large}, nil)
 		refusal := (*client.Error)(nil)
-		if token == d.token && err != nil ||
-			token != d.token && (!errors.As(err, &refusal) || refusal.Kind != "permission denied") {
+		if (token == d.token && err != nil) ||
+			(token != d.token && (!errors.As(err, &refusal) || refusal.Kind != "permission denied")) {
 			t.Errorf("%s: %v", token, err)
 		}
 	}

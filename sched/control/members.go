@@ -64,7 +64,7 @@ func checkGroup(id *plane.Identity, group string) error {
 		return fault.Advise(fault.New("task-group", fault.Permission, "this machine has no group %q", group),
 			"sudo dfsd config set task-group GROUP")
 	}
-	if id == nil || id.UID == 0 || id.GID != uint32(gid) && !slices.Contains(id.Groups, uint32(gid)) {
+	if id == nil || id.UID == 0 || (id.GID != uint32(gid) && !slices.Contains(id.Groups, uint32(gid))) {
 		return fault.Advise(fault.New("task-group", fault.Permission, "only members of %s may run tasks here", group),
 			"sudo usermod -aG %s $USER, then log in again", group)
 	}

@@ -85,7 +85,7 @@ func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Resul
 		return res, err
 	}
 	r, aerr := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: op.Arena})
-	if aerr != nil || op.Fit != "" && op.Fit != r.Arenas[0].Fit {
+	if aerr != nil || (op.Fit != "" && op.Fit != r.Arenas[0].Fit) {
 		return res, cmp.Or(aerr, err)
 	}
 	return m.log.propose(ctx, &plane.Allocate{Arena: op.Arena, Name: op.Process, Size: op.Size})

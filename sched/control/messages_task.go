@@ -72,7 +72,7 @@ func (t *taskMessages) submit(ctx context.Context, f *fields) (map[string]any, e
 
 // submitTo submits a task to a peer, "" for any.
 func (t *taskMessages) submitTo(ctx context.Context, a TaskAsk, peer string) (Submitted, error) {
-	if peer == "" || a.Confidential && peer == t.log.Self() { // where a confidential task runs anyway
+	if peer == "" || (a.Confidential && peer == t.log.Self()) { // where a confidential task runs anyway
 		return t.submitter.submit(ctx, a)
 	}
 	if a.Confidential {
@@ -119,11 +119,11 @@ func (t *taskMessages) result(ctx context.Context, f *fields) (map[string]any, e
 func (t *taskMessages) resultOf(ctx context.Context, x TaskInfo) map[string]any {
 	a := summary(x)
 	a["type"] = "CPU_RESULT"
-	if x.ExitCode == nil || len(x.Result) > 0 && string(x.Result) != "null" {
+	if x.ExitCode == nil || (len(x.Result) > 0 && string(x.Result) != "null") {
 		return a
 	}
 	output, errors := t.printed(ctx, x.ID)
-	if len(x.Result) == 0 || output != nil && output != "" { // a function that returned nothing may print nothing
+	if len(x.Result) == 0 || (output != nil && output != "") { // a function that returned nothing may print nothing
 		a["output"] = output
 	}
 	if errors != "" {

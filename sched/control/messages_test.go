@@ -240,7 +240,7 @@ func TestUnwrittenAnswersAreTakenBack(t *testing.T) {
 	for _, shut := range []bool{true, false} {
 		message := talk(shut, `{"type": "RECEIVE_MESSAGE", "queue": "q"}`)
 		grant := talk(shut, `{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 5, "hold": 3600}`)
-		if shut != (message == nil) || !shut && (message["message"] != "hello" || grant["grant"] == nil) {
+		if shut != (message == nil) || (!shut && (message["message"] != "hello" || grant["grant"] == nil)) {
 			t.Errorf("shut %v: %v, %v", shut, message, grant)
 		}
 	}

@@ -111,7 +111,7 @@ func (p *processes) change(ctx context.Context, do uint8, a ProcessAsk) (Process
 			p.bind(ctx)
 		}
 	}
-	if err != nil || do != plane.ProcessTerminate && op.Signal != string(proc.Kill) {
+	if err != nil || (do != plane.ProcessTerminate && op.Signal != string(proc.Kill)) {
 		return doc, err
 	}
 	bound, cancel := withinOrDefault(ctx, a.Timeout)
@@ -138,7 +138,7 @@ func (p *processes) wait(ctx context.Context, a ProcessAsk) (doc ProcessDone, er
 	asked := false
 	err = p.topics.until(bound, plane.TopicProcesses, func(ctx context.Context) (bool, error) {
 		r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, false)
-		if err != nil || asked && !mayWait(r.Processes, a) {
+		if err != nil || (asked && !mayWait(r.Processes, a)) {
 			return false, err
 		}
 		asked = true
@@ -155,7 +155,7 @@ func (p *processes) wait(ctx context.Context, a ProcessAsk) (doc ProcessDone, er
 // mayWait reports whether a wait would end now: a child has ended, or an error says why none will.
 func mayWait(all []plane.Process, a ProcessAsk) bool {
 	i := slices.IndexFunc(all, func(x plane.Process) bool { return uint64(x.PID) == a.PID && x.Alive() })
-	if i < 0 || a.Other != 0 && !slices.Contains(all[i].Children, proc.PID(a.Other)) {
+	if i < 0 || (a.Other != 0 && !slices.Contains(all[i].Children, proc.PID(a.Other))) {
 		return true
 	}
 	return slices.ContainsFunc(all, func(x plane.Process) bool {

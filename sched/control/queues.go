@@ -162,7 +162,7 @@ func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
 		}
 	}
 	switch {
-	case err == nil && res.Outcome == plane.Empty || fault.KindOf(err) == fault.Timeout:
+	case (err == nil && res.Outcome == plane.Empty) || fault.KindOf(err) == fault.Timeout:
 		err = fault.New("queue receive", fault.Timeout, "%s has nothing to receive", a.Name)
 		return Message{}, fault.Advise(err, "dfsctl queue list")
 	case err != nil:
@@ -209,7 +209,7 @@ func (q *queues) await(ctx context.Context, op *plane.Receive) (plane.Result, er
 		if op.Session != 0 {
 			own := *op
 			own.Own = true
-			if res, received, err := q.take(ctx, &own); received || err != nil && !outcomeUnknown(err) {
+			if res, received, err := q.take(ctx, &own); received || (err != nil && !outcomeUnknown(err)) {
 				return res, err
 			}
 		}

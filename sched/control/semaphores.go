@@ -102,7 +102,7 @@ func (s *semaphores) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
 	defer cancel()
 	var pending bool
 	g.Token, pending, err = s.grant(bound, op)
-	if ctx.Err() != nil || err != nil && (pending || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled) {
+	if ctx.Err() != nil || (err != nil && (pending || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled)) {
 		g.Token, err = s.giveUp(ctx, op, err)
 	}
 	if err == nil && a.Consume {

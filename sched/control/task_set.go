@@ -131,7 +131,7 @@ func (t *tasks) siblings(ctx context.Context, a TaskName) (Siblings, error) {
 	err = t.each(ctx, 0, func(x plane.Task) {
 		done[x.ID] = x.State == plane.TaskDone
 		spec := t.specOf(x)
-		if batchOf(x.Owner, spec) != wanted || wanted.name.Size == 0 && x.Batch != one.Batch {
+		if batchOf(x.Owner, spec) != wanted || (wanted.name.Size == 0 && x.Batch != one.Batch) {
 			return
 		}
 		sibling := Sibling{ID: taskID(x.ID), State: x.State.String(), Input: bytetext.Text(inputOf(spec))}

@@ -104,7 +104,7 @@ func (p *processes) signal(ctx context.Context, a ProcessAsk, group bool) (Proce
 func (p *processes) members(ctx context.Context, pid uint64, group bool) (found []plane.Process, err error) {
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskProcesses})
 	for _, x := range r.Processes {
-		if x.Alive() && (uint64(x.PID) == pid && !group || uint64(x.Group) == pid && group) {
+		if x.Alive() && ((uint64(x.PID) == pid && !group) || (uint64(x.Group) == pid && group)) {
 			found = append(found, x)
 		}
 	}

@@ -238,7 +238,7 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 		r, err = s.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: doc.first})
 		doc.Again = err == nil && first(r.Tasks).Private != names[0]
 	}
-	if doc.Again || err != nil && !outcomeUnknown(err) { // this request has created no tasks
+	if doc.Again || (err != nil && !outcomeUnknown(err)) { // this request has created no tasks
 		for _, n := range names {
 			s.secrets.DeleteSecret(n)
 		}

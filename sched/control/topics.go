@@ -74,7 +74,7 @@ func (t *topics) until(ctx context.Context, topic string, look func(context.Cont
 	defer off()
 	for {
 		done, err := look(ctx)
-		if done || err != nil && !outcomeUnknown(err) {
+		if done || (err != nil && !outcomeUnknown(err)) {
 			return err
 		}
 		if !clock.Await(ctx, changed) {

@@ -109,7 +109,7 @@ func (o *Vacate) apply(m *machine) (res Result, err error) {
 		if !o.All && b.Start == o.Address && b.Name != o.Process {
 			other = b.Name
 		}
-		if b.Name != o.Process || !o.All && b.Start != o.Address {
+		if b.Name != o.Process || (!o.All && b.Start != o.Address) {
 			return false
 		}
 		res.Count += b.Size

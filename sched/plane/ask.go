@@ -230,7 +230,7 @@ func cut[T any](all []T, limit int, size func(T) int) ([]T, bool) {
 	sum := 0
 	for i, e := range all {
 		sum += size(e)
-		if i == limit || sum > askedBytes && i > 0 {
+		if i == limit || (sum > askedBytes && i > 0) {
 			return all[:i], true
 		}
 	}

@@ -15,7 +15,7 @@ func TestPeersForAMembersTask(t *testing.T) {
 		all &^ MemberNetwork: "task-network", all &^ RuntimesOf("native"): "cannot run native programs",
 	} {
 		got := (&Report{Runtimes: bits}).Lacks(task.Ready())
-		if !strings.Contains(got, want) || want == "" && got != "" {
+		if !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%x: %q, want %q", bits, got, want)
 		}
 	}

@@ -116,7 +116,7 @@ func (o *SetQuota) check() error {
 	}
 	all := append(o.things(), o.Lift...)
 	for i, of := range all {
-		if of != OfTasks && of != OfKeys && of != OfBytes || slices.Contains(all[:i], of) {
+		if (of != OfTasks && of != OfKeys && of != OfBytes) || slices.Contains(all[:i], of) {
 			return fault.New("quota", fault.Invalid, "%q: each of %s, %s and %s once", of, OfTasks, OfKeys, OfBytes)
 		}
 	}

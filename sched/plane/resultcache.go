@@ -40,7 +40,7 @@ func (x *cachedResult) fields(f *wire.Fields) {
 
 // cacheResult enters the result of t in the cache, if the submitter or the runtime guarantees that it is repeatable.
 func (m *machine) cacheResult(s *Schedule, t *Task) {
-	if len(t.Same) == 0 || s.Results == 0 || !t.TrustCache && !t.Repeatable {
+	if len(t.Same) == 0 || s.Results == 0 || (!t.TrustCache && !t.Repeatable) {
 		return
 	}
 	var old cachedResult
@@ -78,7 +78,7 @@ func (m *machine) reuseResult(s *Schedule, t *Task) bool {
 	var x cachedResult
 	var was Task
 	if !m.load(key(keyCached, string(t.Same)), &x) || !m.fresh(x, s) || !m.load(key(keyTask, x.Task), &was) ||
-		!t.TrustCache && !was.Repeatable {
+		(!t.TrustCache && !was.Repeatable) {
 		s.Misses++
 		return false
 	}

@@ -31,7 +31,7 @@ func TestWhatRolesMayPropose(t *testing.T) {
 		for role, want := range map[cluster.Role]fault.Kind{
 			cluster.Admin: ok, cluster.User: x.want, cluster.Reader: fault.ReadOnly, cluster.Reader + 1: fault.ReadOnly,
 		} {
-			if err := permit(role, x.op); want == ok && err != nil || want != ok && !errors.Is(err, want) {
+			if err := permit(role, x.op); (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
 				t.Errorf("%s by %v: %v, want %v", nameOf(x.op), role, err, want)
 			}
 		}

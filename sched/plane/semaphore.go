@@ -68,7 +68,7 @@ func (o *CreateSemaphore) fields(f *wire.Fields) {
 }
 
 func (o *CreateSemaphore) check() error {
-	if o.Permits > PermitsMax || o.Binary && o.Permits > 1 {
+	if o.Permits > PermitsMax || (o.Binary && o.Permits > 1) {
 		return fault.New("semaphore", fault.Invalid, "0 to %d permits, a binary one at most 1", PermitsMax)
 	}
 	return checkName("semaphore", o.Name)
@@ -254,7 +254,7 @@ func (o *Signal) apply(m *machine) (Result, error) {
 		return Result{}, err
 	}
 	if o.Token == 0 {
-		if s.Binary && s.Permits+o.Permits > 1 || s.Permits+o.Permits > PermitsMax {
+		if (s.Binary && s.Permits+o.Permits > 1) || s.Permits+o.Permits > PermitsMax {
 			return Result{}, fault.New("semaphore", fault.Quota, "%s has %d permits, and takes no more", o.Name,
 				s.Permits)
 		}

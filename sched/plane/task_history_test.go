@@ -76,8 +76,8 @@ func TestResultsAreUsedAgain(t *testing.T) {
 	runs(same("b")) // a task without TrustCache does not rely on the word of another submitter
 	first := w.submit(same("a"), same("c"), certain)
 	for i, of := range []uint64{a, 0, b} {
-		if x := w.task(first + uint64(i)); x.ResultFrom != of || x.State.Ended() != (of > 0) || of > 0 &&
-			string(x.Result) != fmt.Sprint(of) {
+		if x := w.task(first + uint64(i)); x.ResultFrom != of || x.State.Ended() != (of > 0) || (of > 0 &&
+			string(x.Result) != fmt.Sprint(of)) {
 			t.Fatalf("%+v", x)
 		}
 	}

@@ -54,8 +54,8 @@ func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
 	}
 	size, full := 0, false
 	err = each(v.r, key(keyEvent), key(keyEvent, from), unbounded, func(e *event) bool {
-		if full = full || len(es) > 0 && e.Modified != es[len(es)-1].Modified &&
-			(len(es) >= limit || size > askedBytes); full {
+		if full = full || (len(es) > 0 && e.Modified != es[len(es)-1].Modified &&
+			(len(es) >= limit || size > askedBytes)); full {
 			return false
 		}
 		size += len(e.Key) + len(e.Value)

@@ -42,7 +42,7 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 			out := run(t, r, Job{Runtime: runtime,
 				Code: Code{Program: []byte("def main(): return files.list('/d')"), Function: "main"},
 				View: View{Binds: binds}})
-			if strings.Contains(string(out.Result), "secret") || runtime == Native && out.Cause != Refused {
+			if strings.Contains(string(out.Result), "secret") || (runtime == Native && out.Cause != Refused) {
 				t.Errorf("%s %v: %s %+v", runtime, binds, out.Result, out)
 			}
 			if entries, _ := os.ReadDir(victim); len(entries) != 1 {
@@ -77,8 +77,8 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 		var text, errs buffer
 		j.Command, j.As, j.Stdout, j.Stderr = []string{"sh", "-c", "cd /root/dfs; " + script}, ann, &text, &errs
 		out := run(t, r, j)
-		if text.String() != "1234\n1234 77\noursrefused\n" || !strings.HasSuffix(errs.String(), "refused\n") &&
-			!strings.Contains(errs.String(), "refused\n") || out.ExitCode != 0 {
+		if text.String() != "1234\n1234 77\noursrefused\n" || (!strings.HasSuffix(errs.String(), "refused\n") &&
+			!strings.Contains(errs.String(), "refused\n")) || out.ExitCode != 0 {
 			t.Errorf("%+v %q %q", out, text.String(), errs.String())
 		}
 		if i, err := os.Stat(filepath.Join(drive, "ann", "new")); err != nil || i.Sys().(*syscall.Stat_t).Uid != 1234 {

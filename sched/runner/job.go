@@ -135,7 +135,7 @@ func (j Job) complete(d Limits) (Job, error) {
 	j.Limits = j.Limits.or(d.or(DefaultLimits))
 	l := j.Limits
 	j.Grace = first(j.Grace, limitGrace)
-	if os.Getuid() != 0 || j.As != nil && j.As.UID == 0 {
+	if os.Getuid() != 0 || (j.As != nil && j.As.UID == 0) {
 		j.As = nil
 	}
 	if len(j.Args) == 0 {

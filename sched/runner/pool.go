@@ -102,7 +102,7 @@ func (p *pool) choose(k key) (*interpreter, error) {
 	p.mu.Lock()
 	best := -1
 	for i, w := range p.idle {
-		if w.tasks > 0 && w.key == k || w.tasks == 0 && (best < 0 || p.idle[best].tasks == 0) {
+		if (w.tasks > 0 && w.key == k) || (w.tasks == 0 && (best < 0 || p.idle[best].tasks == 0)) {
 			best = i
 		}
 	}

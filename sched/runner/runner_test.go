@@ -167,8 +167,8 @@ func TestFunction(t *testing.T) {
 			var got, want any
 			json.Unmarshal(out.Result, &got)
 			json.Unmarshal([]byte(c.result), &want)
-			if out.Cause != Exited || out.ExitCode != 0 || fmt.Sprint(got) != fmt.Sprint(want) || got == nil &&
-				string(out.Result) != "null" {
+			if out.Cause != Exited || out.ExitCode != 0 || fmt.Sprint(got) != fmt.Sprint(want) || (got == nil &&
+				string(out.Result) != "null") {
 				t.Errorf("%s %s = %s, want %s (%+v)", c.program, c.args, out.Result, c.result, out)
 			}
 		}

@@ -214,7 +214,7 @@ func (w *Worker) readTask(ctx context.Context, id uint64) (plane.Reply, error) {
 		bound, cancel := context.WithTimeout(ctx, opWithin)
 		r, _, err := w.o.Daemon.Ask(bound, plane.AskTaskWithProgram(id), false)
 		cancel()
-		if kind := fault.KindOf(err); ctx.Err() != nil || kind != fault.Unreachable && kind != fault.Timeout {
+		if kind := fault.KindOf(err); ctx.Err() != nil || (kind != fault.Unreachable && kind != fault.Timeout) {
 			return r, err
 		}
 		clock.Sleep(ctx, retryAfter)

@@ -52,7 +52,7 @@ func (m fakeMachine) Runtimes() []string { return []string{"auto"} }
 var errImpossible = errors.New("this machine cannot run it")
 
 func (m fakeMachine) Start(ctx context.Context, j Job) (Process, error) {
-	if j.Task.Name == "impossible" || j.Task.OnDrive() && j.Mount == "" {
+	if j.Task.Name == "impossible" || (j.Task.OnDrive() && j.Mount == "") {
 		return nil, errImpossible
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -90,7 +90,7 @@ func (p *sleeper) run() {
 	defer close(p.done)
 	fmt.Fprintf(p.j.Output.Writer(Stdout), "attempt %d\n", p.j.Task.Attempt)
 	p.end = plane.Ending{Cause: plane.Exited, Result: []byte(`"` + p.m.peer + `"`)}
-	if p.j.Task.Name == "fail" || p.j.Task.Name == "picky" && p.m.peer != "host-b" {
+	if p.j.Task.Name == "fail" || (p.j.Task.Name == "picky" && p.m.peer != "host-b") {
 		p.end.ExitCode = 1
 	}
 	for left := p.left(); left > 0; left = p.left() {

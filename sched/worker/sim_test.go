@@ -467,7 +467,7 @@ func play(t *testing.T, seed uint64) {
 		if s.Name == "fail" || x.Lost >= plane.LostMax {
 			want = plane.TaskFailed
 		}
-		if x.State != want || s.Name == "fail" && x.Cause == plane.Exited && x.Failures != s.Retries {
+		if x.State != want || (s.Name == "fail" && x.Cause == plane.Exited && x.Failures != s.Retries) {
 			t.Errorf("seed %d: %+v", seed, x)
 		}
 		if want == plane.TaskDone && string(x.Result) != `"`+x.Peer+`"` {

@@ -127,7 +127,7 @@ func (f *dirtyFile) undo(in *os.File, luck Luck) error {
 	}
 	for i, w := range slices.Backward(f.writes) {
 		for at, old := range w.sectors() {
-			if w.shrinks && i >= sized || !w.shrinks && !luck.survives() {
+			if (w.shrinks && i >= sized) || (!w.shrinks && !luck.survives()) {
 				put(at, old)
 			}
 		}

@@ -19,7 +19,7 @@ type Luck struct {
 	Rand  *rand.Rand // not needed if Share is 0 or 1
 }
 
-func (l Luck) survives() bool { return l.Share == 1 || l.Share > 0 && l.Rand.Float64() < l.Share }
+func (l Luck) survives() bool { return l.Share == 1 || (l.Share > 0 && l.Rand.Float64() < l.Share) }
 
 // prefix returns how many of n changes survive, if they reach the disk in their order.
 func (l Luck) prefix(n int) int {

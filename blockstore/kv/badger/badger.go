@@ -369,7 +369,7 @@ func (s *Store) releaseLocked(gen *generation) error {
 		return nil
 	}
 	var err error
-	failed := s.brokenLocked(gen) != nil || !gen.wiped && s.options.tooFullToClose()
+	failed := s.brokenLocked(gen) != nil || (!gen.wiped && s.options.tooFullToClose())
 	if !failed {
 		err = fault.Wrap("kv close", gen.close())
 	} else if runtime.GOOS == "windows" && gen.log.compactions.lost.Load() && !s.options.tooFullToClose() {

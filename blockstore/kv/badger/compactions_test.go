@@ -56,7 +56,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 			s.Close()
 		}
 		for _, err := range []error{verified, read, opened} {
-			if blocked && !errors.Is(err, fault.Corrupt) || !blocked && (err != nil || !found) {
+			if (blocked && !errors.Is(err, fault.Corrupt)) || (!blocked && (err != nil || !found)) {
 				t.Errorf("blocked %v: verify %v; read %v, %v; open %v", blocked, verified, found, read, opened)
 			}
 		}

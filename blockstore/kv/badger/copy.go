@@ -24,7 +24,7 @@ func Copy(from, to string) (closed bool, err error) {
 			newest, name = n, e.Name()
 		}
 	}
-	if errors.Is(err, os.ErrNotExist) || err == nil && name == "" {
+	if errors.Is(err, os.ErrNotExist) || (err == nil && name == "") {
 		return false, fault.New(op, fault.NotExist, "%s", from)
 	}
 	if err != nil {

@@ -112,7 +112,7 @@ func reopen(t *testing.T, dir string, files image, o Options) (uint64, error) {
 	}
 	newest := s.Newest()
 	for v := uint64(1); v <= imageVersions; v++ {
-		if got, found := get(t, s, newest, fmt.Sprint(v)); found != (v <= newest) || found && got != valueOf(v) {
+		if got, found := get(t, s, newest, fmt.Sprint(v)); found != (v <= newest) || (found && got != valueOf(v)) {
 			err = fmt.Errorf("version %d has %q for key %d", newest, got, v)
 		}
 	}

@@ -64,7 +64,7 @@ func (t *txn) Commit() error {
 	gen, newest, broken := s.gen, s.newest, s.brokenLocked(s.gen)
 	s.mu.Unlock()
 	switch {
-	case t.gen == nil || gen == nil || t.gen != gen && t.gen.dir != gen.copyOf:
+	case t.gen == nil || gen == nil || (t.gen != gen && t.gen.dir != gen.copyOf):
 		return fault.New("kv commit", fault.Closed, "version %d", t.number)
 	case broken != nil:
 		return broken

@@ -207,7 +207,7 @@ func (c *catalog) readManifest(o bdg.Options) error {
 		return corrupt("a record of " + bdg.ManifestFilename + " has a wrong length")
 	}
 	c.tables = manifest.Tables
-	c.torn = len(rest) > 0 || end > emptyManifest && binary.BigEndian.Uint64(last) == 0
+	c.torn = len(rest) > 0 || (end > emptyManifest && binary.BigEndian.Uint64(last) == 0)
 	return nil
 }
 

@@ -328,7 +328,7 @@ func testConcurrent(t *testing.T, s kv.Store) {
 					n++
 					return true
 				})
-				if err != nil || version > 0 && n != keys {
+				if err != nil || (version > 0 && n != keys) {
 					t.Errorf("at %d: %d keys, %v", version, n, err)
 				}
 				r.Close()

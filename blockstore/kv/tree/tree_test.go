@@ -76,7 +76,7 @@ func check(t *testing.T, n *node, lo, hi []byte) {
 	if n == nil {
 		return
 	}
-	if lo != nil && bytes.Compare(n.key, lo) <= 0 || hi != nil && bytes.Compare(n.key, hi) >= 0 {
+	if (lo != nil && bytes.Compare(n.key, lo) <= 0) || (hi != nil && bytes.Compare(n.key, hi) >= 0) {
 		t.Fatalf("key %q out of order", n.key)
 	}
 	for _, c := range []*node{n.left, n.right} {

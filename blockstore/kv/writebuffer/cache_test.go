@@ -30,7 +30,7 @@ func TestCachedValuesBelongToTheirVersion(t *testing.T) {
 		for range 3 {
 			for i, r := range readers {
 				got, found, err := r.Get([]byte("k"))
-				if err != nil || found == (values[i] == "none") || found && string(got) != values[i] {
+				if err != nil || found == (values[i] == "none") || (found && string(got) != values[i]) {
 					t.Fatalf("version %d of %d has %q, %v, %v", i, version, got, found, err)
 				}
 				clear(got) // the slice is the caller's

@@ -67,7 +67,7 @@ func verifyOne(d disk.Disk, name string, newest bool) error {
 	}
 	records, end := scan(b, seq)
 	// A segment that was the newest when it was listed also ends in zeros.
-	if damaged(b, seq, end) || !newest && (len(records) == 0 || !blank(b[end:])) {
+	if damaged(b, seq, end) || (!newest && (len(records) == 0 || !blank(b[end:]))) {
 		return fault.New("log read", fault.Corrupt, "segment %d at %d", seq, end)
 	}
 	return nil

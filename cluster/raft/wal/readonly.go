@@ -88,7 +88,7 @@ func (l *ReadOnly) take(seg *segment, rec record, off int64) {
 		}
 		l.Commit, l.Ragged = max(l.Commit, h.hard.Commit), false
 		l.cutFrom(h.base.Index + 1)
-		if last := l.Last(); h.reset || last.Term > h.base.Term || last.Index == h.base.Index && last != h.base {
+		if last := l.Last(); h.reset || last.Term > h.base.Term || (last.Index == h.base.Index && last != h.base) {
 			l.known = nil // they are obsolete, or a lost segment had replaced some of them
 		}
 		if l.Last() != h.base {

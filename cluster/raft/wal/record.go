@@ -199,7 +199,7 @@ func (s *segment) read(off int64, n int, c *crypt.Local) (Entry, error) {
 		return Entry{}, disk.Error("log read", err)
 	}
 	rec, ok := parse(b, place{s.seq, off})
-	if !ok || rec.kind != kindEntry && rec.kind != kindSecret {
+	if !ok || (rec.kind != kindEntry && rec.kind != kindSecret) {
 		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d at %d", s.seq, off)
 	}
 	return rec.entry(c)

@@ -270,7 +270,7 @@ func TestDamageIsNoTornTail(t *testing.T) {
 			d.Flip(name, int64(bit/8), uint(bit%8))
 			damaged := Verify(d)
 			left, err := Salvage(d, nil)
-			if err != nil || left.Last < 148 || left.Term != 1 || left.Last == 148 && !left.Hole {
+			if err != nil || left.Last < 148 || left.Term != 1 || (left.Last == 148 && !left.Hole) {
 				t.Fatalf("%s bit %d: %+v, %v", name, bit, left, err)
 			}
 			l, err := Open(d, "me", small)

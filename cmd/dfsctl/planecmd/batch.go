@@ -206,7 +206,7 @@ func (e batchError) Error() string { return string(e) }
 func sourceOf(field string) []byte {
 	const wordMax = 16
 	b, err := base64.StdEncoding.Strict().DecodeString(field)
-	if err != nil || strings.ContainsAny(field, "\r\n") || len(field) <= wordMax && !utf8.Valid(b) {
+	if err != nil || strings.ContainsAny(field, "\r\n") || (len(field) <= wordMax && !utf8.Valid(b)) {
 		return []byte(field)
 	}
 	return b

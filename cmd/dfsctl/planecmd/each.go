@@ -181,7 +181,7 @@ func (e *eachRun) feed(b *batchWatch, i *interrupt, jobs int) (refusal error) {
 	defer func() { detach() }()
 	for next := 0; ; {
 		room := window - len(b.openIDs())
-		worthIt := room > 0 && jobs > 0 || room > window/2
+		worthIt := (room > 0 && jobs > 0) || room > window/2
 		if worthIt && next < len(e.inputs) && refusal == nil && !e.closed && b.counts["cancelled"] == 0 {
 			from := next
 			next = min(next+room, len(e.inputs))

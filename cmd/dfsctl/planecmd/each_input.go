@@ -40,7 +40,7 @@ func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err 
 		list, err = io.ReadAll(stdin)
 	case slices.ContainsFunc(args, isLink):
 		return nil, nil, wrong("--each takes one list of inputs, and cannot link lists with :::+ or ::::+")
-	case at == 0 || slices.ContainsFunc(args[at+1:], isSeparator) || args[at] == beforeList && len(args) != at+2:
+	case at == 0 || slices.ContainsFunc(args[at+1:], isSeparator) || (args[at] == beforeList && len(args) != at+2):
 		return nil, nil, wrong("--each takes one command and one list of inputs")
 	case args[at] == beforeInputs:
 		return args[:at], args[at+1:], nil

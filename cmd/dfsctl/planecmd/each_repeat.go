@@ -80,7 +80,7 @@ func parseNumbers(text string, count int) (numbers []int, err error) {
 		first, err1 := strconv.Atoi(ends[0])
 		last, err2 := strconv.Atoi(ends[len(ends)-1])
 		if err1 != nil || err2 != nil || last < first || last-first >= count-len(numbers) ||
-			len(numbers) > 0 && first <= numbers[len(numbers)-1] {
+			(len(numbers) > 0 && first <= numbers[len(numbers)-1]) {
 			return nil, wrong
 		}
 		for i := range last - first + 1 {

@@ -191,7 +191,7 @@ func (x *Commands) kvCas() *cobra.Command {
 	b, peer := addBindings(c), x.peerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		byRevision := c.Flags().Changed("revision")
-		if (len(args) == 2) != (*absent || byRevision) || *absent && byRevision {
+		if (len(args) == 2) != (*absent || byRevision) || (*absent && byRevision) {
 			return fault.New("kv cas", fault.Invalid, "give the old value, or --absent, or --revision")
 		}
 		t, err := b.txn(peer())

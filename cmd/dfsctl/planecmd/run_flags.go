@@ -235,7 +235,7 @@ func parseArray(text string) (*control.Array, error) {
 	if bounded {
 		a.AtOnce, errs[2] = strconv.ParseUint(human.Ungrouped(at), 10, 32)
 	}
-	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || bounded && a.AtOnce == 0 {
+	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || (bounded && a.AtOnce == 0) {
 		return nil, fault.New("array", fault.Invalid, "%q: write 1-100, or 1-100%%4 for 4 at once", text)
 	}
 	return a, nil

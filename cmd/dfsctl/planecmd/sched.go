@@ -128,7 +128,7 @@ func ran(c *cobra.Command, f control.TaskFilter, running ...control.TaskInfo) ([
 	d, err := planeAsk[control.Tasks](c, "task/history", f)
 	ts := slices.DeleteFunc(d.Tasks, func(t control.TaskInfo) bool {
 		end := t.Submitted.Add(time.Duration(t.Turnaround * float64(time.Second)))
-		return t.Attempt == 0 || t.Execution == 0 || t.Of != "" || since > 0 && time.Since(end) > since
+		return t.Attempt == 0 || t.Execution == 0 || t.Of != "" || (since > 0 && time.Since(end) > since)
 	})
 	for _, t := range running { // it may have ended meanwhile
 		if !slices.ContainsFunc(ts, func(ended control.TaskInfo) bool { return ended.ID == t.ID }) {

@@ -102,7 +102,7 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 func runningTasks(c *cobra.Command, peer string) ([]control.TaskInfo, error) {
 	d, err := planeAsk[control.Tasks](c, "task/list", control.TaskPage{})
 	return slices.DeleteFunc(d.Tasks, func(t control.TaskInfo) bool {
-		return t.State != "running" || peer != "" && t.Peer != peer
+		return t.State != "running" || (peer != "" && t.Peer != peer)
 	}), err
 }
 

@@ -51,7 +51,7 @@ var errUnreadable = errors.New("unreadable")
 
 // unreadable returns the error for a source that could not be read.
 func (c *copier) unreadable(e entry, err error) error {
-	if c.begun && (errors.Is(err, fs.ErrPermission) || c.SkipDamaged && oserr.Is(err, syscall.EIO)) {
+	if c.begun && (errors.Is(err, fs.ErrPermission) || (c.SkipDamaged && oserr.Is(err, syscall.EIO))) {
 		return errUnreadable
 	}
 	return e.failed(err)

@@ -75,7 +75,8 @@ func (e entry) makeStage() (*dir, error) {
 	var st unix.Stat_t
 	const nobody = 65534 // root on a machine without the role admin
 	err = unix.Fstat(d.fd, &st)
-	if me := uint32(os.Geteuid()); err == nil && (st.Mode&0o077 != 0 || st.Uid != me && (me != 0 || st.Uid != nobody)) {
+	if me := uint32(os.Geteuid()); err == nil &&
+		(st.Mode&0o077 != 0 || (st.Uid != me && (me != 0 || st.Uid != nobody))) {
 		err = errors.New("a new directory is open to other users")
 	}
 	if err != nil {

@@ -130,7 +130,7 @@ func (c *copier) prepare(s *site, from entry) (err error) {
 	if err := c.eachName(src, func(name string) error { return c.prepareEntry(s, entry{src, name}) }); err != nil {
 		return err
 	}
-	if s.isInner && !c.Sparing || slices.ContainsFunc(s.present, func(name string) bool { return !s.stay[name] }) ||
+	if (s.isInner && !c.Sparing) || slices.ContainsFunc(s.present, func(name string) bool { return !s.stay[name] }) ||
 		slices.ContainsFunc(s.inner, func(in *site) bool { return in.aside != nil }) {
 		s.aside, err = s.makePrivate(asidePrefix + strings.ToLower(rand.Text()[:4]))
 	}
@@ -151,7 +151,7 @@ func (c *copier) prepareEntry(s *site, from entry) (err error) {
 		if err == nil {
 			c.count()
 		}
-		if in.dir == nil || err == nil && in.untouched() {
+		if in.dir == nil || (err == nil && in.untouched()) {
 			in.close()
 		} else {
 			s.inner = append(s.inner, in)
@@ -175,7 +175,7 @@ func (c *copier) prepareEntry(s *site, from entry) (err error) {
 // anchored reports whether a present directory must stay. Where inode numbers are unknown, each one may be meant.
 func (c *copier) anchored(a attributes) bool {
 	_, is := slices.BinarySearch(c.Anchored, a.ino)
-	return is || a.ino == 0 && a.IsDir()
+	return is || (a.ino == 0 && a.IsDir())
 }
 
 // untouched reports whether the restore has no further use for s.
@@ -329,7 +329,7 @@ func (c *copier) canCross(d *dir) bool {
 	var check func(*dir) error
 	check = func(d *dir) error {
 		return everyEntry(d, func(e entry, a attributes) error {
-			if c.anchored(a) || !a.IsDir() && a.links > 1 {
+			if c.anchored(a) || (!a.IsDir() && a.links > 1) {
 				return errors.ErrUnsupported
 			} else if a.IsDir() {
 				return within(e, check)

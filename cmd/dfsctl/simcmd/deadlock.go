@@ -120,7 +120,7 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 	if slices.ContainsFunc(lines, func(l trace.Line) bool {
-		return len(l.Words) == 4 || len(l.Words) > 1 && l.Words[1] == "has"
+		return len(l.Words) == 4 || (len(l.Words) > 1 && l.Words[1] == "has")
 	}) {
 		return solveInstances(f, text)
 	}

@@ -198,7 +198,7 @@ func TestNumberUnderAUnit(t *testing.T) {
 	} {
 		for _, column := range []string{"Size (GB)", "Value (GB)"} {
 			lines, err := eventLines("Day,Event," + column + "\n1,join,\"" + cell + "\"")
-			if err != nil && !strings.Contains(err.Error(), want) || err == nil && lines[0].Word(2) != want {
+			if (err != nil && !strings.Contains(err.Error(), want)) || (err == nil && lines[0].Word(2) != want) {
 				t.Errorf("%s under %s: %v, %v", cell, column, lines, err)
 			}
 		}

@@ -195,7 +195,7 @@ func ipcOptions(f *pflag.FlagSet) (o ipc.Options, signal string, err error) {
 	o.Signal = map[string]ipc.Discipline{"mesa": ipc.Mesa, "hoare": ipc.Hoare}[signal]
 	o.Messages, _ = f.GetInt("messages")
 	o.Bytes, _ = f.GetInt("bytes")
-	if f.Changed("messages") && o.Messages < 1 || f.Changed("bytes") && o.Bytes < 1 {
+	if (f.Changed("messages") && o.Messages < 1) || (f.Changed("bytes") && o.Bytes < 1) {
 		err = cmp.Or(err, fmt.Errorf("--messages %d and --bytes %d: at least 1", o.Messages, o.Bytes))
 	}
 	return o, signal, err

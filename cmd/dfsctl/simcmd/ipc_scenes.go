@@ -31,7 +31,7 @@ func ipcSheet(object string, calls []ipc.Call) *sheet {
 		if c.Try {
 			row[1] = "try-" + c.Verb
 		}
-		if c.Verb == "send" || c.Verb == "receive" && object == ipc.SystemVObject {
+		if c.Verb == "send" || (c.Verb == "receive" && object == ipc.SystemVObject) {
 			row[3] = fmt.Sprint(c.Number)
 		}
 		if c.Buffer >= 0 {

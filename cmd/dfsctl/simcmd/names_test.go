@@ -21,7 +21,7 @@ func TestLookalikesGetANote(t *testing.T) {
 		{"ipc", "A enter\nA wait Editor\nB enter\nB signal EDITOR", note},
 	} {
 		code, _, errs := sim(t, c.trace, c.kind, "--trace", "-")
-		if code != 0 || !strings.Contains(errs, c.want) || c.want == "" && errs != "" {
+		if code != 0 || !strings.Contains(errs, c.want) || (c.want == "" && errs != "") {
 			t.Errorf("%s %q: %d %s", c.kind, c.trace, code, errs)
 		}
 	}

@@ -145,7 +145,7 @@ func TestScenesOfLargeProblemsAreBounded(t *testing.T) {
 	} {
 		doc := labOf(t, problem, append(strings.Fields(args), "--trace", "-")...)
 		if doc.Cut == "" || len(doc.Scenes) > mostScenes ||
-			len(doc.Chart) > 0 && len(doc.Chart[0].Pieces) > mostScenes {
+			(len(doc.Chart) > 0 && len(doc.Chart[0].Pieces) > mostScenes) {
 			t.Errorf("%s: %d scenes, %q", args, len(doc.Scenes), doc.Cut)
 		}
 	}

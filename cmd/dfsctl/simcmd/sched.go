@@ -133,7 +133,7 @@ func schedOptions(f *pflag.FlagSet, d cpu.Decimals) (o cpu.Options, err error) {
 	if f.Changed("seed") && (f.Changed("trace") || f.Changed("exercise")) && o.Name != discipline.Lottery && !compare {
 		err = cmp.Or(err, fmt.Errorf("--seed applies to a given problem only with lottery, not with %s", o.Name))
 	}
-	if o.Name != discipline.Priority && o.Name != discipline.CFS || f.Changed("quantum") {
+	if (o.Name != discipline.Priority && o.Name != discipline.CFS) || f.Changed("quantum") {
 		o.Quantum = flagTicks(f, "quantum", d)
 	}
 	o.LowerFirst, _ = f.GetBool("lower-first")

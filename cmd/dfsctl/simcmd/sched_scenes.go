@@ -64,7 +64,7 @@ func schedScenes(f *film, processes []cpu.Process, o cpu.Options, r cpu.Result) 
 
 // schedMeasure reports whether the standing of a process tells more than the rest of its burst.
 func schedMeasure(o cpu.Options) bool {
-	return o.Predict || o.Name != discipline.SJF && o.Name != discipline.SRTF
+	return o.Predict || (o.Name != discipline.SJF && o.Name != discipline.SRTF)
 }
 
 func standingText(s discipline.Standing, d cpu.Decimals) string {
@@ -146,7 +146,7 @@ var pauses = map[cpu.Kind]mark{cpu.Idle: {Text: "idle", Tone: faint}, cpu.Switch
 func schedChart(f *film, processes []cpu.Process, r cpu.Result, end int64) []lane {
 	pieces := func(spans []cpu.Span, only string) (all []piece) {
 		for _, s := range spans {
-			if s.Start >= end || only != "" && s.ID != only {
+			if s.Start >= end || (only != "" && s.ID != only) {
 				continue
 			}
 			m := pauses[s.Kind]

@@ -219,7 +219,7 @@ func exerciseFlags(f *pflag.FlagSet, words []string) error {
 			i++
 			value = words[i]
 		}
-		if f.Changed(name[2:]) || other && !slices.Contains(keep, name) {
+		if f.Changed(name[2:]) || (other && !slices.Contains(keep, name)) {
 			continue
 		}
 		// The working-set policy has no fixed number of frames.

@@ -45,7 +45,7 @@ func inside(f keeper.Folder, path string) bool {
 // checkRunner fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
 func (a *addition) checkRunner(f keeper.Folder, dropped []string) error {
 	newForm := func(pattern string) bool { return strings.Contains(pattern, "**") || inside(f, pattern) }
-	if a.dryRun || len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, newForm) || !a.store.RunnerIsOld() {
+	if a.dryRun || (len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, newForm)) || !a.store.RunnerIsOld() {
 		return nil
 	}
 	return cli.Hint(fault.New(addOp, fault.Refused, "an older dfs keeps your folders, and would misread this list"),
@@ -54,7 +54,7 @@ func (a *addition) checkRunner(f keeper.Folder, dropped []string) error {
 
 // change replaces the patterns of a folder. It needs the drive only for the plan.
 func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, error) {
-	if !a.Flags().Changed("ignore") || slices.Equal(old.Ignore, ignore) && !a.dryRun {
+	if !a.Flags().Changed("ignore") || (slices.Equal(old.Ignore, ignore) && !a.dryRun) {
 		return old, nil
 	}
 	f := old

@@ -61,7 +61,7 @@ func (p privacy) closable(dir string) bool {
 func (p privacy) exposed(inner []string) (list []keeper.Exposure) {
 	again := "dfsctl sync add " + cli.Quoted(p.Local) + " " + cli.Quoted(p.Drive)
 	for _, dir := range append([]string{"."}, inner...) {
-		if p.Open && dir == "." || p.isShared(dir) || !p.here(dir).Nobody {
+		if (p.Open && dir == ".") || p.isShared(dir) || !p.here(dir).Nobody {
 			continue
 		}
 		there := p.there(dir)
@@ -140,7 +140,7 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 	if err != nil {
 		return nil, err
 	}
-	if a.private && (p.isShared(".") || missing != f.Drive && !p.closable(".")) {
+	if a.private && (p.isShared(".") || (missing != f.Drive && !p.closable("."))) {
 		return nil, cli.Hint(fault.New(addOp, fault.Refused, "%s is not yours alone", shown(f.Drive)),
 			"leave out --private, or choose a folder of your own apart from shared folders")
 	}

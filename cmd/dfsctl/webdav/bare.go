@@ -32,7 +32,7 @@ func (b *bareFiles) has(info fs.FileInfo, now time.Time) bool {
 	defer b.mu.Unlock()
 	v := versionOf(info)
 	settled, known := b.settled[v]
-	return settled || known && !v.settled(now)
+	return settled || (known && !v.settled(now))
 }
 
 func (b *bareFiles) add(info fs.FileInfo, asked time.Time) {

@@ -160,7 +160,7 @@ func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
 		locks = slices.Concat(locks, q.locksOn(name, q.o.Now()), q.locksOn(path.Dir(name), q.o.Now()))
 	}
 	for _, c := range list.conditions {
-		found := c.token != "" && shown(locks, []string{c.token}) || info != nil && c.etag == etag(info)
+		found := (c.token != "" && shown(locks, []string{c.token})) || (info != nil && c.etag == etag(info))
 		if found == c.not {
 			return false, nil
 		}

@@ -88,7 +88,7 @@ func (q *request) fail(err error) {
 		q.o.Log.Warn("request failed", "method", q.r.Method, "name", q.name, "error", err)
 	}
 	// A Mac takes 409, and every 5xx but 507, for "no such file".
-	if q.w.begun || q.fromMac() && status >= 500 && status != http.StatusInsufficientStorage {
+	if q.w.begun || (q.fromMac() && status >= 500 && status != http.StatusInsufficientStorage) {
 		panic(http.ErrAbortHandler)
 	}
 	switch status {

@@ -79,7 +79,7 @@ func (q *request) list(visit func(entry) error) error {
 				return nil
 			}
 		}
-		if err != nil || !served(e.info) || q.hides(e.info) || !q.history() && filepage.InHistory(e.name) {
+		if err != nil || !served(e.info) || q.hides(e.info) || (!q.history() && filepage.InHistory(e.name)) {
 			return err
 		}
 		return visit(e)

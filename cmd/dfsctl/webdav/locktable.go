@@ -21,7 +21,7 @@ type lock struct {
 	ends         time.Time
 }
 
-func (l lock) covers(name string) bool { return l.name == name || l.deep && within(l.name, name) }
+func (l lock) covers(name string) bool { return l.name == name || (l.deep && within(l.name, name)) }
 
 // shown reports whether one of the locks has one of the tokens.
 func shown(locks []lock, tokens []string) bool {

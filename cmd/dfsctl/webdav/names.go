@@ -35,7 +35,7 @@ func nameOf(urlPath string) (string, error) {
 // nameOfURL is nameOf for a URL in a header, which must be on this server.
 func (q *request) nameOfURL(text string) (string, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Host == "" && !strings.HasPrefix(u.Path, "/") || strings.ContainsAny(text, "?#") {
+	if err != nil || (u.Host == "" && !strings.HasPrefix(u.Path, "/")) || strings.ContainsAny(text, "?#") {
 		return "", badRequest("a header lacks a valid URL") // an unescaped ? or # would cut the name short
 	}
 	if u.Host != "" && !strings.EqualFold(u.Hostname(), (&url.URL{Host: q.r.Host}).Hostname()) {
@@ -62,7 +62,7 @@ func href(name string, dir bool) string {
 // within reports whether name is dir or lies below it.
 func within(dir, name string) bool {
 	rest, ok := strings.CutPrefix(name, dir)
-	return dir == "." || ok && (rest == "" || rest[0] == '/')
+	return dir == "." || (ok && (rest == "" || rest[0] == '/'))
 }
 
 // turns lets changes take turns if their names are the same, or lie below each other.

@@ -164,7 +164,7 @@ func (q *request) mayTransfer(to string) (t transfer, err error) {
 		}
 	}
 	switch overwrite := strings.ToUpper(q.r.Header.Get("Overwrite")); {
-	case into || over || t.target != nil && os.SameFile(t.source, t.target):
+	case into || over || (t.target != nil && os.SameFile(t.source, t.target)):
 		return t, refusal{http.StatusForbidden, "source and destination are the same, or one contains the other"}
 	case overwrite != "" && overwrite != "T" && overwrite != "F":
 		return t, badRequest("the header Overwrite must be T or F")

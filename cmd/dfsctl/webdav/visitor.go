@@ -157,7 +157,7 @@ func (q *request) reach(name string) error {
 		return nil
 	}
 	real, err := filepage.Resolve(q.root, name)
-	if filepage.InHistory(name) || err != nil && statusOf(err) < 500 || filepage.InHistory(real) {
+	if filepage.InHistory(name) || (err != nil && statusOf(err) < 500) || filepage.InHistory(real) {
 		return fs.ErrNotExist
 	}
 	return err

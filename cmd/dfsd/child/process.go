@@ -65,7 +65,7 @@ func (p Process) Run(ctx context.Context, log *slog.Logger) (int, error) {
 			log.Info("the process asked for a restart", "process", p.Name)
 			continue
 		}
-		if err != nil && first || err == nil && p.Final(code) {
+		if (err != nil && first) || (err == nil && p.Final(code)) {
 			return code, err
 		}
 		if time.Since(started) > steadyAfter {

@@ -98,7 +98,7 @@ func (h *Hook) tellStuck(
 ) map[int64]time.Duration {
 	waiting, mark := map[int64]time.Duration{}, h.mark.Load()
 	for _, e := range events {
-		if e.Kind != "disk" || e.Number != 0 && (mark == nil || e.Number <= mark.Told) {
+		if e.Kind != "disk" || (e.Number != 0 && (mark == nil || e.Number <= mark.Told)) {
 			continue
 		}
 		at := e.Time.UnixNano()

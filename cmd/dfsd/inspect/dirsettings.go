@@ -71,7 +71,7 @@ func indexedSettings(v *meta.Image, top meta.Ino) (map[meta.Ino]admin.DirSetting
 		if err != nil {
 			return nil, err
 		}
-		if from == ino || ino == top && from != 0 {
+		if from == ino || (ino == top && from != 0) {
 			all[ino] = admin.DirSettings{Trash: trash.KeepText(keep)}
 		}
 	}

@@ -46,7 +46,7 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 	known, keys, err := e.Jobs.Encryption()
 	if err == nil {
 		_, err = e.Store.ProposeKeys(ctx, func(v state.View) (state.Fact, error) {
-			if all, err := v.DataKeys(); err != nil || len(all) > 0 && !rotate {
+			if all, err := v.DataKeys(); err != nil || (len(all) > 0 && !rotate) {
 				return nil, err
 			}
 			return member.NewDataKey(e.ID, v)

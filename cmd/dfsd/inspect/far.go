@@ -37,7 +37,7 @@ func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
 	switch held := f.On(p.ID); {
 	case err != nil:
 		s.NoState = "the metadata cannot be read here"
-	case held != nil && (h.Bad > 0 || h.Surveying && h.DiskTrouble != ""):
+	case held != nil && (h.Bad > 0 || (h.Surveying && h.DiskTrouble != "")):
 		s.NoState = "its last one may have gaps, because some of its copies are rotten or missing"
 	case held != nil && held.WholeOn(p.ID):
 		s.State, s.StateCurrent = new(held.Taken()), f.Current && held == f.Newest()
@@ -91,5 +91,5 @@ func farTrouble(peers []admin.PeerStatus) string {
 func (in *Inspector) keepsNear(j *placement.Judge, w placement.Layout) bool {
 	becomesStripes := w.Striped() && int(w.Data)+int(w.Parity) <= j.Members()
 	stripesStay := in.Machine.Level() < level.Programs
-	return len(j.Far()) > 0 && (becomesStripes && stripesStay || len(j.FarFor(w.Goal())) == 0)
+	return len(j.Far()) > 0 && ((becomesStripes && stripesStay) || len(j.FarFor(w.Goal())) == 0)
 }

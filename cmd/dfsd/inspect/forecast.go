@@ -47,7 +47,7 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 		}
 		e.unreadable += hints[p.ID].Unreadable
 		if h := hints[p.ID]; h.Bad > 0 {
-			e.counting = e.counting || h.Damaged > 0 && h.Bad > h.Damaged
+			e.counting = e.counting || (h.Damaged > 0 && h.Bad > h.Damaged)
 			e.doubt = p.Name + " has rotten or missing copies"
 		}
 	}
@@ -191,7 +191,7 @@ func (e exposure) nextFailure(v cluster.View) string {
 			continue
 		}
 		stops, only := critical && p.Voter, e.sole[p.ID]
-		if stops && !worstStops || stops == worstStops && only.Blocks > lost.Blocks {
+		if (stops && !worstStops) || (stops == worstStops && only.Blocks > lost.Blocks) {
 			worst, worstStops, lost = p.Name, stops, only
 		}
 	}

@@ -138,7 +138,7 @@ func (l *Logins) exchange(ctx context.Context, all bool) {
 	var calls sync.WaitGroup
 	for _, p := range l.Roster.View().Peers {
 		told, ok := l.told.Load(p.ID)
-		if p.ID == l.Roster.Self || !all && (p.Seen == cluster.Dead || ok && own.equal(told.(loginsDoc))) {
+		if p.ID == l.Roster.Self || (!all && (p.Seen == cluster.Dead || (ok && own.equal(told.(loginsDoc))))) {
 			continue
 		}
 		calls.Go(func() {

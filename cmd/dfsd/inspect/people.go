@@ -23,7 +23,7 @@ func (l *Logins) remember(heard people.Register) {
 	hasEldest := len(machines) > 0 && machines[0].Name == byRank(v)[0].Name
 	learns := l.Roster.Role() == cluster.Admin
 	_ = l.Register.Change(func(reg people.Register) (people.Register, error) { // the next call saves again
-		if reg = reg.Merge(heard); learns && (hasEldest || len(reg) > 0 && l.waited.Load()) {
+		if reg = reg.Merge(heard); learns && (hasEldest || (len(reg) > 0 && l.waited.Load())) {
 			reg = reg.Learn(machines, time.Now())
 		}
 		return reg, nil

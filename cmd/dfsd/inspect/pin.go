@@ -49,7 +49,7 @@ func (p *Pinner) Pin(ctx context.Context, ask admin.PinAsk) (admin.Pins, error) 
 	who, at := admin.CallerOf(ctx), path.Join("/", string(ask.Path))
 	owner := !who.Ordinary()
 	match := func(q pin.Pin) bool {
-		return (ask.Path == "" || q.Path == at) && (q.UID == who.UID || owner && ask.Do != admin.PinAdd)
+		return (ask.Path == "" || q.Path == at) && (q.UID == who.UID || (owner && ask.Do != admin.PinAdd))
 	}
 	var err error
 	switch {

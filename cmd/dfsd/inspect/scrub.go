@@ -63,7 +63,7 @@ func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
 	for _, p := range in.Roster.View().Peers {
-		if p.ID == in.ID.ID() || p.NoStore && p.Seen != cluster.Alive {
+		if p.ID == in.ID.ID() || (p.NoStore && p.Seen != cluster.Alive) {
 			continue
 		}
 		wg.Go(func() {

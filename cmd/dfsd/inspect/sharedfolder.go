@@ -96,7 +96,7 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 		s.doc.PrivatePaths, s.doc.LinkedPaths = pathsOf(f.Private), pathsOf(f.Linked)
 		return err
 	})
-	if err != nil || ask.DryRun || s.doc.Private > 0 && !ask.Yes {
+	if err != nil || ask.DryRun || (s.doc.Private > 0 && !ask.Yes) {
 		return s.doc, err
 	}
 	end, err := s.Run(ctx)

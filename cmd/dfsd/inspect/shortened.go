@@ -29,7 +29,7 @@ func describeShortened(v *meta.Image, who caller, files []meta.Inode) (s admin.S
 		s.Files = []admin.Path{}
 	}
 	for _, n := range files {
-		if len(s.Files) == shortenedNamed || who.UID != 0 && who.UID != n.UID {
+		if len(s.Files) == shortenedNamed || (who.UID != 0 && who.UID != n.UID) {
 			continue
 		}
 		if at := pathOrNumber(v, n.Ino); who.mayKnow(v, n, at) {

@@ -117,8 +117,8 @@ func TestSizes(t *testing.T) {
 		for _, e := range got.Entries {
 			first = append(first, e.Path)
 		}
-		if c.kind != 0 && !errors.Is(err, c.kind) ||
-			c.kind == 0 && (err != nil || got.Size != c.want || !slices.Equal(first, c.first)) {
+		if (c.kind != 0 && !errors.Is(err, c.kind)) ||
+			(c.kind == 0 && (err != nil || got.Size != c.want || !slices.Equal(first, c.first))) {
 			t.Errorf("case %d: %+v (%v), want %+v %v (%v)", i, got, err, c.want, c.first, c.kind)
 		}
 		if _, err := watchedPath(v, c.who, c.path); fault.KindOf(err) != c.kind && (err != nil || c.kind != 0) {

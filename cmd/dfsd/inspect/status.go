@@ -250,7 +250,7 @@ func (o *Observer) meanwhile(v cluster.View) string {
 	if c := o.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
 		ways = append(ways, "to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
 	}
-	if self := v.Find(v.Self); self != nil && self.CopyLater > 0 || all < 3 && voters.HasSpare(v.Peers) {
+	if self := v.Find(v.Self); (self != nil && self.CopyLater > 0) || (all < 3 && voters.HasSpare(v.Peers)) {
 		ways = append(ways, "if the other machines are lost for good: dfsctl cluster recover")
 	}
 	return strings.Join(ways, "; ")

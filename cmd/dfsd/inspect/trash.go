@@ -78,7 +78,7 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 		for _, it := range found.Rows {
 			st, err := v.Stat(it.Ino)
 			room -= len(it.Path)
-			if err != nil || room < 0 && len(l.Entries) > 0 {
+			if err != nil || (room < 0 && len(l.Entries) > 0) {
 				l.More = true
 				return err
 			}
@@ -296,7 +296,7 @@ func addTrashRule(l *admin.Layout, v *meta.Image, dir meta.Inode) error {
 	}
 	keep, from, err := v.TrashRule(dir)
 	l.Trash = trash.KeepText(keep)
-	if from > meta.Root || from == meta.Root && keep != trash.Default {
+	if from > meta.Root || (from == meta.Root && keep != trash.Default) {
 		l.Text += ",trash=" + l.Trash
 	}
 	return err

@@ -45,7 +45,7 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 			must(t, err)
 			for _, f := range files {
 				text, err := os.ReadFile(f)
-				found = found || err == nil && bytes.Contains(text, secret[:blockstore.Size])
+				found = found || (err == nil && bytes.Contains(text, secret[:blockstore.Size]))
 			}
 			return found
 		}

@@ -56,8 +56,8 @@ func storesAlone(m *state.Machine, self cluster.PeerID) bool {
 		return true
 	}
 	members, err := state.NewView(r).Members()
-	return err != nil || len(members) > 0 &&
-		!slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID != self && !m.NoStore })
+	return err != nil || (len(members) > 0 &&
+		!slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID != self && !m.NoStore }))
 }
 
 // rebuildState replaces a state that cannot be used: from the checkpoint, or else with an empty one that the log or
@@ -73,14 +73,15 @@ func (n *Node) rebuildState(why error) error {
 	}
 	path := checkpoint.Path(n.data.At(datadir.CheckpointDir))
 	head, unfit := checkpoint.Verify(path, n.data.Cipher)
-	alone := len(log.Peers) <= 1 && datadir.Alone(n.data.Path) || len(log.Peers) == 1 && len(n.data.ReadPeers()) == 0
+	alone := (len(log.Peers) <= 1 && datadir.Alone(n.data.Path)) ||
+		(len(log.Peers) == 1 && len(n.data.ReadPeers()) == 0)
 	switch kind := fault.KindOf(unfit); {
 	case kind == fault.NotExist, kind == fault.Corrupt, kind == fault.Refused, kind == fault.Unsupported:
 	case unfit != nil:
 		return n.data.Unreadable(datadir.CheckpointDir, unfit)
 	case head.Owner != checkpointOwner(n.id):
 		unfit = fault.New("checkpoint", fault.Conflict, "it belongs to %s", head.Owner)
-	case !rotten && (head.Index+1 < log.First || alone && head.Index > log.Last):
+	case !rotten && (head.Index+1 < log.First || (alone && head.Index > log.Last)):
 		unfit = fault.New("checkpoint", fault.Conflict, "it is of entry %d, and the log has entries %d to %d",
 			head.Index, log.First, log.Last)
 	}

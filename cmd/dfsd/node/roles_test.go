@@ -64,7 +64,7 @@ func TestRolesOfPeers(t *testing.T) {
 				"a file of a user": {x.who.change(mine), x.mine}, "a file of root": {x.who.change(roots), x.roots},
 				"a token": {created, x.token}, "deleting blocks": {deletes(x.who), x.deleting},
 			} {
-				if got.want == ok && got.err != nil || got.want != ok && !errors.Is(got.err, got.want) {
+				if (got.want == ok && got.err != nil) || (got.want != ok && !errors.Is(got.err, got.want)) {
 					t.Errorf("%s by %s: %v, want %v", what, x.who.cfg.Name, got.err, got.want)
 				}
 			}

@@ -71,7 +71,7 @@ func (s *state) readEnvironment() {
 	if me, err := user.Current(); err == nil {
 		s.user = me.Username
 	}
-	usual := peerconf.IsDefault(s.data) || s.root && !s.member && s.data == admin.MachineData
+	usual := peerconf.IsDefault(s.data) || (s.root && !s.member && s.data == admin.MachineData)
 	if !usual || os.Getenv("DFS_DATA") != "" {
 		s.dataFlag = []string{"--data", s.data}
 	}

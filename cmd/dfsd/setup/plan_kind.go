@@ -91,7 +91,7 @@ func (p *planner) planKind() {
 	if p.kind == "" && len(p.lost) > 0 && p.presentKind() != keep && p.flag(askKind) == "" {
 		return
 	}
-	if p.kind == "" && !p.chooseKind(p.presentKind()) || p.kind == keep {
+	if (p.kind == "" && !p.chooseKind(p.presentKind())) || p.kind == keep {
 		return
 	}
 	vote, stores, zone := no, true, self.Zone
@@ -177,7 +177,7 @@ func (p *planner) laptopStores() bool {
 func storesAtOnce(x admin.PeerStatus) bool { return !x.NoStore && x.Far == nil }
 
 func countsAsVoter(x admin.PeerStatus) bool {
-	return x.Role == "admin" && (x.Vote == yes || x.Vote == "auto" && storesAtOnce(x))
+	return x.Role == "admin" && (x.Vote == yes || (x.Vote == "auto" && storesAtOnce(x)))
 }
 
 // others returns the other members that match, without those that the user has given up.

@@ -83,7 +83,7 @@ func TestPlans(t *testing.T) {
 		}
 		got := strings.Join(commands, "; ")
 		if cause, fails := strings.CutPrefix(c.want, "error: "); fails != (err != nil) ||
-			fails && !strings.Contains(err.Error(), cause) || !fails && got != c.want {
+			(fails && !strings.Contains(err.Error(), cause)) || (!fails && got != c.want) {
 			t.Errorf("%s: %q, %v; want %q", name, got, err, c.want)
 		}
 		if strings.Contains(p.resume(), "SECRET") {

@@ -89,7 +89,7 @@ func (p *planner) planVote() {
 	i := slices.IndexFunc(p.status.Peers, func(x admin.PeerStatus) bool { return x.ID != p.status.Self.ID })
 	self := p.self()
 	spare := p.settings["vote"] == "spare"
-	if len(p.status.Peers) != 2 || self.Role != "admin" || self.Voter && !spare || p.flag(askSpare) == "" {
+	if len(p.status.Peers) != 2 || self.Role != "admin" || (self.Voter && !spare) || p.flag(askSpare) == "" {
 		return
 	}
 	other := p.status.Peers[i].Name

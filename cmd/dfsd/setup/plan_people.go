@@ -79,7 +79,7 @@ func (p *planner) planPeople() {
 		if a.canLogIn {
 			all = append(all, a.name)
 		}
-		if p.creates && a.canLogIn || p.folders[a.folder].isDir {
+		if (p.creates && a.canLogIn) || p.folders[a.folder].isDir {
 			usual = append(usual, a.name)
 		}
 	}
@@ -181,7 +181,7 @@ func (p *planner) admits(a account, group string) bool {
 
 func (p *planner) groupTaken(gid uint32) bool {
 	return slices.Contains(slices.Collect(maps.Values(p.groups)), gid) || p.directoryHas(gid) ||
-		p.shared == nil && p.logins.Groups[gid] != "" || p.ofAnotherGroup(gid)
+		(p.shared == nil && p.logins.Groups[gid] != "") || p.ofAnotherGroup(gid)
 }
 
 func (p *planner) checkGroup(name string) error {
@@ -270,12 +270,12 @@ func (p *planner) planSharedFolder() {
 }
 
 func (p *planner) planTasks() {
-	if p.group == "" || p.unmapped || len(p.lost) > 0 && p.flag(askTasks) == "" {
+	if p.group == "" || p.unmapped || (len(p.lost) > 0 && p.flag(askTasks) == "") {
 		return
 	}
 	present := p.settings["task-group"]
 	gid, exists := p.findGroup(p.group)
-	may := present == p.group || exists && present == fmt.Sprint(gid)
+	may := present == p.group || (exists && present == fmt.Sprint(gid))
 	switch wanted := p.agrees(askTasks, switchText(may), "May they run programs on the other machines, as tasks?"); {
 	case wanted && !may:
 		p.add("let this group, and no other, run tasks", "dfsd", "config", "set", "task-group", p.group)

@@ -124,7 +124,7 @@ func sharesLog(out io.Writer) bool {
 	}
 	a, aerr := f.Stat()
 	b, berr := os.Stderr.Stat()
-	return cli.IsTerminal(f) || aerr == nil && berr == nil && os.SameFile(a, b)
+	return cli.IsTerminal(f) || (aerr == nil && berr == nil && os.SameFile(a, b))
 }
 
 // invitation tells how to join. The command has a line of its own, so that it can be copied as a whole.

@@ -128,7 +128,7 @@ func (s *backupStarter) due(ctx context.Context) (due []admin.Backup) {
 		return nil
 	}
 	// A peer that starts or is cut off waits. If somebody has unmounted the drive, the run fails and says so.
-	if st, err := s.client.Status(ctx); err != nil || !st.Self.Ready && !st.Self.Unmounted {
+	if st, err := s.client.Status(ctx); err != nil || (!st.Self.Ready && !st.Self.Unmounted) {
 		return nil
 	}
 	return due

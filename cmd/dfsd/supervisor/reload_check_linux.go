@@ -113,7 +113,7 @@ func reloadedSettings(c *cobra.Command, old peerconf.Config) (peerconf.Config, e
 	if strings.HasSuffix(cfg.Listen, ":0") { // the others know the port that was chosen
 		cfg.Listen = old.Listen
 	}
-	if err == nil && (cfg.Mount != old.Mount || cfg.AllowOther != old.AllowOther && cfg.Mount != "") {
+	if err == nil && (cfg.Mount != old.Mount || (cfg.AllowOther != old.AllowOther && cfg.Mount != "")) {
 		err = fault.New("reload", fault.Unsupported, "the settings mount, no-mount and allow-other need a new mount")
 	}
 	return cfg, err

@@ -253,7 +253,7 @@ func (r *reloader) useOldSettings(f upsocket.StartFailure) {
 
 // outcome waits until the daemon serves after a reload, but not for a cluster that is out of reach.
 func (r *reloader) outcome(ctx context.Context, ask upsocket.ReloadRequest) (done upsocket.ReloadOutcome, err error) {
-	if next := r.next.Load(); !r.s.reloaded || next != nil && *next == ask {
+	if next := r.next.Load(); !r.s.reloaded || (next != nil && *next == ask) {
 		return done, fault.New("reload", fault.NotExist, "the peer has not been reloaded")
 	}
 	select {

@@ -151,7 +151,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
 	daemon := s.daemon()
 	daemon.Late, daemon.Crashed = late, h.Crashed
-	inherited := s.reloaded || s.cfg.Mount != "" && mounttab.Dead(s.cfg.Mount)
+	inherited := s.reloaded || (s.cfg.Mount != "" && mounttab.Dead(s.cfg.Mount))
 	peerdir.ForgetStop(s.cfg.Data)
 	code, err := daemon.Run(serving, s.log)
 	switch {
@@ -223,7 +223,7 @@ const conflictsMax = 3
 // final reports whether the daemon must not be restarted: it was told to end, it has never served, the cluster has
 // refused it, or its data directory belongs to another process or has lost its identity.
 func (s *Supervisor) final(code int) bool {
-	if code < 0 && s.answered.Load() || code > 0 && !s.ready.Load() && s.reloader.retreat() {
+	if (code < 0 && s.answered.Load()) || (code > 0 && !s.ready.Load() && s.reloader.retreat()) {
 		return false
 	}
 	if code != cli.Conflict {

@@ -392,11 +392,11 @@ func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
 			return nil, failed(causeSecret, err)
 		}
 	}
-	access, err := r.Access(ctx, stored, missing || mayCreate && !r.Repository.local())
+	access, err := r.Access(ctx, stored, missing || (mayCreate && !r.Repository.local()))
 	if err != nil {
 		return nil, err
 	}
-	scheduled := r.IfDue || r.Every != nil && *r.Every > 0
+	scheduled := r.IfDue || (r.Every != nil && *r.Every > 0)
 	tool, err := newRestic(r.Repository, access, filepath.Join(r.folder(), "cache"), scheduled, r.Note)
 	if err != nil {
 		return nil, err

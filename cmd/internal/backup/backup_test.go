@@ -30,7 +30,7 @@ func TestParseRepository(t *testing.T) {
 		"swift:box:/": "swift:box:/", "sftp:h://": "sftp:h:/", "sftp:h:": "sftp:h:", "gs:b:/": "gs:b:",
 	} {
 		got, err := ParseRepository("--to", text)
-		if got != want || (err == nil) != (want != "") || err != nil && strings.Contains(err.Error(), "hush") {
+		if got != want || (err == nil) != (want != "") || (err != nil && strings.Contains(err.Error(), "hush")) {
 			t.Errorf("%q: %q, %v; want %q", text, got, err, want)
 		}
 	}

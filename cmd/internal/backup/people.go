@@ -26,7 +26,7 @@ func groupOf(gid int) owner { return owner{people.Group, uint32(gid)} }
 func (o owner) fixed() bool { return o.Number == 0 || o.Number == 65534 || o.Number == 65535 }
 
 // system reports whether the number is one for services. systemd and Debian give them high ones too.
-func (o owner) system() bool { return o.Number < 1000 || 61184 <= o.Number && o.Number <= 65535 }
+func (o owner) system() bool { return o.Number < 1000 || (61184 <= o.Number && o.Number <= 65535) }
 
 // person is an owner with a name.
 type person struct {

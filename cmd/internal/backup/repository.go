@@ -38,7 +38,7 @@ func ParseRepository(flag, text string) (Repository, error) {
 	scheme, rest, colon := strings.Cut(text, ":")
 	scheme = strings.ToLower(scheme)
 	switch {
-	case text == "" || colon && rest == "" && filepath.VolumeName(text) == "":
+	case text == "" || (colon && rest == "" && filepath.VolumeName(text) == ""):
 		return bad("the repository is missing", "add --to /mnt/disk/backup, or --to s3:https://HOST/BUCKET")
 	case !colon || filepath.VolumeName(text) != "" || strings.ContainsAny(scheme, `/\`):
 	case scheme == "local":

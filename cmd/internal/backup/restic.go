@@ -278,7 +278,7 @@ func (t *restic) explain(code int, words string, out *output) error {
 	case full:
 		return because(causeFull, fault.NoSpace, "make room there; restic forget --prune removes old backups")
 	// Old versions also ask whether there is a repository after a refusal or a failure of the network.
-	case code == exitMissing || has("unable to open config file") && has(missingTexts...):
+	case code == exitMissing || (has("unable to open config file") && has(missingTexts...)):
 		return t.repository.errMissing("")
 	case unopened && strings.HasPrefix(string(t.repository), "sftp:"):
 		return because(causeOpen, fault.Other, "check the address; a schedule needs an SSH key without a passphrase")

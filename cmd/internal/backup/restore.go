@@ -142,7 +142,7 @@ func (r *restoration) checkTarget() error {
 	}
 	entries, err := os.ReadDir(r.target())
 	r.resumed = markedSnapshot(entries)
-	if err == nil && (len(entries) == 0 || r.resumed != "") || errors.Is(err, os.ErrNotExist) {
+	if (err == nil && (len(entries) == 0 || r.resumed != "")) || errors.Is(err, os.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return cli.Hint(fault.Because(opRestore, fault.Invalid, err), "give a new or empty directory")

@@ -88,7 +88,7 @@ func (t *restic) measure(ctx context.Context, s *saved) {
 func candidates(all []saved, id string) []saved {
 	all = slices.DeleteFunc(slices.Clone(all), func(s saved) bool {
 		complete := s.tagged("dfs") && !s.tagged(incompleteTag)
-		return s.tagged(settingsTag) || !strings.HasPrefix(s.ID, id) || id == "" && !complete
+		return s.tagged(settingsTag) || !strings.HasPrefix(s.ID, id) || (id == "" && !complete)
 	})
 	slices.SortFunc(all, newestFirst)
 	return all

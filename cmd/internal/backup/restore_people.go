@@ -25,7 +25,7 @@ const unknownGroup = -1 // chown leaves the group as it is
 // planOwners decides on the mapping, translates the settings, and shows the result. It changes nothing on the drive.
 func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved) error {
 	root := os.Geteuid() == 0
-	if r.People == nil && root || !hasOwners {
+	if (r.People == nil && root) || !hasOwners {
 		return nil
 	}
 	owners := map[owner]bool{}
@@ -39,7 +39,7 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 			e.GID = unknownGroup
 		}
 		r.groups[e.Path] = e.GID
-		r.unreadable = r.unreadable || e.Type == "file" && e.Mode&0o400 == 0 || e.Type == "dir" && e.Mode&0o100 == 0
+		r.unreadable = r.unreadable || (e.Type == "file" && e.Mode&0o400 == 0) || (e.Type == "dir" && e.Mode&0o100 == 0)
 	}, files.ID)
 	if r.People == nil {
 		return nil
@@ -74,7 +74,7 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 // putOwners must follow a complete run of restic, which gives all files the backup's numbers again.
 func (r *restoration) putOwners(ctx context.Context) error {
 	m := cmp.Or(r.mapping, &mapping{})
-	if r.mapping == nil && os.Geteuid() == 0 || !hasOwners {
+	if (r.mapping == nil && os.Geteuid() == 0) || !hasOwners {
 		return nil
 	}
 	shown := len(m.rows)

@@ -45,7 +45,7 @@ func halved(runs []record) (found bool) {
 		if r.Resumed {
 			files, bytes, found = 0, 0, false
 		}
-		found = found || files > 0 && r.Files <= files/2 || bytes > 0 && r.Bytes <= bytes/2
+		found = found || (files > 0 && r.Files <= files/2) || (bytes > 0 && r.Bytes <= bytes/2)
 		files, bytes = max(files, r.Files), max(bytes, r.Bytes)
 	}
 	return found
@@ -106,7 +106,7 @@ func (r *run) applyRetention(ctx context.Context) error {
 // addRecord records this run if it belongs to the schedule, and returns all records.
 func (r *run) addRecord() ([]record, error) {
 	runs, err := r.loadRecords()
-	if err != nil || !r.IfDue && !r.begins && !r.Resume {
+	if err != nil || (!r.IfDue && !r.begins && !r.Resume) {
 		return runs, err
 	}
 	runs = append(runs[max(0, len(runs)-recordsMax):], r.record)
@@ -185,7 +185,7 @@ func without(runs, removed []record) (left []record) {
 // loadRecords returns the runs of the schedule, the oldest first. The runs of a damaged list stay in the repository.
 func (r *run) loadRecords() (runs []record, err error) {
 	raw, err := os.ReadFile(filepath.Join(r.folder(), r.result.ID+backups.RunsSuffix))
-	if errors.Is(err, fs.ErrNotExist) || err == nil && json.Unmarshal(raw, &runs) != nil {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && json.Unmarshal(raw, &runs) != nil) {
 		return nil, nil
 	}
 	return runs, err

@@ -27,7 +27,7 @@ var textWord = regexp.MustCompile(`[^ \t\n]*[^ \t\n:,;]`)
 func PrintableText(text string) string {
 	harmless := func(s string) bool {
 		return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool {
-			return unicode.IsControl(r) && r != '\t' && r != '\n' || unicode.Is(unicode.Bidi_Control, r)
+			return (unicode.IsControl(r) && r != '\t' && r != '\n') || unicode.Is(unicode.Bidi_Control, r)
 		})
 	}
 	if harmless(text) {

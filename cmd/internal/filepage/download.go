@@ -36,7 +36,7 @@ func (s Scope) shownAs(name string) string {
 	ext := strings.ToLower(path.Ext(name))
 	kind := mime.TypeByExtension(ext)
 	if slices.Contains(texts, ext) ||
-		strings.HasPrefix(kind, "text/") && (s.Dashboard || !strings.HasPrefix(kind, "text/html")) {
+		(strings.HasPrefix(kind, "text/") && (s.Dashboard || !strings.HasPrefix(kind, "text/html"))) {
 		return plainText
 	}
 	return media[ext]

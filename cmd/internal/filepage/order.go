@@ -171,7 +171,7 @@ func (ws *windows) find(dir os.FileInfo, v view, after rank) *window {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.kept = slices.DeleteFunc(ws.kept, func(w *window) bool {
-		return time.Now().After(w.ends) || os.SameFile(w.dir, dir) && changeOf(w.dir) != changeOf(dir)
+		return time.Now().After(w.ends) || (os.SameFile(w.dir, dir) && changeOf(w.dir) != changeOf(dir))
 	})
 	for _, w := range ws.kept {
 		if _, _, ok := w.page(after, 1); ok && w.view == v && os.SameFile(w.dir, dir) {

@@ -52,7 +52,7 @@ func (s Scope) base() string {
 
 // hides reports whether an element of a path is outside of the scope.
 func (s Scope) hides(base string) bool {
-	return !s.Dashboard && cluster.IsStaged(base) || !s.History && isHistory(base)
+	return (!s.Dashboard && cluster.IsStaged(base)) || (!s.History && isHistory(base))
 }
 
 // admit returns an error unless a clean name is within the scope.
@@ -60,7 +60,7 @@ func (s Scope) admit(name string) error {
 	if s.Dashboard {
 		return nil
 	}
-	if s.File != "" && name != s.File || filepath.ToSlash(name) != name {
+	if (s.File != "" && name != s.File) || filepath.ToSlash(name) != name {
 		return fs.ErrNotExist
 	}
 	hidden := func(name string) bool { return slices.ContainsFunc(strings.Split(name, "/"), s.hides) }
@@ -68,7 +68,7 @@ func (s Scope) admit(name string) error {
 		return fs.ErrNotExist
 	}
 	real, err := Resolve(s.Root, name)
-	if err == nil && (hidden(real) || s.File != "" && real != s.File) {
+	if err == nil && (hidden(real) || (s.File != "" && real != s.File)) {
 		return fs.ErrNotExist
 	}
 	return err
@@ -96,7 +96,8 @@ func isHistory(base string) bool {
 		base = strings.ToLower(strings.TrimRight(base, ". "))
 	}
 	number, ofRemoved := strings.CutPrefix(base, meta.SnapshotsName+"-") // see meta.ShelfName
-	return base == meta.SnapshotsName || meta.IsLostFound(base) || ofRemoved && strings.Trim(number, "0123456789") == ""
+	return base == meta.SnapshotsName || meta.IsLostFound(base) ||
+		(ofRemoved && strings.Trim(number, "0123456789") == "")
 }
 
 // InHistory reports whether a resolved name leads through snapshots or rescued files.

@@ -19,7 +19,8 @@ func TestTheOtherSpelling(t *testing.T) {
 		"many/" + one + one:       "",
 		"Muller/u":                "",
 	} {
-		if code, got := p.ask("GET", "/file/"+escaped(asked)); want == "" && code != 404 || want != "" && got != want {
+		if code, got := p.ask("GET", "/file/"+escaped(asked)); (want == "" && code != 404) ||
+			(want != "" && got != want) {
 			t.Errorf("%+q gives %d %+q, want %+q", asked, code, got, want)
 		}
 	}

@@ -141,7 +141,7 @@ func (a *archive) add(name string) error {
 		to, wrong := a.q.Root.Stat(name)
 		wrong = cmp.Or(a.q.admit(name), wrong)
 		unlisted := errors.Is(wrong, fs.ErrPermission) || errors.Is(wrong, fs.ErrNotExist) ||
-			wrong == nil && !to.IsDir() && !to.Mode().IsRegular()
+			(wrong == nil && !to.IsDir() && !to.Mode().IsRegular())
 		if unlisted && a.q.ReadOnly { // a guest learns no names that the lists hide
 			return nil
 		}

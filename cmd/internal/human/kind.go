@@ -198,7 +198,7 @@ func (k Kind) isUnitOf(unit, number string) bool {
 // CutValue takes one value from the front of args. The shell may have divided it, as in 200 GB or 11 pm to 5 am.
 func (k Kind) CutValue(args []string) (value string, rest []string) {
 	for n := len(args); n > 1 && k.valid != nil; n-- {
-		if value = strings.Join(args[:n], " "); k.valid(value) || n == 2 && k.isUnitOf(args[1], args[0]) {
+		if value = strings.Join(args[:n], " "); k.valid(value) || (n == 2 && k.isUnitOf(args[1], args[0])) {
 			return value, args[n:]
 		}
 	}

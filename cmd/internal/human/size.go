@@ -44,7 +44,7 @@ func ParseSize(s string) (int64, error) {
 	if err != nil || !ok || strings.Trim(number, "0123456789.") != "" || n*unit >= math.MaxInt64 {
 		return 0, fault.New("size", fault.Invalid, "%q: write 512, 64K, 4MiB or 1.5GB", s)
 	}
-	if 0 < n*unit && n*unit < 1 || unit == 1 && n < roundedFrom && n != math.Trunc(n) {
+	if (0 < n*unit && n*unit < 1) || (unit == 1 && n < roundedFrom && n != math.Trunc(n)) {
 		return 0, Fraction("size", s)
 	}
 	return int64(n * unit), nil

@@ -42,7 +42,7 @@ func Containing(mounts []Mount, path string) (m Mount, below string, ok bool) {
 	path = OnePath(path)
 	for _, c := range mounts {
 		rest, within := strings.CutPrefix(path, strings.TrimSuffix(c.Point, "/"))
-		if !within || rest != "" && rest[0] != '/' || ok && len(c.Point) < len(m.Point) {
+		if !within || (rest != "" && rest[0] != '/') || (ok && len(c.Point) < len(m.Point)) {
 			continue
 		}
 		rest = cmp.Or(rest, "/")
@@ -68,7 +68,7 @@ func (m Mount) Locate(below string) (string, error) {
 // has made to bind mounts.
 func WholeDrive(mounts []Mount, data string) (whole Mount, ok bool) {
 	for _, m := range mounts {
-		if m.Data == data && m.Root == "" && (!ok || m.Device != whole.Device && Dead(whole.Point)) {
+		if m.Data == data && m.Root == "" && (!ok || (m.Device != whole.Device && Dead(whole.Point))) {
 			whole, ok = m, true
 		}
 	}

@@ -419,7 +419,7 @@ func CheckOpen(plane string, open bool) error {
 		return nil
 	}
 	host, _, err := net.SplitHostPort(plane)
-	if ip := net.ParseIP(host); err == nil && (host == "localhost" || ip != nil && ip.IsLoopback()) {
+	if ip := net.ParseIP(host); err == nil && (host == "localhost" || (ip != nil && ip.IsLoopback())) {
 		return nil
 	}
 	return cli.Hint(fault.New("plane-open", fault.Invalid,

@@ -40,7 +40,7 @@ func checkAdvertised(s string) error {
 	}
 	ip, perr := netip.ParseAddr(host)
 	n, nerr := strconv.ParseUint(port, 10, 16)
-	if host == "" || perr != nil && strings.ContainsAny(host, ":/ ,") || perr == nil && ip.IsUnspecified() ||
+	if host == "" || (perr != nil && strings.ContainsAny(host, ":/ ,")) || (perr == nil && ip.IsUnspecified()) ||
 		nerr != nil || n == 0 {
 		return fault.New("advertise", fault.Invalid,
 			"%q: write HOST or HOST:PORT, as other machines would call this one", s)

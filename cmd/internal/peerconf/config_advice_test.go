@@ -51,7 +51,7 @@ func TestWarnings(t *testing.T) {
 		{OnEvent: "https://example.test/dfs"}:     "",
 		{OnEvent: "./alert.sh"}:                   "",
 	} {
-		if got := strings.Join(c.Warnings(true), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := strings.Join(c.Warnings(true), "\n"); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%q: %q, want %q", c.OnEvent, got, want)
 		}
 	}

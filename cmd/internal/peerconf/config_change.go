@@ -48,7 +48,7 @@ func ParseChange(args []string) (Change, error) {
 		if err != nil {
 			return ch, err
 		}
-		if len(args) == 1 || args[1] == "" && (s.text != "" || s.flag) {
+		if len(args) == 1 || (args[1] == "" && (s.text != "" || s.flag)) {
 			return ch, cli.Hint(fault.New(s.name, fault.Invalid, "the value is missing"),
 				"add it; for the default: dfsd config unset %s", s.name)
 		}

@@ -17,7 +17,7 @@ func setCopyLater(c *Config, s string) (err error) {
 	}
 	c.CopyLater, err = human.ParseRate(s)
 	maybeBits := strings.HasSuffix(strings.TrimSpace(s), "b")
-	if maybeBits || err != nil || c.CopyLater != 0 && c.CopyLater < copyLaterMin {
+	if maybeBits || err != nil || (c.CopyLater != 0 && c.CopyLater < copyLaterMin) {
 		return fault.New("rate", fault.Invalid, "%q: write off, or 64K or more bytes per second; 1M suits 10 Mbit/s", s)
 	}
 	return nil

@@ -44,7 +44,7 @@ func TestCheckFresh(t *testing.T) {
 		if c.mount != "" {
 			mount = filepath.Join(data, filepath.FromSlash(c.mount))
 		}
-		if err := CheckFresh(data, mount); (err == nil) != c.ok || err != nil && !errors.Is(err, fault.NotEmpty) {
+		if err := CheckFresh(data, mount); (err == nil) != c.ok || (err != nil && !errors.Is(err, fault.NotEmpty)) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}

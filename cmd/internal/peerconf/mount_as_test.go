@@ -16,8 +16,8 @@ func TestMountAs(t *testing.T) {
 	}
 	for text, valid := range map[string]bool{"ann": true, "7:100": true, "1000": false, "root": false, "a:b": false} {
 		err := setMountAs(&c, text)
-		if valid != (err == nil || runtime.GOOS != "windows" && strings.Contains(err.Error(), "only for Windows")) ||
-			err == nil && runtime.GOOS != "windows" {
+		if valid != (err == nil || (runtime.GOOS != "windows" && strings.Contains(err.Error(), "only for Windows"))) ||
+			(err == nil && runtime.GOOS != "windows") {
 			t.Errorf("%s on %s: %v", text, runtime.GOOS, err)
 		}
 	}

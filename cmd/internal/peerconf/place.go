@@ -55,7 +55,7 @@ func samePeer(a, b string) bool {
 // exists and root's own has no peer.
 func dataWithoutService() (string, error) {
 	own, err := DataDir()
-	if runtime.GOOS != "linux" || os.Geteuid() != 0 || err == nil && KnownPeer(own) {
+	if runtime.GOOS != "linux" || os.Geteuid() != 0 || (err == nil && KnownPeer(own)) {
 		return own, err
 	}
 	if info, serr := os.Stat(machineData); serr == nil && info.IsDir() {

@@ -44,8 +44,8 @@ func TestCheckMount(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := CheckMount(data, c.point, c.member)
-		if (err == nil) != (c.says == "") || err != nil && (!strings.Contains(err.Error(), c.says) ||
-			fault.NextStep(err) != "choose another --mount, such as ~/drive" || cli.ExitCode(err) != cli.Conflict) {
+		if (err == nil) != (c.says == "") || (err != nil && (!strings.Contains(err.Error(), c.says) ||
+			fault.NextStep(err) != "choose another --mount, such as ~/drive" || cli.ExitCode(err) != cli.Conflict)) {
 			t.Errorf("%s, member %v: %v, next: %s", c.point, c.member, err, fault.NextStep(err))
 		}
 	}

@@ -38,7 +38,7 @@ func confine() error {
 	most := min(limit.Cur, pages*uint64(os.Getpagesize())+mostMemory)
 	err = cmp.Or(syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Cur: most, Max: most}),
 		syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}))
-	if err != nil || os.Geteuid() != 0 && os.Getuid() != 0 {
+	if err != nil || (os.Geteuid() != 0 && os.Getuid() != 0) {
 		return err
 	}
 	if err := cmp.Or(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody)); err != nil {

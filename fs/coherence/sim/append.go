@@ -58,7 +58,7 @@ func (w *world) appended(a *applied) {
 	}
 	w.order = append(w.order, c.records...)
 	last := w.writer[logIno]
-	a.did.Data = append(a.did.Data, meta.Data{Ino: logIno, Merged: !w.kept || last != 0 && last != c.session})
+	a.did.Data = append(a.did.Data, meta.Data{Ino: logIno, Merged: !w.kept || (last != 0 && last != c.session)})
 	a.did.Attrs = append(a.did.Attrs, logIno)
 	w.writer[logIno] = c.session
 	w.put(blockKey{logIno, 0}, version{index: index, text: now})

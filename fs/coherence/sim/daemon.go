@@ -66,11 +66,11 @@ func (p *peer) see(obj coherence.Object, fn func(at uint64)) (until time.Duratio
 func (p *peer) view(obj coherence.Object, q *coherence.Question) (at uint64, cache bool) {
 	for {
 		p.use()
-		if p.held && p.clock() < p.until || p.s.o.Break == IgnoreLease {
+		if (p.held && p.clock() < p.until) || p.s.o.Break == IgnoreLease {
 			switch d := p.mount.Answer(q); {
 			case p.s.o.Break == ReadApplied:
 				return p.applied, true
-			case d.Wait && (p.s.o.Break == NoWait || p.s.o.Break == ShowPrepared && p.prepared != nil):
+			case d.Wait && (p.s.o.Break == NoWait || (p.s.o.Break == ShowPrepared && p.prepared != nil)):
 				return p.applied, false
 			case !d.Wait:
 				if d.At > p.applied || d.At < p.mount.Floor() {
@@ -94,10 +94,10 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 	if !p.held || now >= p.until {
 		return 0, false
 	}
-	if !cache || !p.mount.Clean(obj) && p.s.o.Break != CacheOld && p.s.o.Break != ReadApplied {
+	if !cache || (!p.mount.Clean(obj) && p.s.o.Break != CacheOld && p.s.o.Break != ReadApplied) {
 		return 0, true
 	}
-	if obj.IsAttr() && p.hasOldPages(obj.Ino()) || p.closed(obj) {
+	if (obj.IsAttr() && p.hasOldPages(obj.Ino())) || p.closed(obj) {
 		return 0, true
 	}
 	until = p.until

@@ -37,7 +37,7 @@ const (
 func (s *sim) majority(p *peer, term uint64) bool {
 	n := 0
 	for _, q := range s.peers {
-		both := q == p || s.reaches(p.n, q.n) && s.reaches(q.n, p.n)
+		both := q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n))
 		if both && !q.box.frozen && q.term <= term {
 			n++
 		}
@@ -53,7 +53,7 @@ func (s *sim) elect(p *peer) {
 	}
 	s.term = term
 	for _, q := range s.peers {
-		if q == p || s.reaches(p.n, q.n) && s.reaches(q.n, p.n) && !q.box.frozen {
+		if q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n) && !q.box.frozen) {
 			q.hear(term, -1)
 		}
 	}
@@ -77,7 +77,7 @@ func (s *sim) elect(p *peer) {
 func (s *sim) append(l *leader, c *change) {
 	id := proposal{c.session, c.seq}
 	if c.kind != opNone {
-		if l.taken[id] || s.done[id] && !s.o.Machine { // with Machine, the machine recognises repeats
+		if l.taken[id] || (s.done[id] && !s.o.Machine) { // with Machine, the machine recognises repeats
 			return
 		}
 		l.taken[id] = true

@@ -143,7 +143,7 @@ func (p *peer) readdir(h *openDir, part int) (version uint64) {
 // invalListing is the part of a notify about an inode that concerns its cached listing.
 func (k *kernel) invalListing(ino meta.Ino, pages bool) {
 	h := k.listings.Changed(ino)
-	if h != nil && k.o.Break != KeepListings || pages {
+	if (h != nil && k.o.Break != KeepListings) || pages {
 		k.inodes[ino].list.pages = [listParts]*uint64{}
 	}
 	if h != nil {

@@ -131,7 +131,7 @@ func (p *peer) beginRest() {
 		}
 	}
 	p.step()
-	if r.used && broken != RestDespiteUse || !p.held || p.clock() >= p.until {
+	if (r.used && broken != RestDespiteUse) || !p.held || p.clock() >= p.until {
 		return
 	}
 	p.s.note("mount %d rests", p.n)

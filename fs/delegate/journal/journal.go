@@ -149,8 +149,8 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 			return nil, nil, fault.Because("journal", fault.KindOf(err), err)
 		}
 		s, boot, rs, ok := parse(b)
-		valid := ok && (boot == closed || j.boot != disk.UnknownBoot && boot == bootSum(j.boot))
-		if !ok && len(bytes.TrimRight(b, "\x00")) > headLen || valid && endsInDamage(b, rs) {
+		valid := ok && (boot == closed || (j.boot != disk.UnknownBoot && boot == bootSum(j.boot)))
+		if (!ok && len(bytes.TrimRight(b, "\x00")) > headLen) || (valid && endsInDamage(b, rs)) {
 			j.damaged = append(j.damaged, filepath.Base(path))
 		} else {
 			j.old, j.sessions[path] = append(j.old, path), s
@@ -317,7 +317,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	if err != nil {
 		return Ticket{}, err
 	}
-	if n > bodyMax || n > smallMax && j.size+int64(n) > j.o.Max {
+	if n > bodyMax || (n > smallMax && j.size+int64(n) > j.o.Max) {
 		return Ticket{}, fault.New("journal", fault.NoSpace, "%d bytes wait for the log", j.size)
 	}
 	b := j.encode(kind, parts)

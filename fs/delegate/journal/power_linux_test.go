@@ -61,14 +61,14 @@ func TestSyncedRecordsAreRescuedOnceAndNeverReplayed(t *testing.T) {
 			t.Fatalf("%+v would be replayed", left)
 		}
 		forgot := next.Forget()
-		if kept, err := next.ReadUnsealed(7); cmp.Or(forgot, err) != nil || done && len(kept.Records) != 1 {
+		if kept, err := next.ReadUnsealed(7); cmp.Or(forgot, err) != nil || (done && len(kept.Records) != 1) {
 			t.Fatalf("%+v is kept: %v, %v", kept, forgot, err)
 		}
 	})
 	m.CutEverywhere(func() { j.RescueOnce(6, 1, func() error { return nil }) }, func(dir string, done bool) {
 		next, _ := mustOpen(t, dir, 8, Options{})
 		again := false
-		if err := next.RescueOnce(6, 1, func() error { again = true; return nil }); err != nil || done && again {
+		if err := next.RescueOnce(6, 1, func() error { again = true; return nil }); err != nil || (done && again) {
 			t.Fatalf("rescued again: %v, %v", again, err)
 		}
 	})

@@ -47,7 +47,7 @@ func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, er
 			}
 			l := &left[len(left)-1]
 			l.Records, l.Ended = append(l.Records, rs...), info.ModTime()
-			l.Gaps = l.Gaps || damaged || boot != closed && (j.boot == disk.UnknownBoot || boot != bootSum(j.boot))
+			l.Gaps = l.Gaps || damaged || (boot != closed && (j.boot == disk.UnknownBoot || boot != bootSum(j.boot)))
 		}
 		if damaged {
 			for i := range left {

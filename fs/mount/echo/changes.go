@@ -62,7 +62,7 @@ func (r *Replayer) read(ino meta.Ino) (n meta.Inode, names []meta.Entry, err err
 	if ino == meta.Root {
 		names = []meta.Entry{itself(ino)}
 	}
-	if errors.Is(err, fault.NotExist) || err == nil && len(names) == 0 {
+	if errors.Is(err, fault.NotExist) || (err == nil && len(names) == 0) {
 		err = Outdated
 	}
 	return n, names, err

@@ -104,7 +104,7 @@ func (ts *Threads) remove(t thread) {
 // ended reports whether the thread has certainly ended.
 func (t thread) ended() bool {
 	start, zombie, err := statOf(t.id)
-	return err == nil && (zombie || start != t.start) || unix.Kill(int(t.id), 0) == unix.ESRCH
+	return (err == nil && (zombie || start != t.start)) || unix.Kill(int(t.id), 0) == unix.ESRCH
 }
 
 // statOf reads the proc_pid_stat(5) of a thread.

@@ -43,7 +43,7 @@ func (w *watches) judge(ino meta.Ino, queued time.Time) verdict {
 		return watched
 	}
 	_, announced := w.announced[ino]
-	if announced || known && w.searched.Before(queued) {
+	if announced || (known && w.searched.Before(queued)) {
 		return unknown
 	}
 	return unwatched

@@ -44,7 +44,7 @@ func TestDisconnectedMountStaysInPlace(t *testing.T) {
 		}
 		err = os.WriteFile(filepath.Join(point, "beneath"), nil, 0o644)
 		at, _ := mount.At(point)
-		if at == nil || !errors.Is(err, unix.ENOTCONN) && !errors.Is(err, unix.ECONNABORTED) {
+		if at == nil || (!errors.Is(err, unix.ENOTCONN) && !errors.Is(err, unix.ECONNABORTED)) {
 			t.Fatalf("mounted: %v; a write there: %v", at != nil, err)
 		}
 		if err := mount.Detach(point, true); err != nil {

@@ -65,7 +65,7 @@ func TestEchoChangesNothingWhenItsDaemonEnds(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	var calls sync.WaitGroup // they mostly wait
 	for i, c := range echoCalls {
-		if c.opcode == opUnlink || !testenv.OnlyQuick() && !strings.HasSuffix(c.events, "/") || testenv.Soak() {
+		if c.opcode == opUnlink || (!testenv.OnlyQuick() && !strings.HasSuffix(c.events, "/")) || testenv.Soak() {
 			calls.Go(func() { t.Run(c.name, func(t *testing.T) { endAtEachRequest(t, i) }) })
 		}
 	}

@@ -152,7 +152,7 @@ func (r replay) agree(opened meta.Ino) ([]byte, error) {
 	if opened != want {
 		return nil, unix.EAGAIN
 	}
-	if r.Call == echo.Close || r.Call != echo.Touch && r.To.Dir != 0 && r.s.raw.fs.InUse(r.Ino) {
+	if r.Call == echo.Close || (r.Call != echo.Touch && r.To.Dir != 0 && r.s.raw.fs.InUse(r.Ino)) {
 		if err := r.examine(); err != nil {
 			return nil, err
 		}
@@ -189,7 +189,7 @@ func (r replay) checkClosed() error {
 // lookup shows a name as it was before the event, if the event is still true. The kernel holds the directory's lock
 // from this request to the end of the call.
 func (r replay) lookup(e meta.Entry) ([]byte, error) {
-	if r.Call == echo.Touch || r.Call == echo.Close || e != r.From.Entry && e != r.To.Entry {
+	if r.Call == echo.Touch || r.Call == echo.Close || (e != r.From.Entry && e != r.To.Entry) {
 		return nil, unix.EAGAIN
 	}
 	n, err := r.s.raw.fs.Entry(r.ctx, e.Dir, e.Name)

@@ -185,7 +185,7 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 			return lent.write(device, out[:n])
 		}
 	}
-	if n == 0 || x.appending != nil && sendCounted(device, out[:n], x.appending) {
+	if n == 0 || (x.appending != nil && sendCounted(device, out[:n], x.appending)) {
 		return nil
 	}
 	return writeReply(device, out[:n])

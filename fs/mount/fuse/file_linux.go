@@ -68,7 +68,7 @@ func (r *raw) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.S
 func (r *raw) fillOpen(out *fuse.OpenOut, o vfs.Opened, m vfs.Mode, flags uint32) {
 	out.Fh = uint64(o.Handle)
 	r.window.prepare(o.Distant)
-	if o.Direct || m.Write && flags&syscall.O_APPEND != 0 {
+	if o.Direct || (m.Write && flags&syscall.O_APPEND != 0) {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES
 		r.direct.Store(out.Fh, r.ledger.Add(ledger.Entry{Kind: ledger.Direct, ID: out.Fh}))
 	}

@@ -384,7 +384,7 @@ func TestDeadMount(t *testing.T) {
 	close(stop)
 	looks.Wait()
 	attach(replace) // the call may have ended after the last one
-	if saw && os.Geteuid() == 0 || saw != (len(landed) > 0) {
+	if (saw && os.Geteuid() == 0) || saw != (len(landed) > 0) {
 		t.Errorf("a program saw the directory below the mount: %v; reported: %q", saw, landed)
 	}
 	table, err := mount.Table()

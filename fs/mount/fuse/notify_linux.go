@@ -111,7 +111,7 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 		if err := s.notifier.inode(ino, off, n); err != unix.ENOENT {
 			return s.notified("invalidate inode", err)
 		}
-		if !counted || waited >= inheritedMax && s.raw.refs.doubt(ino) {
+		if !counted || (waited >= inheritedMax && s.raw.refs.doubt(ino)) {
 			return nil
 		}
 		if waited >= installMax {

@@ -41,8 +41,8 @@ func (p *parent) reply(to requester, now time.Time) bool {
 
 // change notes that a thread has changed a name, and reports whether a notify must follow.
 func (p *parent) change(thread uint32, now time.Time) (notify bool) {
-	arrived := p.replies == 0 || thread != 0 && thread == p.thread || now.Sub(p.last) >= settleTime ||
-		p.replies == 1 && p.notified
+	arrived := p.replies == 0 || (thread != 0 && thread == p.thread) || now.Sub(p.last) >= settleTime ||
+		(p.replies == 1 && p.notified)
 	*p = parent{changed: now, notified: !arrived}
 	return p.notified
 }

@@ -154,7 +154,7 @@ func (r *readers) answered(from origin, began, now time.Time) step {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.measure(from, now.Sub(began), now)
-	if r.reading >= r.most || r.reading > 0 && r.serial {
+	if r.reading >= r.most || (r.reading > 0 && r.serial) {
 		r.workers-- // not the last one, because another worker reads
 		return stepEnd
 	}

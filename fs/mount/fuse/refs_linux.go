@@ -216,7 +216,7 @@ func (r *refs) refuse(ino meta.Ino, off int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.counts[ino].change
-	if c == nil || c.refused > 0 && c.refused <= off+1 {
+	if c == nil || (c.refused > 0 && c.refused <= off+1) {
 		return false
 	}
 	c.refused = off + 1

@@ -68,7 +68,7 @@ func (z *resize) skip(now time.Time) bool {
 func (z *resize) reply(to requester, now time.Time) bool {
 	if z.phase >= notified {
 		follows := to.began.Sub(z.since) >= settleTime ||
-			to.thread != 0 && to.thread == z.last.thread && to.began.After(z.last.began)
+			(to.thread != 0 && to.thread == z.last.thread && to.began.After(z.last.began))
 		switch {
 		case follows && z.phase == notified:
 			z.phase, z.last, z.since = answered, to, now

@@ -21,7 +21,7 @@ func (r *raw) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	}[in.Mode&^unix.FALLOC_FL_KEEP_SIZE]
 	keep := in.Mode&unix.FALLOC_FL_KEEP_SIZE != 0
 	switch {
-	case !known || what == vfs.Punch && !keep:
+	case !known || (what == vfs.Punch && !keep):
 		return fuse.Status(unix.EOPNOTSUPP)
 	case in.Offset > 1<<63-1 || in.Length > 1<<63-1:
 		return fuse.Status(unix.EFBIG)

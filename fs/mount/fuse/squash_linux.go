@@ -137,7 +137,7 @@ func (r *request) leave(dir uint64, name string, move bool) fuse.Status {
 	}
 	d, _, st := r.on(dir)
 	sticky := d.Mode&stickyBit != 0 && d.UID != r.who.UID
-	if !st.Ok() || !sticky && !move {
+	if !st.Ok() || (!sticky && !move) {
 		return st
 	}
 	e, err := r.fs.Entry(r.ctx, meta.Ino(dir), name)
@@ -355,7 +355,7 @@ func (r *request) set(in *fuse.SetAttrIn) fuse.Status {
 	const now = fuse.FATTR_ATIME_NOW | fuse.FATTR_MTIME_NOW
 	switch {
 	case in.Valid&fuse.FATTR_UID != 0 && (!owner || uid != i.UID),
-		in.Valid&fuse.FATTR_GID != 0 && (!owner || gid != i.GID && !r.who.In(gid)),
+		in.Valid&fuse.FATTR_GID != 0 && (!owner || (gid != i.GID && !r.who.In(gid))),
 		in.Valid&fuse.FATTR_MODE != 0 && !owner:
 		return fuse.EPERM
 	case owner || in.Valid&(fuse.FATTR_ATIME|fuse.FATTR_MTIME) == 0 || in.Valid&fuse.FATTR_SIZE != 0:

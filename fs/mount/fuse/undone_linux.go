@@ -37,7 +37,7 @@ func setsLock(request []byte) bool {
 func unlocks(request []byte) bool {
 	native := binary.NativeEndian
 	return setsLock(request) && (len(request) == len(ledger.Inbox{}) ||
-		native.Uint32(request[72:]) == syscall.F_UNLCK && native.Uint32(request[80:])&fuse.FUSE_LK_FLOCK == 0)
+		(native.Uint32(request[72:]) == syscall.F_UNLCK && native.Uint32(request[80:])&fuse.FUSE_LK_FLOCK == 0))
 }
 
 // Flags of ledger.Closed. The record of a RELEASE has none.

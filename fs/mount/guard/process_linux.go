@@ -196,7 +196,7 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 		resting = !woken
 		if ended {
 			// A held mount lives on, and so must the mounts inside it. Without a lease no name is cached for long.
-			if w.Names && (!w.Held || lease.Load() != 0 && !c.Nested(coherence.GuardMargin)) {
+			if w.Names && (!w.Held || (lease.Load() != 0 && !c.Nested(coherence.GuardMargin))) {
 				_ = c.ExpireNames() // nobody is left to get an error
 			}
 			c.ExpireMarked()

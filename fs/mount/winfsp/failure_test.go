@@ -19,7 +19,7 @@ func TestFailuresOfTheDriveAreCounted(t *testing.T) {
 	} {
 		for _, windows := range []bool{runtime.GOOS == "windows", true} {
 			got := failure(-number(kind, windows), windows)
-			if counted := slices.Contains(mount.Failures[:], got); counted != (want != 0) || counted && got != want {
+			if counted := slices.Contains(mount.Failures[:], got); counted != (want != 0) || (counted && got != want) {
 				t.Errorf("%v, Windows %v: %v, want %v", kind, windows, got, want)
 			}
 		}

@@ -77,7 +77,7 @@ func escape(s string, own bool) string {
 func plain(s string) bool {
 	for i := range len(s) {
 		c := s[i]
-		letter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' ||
+		letter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') ||
 			c == '_' || c == '-' || c == '.'
 		if !letter {
 			return false

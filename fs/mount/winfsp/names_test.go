@@ -97,7 +97,7 @@ func FuzzNames(f *testing.F) {
 		// WinFsp restores reserved and control characters.
 		winfsp := strings.Map(func(r rune) rune {
 			if c := r - private; private <= r && r <= privateEnd &&
-				(0 < c && c < ' ' || c < 0x80 && c > 0 && strings.ContainsRune(reserved, c)) {
+				((0 < c && c < ' ') || (c < 0x80 && c > 0 && strings.ContainsRune(reserved, c))) {
 				return c
 			}
 			return r

@@ -86,7 +86,7 @@ func (t *tree) meant(path string) (p place, moved bool, err error) {
 	}
 	present := t.driverPath()
 	if present != "" && len(open) > 0 {
-		if p, err = t.existing(present); err == nil && isOpen(p) || err != nil && !errors.Is(err, fault.NotExist) {
+		if p, err = t.existing(present); (err == nil && isOpen(p)) || (err != nil && !errors.Is(err, fault.NotExist)) {
 			return p, false, err
 		}
 	}

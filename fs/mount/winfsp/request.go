@@ -58,7 +58,7 @@ func (r request) refine(m vfs.Mode) vfs.Mode {
 // reads reports whether an open for reading asks for the contents. Windows also opens a file to look at its attributes,
 // or to rename or delete it, and WinFsp calls that reading.
 func (r request) reads(typ meta.Type) bool {
-	return r.kind != openRequest || r.access&(readData|anyAccess) != 0 || typ != meta.Dir && r.access&execute != 0
+	return r.kind != openRequest || r.access&(readData|anyAccess) != 0 || (typ != meta.Dir && r.access&execute != 0)
 }
 
 // keepsTarget reports whether a rename must not replace its target. The driver sends the caller's identity only with a
@@ -68,7 +68,7 @@ func (r request) keepsTarget(uid uint32) bool { return r.kind == setInfoRequest 
 // path returns the present path of the file that a request deletes or renames, and "" for other requests. The driver
 // follows this machine's renames. r must point to the original, because the path lies behind it.
 func (r *request) path() string {
-	if r.kind != cleanupRequest && r.kind != setInfoRequest || r.nameBytes <= 2 {
+	if (r.kind != cleanupRequest && r.kind != setInfoRequest) || r.nameBytes <= 2 {
 		return ""
 	}
 	first := (*uint16)(unsafe.Add(unsafe.Pointer(r), unsafe.Sizeof(*r)+uintptr(r.nameAt)))

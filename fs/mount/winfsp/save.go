@@ -103,7 +103,7 @@ func (t *tree) noteTwin(p place) {
 		return
 	}
 	other := place{dir: p.dir, name: p.name, asked: p.name}
-	if t.find(&other) != nil || other.name != p.name && (other.node.Ino != p.node.Ino || p.node.Nlink > 1) {
+	if t.find(&other) != nil || (other.name != p.name && (other.node.Ino != p.node.Ino || p.node.Nlink > 1)) {
 		t.twins.Store(p.folded(), true)
 	}
 }
@@ -180,7 +180,7 @@ func (t *tree) save(from, to place, rename func() error) error {
 		return err
 	}
 	if wanted == nil || !sameRights(present, first.rights) ||
-		first.usualIn != to.dir.Ino && !sameRights(present, *wanted) && mayAddReaders(present, *wanted) {
+		(first.usualIn != to.dir.Ino && !sameRights(present, *wanted) && mayAddReaders(present, *wanted)) {
 		return rename()
 	}
 	xattrs, differ := t.userXattrs(document), !sameRights(present, *wanted)

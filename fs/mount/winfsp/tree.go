@@ -509,7 +509,7 @@ func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st 
 	}
 	if at < afterDotDot {
 		self, above := t.dots(dir.ino)
-		if at < afterDot && !fill(".", self, afterDot) || !fill("..", above, afterDotDot) {
+		if (at < afterDot && !fill(".", self, afterDot)) || !fill("..", above, afterDotDot) {
 			return nil
 		}
 	}

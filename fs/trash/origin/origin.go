@@ -86,7 +86,7 @@ func (t *Tracker) Writes(thread uint32, id uint64, ino, dir meta.Ino, created bo
 		return
 	}
 	for _, r := range t.recent {
-		next := len(r.line) > 1 && (r.line[1].ID == p.id || r.line[1].ID == p.parent && p.first.After(r.last))
+		next := len(r.line) > 1 && (r.line[1].ID == p.id || (r.line[1].ID == p.parent && p.first.After(r.last)))
 		if (r == p.removal || next) && r.has(dir) && r.dirs[dir].direct { // the remover, its shell or its next command
 			r.interrupt(dir, now)
 		}
@@ -231,7 +231,7 @@ func (t *Tracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time
 
 func (t *Tracker) continues(r *removal, line []Process, way []meta.Ino, rmdir bool, now time.Time) bool {
 	up := common(line, r.line)
-	if up == 0 || !rmdir && r.program != "" && r.program != line[0].Name {
+	if up == 0 || (!rmdir && r.program != "" && r.program != line[0].Name) {
 		return false
 	}
 	driver := &process{}
@@ -263,7 +263,7 @@ func (r *removal) lasts(driver *process, way []meta.Ino, isSeries bool, now time
 	switch pause := now.Sub(r.last); {
 	case r.ended || pause > walkPause:
 		return false
-	case pause <= shortPause || isSeries && pause <= longPause:
+	case pause <= shortPause || (isSeries && pause <= longPause):
 		return true
 	}
 	for _, dir := range way {
@@ -271,7 +271,7 @@ func (r *removal) lasts(driver *process, way []meta.Ino, isSeries bool, now time
 			if u.last.Sub(r.last) > shortPause { // a server has a new request
 				return false
 			}
-			walking = walking || u.open > 0 && r.began.Sub(u.last) <= remembered
+			walking = walking || (u.open > 0 && r.began.Sub(u.last) <= remembered)
 		}
 	}
 	return walking

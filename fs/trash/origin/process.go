@@ -132,7 +132,7 @@ func common(a, b []Process) int {
 func (p *process) kindOf(ino, dir meta.Ino, now time.Time) meta.OriginKind {
 	file, list := p.written.of[ino], p.listed.of[dir]
 	if file == nil || !file.within(remembered, now) ||
-		list != nil && list.last.After(file.last) && list.within(longPause, now) {
+		(list != nil && list.last.After(file.last) && list.within(longPause, now)) {
 		return meta.Deliberate
 	}
 	if file.within(shortPause, now) {

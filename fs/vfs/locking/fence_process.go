@@ -148,5 +148,5 @@ func (fc *fences) inherits(x *fence, process uint32) bool {
 		}
 	}
 	// A daemon has no ancestors, but may be the next holder.
-	return alone || !others[process] && !fc.manager.hasLocks(x.ino)
+	return alone || (!others[process] && !fc.manager.hasLocks(x.ino))
 }

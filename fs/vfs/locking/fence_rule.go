@@ -88,14 +88,14 @@ func (fc *fences) judge(x *fence, e edit) (j judgement, err error) {
 	}
 	err = fc.mount.Newest(func(v meta.View) error {
 		subjects, dirs, err := e.inodes(v)
-		exempt := e.exclusive || len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
+		exempt := e.exclusive || (len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
 			_, created := fc.noted(x, notedCreated, uint64(st.Ino))
 			return !created
-		})
+		}))
 		for _, st := range append(subjects, dirs...) {
 			inside, below, failed := locate(v, st, x.dir)
 			err = cmp.Or(err, failed)
-			if inside || below && fc.changedByOthers(x, st) {
+			if inside || (below && fc.changedByOthers(x, st)) {
 				j.refused = !exempt
 			} else if below {
 				j.below = append(j.below, st.Ino)

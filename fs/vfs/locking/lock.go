@@ -127,7 +127,7 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 		return lock.Lock{}, false, err
 	}
 	defer func() { // SQLite trusts a map whose holder has a shared lock, so report it as exclusive
-		held.Write = held.Write || locked && m.brokenMap(h.Ino, l)
+		held.Write = held.Write || (locked && m.brokenMap(h.Ino, l))
 	}()
 	held, locked, here := m.reserved.locked(h.Ino, l)
 	if locked {

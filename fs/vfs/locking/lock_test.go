@@ -374,8 +374,8 @@ func TestRandomLocks(t *testing.T) {
 				return err
 			}
 			for i := l.From; i < l.End; i++ {
-				if l.Write && writers[i].Add(1) > 1 || l.Write && readers[i].Load() > 0 || !l.Write &&
-					writers[i].Load() > 0 {
+				if (l.Write && writers[i].Add(1) > 1) || (l.Write && readers[i].Load() > 0) || (!l.Write &&
+					writers[i].Load() > 0) {
 					return fmt.Errorf("byte %d is held twice", i)
 				} else if !l.Write {
 					readers[i].Add(1)

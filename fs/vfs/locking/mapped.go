@@ -159,7 +159,7 @@ func (m *Manager) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 	if found && l.Write {
 		m.metRival.Store(id, nil)
 	}
-	if found || met && wait || !l.Write && m.brokenMap(ino, l) {
+	if found || (met && wait) || (!l.Write && m.brokenMap(ino, l)) {
 		return fault.New("vfs lock", fault.Locked, "the database of inode %d is in use", ino)
 	}
 	return err

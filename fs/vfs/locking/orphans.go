@@ -75,7 +75,7 @@ func ownerless(orphan ledger.Entry) bool {
 func (m *Manager) endOrphansFor(ino meta.Ino, l lock.Lock) {
 	m.endOrphans(func(e ledger.Entry) bool {
 		own := l.PID != 0 && e.PID == l.PID
-		return meta.Ino(e.Ino) == ino && (own && !l.Whole && !e.Has(wholeFile) || ownerless(e))
+		return meta.Ino(e.Ino) == ino && ((own && !l.Whole && !e.Has(wholeFile)) || ownerless(e))
 	})
 }
 

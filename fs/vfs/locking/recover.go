@@ -234,7 +234,7 @@ func covered(wanted, logged []lock.Lock, exact bool) bool {
 	return !slices.ContainsFunc(wanted, func(w lock.Lock) bool {
 		return len(without(w, slices.DeleteFunc(slices.Clone(logged), func(l lock.Lock) bool {
 			foreign := l.Owner.ID != w.Owner.ID && l.Owner.ID != lock.Reservation
-			return foreign || l.Whole != w.Whole || exact && w.Write && !l.Write
+			return foreign || l.Whole != w.Whole || (exact && w.Write && !l.Write)
 		}))) > 0
 	})
 }

@@ -285,7 +285,7 @@ func (rs *reservations) reserve(ctx context.Context, k lockKind, a *lockRequest,
 	if x == nil {
 		return nil
 	}
-	done := rs.awaitSent(ctx, k) && (tied && rs.tie(ctx, k, x, a, wait) || !tied && rs.reserveUnlocked(ctx, k, a))
+	done := rs.awaitSent(ctx, k) && ((tied && rs.tie(ctx, k, x, a, wait)) || (!tied && rs.reserveUnlocked(ctx, k, a)))
 	rs.end(k, x, done, rs.mount.Now())
 	if !done {
 		return nil
@@ -349,7 +349,7 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation)
 	}
 	session, held := x.session, x.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
-	if len(held) > 0 && (x.tied || !shared && rs.manager.o.History != nil && rs.manager.o.History.CanReclaim()) {
+	if len(held) > 0 && (x.tied || (!shared && rs.manager.o.History != nil && rs.manager.o.History.CanReclaim())) {
 		op := meta.Regain{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
 		if _, err := rs.mount.ApplyUnder(ctx, session, op); !refused(err) {
 			return err
@@ -418,7 +418,7 @@ func (rs *reservations) unlock(ctx context.Context, op meta.Unlock) (done bool, 
 	}
 	done = rs.change(k, func(x *reservation) {
 		x.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
-		x.used, x.leaving = rs.mount.Now(), x.loose() || x.tied && x.Len() > tiedMax
+		x.used, x.leaving = rs.mount.Now(), x.loose() || (x.tied && x.Len() > tiedMax)
 		stays = !x.leaving
 	})
 	if stays {
@@ -450,9 +450,9 @@ func (rs *reservations) over(k lockKind) bool {
 	}
 	unused := rs.mount.Now().Sub(x.used) >= reservedFor
 	if x.tied {
-		return x.leaving || x.loose() || unused && !x.presence.Valid()
+		return x.leaving || x.loose() || (unused && !x.presence.Valid())
 	}
-	return x.leaving || !delegated || unused && x.Empty()
+	return x.leaving || !delegated || (unused && x.Empty())
 }
 
 // expire replaces the reservations that are over.

@@ -48,7 +48,7 @@ func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *
 		return false
 	}
 	l.Owner.Session = x.session
-	if !l.Write && !presence.Valid() || len(op.Held) >= tiedMax || wait && len(t.Blockers(l)) > 0 ||
+	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedMax || (wait && len(t.Blockers(l)) > 0) ||
 		rs.manager.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
 		rs.contend(k)
 		return false
@@ -74,7 +74,7 @@ func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *
 // loose reports whether the locks to which x is tied have ended.
 func (x *reservation) loose() bool {
 	return x.tied && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
-		return !x.presence.Valid() || l.Owner.ID == x.presence.Owner.ID && l.End == x.presence.End
+		return !x.presence.Valid() || (l.Owner.ID == x.presence.Owner.ID && l.End == x.presence.End)
 	})
 }
 

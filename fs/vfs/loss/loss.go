@@ -169,7 +169,7 @@ func (b *Book) Report(call Call, ino meta.Ino, h *Handle, err error) error {
 		b.ledger.Remove(r)
 		b.store(ino, false)
 	}
-	if owed || h != nil && h.Broken() && (call == Sync || err == nil) {
+	if owed || (h != nil && h.Broken() && (call == Sync || err == nil)) {
 		return OfBytes(ino)
 	}
 	return err

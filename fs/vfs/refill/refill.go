@@ -93,7 +93,7 @@ func (f *File) Reading(thread uint32, off int64, bytes int) (end func()) {
 // shorten replaces most reads by one of the whole file. It prefers to keep those that show that a write has no lock.
 func (f *File) shorten() {
 	kept := slices.DeleteFunc(f.reads, func(r *read) bool {
-		return r.endedFirst || f.write != nil && r.within(f.write.span()).empty()
+		return r.endedFirst || (f.write != nil && r.within(f.write.span()).empty())
 	})
 	kept = kept[:min(len(kept), readsMax/2)]
 	f.reads = append(kept, &read{span: span{0, math.MaxInt64}, endedFirst: true})

@@ -84,7 +84,7 @@ func (m *mount) release() {
 		if m.coherent != nil && !m.released.Has(oldest) && m.o.Break != ReleaseEarly {
 			return
 		}
-		if oldest == 0 || m.coherent == nil && oldest > m.view.Index() && m.o.Break != ReleaseEarly {
+		if oldest == 0 || (m.coherent == nil && oldest > m.view.Index() && m.o.Break != ReleaseEarly) {
 			return
 		}
 		m.file.Released(oldest)
@@ -354,7 +354,7 @@ func (m *mount) kill() {
 	}
 	revoked := uint64(0)
 	for _, e := range old {
-		if e.kind == writeback.KindRevoke || m.o.Break != ForgetRevoke && writeback.Completed(st, e.number) {
+		if e.kind == writeback.KindRevoke || (m.o.Break != ForgetRevoke && writeback.Completed(st, e.number)) {
 			revoked = max(revoked, e.number)
 		}
 	}

@@ -275,7 +275,7 @@ func (m *mount) close(delayed bool) call {
 		if m.daemon != nil && !m.allReleased() {
 			return false
 		}
-		if m.fences == fences && (x == nil || x.err == nil && !m.file.Pending()) {
+		if m.fences == fences && (x == nil || (x.err == nil && !m.file.Pending())) {
 			m.model.promise(state)
 			for i := range m.model.records[m.n] {
 				m.model.records[m.n][i].closed = true
@@ -333,7 +333,7 @@ func (s *sim) compareParts(m *mount, apart bool) {
 func (s *sim) appender(m *mount) func() {
 	var now call
 	return func() {
-		if m.n == 1 && s.mounts[0].file.Delegated() || now != nil && !now() {
+		if (m.n == 1 && s.mounts[0].file.Delegated()) || (now != nil && !now()) {
 			return
 		}
 		now = nil

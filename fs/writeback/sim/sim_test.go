@@ -134,7 +134,7 @@ func TestSim(t *testing.T) {
 func checkReached(t *testing.T, o Options, n int, sum Report) {
 	c := sum.Raft
 	t.Logf("%d prepared, %d unknown, %d reads from a cache; %+v", sum.Prepared, sum.Unknown, sum.Cached, c)
-	if sum.Commits < 10*n || sum.Prepared == 0 || o.Shared && sum.Cached == 0 {
+	if sum.Commits < 10*n || sum.Prepared == 0 || (o.Shared && sum.Cached == 0) {
 		t.Error("the mounts did too little")
 	}
 	if o.Late && n >= 20 && c.LostTails == 0 {

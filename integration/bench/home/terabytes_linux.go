@@ -99,7 +99,7 @@ type archive struct {
 
 func (t *trial) startArchive() *archive {
 	a := &archive{trial: t, disks: map[*machine][]*harness.ModelDisk{}}
-	for len(a.machines) < 2 || *stripes && len(a.machines) < 3 {
+	for len(a.machines) < 2 || (*stripes && len(a.machines) < 3) {
 		// The data directory is as on an SSD. Files in memory would count against the limit.
 		m := &machine{home: harness.NewLoopDisk(t, "ext4", 32<<30).Dir}
 		m.flags = []string{"--capacity", "1M"}

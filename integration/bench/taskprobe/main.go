@@ -59,7 +59,7 @@ func nothing(int) control.TaskAsk {
 func result(ctx context.Context, c *control.Client, id string, x int) {
 	var t control.TaskInfo
 	die(c.Ask(ctx, "task/wait", control.TaskName{ID: id}, &t))
-	if t.State != "done" || t.Function != "" && string(t.Result) != fmt.Sprint(x*x) {
+	if t.State != "done" || (t.Function != "" && string(t.Result) != fmt.Sprint(x*x)) {
 		die(fmt.Errorf("task %s is %s with %s: %s", id, t.State, t.Result, t.Error))
 	}
 }

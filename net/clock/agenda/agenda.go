@@ -66,7 +66,7 @@ func (q entries[T]) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 func (q *entries[T]) Push(x any)   { *q = append(*q, x.(Entry[T])) }
 
 func (q entries[T]) Less(i, j int) bool {
-	return q[i].At < q[j].At || q[i].At == q[j].At && q[i].Order < q[j].Order
+	return q[i].At < q[j].At || (q[i].At == q[j].At && q[i].Order < q[j].Order)
 }
 
 func (q *entries[T]) Pop() any {

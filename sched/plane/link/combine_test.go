@@ -112,7 +112,7 @@ func TestCombineOps(t *testing.T) {
 						t.Error(err)
 					}
 				}
-				if got := s.count() - before; late == 0 || !old && got != 2 || old && got < n {
+				if got := s.count() - before; late == 0 || (!old && got != 2) || (old && got < n) {
 					t.Errorf("%d late ends, %d proposals", late, got)
 				}
 				for _, id := range ids {

@@ -60,7 +60,7 @@ func (r *Remote) Cipher() *Cipher { return &Cipher{r: r} }
 func (c *Cipher) Local(ctx context.Context) (*crypt.Local, error) {
 	c.mu.Lock()
 	local := c.local
-	fresh := local.On() || local != nil && clock.Boot()-c.asked < keyFresh
+	fresh := local.On() || (local != nil && clock.Boot()-c.asked < keyFresh)
 	c.mu.Unlock()
 	if fresh {
 		return local, nil

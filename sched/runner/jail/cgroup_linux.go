@@ -85,7 +85,7 @@ func writable(dir string) string {
 }
 
 // bounds reports whether groups can limit memory and processes.
-func (h hierarchy) bounds() bool { return h.controllers || h.memory != "" && h.pids != "" }
+func (h hierarchy) bounds() bool { return h.controllers || (h.memory != "" && h.pids != "") }
 
 // processShare returns a quarter of the processes that the machine and the groups above ours allow, but at least 128.
 // The daemon is under the same limits, and dies if it gets no thread.

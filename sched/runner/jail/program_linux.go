@@ -106,7 +106,7 @@ func (s *script) prepareProgram(p *Spec) {
 	}
 	limit(unix.RLIMIT_CORE, 0, 0)
 	limit(unix.RLIMIT_NOFILE, OpenFiles, OpenFilesMax)
-	for fd := 0; fd < talkInFD || p.Talk && fd <= talkOutFD; fd++ {
+	for fd := 0; fd < talkInFD || (p.Talk && fd <= talkOutFD); fd++ {
 		s.call(unix.SYS_FCNTL, fd, unix.F_SETFD, 0)
 	}
 	if p.Umask != nil {

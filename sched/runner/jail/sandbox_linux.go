@@ -115,7 +115,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 	if err == nil {
 		reasons, err = b.instruct(&s, p, trees, (h.dynamic || connectorsEarly) && !b.bare)
 	}
-	if err == nil || b.first != nil && errors.Is(err, unix.EPIPE) { // it may have been killed already
+	if err == nil || (b.first != nil && errors.Is(err, unix.EPIPE)) { // it may have been killed already
 		go b.wait(&s, reasons) // it ends with the sandbox
 		return nil
 	}

@@ -49,7 +49,7 @@ func serveSpawns() int {
 	vector, err := unix.Auxv()
 	first.hello.dynamic = err != nil
 	for _, entry := range vector {
-		first.hello.dynamic = first.hello.dynamic || entry[0] == linker && entry[1] != 0
+		first.hello.dynamic = first.hello.dynamic || (entry[0] == linker && entry[1] != 0)
 	}
 	for {
 		n, _, errno := unix.Syscall(unix.SYS_RECVMSG, requestsFD,

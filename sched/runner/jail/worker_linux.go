@@ -40,7 +40,7 @@ func (w *Worker) Freeze() error {
 	for start := time.Now(); time.Since(start) < freezeMax; time.Sleep(50 * time.Microsecond) {
 		var info unix.Siginfo
 		err := unix.Waitid(unix.P_PID, w.process.Pid, &info, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT|unix.WNOHANG, nil)
-		if info.Signo != 0 || err != nil && err != unix.EINTR {
+		if info.Signo != 0 || (err != nil && err != unix.EINTR) {
 			return nil // ECHILD: it has ended
 		}
 	}

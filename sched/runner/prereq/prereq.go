@@ -147,7 +147,7 @@ func kernel(h host) Lack {
 	}
 	major, _ := strconv.Atoi(parts[0])
 	minor, _ := strconv.Atoi(parts[1])
-	if major > 5 || major == 5 && minor >= 13 {
+	if major > 5 || (major == 5 && minor >= 13) {
 		return Lack{}
 	}
 	fix := "install a newer kernel"

@@ -24,8 +24,8 @@ type memory struct{ reserved []byte }
 
 // Reallocate returns nil if there is no more memory.
 func (m *memory) Reallocate(size uint64) []byte {
-	if size > uint64(len(m.reserved)) || size > 0 && unix.Mprotect(m.reserved[:size],
-		unix.PROT_READ|unix.PROT_WRITE) != nil {
+	if size > uint64(len(m.reserved)) || (size > 0 && unix.Mprotect(m.reserved[:size],
+		unix.PROT_READ|unix.PROT_WRITE) != nil) {
 		return nil
 	}
 	return m.reserved[:size:len(m.reserved)]

@@ -51,7 +51,7 @@ const pageBytes = 64 << 10
 // Run runs j.Program. It calls j.Function, whose arguments and result are numbers, or _start with the arguments
 // j.Command.
 func (m *Machine) Run(j *protocol.Run, tree *files.Tree, io Stdio) protocol.Done {
-	if m.cache == nil || !m.seen[string(j.Program)] && len(m.seen) >= cacheMax {
+	if m.cache == nil || (!m.seen[string(j.Program)] && len(m.seen) >= cacheMax) {
 		if m.cache != nil {
 			m.cache.Close(context.Background())
 		}

@@ -248,5 +248,5 @@ func passOn(e admin.FileEvent, top string, to listener) {
 // Within reports whether a clean path is dir or lies below it.
 func Within(name, dir string) bool {
 	rest, ok := strings.CutPrefix(name, dir)
-	return dir == "." || ok && (rest == "" || rest[0] == '/' || dir == "/")
+	return dir == "." || (ok && (rest == "" || rest[0] == '/' || dir == "/"))
 }

@@ -172,7 +172,7 @@ func (w *treeWatch) renew(top string) {
 func (w *treeWatch) add(dir string) {
 	var st unix.Stat_t
 	whole := w.root + "/" + dir
-	if w.ignores(dir) || unix.Lstat(whole, &st) == nil && uint64(st.Dev) != w.dev {
+	if w.ignores(dir) || (unix.Lstat(whole, &st) == nil && uint64(st.Dev) != w.dev) {
 		return
 	}
 	var entries []os.DirEntry

@@ -158,7 +158,7 @@ func (k *keeper) settle(ctx context.Context, d Decision) (r Report, err error) {
 	for range settleRounds {
 		r = k.round(ctx)
 		next := time.Until(k.pair.Due())
-		if r.State != synced.Copying && (r.State != synced.Waiting || next > burstMax) || !clock.Sleep(ctx, next) {
+		if (r.State != synced.Copying && (r.State != synced.Waiting || next > burstMax)) || !clock.Sleep(ctx, next) {
 			break
 		}
 	}
@@ -221,7 +221,8 @@ func (k *keeper) save(r Report) {
 			r.State = synced.Waiting
 		}
 	}
-	if last := k.saved.Swap(&r); reflect.DeepEqual(*last, r) || last.State == synced.Offline && r.State == last.State {
+	if last := k.saved.Swap(&r); reflect.DeepEqual(*last, r) ||
+		(last.State == synced.Offline && r.State == last.State) {
 		return
 	}
 	k.log.Info(strings.TrimSuffix(string(r.State)+": "+r.Reason, ": "), "unsent", r.StuckCount,

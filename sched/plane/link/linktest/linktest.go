@@ -256,7 +256,7 @@ func (c *Cluster) workers() (all []plane.Report) {
 	for _, name := range slices.Sorted(maps.Keys(c.peers)) {
 		p := c.peers[name]
 		w := p.worker
-		w.Peer, w.Available = name, !p.cut && (p.rests || !p.told.IsZero() && time.Since(p.told) < link.ReportTTL)
+		w.Peer, w.Available = name, !p.cut && (p.rests || (!p.told.IsZero() && time.Since(p.told) < link.ReportTTL))
 		if p.drains {
 			w.Available, w.Capacity = false, 0
 		}
