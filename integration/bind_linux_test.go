@@ -168,7 +168,8 @@ func nestVolumes(t *testing.T, dir string) (write func() bool) {
 		in.Close()
 		cmd.Wait()
 	})
-	answers, n := bufio.NewScanner(out), 0
+	answers := bufio.NewScanner(out)
+	n := 0
 	return func() bool {
 		t.Helper()
 		n++

@@ -63,7 +63,8 @@ subprocess.run(["flock", "0"], stdin=mine, check=True)`)
 func TestACrashThatLosesANameEndsTheMount(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: patientCalls})
-	p, round := c.Peer(2), 0
+	p := c.Peer(2)
+	round := 0
 	y, rival := pythonIn(t, p.Mount), pythonIn(t, c.Peer(1).Mount)
 	until(t, "the daemon dies before it has sent the name", func() bool {
 		round++

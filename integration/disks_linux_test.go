@@ -90,7 +90,8 @@ func (s *shelf) await(d *harness.LoopDisk, state string) {
 func (s *shelf) awaitStored() {
 	s.t.Helper()
 	eventually(s.t, "one copy of each file", func() error {
-		st, stored := s.nas.Status(), int64(0)
+		st := s.nas.Status()
+		stored := int64(0)
 		for _, d := range st.Self.Disks {
 			stored += d.StoredBytes
 		}

@@ -34,7 +34,8 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 		sick, well := c.Peers()[i], slices.Delete(slices.Clone(c.Peers()), i, i+1)
 		id := sick.Status().Self.ID
 		l := newLoad(t)
-		l.tag, l.pace = role, 30*time.Millisecond
+		l.tag = role
+		l.pace = 30 * time.Millisecond
 		for range 8 { // some of these files have a replica on the sick peer
 			if err := l.copyIn(&stalls{worst: map[string]time.Duration{}}, well[0]); err != nil {
 				t.Fatal(err)

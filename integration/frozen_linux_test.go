@@ -209,7 +209,8 @@ func (m *memory) change() {
 		m.t.Logf("a stat of what the frozen mount had to itself took %v", took.Round(time.Millisecond))
 	}
 	for i := range memories {
-		name, text := m.name(i), "newer"
+		name := m.name(i)
+		text := "newer"
 		switch i % 4 {
 		case 0, 3: // rewrite or create
 			m.put(name, text)

@@ -119,7 +119,8 @@ func TestExtentsOfSingleBlocks(t *testing.T) {
 	if code := p.CtlJSON(&doc, "where", filepath.Join(dir, "file")); code != 0 || len(doc.Extents) != len(data)/512 {
 		t.Fatalf("exit code %d, %d extents of %d", code, len(doc.Extents), len(data)/512)
 	}
-	held, moved := map[string]int{}, 0
+	held := map[string]int{}
+	moved := 0
 	for i, e := range doc.Extents {
 		if e.Offset != int64(i)*512 || e.Blocks != 1 || len(e.Replicas) != 2 ||
 			e.Replicas[0].Peer == e.Replicas[1].Peer {
@@ -246,7 +247,8 @@ func TestHolesTakeNoSpace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		data, at = append(data, from, to), to
+		data = append(data, from, to)
+		at = to
 	}
 	if want := []int64{0, 512, long / 2, long/2 + 512, long - 512, long}; !slices.Equal(data, want) {
 		t.Errorf("data at %v, want %v", data, want)

@@ -69,7 +69,8 @@ func TestPartialPartitions(t *testing.T) {
 		t.Logf("%s: peers %d and %d; %d hears both", c.name, c.a, c.b, c.bridge)
 		began := time.Now()
 		l := newLoad(t)
-		l.tag, l.pace = fmt.Sprintf("%d-", n), 50*time.Millisecond
+		l.tag = fmt.Sprintf("%d-", n)
+		l.pace = 50 * time.Millisecond
 		end := l.start(s.Peers()...)
 		after(500 * time.Millisecond)
 		c.relayed = s.anyRelayed()

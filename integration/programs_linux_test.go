@@ -159,7 +159,8 @@ func buildAProgram(t *testing.T, mounts []string) {
 
 // writeAndVerify runs fio with random writes, verifies them on the same mount, and again on the next.
 func writeAndVerify(t *testing.T, mounts []string) {
-	fio, size := harness.Need(t, "fio", "fio"), "8m"
+	fio := harness.Need(t, "fio", "fio")
+	size := "8m"
 	if harness.Soak() {
 		size = "256m"
 	}
@@ -176,7 +177,8 @@ func writeAndVerify(t *testing.T, mounts []string) {
 
 // stress runs all file system stressors of stress-ng at once, except those that test something else.
 func stress(t *testing.T, mounts []string) {
-	program, seconds := harness.Need(t, "stress-ng", "stress-ng"), "4"
+	program := harness.Need(t, "stress-ng", "stress-ng")
+	seconds := "4"
 	if harness.Soak() {
 		seconds = "60"
 	}

@@ -156,7 +156,8 @@ func TestKillsDuringARecovery(t *testing.T) {
 	until(t, "the daemon has noted the wish", func() bool { _, err := os.Stat(wish); return err == nil })
 	left.Kill()
 	<-asked
-	rng, kills := testenv.PCG(t, 1, 1), 0
+	rng := testenv.PCG(t, 1, 1)
+	kills := 0
 	for ; kills < 100; kills++ {
 		if _, err := os.Stat(wish); err != nil {
 			break

@@ -143,7 +143,8 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 		}
 	}
 	allWork()
-	rng, kills := testenv.PCG(t, 1, 1), 0
+	rng := testenv.PCG(t, 1, 1)
+	kills := 0
 	for round := 0; round < harness.Size(6, 200) && !t.Failed(); round++ {
 		p, kill := c.Peer(1+rng.IntN(3)), rng.IntN(2) == 0
 		if round < 4 { // each case once
@@ -163,7 +164,8 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 	}
 	stop()
 	running.Wait()
-	reader, replaced := pythonIn(t, c.Peer(3).Mount), 0
+	reader := pythonIn(t, c.Peer(3).Mount)
+	replaced := 0
 	for _, s := range programs {
 		s.check(t, reader)
 	}

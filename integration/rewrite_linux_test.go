@@ -95,7 +95,8 @@ func appendTo(t *testing.T, c *harness.Cluster, long time.Duration) {
 			}
 		})
 	}
-	at, syncs := 0, 0
+	at := 0
+	syncs := 0
 	for end := time.Now().Add(long); err == nil && at < len(text) && time.Now().Before(end); {
 		n := min(1+random.IntN(3000), len(text)-at)
 		if _, err = f.Write(text[at : at+n]); err == nil && random.IntN(4) == 0 {

@@ -66,7 +66,8 @@ func compactedState(t *testing.T, p *harness.Peer) int64 {
 	must(t, err)
 	r := from.At(from.Newest())
 	defer r.Close()
-	tx, keys := to.Begin(1), 0
+	tx := to.Begin(1)
+	keys := 0
 	commit := func() {
 		must(t, tx.Commit())
 		tx.Close()

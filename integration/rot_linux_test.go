@@ -205,7 +205,8 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 	identical(t, c, want)
 	healed(t, p, want)
 	identical(t, c, want)
-	found, done := 0, 0
+	found := 0
+	done := 0
 	for _, q := range c.Peers() {
 		log := logOf(t, q)
 		found += strings.Count(log, "replica: rotten")

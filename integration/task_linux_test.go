@@ -252,9 +252,13 @@ func testTurns(t *testing.T, c *harness.Cluster) {
 	if err := os.WriteFile(program, []byte(spin), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	starts, lasts, uneven := 4*time.Second, 4*time.Second, 1.5
+	starts := 4 * time.Second
+	lasts := 4 * time.Second
+	uneven := 1.5
 	if harness.Soak() { // other clusters use the machine too
-		starts, lasts, uneven = 15*time.Second, 30*time.Second, 1.3
+		starts = 15 * time.Second
+		lasts = 30 * time.Second
+		uneven = 1.3
 	}
 	eventually(t, "tasks that begin in time share the CPUs evenly", func() error {
 		begins := time.Now().Add(starts)
@@ -264,7 +268,8 @@ func testTurns(t *testing.T, c *harness.Cluster) {
 			ids = append(ids, begin(p, "--confidential", "--runtime", "native", "--function", "main", "--args", args,
 				program))
 		}
-		least, most := math.Inf(1), 0.0
+		least := math.Inf(1)
+		most := 0.0
 		for _, id := range ids {
 			var x task
 			p.CtlJSON(&x, "task", "wait", id)

@@ -191,7 +191,8 @@ func TestTrashSpeed(t *testing.T) {
 	if !harness.Soak() { // long runs report their speeds
 		harness.Together(t)
 	}
-	dirs, files := harness.Size(2, 30), 1000
+	dirs := harness.Size(2, 30)
+	files := 1000
 	b := bin{harness.Start(t, 3, harness.Options{}), t}
 	p := b.Peer(1)
 	for i := range dirs * files {

@@ -27,7 +27,9 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{From: r.Programs(t)})
 	l := newLoad(t)
-	hasTrash, wantKeep := r.Level >= level.Safety, "off" // snapshots and quotas came with the trash
+	// snapshots and quotas came with the trash
+	hasTrash := r.Level >= level.Safety
+	wantKeep := "off"
 	if hasTrash {
 		wantKeep = "7d"
 	}

@@ -51,7 +51,8 @@ func TestModel(t *testing.T) {
 				t.Fatalf("%v, %v: %v", a, b, c.got)
 			}
 		}
-		unit, whole := 1+rng.Uint32N(9), uint64(0)
+		unit := 1 + rng.Uint32N(9)
+		whole := uint64(0)
 		for b := range uint32(limit) {
 			if bits(a)&(1<<b) != 0 {
 				from := b - b%unit

@@ -34,7 +34,8 @@ func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch Fetch) error 
 	for {
 		c.mu.Lock()
 		e := c.extents[s.Extent]
-		held, evict := e != nil && e.holds+e.looseHolds > 0, idle
+		held := e != nil && e.holds+e.looseHolds > 0
+		evict := idle
 		if held && e.holds > 0 {
 			evict = written
 		}

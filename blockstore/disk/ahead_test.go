@@ -16,7 +16,8 @@ func TestAhead(t *testing.T) {
 		}
 		var a Ahead
 		var want []byte
-		grown, before := 0, int64(0)
+		grown := 0
+		before := int64(0)
 		for i := range 70 {
 			rec := bytes.Repeat([]byte{byte(i + 1)}, 4000)
 			if err := a.WriteAll(f, limit, int64(len(want)), rec[:1000], rec[1000:]); err != nil {

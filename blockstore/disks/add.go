@@ -309,7 +309,10 @@ func (s *Store) addAgain(m *member, at Setting) error {
 	s.placeLocked(m, at.Path)
 	m.reopen = !usable
 	s.mu.Unlock()
-	if err := s.update(m, func(e *entry) { e.Limit, e.Removal = at.Limit, nil }); err != nil {
+	if err := s.update(m, func(e *entry) {
+		e.Limit = at.Limit
+		e.Removal = nil
+	}); err != nil {
 		return err
 	}
 	s.look(m)

@@ -86,7 +86,8 @@ func Listed(data string) ([]Info, error) {
 	for _, e := range l.Disks {
 		i := Info{ID: e.Store.String(), Setting: e.Setting, State: OK}
 		if !slices.ContainsFunc(l.Disks, func(at entry) bool { return IDAt(at.Path) == i.ID }) {
-			i.State, i.Problem = Missing, notThere
+			i.State = Missing
+			i.Problem = notThere
 		}
 		all = append(all, i)
 	}

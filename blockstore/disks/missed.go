@@ -62,7 +62,9 @@ func decodeSpans(b []byte) (spans []blockstore.Span, intact bool) {
 	le := binary.LittleEndian
 	for intact = true; len(b) >= spanBytes; {
 		if crc32.ChecksumIEEE(b[:24]) != le.Uint32(b[24:]) {
-			b, intact = b[1:], false // an append was cut short
+			// An append was cut short.
+			b = b[1:]
+			intact = false
 			continue
 		}
 		spans = append(spans, blockstore.Span{Extent: blockstore.ID(b), First: le.Uint32(b[16:]),
@@ -228,7 +230,8 @@ func (r sortedRun) mayHave(id blockstore.ID) bool {
 // find returns the deletes of an extent that are not canceled, and their offsets. If the file is damaged, a search may
 // miss some, so find cancels all deletes.
 func (m *missed) find(f disk.File, id blockstore.ID) (list []blockstore.Span, offsets []int64, err error) {
-	b, intact := make([]byte, spanBytes), true
+	b := make([]byte, spanBytes)
+	intact := true
 	read := func(at int64) (s blockstore.Span) {
 		n, _ := f.ReadAt(b, at)
 		one, _ := decodeSpans(b[:n])

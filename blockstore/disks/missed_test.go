@@ -88,7 +88,8 @@ func TestLossOfADiskOutlastsARestart(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.fill()
-	r.o.Reclaims, r.o.Grace = true, time.Hour
+	r.o.Reclaims = true
+	r.o.Grace = time.Hour
 	r.reopen()
 	for _, state := range []State{Failed, Missing} { // the second one is within its grace time
 		r.lose(r.openOf(r.at(r.c)), Missing, "a test") // its grace time does not cover the other disk

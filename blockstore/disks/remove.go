@@ -242,7 +242,8 @@ func (s *Store) moveAll(
 		if err != nil || len(list) == 0 {
 			return left, err
 		}
-		moved, bytes := map[*opened][]blockstore.Span{}, 0
+		moved := map[*opened][]blockstore.Span{}
+		bytes := 0
 		for _, x := range list {
 			var to *opened
 			var live blockset.Set // blocks that are healed from now on may miss the move, and stay for the next one

@@ -71,7 +71,8 @@ func (s *Store) measure(d *opened) {
 	var err error
 	now.room, err = d.Room()
 	if err != nil || d.Failed() != nil {
-		now.capacity, now.room = u.Live, 0
+		now.capacity = u.Live
+		now.room = 0
 	} else {
 		now.excess = max(now.excess, min(u.Live, allowance-now.room)) // borrowed room is paid back first
 		now.lendable = min(now.room, allowance-now.excess)

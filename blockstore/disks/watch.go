@@ -309,7 +309,9 @@ func (s *Store) takeUp(m *member) {
 	path, state, problem := s.find(m)
 	if path != "" && !starting && !added && s.isCopied(m, path) {
 		_ = m.note.set(s.home(m.id)) // for the next start; each look tries again
-		path, state, problem = "", Missing, copied
+		path = ""
+		state = Missing
+		problem = copied
 	}
 	if path != "" && !due {
 		return

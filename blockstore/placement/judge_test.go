@@ -125,7 +125,8 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 // survives tells, without a Judge, whether data can be read after the loss of any one machine, and of any one zone.
 func survives(v cluster.View, g Goal, on []cluster.PeerID) (s struct{ host, zone bool }) {
 	hosts, zones := map[string]int{}, map[string]int{}
-	s.host, s.zone = true, true
+	s.host = true
+	s.zone = true
 	spare := len(on) - max(1, int(g.Data))
 	for _, id := range on {
 		p := v.Find(id)

@@ -109,7 +109,9 @@ func (l *Layout) set(key, value string) error {
 		if !ok && value != "auto" {
 			return bad(fmt.Sprintf("auto or 1 to %d", MaxCopies))
 		}
-		l.Copies, l.Data, l.Parity = n, 0, 0
+		l.Copies = n
+		l.Data = 0
+		l.Parity = 0
 	case "policy":
 		if !slices.Contains(Names, Name(value)) {
 			return bad("balanced, least-stored, lowest-latency or local-first")
@@ -139,7 +141,9 @@ func (l *Layout) set(key, value string) error {
 		if !ok1 || !ok2 {
 			return bad(fmt.Sprintf("DATA+PARITY, for instance 4+2, with 2 to %d and 1 to %d", MaxData, MaxParity))
 		}
-		l.Copies, l.Data, l.Parity = 0, d, p
+		l.Copies = 0
+		l.Data = d
+		l.Parity = p
 	default:
 		return fault.New("layout", fault.Invalid, "%q: %s", key, known)
 	}
@@ -209,7 +213,8 @@ func number(s string, lo, hi uint64) (uint8, bool) {
 
 // parseUnit parses a size in bytes and returns its blocks.
 func parseUnit(s string) (uint32, bool) {
-	digits, factor := s, uint64(1)
+	digits := s
+	factor := uint64(1)
 	for _, u := range []struct {
 		suffix string
 		factor uint64

@@ -12,7 +12,9 @@ func TestAMemberThatStoresNothingDoesNotCount(t *testing.T) {
 	second := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{2}, Zone: "home", Capacity: 1 << 30}}
 	for _, state := range []cluster.State{cluster.Alive, cluster.Dead} {
 		laptop := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{3}, Zone: "train", Capacity: 1 << 20}}
-		laptop.NoStore, laptop.State, laptop.Seen = true, state, state
+		laptop.NoStore = true
+		laptop.State = state
+		laptop.Seen = state
 		for _, storing := range [][]cluster.Peer{{server}, {server, second}} {
 			without, with := cluster.View{Peers: storing}, cluster.View{Peers: append(storing, laptop)}
 			var holders []cluster.PeerID

@@ -145,7 +145,8 @@ func best(v *cluster.View, left []int, used []*cluster.Member, apart spread) []i
 	for _, i := range left {
 		c := class(i)
 		if c < least {
-			best, least = best[:0], c
+			best = best[:0]
+			least = c
 		}
 		if c == least {
 			best = append(best, i)

@@ -76,7 +76,8 @@ func TestEachFilterHasItsReason(t *testing.T) {
 
 func TestPoliciesFollowTheirNames(t *testing.T) {
 	full, slow, fine := healthy(1), healthy(2), healthy(3)
-	full.Stored, slow.Latency = 90*gib, 100*time.Millisecond
+	full.Stored = 90 * gib
+	slow.Latency = 100 * time.Millisecond
 	for _, c := range []struct {
 		name  Name
 		peers []cluster.Peer
@@ -98,7 +99,8 @@ func TestPoliciesFollowTheirNames(t *testing.T) {
 
 func TestDistinctHostsBeforeScore(t *testing.T) {
 	a, b, c := healthy(1), healthy(2), healthy(3)
-	b.Host, c.Stored = a.Host, 90*gib
+	b.Host = a.Host
+	c.Stored = 90 * gib
 	for seed := range uint64(20) {
 		got := pick(t, For(LeastStored, rng(seed)), view(a, b, c), 2)
 		if !slices.Contains(got, c.ID) {
@@ -112,7 +114,9 @@ func TestDistinctHostsBeforeScore(t *testing.T) {
 
 func TestOneMachineStillGetsItsCopies(t *testing.T) {
 	a, b, c := healthy(1), healthy(2), healthy(3)
-	a.Host, b.Host, c.Host = "h", "h", "h"
+	a.Host = "h"
+	b.Host = "h"
+	c.Host = "h"
 	if got := pick(t, For(Balanced, rng(1)), view(a, b, c), 2); len(got) != 2 {
 		t.Error(got)
 	}
@@ -153,7 +157,8 @@ func TestAliveBeforeSuspect(t *testing.T) {
 	if got := pick(t, For(LocalFirst, rng(1)), view(b, c, a), 3); !slices.Contains(got, a.ID) {
 		t.Errorf("a suspect peer is taken when nothing else is left: %v", got)
 	}
-	b.Stored, c.Stored = 90*gib, 90*gib
+	b.Stored = 90 * gib
+	c.Stored = 90 * gib
 	if got := pick(t, For(LeastStored, rng(1)), view(a, b, c), 2); slices.Contains(got, a.ID) {
 		t.Errorf("a suspect peer was preferred: %v", got)
 	}
@@ -161,7 +166,9 @@ func TestAliveBeforeSuspect(t *testing.T) {
 
 func TestRelayedPeersOnlyForAnotherHost(t *testing.T) {
 	a, b, c := healthy(1), healthy(2), healthy(3)
-	a.Relayed, b.Stored, c.Stored = true, 90*gib, 90*gib
+	a.Relayed = true
+	b.Stored = 90 * gib
+	c.Stored = 90 * gib
 	for _, p := range []struct {
 		hosts [3]string
 		want  bool
@@ -175,7 +182,8 @@ func TestRelayedPeersOnlyForAnotherHost(t *testing.T) {
 
 func TestHaveCountsAsUsed(t *testing.T) {
 	a, b, c := healthy(1), healthy(2), healthy(3)
-	b.Host, c.Stored = a.Host, 90*gib
+	b.Host = a.Host
+	c.Stored = 90 * gib
 	got := pick(t, New(Options{Name: LeastStored, Have: []cluster.PeerID{a.ID}}, rng(1)), view(a, b, c), 1, a.ID)
 	if got[0] != c.ID {
 		t.Error("second copy on the host that has the first")
@@ -241,7 +249,8 @@ func TestSharesEvenOut(t *testing.T) {
 			v.Find(id).Stored += 4 << 20
 		}
 	}
-	low, high := 1.0, 0.0
+	low := 1.0
+	high := 0.0
 	for i := range v.Peers {
 		low, high = min(low, share(&v.Peers[i])), max(high, share(&v.Peers[i]))
 	}
@@ -252,8 +261,12 @@ func TestSharesEvenOut(t *testing.T) {
 
 func TestLeastStoredCountsBytes(t *testing.T) {
 	a, b, large := healthy(1), healthy(2), healthy(3)
-	a.Capacity, b.Capacity, large.Capacity = 5*gib, 5*gib, 20*gib
-	a.Stored, b.Stored, large.Stored = gib, gib, 2*gib
+	a.Capacity = 5 * gib
+	b.Capacity = 5 * gib
+	large.Capacity = 20 * gib
+	a.Stored = gib
+	b.Stored = gib
+	large.Stored = 2 * gib
 	p := For(LeastStored, rng(1))
 	for _, copies := range []int{1, 2} {
 		if got := pick(t, p, view(a, b, large), copies); slices.Contains(got, large.ID) {
@@ -289,7 +302,8 @@ func TestWritersAtOnceSpread(t *testing.T) {
 func TestLocalCopyUntilPeerIsFuller(t *testing.T) {
 	here := func(p Policy, stored int64, inFlight int64) (n int) {
 		self := healthy(1)
-		self.Stored, self.InFlight = stored, inFlight
+		self.Stored = stored
+		self.InFlight = inFlight
 		v := view(self, healthy(2), healthy(3))
 		for range 100 {
 			if slices.Contains(pick(t, p, v, 2), self.ID) {

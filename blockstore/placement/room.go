@@ -42,7 +42,8 @@ func (j *Judge) Missing(g Goal, peers []cluster.PeerID, bytes int64) Missing {
 	}
 	if v.Crowded > 0 {
 		_, m.To = j.Relief(g, peers)
-		m.Pieces, m.Crowded = v.Crowded, true
+		m.Pieces = v.Crowded
+		m.Crowded = true
 	} else if tooWide {
 		m.Pieces = max(1, min(int(g.Parity)+1, len(j.all)))
 		m.Growth = max(0, float64(g.Data)-float64(v.Have)/float64(m.Pieces))
@@ -66,7 +67,8 @@ func Repaired(v cluster.View, list []Missing) (_ cluster.View, left []Missing) {
 
 // place adds as much of m as fits to the peers with the most room, and reports whether that was all.
 func (m *Missing) place(v *cluster.View) bool {
-	readable, aroundDead := false, false
+	readable := false
+	aroundDead := false
 	for _, id := range m.From {
 		if p := v.Find(id); p != nil {
 			readable = readable || p.Seen != cluster.Dead

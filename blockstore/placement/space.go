@@ -41,7 +41,8 @@ func Lacks(p *cluster.Peer, bytes int64) bool {
 func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 	near := Near(*v)
 	v = &near
-	members, full := 0, 0
+	members := 0
+	full := 0
 	stops := func(p *cluster.Peer) bool {
 		return p.Seen != cluster.Dead && p.State == cluster.Alive && !p.DiskAway && isFull(p)
 	}
@@ -90,7 +91,8 @@ func spaceOf(v cluster.View, w Layout, grain int64) Space {
 	used := stored / int64(max(1, min(copies, members)))
 	if shards, rooms := int(w.Data)+int(w.Parity), roomsOf(&v, 0); w.Striped() && shards <= len(rooms) {
 		if free := int64(w.Data) * fitting(rooms, shards); free > s.Free {
-			used, s.Free = int64(w.Data)*stored/int64(shards), free
+			used = int64(w.Data) * stored / int64(shards)
+			s.Free = free
 		}
 	}
 	s.Total = used + s.Free

@@ -18,9 +18,15 @@ func TestDf(t *testing.T) {
 	}
 	away := func(p *cluster.Peer) { p.Seen = cluster.Dead }
 	leaves := func(p *cluster.Peer) { p.State = cluster.Draining }
-	lost := func(p *cluster.Peer) { p.State, p.Seen = cluster.Lost, cluster.Dead }
+	lost := func(p *cluster.Peer) {
+		p.State = cluster.Lost
+		p.Seen = cluster.Dead
+	}
 	failed := func(p *cluster.Peer) { p.Trouble = "its block store has stopped" }
-	writes := func(p *cluster.Peer) { p.InFlight, p.Reserve = 5, 10 }
+	writes := func(p *cluster.Peer) {
+		p.InFlight = 5
+		p.Reserve = 10
+	}
 	for _, c := range []struct {
 		what        string
 		peers       []cluster.Peer
@@ -87,7 +93,8 @@ func TestFitting(t *testing.T) {
 			rooms[i] = r.Int64N(20)
 		}
 		copies := 1 + r.IntN(len(rooms))
-		left, want := slices.Clone(rooms), int64(0)
+		left := slices.Clone(rooms)
+		want := int64(0)
 		for {
 			slices.SortFunc(left, func(a, b int64) int { return int(b - a) })
 			if left[copies-1] == 0 {

@@ -88,7 +88,9 @@ func (s spread) bestSwap(set, candidates []*cluster.Member) (at int, to *cluster
 		}
 		for _, c := range candidates {
 			if g := now - int(s.crowding(rest, c)); g > gain && !slices.Contains(set, c) {
-				at, to, gain = i, c, g
+				at = i
+				to = c
+				gain = g
 			}
 		}
 	}

@@ -32,7 +32,8 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 		if seed%5 == 0 {
 			w = w.As(Redundancy{Data: 2, Parity: uint8(1 + r.IntN(2))})
 		}
-		promised, written := SpaceOf(v, w).Writable/blockstore.Size*blockstore.Size, int64(0)
+		promised := SpaceOf(v, w).Writable / blockstore.Size * blockstore.Size
+		written := int64(0)
 		policy := New(Options{Name: w.Policy, Goal: w.Goal()}, r)
 		for {
 			bytes := int64(largestExtent)

@@ -46,7 +46,9 @@ func (p *Pool) awaitRoom(ctx context.Context, drafts []*draft, bytes int64) bool
 		return false
 	}
 	for _, d := range drafts {
-		d.failed, d.full, d.early = nil, nil, false
+		d.failed = nil
+		d.full = nil
+		d.early = false
 	}
 	return true
 }

@@ -57,7 +57,8 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 				case 's':
 					r.stores[i].set(hangs("put"))
 				case 'd':
-					p.Stored, p.Trouble = p.Capacity, "its block store has stopped"
+					p.Stored = p.Capacity
+					p.Trouble = "its block store has stopped"
 				}
 			}
 			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, c.w)
@@ -111,7 +112,8 @@ func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
 				v := reported()
 				if looks.Add(1) <= before {
 					p := v.Find(r.ids[1])
-					p.Capacity, p.Surveying = 100, true
+					p.Capacity = 100
+					p.Surveying = true
 				}
 				return v
 			}

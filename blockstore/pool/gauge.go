@@ -55,7 +55,8 @@ func (m *mean) add(d time.Duration, now time.Time) {
 	} else {
 		m.v += time.Duration(ewma * float64(d-m.v))
 	}
-	m.v, m.at = max(1, m.v), now
+	m.v = max(1, m.v)
+	m.at = now
 }
 
 // decayed returns the mean for choosing a peer. It shrinks with time, so that a peer that was slow and then avoided is

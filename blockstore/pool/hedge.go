@@ -28,7 +28,8 @@ func (i *intake) best(now time.Time) float64 {
 
 func (i *intake) add(bytes uint64, took time.Duration, now time.Time) {
 	if bytes >= rateBytes && took > 0 {
-		i.rate, i.at = max(i.best(now), float64(bytes)/took.Seconds()), now
+		i.rate = max(i.best(now), float64(bytes)/took.Seconds())
+		i.at = now
 	}
 }
 
@@ -53,7 +54,8 @@ func (f *inflow) queued() bool {
 	p, now := f.pool, f.pool.o.Now()
 	own, all := p.o.Fetched(f.peer)
 	if own-f.seen >= flowBytes {
-		f.seen, f.moved = own, now
+		f.seen = own
+		f.moved = now
 	}
 	if all-f.all < flowBytes || own-f.own > queueLimit || now.Sub(f.moved) > p.stretch(pauseLimit, f.peer) {
 		return false

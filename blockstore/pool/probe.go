@@ -81,14 +81,16 @@ func (p *Pool) beginProbes(stores []*remote.Store, most, bytes int) ([]*remote.S
 	now := p.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, busy := &p.probing, false
+	s := &p.probing
+	busy := false
 	for _, g := range p.gauges {
 		busy = busy || g.sending >= chainBytes
 		if now.Sub(s.wrote) > probeLife {
 			g.slowLink, g.probed = false, time.Time{}
 		}
 	}
-	s.written, s.wrote = s.written+int64(bytes), now
+	s.written = s.written + int64(bytes)
+	s.wrote = now
 	if busy || s.running != nil { // a probe behind other bytes would tell nothing
 		return nil, s.running
 	}
@@ -101,7 +103,9 @@ func (p *Pool) beginProbes(stores []*remote.Store, most, bytes int) ([]*remote.S
 	for _, store := range stores {
 		p.gaugeLocked(store.Peer()).probed = now
 	}
-	s.running, s.began, s.written = make(chan struct{}), now, 0
+	s.running = make(chan struct{})
+	s.began = now
+	s.written = 0
 	return stores, s.running
 }
 

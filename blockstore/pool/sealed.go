@@ -191,7 +191,8 @@ func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Lo
 		}
 		return err
 	}
-	left, right := s, s
+	left := s
+	right := s
 	left.Count = (s.Count/2 + unit - 1) / unit * unit
 	right.First, right.Count = s.First+left.Count, s.Count-left.Count
 	at := blockstore.BytesOf(left.Count, l.Sealed())

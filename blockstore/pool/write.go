@@ -147,10 +147,12 @@ func (p *Pool) write(
 		want, err = p.place(ctx, drafts, w, m)
 	}
 	pieces := make([][]Piece, len(data))
-	i, off := 0, int64(0)
+	i := 0
+	off := int64(0)
 	for _, d := range drafts {
 		if off == int64(len(data[i])) {
-			i, off = i+1, 0
+			i = i + 1
+			off = 0
 		}
 		s := span(d)
 		pieces[i] = append(pieces[i], Piece{off, s, locationOf(&d.extent, d.have), len(d.have) < want})
@@ -308,7 +310,8 @@ func (p *Pool) pick(
 			err = e
 			continue
 		}
-		d.next, anyChosen = picked, true
+		d.next = picked
+		anyChosen = true
 		for _, id := range picked {
 			v.Find(id).InFlight += int64(len(d.extent.Data))
 		}

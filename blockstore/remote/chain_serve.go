@@ -110,7 +110,8 @@ func (h *holder) forward(ctx context.Context, m *forward) error {
 		return errIndirect
 	}
 	to, _ := h.next.LoadOrStore(m.to, New(h.caller, m.to, Options{}))
-	onward, n := m.transfer, -1
+	onward := m.transfer
+	n := -1
 	onward.further--
 	next := func(ctx context.Context) (int, error) {
 		if !h.direct(m.to) { // the first part may have opened the link

@@ -88,7 +88,9 @@ var bytesMax = int(blockstore.SealedBytes(blockstore.MaxBlocks))
 
 // fitting returns how many of the extents fit into one put.
 func fitting(extents []blockstore.Extent) int {
-	n, blocks, bytes := 0, 0, 0
+	n := 0
+	blocks := 0
+	bytes := 0
 	for ; n < len(extents) && blocks+len(extents[n].Sums) <= blockstore.MaxBlocks &&
 		bytes+len(extents[n].Data) <= bytesMax; n++ {
 		blocks, bytes = blocks+len(extents[n].Sums), bytes+len(extents[n].Data)

@@ -29,7 +29,9 @@ const paceBytes = 1 << 20
 // compactLoop compacts whenever a segment has become worth it.
 func (s *Store) compactLoop(ctx context.Context) {
 	pace := s.pacer()
-	tidying, tidied := false, uint64(math.MaxUint64) // tidied is the newest record when tidying last ended
+	// tidied is the newest record when tidying last ended
+	tidying := false
+	tidied := uint64(math.MaxUint64)
 	for {
 		for {
 			did, err := s.compact(ctx, pace)
@@ -44,7 +46,8 @@ func (s *Store) compactLoop(ctx context.Context) {
 		s.starved.Store(false)
 		newest := s.Mark()
 		if tidying {
-			tidying, tidied = false, newest
+			tidying = false
+			tidied = newest
 		}
 		select {
 		case <-ctx.Done():
@@ -254,7 +257,8 @@ func (s *Store) emptiestLocked(share float64, most int64) (best *segment) {
 			mine -= 2 // before all others
 		}
 		if (mine < share || seg.untidy) && (best == nil || mine < least) {
-			best, least = seg, mine
+			best = seg
+			least = mine
 		}
 	}
 	return best
@@ -322,7 +326,8 @@ func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
 		rec.set, rec.next.kept = alive, alive
 	}
 	rec.data = make([]byte, r.lenOf(left.Len()))
-	at, rotten := 0, false
+	at := 0
+	rotten := false
 	for _, run := range left {
 		first, n := held.Rank(run.First), run.End-run.First
 		own := sums[first : first+n]

@@ -253,7 +253,8 @@ func TestPowerCut(t *testing.T) {
 // must open, return no wrong bytes, and keep later extents. That must also hold when the page is readable again and
 // the index has gone back.
 func TestPowerCutWithUnreadablePage(t *testing.T) {
-	rng, unread := storetest.Rand(t), 0
+	rng := storetest.Rand(t)
+	unread := 0
 	for round := range *rounds * 3 {
 		d, index, o := newFaults(rng.Uint64()), mem.New(), newOracle()
 		page := &scratched{Disk: d}

@@ -43,13 +43,19 @@ func newFaults(seed uint64) *faults {
 // cut models a power cut and restores the power for a restarted machine.
 func (f *faults) cut() {
 	f.mem.Cut(f.rng)
-	f.calls, f.failAt, f.offAt, f.off = 0, 0, 0, false
+	f.calls = 0
+	f.failAt = 0
+	f.offAt = 0
+	f.off = false
 }
 
 // kill ends the process only.
 func (f *faults) kill() {
 	f.mem.Cut(nil)
-	f.calls, f.failAt, f.offAt, f.off = 0, 0, 0, false
+	f.calls = 0
+	f.failAt = 0
+	f.offAt = 0
+	f.off = false
 }
 
 // exists reports whether the file name exists.

@@ -70,7 +70,8 @@ func Used(dir string) (bool, error) {
 // readIdentity returns the identity in the files, and the names of files to rewrite. It returns fault.Conflict if no
 // file is readable or they disagree, and os.ErrNotExist if there are none.
 func readIdentity(d disk.Disk) (id Identity, lost []string, err error) {
-	known, missing := false, 0
+	known := false
+	missing := 0
 	for _, name := range idNames {
 		text, err := readSmall(d, name)
 		if errors.Is(err, os.ErrNotExist) {
@@ -89,7 +90,8 @@ func readIdentity(d disk.Disk) (id Identity, lost []string, err error) {
 			return id, nil, fault.New("segment open", fault.Conflict, "two identities: store %x and store %x",
 				id.Store, one.Store)
 		default:
-			id, known = one, true
+			id = one
+			known = true
 		}
 	}
 	switch {
@@ -107,7 +109,8 @@ func readSmall(d disk.Disk, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	b, n := make([]byte, 512), 0
+	b := make([]byte, 512)
+	n := 0
 	if err = f.Refresh(); err == nil { // an earlier process may have written the file without a sync
 		n, err = f.ReadAt(b, 0)
 	}

@@ -193,7 +193,8 @@ func (s *Store) flush(c changes, to position, victim uint64) error {
 		if err == nil && size > flushBytes {
 			if err = x.Commit(); err == nil {
 				x.Close()
-				x, size = s.index.Begin(s.index.Newest()+1), 0
+				x = s.index.Begin(s.index.Newest() + 1)
+				size = 0
 			}
 		}
 		if err != nil {

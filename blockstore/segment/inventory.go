@@ -27,7 +27,8 @@ var inventoryPrefix = []byte("s")
 func (s *Store) readInventory() (inventory, error) {
 	r := s.index.At(newest)
 	defer r.Close()
-	known, sound := inventory{}, true
+	known := inventory{}
+	sound := true
 	err := r.Scan(inventoryPrefix, nil, func(k, v []byte) bool {
 		d := wire.NewReader(v)
 		size := d.Int()

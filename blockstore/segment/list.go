@@ -41,7 +41,8 @@ type draft struct {
 // add appends a record, unless it leaves a gap or the list is full. The draft then never reaches the segment's end.
 func (d *draft) add(h *header, set blockset.Set, most int64) {
 	if h.offset != d.to || int64(len(d.records)) > most {
-		d.to, d.records = -1, nil
+		d.to = -1
+		d.records = nil
 		return
 	}
 	b := append(d.records, h.extent[:]...)

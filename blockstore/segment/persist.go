@@ -35,7 +35,8 @@ func (s *Store) persistLoop(ctx context.Context) {
 			if err := index.Flush(ctx); err != nil { // the segments have every change
 				s.o.Log.Debug("segment: cannot persist the index", "err", err)
 			}
-			persisted, grown = indexed, 0
+			persisted = indexed
+			grown = 0
 		}
 		seen = indexed
 	}

@@ -126,7 +126,8 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 			t.Error("the rebuilt index differs")
 		}
 		once("the rebuild")
-		r, found := NewRemains(mem.New()), 0
+		r := NewRemains(mem.New())
+		found := 0
 		r.OnExtent = func(blockstore.ID, blockstore.Note) { found++ }
 		ok(t, r.Add(ctx, counted, func(_ string, err error) { ok(t, err) }))
 		once("salvage")

@@ -198,7 +198,8 @@ func (h *header) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, error)
 	}
 	le := binary.LittleEndian
 	var set blockset.Set
-	at, last := 0, uint32(0)
+	at := 0
+	last := uint32(0)
 	for i := range h.runs {
 		r := blockset.Run{First: le.Uint32(meta[at:]), End: le.Uint32(meta[at+4:])}
 		if r.First >= r.End || r.End > h.blocks || (i > 0 && r.First <= last) {

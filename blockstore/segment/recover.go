@@ -45,10 +45,14 @@ func (s *Store) recover() error {
 	if err := s.index.Wipe(); err != nil {
 		return err
 	}
-	s.pending, s.unlisted, s.liveBytes, s.victim = changes{}, nil, 0, 0
+	s.pending = changes{}
+	s.unlisted = nil
+	s.liveBytes = 0
+	s.victim = 0
 	s.entries = entryCache{} // entries from the discarded index
 	for _, seg := range s.segments {
-		seg.live, seg.hidden = 0, 0
+		seg.live = 0
+		seg.hidden = 0
 	}
 	return s.catchUp(position{}, reached, 0)
 }

@@ -96,7 +96,8 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 	reader := &Store{id: id}
 	place := binary.BigEndian.AppendUint32(nil, uint32(len(r.segments)))
 	r.segments, r.bytes = append(r.segments, remaining{d, seg.number, reader}), r.bytes+size
-	x, pending := r.index.Begin(r.index.Newest()+1), 0
+	x := r.index.Begin(r.index.Newest() + 1)
+	pending := 0
 	defer func() { x.Close() }()
 	found := func(rec *scanned) error {
 		if err = ctx.Err(); err != nil || rec.kind == kindTombstone {
@@ -171,7 +172,8 @@ func (r *Remains) Get(_ context.Context, span blockstore.Span, p []byte) error {
 	if err := span.Check(p); err != nil {
 		return err
 	}
-	lacking, kind := blockset.Of(span.First, span.Count), fault.NotExist
+	lacking := blockset.Of(span.First, span.Count)
+	kind := fault.NotExist
 	index := r.index.At(newest)
 	defer index.Close()
 	var bad error

@@ -250,7 +250,8 @@ func TestOpeningNeedsReadableDisk(t *testing.T) {
 	ok(t, s.Put(ctx, b))
 	ok(t, s.Sync(ctx))
 	m.Cut(nil)
-	d.name, d.to = segmentName(1), 4<<20
+	d.name = segmentName(1)
+	d.to = 4 << 20
 	if _, err := Open("", o); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("it opens: %v", err)
 	}
@@ -355,7 +356,8 @@ func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 	ok(t, s.Put(ctx, b))
 	ok(t, s.Sync(ctx))
 	o.KV = mem.New()
-	d.name, d.to = segmentName(1), page
+	d.name = segmentName(1)
+	d.to = page
 	for round := range 2 {
 		m.Cut(nil)
 		if s = open(t, "", o); get(s, b) == nil || (s.Unread() > 0) != (round == 0) {

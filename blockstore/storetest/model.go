@@ -49,7 +49,8 @@ func allTrue(n int) []bool {
 
 // Delete removes blocks.
 func (m *Model) Delete(s blockstore.Span) {
-	live, any := m.Live[s.Extent], false
+	live := m.Live[s.Extent]
+	any := false
 	for i := range live {
 		if uint32(i) >= s.First && uint64(i) < uint64(s.First)+uint64(s.Count) {
 			live[i] = false

@@ -32,7 +32,8 @@ func Extent(n uint64, blocks int) blockstore.Extent {
 // Sealed is Extent for a sealed extent.
 func Sealed(n uint64, blocks int) blockstore.Extent {
 	b := Extent(n, blocks+blocks/blockstore.RunBlocks+1) // has enough bytes for the tags
-	b.Data, b.Key = b.Data[:blockstore.SealedBytes(uint32(blocks))], 9
+	b.Data = b.Data[:blockstore.SealedBytes(uint32(blocks))]
+	b.Key = 9
 	b.Sums = blockstore.SumsOf(b.Data, uint32(blocks), true)
 	return b
 }

@@ -152,7 +152,10 @@ func TestLongDataPath(t *testing.T) {
 
 func TestWait(t *testing.T) {
 	fake, _, c, _ := serve(t, t.TempDir(), "off")
-	fake.Change(func(s *admin.Status) { s.Self.Ready, s.Self.Reason = false, "no leader" })
+	fake.Change(func(s *admin.Status) {
+		s.Self.Ready = false
+		s.Self.Reason = "no leader"
+	})
 	err := c.Wait(t.Context(), admin.WaitReady, "", 10*time.Millisecond)
 	if !errors.Is(err, fault.Timeout) || !strings.Contains(err.Error(), "no leader") {
 		t.Errorf("not ready: %v", err)

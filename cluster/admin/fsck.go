@@ -49,7 +49,8 @@ func (c *control) fsckParts(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer c.node.Attend(r.Context())()
-	lines, begun := json.NewEncoder(w), false
+	lines := json.NewEncoder(w)
+	begun := false
 	err = c.node.FsckParts(r.Context(), q.path(), q.Quick, func(p FsckPart) error {
 		complete(&p.Fsck)
 		begun = true

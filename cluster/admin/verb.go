@@ -112,7 +112,8 @@ func (s *spec[D]) serveQuestion(c *control, w http.ResponseWriter, r *http.Reque
 // carry answers a question. An administrative act needs the right role, and is remembered.
 func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err error) {
 	ctx := r.Context()
-	a, acts := act{}, false
+	a := act{}
+	acts := false
 	if s.act != nil {
 		a, acts = s.act(q)
 	}

@@ -35,7 +35,8 @@ func newWitness(role string) *witness {
 	w.Stub = func(method string, doc any, args ...any) error {
 		switch doc := doc.(type) {
 		case *admin.Status:
-			doc.Self.Ready, doc.Cluster.Health = true, admin.Healthy
+			doc.Self.Ready = true
+			doc.Cluster.Health = admin.Healthy
 		case *admin.FileStat:
 			doc.UID = owner
 		case *admin.Token:

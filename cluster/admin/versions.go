@@ -208,7 +208,9 @@ func (r *versionReader) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		at := off + int64(n)
 		if at < r.ask.Offset || at >= r.ask.Offset+int64(len(r.part)) {
-			r.ask.Offset, r.ask.Length, r.part = at, VersionPartMax, nil
+			r.ask.Offset = at
+			r.ask.Length = VersionPartMax
+			r.part = nil
 			part, err := r.from.ReadVersion(r.ctx, r.ask)
 			if err != nil {
 				return n, err

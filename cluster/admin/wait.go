@@ -48,7 +48,8 @@ func (c *control) wait(ctx context.Context, q question) error {
 	for why, next := "", ""; ; {
 		ok, reason, advice, err := c.holds(ctx, q)
 		if why == "" || ctx.Err() == nil { // an interrupted try does not know the reason
-			why, next = reason, advice
+			why = reason
+			next = advice
 		}
 		if ok {
 			return nil

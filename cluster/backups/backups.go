@@ -123,7 +123,8 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	doc := admin.Backup{BackupStatus: judge(b, rules, peer, now), Path: admin.Path(b.Dir),
 		Repository: admin.Path(b.Repository), Here: b.Peer == reg.Self, Files: b.Files, Bytes: b.Bytes}
 	if !member && !doc.Here && b.Every > 0 { // its peer was removed, so no run will come
-		doc.State, doc.Next = admin.BackupOverdue, nil
+		doc.State = admin.BackupOverdue
+		doc.Next = nil
 	}
 	reg.mu.Lock()
 	defer reg.mu.Unlock()

@@ -56,7 +56,8 @@ func judge(b state.Backup, rules admin.BackupRules, peer string, now time.Time) 
 		s.State, s.FailedAt = admin.BackupFailed, new(time.Unix(0, b.Failed).UTC())
 	}
 	if b.Every > 0 {
-		s.Next, s.BackupRules = new(nextRun(b, rules.At, now)), rules
+		s.Next = new(nextRun(b, rules.At, now))
+		s.BackupRules = rules
 	}
 	if overdue(b, now) {
 		s.State = admin.BackupOverdue

@@ -80,7 +80,8 @@ func (p *Plan) setGoals(distinct int64) {
 		}
 		return sum
 	}
-	low, high := 0.0, 1.0
+	low := 0.0
+	high := 1.0
 	for at(high) < total && high < 1<<20 {
 		high *= 2
 	}
@@ -103,7 +104,8 @@ func (l *load) over(stored int64) float64 { return float64(stored-l.goal) / floa
 // Spread returns the difference in fill between the peers that are farthest above and farthest below their goals. If
 // all can reach their goals, it is the difference between the fullest and the emptiest peer.
 func (p *Plan) Spread() float64 {
-	low, high := 0.0, 0.0
+	low := 0.0
+	high := 0.0
 	for i := range p.loads {
 		if l := &p.loads[i]; l.in {
 			low, high = min(low, l.over(l.stored)), max(high, l.over(l.stored))

@@ -233,7 +233,8 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 			}
 			return n
 		}
-		before, moved := worst(), 0
+		before := worst()
+		moved := 0
 		for round := 0; ; round++ {
 			n := c.walk(t)
 			moved += n

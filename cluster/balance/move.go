@@ -71,7 +71,9 @@ func (p *Plan) receiver(e Extent, giver int) int {
 	from := &p.loads[giver]
 	before := crowding(&gives.Member)
 	after := from.over(from.stored - e.Bytes)
-	best, least, bestCrowd := -1, 0.0, placement.Crowding(0)
+	best := -1
+	least := 0.0
+	bestCrowd := placement.Crowding(0)
 	for i := range p.loads {
 		l, peer := &p.loads[i], &p.view.Peers[i]
 		if !l.in || l.stored >= l.goal || l.stored+e.Bytes > l.most || l.over(l.stored+e.Bytes) > after {
@@ -85,7 +87,9 @@ func (p *Plan) receiver(e Extent, giver int) int {
 			continue
 		}
 		if over := l.over(l.stored); best < 0 || c < bestCrowd || (c == bestCrowd && over < least) {
-			best, least, bestCrowd = i, over, c
+			best = i
+			least = over
+			bestCrowd = c
 		}
 	}
 	return best

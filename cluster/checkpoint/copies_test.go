@@ -72,7 +72,9 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 		if step.blocks {
 			d.mark++
 		}
-		now, d.uses, d.room = now.Add(step.after), 0, 1<<30
+		now = now.Add(step.after)
+		d.uses = 0
+		d.room = 1 << 30
 		if step.full {
 			d.room = 0
 		}

@@ -138,7 +138,8 @@ func TestDamagedPartGoesOnlyAfterItsReplacement(t *testing.T) {
 	r.apply(1)
 	r.starting = true
 	must(t, r.renew(t.Context(), true))
-	r.starting, r.rot = false, fault.Corrupt
+	r.starting = false
+	r.rot = fault.Corrupt
 	if r.Scrub(t.Context()) == nil || len(disk.Asides(r.part)) != 2 {
 		t.Fatalf("only %v are left", disk.Asides(r.part))
 	}

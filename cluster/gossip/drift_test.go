@@ -15,11 +15,18 @@ func TestDriftWaits(t *testing.T) {
 		waits  bool
 	}{
 		"drift": {func(r *Report) {
-			r.Free, r.Capacity, r.Load, r.Work.Busy, r.Work.Memory = 999e6, 1000.1e6, 0.52, 30, 1001e6
+			r.Free = 999e6
+			r.Capacity = 1000.1e6
+			r.Load = 0.52
+			r.Work.Busy = 30
+			r.Work.Memory = 1001e6
 		}, true},
-		"free":   {func(r *Report) { r.Free = 990e6 }, false},
-		"room":   {func(r *Report) { r.Capacity = 999e6 }, false},
-		"kept":   {func(r *Report) { r.Capacity, r.Reserve = 1000.1e6, 0.1e6 }, true},
+		"free": {func(r *Report) { r.Free = 990e6 }, false},
+		"room": {func(r *Report) { r.Capacity = 999e6 }, false},
+		"kept": {func(r *Report) {
+			r.Capacity = 1000.1e6
+			r.Reserve = 0.1e6
+		}, true},
 		"lost":   {func(r *Report) { r.Reserve = 1e6 }, false},
 		"load":   {func(r *Report) { r.Load = 0.6 }, false},
 		"busy":   {func(r *Report) { r.Work.Busy = 100 }, false},

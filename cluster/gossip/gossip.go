@@ -183,9 +183,14 @@ func (g *Gossip) config(s *stay) *memberlist.Config {
 	c.Transport = s
 	c.SecretKey = g.o.Key
 	d := delegate{g, s}
-	c.Delegate, c.Events, c.Alive, c.Ping = d, d, d, d
+	c.Delegate = d
+	c.Events = d
+	c.Alive = d
+	c.Ping = d
 	c.ProbeInterval, c.ProbeTimeout = g.o.Probe, g.o.Probe*3/5
-	c.SuspicionMult, c.SuspicionMaxTimeoutMult = 4, 2 // dead after 4 to 8 probes without an answer
+	// dead after 4 to 8 probes without an answer
+	c.SuspicionMult = 4
+	c.SuspicionMaxTimeoutMult = 2
 	c.AwarenessMaxMultiplier = 4
 	c.GossipInterval = 200 * time.Millisecond // the timer runs also when there is nothing to tell
 	c.PushPullInterval = 10 * time.Second

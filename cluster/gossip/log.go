@@ -37,7 +37,8 @@ type logWriter struct {
 }
 
 func (w *logWriter) Write(line []byte) (int, error) {
-	text, level := string(line), slog.LevelDebug
+	text := string(line)
+	level := slog.LevelDebug
 	if (strings.Contains(text, "[ERR]") || strings.Contains(text, "[WARN]")) &&
 		!slices.ContainsFunc(usual, func(part string) bool { return strings.Contains(text, part) }) {
 		level = slog.LevelInfo

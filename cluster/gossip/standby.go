@@ -144,7 +144,8 @@ func (g *Gossip) checkInIsDue(h *heard) bool {
 }
 
 func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
-	began, within := time.Now(), streamWithin
+	began := time.Now()
+	within := streamWithin
 	if g.o.Slow(id) {
 		within *= latency.StretchMax
 	}
@@ -159,7 +160,8 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	}
 	g.edit(id, func(h *heard) {
 		if ctx.Err() == nil && !h.answered.After(began) {
-			h.direct, h.standby = false, false
+			h.direct = false
+			h.standby = false
 		}
 	})
 }
@@ -173,7 +175,8 @@ func (g *Gossip) ownCheckIn() *checkIn {
 func (g *Gossip) checkedIn(id cluster.PeerID, m *checkIn) {
 	g.edit(id, func(h *heard) {
 		h.standby, h.direct = m.standby, m.standby || g.standby || !h.up
-		h.answered, h.suspect = time.Now(), false
+		h.answered = time.Now()
+		h.suspect = false
 		h.setReport(m.report)
 	})
 }
@@ -184,7 +187,11 @@ func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, b
 		var m loss
 		err := body.Into(&m)
 		if err == nil && g.OnStandby(g.o.Self) && g.isMember(m.peer) {
-			g.edit(m.peer, func(h *heard) { h.direct, h.standby, h.owed = false, false, true })
+			g.edit(m.peer, func(h *heard) {
+				h.direct = false
+				h.standby = false
+				h.owed = true
+			})
 		}
 		return nil, err
 	}

@@ -290,7 +290,8 @@ func TestUnreachableIsNoRefusal(t *testing.T) {
 	if _, _, err := c.join(t, c.token(0), newKey(t)); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("no quorum, by a token that is used up, maybe by this very machine: %v, want Unreachable", err)
 	}
-	c.fail, c.blank = nil, true
+	c.fail = nil
+	c.blank = true
 	for range 6 { // more often than failures are allowed
 		if _, _, err := c.join(t, c.token(1), newKey(t)); !errors.Is(err, fault.Unreachable) ||
 			errors.Is(err, fault.Refused) {

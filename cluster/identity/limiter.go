@@ -46,13 +46,15 @@ func (l *limiter) failed(addr string, now time.Time) {
 // forgetLocked makes room. It removes every address whose failures are older than the window, or else the one whose
 // last failure is oldest.
 func (l *limiter) forgetLocked(now time.Time) {
-	oldest, at := "", now
+	oldest := ""
+	at := now
 	for addr, times := range l.failures {
 		last := times[len(times)-1]
 		if now.Sub(last) >= l.window {
 			delete(l.failures, addr)
 		} else if oldest == "" || last.Before(at) {
-			oldest, at = addr, last
+			oldest = addr
+			at = last
 		}
 	}
 	if len(l.failures) >= limiterAddrs {

@@ -82,7 +82,9 @@ func (h *Holder) Abstain(on bool) { h.abstains = on }
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member. Grants that
 // are still on their way no longer count, because the new leader relies on that report.
 func (h *Holder) LeaderChanged() {
-	h.lastRenewal, h.dirty, h.prepared = -StandbyReport, true, 0
+	h.lastRenewal = -StandbyReport
+	h.dirty = true
+	h.prepared = 0
 	clear(h.sent)
 }
 
@@ -115,7 +117,10 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 	if !renew && !news {
 		return Report{}, false
 	}
-	h.lastReport, h.dirty, h.mustReport, h.renewEarly = now, false, false, false
+	h.lastReport = now
+	h.dirty = false
+	h.mustReport = false
+	h.renewEarly = false
 	r := Report{Seen: h.seen, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
 	h.note = nil
 	if !leases {
@@ -205,14 +210,17 @@ func (h *Holder) Rejoin() {
 	}
 	h.lease++
 	h.waking = h.state == Resting
-	h.state, h.until = Joining, 0
+	h.state = Joining
+	h.until = 0
 	h.LeaderChanged()
 }
 
 // Resign gives up the lease for a clean stop: this peer must not answer any more.
 func (h *Holder) Resign() {
-	h.mounted, h.waking = false, false
-	h.state, h.until = Joining, 0
+	h.mounted = false
+	h.waking = false
+	h.state = Joining
+	h.until = 0
 	h.LeaderChanged()
 }
 
@@ -224,6 +232,7 @@ func (h *Holder) check(now time.Duration) {
 
 func (h *Holder) lose() {
 	h.lostEnd, h.seenAtLoss = h.until, h.seen
-	h.state, h.until = Lost, 0
+	h.state = Lost
+	h.until = 0
 	clear(h.sent)
 }

@@ -42,7 +42,9 @@ func (t *Table) Limited(now, limit time.Duration) {
 	if t.limit == 0 {
 		t.holdOff = t.elected + Span(limit)
 	}
-	t.limit, t.proposed, t.changed = limit, 0, now
+	t.limit = limit
+	t.proposed = 0
+	t.changed = now
 	t.advance(now)
 }
 

@@ -14,7 +14,9 @@ func (h *Holder) Rest() {
 	if h.state != Held {
 		return
 	}
-	h.state, h.until, h.mustReport = Resting, 0, true
+	h.state = Resting
+	h.until = 0
+	h.mustReport = true
 	clear(h.sent)
 }
 
@@ -37,7 +39,8 @@ func (h *Holder) WantBatches(on bool) {
 // SetStandby sets Report.Standby and Report.Eager. A change is reported at once.
 func (h *Holder) SetStandby(on, eager bool) {
 	h.mustReport = h.mustReport || on != h.standby || eager != h.eager
-	h.standby, h.eager = on, eager
+	h.standby = on
+	h.eager = eager
 }
 
 // Unused reports whether no mount has a lease or asks for one.

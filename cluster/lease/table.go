@@ -108,7 +108,8 @@ func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *
 // Committed records that the log is committed up to index. termIndex is the index of a committed entry of this leader's
 // term, or 0 if there is none yet.
 func (t *Table) Committed(now time.Duration, index, termIndex uint64) {
-	t.commit, t.termIndex = max(t.commit, index), termIndex
+	t.commit = max(t.commit, index)
+	t.termIndex = termIndex
 	t.advance(now)
 }
 
@@ -326,7 +327,8 @@ func (t *Table) TakeGrants() []OutgoingGrant {
 
 // Released returns the released changes, and whether they have grown since the last call.
 func (t *Table) Released() (seen Seen, grown bool) {
-	grown, t.releasedGrew = t.releasedGrew, false
+	grown = t.releasedGrew
+	t.releasedGrew = false
 	return t.released, grown
 }
 
@@ -395,7 +397,8 @@ func (t *Table) advance(now time.Duration) {
 			missing = 0
 		}
 		if missing != h.missing {
-			h.missing, h.since = missing, now
+			h.missing = missing
+			h.since = now
 		}
 	}
 	if !t.ready {
@@ -412,7 +415,8 @@ func (t *Table) advance(now time.Duration) {
 	next := NewSeen(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonAbove(sets))
 	next = next.union(t.released)
 	if next.Prefix > t.released.Prefix || len(next.Above) != len(t.released.Above) {
-		t.released, t.releasedGrew = next, true
+		t.released = next
+		t.releasedGrew = true
 	}
 }
 

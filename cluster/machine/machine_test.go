@@ -22,7 +22,8 @@ func TestFiguresComeFromTheSystem(t *testing.T) {
 
 func TestAverageFollowsTheLoad(t *testing.T) {
 	var a average
-	now, busy := time.Hour, time.Hour
+	now := time.Hour
+	busy := time.Hour
 	if load := a.add(now, busy); load != 0 {
 		t.Errorf("load %v from one reading", load)
 	}

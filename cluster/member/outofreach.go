@@ -76,7 +76,9 @@ func closed(addr string) string {
 // voters, or most of the other members while no voter is known.
 func quorate(v cluster.View) bool {
 	known := slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Voter })
-	all, there, others := 0, 0, false
+	all := 0
+	there := 0
+	others := false
 	for _, p := range v.Peers {
 		self := p.ID == v.Self
 		if (known && !p.Voter) || (!known && self) {
@@ -94,7 +96,8 @@ func quorate(v cluster.View) bool {
 // OutOfReach explains to people why a peer with this view has no majority of voters.
 func OutOfReach(v cluster.View) string {
 	var missing []string
-	all, counting := 0, 0
+	all := 0
+	counting := 0
 	for _, p := range v.Peers {
 		if voters.StoresAtOnce(&p.Member) && p.MayVote() && p.Vote != cluster.VoteNo {
 			counting++

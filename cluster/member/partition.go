@@ -50,7 +50,8 @@ func (l *Leader) handOver(ctx context.Context) error {
 func (l *Leader) handTo(st raft.Status, all map[cluster.PeerID]roster.Hints, silent func(cluster.PeerID) bool,
 	now time.Time) (to cluster.PeerID, ok bool) {
 	since := map[cluster.PeerID]time.Time{}
-	long, mine := false, uint64(0)
+	long := false
+	mine := uint64(0)
 	for id, h := range all {
 		if id == st.Self || h.Seen == cluster.Dead || !silent(id) {
 			continue

@@ -37,7 +37,8 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	if err != nil {
 		return r, err
 	}
-	live, lacking := p.Seen != cluster.Dead, ""
+	live := p.Seen != cluster.Dead
+	lacking := ""
 	if !live && !ask.ForceLost && !ask.DryRun && !ask.Cancel {
 		if lacking, err = mb.awaitSurveys(ctx, p.ID); err != nil {
 			return r, err
@@ -410,7 +411,8 @@ func (l *Leader) leavers(now time.Time) (all []cluster.Peer) {
 		farewells[p.ID] = f
 		acked, owes := l.acked[p.ID], l.hasUnsent[p.ID]
 		if dead[i] {
-			acked, owes = f.index, false
+			acked = f.index
+			owes = false
 		}
 		if f.over(now, acked, owes) {
 			all = append(all, p)

@@ -109,7 +109,8 @@ func Parse(k Kind, text string) (*Map, error) {
 func parsePair(k Kind, text string) (p Pair, err error) {
 	here, drive, _ := strings.Cut(text, "=")
 	if alias, number, ok := strings.Cut(drive, ":"); ok && plainName(alias) {
-		p.Alias, drive = alias, number
+		p.Alias = alias
+		drive = number
 	}
 	if here == "" || drive == "" {
 		return p, k.invalid("%q is not HERE=DRIVE", text)

@@ -35,7 +35,9 @@ func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bo
 	}
 	before := b.counts
 	if st.Term != b.term {
-		b.term, b.since, before = st.Term, now, nil
+		b.term = st.Term
+		b.since = now
+		before = nil
 	}
 	b.counts = st.Proposed
 	if before == nil || now-b.since < busyStay || st.Joint {
@@ -46,7 +48,8 @@ func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bo
 		n -= before[id]
 		all += n
 		if n > most {
-			to, most = id, n
+			to = id
+			most = n
 		}
 	}
 	if to == st.Self || most < busyLeast || most < busyTimes*(all-most) {

@@ -491,7 +491,8 @@ func (c *Core) Persisted(now time.Duration, w *Write) {
 		if in.conf.limit > lease.Length { // the snapshot may hide a removal, and a long lease outlasts an election
 			c.removed = now
 		}
-		c.kernelAcked, c.emptyEntries = lease.NewSeen(max(in.Index, c.kernelAcked.Prefix), nil), nil
+		c.kernelAcked = lease.NewSeen(max(in.Index, c.kernelAcked.Prefix), nil)
+		c.emptyEntries = nil
 		c.holder.Installed(c.kernelAcked.Prefix)
 	}
 	c.wrote(&w.Batch)

@@ -31,7 +31,8 @@ func (c *Core) Next() Effects {
 	c.syncIfDue()
 	c.out.Wake = c.wake()
 	if c.view.want {
-		c.view.want, c.out.Snapshot = false, true
+		c.view.want = false
+		c.out.Snapshot = true
 	}
 	out := c.out
 	out.Send = c.withoutShunned(out.Send)

@@ -35,7 +35,8 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 		defer cancel()
 		proposed := 0
 		write := func(r *replica, long time.Duration) (each time.Duration) {
-			began, n := time.Now(), 0
+			began := time.Now()
+			n := 0
 			for ; time.Since(began) < long; n++ {
 				r.mustPropose(fmt.Sprint(proposed))
 				proposed++

@@ -119,7 +119,8 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		l.stop()
-		l.o.Keep, l.o.KeepBytes = 0, 0
+		l.o.Keep = 0
+		l.o.KeepBytes = 0
 		l.start()
 		c.net.SetConditions(simnet.Conditions{Min: 50 * time.Millisecond})
 		c.members(1)

@@ -33,7 +33,8 @@ func (h History) Last() (last uint64) {
 	for _, l := range h.logs {
 		last = max(last, l.Commit)
 		if _, err := l.Entry(l.Last().Index); !found && !errors.Is(err, fault.Refused) {
-			last, found = max(last, l.Last().Index), true
+			last = max(last, l.Last().Index)
+			found = true
 		}
 	}
 	return last

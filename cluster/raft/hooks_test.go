@@ -18,7 +18,8 @@ func (blank) Durable() uint64 { return 0 }
 // In one turn a mount may ask for a new lease, and an installed snapshot may end that lease too. OnLease must report
 // both losses.
 func TestEveryLeaseLossIsReported(t *testing.T) {
-	self, losses := cluster.PeerID{1}, 0
+	self := cluster.PeerID{1}
+	losses := 0
 	g, err := Open(Options{
 		Self: self, Disk: disktest.NewMemory(), Transport: simnet.NewLoop(1).Port(self), Machine: blank{}, Session: 1,
 		Mounted: true, Bootstrap: true, Now: func() time.Duration { return time.Hour }, Wall: time.Now,

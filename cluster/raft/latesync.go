@@ -142,7 +142,8 @@ func (c *Core) syncIfDue() {
 	}
 	if s.wanted > s.begun || s.written-s.begun >= lateWrites || s.bytes >= lateBytes || c.now-s.since >= lateFor {
 		s.running, s.begun = true, s.written
-		s.afterRunning, s.afterNext = s.afterNext, nil
+		s.afterRunning = s.afterNext
+		s.afterNext = nil
 		c.out.Sync = true
 	}
 }

@@ -99,7 +99,8 @@ func (g *Group) prepare(ctx context.Context) error {
 
 // loop drives the ticks until the replica ends.
 func (g *Group) loop(ctx, work context.Context) error {
-	tick, every := clock.NewTicker(ctx, Tick), Tick
+	tick := clock.NewTicker(ctx, Tick)
+	every := Tick
 	defer tick.Stop()
 	ticks, last, resting := 0, time.Now(), false // used only in turns
 	stopping, patience := ctx.Done(), (<-chan time.Time)(nil)
@@ -325,7 +326,8 @@ func (g *Group) tellHooks() {
 			g.o.OnLease(0)
 		}
 	}
-	g.state, g.until = state, until
+	g.state = state
+	g.until = until
 	if on := g.core.Standby(); on != g.standby && g.o.OnStandby != nil {
 		g.standby = on
 		g.o.OnStandby(on)

@@ -179,7 +179,8 @@ func TestReplicaSetBack(t *testing.T) {
 		if c.leader() != l {
 			t.Fatal("another leads, and does not know how far that log was")
 		}
-		back.disk, back.machine = log, machine
+		back.disk = log
+		back.machine = machine
 		back.start()
 		time.Sleep(time.Second)
 		var is *raft.SetBack

@@ -69,7 +69,8 @@ func (c *Core) dropPrepared() {
 	if c.prepared == nil {
 		return
 	}
-	c.prepared, c.out.Prepare = nil, nil
+	c.prepared = nil
+	c.out.Prepare = nil
 	c.out.Drop = true
 }
 

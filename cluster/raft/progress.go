@@ -35,7 +35,8 @@ func (l *lag) see(applied, committed uint64) {
 	l.to = max(l.to, committed)
 	missing := l.to - min(applied, l.to)
 	if !l.on && missing > catchUp {
-		l.on, l.from = true, applied
+		l.on = true
+		l.from = applied
 	}
 	l.on = l.on && missing > catchUp/10
 }

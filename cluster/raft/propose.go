@@ -36,7 +36,8 @@ func (c *Core) Renew(now time.Duration, session uint64) {
 	for _, p := range c.window {
 		c.out.Applied = append(c.out.Applied, Outcome{Seq: p.p.Seq, Ended: true})
 	}
-	c.window, c.o.Session = nil, session
+	c.window = nil
+	c.o.Session = session
 }
 
 // Withdraw stops sending a proposal whose caller no longer waits. It reports whether the proposal was still in
@@ -65,7 +66,8 @@ func (c *Core) sendDue() {
 		} else {
 			c.out.Send = append(c.out.Send, Outgoing{c.leader, &forward{due}})
 		}
-		due, sum = nil, 0
+		due = nil
+		sum = 0
 	}
 	queued := 0 // bytes up to p, which may still be on their way
 	for _, p := range c.window {
@@ -144,7 +146,8 @@ func (c *Core) flushQueue() {
 		return
 	}
 	for len(c.queue) > 0 {
-		n, sum := 0, 0
+		n := 0
+		sum := 0
 		for n < len(c.queue) && n < batchMax {
 			size := len(c.queue[n].Body) + 64
 			if n > 0 && sum+size > batchSum {

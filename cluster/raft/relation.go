@@ -21,7 +21,8 @@ const (
 func Relate(a, b *wal.ReadOnly) Relation {
 	logs := NewHistory([]*wal.ReadOnly{a, b}).logs
 	winner, loser := logs[0], logs[1]
-	end, found := min(a.Last().Index, b.Last().Index), Unproven
+	end := min(a.Last().Index, b.Last().Index)
+	found := Unproven
 	for at := loser.From(1); at.Index != 0 && at.Index <= end; at = loser.From(at.Index + 1) {
 		other := winner.From(at.Index)
 		if other.Index == at.Index && other.Term != at.Term {

@@ -52,7 +52,8 @@ type rest struct {
 // Rest gives up the lease until Rejoin. The mount must have stopped its answers and dropped every cache. If this peer
 // loses touch with the leader meanwhile, the lease counts as lost.
 func (c *Core) Rest(now time.Duration) {
-	c.now, c.rest.answered = now, now
+	c.now = now
+	c.rest.answered = now
 	c.holder.State(now)
 	c.holder.Rest()
 }

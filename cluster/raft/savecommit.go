@@ -37,7 +37,8 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 func (c *Core) saveCommit() *Write {
 	if c.unsaved {
 		w := &Write{tick: c.ticks}
-		w.Batch.Hard, c.unsaved = new(c.hard), false
+		w.Batch.Hard = new(c.hard)
+		c.unsaved = false
 		c.handOut(w, false)
 	}
 	if len(c.writing) == 0 {

@@ -39,7 +39,8 @@ func (s *sim) handedOver() bool {
 // beginHandOver returns a busy cluster whose only vote is about to move from the first replica to the second.
 func beginHandOver(t *testing.T, seed uint64) *sim {
 	cryptotest.SetGlobalRandom(t, seed)
-	s, holder := newSimWith(t, seed, 2), 0
+	s := newSimWith(t, seed, 2)
+	holder := 0
 	s.Net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	s.giveOnlyVote(func() int { return holder })
 	s.Until(3 * time.Second)

@@ -16,7 +16,8 @@ import (
 // can, and must not affect the survivor. Later each one discards its log and joins the survivor. The test checks the
 // usual invariants, and two more: no entry that the survivor had applied is lost, and no index is used twice.
 func TestSimulationOfALostMajority(t *testing.T) {
-	recovered, rivals := 0, 0
+	recovered := 0
+	rivals := 0
 	for i := range *simRuns {
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -75,7 +75,10 @@ func (r *simReplica) Prepared(p *raft.Prepare) {
 	r.ackPrepared()
 }
 
-func (r *simReplica) Unprepared()        { r.prep, r.early = nil, 0 }
+func (r *simReplica) Unprepared() {
+	r.prep = nil
+	r.early = 0
+}
 func (r *simReplica) Reset(index uint64) { r.ack(index) }
 func (r *simReplica) DropCaches()        { r.ack(r.Through) }
 

@@ -42,7 +42,8 @@ func newRestingSim(t *testing.T, seed uint64) *sim {
 
 // TestSimulationWithRests is TestSimulation with mounts that rest and wake.
 func TestSimulationWithRests(t *testing.T) {
-	batched, standby := 0, 0
+	batched := 0
+	standby := 0
 	for i := 0; i < *simRuns/12 || (standby == 0 && i < 10); i++ { // in some histories all replicas vote
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -142,7 +143,8 @@ func (r *simReplica) commit(body string) (index uint64) {
 
 func TestRestingLearnerGetsBatches(t *testing.T) {
 	s, leader, learner := restingLearner(t)
-	steps, index := 0, uint64(0)
+	steps := 0
+	index := uint64(0)
 	for n, match := 0, leader.seenBy(learner).Match; n < 100; n++ {
 		index = leader.commit(fmt.Sprint(n, "x"))
 		m := leader.seenBy(learner)

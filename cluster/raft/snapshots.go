@@ -78,7 +78,8 @@ func (s *servedSnapshots) claim(by cluster.PeerID, min uint64, now time.Duration
 	defer s.mu.Unlock()
 	for _, e := range s.open {
 		if e.puller.IsZero() && e.index >= min {
-			e.puller, e.used = by, now
+			e.puller = by
+			e.used = now
 			return e
 		}
 	}

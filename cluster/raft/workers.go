@@ -66,7 +66,8 @@ func (g *Group) write(ctx context.Context) error {
 					g.core.Persisted(g.now, w)
 				}
 			})
-			batches, done = nil, nil
+			batches = nil
+			done = nil
 			return nil
 		}
 		for _, job := range list {

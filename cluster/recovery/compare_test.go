@@ -19,12 +19,14 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, greeting) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	log, index := map[uint64]raft.Print{}, uint64(0)
+	log := map[uint64]raft.Print{}
+	index := uint64(0)
 	var committed [][]raft.Proposal
 	for part, letters := range strings.Split(text, "/") {
 		for _, c := range letters {
 			index++
-			ps, term := []raft.Proposal{{Session: 1, Seq: index, Time: int64(c)}}, uint64(1)
+			ps := []raft.Proposal{{Session: 1, Seq: index, Time: int64(c)}}
+			term := uint64(1)
 			if c == 'l' {
 				ps[0].Body = state.Encode(state.SetLevel{Level: level.Homes})
 			} else if unicode.IsUpper(c) {

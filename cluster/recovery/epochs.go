@@ -212,7 +212,8 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 	if self.stateless {
 		return "no state here: the others have not sent it yet", "dfsctl cluster recover, on another peer that is left"
 	}
-	voters, there := 0, 0
+	voters := 0
+	there := 0
 	var names []string
 	best := newest(self, others)
 	for _, o := range append([]surveyedMember{self}, others...) {

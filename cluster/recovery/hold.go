@@ -204,7 +204,8 @@ func (e *Epochs) Hold(ctx context.Context) {
 
 // announceHold reports once that this peer waits for a person.
 func (e *Epochs) announceHold() {
-	why, event := e.HeldBack(), "recovered apart"
+	why := e.HeldBack()
+	event := "recovered apart"
 	if why == "" || e.announced.Swap(true) {
 		return
 	}

@@ -28,7 +28,8 @@ func (a *outage) look(v cluster.View, now time.Time, after time.Duration) (tell 
 		*a = outage{}
 		return false
 	}
-	voters, dead := 0, 0
+	voters := 0
+	dead := 0
 	for _, p := range v.Peers {
 		if p.Voter {
 			voters++

@@ -396,7 +396,8 @@ func TestBegunRecoveryDoesNotExpire(t *testing.T) {
 	}
 	w, _, err := read(h.data)
 	h.must(err)
-	w.Asked, w.Boot = w.Asked.Add(-time.Hour), "another"
+	w.Asked = w.Asked.Add(-time.Hour)
+	w.Boot = "another"
 	h.must(write(h.data, w))
 	if done, err := h.peer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)

@@ -38,7 +38,8 @@ func (w *world) lookAtFills() {
 
 // walk shows all extents to a plan, and carries out the moves.
 func (w *world) walk(p *balance.Plan) {
-	w.plan, w.moved = p, 0
+	w.plan = p
+	w.moved = 0
 	w.walks++
 	for _, e := range w.extents {
 		if e.lost {

@@ -29,7 +29,8 @@ func (w *world) convert() {
 	}
 	var collector striping.Collector[*extent]
 	var loads []striping.Load[*extent]
-	before, young := w.time().Add(-striping.Calm), false
+	before := w.time().Add(-striping.Calm)
+	young := false
 	for _, e := range w.extents {
 		switch {
 		case e.lost || w.disks(e) == 0 || striping.Fits(w.Layout, e.location, false):

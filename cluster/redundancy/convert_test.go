@@ -7,7 +7,9 @@ import "testing"
 func TestALittleDataWaitsForMoreBeforeItBecomesAStripe(t *testing.T) {
 	const part = 600 << 10
 	o := usual(t, 8, "ec=4+2")
-	o.Failures, o.Years, o.Fill = 0, 0, 0
+	o.Failures = 0
+	o.Years = 0
+	o.Fill = 0
 	o.Steps = []Step{{At: day, Verb: Write, Bytes: part}}
 	if r := play(t, o); r.Traffic.Written != 3*part || r.Traffic.Converted != 0 {
 		t.Errorf("a little: %+v", r.Traffic)

@@ -102,7 +102,10 @@ func TestNothingIsLostWithinWhatTheLayoutSurvives(t *testing.T) {
 		{"ec=8+3", 100, 3}} {
 		for seed := range testenv.ByTier[uint64](1, 2, 2) {
 			o := usual(t, c.peers, c.layout)
-			o.Years, o.Failures, o.Seed, o.Fill = 0, 0, seed, 0.4
+			o.Years = 0
+			o.Failures = 0
+			o.Seed = seed
+			o.Fill = 0.4
 			for round := range 3 {
 				for i := range c.fails {
 					o.Steps = append(o.Steps, Step{At: time.Duration(round) * 20 * day, Verb: Die,
@@ -122,7 +125,8 @@ func TestNothingIsLostWithinWhatTheLayoutSurvives(t *testing.T) {
 // One more failure than that loses data. This shows that the test above can fail.
 func TestOneFailureTooManyLosesData(t *testing.T) {
 	o := usual(t, 8, "ec=4+2")
-	o.Years, o.Failures = 0, 0
+	o.Years = 0
+	o.Failures = 0
 	o.Steps = []Step{{Verb: Die, Peer: 1}, {Verb: Die, Peer: 2}, {At: time.Hour, Verb: Die, Peer: 3}}
 	if r := play(t, o); r.Lost == 0 {
 		t.Errorf("nothing is lost\n%s", said(r))
@@ -134,7 +138,8 @@ func TestBalancingComesToRest(t *testing.T) {
 	for _, peers := range []int{3, 10, testenv.ByTier(30, 100, 100)} {
 		for _, layout := range []string{"copies=2", "ec=4+2"} {
 			o := usual(t, peers, layout)
-			o.Failures, o.Years = 0, 0
+			o.Failures = 0
+			o.Years = 0
 			o.Steps = []Step{{At: day, Verb: Join}}
 			short := play(t, o)
 			o.Years = 10
@@ -151,7 +156,10 @@ func TestBalancingComesToRest(t *testing.T) {
 // Peers fail until the others are full. play checks that repair leaves a tenth of each peer free.
 func TestRepairLeavesATenthFree(t *testing.T) {
 	o := usual(t, 10, "copies=2")
-	o.Failures, o.Years, o.Replace, o.Fill = 0, 0, 0, 0.6
+	o.Failures = 0
+	o.Years = 0
+	o.Replace = 0
+	o.Fill = 0.6
 	for i := range 4 {
 		o.Steps = append(o.Steps, Step{At: time.Duration(i) * 10 * day, Verb: Die, Peer: 1 + i})
 	}
@@ -165,7 +173,8 @@ func TestRepairLeavesATenthFree(t *testing.T) {
 // they stay on the drained peers.
 func TestShrinkingFromSixToFour(t *testing.T) {
 	o := usual(t, 6, "ec=4+2")
-	o.Failures, o.Years = 0, 0
+	o.Failures = 0
+	o.Years = 0
 	o.Steps = []Step{{Verb: Drain, Peer: 5}, {At: 10 * day, Verb: Drain, Peer: 6}}
 	for _, c := range []struct {
 		fill  float64
@@ -185,7 +194,10 @@ func TestShrinkingFromSixToFour(t *testing.T) {
 // is space.
 func TestTwoOfSixDieForGood(t *testing.T) {
 	o := usual(t, 6, "ec=4+2")
-	o.Failures, o.Years, o.Replace, o.Fill = 0, 0, 0, 0.2
+	o.Failures = 0
+	o.Years = 0
+	o.Replace = 0
+	o.Fill = 0.2
 	o.Steps = []Step{{Verb: Die, Peer: 5}, {Verb: Die, Peer: 6}, {At: 10 * day, Verb: Die, Peer: 1},
 		{At: 20 * day, Verb: Join}, {At: 20 * day, Verb: Join}, {At: 20 * day, Verb: Join}}
 	r := play(t, o)
@@ -198,7 +210,8 @@ func TestTwoOfSixDieForGood(t *testing.T) {
 // surplus copies are deleted.
 func TestGraceTimes(t *testing.T) {
 	o := usual(t, 6, "copies=2")
-	o.Failures, o.Years = 0, 0
+	o.Failures = 0
+	o.Years = 0
 	for _, c := range []struct {
 		verb   string
 		away   time.Duration

@@ -57,7 +57,9 @@ func (w *world) lacks(e *extent, members int) bool {
 
 // list finds the extents that lack replicas or shards, the most endangered first.
 func (w *world) list() {
-	w.repairs, w.stale, w.stuck = nil, false, 0
+	w.repairs = nil
+	w.stale = false
+	w.stuck = 0
 	members := w.counting()
 	if few := int(w.Layout.Data)+int(w.Layout.Parity) > members; few != w.few {
 		w.few = few

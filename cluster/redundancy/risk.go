@@ -141,7 +141,8 @@ func (l *life) die(now float64) {
 // pass simulates a time without failures: missing parts are replaced, the most endangered extents first.
 func (l *life) pass(now, until float64) {
 	for now < until {
-		known, step := uint64(0), until
+		known := uint64(0)
+		step := until
 		for _, d := range l.dead {
 			if d.known <= now {
 				known |= d.bit
@@ -179,7 +180,8 @@ func (l *life) pass(now, until float64) {
 func (l *life) next(known uint64) (next uint64, lacks int) {
 	for mask := range l.masses {
 		if n := bits.OnesCount64(mask & known); n > lacks || (n == lacks && n > 0 && mask < next) {
-			next, lacks = mask, n
+			next = mask
+			lacks = n
 		}
 	}
 	return next, lacks

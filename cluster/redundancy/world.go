@@ -130,7 +130,9 @@ func (w *world) play() error {
 
 // begin is called when the data is written. Statistics start there.
 func (w *world) begin() {
-	w.r.Traffic, w.r.Log, w.r.Rests = Traffic{}, nil, 0
+	w.r.Traffic = Traffic{}
+	w.r.Log = nil
+	w.r.Rests = 0
 	w.nextDeath()
 }
 

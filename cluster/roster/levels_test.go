@@ -39,7 +39,8 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 		"it is alone":               {members[:1], nil, true, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, now := New(a, test.members), atLevel(level.First)
+			r := New(a, test.members)
+			now := atLevel(level.First)
 			r.SetHints(test.hints)
 			l := &Levels{Roster: r, Now: &now}
 			propose := func(_ context.Context, f state.Fact) ([]byte, error) {
@@ -67,7 +68,8 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 
 func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
-	r, now := New(a.ID, []cluster.Member{a}), atLevel(level.First)
+	r := New(a.ID, []cluster.Member{a})
+	now := atLevel(level.First)
 	l := &Levels{Roster: r, Now: &now}
 	propose := func(context.Context, state.Fact) ([]byte, error) { t.Error("raised"); return nil, nil }
 	start := time.Unix(1e9, 0)
@@ -82,7 +84,8 @@ func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
 // A member that was started with an earlier version is stopped by a log entry, again and again while it is present.
 func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
-	r, now := New(a.ID, []cluster.Member{a, b}), atLevel(level.Newest)
+	r := New(a.ID, []cluster.Member{a, b})
+	now := atLevel(level.Newest)
 	l := &Levels{Roster: r, Now: &now}
 	var logged []state.Fact
 	raise := func(after time.Duration, b Hints) {

@@ -297,13 +297,16 @@ func (r *Roster) View() cluster.View {
 		}
 		switch {
 		case id == r.Self:
-			p.Seen, p.Level = cluster.Alive, level.Newest
+			p.Seen = cluster.Alive
+			p.Level = level.Newest
 		case !known:
 			p.Seen = cluster.Suspect
 		}
 		p.Reserve, p.Allowance = max(h.Reserve, p.Capacity/100), h.Allowance
 		if m.NoStore {
-			p.Capacity, p.Reserve, p.Allowance = 0, 0, 0
+			p.Capacity = 0
+			p.Reserve = 0
+			p.Allowance = 0
 		}
 		peers = append(peers, p)
 	}

@@ -6,7 +6,8 @@ func (r *Roster) Dispensable() bool {
 	if self, _ := r.Member(r.Self); !self.NoStore {
 		return false
 	}
-	v, servers := r.View(), 0
+	v := r.View()
+	servers := 0
 	for _, p := range v.Peers {
 		switch {
 		case p.ID == v.Self && (p.Voter || p.Stored > 0), p.Voter && !p.Available():

@@ -53,13 +53,16 @@ type judge struct {
 // progress. It returns the verdict.
 func (j *judge) look(looks, age, still int) Verdict {
 	if looks <= j.age { // that probe has returned
-		j.rounds, j.shared = 0, false
+		j.rounds = 0
+		j.shared = false
 	}
 	j.age = looks
 	if age < stalledLooks {
 		j.calm++
 		if j.calm >= calmLooks && age == 0 {
-			j.verdict, j.busy, j.behind = Well, false, false
+			j.verdict = Well
+			j.busy = false
+			j.behind = false
 		}
 		return j.verdict
 	}

@@ -99,12 +99,16 @@ func (a *factApplier) setBackup(f SetBackup) error {
 			return fault.New("backup", fault.Conflict, "another backup has the id %x", f.ID)
 		}
 		if b.Every == 0 { // a schedule that is set again stays overdue
-			b.Since, b.Reminded = f.Since, false
+			b.Since = f.Since
+			b.Reminded = false
 		}
 		b.Every = f.Every
 	case BackupGood:
 		b.Good, b.Took, b.Files, b.Bytes = f.Good, f.Took, f.Files, f.Bytes
-		b.Failed, b.Failures, b.Cause, b.Reminded = 0, 0, "", false
+		b.Failed = 0
+		b.Failures = 0
+		b.Cause = ""
+		b.Reminded = false
 	case BackupFailed:
 		b.Failed, b.Failures, b.Cause = f.Failed, b.Failures+1, f.Cause
 	case BackupReminded:

@@ -56,7 +56,8 @@ func (a *factApplier) setBalancing(f SetBalancing) error {
 	if f.Mask&SetRun != 0 {
 		held, wanted := next.Held, next.Wanted && f.Began == next.Began
 		next = f.Balancing
-		next.Held, next.Wanted = held, wanted
+		next.Held = held
+		next.Wanted = wanted
 	}
 	if f.Mask&SetWanted != 0 {
 		next.Held, next.Wanted = f.Held, f.Wanted

@@ -74,7 +74,8 @@ func TestEveryStoreCallFails(t *testing.T) {
 		for at := 1; ; at++ {
 			what := fmt.Sprintf("%+v, call %d", c, at)
 			disk := mem.New()
-			calls, failed := 0, kvtest.Call("")
+			calls := 0
+			failed := kvtest.Call("")
 			s := kvtest.Faulty(disk, func(call kvtest.Call) error {
 				calls++
 				if calls == at || (c.forGood && calls > at) {

@@ -94,7 +94,8 @@ func (m *Machine) Admits(body []byte) error {
 	if need <= now {
 		return nil
 	}
-	lowest, behind := level.Newest, ""
+	lowest := level.Newest
+	behind := ""
 	if m.members != nil {
 		lowest, behind = m.members.Understood()
 	}

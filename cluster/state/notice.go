@@ -59,7 +59,8 @@ func (e noticeList) key(seq uint64) []byte {
 }
 
 func (a *factApplier) addNotice(f AddNotice) error {
-	list, last := generalNotices, uint64(0)
+	list := generalNotices
+	last := uint64(0)
 	if f.Kind == Audit && a.c.Role == cluster.Admin {
 		list = auditNotices
 	}

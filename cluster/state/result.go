@@ -38,7 +38,8 @@ func EncodeResult(payload []byte, err error) []byte {
 // freezeQuotes escapes the runes that %q escapes in Go 1.26. Later compilers know more runes, and print them.
 func freezeQuotes(text string) string {
 	var b strings.Builder
-	quoted, done := false, 0
+	quoted := false
+	done := 0
 	for i, r := range text {
 		quoted = quoted || r == '"' // up to the end, because a bare name may contain a single quotation mark
 		if quoted && !frozen.IsAssigned(r) {

@@ -52,10 +52,12 @@ func (s *snapshot) Next() ([]byte, error) {
 		return nil, nil
 	}
 	var body []byte
-	pairs, more := uint64(0), false
+	pairs := uint64(0)
+	more := false
 	err := s.r.Scan(nil, s.from, func(k, v []byte) bool {
 		if len(body)+len(k)+len(v) > chunkFill && pairs > 0 {
-			s.from, more = append([]byte(nil), k...), true
+			s.from = append([]byte(nil), k...)
+			more = true
 			return false
 		}
 		body = wire.AppendBytes(wire.AppendBytes(body, k), v)

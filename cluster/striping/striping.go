@@ -46,7 +46,8 @@ func Shard(blocks uint32, w placement.Layout) uint32 {
 
 // Shape returns the part of a layout that matters for a stripe.
 func Shape(w placement.Layout) placement.Layout {
-	w.CommitClose, w.UnitBlocks = false, 0
+	w.CommitClose = false
+	w.UnitBlocks = 0
 	return w
 }
 
@@ -74,7 +75,8 @@ func (p *Collector[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full
 	}
 	if len(l.Pieces) > 0 &&
 		(len(l.Pieces)+len(pieces) > MaxPieces || uint64(l.Blocks)+uint64(blocks) > uint64(Room(w))) {
-		full, any = *l, true
+		full = *l
+		any = true
 		*l = Load[P]{Layout: w}
 	}
 	l.Pieces = append(l.Pieces, pieces...)
@@ -109,7 +111,8 @@ func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32
 	v = placement.SpareMaintenance(placement.Near(v))
 	shards := int(w.Data) + int(w.Parity)
 	picked, _, err := p.Pick(v, shards, blocks, nil)
-	members, silent := 0, 0
+	members := 0
+	silent := 0
 	for i := range v.Peers {
 		if peer := &v.Peers[i]; peer.Counts() {
 			members++

@@ -106,7 +106,8 @@ func TestChoiceOfVoters(t *testing.T) {
 				m.Match = 5000 - LagMax - 1
 			}
 			if slices.Contains(c.dead, n) {
-				p.Seen, m.Recent = cluster.Dead, false
+				p.Seen = cluster.Dead
+				m.Recent = false
 			}
 			if slices.Contains(c.users, n) {
 				p.Role = cluster.User

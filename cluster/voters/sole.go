@@ -23,7 +23,8 @@ func (s *Situation) Heir() *cluster.Peer {
 	if !s.followsRanks() {
 		return nil
 	}
-	peers, bar := remaining(s.Peers, s.Log), never
+	peers := remaining(s.Peers, s.Log)
+	bar := never
 	if i := slices.IndexFunc(peers, func(p cluster.Peer) bool { return p.ID == s.Log.Self }); i >= 0 {
 		bar = rankOf(&peers[i].Member)
 	}
@@ -35,7 +36,8 @@ func (s *Situation) Heir() *cluster.Peer {
 		p := &peers[i]
 		there := keepsUp(*p, s.Log) && !slices.Contains(s.Away, p.ID) // gossip hears of a return too late
 		if r := rankOf(&p.Member); r < bar && p.ID != s.Log.Self && there && s.strangerTo(p, s.Log.Self) == nil {
-			heir, bar = p, r
+			heir = p
+			bar = r
 		}
 	}
 	return heir

@@ -46,7 +46,8 @@ func best(peers []cluster.Peer, choices []cluster.PeerID, with func(cluster.Peer
 	at, least := -1, crowding{}
 	for i, id := range choices {
 		if c := crowdingOf(peers, with(id)); at < 0 || c.less(least) {
-			at, least = i, c
+			at = i
+			least = c
 		}
 	}
 	return at
@@ -109,7 +110,8 @@ func swap(peers []cluster.Peer, voters, candidates []cluster.PeerID, leader clus
 	for _, out := range slices.Backward(without(voters, leader)) {
 		next, ok := addBest(peers, without(voters, out), without(candidates, out))
 		if c := crowdingOf(peers, next); ok && c.less(least) {
-			result, least = next, c
+			result = next
+			least = c
 		}
 	}
 	return result

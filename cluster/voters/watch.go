@@ -44,7 +44,9 @@ type Situation struct {
 // Look returns who should vote and who should learn. Without voters, no change is possible yet.
 func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 	if !s.Began.Equal(w.began) {
-		w.began, w.away, w.well = s.Began, nil, nil
+		w.began = s.Began
+		w.away = nil
+		w.well = nil
 	}
 	away, well := map[cluster.PeerID]time.Time{}, map[cluster.PeerID]time.Time{}
 	unreliable := map[cluster.PeerID]bool{}
@@ -73,7 +75,9 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 			steady, unreliable[p.ID] = append(steady, p.ID), false
 		}
 	}
-	w.away, w.well, w.unreliable = away, well, unreliable
+	w.away = away
+	w.well = well
+	w.unreliable = unreliable
 	if s.followsRanks() {
 		return s.planSole()
 	}

@@ -55,12 +55,16 @@ func backupsText(w io.Writer, all []admin.Backup) {
 	}
 	fmt.Fprintln(w, "ID\tDIRECTORY\tREPOSITORY\tPEER\tSTATE\tAGE\tSIZE\tEVERY\tNEXT")
 	for _, b := range all {
-		age, size, every, next := "-", "-", "-", "-"
+		age := "-"
+		size := "-"
+		every := "-"
+		next := "-"
 		if b.AgeSeconds != nil {
 			age, size = backups.Span(*b.AgeSeconds), cluster.Bytes(b.Bytes)
 		}
 		if b.Next != nil {
-			every, next = backups.Span(b.EverySeconds), "now"
+			every = backups.Span(b.EverySeconds)
+			next = "now"
 			if wait := time.Until(*b.Next); wait >= time.Second && b.Here {
 				next = "in " + backups.Span(wait.Seconds())
 			} else if wait >= time.Second { // only its own peer knows the time of day

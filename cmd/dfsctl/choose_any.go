@@ -45,7 +45,8 @@ const probePatience = time.Second
 // fittest returns the peer to ask among those of one cluster: the first that serves and is an admin, or else the one
 // that comes nearest. It avoids the peer with the name or id subject, because a peer cannot remove itself.
 func fittest(ctx context.Context, daemons []string, subject string) string {
-	best, most := daemons[0], 0
+	best := daemons[0]
+	most := 0
 	for _, data := range daemons {
 		ctx, cancel := context.WithTimeout(ctx, probePatience)
 		st, err := admin.NewClient(data).Status(ctx)
@@ -69,7 +70,8 @@ func fittest(ctx context.Context, daemons []string, subject string) string {
 			return data
 		}
 		if fitness > most {
-			best, most = data, fitness
+			best = data
+			most = fitness
 		}
 	}
 	return best

@@ -52,7 +52,8 @@ func disksText(w io.Writer, doc admin.Disks, now time.Time) {
 		for _, d := range p.Disks {
 			stored, capacity := human.Used(d.StoredBytes, d.CapacityBytes), human.Limit(d.CapacityBytes)
 			if d.Out() {
-				stored, capacity = "-", "-"
+				stored = "-"
+				capacity = "-"
 			}
 			fmt.Fprintf(w, "%s\t%s\t%.7s\t%s\t%s\t%s\n", p.Name, d.Path, d.ID, d.State, stored, capacity)
 			if note := diskNote(d, now); note != "" {

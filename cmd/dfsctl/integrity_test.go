@@ -32,7 +32,10 @@ func TestRepairStatus(t *testing.T) {
 	if code != 0 || !strings.HasPrefix(out, "nothing to repair\n") || errs != "" {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
-	b.fake.Change(func(s *admin.Status) { s.Repair.BadReplicas, s.Repair.DamagedReplicas = 3, 1 })
+	b.fake.Change(func(s *admin.Status) {
+		s.Repair.BadReplicas = 3
+		s.Repair.DamagedReplicas = 1
+	})
 	if _, out, _ = b.ctl(t, "repair", "status", "--data", b.data); !strings.HasPrefix(out,
 		"rotten or missing replicas: 3, of which 1") {
 		t.Errorf("%q", out)

@@ -21,7 +21,8 @@ names. find MOUNT -inum N prints the name.`,
 	}
 	list.RunE = func(c *cobra.Command, args []string) (err error) {
 		var client *admin.Client
-		path, name := "", ""
+		path := ""
+		name := ""
 		if len(args) > 0 {
 			name = args[0]
 			client, path, err = x.forPath(c, name)
@@ -47,7 +48,8 @@ names. find MOUNT -inum N prints the name.`,
 }
 
 func locksText(w io.Writer, doc admin.Locks, names map[string]string) {
-	held, waiting := 0, 0
+	held := 0
+	waiting := 0
 	for _, f := range doc.Files {
 		held += len(f.Held)
 		waiting += len(f.Waiting)

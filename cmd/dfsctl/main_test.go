@@ -72,15 +72,20 @@ func TestStatus(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != 0 || st.Schema != 1 {
 		t.Errorf("%d %v %s", code, err, out)
 	}
-	b.fake.Change(func(s *admin.Status) { s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "host-b is away" })
+	b.fake.Change(func(s *admin.Status) {
+		s.Cluster.Health = admin.Degraded
+		s.Cluster.Reason = "host-b is away"
+	})
 	code, out, errs = b.ctl(t, "status", "--data", b.data, "--json")
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != cli.Degraded || st.Cluster.Reason == "" ||
 		errs != "" {
 		t.Errorf("degraded: %d %v %s %s", code, err, out, errs)
 	}
 	b.fake.Change(func(s *admin.Status) {
-		s.Cluster.Health, s.Cluster.Reason = admin.Healthy, ""
-		s.Cluster.FormatLevel, s.Cluster.FormatReason = 1, "host-b runs an older dfs"
+		s.Cluster.Health = admin.Healthy
+		s.Cluster.Reason = ""
+		s.Cluster.FormatLevel = 1
+		s.Cluster.FormatReason = "host-b runs an older dfs"
 	})
 	if code, out, errs = b.ctl(t, "status", "--data", b.data); code != 0 ||
 		!strings.Contains(out, "\nformat level 1: host-b runs an older dfs\n") {

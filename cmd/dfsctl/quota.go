@@ -117,11 +117,14 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 
 // parseCount reads a number such as 50000, 50,000, 50k or 2m.
 func parseCount(text string) (int64, error) {
-	text, unit := human.Ungrouped(text), uint64(1)
+	text = human.Ungrouped(text)
+	unit := uint64(1)
 	if number, ok := strings.CutSuffix(text, "k"); ok {
-		text, unit = number, 1e3
+		text = number
+		unit = 1e3
 	} else if number, ok := strings.CutSuffix(text, "m"); ok {
-		text, unit = number, 1e6
+		text = number
+		unit = 1e6
 	}
 	n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 63)
 	if err != nil || n > math.MaxInt64/unit {

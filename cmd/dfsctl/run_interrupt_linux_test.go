@@ -92,7 +92,10 @@ func TestTaskEndsWithItsTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := exec.Command(self, "--data", s.data, "run", "-it", "--", "sh", "-c", "trap '' HUP; echo begun; sleep 1000")
-	c.Env, c.Stdin, c.Stdout, c.Stderr = append(os.Environ(), asDfsctl+"=1"), sat, sat, sat
+	c.Env = append(os.Environ(), asDfsctl+"=1")
+	c.Stdin = sat
+	c.Stdout = sat
+	c.Stderr = sat
 	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := c.Start(); err != nil {
 		t.Fatal(err)

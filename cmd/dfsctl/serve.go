@@ -57,7 +57,8 @@ func (x *ctl) locateServed(arg string) (*servedDir, error) {
 		}
 		return d, cli.Hint(err, "give a path below %s", mounts[0].Point)
 	}
-	d.point, d.inside = m.Point, inside
+	d.point = m.Point
+	d.inside = inside
 	return d, nil
 }
 

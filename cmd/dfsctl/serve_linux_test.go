@@ -80,7 +80,8 @@ func TestSharesStayText(t *testing.T) {
 			t.Errorf("a share is called %q", name)
 		}
 	}
-	good.path, good.top = `/a'; echo $(echo b) "c`, true
+	good.path = `/a'; echo $(echo b) "c`
+	good.top = true
 	text, err := good.text()
 	_, rest, _ := strings.Cut(text, "preexec = mountpoint -q ")
 	word, _, _ := strings.Cut(rest, "\n")

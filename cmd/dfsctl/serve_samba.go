@@ -185,9 +185,11 @@ func (s share) text() (string, error) {
 	if s.readOnly {
 		readOnly = "yes"
 	}
-	files, dirs := "0644", "0755"
+	files := "0644"
+	dirs := "0755"
 	if len(s.users) > 1 || strings.HasPrefix(strings.Join(s.users, ""), "@") { // several people work on the files
-		files, dirs = "0664", "0775"
+		files = "0664"
+		dirs = "0775"
 	}
 	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs,
 		strings.Join(s.modules(), "\n   "))

@@ -115,9 +115,11 @@ func listenAddress(text string) (string, error) {
 	}
 	host, port, err := net.SplitHostPort(address)
 	if strings.Trim(address, "0123456789") == "" {
-		host, port = "", address
+		host = ""
+		port = address
 	} else if err != nil {
-		host, port = strings.Trim(address, "[]"), webdavPort
+		host = strings.Trim(address, "[]")
+		port = webdavPort
 	}
 	number, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || strings.ContainsAny(host, "/ ") {

@@ -110,9 +110,11 @@ func sharingText(w io.Writer, dir string, s admin.Sharing) {
 			fmt.Fprintf(w, "  and %d more\n", count-len(paths))
 		}
 	}
-	first, private := "%s would be shared by the group %s: %s to change\n", "private now, and then open to the group:"
+	first := "%s would be shared by the group %s: %s to change\n"
+	private := "private now, and then open to the group:"
 	if s.Done {
-		first, private = "%s is shared by the group %s: %s changed\n", "private before, and now open to the group:"
+		first = "%s is shared by the group %s: %s changed\n"
+		private = "private before, and now open to the group:"
 	}
 	fmt.Fprintf(w, first, cli.Printable(dir), groupName(s.Group), entryCount(s.Changed))
 	list(private, s.Private, s.PrivatePaths)

@@ -151,28 +151,38 @@ func restoreVersion(
 
 // restoreError gives an error of the system its kind and a next step.
 func restoreError(err error, from string, left restore.Leftovers) error {
-	kind, next := fault.Other, "dfsctl status, then try again"
+	kind := fault.Other
+	next := "dfsctl status, then try again"
 	switch {
 	case errors.Is(err, context.Canceled):
-		kind, next = fault.Canceled, "the same command begins anew; nothing has changed"
+		kind = fault.Canceled
+		next = "the same command begins anew; nothing has changed"
 	case errors.Is(err, restore.ErrHidden):
-		kind, next = fault.Conflict, "rename the entry .snapshots on that path"
+		kind = fault.Conflict
+		next = "rename the entry .snapshots on that path"
 	case errors.Is(err, restore.ErrExcluded):
-		kind, next = fault.Conflict, "rename that directory, or use --to; nothing has changed"
+		kind = fault.Conflict
+		next = "rename that directory, or use --to; nothing has changed"
 	case errors.Is(err, restore.ErrReaders):
-		kind, next = fault.Permission, "the same command with --to in a private folder; to share it, move it from there"
+		kind = fault.Permission
+		next = "the same command with --to in a private folder; to share it, move it from there"
 	case errors.Is(err, fs.ErrExist):
-		kind, next = fault.Exist, "give --to a path that does not exist"
+		kind = fault.Exist
+		next = "give --to a path that does not exist"
 	case errors.Is(err, fs.ErrPermission):
-		kind, next = fault.Permission, "the same command with sudo, or with --to and a place where you may write"
+		kind = fault.Permission
+		next = "the same command with sudo, or with --to and a place where you may write"
 	case oserr.Is(err, syscall.EIO):
 		next += "; if files are lost for good, --skip-damaged restores the others"
 	case oserr.Is(err, syscall.EROFS):
-		kind, next = fault.ReadOnly, "give --to a place where you may write"
+		kind = fault.ReadOnly
+		next = "give --to a place where you may write"
 	case oserr.Is(err, syscall.EDQUOT):
-		kind, next = fault.Quota, "give --to a place outside the quota, or raise the limit (dfsctl quota list)"
+		kind = fault.Quota
+		next = "give --to a place outside the quota, or raise the limit (dfsctl quota list)"
 	case oserr.Is(err, syscall.ENOSPC):
-		kind, next = fault.NoSpace, "free some space, or give --to a place on another disk"
+		kind = fault.NoSpace
+		next = "free some space, or give --to a place on another disk"
 	case errors.Is(err, fs.ErrNotExist), oserr.Is(err, syscall.ENOTDIR):
 		kind, next = fault.NotExist, "ls -d "+cli.Printable(from)+", and check the directory of the target"
 	}

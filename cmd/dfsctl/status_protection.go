@@ -49,7 +49,8 @@ func unprotectedText(w io.Writer, st admin.Status) {
 	top, storing, ctl := cli.Quoted(cmp.Or(st.Self.Mount, "DIR")), 0, adminCommand(st)
 	for _, p := range st.Peers {
 		if p.ID == st.Self.ID && p.Role != "" && p.Role != "admin" {
-			top, ctl = "DIR", "on an admin's machine, dfsctl"
+			top = "DIR"
+			ctl = "on an admin's machine, dfsctl"
 		}
 		if !p.NoStore && p.Far == nil {
 			storing++

@@ -22,7 +22,8 @@ func TestStatusNamesMissingProtection(t *testing.T) {
 	b.fake.Change(func(s *admin.Status) { s.Cluster.Copies = 1 })
 	expect(true)
 	b.fake.Change(func(s *admin.Status) {
-		s.Cluster.Copies, s.Snapshots.Schedules = 2, 1
+		s.Cluster.Copies = 2
+		s.Snapshots.Schedules = 1
 		s.Backups = []admin.BackupStatus{{Peer: "nas", State: admin.BackupFailed, Failures: 2}}
 	})
 	expect(false)

@@ -134,7 +134,9 @@ func topText(w io.Writer, doc topDoc) {
 		if p.CapacityBytes > 0 {
 			full = int(100 * p.StoredBytes / p.CapacityBytes)
 		}
-		tasks, busy, memory := "-", "-", "-"
+		tasks := "-"
+		busy := "-"
+		memory := "-"
 		i := slices.IndexFunc(doc.Work.Peers, func(w control.WorkingPeer) bool { return w.Peer == p.Name })
 		if i >= 0 && p.State != cluster.Dead.String() {
 			at := doc.Work.Peers[i]

@@ -13,7 +13,8 @@ func TestTrashListFoldsRemovedDirectories(t *testing.T) {
 	for _, p := range strings.Fields("/d/newer /d/ /d/sub/ /d/sub/f /d/g") {
 		e := admin.TrashEntry{Path: p, Type: "file", Size: 10}
 		if dir, ok := strings.CutSuffix(p, "/"); ok {
-			e.Path, e.Type = dir, "directory"
+			e.Path = dir
+			e.Type = "directory"
 		}
 		entries = append(entries, e)
 	}

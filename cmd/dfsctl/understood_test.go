@@ -116,7 +116,10 @@ func TestNamesAreNeverPrintedRaw(t *testing.T) {
 		t.Errorf("%q", &text)
 	}
 	b := serve(t)
-	b.fake.Change(func(s *admin.Status) { s.Peers[0].Zone, s.Cluster.Note = name, "see \x1b[2J" })
+	b.fake.Change(func(s *admin.Status) {
+		s.Peers[0].Zone = name
+		s.Cluster.Note = "see \x1b[2J"
+	})
 	for _, args := range [][]string{
 		{"status"}, {"where", "/" + name}, {"stat", "/" + name}, {"peer", "info", name}, {"token", "revoke", name},
 		{"mem", "remove", name}, {"sim", "mem", "--exercise", "\x1b[2J"}, {"status", "--\x1b[2J"},

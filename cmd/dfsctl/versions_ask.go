@@ -74,7 +74,8 @@ func (r restoring) askForTime(s admin.Sources) error {
 	for i, c := range s.Changes { // the end of the second in the table would be too late
 		chosen := answer == strconv.Itoa(i+1)
 		if chosen || localTime(typed) == localTime(c.Began) {
-			r.ask.At, err = before(c), nil
+			r.ask.At = before(c)
+			err = nil
 		}
 		if chosen {
 			r.ask.OnlyMissing = c.Removal && r.ask.To == ""

@@ -91,7 +91,8 @@ func (r restoring) run() error {
 			if err := r.x.confirmRestore(r.c, report, doc); err != nil {
 				return err
 			}
-			ask.Plan, report.most = doc.Plan, 0
+			ask.Plan = doc.Plan
+			report.most = 0
 		}
 		ask.DryRun = false
 		if doc, err = r.client.RestoreVersions(r.c.Context(), ask); err != nil {

@@ -99,7 +99,8 @@ func (r restoring) addMove(doc *admin.VersionsRestored, m *admin.Move) {
 // copyFromTrash serves --to, where moving the entry could add readers. It also brings the journal of a database.
 func (r restoring) copyFromTrash(s admin.Sources) error {
 	if s.Type == "directory" {
-		r.ask.At, r.yes = s.Trash.Replaced.Add(-time.Nanosecond), true
+		r.ask.At = s.Trash.Replaced.Add(-time.Nanosecond)
+		r.yes = true
 	} else {
 		r.ask.ID = s.Trash.ID
 	}

@@ -41,7 +41,8 @@ ready also waits for a daemon that is just starting.`,
 			args[0] != admin.WaitHealthy && args[0] != admin.WaitDurable) {
 			return fault.New("wait", fault.Invalid, "wait for ready, healthy or durable PATH")
 		}
-		client, path := (*admin.Client)(nil), ""
+		client := (*admin.Client)(nil)
+		path := ""
 		if len(args) == 2 {
 			client, path, err = x.forPath(c, args[1])
 		} else {

@@ -110,7 +110,8 @@ func printSettings(w io.Writer, doc upsocket.Settings) {
 	fmt.Fprintln(w, "NAME\tVALUE\tSOURCE")
 	pending := false
 	for _, name := range slices.Sorted(maps.Keys(doc.Settings)) {
-		s, remark := doc.Settings[name], ""
+		s := doc.Settings[name]
+		remark := ""
 		if peerconf.OnlyAtCreation(name) {
 			remark = "; only for a new cluster"
 		} else if s.Pending != nil {

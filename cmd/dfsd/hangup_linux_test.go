@@ -45,7 +45,9 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
 	person, program := terminal(t)
 	up := exec.Command(filepath.Join(dir, "dfsd"), args("up", data)...)
-	up.Stdin, up.Stdout, up.Stderr = program, program, program
+	up.Stdin = program
+	up.Stdout = program
+	up.Stderr = program
 	up.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := up.Start(); err != nil {
 		t.Fatal(err)
@@ -120,7 +122,8 @@ func TestTheReaderOfTheLogLeaves(t *testing.T) {
 		t.Fatal(err)
 	}
 	reader.Close()
-	up.Stdout, up.Stderr = writer, writer
+	up.Stdout = writer
+	up.Stderr = writer
 	if err := up.Start(); err != nil {
 		t.Fatal(err)
 	}

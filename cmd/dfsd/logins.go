@@ -88,7 +88,9 @@ func fixesText(fixes []people.Fix) string {
 		if slices.ContainsFunc(fixes[:i], func(f people.Fix) bool { return f.Peer == first.Peer }) {
 			continue
 		}
-		pairs, instead, guess := "", "", ""
+		pairs := ""
+		instead := ""
+		guess := ""
 		for _, f := range fixes[i:] {
 			if f.Peer == first.Peer {
 				pairs += " " + f.Setting + " " + f.Value

@@ -120,7 +120,8 @@ func newFake(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger)
 		s.Self.Ready = cfg.Token != "waits"
 		if cfg.Token != "" {
 			other := s.Peers[0]
-			other.Name, other.Voter = "second", false
+			other.Name = "second"
+			other.Voter = false
 			s.Peers = append(s.Peers, other)
 		}
 	})

@@ -65,7 +65,8 @@ func clustersOf(all []discover.Heard) (lines []string) {
 		peers[h.Cluster] = append(peers[h.Cluster], cli.Printable(h.PeerName)+at)
 	}
 	for _, h := range order {
-		names, more := peers[h.Cluster], ""
+		names := peers[h.Cluster]
+		more := ""
 		if len(names) > most {
 			names, more = names[:most], fmt.Sprintf(" and %d more", len(names)-most)
 		}

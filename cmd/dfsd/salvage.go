@@ -170,12 +170,14 @@ type salvageLines struct {
 }
 
 func (l *salvageLines) show(p salvage.Progress) {
-	now, every := time.Now(), 10*time.Second
+	now := time.Now()
+	every := 10 * time.Second
 	if l.terminal {
 		every = cli.ProgressEvery
 	}
 	if p.Step != l.step {
-		l.step, l.began = p.Step, now
+		l.step = p.Step
+		l.began = now
 	} else if now.Sub(l.shown) < every {
 		return
 	}

@@ -208,7 +208,8 @@ func TestMountOptions(t *testing.T) {
 	}
 	for value, valid := range map[string]bool{"wait": true, "maybe": false} {
 		c := mountHelper()
-		c.SilenceErrors, c.SilenceUsage = true, true
+		c.SilenceErrors = true
+		c.SilenceUsage = true
 		c.SetArgs([]string{"-f", "-o", "when-cut-off=" + value, t.TempDir(), t.TempDir()})
 		if err := c.Execute(); (err == nil) != valid {
 			t.Errorf("when-cut-off=%s: %v", value, err)

@@ -118,7 +118,9 @@ func (s peerUnit) start(ctx context.Context, verb, data string, out io.Writer) (
 			return admin.Status{}, err
 		}
 	}
-	client, process, told := admin.NewClient(data), "", false
+	client := admin.NewClient(data)
+	process := ""
+	told := false
 	for {
 		asking, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
 		st, err := client.Status(asking)

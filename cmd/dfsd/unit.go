@@ -23,7 +23,8 @@ var readyText string
 // units returns the systemd units by their names. They run program on data, for the machine or for a user's own
 // manager.
 func units(program, data string, user bool) map[string]string {
-	text, target := unitText, "multi-user.target"
+	text := unitText
+	target := "multi-user.target"
 	if user { // it knows none of the machine's units
 		target = "default.target"
 		text = regexp.MustCompile(`(?m)^(# Logins |After=|Before=).*\n`).ReplaceAllString(text, "")

@@ -86,7 +86,10 @@ func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
 func TestAdviceAfterUnmounting(t *testing.T) {
 	data := t.TempDir()
 	f := admintest.New(data, "/dfs")
-	f.Change(func(s *admin.Status) { s.Self.Ready, s.Self.Unmounted = false, true })
+	f.Change(func(s *admin.Status) {
+		s.Self.Ready = false
+		s.Self.Unmounted = true
+	})
 	server, err := admin.NewServer(admin.Options{Data: data, HTTP: "off", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +105,10 @@ func TestAdviceAfterUnmounting(t *testing.T) {
 	if got := checkPeer(t.Context(), data); got.OK || got.Fix != want {
 		t.Errorf("doctor: %+v", got)
 	}
-	f.Change(func(s *admin.Status) { s.Self.Ready, s.Self.Unmounted = true, false })
+	f.Change(func(s *admin.Status) {
+		s.Self.Ready = true
+		s.Self.Unmounted = false
+	})
 	if got := besideRunning(t.Context(), data); got != "dfsctl status --data "+data {
 		t.Errorf("dfsd up beside a mounted drive: %s", got)
 	}

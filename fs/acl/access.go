@@ -24,7 +24,8 @@ func (f *File) May(u Subject, want uint32) bool {
 	if u.UID == f.UID {
 		return has(f.Mode >> 6)
 	}
-	mask, member := uint32(7), false
+	mask := uint32(7)
+	member := false
 	for _, e := range f.List {
 		if e.Tag == Mask {
 			mask = uint32(e.Perm)

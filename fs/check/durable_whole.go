@@ -29,7 +29,9 @@ func (d *durability) wholeDrive(ctx context.Context, root meta.Inode) (bool, err
 		if !earlier {
 			return errNotDurable
 		}
-		history, file = false, nil // the far peers must still be asked for a state
+		// The far peers must still be asked for a state.
+		history = false
+		file = nil
 		return nil
 	}
 	err = d.v.EachMap(func(i *meta.Inode) error {

@@ -288,7 +288,8 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent, bad *uint64) (lost b
 	if e.Location.Striped() {
 		return f.shard(ctx, e, bad)
 	}
-	lost, state = blockset.Of(e.Span.First, e.Span.Count), "damaged"
+	lost = blockset.Of(e.Span.First, e.Span.Count)
+	state = "damaged"
 	for _, p := range e.Location.Peers {
 		lacks, answered := f.lacking(ctx, p, e.Span)
 		if !answered {

@@ -125,9 +125,13 @@ func NewCore(session, applied uint64) *Core {
 
 // Reset restarts Core at index, with an empty kernel cache. Core does not learn what the changes up to index were.
 func (m *Core) Reset(index uint64) {
-	m.applied, m.barrier = index, index
+	m.applied = index
+	m.barrier = index
 	m.acked = lease.NewSeen(index, nil)
-	m.ops, m.order, m.showEarlier, m.prepared = map[uint64]*op{}, nil, nil, nil
+	m.ops = map[uint64]*op{}
+	m.order = nil
+	m.showEarlier = nil
+	m.prepared = nil
 	m.objects = map[Object][]uint64{}
 	m.waiting = map[uint64]*notify{}
 	if m.dirs == nil {
@@ -154,7 +158,8 @@ func (m *Core) Apply(cs ...meta.Change) {
 	}
 	m.applied = index
 	if o != nil {
-		m.prepared, o.prepared = nil, false
+		m.prepared = nil
+		o.prepared = false
 		m.settle(o)
 		return
 	}
@@ -315,7 +320,8 @@ func (m *Core) carryValidity(names []meta.Name) {
 	for _, n := range names {
 		if until > 0 || late > 0 {
 			d := m.dirOf(n.Dir)
-			d.until, d.late = until, late
+			d.until = until
+			d.late = late
 		}
 	}
 }

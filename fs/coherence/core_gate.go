@@ -34,9 +34,11 @@ func (g *gate) hasLateNames() bool { return g.sweeps > 0 || g.late != 0 }
 
 func (g *gate) sweep(now time.Duration) {
 	if g.sweeps > 0 && g.lookups > 0 {
-		g.sweeps, g.sweptAt = quietSweeps, now
+		g.sweeps = quietSweeps
+		g.sweptAt = now
 	} else if g.sweeps > 0 && now >= g.sweptAt+DeliverySlack {
-		g.sweeps, g.sweptAt = g.sweeps-1, now
+		g.sweeps = g.sweeps - 1
+		g.sweptAt = now
 	}
 	if now > g.late+DeliverySlack {
 		g.late = 0
@@ -47,7 +49,8 @@ func (g *gate) sweep(now time.Duration) {
 // Listed records that a listing has allowed the kernel to cache names in dir.
 func (m *Core) Listed(dir meta.Ino, now time.Duration) {
 	d := m.dirOf(dir)
-	d.sweeps, d.sweptAt = quietSweeps, now
+	d.sweeps = quietSweeps
+	d.sweptAt = now
 }
 
 // BeginLookup notes that the daemon has a look-up in dir. EndLookup must follow.

@@ -34,7 +34,8 @@ func (m *Core) Notifies() []Notify {
 // Begun reports that a notify is about to be sent.
 func (m *Core) Begun(id uint64) {
 	if n := m.waiting[id]; n != nil {
-		n.begun, n.again = true, false
+		n.begun = true
+		n.again = false
 	}
 }
 
@@ -45,7 +46,8 @@ func (m *Core) Done(id uint64) {
 		return
 	}
 	if n.again {
-		n.begun, n.again = false, false
+		n.begun = false
+		n.again = false
 		m.out = append(m.out, n.Notify)
 		return
 	}
@@ -128,7 +130,8 @@ func (m *Core) Tick(now time.Duration) {
 		switch {
 		case !n.Kind.locks() || n.obsolete:
 		case !n.waits:
-			n.waits, n.since = true, now
+			n.waits = true
+			n.since = now
 		case now > max(m.dirOf(n.Ino).until, n.since)+DeliverySlack: // a reply may have been on its way at n.since
 			over = append(over, n)
 		}

@@ -59,7 +59,9 @@ func (d *Driver) leased(until time.Duration) {
 		d.wakeRun()
 	case until > 0 && !d.drop:
 		before := d.until
-		d.until, d.held, d.lostAt = until, true, until
+		d.until = until
+		d.held = true
+		d.lostAt = until
 		if d.rest.phase == waking {
 			d.rest.phase = awake
 		}

@@ -61,7 +61,8 @@ func (d *Driver) Run(ctx context.Context) error {
 		d.dropUrgently()
 		d.relieveGuard(&senders)
 		if d.dropCaches(&senders) {
-			jobs, quick = nil, nil
+			jobs = nil
+			quick = nil
 		}
 		for _, n := range d.notifies() {
 			if n.Kind == InvalAttr {

@@ -84,7 +84,8 @@ func (l *Listings) Inherit(dir meta.Ino) *Listing {
 	h := l.Claim(dir)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h.whole, h.spoiled = true, true
+	h.whole = true
+	h.spoiled = true
 	return h
 }
 

@@ -49,7 +49,8 @@ func (o Object) Ino() meta.Ino { return o.ino }
 // changed returns the object under which changes are recorded.
 func (o Object) changed() Object {
 	if o.kind == rest {
-		o.kind, o.seen = list, 0
+		o.kind = list
+		o.seen = 0
 	}
 	return o
 }

@@ -106,7 +106,8 @@ func (t *acquireState) size(now time.Duration) int {
 	if t.lastSize == 0 || now-t.last > acquireWalk {
 		t.lastSize = acquireFirst / 2
 	}
-	t.lastSize, t.last = min(2*t.lastSize, meta.ListMax), now
+	t.lastSize = min(2*t.lastSize, meta.ListMax)
+	t.last = now
 	return t.lastSize
 }
 

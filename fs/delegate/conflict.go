@@ -118,7 +118,8 @@ func placeIsGone(err error) bool {
 // create creates an inode that the log has refused for the given reason.
 func (k *rescue) create(op meta.Create, why error) (err error) {
 	at := meta.Entry{Dir: op.Dir, Name: op.Name}
-	k.asked[op.Ino], op.Delegate = at, false
+	k.asked[op.Ino] = at
+	op.Delegate = false
 	switch {
 	case errors.Is(why, fault.Exist):
 		at.Name, _, err = meta.CreateConflictCopy(op, k.apply)

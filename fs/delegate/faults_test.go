@@ -423,7 +423,8 @@ func (w waiting) Done() <-chan struct{} {
 // that.
 func TestEachRefusalIsReported(t *testing.T) {
 	var m *delegate.Manager
-	told, late := 0, false
+	told := 0
+	late := false
 	l, m, fs, _, tree := built(t, plainly, delegate.Options{Refused: func(meta.Ino, error) {
 		told++
 		late = late || m.Status().Queue == 0

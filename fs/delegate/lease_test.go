@@ -44,7 +44,8 @@ func built(
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Session, o.Journal = l.Session(), j
+	o.Session = l.Session()
+	o.Journal = j
 	m := delegate.New(l, c(leased{coherencetest.SingleMount{Store: l}}), o)
 	l.Machine().Subscribe(follow{m})
 	fs := fstest.NewFS(l.Machine(), m, b, m, options(m, l.Session(), j))

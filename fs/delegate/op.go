@@ -326,7 +326,10 @@ func (m *Manager) tryLocally(l *localOp, t touches) error {
 		o.Unflushed = m.slots.of[t.want] != 0 && o.Origin.Temporary()
 		op = o
 	case meta.Commit:
-		o.YieldsFrom, o.Over, o.Races = 0, 0, 0 // a batch has its own check, which knows all sessions of this mount
+		// A batch has its own check, which knows all sessions of this mount.
+		o.YieldsFrom = 0
+		o.Over = 0
+		o.Races = 0
 		op = o
 	case meta.Rmdir:
 		o.Ino = t.want
@@ -400,7 +403,8 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
 		if h := m.delegations[o.Ino]; h != nil {
 			h.dir = o.NewDir
 			if m.delegations[o.NewDir].oldDir && !m.isDir(o.Ino) {
-				h.newDir, h.oldDir = false, true
+				h.newDir = false
+				h.oldDir = true
 			}
 		}
 	}

@@ -377,7 +377,8 @@ func (a *redo) add(ctx context.Context, n uint64, op meta.Op, bytes int) error {
 		}
 		a.bytes = bytes
 	}
-	a.b.Ops, a.b.Upto = append(a.b.Ops, op), n
+	a.b.Ops = append(a.b.Ops, op)
+	a.b.Upto = n
 	return nil
 }
 
@@ -398,7 +399,8 @@ func (a *redo) send(ctx context.Context) error {
 	}
 	a.m.recallLostFor(ctx, a.b.Ops)
 	b := a.b
-	a.b.Ops, a.bytes = nil, 0
+	a.b.Ops = nil
+	a.bytes = 0
 	return a.sendAndRescue(ctx, b)
 }
 

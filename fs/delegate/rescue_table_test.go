@@ -81,7 +81,8 @@ func (m mishap) play(t *testing.T, crashAt int) (crashed bool) {
 			if len(remains) == 0 {
 				return err != nil || r.m.OwesCopies() || r.fs.JournalWaits() // as status asks
 			}
-			r, crashed = r.successor(<-remains), true
+			r = r.successor(<-remains)
+			crashed = true
 			synctest.Wait()
 			redo(t, r, r.undone)
 		}

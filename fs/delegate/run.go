@@ -137,7 +137,8 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 		began := time.Now()
 		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
 		if permanent(err) && len(b) == 1 { // the log can never accept it
-			failures, err = []meta.Failure{{Err: err}}, nil
+			failures = []meta.Failure{{Err: err}}
+			err = nil
 		}
 		if err == nil {
 			err = m.finishBatch(ctx, b, failures)
@@ -192,7 +193,9 @@ func (m *Manager) sendBatch(ctx context.Context, b meta.Batch) (failures []meta.
 func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 	m.lock()
 	defer m.mu.Unlock()
-	n, keys, bytes := 0, 0, 0
+	n := 0
+	keys := 0
+	bytes := 0
 	for n < len(m.queue) && n < most {
 		q := m.queue[n]
 		keys += len(q.keys) + 8 // 8 more for counters, orphans, delegations and freed spans

@@ -21,7 +21,8 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 		defer r.stop()
 		tree := r.begun(t)
 		const files, size = 100, 1000
-		dir, seen := inoOf(t, tree, "."), 0
+		dir := inoOf(t, tree, ".")
+		seen := 0
 		r.log.mu.Lock()
 		r.log.most = 7
 		r.log.carried = func() {

@@ -73,10 +73,13 @@ func explain(programs [][]call) (stuck string) {
 	for todo := []at{{}}; len(todo) > 0; {
 		now := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
-		first, left := int64(math.MaxInt64), false // the first end of a call that is not done
+		// The first end of a call that is not done.
+		first := int64(math.MaxInt64)
+		left := false
 		for i, p := range programs {
 			if now.done[i] < len(p) {
-				first, left = min(first, p[now.done[i]].Return), true
+				first = min(first, p[now.done[i]].Return)
+				left = true
 			}
 		}
 		if !left {

@@ -259,7 +259,8 @@ func (w *town) lead(ctx context.Context) {
 			w.mu.Lock()
 			cut, holds, over := p.cut, p.holds, p.end != 0 && now > p.end+lease.Slack
 			if over {
-				p.holds, p.end = false, 0
+				p.holds = false
+				p.end = 0
 			}
 			w.mu.Unlock()
 			if over {

@@ -73,7 +73,8 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 		switch ino, number, _ := writeback.ReadNumbers(rec.Body); rec.Kind {
 		case writeback.KindChanges:
 			f := of(ino)
-			f.newest, f.number = []writeback.Journaled{{Record: rec.Body}}, number
+			f.newest = []writeback.Journaled{{Record: rec.Body}}
+			f.number = number
 		case writeback.KindRevoke:
 			if f := of(ino); f.number <= number {
 				f.newest = nil
@@ -83,7 +84,8 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 			switch o := op.(type) {
 			case meta.Commit:
 				if f := of(o.Ino); !logged(n) {
-					f.Changes, f.newest = append(append(f.Changes, f.newest...), writeback.Journaled{Op: o}), nil
+					f.Changes = append(append(f.Changes, f.newest...), writeback.Journaled{Op: o})
+					f.newest = nil
 				} else if o.Record == f.number && !o.Partial {
 					f.newest = nil
 				}
@@ -113,7 +115,8 @@ func uncopied(left journal.Leftover) (all []Stranded) {
 			s.Ino, _, _ = writeback.ReadNumbers(body)
 			s.Changes = []writeback.Journaled{{Record: body}}
 		} else if label, commits, err := readOvertaken(rec); err == nil {
-			s.Ino, s.Label = commits[0].Ino, label
+			s.Ino = commits[0].Ino
+			s.Label = label
 			for _, c := range commits {
 				s.Changes = append(s.Changes, writeback.Journaled{Op: c})
 			}

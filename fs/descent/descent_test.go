@@ -22,7 +22,9 @@ func TestDescentOfADeepAndWideTree(t *testing.T) {
 		}
 		return res.Inode.Ino
 	}
-	want, dir, at := map[string]meta.Ino{"/top": meta.Root}, meta.Root, "/top"
+	want := map[string]meta.Ino{"/top": meta.Root}
+	dir := meta.Root
+	at := "/top"
 	for depth := range 3 * kept {
 		for i := range max(3, page+9-depth*page) {
 			want[fmt.Sprint(at, "/", i)] = create(meta.Create{Dir: dir, Name: fmt.Sprint(i), Type: meta.File})

@@ -58,7 +58,8 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	}
 	p.Busy = !cut && d.Data.Stalls.Busy() && !d.Store.Group.Status().Leader.IsZero()
 	if p.Busy {
-		p.Why, p.State = "this peer's disk is busy", "operations wait"
+		p.Why = "this peer's disk is busy"
+		p.State = "operations wait"
 		return p, false
 	}
 	switch policy := WhenCutOff(d.Config.WhenCutOff); {

@@ -82,7 +82,8 @@ func (l *LogCopies) await(
 		has  bool
 		err  error
 	}
-	peers, asked := l.Members().Peers, 0
+	peers := l.Members().Peers
+	asked := 0
 	answers := make(chan answer, len(peers))
 	var all sync.WaitGroup
 	defer all.Wait()

@@ -40,7 +40,8 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 		}
 		pause := restartPoll
 		if d.waitsForLeader() {
-			began, pause = clock.Boot(), waitPoll
+			began = clock.Boot()
+			pause = waitPoll
 		}
 		waited := clock.Boot() - began
 		passing := (waited < limit && slices.ContainsFunc(v.Peers, restarts)) ||

@@ -39,7 +39,8 @@ func (r *Recalls) Recall(ctx context.Context, session uint64, ino meta.Ino) erro
 	m := &message.Recall{Session: session, Ino: ino}
 	if r.Net.Silent(to) {
 		if bridge, ok := r.bridge(to); ok {
-			to, m.PassOn = bridge, true
+			to = bridge
+			m.PassOn = true
 		}
 	}
 	return r.Net.Call(ctx, to, m, &message.Recalled{})

@@ -164,7 +164,8 @@ func (d *Mount) Note(synced, dropped uint64, leaving bool) message.Note {
 	if d.FS != nil {
 		w.Held = d.FS.OpenOrphans()
 		if len(w.Held) > message.HeldMax {
-			w.Held, w.Many = nil, true
+			w.Held = nil
+			w.Many = true
 		}
 		w.Owes = leaving && (d.owes() || d.Unrescued() != "")
 	}

@@ -31,8 +31,11 @@ func (d *Mount) Visit(ctx context.Context, fn func(context.Context, *vfs.FS) err
 
 	v := &visit{Store: d.Store, life: ctx, recalls: d.Recalls}
 	o := d.files
-	o.Session, o.Proposer = d.Store.Session.ID.Load(), v
-	o.DirtyBytes, o.FileBytes, o.AheadBytes = visitBytes, visitBytes, visitBytes
+	o.Session = d.Store.Session.ID.Load()
+	o.Proposer = v
+	o.DirtyBytes = visitBytes
+	o.FileBytes = visitBytes
+	o.AheadBytes = visitBytes
 	o.Carrier = Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
 	o.CutOff = func() error { return context.Cause(ctx) }
 	files := vfs.New(v, &d.Blocks.Blocks, v, o)

@@ -103,7 +103,8 @@ func testModelTree(t *testing.T, fs Tree) {
 	for i := range *stepsFlag {
 		p, q := pick(), pick()
 		old, there := files[p]
-		what, expect := "", true
+		what := ""
+		expect := true
 		var err error
 		switch r.IntN(5) {
 		case 0, 1:
@@ -111,11 +112,13 @@ func testModelTree(t *testing.T, fs Tree) {
 			files[p] = fmt.Sprint(i)
 			write(t, fs, p, []byte(files[p]))
 		case 2:
-			what, expect = "remove "+p, there
+			what = "remove " + p
+			expect = there
 			err = fs.Remove(p)
 			delete(files, p)
 		case 3:
-			what, expect = "rename "+p+" to "+q, there
+			what = "rename " + p + " to " + q
+			expect = there
 			err = fs.Rename(p, q)
 			if there {
 				delete(files, p)

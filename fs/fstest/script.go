@@ -152,7 +152,8 @@ func parseSteps(line string) (steps []step, err error) {
 		if err != nil {
 			return nil, err
 		}
-		steps, words = append(steps, s), rest
+		steps = append(steps, s)
+		words = rest
 	}
 	return steps, nil
 }

@@ -119,7 +119,8 @@ func randomLock(r *rand.Rand) Lock {
 		l.End = EndOfAll
 	}
 	if l.Whole {
-		l.From, l.End = 0, EndOfAll
+		l.From = 0
+		l.End = EndOfAll
 	}
 	return l
 }

@@ -44,7 +44,8 @@ func (a *apply) acquire(op Acquire) error {
 		if bytes > endBytes {
 			return nil
 		}
-		n.DelegatedTo, n.dirty = a.c.Session, true
+		n.DelegatedTo = a.c.Session
+		n.dirty = true
 		if marks {
 			n.replay.holder = a.c.Session
 		}

@@ -139,7 +139,8 @@ func (a *apply) addBacklink(n *node, l backlink) error {
 	if n.Type != Dir && n.Nlink == 1 { // so each other name will have a key, and cannot be taken for this one
 		l = l.roughly()
 	}
-	n.back, n.dirty = l, true
+	n.back = l
+	n.dirty = true
 	return nil
 }
 
@@ -155,6 +156,7 @@ func (a *apply) dropBacklink(n *node, l backlink) error {
 			return nil
 		}
 	}
-	n.back, n.dirty = backlink{}, true
+	n.back = backlink{}
+	n.dirty = true
 	return nil
 }

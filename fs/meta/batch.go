@@ -178,7 +178,8 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		if err == nil {
 			a.begin(l, one)
 			a.late = true
-			a.history.era, a.history.known = snapshots, true
+			a.history.era = snapshots
+			a.history.known = true
 			r, ch, err = applyOne(a, op)
 		}
 		if err != nil { // also for an error of the store: then the replica stops, whatever the answer is

@@ -96,7 +96,9 @@ func checkClone(src, dst *node, op Clone) error {
 // SameLayout reports whether writes to both files get the same promises, so that the files may share blocks.
 func SameLayout(a, b Inode) bool {
 	x, y := a.Layout, b.Layout
-	x.CommitClose, y.CommitClose = false, false // how a close waits does not matter for blocks
+	// how a close waits does not matter for blocks
+	x.CommitClose = false
+	y.CommitClose = false
 	return x == y
 }
 

@@ -194,7 +194,8 @@ func recordsUnder(r reader, n *Inode, list []extent.Extent) (under []record, err
 			seen, size, passed = seen+1, size+rec.Span.Bytes(), passed+1
 			skipTo(rec.Off)
 			if len(list) > 0 && list[0].Off < rec.End() {
-				under, passed = append(under, rec), 0
+				under = append(under, rec)
+				passed = 0
 			}
 			skipTo(rec.End())
 			if len(list) == 0 {

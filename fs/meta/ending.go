@@ -50,7 +50,8 @@ func (a *apply) endDelegation(op EndDelegation) (r Result, err error) {
 func (a *apply) undelegate(n *node) error {
 	a.ch.Ended = append(a.ch.Ended, n.Ino)
 	holder := n.DelegatedTo
-	n.DelegatedTo, n.dirty = 0, true
+	n.DelegatedTo = 0
+	n.dirty = true
 	return a.tx.Delete(delegationKey(holder, n.Ino))
 }
 
@@ -159,7 +160,8 @@ func (a *apply) membersChanged(all []cluster.Member) error {
 		return err
 	}
 	ids = sortPeers(ids)
-	a.members, a.known = ids, true
+	a.members = ids
+	a.known = true
 	if err := a.tx.Set(membersKey, appendPeers(nil, ids)); err != nil {
 		return err
 	}
@@ -215,7 +217,8 @@ func (a *apply) dropFreedOfNonMembers() error {
 		err := a.tx.Scan(prefix('f'), from, func(k, _ []byte) bool {
 			p := cluster.PeerID(k[2:22])
 			if isMember(droppers, p) {
-				next, found = p, true
+				next = p
+				found = true
 				return false
 			}
 			keys = append(keys, slices.Clone(k))

@@ -99,7 +99,8 @@ func (a *apply) leaveToFar(n *node, rec record, j *placement.Judge) error {
 		}
 		next.Location = s.Location().At(far[0])
 	}
-	next.goal, next.Location.Peers = farOnlyGoal, far
+	next.goal = farOnlyGoal
+	next.Location.Peers = far
 	gone := rec.freed()
 	if rec.shared {
 		err = a.hold(rec.Span, far)

@@ -177,7 +177,8 @@ func (a *apply) noteFarGaps(rec record, lacks func(cluster.PeerID) bool) error {
 				if s.WholeOn(id) {
 					s.Gapped = append(s.Gapped, id)
 				}
-				s.Stored, changed = without(s.Stored, []cluster.PeerID{id}), true
+				s.Stored = without(s.Stored, []cluster.PeerID{id})
+				changed = true
 			}
 		}
 	}

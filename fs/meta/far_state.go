@@ -147,7 +147,8 @@ func (v *Image) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 	// A peer cannot withdraw the only replica. So after a loss its far-only records prove nothing, and another state
 	// must follow, if there is room for one.
 	doubted := slices.Contains(s.Gapped, id) && len(f.List) < farStatesMax
-	from, lacks := extentsOf(0), false
+	from := extentsOf(0)
+	lacks := false
 	if sum.Late[id].Extents == 0 { // the histogram leaves out only records of shadows
 		from = extentsOf(shadows.of(0))
 	}

@@ -355,7 +355,8 @@ func TestRepeatedCommitFreesNothing(t *testing.T) {
 	}
 	whole := d.extent(0, 1, 1)
 	whole.Span = e.Span
-	whole.Span.First, whole.Span.Count = 1, 1
+	whole.Span.First = 1
+	whole.Span.Count = 1
 	whole.Off = 1024 // names block 1 of e where block 2 was
 	d.do(Commit{Ino: f, Extents: []extent.Extent{whole}, End: 1, Synced: true})
 	if c := d.last(); len(c.Freed) != 1 || c.Freed[0].Span.First != 2 {

@@ -41,7 +41,8 @@ const (
 
 // The folds of all runes are part of the format.
 func TestFoldsNeverChange(t *testing.T) {
-	n, sum := 0, uint64(14695981039346656037)
+	n := 0
+	sum := uint64(14695981039346656037)
 	for r := rune(0); r <= 0x10ffff; r++ {
 		if f := frozen.Fold(r); f != r {
 			n++
@@ -136,7 +137,8 @@ func TestFoldsInAnOldDirectory(t *testing.T) {
 		if ok || err != nil {
 			t.Fatal(ok, err)
 		}
-		e.ino, e.typ = Ino(100+i), File
+		e.ino = Ino(100 + i)
+		e.typ = File
 		if err := tx.Set(dentKey(old.Ino, e.at), e.encode()); err != nil {
 			t.Fatal(err)
 		}
@@ -168,7 +170,8 @@ func TestOldInodesReadBack(t *testing.T) {
 		if got, err := decodeInode(n.Ino, b); err != nil || got != n {
 			t.Errorf("%+v (%v), want %+v", got, err, n)
 		}
-		n.Flags, n.folded = System, true
+		n.Flags = System
+		n.folded = true
 		if more := appendInode(nil, n); !bytes.Equal(more[:len(b)], b) || len(more) != len(b)+3 {
 			t.Errorf("%x became %x", b, more)
 		}

@@ -26,8 +26,11 @@ type FragmentedWindow struct {
 func (v *Image) FragmentedWindows(
 	after Place, examine, limit int,
 ) (list []FragmentedWindow, next Place, done bool, err error) {
-	next, done = after, true
-	before, last := after, after // the place where the window began; the last extent seen
+	next = after
+	done = true
+	// The place where the window began; the last extent seen.
+	before := after
+	last := after
 	var at FragmentedWindow
 	var previous record
 	g := ages{r: v.r}

@@ -37,7 +37,8 @@ func TestFragmentedWindows(t *testing.T) {
 	defer v.Close()
 	for _, examine := range []int{24, 25, 30, 47, 1000} {
 		var got []FragmentedWindow
-		at, steps := Place{}, 0
+		at := Place{}
+		steps := 0
 		for done := false; !done; steps++ {
 			list, next, end, err := v.FragmentedWindows(at, examine, 10)
 			if err != nil || (!end && next == at) {
@@ -50,7 +51,8 @@ func TestFragmentedWindows(t *testing.T) {
 				c.Newest = FragmentedWindow{}.Newest
 				got = append(got, c)
 			}
-			at, done = next, end
+			at = next
+			done = end
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("examine %d: %+v, want %+v (a is %d)", examine, got, want, a)

@@ -106,7 +106,8 @@ func eachRepeated(r reader, fn func(peers []cluster.PeerID, bytes int64)) error 
 		if most > 0 {
 			fn(peers, most*blockstore.Size)
 		}
-		peers, most = peers[:0], 0
+		peers = peers[:0]
+		most = 0
 	}
 	defer end()
 	return scan(r, prefix('s'), nil, func(k, b []byte) (bool, error) {

@@ -229,11 +229,13 @@ func (p past) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 func (p past) step(prefix, from []byte) (l *Layer, next []byte, err error) {
 	l = &Layer{below: p.r}
 	var key []byte
-	looked, found := 0, false
+	looked := 0
+	found := false
 	err = scan(p.r, inHistory(prefix), inHistory(from), func(k, b []byte) (more bool, err error) {
 		of, n := splitVersionKey(k)
 		if key == nil || !bytes.Equal(of, key[1:]) {
-			key, found = slices.Concat([]byte{tag}, of), false
+			key = slices.Concat([]byte{tag}, of)
+			found = false
 			if looked >= pastStep {
 				next = key
 				return false, nil

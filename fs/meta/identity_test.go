@@ -39,7 +39,9 @@ func TestIdentityOfAName(t *testing.T) {
 	} {
 		d, _ := driveOfCopies(t, level.Programs)
 		inos := map[string]Ino{"f": d.fileIn(Root, "f")}
-		before, now, uid := d.stat(inos["f"]), Time(0), uint32(0)
+		before := d.stat(inos["f"])
+		now := Time(0)
+		uid := uint32(0)
 		for line := range strings.SplitSeq(script, ", ") {
 			w := append(strings.Fields(line), "", "")
 			move := Rename{OldDir: Root, OldName: w[1], NewDir: Root, NewName: w[2], UID: uid, Time: now}

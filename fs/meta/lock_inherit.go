@@ -13,7 +13,8 @@ func (a *apply) inheritLocks(ended uint64) error {
 	if err != nil {
 		return err
 	}
-	bytes, locks := 0, 0
+	bytes := 0
+	locks := 0
 	for i, ino := range inos {
 		t, err := a.lockTable(ino)
 		if err != nil {

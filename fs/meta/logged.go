@@ -136,7 +136,8 @@ func (a *apply) stored(op Stored) error {
 		if i < 0 {
 			continue
 		}
-		w.Waiting, w.Stored = slices.Delete(w.Waiting, i, i+1), true
+		w.Waiting = slices.Delete(w.Waiting, i, i+1)
+		w.Stored = true
 		if len(w.Waiting) > 0 {
 			err = a.tx.Set(awaitedKey(id), wire.AppendFields(nil, w.fields))
 		} else {

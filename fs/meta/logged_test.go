@@ -16,7 +16,8 @@ import (
 func carrying(ino Ino, e extent.Extent) Commit {
 	n := e.Span.Count
 	data := bytes.Repeat([]byte{7}, int(blockstore.SealedBytes(n)))
-	e.Location.Key, e.Location.Blocks = 1, n
+	e.Location.Key = 1
+	e.Location.Blocks = n
 	return Commit{Ino: ino, Extents: []extent.Extent{e}, End: e.End(), Synced: true, Logged: &blockstore.Extent{
 		ID: e.Span.Extent, Data: data, Sums: blockstore.SumsOf(data, n, true), Key: 1,
 		Note: blockstore.Note{Ino: uint64(ino), Off: e.Off, Session: 1, Time: -5},

@@ -68,7 +68,8 @@ func (a *apply) reportEnd(op ReportEnd) error {
 		case n.Ino.IsShadow():
 			err = a.dropLost(n, rec)
 		default:
-			c.Lost, op.Final = min(c.Lost, rec.Off), false
+			c.Lost = min(c.Lost, rec.Off)
+			op.Final = false
 		}
 		if err != nil {
 			return err

@@ -224,7 +224,8 @@ func (m *model) unname(e Entry, at Time, bySave bool) {
 // enter adds an entry to the trash if a rule asks for that.
 func (m *model) enter(e Entry, ino Ino, at Time, brief bool) {
 	d, f := m.files[e.Dir], m.files[ino]
-	ruling, keep := d, Keep(0)
+	ruling := d
+	keep := Keep(0)
 	for ruling.rule == nil && ruling != m.files[Root] {
 		ruling = m.files[ruling.parent]
 	}

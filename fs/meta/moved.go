@@ -94,7 +94,9 @@ func (a *apply) adopt(n *node, next placement.Layout, left *int) error {
 	if next == was {
 		return nil
 	}
-	n.Layout, n.dirty, a.ch.NewLayout = next, true, true
+	n.Layout = next
+	n.dirty = true
+	a.ch.NewLayout = true
 	switch {
 	case n.Type == Dir && n.Size == 0, n.Type == File && (n.Blocks == 0 || n.allInline()):
 		return nil

@@ -329,7 +329,8 @@ func (a *apply) membership() ([]cluster.PeerID, error) {
 		if err != nil {
 			return nil, err
 		}
-		a.members, a.known = m, true
+		a.members = m
+		a.known = true
 	}
 	return a.members, nil
 }

@@ -12,7 +12,8 @@ func (v *Image) snapshotPath(ino Ino) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	r, upto := newReach(v.r, all), uint64(0)
+	r := newReach(v.r, all)
+	upto := uint64(0)
 	if i := slices.IndexFunc(all, func(s Snapshot) bool { return s.slot == ino.slot() }); i >= 0 {
 		ino, upto = Live(ino), all[i].Number
 	} else if ino.IsShadow() {

@@ -102,7 +102,8 @@ func (a *apply) merge(m Merge, left *int) (more bool, err error) {
 		return false, err
 	}
 	if m.Into == m.Number {
-		s.Layout, s.dirty = m.Layout, true
+		s.Layout = m.Layout
+		s.dirty = true
 		return false, nil
 	}
 	list, more, err := a.firstOverlapping(s, 0, math.MaxInt64, *left)

@@ -135,7 +135,9 @@ func (r *reach) judge(k []byte, op *Prune) error {
 
 // shadows judges the next shadows.
 func (p *Pruner) shadows(r *reach, stale staleness) (list []Merge, err error) {
-	next, looked := append(prefix('H'), 'a'), 0 // the first kind of versions
+	// The first kind of versions.
+	next := append(prefix('H'), 'a')
+	looked := 0
 	err = scan(r.r, prefix('Y'), p.from, func(k, b []byte) (more bool, err error) {
 		looked++
 		if looked > pruneLook || len(list) == pruneShadows {
@@ -160,12 +162,14 @@ func (p *Pruner) shadows(r *reach, stale staleness) (list []Merge, err error) {
 // from the version before it.
 func (p *Pruner) versions(r *reach, stale staleness) (list [][]byte, err error) {
 	var next, key []byte
-	looked, before := 0, uint64(0)
+	looked := 0
+	before := uint64(0)
 	err = scan(r.r, prefix('H'), p.from, func(k, b []byte) (more bool, err error) {
 		of, n := splitVersionKey(k)
 		looked++
 		if !bytes.Equal(of, key) {
-			key, before = bytes.Clone(of), 0
+			key = bytes.Clone(of)
+			before = 0
 		}
 		if len(list) == pruneVersions || (looked > pruneLook && before == 0) {
 			next = slices.Concat(prefix('H'), key)

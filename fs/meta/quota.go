@@ -149,7 +149,8 @@ func (a *apply) countTrees() error {
 			if err != nil {
 				return err
 			}
-			t.maxBytes, t.maxFiles = NoLimit, NoLimit
+			t.maxBytes = NoLimit
+			t.maxFiles = NoLimit
 		}
 	}
 	for _, t := range a.trees {
@@ -190,7 +191,8 @@ func (a *apply) checkQuotas(op Op) error {
 			fits = q.MaxFiles - q.Files + 1
 		}
 		if !a.ch.Limited || fits < a.ch.Fits {
-			a.ch.Limited, a.ch.Fits = true, fits
+			a.ch.Limited = true
+			a.ch.Fits = fits
 		}
 	}
 	return nil

@@ -136,7 +136,8 @@ func (a *apply) retree(n *node, next Ino) error {
 	if n.Tree == next {
 		return nil
 	}
-	n.Tree, n.dirty = next, true
+	n.Tree = next
+	n.dirty = true
 	if n.DelegatedTo != 0 && n.links > 0 {
 		a.ch.Retreed = append(a.ch.Retreed, n.Ino)
 	}

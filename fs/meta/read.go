@@ -134,7 +134,8 @@ func findFolded(r reader, dir *Inode, name string) (e dent, ok bool, err error) 
 func findVariant(r reader, dir *Inode, keyFold, fold string) (e dent, ok bool, err error) {
 	from, to := variants(keyFold)
 	if !dir.folded { // older than folds: the names may be anywhere
-		from, to = 0, Cursor(1)<<62
+		from = 0
+		to = Cursor(1) << 62
 	}
 	err = scan(r, dirPrefix(dir.Ino), dentKey(dir.Ino, from), func(k, b []byte) (more bool, err error) {
 		at := Cursor(number(k, 10))

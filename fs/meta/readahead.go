@@ -79,7 +79,8 @@ func (b Batch) subjects() []Ino {
 
 // load reads the keys, which are sorted and have the prefix. It gives up if they are too far apart.
 func (r *readAhead) load(prefix []byte, keys [][]byte) error {
-	credit, stopped := aheadMin, false
+	credit := aheadMin
+	stopped := false
 	err := r.Tx.Scan(prefix, keys[0], func(k, v []byte) bool {
 		for ; len(keys) > 0 && bytes.Compare(keys[0], k) <= 0; keys = keys[1:] {
 			var value []byte

@@ -114,7 +114,9 @@ func (a *apply) addRecord(n *node, rec record) error {
 // dropRecord removes rec from n's map. The caller must free its blocks.
 func (a *apply) dropRecord(n *node, rec record) error {
 	if rec.Inline != "" {
-		n.inline, n.salt, n.older = "", 0, 0
+		n.inline = ""
+		n.salt = 0
+		n.older = 0
 		return a.putRecord(n, rec, ^uint64(0), nil)
 	}
 	return a.putRecord(n, rec, ^uint64(0), a.tx.Delete(extentKey(n.Ino, rec.End())))

@@ -141,7 +141,8 @@ func (a *apply) follow(n, dir *node, was []placement.Redundancy, moved bool, lef
 	if spared, err := a.spared(n, dir); err != nil || spared {
 		return err
 	}
-	n.Layout, n.dirty = n.Layout.As(next), true
+	n.Layout = n.Layout.As(next)
+	n.dirty = true
 	if n.Type == Dir {
 		return a.spread(n.Ino, now)
 	}

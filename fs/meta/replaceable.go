@@ -36,7 +36,8 @@ func (v *Image) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerID) 
 		if !slices.Contains(holders, id) {
 			return
 		}
-		have, takers := 0, 0
+		have := 0
+		takers := 0
 		for _, p := range stay {
 			if slices.Contains(holders, p) {
 				have++

@@ -132,7 +132,8 @@ func TestWhatRolesMayChange(t *testing.T) {
 			g := newGuarded(t)
 			op := x.op
 			if e, is := op.(EndDelegation); is && x.want == ok && role != cluster.Admin {
-				e.Session, want = g.roles[role].Session(), ok
+				e.Session = g.roles[role].Session()
+				want = ok
 				op = e
 			}
 			_, err := g.roles[role].Apply(context.Background(), op)
@@ -158,9 +159,13 @@ func TestWhatRolesMayChange(t *testing.T) {
 func TestReplicasThatRolesMayWithdraw(t *testing.T) {
 	a, b := statetest.Member(0).ID, statetest.Member(1).ID
 	was := extent.Extent{Location: placement.Location{Peers: []cluster.PeerID{a, b}}}
-	less, none, other := was, was, was
-	less.Location.Peers, none.Location.Peers = []cluster.PeerID{a}, nil
-	other.Location.Peers, other.Off = []cluster.PeerID{a}, 4096
+	less := was
+	none := was
+	other := was
+	less.Location.Peers = []cluster.PeerID{a}
+	none.Location.Peers = nil
+	other.Location.Peers = []cluster.PeerID{a}
+	other.Off = 4096
 	for _, x := range []struct {
 		next []extent.Extent
 		want bool

@@ -82,7 +82,8 @@ func (n *Inode) succeed(old *Inode, at Time) {
 // remains a document of its own.
 func (n *Inode) passDocument(next *Inode) Save {
 	if n.Nlink == 1 {
-		next.saves.document, n.saves.document = n.Document(), Nothing
+		next.saves.document = n.Document()
+		n.saves.document = Nothing
 	}
 	return Save{Successor: next.Ino, Document: next.Document()}
 }

@@ -160,7 +160,8 @@ func (a *apply) addShortened(n *node, rec record, tail uint16) error {
 		if err := cmp.Or(a.discard(n, rec), a.hold(rec.Span, rec.holders())); err != nil {
 			return err
 		}
-		rec.born, rec.shared = a.history.era.newest, true
+		rec.born = a.history.era.newest
+		rec.shared = true
 	}
 	rec.Tail = tail
 	return a.addRecord(n, rec)

@@ -222,7 +222,8 @@ func (a *apply) release(s blockstore.Span, peers []cluster.PeerID) error {
 			if err := free(); err != nil {
 				return err
 			}
-			last, at = gone, nil
+			last = gone
+			at = nil
 		}
 		at = append(at, p)
 	}

@@ -233,7 +233,8 @@ func (a *apply) shelve(shelf *node, s Snapshot, now Time) error {
 	if err != nil {
 		return err
 	}
-	name.ino, name.typ = s.Root(), Dir
+	name.ino = s.Root()
+	name.typ = Dir
 	a.subject = shelf
 	a.countOnShelf(shelf, name, 1, now)
 	return cmp.Or(a.tx.Set(dentKey(shelf.Ino, name.at), name.encode()), a.tx.Set(snapshotKey(s.slot), s.encode()))

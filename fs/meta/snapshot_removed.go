@@ -25,7 +25,8 @@ func IsShelfName(dir Ino, name string) bool {
 func closeIfRemoved(r reader, shelf *Inode) error {
 	dir, _, err := getInode(r, shelf.Parent)
 	if err == nil && dir.Nlink == 0 {
-		shelf.Mode, shelf.Parent = 0o500, Root
+		shelf.Mode = 0o500
+		shelf.Parent = Root
 	}
 	return err
 }

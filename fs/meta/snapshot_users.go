@@ -24,7 +24,8 @@ func (op TakeSnapshot) checkOwner(dir Inode, all []Snapshot) error {
 	if op.Owner == 0 {
 		return nil
 	}
-	own, users := 0, 0
+	own := 0
+	users := 0
 	for _, s := range all {
 		if s.Owner != 0 {
 			users++

@@ -123,7 +123,9 @@ func (a *apply) stable(op Stable) (Result, error) {
 	}
 	marks := op.marks()
 	var synced []unsyncedPart
-	looked, freed, more := 0, 0, false
+	looked := 0
+	freed := 0
+	more := false
 	err = scan(a.tx, prefix('v'), nil, func(k, v []byte) (bool, error) {
 		looked++
 		if looked > stableLook || freed >= stableFree {
@@ -199,7 +201,8 @@ func (o Stable) marks() map[cluster.PeerID]uint64 {
 // isSynced reports whether the data of w survives a power cut. Every peer with a replica must have synced it, or not be
 // waited for, and at least one must have synced. If no peer is a member any more, there is nothing to wait for.
 func isSynced(w unsyncedPart, marks map[cluster.PeerID]uint64, absent, members []cluster.PeerID) bool {
-	synced, alive := false, false
+	synced := false
+	alive := false
 	for _, p := range w.peers {
 		if !isMember(members, p) {
 			continue

@@ -241,7 +241,8 @@ func (a *apply) writeStripes() error {
 
 func (a *apply) makeStripe(op MakeStripe) error {
 	s := &stripe{Stripe: op.Stripe}
-	s.Live, s.Far = 0, nil
+	s.Live = 0
+	s.Far = nil
 	if err := s.check(); err != nil {
 		return err
 	}
@@ -479,7 +480,8 @@ func (v *Image) locate(m extent.Map) error {
 // eachStripe continues a walk over all extents after the files' maps. It calls fn for the stripes after a place, at
 // most examine of them.
 func (v *Image) eachStripe(after Place, examine int, fn func(Stripe)) (next Place, done bool, err error) {
-	next, done = after, true
+	next = after
+	done = true
 	from := stripeKey(after.Stripe)
 	err = scan(v.r, prefix('e'), from, func(k, b []byte) (more bool, err error) {
 		id := blockstore.ID{}

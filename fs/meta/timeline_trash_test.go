@@ -63,7 +63,8 @@ func (w *timeline) restoreTrash() {
 	all, top := w.trashed(), w.r.IntN(len(w.m.trash))
 	op := Restore{Time: Time(w.clock)}
 	var places []int // in the trash, the newest first
-	dirs, delegated := map[Ino]bool{}, false
+	dirs := map[Ino]bool{}
+	delegated := false
 	for i, e := range slices.Backward(all[:top+1]) {
 		if i < top && !dirs[e.Dir] {
 			continue

@@ -154,9 +154,11 @@ func (c changedLosses) add(a *apply, e Trashed, n *Inode) (bytes int, err error)
 	if err != nil {
 		return 0, err
 	}
-	own, size := Loss{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}, lossBytes
+	own := Loss{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
+	size := lossBytes
 	if now >= level.Everyday {
-		own.Born, size = n.FirstBirth(), lossBytes+bornBytes
+		own.Born = n.FirstBirth()
+		size = lossBytes + bornBytes
 	}
 	var more losses
 	if e.Type == Dir {

@@ -244,7 +244,8 @@ func (a *apply) trimmed(n *node) error {
 		return err
 	}
 	var drop []record
-	looked, more := 0, false
+	looked := 0
+	more := false
 	err = scanRecords(a.tx, &n.Inode, at, func(rec record) bool {
 		if more = len(drop) >= limit || looked >= trimLook; more {
 			return false

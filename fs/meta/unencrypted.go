@@ -7,7 +7,8 @@ import (
 // Unencrypted checks up to examine extents after a place, and returns those that are not encrypted. It also returns the
 // place to continue.
 func (v *Image) Unencrypted(after Place, examine int) (list []Convertible, next Place, done bool, err error) {
-	next, done = after, true
+	next = after
+	done = true
 	at := convertibles{v: v}
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--

@@ -63,7 +63,8 @@ func unsyncedEnd(r reader, n *Inode, limit int) (end []addition, err error) {
 		return nil, err
 	}
 	cs, err := loadCuts(r, n)
-	from, other := n.Size, false
+	from := n.Size
+	other := false
 	for _, g := range slices.Backward(all) {
 		if gap := extent.Ceil(g.to); err == nil && gap < from {
 			err = scanRecords(r, n, gap, func(rec record) bool {

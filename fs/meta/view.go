@@ -197,7 +197,8 @@ func (v *Image) Blocks(st Inode) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	blocks, look := uint64(0), blocksLook
+	blocks := uint64(0)
+	look := blocksLook
 	err = scanRecords(v.r, &st, 0, func(rec record) bool {
 		look--
 		if look >= 0 && !cs.doomed(rec) {

@@ -65,7 +65,8 @@ func (v *Image) ToConvertIn(inos []Ino, after Place, examine int, before time.Ti
 
 // scan looks at the extents after a place whose keys have a prefix, and subtracts their number from examine.
 func (u *convertibles) scan(prefix []byte, after Place, examine *int) (next Place, done bool, err error) {
-	next, done = after, true
+	next = after
+	done = true
 	err = scan(u.v.r, prefix, extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		*examine--
 		if *examine < 0 {

@@ -161,7 +161,8 @@ func (v *Image) WithoutReplicaOn(stay []cluster.PeerID, after Place, examine, li
 	inos []Ino, next Place, done bool, err error,
 ) {
 	stay = sortPeers(slices.Clone(stay))
-	next, done = after, true
+	next = after
+	done = true
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 || len(inos) >= limit {

@@ -86,7 +86,8 @@ func (s *Stripe) repairs(j *placement.Judge) (list []Short) {
 func (v *Image) eachRecord(after Place, examine int, fn func(Ino, record)) (
 	left int, next Place, done bool, err error,
 ) {
-	next, done = after, true
+	next = after
+	done = true
 	if after.Stripe != (blockstore.ID{}) {
 		return examine, next, true, nil
 	}

@@ -26,7 +26,8 @@ func (v *Image) TrimPending(after Ino, limit int) (list []Ino, err error) {
 			if len(list) >= limit {
 				return false
 			}
-			list, last = append(list, ino), ino
+			list = append(list, ino)
+			last = ino
 		}
 		return true
 	})
@@ -122,7 +123,8 @@ func (v *Image) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
 // UnsyncedCommits reports whether there are unsynced commits, and the lowest index of one.
 func (v *Image) UnsyncedCommits() (lowest uint64, any bool, err error) {
 	err = v.r.Scan(prefix('v'), nil, func(k, _ []byte) bool {
-		lowest, any = number(k, 2), true
+		lowest = number(k, 2)
+		any = true
 		return false
 	})
 	return lowest, any, err

@@ -38,11 +38,13 @@ func TestUsersMayCreateWhiteoutsButNoDevices(t *testing.T) {
 		t.Fatal(err)
 	}
 	want("a whiteout", create, true)
-	create.Name, create.Rdev = "device", 0x103
+	create.Name = "device"
+	create.Rdev = 0x103
 	want("a device", create, false)
 	rename := Rename{OldDir: tmp, OldName: "own", NewDir: tmp, NewName: "n", Flags: RenameWhiteout}
 	want("a rename with a whiteout of root", rename, false)
-	rename.UID, rename.GID = 7, 7
+	rename.UID = 7
+	rename.GID = 7
 	want("a rename with a whiteout", rename, true)
 }
 

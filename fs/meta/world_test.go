@@ -260,7 +260,8 @@ func (w *world) write() {
 	copy(buf[off-int(first):], bytes)
 	var list []extent.Extent
 	if tiny := len(f.data) <= extent.InlineMax; tiny {
-		list, first = []extent.Extent{extent.InInode(w.r.Uint32(), string(buf[:len(f.data)]))}, end
+		list = []extent.Extent{extent.InInode(w.r.Uint32(), string(buf[:len(f.data)]))}
+		first = end
 	}
 	for at := first; at < end; {
 		c := min(int64(1+w.r.IntN(4)), (end-at)/512)

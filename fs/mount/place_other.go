@@ -113,7 +113,8 @@ func full(point string, names []string) error {
 func quoteNames(names []string) string {
 	more := ""
 	if len(names) > namedMax {
-		names, more = names[:namedMax], " and more"
+		names = names[:namedMax]
+		more = " and more"
 	}
 	quoted := make([]string, len(names))
 	for i, name := range names {

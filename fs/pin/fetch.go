@@ -35,7 +35,9 @@ type try struct {
 // fetchAll fetches the wanted files, and repeats failed tries.
 func (set *Set) fetchAll(ctx context.Context) {
 	var again <-chan time.Time // nil if no try has failed since the last repetition
-	pause, failed, told := retryFirst, 0, false
+	pause := retryFirst
+	failed := 0
+	told := false
 	for ctx.Err() == nil {
 		tries := set.nextTries(ctx)
 		set.fetch(ctx, tries)
@@ -54,9 +56,11 @@ func (set *Set) fetchAll(ctx context.Context) {
 		case again != nil:
 		case failed > 0:
 			again = time.After(pause + time.Duration(failed)*retryPerFile)
-			pause, failed = min(2*pause, retryMost), 0
+			pause = min(2*pause, retryMost)
+			failed = 0
 		case len(tries) == 0:
-			pause, told = retryFirst, false
+			pause = retryFirst
+			told = false
 		}
 		select {
 		case <-set.wanted:

@@ -225,7 +225,8 @@ func (set *Set) follow(ctx context.Context) {
 		pause := max(followPause, followRest*time.Since(began))
 		switch {
 		case err != nil: // List reports it
-			pause, more = failedPause, true
+			pause = failedPause
+			more = true
 		case more:
 			pause = 0
 		case save:

@@ -250,7 +250,8 @@ func (t *tree) clear() {
 		t.release(n.spans)
 	}
 	t.set.inodes -= len(t.nodes)
-	t.nodes, t.lacking = nil, nil
+	t.nodes = nil
+	t.lacking = nil
 }
 
 func (t *tree) hold(spans []blockstore.Span, fits bool) {

@@ -80,7 +80,8 @@ func (a *Audit) walk(ctx context.Context, work func([]*Release) error) error {
 		a.note(func(p *AuditProgress) { p.Waits = err })
 		switch {
 		case err == nil && !done:
-			at, tries = next, 0
+			at = next
+			tries = 0
 		case err == nil || tries == a.Tries:
 			return err
 		case tries == 1:
@@ -112,7 +113,10 @@ func (a *Audit) check(ctx context.Context, list []*Release, passed map[string]bo
 			refusal = cmp.Or(refusal, r.Err)
 			if r.Err == nil {
 				passed[key(r)] = true
-				a.note(func(p *AuditProgress) { p.Bytes, p.Waits = p.Bytes+r.Extent.Span.Bytes(), nil })
+				a.note(func(p *AuditProgress) {
+					p.Bytes = p.Bytes + r.Extent.Span.Bytes()
+					p.Waits = nil
+				})
 			}
 		}
 		list = list[n:]

@@ -69,7 +69,8 @@ func testANewPeerGetsItsShare(t *testing.T) {
 	}
 	r.quiet()
 	r.join()
-	moves, excess := 0, 0
+	moves := 0
+	excess := 0
 	for _, n := range r.spread() {
 		excess += max(0, int(n)-300) / 10
 	}
@@ -237,7 +238,8 @@ func TestBalancingThatMayNotGoOn(t *testing.T) {
 	}
 	r.settle()
 	r.join()
-	before, moves := r.proposed(), 0
+	before := r.proposed()
+	moves := 0
 	o := rewrite.Balancing{
 		Plan:   balance.NewPlan(r.loads(1000), 0),
 		Shared: &rewrite.Shared{},
@@ -247,7 +249,8 @@ func TestBalancingThatMayNotGoOn(t *testing.T) {
 	if err := r.Balance(ctx, o); err == nil || moves != 0 || r.proposed() != before {
 		t.Errorf("%d moves, %v", moves, err)
 	}
-	o.Plan, o.Look = balance.NewPlan(r.loads(1000), 0), true
+	o.Plan = balance.NewPlan(r.loads(1000), 0)
+	o.Look = true
 	if err := r.Balance(ctx, o); err != nil || moves < 5 || r.proposed() != before {
 		t.Errorf("%d moves would be made, %v", moves, err)
 	}

@@ -215,6 +215,7 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	if reads > waiting/10 {
 		t.Errorf("%d keys were read", reads)
 	}
-	absent, away.Acked = nil, math.MaxUint64
+	absent = nil
+	away.Acked = math.MaxUint64
 	passes("the mount is back", 0)
 }

@@ -175,7 +175,8 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 	}
 	defer v.Close()
 	var more []meta.MapEntry
-	next, last := c.at, true
+	next := c.at
+	last := true
 	if c.walking {
 		if more, next, last, err = v.Replicas(c.Self, c.at, claimStep.Max()); err != nil {
 			return nil, false, err

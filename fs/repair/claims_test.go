@@ -88,7 +88,8 @@ func TestSurveyFindsLostReplicas(t *testing.T) {
 	r.mustWrite(ino, 0, data)
 	r.quiet()
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
-	c, elsewhere := r.claims[1], false
+	c := r.claims[1]
+	elsewhere := false
 	c.Elsewhere = func(context.Context, extent.Extent) bool { return elsewhere }
 	c.Survey()
 	if !c.Surveying() {
@@ -114,7 +115,8 @@ func TestSurveyWaitsForADisk(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(5, 1))
 	r.quiet()
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
-	c, waits := r.claims[1], true
+	c := r.claims[1]
+	waits := true
 	c.Wait = func() bool { return waits }
 	c.Survey()
 	if lost := r.claimed(1); lost != 0 || r.below() != 0 || !c.Surveying() || c.Walking() {

@@ -72,7 +72,8 @@ func TestFilesBecomeStripes(t *testing.T) {
 	}
 	r.quiet()
 	r.exact(inos...) // the replicas are gone
-	held, all := int64(0), int64(0)
+	held := int64(0)
+	all := int64(0)
 	for i := range r.ids {
 		for _, n := range r.held(i) {
 			held += int64(n)
@@ -146,7 +147,8 @@ func TestConversionThatFails(t *testing.T) {
 			if done.Stripes != 0 || done.Left == 0 {
 				t.Fatalf("%+v %v", done, err)
 			}
-			r.before, r.session = nil, 1
+			r.before = nil
+			r.session = 1
 			r.setAway(false, r.ids...)
 			for ino := range want {
 				for _, e := range r.extents(ino) {

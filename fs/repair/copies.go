@@ -297,7 +297,8 @@ func (rp *Repairer) nameNew(p *Plan) {
 func (rp *Repairer) sharers(policy placement.Policy, p *Plan, shared []meta.Holding) []cluster.PeerID {
 	run := blockset.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
 	members := rp.room(p)
-	avoid, any := slices.Concat(p.Extent.Location.Peers, p.useless), false
+	avoid := slices.Concat(p.Extent.Location.Peers, p.useless)
+	any := false
 	for _, m := range members.Peers {
 		i := slices.IndexFunc(shared, func(h meta.Holding) bool { return h.Peer == m.ID })
 		if i < 0 || m.Seen != cluster.Alive || !shared[i].Blocks.Covers(run) {

@@ -129,6 +129,8 @@ func (r *episode) look(members []cluster.Peer, complete func() bool) (copied int
 	if r.running {
 		copied = r.copied
 	}
-	r.running, r.copied, r.idle = false, 0, 0
+	r.running = false
+	r.copied = 0
+	r.idle = 0
 	return copied
 }

@@ -165,7 +165,8 @@ func TestRivalRewritesWasteFewReads(t *testing.T) {
 			slow := rewrite.New(repair.New(o))
 			rival := slow
 			if !onePeer {
-				rival, most = r.Rewriter, 4
+				rival = r.Rewriter
+				most = 4
 			}
 			var first sync.WaitGroup
 			first.Go(func() { _, _ = slow.DefragmentWindow(ctx, ino, 0) }) // it may lose

@@ -57,6 +57,7 @@ func (d *Dropper) Pass(ctx context.Context, released uint64) (uint64, error) {
 		if err := d.Store.Delete(ctx, spans...); err != nil {
 			return d.dropped, err
 		}
-		d.deleted, d.unsynced = last, true
+		d.deleted = last
+		d.unsynced = true
 	}
 }

@@ -90,7 +90,8 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	if n, err := r.Plain(ctx); err != nil || n == 0 {
 		t.Fatalf("%d bytes are plain, %v", n, err)
 	}
-	stop, calls := errors.New("on purpose"), 0
+	stop := errors.New("on purpose")
+	calls := 0
 	if _, err := r.Encrypt(ctx, rewrite.Encrypting{Done: func(int64) {}, May: func() error {
 		calls++
 		if calls > 2 {

@@ -27,7 +27,8 @@ func (r endRig) named(search bool) bool {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		unlisted, after = append(unlisted, found...), next
+		unlisted = append(unlisted, found...)
+		after = next
 	}
 	files, err := v.CutFiles(unlisted)
 	if err != nil {

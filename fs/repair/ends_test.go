@@ -24,7 +24,8 @@ type endRig struct {
 func newEndRig(t *testing.T, w placement.Layout) endRig {
 	r := endRig{rig: newRig(t, 2)}
 	r.fact(state.SetLevel{Level: level.Programs})
-	r.ino, r.session = r.file("f", w), 2
+	r.ino = r.file("f", w)
+	r.session = 2
 	r.fact(state.OpenSession{Peer: r.ids[1]})
 	r.do(r.growth())
 	r.quiet()
@@ -107,7 +108,8 @@ func TestBytesWrittenAfterAPowerCutAreNotCutOff(t *testing.T) {
 	r.start(0, true)
 	r.do(meta.Stable{Marks: []meta.Mark{{Peer: r.ids[0], Index: r.now()}}, Absent: r.ids[1:]})
 	later := r.growth()
-	later.Grows, later.Synced = false, true
+	later.Grows = false
+	later.Synced = true
 	r.do(later)
 	r.start(1, false)
 	r.expectData(3)
@@ -130,7 +132,8 @@ func TestMissingOverwriteOfALostEndIsNoHole(t *testing.T) {
 	r.do(lost)
 	r.cutPower()
 	r.start(0, true)
-	lost.Grows, lost.Synced = false, true
+	lost.Grows = false
+	lost.Synced = true
 	lost.Extents[0].Span.Extent[0]++ // a later extent, which no store has
 	lost.Extents[0].Location.Peers = r.ids[1:]
 	r.do(lost)
@@ -172,7 +175,8 @@ func TestFilledHoleBelongsToTheEnd(t *testing.T) {
 	r := newEndRig(t, two)
 	r.do(r.growth())
 	filling := r.growth()
-	filling.Grows, filling.Synced = false, true
+	filling.Grows = false
+	filling.Synced = true
 	r.do(meta.SetAttr{Ino: r.ino, Mask: meta.SetSize, Size: filling.End})
 	r.do(r.growth())
 	r.do(filling)

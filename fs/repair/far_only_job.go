@@ -36,7 +36,8 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.Places[meta.Pl
 		if err := rp.judgeShadows(ctx, func(v *meta.Image) ([]meta.Place, error) {
 			some, err := v.ShadowPlaces(at)
 			if len(some) > 0 {
-				at, everything = some[len(some)-1], true
+				at = some[len(some)-1]
+				everything = true
 			}
 			return some, err
 		}); err != nil {

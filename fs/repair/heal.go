@@ -348,7 +348,8 @@ func (h *Healer) noteCondition(s *suspect, c blockstore.Condition) {
 		return
 	}
 	if marked := h.overflow.marked; len(c.Live) == 0 && !s.rotten && marked.has(s.id, markMissing) {
-		s.missing, s.ino = true, noFile
+		s.missing = true
+		s.ino = noFile
 		h.spillLocked(s)
 	} else if s.rotten && marked.has(s.id, markRotten) {
 		s.found = Rotten // it is not reported again
@@ -392,7 +393,8 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 			}
 			// At most one file has unshared pieces. It is the best choice, because the counts tell of all others.
 			if counted, err := isCounted(v, k); s.ino == 0 || (err == nil && !counted) {
-				s.ino, s.sought = k.Ino, true
+				s.ino = k.Ino
+				s.sought = true
 			}
 		}
 	}

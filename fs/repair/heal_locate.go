@@ -86,7 +86,8 @@ func (s *suspect) locateQuickly(v *meta.Image, c blockstore.Condition) (found bo
 		found = covered(list) >= c.Blocks
 	}
 	if found && err == nil {
-		s.located, s.own = s.ino, list
+		s.located = s.ino
+		s.own = list
 	}
 	return found, err
 }

@@ -117,7 +117,8 @@ func (h *Healer) recountDue() (*recount, time.Duration) {
 		if left := o.ended.Add(pause).Sub(now); left > 0 {
 			return nil, left
 		}
-		o.walk, o.news = &recount{began: now, news: o.news}, false
+		o.walk = &recount{began: now, news: o.news}
+		o.news = false
 	}
 	if left := o.walk.resume.Sub(now); left > 0 {
 		return nil, left
@@ -172,7 +173,9 @@ func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
 		}
 	}
 	if err = h.locate(v, queue, make([]blockstore.Condition, len(queue))); err == nil {
-		w.queue, w.at, w.done = queue, next, done
+		w.queue = queue
+		w.at = next
+		w.done = done
 	}
 	return err
 }
@@ -219,9 +222,13 @@ func (h *Healer) recall(w *recount, k meta.MapEntry) (s *suspect, seen bool) {
 		return nil, false
 	}
 	s = suspectOf(k)
-	s.recounted, s.sought, s.rotten = true, true, needsRead
+	s.recounted = true
+	s.sought = true
+	s.rotten = needsRead
 	if counted {
-		s.found, s.old = Missing, true // it is not reported again
+		// It is not reported again.
+		s.found = Missing
+		s.old = true
 	}
 	if marked.has(id, markRotten) {
 		s.found = Rotten

@@ -148,7 +148,8 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 // lateRound sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
 func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 	members := j.c.Roster()
-	far, awaited := placement.JudgeOf(members).Far(), 0
+	far := placement.JudgeOf(members).Far()
+	awaited := 0
 	for _, p := range members.Peers {
 		if p.Awaited() && p.CopyLater == 0 {
 			awaited++

@@ -55,7 +55,8 @@ func (r *rig) writeLogged(ino meta.Ino, off int64, data []byte) (meta.Result, er
 		return r.write(ino, off, data)
 	}
 	op := r.commit(ino, off, []pool.Piece{piece})
-	op.Logged, op.Synced = x, true
+	op.Logged = x
+	op.Synced = true
 	return r.apply(op)
 }
 
@@ -133,7 +134,8 @@ func TestLoggedExtentOutlivesItsPeers(t *testing.T) {
 // A store that is full leaves the location, so that another peer gets the copy.
 func TestLoggedExtentOnAFullPeer(t *testing.T) {
 	r, ino, data, holders := withLogged(t)
-	i, full := slices.Index(r.ids, holders[0]), true
+	i := slices.Index(r.ids, holders[0])
+	full := true
 	r.storers[i].Store = indexed{r.stores[i], &full}
 	if r.claimed(i) != 0 {
 		t.Fatal("the extent counts as lost before the store has refused it")

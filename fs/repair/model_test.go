@@ -24,7 +24,8 @@ var seed = flag.Uint64("seed", 0, "seed of the only history to run; 0 runs some"
 func TestHistories(t *testing.T) {
 	first, n := testenv.FirstSeed(), testenv.ByTier[uint64](6, 60, 600)
 	if *seed != 0 {
-		first, n = *seed, 1
+		first = *seed
+		n = 1
 	}
 	for s := first; s < first+n; s++ {
 		ok := t.Run(fmt.Sprint("seed=", s), func(t *testing.T) {

@@ -27,7 +27,8 @@ type holder struct {
 func TestOpenFilesAreNotReaped(t *testing.T) {
 	first, n := testenv.FirstSeed(), testenv.ByTier[uint64](6, 60, 600)
 	if *seed != 0 {
-		first, n = *seed, 1
+		first = *seed
+		n = 1
 	}
 	for s := first; s < first+n; s++ {
 		t.Run(fmt.Sprint("seed=", s), func(t *testing.T) { playBurials(t, rand.New(rand.NewPCG(s, 15))) })
@@ -108,7 +109,8 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 	for range 4 {
 		for i, m := range mounts {
 			clear(m.open)
-			m.chosen, m.mail = r.now(), nil
+			m.chosen = r.now()
+			m.mail = nil
 			report(i)
 			deliver(i)
 		}

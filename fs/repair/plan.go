@@ -232,7 +232,8 @@ func (rp *Repairer) Replace(ctx context.Context, p *Plan, op meta.Op) (err error
 // EachCopy is Each for work with known sizes in bytes. Many small copies run at once, because they mostly wait.
 func EachCopy(n int, size func(i int) int64, fn func(i int)) {
 	done := make(chan int64) // receives the size of each finished copy
-	running, bytes := 0, int64(0)
+	running := 0
+	bytes := int64(0)
 	wait := func() {
 		bytes -= <-done
 		running--

@@ -67,13 +67,15 @@ func (rp *Repairer) raiseRemains(ctx context.Context, p *Plan) error {
 	picked, _, err := rp.o.Pick(file.Layout, have).Pick(rp.room(p), 1, p.Extent.Span.Count,
 		slices.Concat(have, p.Dropping, p.useless))
 	if !p.late.IsZero() {
-		picked, err = []cluster.PeerID{p.late}, nil
+		picked = []cluster.PeerID{p.late}
+		err = nil
 	}
 	if err == nil {
 		err = rp.copyRemains(ctx, p, picked[0])
 	}
 	if err == nil {
-		p.New, p.remains = picked, true
+		p.New = picked
+		p.remains = true
 		rp.nameNew(p)
 	}
 	return err

@@ -100,7 +100,8 @@ func (s *Scrubber) Start() {
 		if !st.Running {
 			s.beginLocked()
 		}
-		st.Fast, st.Paused = true, false
+		st.Fast = true
+		st.Paused = false
 	})
 }
 
@@ -275,7 +276,8 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	defer stop()
 	reads := s.beginReads(reading, &readers, list)
 	for i, k := range list { // in order, so that the position never passes an extent that was not read
-		id, bad := k.Extent.Span.Extent, false
+		id := k.Extent.Span.Extent
+		bad := false
 		if r := reads[id]; r != nil {
 			<-r.ended
 			if !r.made {

@@ -182,7 +182,8 @@ func TestSweepWorksInSteps(t *testing.T) {
 	if n, err := s.Pass(ctx); n != 0 || err != nil {
 		t.Fatalf("%d swept in the first pass, %v", n, err)
 	}
-	rests, waits := 0, 0
+	rests := 0
+	waits := 0
 	s.Rest = func(context.Context, time.Duration) error { rests++; return nil }
 	s.Released = func(_ context.Context, index uint64) error {
 		waits++

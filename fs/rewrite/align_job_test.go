@@ -11,7 +11,9 @@ import (
 
 func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	var run state.Balancing
-	walks, found, well := 0, 0, true
+	walks := 0
+	found := 0
+	well := true
 	var during func()
 	a := aligner{
 		log: slog.New(slog.DiscardHandler), calm: time.Hour,
@@ -38,7 +40,8 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	expect("nothing has changed", 10*time.Hour, 1)
 	run.Began = 5
 	expect("data moves", time.Hour, 1)
-	run.Ended, found = 6, 3
+	run.Ended = 6
+	found = 3
 	expect("a run has ended", time.Second, 2)
 	found = 0
 	expect("some were aligned just now", time.Second, 2)
@@ -47,7 +50,8 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	a.reset()
 	during = func() { well = false }
 	expect("a peer goes away", time.Second, 4)
-	during, well = nil, true
+	during = nil
+	well = true
 	expect("it waits", time.Second, 4)
 	expect("it tries again", time.Hour, 5)
 	expect("now it is done", time.Hour, 5)

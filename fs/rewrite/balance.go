@@ -65,7 +65,8 @@ func (s *Shared) end(m *move) {
 		delete(s.moved, m.Extent.Span.Extent)
 		return
 	}
-	s.moved[m.Extent.Span.Extent], s.more = m, true
+	s.moved[m.Extent.Span.Extent] = m
+	s.more = true
 }
 
 // sharedMax is how many shared extents move before their other names must follow.
@@ -115,7 +116,8 @@ func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 		if err != nil {
 			return err
 		}
-		at, done = next, last
+		at = next
+		done = last
 		if o.Look {
 			for _, m := range moves {
 				o.Moved(m.from, m.to, m.item.Bytes)
@@ -132,7 +134,8 @@ func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 			if err := o.Go(ctx); err != nil {
 				return err
 			}
-			n, most := 0, int64(moveBytes)
+			n := 0
+			most := int64(moveBytes)
 			if rw.o.Rate > 0 {
 				most = min(most, rw.o.Rate)
 			}
@@ -180,7 +183,8 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 		}
 		if id := placement.ShardOf(kept.Extent.Span.Extent, 0); kept.Ino == meta.Striped {
 			if id != stripe {
-				stripe, taken = id, nil
+				stripe = id
+				taken = nil
 			}
 			m.item.Others = slices.Concat(m.item.Others, taken)
 		}

@@ -140,7 +140,8 @@ func (j *Jobs) requestsJob() job.Job {
 
 // convertNow converts files until none are left, or no progress is possible.
 func (j *Jobs) convertNow(ctx context.Context, r *request) {
-	before, lacking := time.Now().Add(clocksApart), 0
+	before := time.Now().Add(clocksApart)
+	lacking := 0
 	var room roomWait
 	var from blockstore.Span
 	for idle := 0; ; idle++ {
@@ -149,7 +150,9 @@ func (j *Jobs) convertNow(ctx context.Context, r *request) {
 		err = errors.Join(err, done.Err)
 		more := done.Young || done.Left+done.Recount+done.Lacking > 0
 		if !more && err == nil && done.Partial() {
-			from, more, idle = done.Next, true, 0
+			from = done.Next
+			more = true
+			idle = 0
 		}
 		if done.Bytes > 0 || done.Recount > 0 || done.Lacking < lacking {
 			idle = 0
@@ -161,7 +164,8 @@ func (j *Jobs) convertNow(ctx context.Context, r *request) {
 		r.Bytes += done.Bytes
 		r.Stripes += done.Stripes
 		r.Packed += done.Packed
-		r.Left, r.Note = done.Left+done.Lacking, ""
+		r.Left = done.Left + done.Lacking
+		r.Note = ""
 		switch {
 		case err != nil:
 			r.Note = fault.Text(err)

@@ -55,7 +55,8 @@ func (w *window) seamAt(off int64) bool {
 func (w *window) stretches(m extent.Map) (list []extent.Map) {
 	unit := int64(w.file.Layout.Unit()) * blockstore.Size
 	for len(m) > 0 {
-		n, pieces := 1, int64(1)
+		n := 1
+		pieces := int64(1)
 		for ; n < len(m) && n < oldMax && m[n-1].End() == m[n].Off && m[n-1].Tail == 0; n++ {
 			if !m[n].Continues(m[n-1]) || !w.seamAt(m[n].Off) {
 				pieces++

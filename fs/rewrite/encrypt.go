@@ -87,7 +87,8 @@ func (e *encrypting) add(ctx context.Context, list []meta.Convertible) error {
 		}
 	}
 	for len(single) > 0 {
-		n, bytes := 0, int64(0)
+		n := 0
+		bytes := int64(0)
 		for n < min(repair.Batch, len(single)) && bytes < repair.BatchBytes {
 			bytes += single[n].Extent.Span.Bytes()
 			n++

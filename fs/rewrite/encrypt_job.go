@@ -63,7 +63,8 @@ func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
 		return job.Retry, err
 	}
 	if run.Left == 0 {
-		run.Ended, run.Note = time.Now().UnixNano(), ""
+		run.Ended = time.Now().UnixNano()
+		run.Note = ""
 	}
 	if err := note(); err != nil {
 		return job.Retry, err

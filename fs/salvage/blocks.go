@@ -106,7 +106,8 @@ func anywhere(e extent.Extent) placement.Location {
 	if !l.Striped() {
 		return l.At(self)
 	}
-	l.Peers, l.Far = make([]cluster.PeerID, int(l.Data)+int(l.Parity)), nil
+	l.Peers = make([]cluster.PeerID, int(l.Data)+int(l.Parity))
+	l.Far = nil
 	for i := range l.Peers {
 		l.Peers[i] = (cluster.PeerID{1, byte(i)})
 		if i == placement.ShardNumber(e.Span.Extent) {

@@ -97,7 +97,8 @@ func (c *copier) failed(l Loss, err error) error {
 	for inner := err; inner != nil; inner = errors.Unwrap(inner) { // the paths in it mean nothing to the user
 		err = inner
 	}
-	l.Cause, l.Ranges = "the target does not take it: "+err.Error(), nil
+	l.Cause = "the target does not take it: " + err.Error()
+	l.Ranges = nil
 	c.report.Missing = append(c.report.Missing, l)
 	return nil
 }
@@ -110,7 +111,8 @@ func (c *copier) file(ctx context.Context, a attributes, from string, at place) 
 			return errors.Join(c.failed(Loss{Path: c.shown(from), Size: a.Size}, err), ctx.Err())
 		}
 	}
-	loss, to := s.loss, ""
+	loss := s.loss
+	to := ""
 	loss.Path, loss.Size = c.shown(from), a.Size
 	delete(c.links, a.Ino)
 	at.partial = loss.Cause != ""
@@ -158,7 +160,8 @@ func (c *copier) stage(ctx context.Context, a attributes) (s *staged, err error)
 	if gone := os.Remove(s.path); err == nil && !errors.Is(gone, fs.ErrNotExist) {
 		err = gone
 	}
-	s.path, c.report.Bytes = "", before
+	s.path = ""
+	c.report.Bytes = before
 	return s, err
 }
 

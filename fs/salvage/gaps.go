@@ -95,7 +95,8 @@ func (x gappedTxn) Scan(prefix, from []byte, fn func(key, value []byte) bool) er
 
 // nameless copies the directories and files that the walk has not reached, under their inode numbers.
 func (c *copier) nameless(ctx context.Context) error {
-	d, into := c.drive, ""
+	d := c.drive
+	into := ""
 	rescue := func(st meta.Inode) (err error) {
 		if into == "" {
 			if into, err = c.to.put(place{dir: ".", name: namelessName}, c.to.mkdir); err != nil {

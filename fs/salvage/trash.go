@@ -39,7 +39,8 @@ func (c *copier) eachInTrash(ctx context.Context, fn func(it trash.Item, path st
 
 // measureTrash adds the trash to the bytes to copy. If it is not wanted, the report says how to get it.
 func (c *copier) measureTrash(ctx context.Context) error {
-	files, bytes := 0, int64(0)
+	files := 0
+	bytes := int64(0)
 	err := c.eachInTrash(ctx, func(_ trash.Item, _ string, st meta.Inode) error {
 		files, bytes = files+1, bytes+min(int64(st.Blocks)*blockstore.Size, st.Size)
 		return nil

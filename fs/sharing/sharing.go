@@ -36,9 +36,11 @@ type Sample struct {
 
 // Run converts the folder, and returns its new stage. After an error, a new Conversion completes the work.
 func (s *Conversion) Run(ctx context.Context) (meta.SharingStage, error) {
-	begin, end := meta.SharingBegins, meta.FullyShared
+	begin := meta.SharingBegins
+	end := meta.FullyShared
 	if s.Top.Shared == 0 {
-		begin, end = meta.SharingEnds, meta.NotShared
+		begin = meta.SharingEnds
+		end = meta.NotShared
 	}
 	err := s.reach(ctx, begin)
 	for found := true; found && err == nil; { // programs may create and move files during a pass
@@ -128,7 +130,8 @@ func (s *Conversion) pass(ctx context.Context) (found bool, err error) {
 	var unlisted error
 	send := func() error {
 		op := meta.FollowSharing{Entries: entries, Time: meta.Time(time.Now().UnixNano())}
-		entries, found = nil, true
+		entries = nil
+		found = true
 		return s.Apply(ctx, op)
 	}
 	err = s.eachUnconverted(ctx, v, func(d *descent.Walk, e meta.Dentry) error {

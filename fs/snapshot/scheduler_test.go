@@ -160,7 +160,8 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	r.do(meta.Unlink{Dir: meta.Root, Name: "trashed", Time: meta.Time(r.now.UnixNano())})
 	all := strings.Join(r.names(), " ")
 
-	r.free, r.waits = needed-3<<20, true
+	r.free = needed - 3<<20
+	r.waits = true
 	r.run(time.Hour, time.Minute)
 	r.want(all) // the trash goes first
 	r.do(meta.Reap{Inos: []meta.Ino{trashed}})
@@ -178,7 +179,8 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	}
 
 	r.prune()
-	r.free, r.waits = needed, false
+	r.free = needed
+	r.waits = false
 	r.run(time.Minute, time.Second)
 	r.free = 0
 	r.run(time.Minute, time.Second)
@@ -217,7 +219,8 @@ func TestOnlySchedulesThatSaySoGiveWay(t *testing.T) {
 	r.schedule(r.overwritten("usual", 1, 2), "daily=9")
 	r.schedule(r.overwritten("ended", 1, 2), "off")
 	r.overwritten("yields", 1, 2)
-	r.free, r.waits = needed-3<<20, true
+	r.free = needed - 3<<20
+	r.waits = true
 	for range 3 {
 		r.run(time.Minute, time.Second)
 		r.prune()
@@ -229,7 +232,8 @@ func TestOnlySnapshotsThatHelpGiveWay(t *testing.T) {
 	r := newRig(t)
 	r.overwritten("thesis", 0, 3)
 	r.overwritten("video", 1, 3)
-	r.free, r.waits = needed-3<<20, true
+	r.free = needed - 3<<20
+	r.waits = true
 	r.run(time.Minute, time.Second)
 	r.want("thesis0 thesis1 thesis2 video1 video2")
 	r.prune()
@@ -248,7 +252,8 @@ func TestSnapshotsStayForSpaceThatIsAboutToBeFreed(t *testing.T) {
 	r.write(file)
 	r.do(meta.Unlink{Dir: meta.Root, Name: "f", Time: meta.Time(r.now.UnixNano())})
 	r.emptyTrash(1 << 20)
-	r.free, r.waits = needed-3<<20, true
+	r.free = needed - 3<<20
+	r.waits = true
 	r.run(time.Hour, time.Minute)
 	r.want("s0 s1 s2") // the orphan waits
 	r.do(meta.Reap{Inos: []meta.Ino{file}})
@@ -268,7 +273,8 @@ func TestChoiceOfSnapshots(t *testing.T) {
 		r := newRig(t)
 		r.overwritten("small", 1, 2)
 		r.overwritten("large", 5, 3)
-		r.free, r.waits = needed-lacking<<20, true
+		r.free = needed - lacking<<20
+		r.waits = true
 		r.run(time.Minute, time.Second)
 		r.want(want)
 	}

@@ -73,7 +73,8 @@ func (t *Taker) take(
 			now := wall()
 			op.Time, unnamed = meta.Time(now.UnixNano()), op.Name == ""
 			if unnamed {
-				op.Name, op.Replace = now.UTC().Format(NameFormat), false
+				op.Name = now.UTC().Format(NameFormat)
+				op.Replace = false
 			}
 			r, err := t.Apply(ctx, op)
 			index = r.Index

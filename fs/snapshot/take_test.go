@@ -16,7 +16,8 @@ func (onePeer) Each(ctx context.Context, all []cluster.PeerID, fn func(context.C
 }
 
 func TestBytesAreSyncedBeforeTheirSnapshotExists(t *testing.T) {
-	taker, synced := newRig(t).Taker, false
+	taker := newRig(t).Taker
+	synced := false
 	taker.Mounts = onePeer{}
 	taker.Sync = func(context.Context, []cluster.PeerID) error { synced = true; return nil }
 	_, err := taker.Take(t.Context(), func(*meta.Image) (meta.TakeSnapshot, error) {

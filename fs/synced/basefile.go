@@ -196,7 +196,8 @@ func (b *base) rewrite(t Tree) error {
 
 func (b *base) writeTo(t Tree, name string) (Info, error) {
 	err := t.Create(name, Info{Kind: File, Perm: 0o600}, "", bytes.NewReader(nil))
-	r, size := record{serial: b.serial, era: b.era}, int64(0)
+	r := record{serial: b.serial, era: b.era}
+	size := int64(0)
 	flush := func() {
 		if err == nil {
 			data := r.encode()

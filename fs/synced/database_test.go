@@ -59,7 +59,8 @@ func TestDatabaseThatIsOpenedAtAnyCallKeepsItsJournal(t *testing.T) {
 func afterRace(t *testing.T, name string, prepare func(*world), reach, check func(*world, *inode)) {
 	for i, fault := range faults {
 		for n, struck := i%longStride, true; struck; n += longStride {
-			w, calls := newWorld(t, uint64(n)), 0
+			w := newWorld(t, uint64(n))
+			calls := 0
 			prepare(w)
 			file := w.drive.find(name)
 			w.before(renames(name), func(*call) {

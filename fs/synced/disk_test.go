@@ -148,7 +148,8 @@ func (d *disk) cutPower(rng *rand.Rand) {
 		default:
 			n.contents = n.durable
 		}
-		n.durable, n.writers = n.contents, 0
+		n.durable = n.contents
+		n.writers = 0
 	})
 }
 
@@ -161,7 +162,11 @@ func (n *inode) clone() *inode {
 	return c
 }
 
-func (d *disk) restore(backup *inode) { d.root, d.journal, d.free = backup.clone(), nil, nil }
+func (d *disk) restore(backup *inode) {
+	d.root = backup.clone()
+	d.journal = nil
+	d.free = nil
+}
 
 func (d *disk) Era() string  { return d.era }
 func (d *disk) Close() error { return nil }

@@ -118,7 +118,8 @@ func TestHistoriesWithSettingsAndPauses(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(6, 200, 20_000)) {
 		h := &settingsHistory{history: newHistory(newWorld(t, seed, secretPatterns...)), diaries: map[*laptop]string{}}
-		h.lone, h.last = nil, nil
+		h.lone = nil
+		h.last = nil
 		h.begin(slices.Concat(manyFiles("bulk", bulkFiles), manyFiles("videos", 3))...)
 		accidents := pick(h.world, [][]accident{nil, faults})
 		for range 60 {

@@ -78,7 +78,8 @@ func (r *round) tidyNotes() error {
 		r.endPause()
 		r.pruneCarried()
 		if r.counts.StuckCount == 0 {
-			r.notes.Precedence, r.notes.Uniting = nil, false
+			r.notes.Precedence = nil
+			r.notes.Uniting = false
 		}
 	}
 	return r.saveNotes(r.trees[local])

@@ -146,7 +146,8 @@ func (p problem) repeated(err error, now time.Time, patience time.Duration) prob
 		p.since = now
 	}
 	if p.patience != patience { // it has another cause now
-		p.patience, p.delay = patience, 0
+		p.patience = patience
+		p.delay = 0
 	}
 	if p.due(now) {
 		p.delay *= 2

@@ -53,7 +53,8 @@ func (r *round) guardRemovals(p *plan) {
 						k.lost++
 					}
 				}
-				k.gone[s.it.path()], k.last = true, now
+				k.gone[s.it.path()] = true
+				k.last = now
 			}
 		}
 	}
@@ -70,7 +71,8 @@ func (r *round) guardRemovals(p *plan) {
 // withhold drops the steps that take files, and the removals of directories. A git directory waits as a whole or not at
 // all, because a reference that stayed would hide its packed successor.
 func (r *round) withhold(p *plan) {
-	waits, some := map[*repository]bool{}, false
+	waits := map[*repository]bool{}
+	some := false
 	for _, steps := range p {
 		for _, s := range steps {
 			if _, known := waits[s.repo]; s.takes() && s.it.inGit && !known {

@@ -36,7 +36,8 @@ func TestPauseEndsWhenTheFilesAreBack(t *testing.T) {
 }
 
 func TestPauseCoversAllOfASlowRemoval(t *testing.T) {
-	w, gone := worldWith(t, manyFiles("d", 60)...), 0
+	w := worldWith(t, manyFiles("d", 60)...)
+	gone := 0
 	w.onSleep = func() {
 		for range 2 {
 			w.drive.remove(fmt.Sprint("d/", gone))
@@ -64,7 +65,8 @@ func TestRemovalsOfSeveralRoundsAddUp(t *testing.T) {
 }
 
 func TestRotatingFilesCauseNoPause(t *testing.T) {
-	w, n := worldWith(t, manyFiles("d", 20)...), 0
+	w := worldWith(t, manyFiles("d", 20)...)
+	n := 0
 	w.onSleep = func() {
 		w.a.write(fmt.Sprint("d/", n+20), w.newBytes())
 		w.a.remove(fmt.Sprint("d/", n))

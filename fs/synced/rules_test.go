@@ -221,7 +221,10 @@ func TestStuckFileStopsNoOther(t *testing.T) {
 		w := worldWith(t)
 		w.a.write("bad", "1")
 		w.a.write("good", "2")
-		w.before(func(c *call) bool { return c.op == "create" }, func(c *call) { c.err, c.happens = errno, true })
+		w.before(func(c *call) bool { return c.op == "create" }, func(c *call) {
+			c.err = errno
+			c.happens = true
+		})
 		w.must(w.a.round())
 		w.drive.has("good", "2")
 		w.a.isStuck("bad", cure)
@@ -255,7 +258,8 @@ func TestAFirstCopyDraftsEarlyAndNamesOnlyQuietFiles(t *testing.T) {
 	w := worldWith(t)
 	w.a.write("calm", "1")
 	w.a.write("busy", "2")
-	began, drafted := w.now, false
+	began := w.now
+	drafted := false
 	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { drafted = true })
 	w.onSleep = func() {
 		if w.now.Sub(began) >= quietTime {

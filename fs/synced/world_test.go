@@ -264,7 +264,8 @@ func (p *place) remove(name string) {
 	if l, _ := p.link(name); l.to != nil {
 		l.to.walk(name, func(_ string, n *inode) {
 			delete(p.w.saved, n.data)
-			p.free, n.writers = append(p.free, n.Ino), 0
+			p.free = append(p.free, n.Ino)
+			n.writers = 0
 		})
 		l.set(nil)
 		p.did("removes", name)
@@ -382,7 +383,10 @@ var faults = []accident{
 		w.cutDrive()
 	}},
 	{"an error", func(_ *world, c *call) { c.err = syscall.EIO }},
-	{"a lost answer", func(_ *world, c *call) { c.err, c.happens = syscall.EIO, true }},
+	{"a lost answer", func(_ *world, c *call) {
+		c.err = syscall.EIO
+		c.happens = true
+	}},
 }
 
 // atEveryCall repeats a round of laptop a once for each of its calls and each accident.
@@ -397,7 +401,8 @@ var longStride = testenv.ByTier(5, 1, 1)
 func atCalls(t *testing.T, seed uint64, stride int, accidents []accident, prepare, check func(*world)) {
 	for i, a := range accidents {
 		for n, struck := i%stride, true; struck; n += stride {
-			w, calls := newWorld(t, seed), 0
+			w := newWorld(t, seed)
+			calls := 0
 			prepare(w)
 			w.rng = rand.New(rand.NewPCG(seed, uint64(n)))
 			w.hook = func(c *call) {

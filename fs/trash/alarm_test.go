@@ -13,7 +13,8 @@ import (
 
 func TestAlarmComesEarlyAndSeldom(t *testing.T) {
 	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
-		r, events := newRig(t), 0
+		r := newRig(t)
+		events := 0
 		p := cluster.Peer{Member: cluster.Member{ID: r.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
 			Seen: cluster.Alive}
 		alarm := (&Alarm{View: func() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil },
@@ -22,7 +23,8 @@ func TestAlarmComesEarlyAndSeldom(t *testing.T) {
 			Event: func(string, string, ...any) { events++ }}).Job()
 		expect := func(percent int64, minutes, want int) {
 			t.Helper()
-			p.Stored, events = percent<<20, 0
+			p.Stored = percent << 20
+			events = 0
 			for range minutes {
 				time.Sleep(time.Minute)
 				_, err := alarm.Step(t.Context())

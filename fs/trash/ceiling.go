@@ -33,7 +33,8 @@ func (s *Size) space(v *meta.Image, members cluster.View, freed map[cluster.Peer
 	for i := range members.Peers {
 		p := &members.Peers[i]
 		p.Stored = max(0, p.Stored-freed[p.ID])
-		p.Errors, p.InFlight = 0, 0
+		p.Errors = 0
+		p.InFlight = 0
 	}
 	return placement.SpaceOf(members, root.Layout), err
 }
@@ -49,12 +50,14 @@ func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) 
 	}
 	began, earlier := pg.Running(), c.exceeded
 	due, limit, err := pg.beyondCeiling(ctx, t, now)
-	c.next, c.exceeded = began+max(ceilingAfter, restShare*(pg.Running()-began)), 0
+	c.next = began + max(ceilingAfter, restShare*(pg.Running()-began))
+	c.exceeded = 0
 	switch {
 	case err != nil || len(due) == 0:
 		return false, err
 	case earlier == 0:
-		c.next, c.exceeded = pg.Running()+ceilingAfter, limit
+		c.next = pg.Running() + ceilingAfter
+		c.exceeded = limit
 		return false, nil
 	}
 	pg.tellOfShortage(t, now, "versions take over half of the free space, so older ones go early")
@@ -98,7 +101,8 @@ func (pg *Purger) beyondCeiling(
 	limit = max(limitOfVersions(space), c.exceeded)
 	due, err = among.beyond(ctx, limit, shareOfVersions(space))
 	if err == nil && len(due) == 0 {
-		c.quietBlocks, c.quietLimit = t.Blocks, limit
+		c.quietBlocks = t.Blocks
+		c.quietLimit = limit
 	}
 	return due, limit, err
 }

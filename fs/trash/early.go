@@ -39,7 +39,9 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	if err != nil {
 		return false, err
 	}
-	c, cause, vain := choice{}, meta.GaveWay, false
+	c := choice{}
+	cause := meta.GaveWay
+	vain := false
 	if t, err = o.v.Trash(); err == nil {
 		err = o.findFallbacks(now, t.WantedAt)
 	}

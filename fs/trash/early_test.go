@@ -180,7 +180,8 @@ func TestTrashGivesWayToADrainThatThenFits(t *testing.T) {
 		r := withFive(t)
 		r.fill("/film", 100)
 		r.clone("/film", "/copy")
-		r.peer(1).State, r.stuck = cluster.Draining, true
+		r.peer(1).State = cluster.Draining
+		r.stuck = true
 		r.leaveRoom(200, 200, room)
 		r.waits(0, 1)
 		r.leaves(want)

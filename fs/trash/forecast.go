@@ -95,9 +95,11 @@ func (*Forecast) Reset(uint64) {}
 func (f *Forecast) turnPeriod(now time.Time) {
 	switch age := now.Sub(f.freedAt); {
 	case age >= 2*freedPeriod:
-		f.freed, f.freedAt = [2]bytesByPeer{{}, nil}, now
+		f.freed = [2]bytesByPeer{{}, nil}
+		f.freedAt = now
 	case age >= freedPeriod:
-		f.freed, f.freedAt = [2]bytesByPeer{{}, f.freed[0]}, now
+		f.freed = [2]bytesByPeer{{}, f.freed[0]}
+		f.freedAt = now
 	}
 }
 

@@ -142,7 +142,8 @@ func (pg *Purger) countUptime(t meta.Trash) {
 func expired(v *meta.Image, now time.Time, uptime time.Duration) (due []meta.Trashed, err error) {
 	keeps, err := v.TrashKeeps()
 	for _, keep := range keeps {
-		after, going := meta.TrashKey{Keep: keep}, true
+		after := meta.TrashKey{Keep: keep}
+		going := true
 		for n := 1; going && err == nil; n = page { // usually the first entry decides
 			var list []meta.Trashed
 			list, err = v.TrashAfter(after, n)

@@ -135,7 +135,8 @@ func (h *history) newest(meets func(Item) bool) (found meta.Trashed, err error) 
 		if !meets(it) {
 			continue
 		}
-		ok, taken := deliberate(it), false
+		ok := deliberate(it)
+		taken := false
 		if !ok && found.Ino == 0 {
 			ok, err = h.doubtful(it)
 		}

@@ -248,7 +248,8 @@ func (p *planner) target(it Item, to string) (meta.Entry, error) {
 		case err != nil && fault.KindOf(err) != fault.NotExist:
 			return place, fault.Wrap("restore", err)
 		case i == len(names)-1:
-			place.Name, p.Path = name, to
+			place.Name = name
+			p.Path = to
 		default:
 			return place, fault.Advise(fault.New("restore", fault.NotExist, "there is no directory %q", path.Dir(to)),
 				"create it first")
@@ -332,7 +333,8 @@ func (p *planner) entriesOf(dir meta.Ino) error {
 		case err == nil && it.Type == meta.Dir:
 			err = p.entriesOf(it.Ino)
 		case kind == fault.Exist || kind == fault.Permission:
-			p.Left, err = append(p.Left, Left{it.Path, kind}), nil
+			p.Left = append(p.Left, Left{it.Path, kind})
+			err = nil
 		}
 		if err != nil {
 			return err

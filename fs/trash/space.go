@@ -271,7 +271,8 @@ func (s *Size) Limit(members cluster.View, v *meta.Image, root placement.Layout)
 		if p.Counts() && !placement.Known(p) {
 			return 0
 		}
-		p.Errors, p.InFlight = 0, 0
+		p.Errors = 0
+		p.InFlight = 0
 	}
 	if space := placement.SpaceOf(members, root); space.Free > 0 {
 		return space.Total

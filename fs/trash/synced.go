@@ -21,7 +21,8 @@ func asKnown(e meta.Trashed) meta.Trashed {
 	if e.SavedAs == "" || displaced(e) {
 		return undisplaced(e)
 	}
-	e.Name, e.Origin.Kind = e.SavedAs, meta.Superseded
+	e.Name = e.SavedAs
+	e.Origin.Kind = meta.Superseded
 	return e
 }
 
@@ -31,7 +32,8 @@ func undisplaced(e meta.Trashed) meta.Trashed {
 		return e
 	}
 	if m := displacedName.FindStringSubmatch(e.Name); m != nil && m[2] != "." && m[2] != ".." {
-		e.Name, e.Origin.Kind = m[2], meta.Superseded
+		e.Name = m[2]
+		e.Origin.Kind = meta.Superseded
 		if strings.Trim(m[1], "0") == "" {
 			e.Origin.Kind = meta.Deliberate
 		}
@@ -64,7 +66,8 @@ func (s *stagedNames) note(names []meta.Name, index uint64) (found bool) {
 			s.newer, s.older = map[meta.Entry]uint64{}, s.newer
 		}
 		e := meta.Entry{Dir: n.Dir, Name: n.Name}
-		s.newer[e], found = cmp.Or(s.newer[e], s.older[e], index), true
+		s.newer[e] = cmp.Or(s.newer[e], s.older[e], index)
+		found = true
 	}
 	return found
 }

@@ -232,7 +232,8 @@ func (b *Bin) read(ino meta.Ino, d *directory) (name meta.Entry, err error) {
 	case err != nil:
 		return name, err
 	case ino == meta.Root:
-		d.path, d.reached = "", true
+		d.path = ""
+		d.reached = true
 		return name, nil
 	case d.live:
 		return b.nameOf(st)

@@ -113,10 +113,12 @@ func (w *Waiter) awaitSupply(ctx context.Context) bool {
 		return false
 	case !w.began.IsZero():
 		if s.droppedAt != w.last.droppedAt || s.snapshots < w.last.snapshots {
-			w.moved, w.patience = now, awaitFreed
+			w.moved = now
+			w.patience = awaitFreed
 		}
 	case some:
-		w.began, w.moved = now, now
+		w.began = now
+		w.moved = now
 	case age.Abs() < awaitIdle:
 		w.began, w.moved = now, now.Add(-max(age, 0))
 	default:

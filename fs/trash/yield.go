@@ -37,7 +37,8 @@ type lows struct {
 
 func (l *lows) note(members cluster.View, now time.Duration) {
 	if l.periods[0] == nil || now-l.began > yieldLate {
-		l.periods, l.began = [2]map[cluster.PeerID]int64{{}, l.periods[0]}, now
+		l.periods = [2]map[cluster.PeerID]int64{{}, l.periods[0]}
+		l.began = now
 	}
 	for _, p := range members.Peers {
 		if low, noted := l.periods[0][p.ID]; placement.Known(&p) && (!noted || capacityOf(&p) < low) {

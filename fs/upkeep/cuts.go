@@ -37,7 +37,8 @@ func (u *Upkeep) CutFiles(v *meta.Image) ([]meta.Inode, error) { return v.CutFil
 // only the event, which released versions share too, and which each start hears again.
 func (u *Upkeep) followOlderCuts(ctx context.Context) error {
 	c := &u.olderCuts
-	news, due := u.Events.Since(c.heard), false
+	news := u.Events.Since(c.heard)
+	due := false
 	for _, e := range news.Events {
 		due = due || e.Kind == filesShortened
 	}

@@ -84,7 +84,8 @@ func (u *Upkeep) ServeExamineMany(
 func examineFirst(
 	ctx context.Context, ids []blockstore.ID, examine func(context.Context, Examine) (*Examined, error),
 ) (answers []*Examined) {
-	began, runs := time.Now(), 0
+	began := time.Now()
+	runs := 0
 	for _, id := range ids {
 		has, err := examine(ctx, Examine{Extent: id})
 		if err == nil {

@@ -58,7 +58,8 @@ func (u *Upkeep) indexed(ctx context.Context, p cluster.PeerID, id blockstore.ID
 func (u *Upkeep) AllDisks(ctx context.Context, p cluster.PeerID) error {
 	s, err := u.Standing(ctx, p)
 	if errors.Is(err, fault.Unsupported) {
-		s.DiskTrouble, err = u.Roster.AllHints()[p].DiskTrouble, nil
+		s.DiskTrouble = u.Roster.AllHints()[p].DiskTrouble
+		err = nil
 	}
 	if m, _ := u.Roster.Member(p); s.DiskTrouble != "" {
 		return fault.New("verify", fault.Unreachable, "%s reports %q", m.Name, s.DiskTrouble)

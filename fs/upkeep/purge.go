@@ -76,7 +76,8 @@ func (p *purger) purge(ctx context.Context, began int64) error {
 		p.next = clock.Boot() + p.pause
 		return nil
 	}
-	p.done, p.pause = began, 0
+	p.done = began
+	p.pause = 0
 	p.Log.Info("this peer's disk has no plain contents of files any more")
 	return p.save(began)
 }

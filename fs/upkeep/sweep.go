@@ -124,15 +124,20 @@ type sweepSchedule struct {
 func (s *sweepSchedule) look(sessions []uint64, index uint64) bool {
 	s.idle++
 	if s.index == 0 || !slices.Equal(sessions, s.sessions) {
-		s.owed, s.index = 2, index
+		s.owed = 2
+		s.index = index
 	} else if s.owed == 0 && s.idle >= int(sweepSeldom/sweepEvery) && index != s.index {
-		s.owed, s.index = 1, index
+		s.owed = 1
+		s.index = index
 	}
 	s.sessions = sessions
 	return s.owed > 0
 }
 
-func (s *sweepSchedule) passed() { s.owed, s.idle = max(0, s.owed-1), 0 }
+func (s *sweepSchedule) passed() {
+	s.owed = max(0, s.owed-1)
+	s.idle = 0
+}
 
 // latest returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
 // call. The sessions include an ended one if a member still has to replay its journal.

@@ -95,7 +95,13 @@ func (s *sequence) restartLocked(off, end int64) {
 	if off < s.start && s.run >= seekProven && s.next-off <= backBytes {
 		s.behind = s.next
 	}
-	s.start, s.next, s.run, s.asked, s.near, s.until, s.largest = off, end, 0, 0, 0, 0, 0
+	s.start = off
+	s.next = end
+	s.run = 0
+	s.asked = 0
+	s.near = 0
+	s.until = 0
+	s.largest = 0
 	s.pace = pace{}
 }
 

@@ -140,7 +140,8 @@ func TestOnlyForwardReadingIsReadAhead(t *testing.T) {
 		"backwards with a buffer":  {31 << 20, -2 * unit, 1 << 20},
 		"backwards in large parts": {28 << 20, -4 << 20, 4 << 20},
 	} {
-		l, asked := newLab(t, 8, 64<<20), int64(0)
+		l := newLab(t, 8, 64<<20)
+		asked := int64(0)
 		for i := range int64(6) {
 			for at := int64(0); at < c.part; at += unit {
 				l.read(t, c.first+i*c.stride+at, unit)

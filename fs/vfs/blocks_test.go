@@ -117,9 +117,11 @@ func TestBlocksOfScatteredWrites(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	const windows = 1500
 	for _, state := range []string{"new", "written again", "beside what is there"} {
-		at, want := int64(0), uint64(windows)
+		at := int64(0)
+		want := uint64(windows)
 		if state == "beside what is there" {
-			at, want = 512, 2*windows
+			at = 512
+			want = 2 * windows
 		}
 		for w := range int64(windows) {
 			put(t, d.FS, h, w*4<<20+at, "x")

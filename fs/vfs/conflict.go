@@ -79,7 +79,8 @@ func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.An
 	switch {
 	case err == nil:
 	case !gone:
-		t.rescued, t.copied = true, true
+		t.rescued = true
+		t.copied = true
 		f.copyFromMemory(c)
 	case is:
 		return unrescued(err)

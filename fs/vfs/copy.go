@@ -251,7 +251,8 @@ func fitting(v meta.View, op meta.Clone) (size int64, err error) {
 		if met > cloneMax && size > 0 {
 			break
 		} else if met > cloneMax && step > blockstore.Size {
-			step, met = extent.Floor(step/2), 0
+			step = extent.Floor(step / 2)
+			met = 0
 			continue
 		}
 		size += n

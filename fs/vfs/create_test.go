@@ -57,7 +57,8 @@ func TestCreateWhereAnotherWasQuicker(t *testing.T) {
 func TestCreateOfANameThatComesAndGoes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := create(t, d.FS, "lock")
-	c, gone := &leased{}, false
+	c := &leased{}
+	gone := false
 	c.before = func(o coherence.Object) {
 		if o == coherence.Entry(meta.Root, "lock") && !gone {
 			gone = true

@@ -15,7 +15,8 @@ func (f *FS) Draft(
 	ctx context.Context, src meta.Inode, file meta.Create, prepare, finish func(meta.Inode) error,
 ) error {
 	defer f.files.unpin(f.files.pin(src.Ino)) // see OpenOrphans
-	file.Name, file.Type = meta.Nameless, meta.File
+	file.Name = meta.Nameless
+	file.Type = meta.File
 	created, err := f.proposer.ApplyUnreleased(ctx, file)
 	if err != nil {
 		return err

@@ -248,11 +248,13 @@ func (f *FS) lastFailure() (err error) {
 
 // largest returns the index of the node with the most bytes, or -1. It skips nodes whose last flush failed.
 func largest(nodes []*node) int {
-	most, cost := -1, int64(0)
+	most := -1
+	cost := int64(0)
 	for i, n := range nodes {
 		n.mu.Lock()
 		if c := n.file.Cost(); c > cost && !n.file.Failing() {
-			most, cost = i, c
+			most = i
+			cost = c
 		}
 		n.mu.Unlock()
 	}

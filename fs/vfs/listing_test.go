@@ -34,7 +34,8 @@ func listing(t *testing.T, n int) (most int64) {
 	before := alive()
 	dir, err := d.FS.Opendir(bg, meta.Root)
 	must(t, err)
-	seen, at := 0, meta.Cursor(0)
+	seen := 0
+	at := meta.Cursor(0)
 	for pages := 1; ; pages++ {
 		list, err := d.FS.Readdir(bg, dir, at, page, true, nil)
 		must(t, err)

@@ -73,7 +73,8 @@ func (f *FS) countDirtyPages(n *node, a *Attr) {
 		bytes += end - off
 	}
 	if blocks := uint64(extent.Ceil(bytes) / blockstore.Size); blocks > a.Inode.Blocks {
-		a.Inode.Blocks, n.maps.counted = blocks, true
+		a.Inode.Blocks = blocks
+		n.maps.counted = true
 	}
 	if a.Inode.Blocks == 0 { // tar reads nothing of such a file, so the first filled page must show at once
 		a.Until = 0

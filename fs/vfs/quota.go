@@ -346,7 +346,8 @@ func (c *charges) flushBeforeCrossing(ctx context.Context, ino, dir meta.Ino) er
 
 // limit makes s describe the quotas with the least room.
 func (s *Space) limit(quotas []meta.Quota) {
-	bytes, files := int64(math.MaxInt64), int64(math.MaxInt64)
+	bytes := int64(math.MaxInt64)
+	files := int64(math.MaxInt64)
 	for _, q := range quotas {
 		if room := q.MaxBytes - q.Bytes; q.MaxBytes != meta.NoLimit && room < bytes {
 			bytes = room

@@ -77,7 +77,8 @@ func (c *charges) namelessNews(again bool) (op meta.CountNameless) {
 		case !isOpen:
 			delete(c.nameless, ino)
 		case !file.counted || file.session != c.fs.session.Load() || (again && c.files[ino] != nil):
-			op.Open, file.asked = append(op.Open, meta.Growing{Ino: ino, Exempt: file.exempt}), true
+			op.Open = append(op.Open, meta.Growing{Ino: ino, Exempt: file.exempt})
+			file.asked = true
 		}
 	}
 	return op
@@ -98,7 +99,9 @@ func (c *charges) countNameless(ctx context.Context, news meta.CountNameless) er
 		c.mu.Lock()
 		for _, g := range op.Open {
 			if file := c.nameless[g.Ino]; file != nil {
-				file.counted, file.session, file.refused = true, session, refused
+				file.counted = true
+				file.session = session
+				file.refused = refused
 			}
 		}
 		for _, ino := range op.Closed {

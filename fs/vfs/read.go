@@ -83,7 +83,8 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		var at uint64
 		mergeCount := f.merged.of(n.ino)
 		_, err := f.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
-			at, m = v.Index(), nil
+			at = v.Index()
+			m = nil
 			if st, err = v.Stat(n.ino); err != nil {
 				return err
 			}
@@ -131,7 +132,8 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 			return got, nil
 		}
 		if errors.Is(err, fault.Unreachable) && unreachable == nil && f.o.CatchUp(ctx) == nil {
-			last, unreachable = m, err
+			last = m
+			unreachable = err
 			continue
 		}
 		gone := errors.Is(err, fault.NotExist) || errors.Is(err, fault.Damaged)
@@ -186,7 +188,8 @@ func (f *FS) fillInTurn(
 func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []byte, loan *Loan) error {
 	end := off + int64(len(p))
 	var reads []func() error
-	at, full := off, false
+	at := off
+	full := false
 	steady, narrow := h.seq.steady()
 	var then afterFetch
 	if narrow && f.o.Pusher != nil && !h.mode.Uncached {

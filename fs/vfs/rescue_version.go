@@ -78,7 +78,8 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *versionPiece) ([]by
 	}
 	certain := int64(len(data)) - p.padded
 	data = data[:certain+int64(len(bytes.TrimRight(data[certain:], "\x00")))]
-	p.end, p.padded = p.off+int64(len(data)), 0
+	p.end = p.off + int64(len(data))
+	p.padded = 0
 	return data, nil
 }
 

@@ -101,7 +101,8 @@ func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
 func (r *row) next(before, ino meta.Ino) []int32 {
 	to, listed := slices.BinarySearch(r.inos, ino)
 	if !listed { // the directory has changed
-		r.inos, r.reads = nil, 0
+		r.inos = nil
+		r.reads = 0
 		return nil
 	}
 	if r.marks[to] == consumed { // the directory is read once more

@@ -224,7 +224,8 @@ func TestSiblingsRecallNothing(t *testing.T) {
 }
 
 func TestOnlyLargeFilesOnFarPeersAreDistant(t *testing.T) {
-	trip, cached := archiveTrip, false
+	trip := archiveTrip
+	cached := false
 	o := vfs.Options{
 		Distance: func(cluster.PeerID) time.Duration { return trip },
 		Cached:   func(blockstore.Span) bool { return cached },
@@ -242,7 +243,8 @@ func TestOnlyLargeFilesOnFarPeersAreDistant(t *testing.T) {
 		expect(film[0], true)
 		cached = true
 		expect(film[0], false)
-		trip, cached = time.Millisecond, false
+		trip = time.Millisecond
+		cached = false
 		expect(film[0], false)
 	})
 }

@@ -32,7 +32,8 @@ const freeInodes = 1 << 30
 func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (Space, error) {
 	s := Space{Space: f.shownSpace(ctx, ino), FreeInodes: freeInodes}
 	if f.o.CutOff() != nil {
-		s.Free, s.Writable = 0, 0
+		s.Free = 0
+		s.Writable = 0
 	}
 	err := f.newest(func(v meta.View) error {
 		u, err := v.Usage()

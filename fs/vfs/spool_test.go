@@ -41,7 +41,9 @@ func (m *mortal) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 
 // After each crash the file has every write once, or the loss is noticed.
 func TestWritesAreRepeatedOnce(t *testing.T) {
-	rng, crashes, losses := testenv.PCG(t, 1, 1), 0, 0
+	rng := testenv.PCG(t, 1, 1)
+	crashes := 0
+	losses := 0
 	round := func(t *testing.T) {
 		d, memory, never := fstest.NewDrive(t, vfs.Options{}), make([]byte, 2<<20), func() bool { return false }
 		store, l := &mortal{d.Meta, never}, ledger.New(memory, ledger.Terms{})

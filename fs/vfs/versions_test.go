@@ -17,7 +17,8 @@ func TestATightLoopOfSavesIsNotFlushedEachTime(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		_, err := d.Meta.Apply(bg, meta.SetTrash{Dir: meta.Root, Keep: 3600})
 		must(t, err)
-		tree, flushes := fstest.Paths(d.FS), 0
+		tree := fstest.Paths(d.FS)
+		flushes := 0
 		must(t, tree.Mkdir("new"))
 		d.Blocks.OnWrite = func([]byte) error {
 			flushes++

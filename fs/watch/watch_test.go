@@ -63,7 +63,8 @@ func (r *rig) since(f Filter, from uint64) (all []Event) {
 		if err != nil || !whole || next <= from {
 			r.t.Fatalf("from %d: whole %v, next %d, %v", from, whole, next, err)
 		}
-		all, from = append(all, page...), next
+		all = append(all, page...)
+		from = next
 	}
 	return all
 }

@@ -97,7 +97,11 @@ func (fl *Flush) move() {
 // continueWithMoved makes the flush append the bytes in fl.moved. It is called when the flush's other bytes are
 // committed.
 func (fl *Flush) continueWithMoved() {
-	fl.tail, fl.moved = fl.moved, nil
-	fl.bytes, fl.extend, fl.end, fl.from = buffer{}, 0, 0, 0
+	fl.tail = fl.moved
+	fl.moved = nil
+	fl.bytes = buffer{}
+	fl.extend = 0
+	fl.end = 0
+	fl.from = 0
 	fl.try = try{n: fl.try.n}
 }

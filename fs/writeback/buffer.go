@@ -80,7 +80,8 @@ func (b *buffer) writeWindow(w, off int64, p []byte) {
 	if next < len(runs) && runs[next].off < end {
 		r := &runs[next]
 		b.cost -= end - r.off
-		r.data, r.off = r.data[end-r.off:], end
+		r.data = r.data[end-r.off:]
+		r.off = end
 	}
 	b.windows[w] = slices.Delete(runs, i+1, next)
 }
@@ -143,7 +144,8 @@ func (b *buffer) full(w int64) bool {
 func (b *buffer) next() (w int64, ok bool) {
 	for i := range b.windows {
 		if b.full(i) && (!ok || i < w) {
-			w, ok = i, true
+			w = i
+			ok = true
 		}
 	}
 	if before := b.windows[w-1]; ok && len(before) > 0 && before[len(before)-1].end() == w*WindowBytes {

@@ -52,7 +52,8 @@ func TestBufferModel(t *testing.T) {
 // checkBuffer holds the buffer's invariants and compares it with the model.
 func checkBuffer(t *testing.T, d *buffer, model []byte, is []bool, base int64) {
 	t.Helper()
-	cost, last := int64(0), base
+	cost := int64(0)
+	last := base
 	var runs []run
 	d.overlap(base, int64(len(model)), func(r run) { runs = append(runs, r) })
 	for _, r := range runs {

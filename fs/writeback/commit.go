@@ -93,7 +93,8 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 	if at.Numbered && f.Recorded() {
 		op.Record = fl.record
 		if !last || fl.record == 0 {
-			op.Record, op.Partial = fl.follows, true
+			op.Record = fl.follows
+			op.Partial = true
 		}
 	}
 	if op.Attrs.Mask != 0 {
@@ -128,7 +129,8 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 		if p.op.Appends() {
 			// If the op was applied, the file is longer than this mount knows. So the end of the file is uncertain.
 			// Treat the file as not delegated, so that later appends get their offset only at their commit.
-			f.delegated, f.endQueued = false, false
+			f.delegated = false
+			f.endQueued = false
 		}
 	case errors.Is(err, fault.TooBig) && len(p.op.Extents) > 1 && len(fl.tail) == 0:
 		t.most = len(p.op.Extents) / 2

@@ -250,7 +250,9 @@ func (f *File) changed(at EventContext) {
 	if f.first.IsZero() {
 		f.first = at.Now
 	}
-	f.endQueued, f.closed, f.recorded = false, false, false
+	f.endQueued = false
+	f.closed = false
+	f.recorded = false
 }
 
 // MustFlushBefore reports whether the caller must flush the file before it proposes the op s. It must if a later commit
@@ -364,8 +366,11 @@ func (f *File) Truncated(at EventContext, op meta.SetAttr, cutTail int) {
 	f.buffered.leading = afterTruncation(f.buffered.leading, op)
 	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.cut(size)
-	f.resizing, f.buffered.appends = false, nil // remaining appended bytes now count as ordinary writes
-	f.committedSize, f.maxLogSize = size, size
+	// remaining appended bytes now count as ordinary writes
+	f.resizing = false
+	f.buffered.appends = nil
+	f.committedSize = size
+	f.maxLogSize = size
 	f.renewRecord(at)
 }
 
@@ -450,11 +455,15 @@ func (f *File) LoseLocks(why error) bool {
 	return true
 }
 
-func (f *File) report(err error) { f.err, f.untaken = err, err }
+func (f *File) report(err error) {
+	f.err = err
+	f.untaken = err
+}
 
 // TakeError returns the newest error since its last call, or nil. The caller must report it to every open handle.
 func (f *File) TakeError() (err error) {
-	err, f.untaken = f.untaken, nil
+	err = f.untaken
+	f.untaken = nil
 	return err
 }
 

@@ -103,7 +103,11 @@ type How struct {
 }
 
 // Delegate records that only this mount may change the file. The argument is the file's committed size.
-func (f *File) Delegate(base int64) { f.delegated, f.committedSize, f.maxLogSize = true, base, base }
+func (f *File) Delegate(base int64) {
+	f.delegated = true
+	f.committedSize = base
+	f.maxLogSize = base
+}
 
 // Delegated reports whether this mount alone may change the file.
 func (f *File) Delegated() bool { return f.delegated }
@@ -143,7 +147,8 @@ func (f *File) QueueEnd() bool {
 // EndIfQueued ends the delegation if the mark of QueueEnd is still set, and reports whether it did.
 func (f *File) EndIfQueued() bool {
 	left := f.endQueued && f.delegated && !f.Unflushed()
-	f.delegated, f.endQueued = f.delegated && !left, false
+	f.delegated = f.delegated && !left
+	f.endQueued = false
 	return left
 }
 
@@ -293,7 +298,8 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 		f.forget(fl)
 		f.failures = 0
 		if fl.endDelegation {
-			f.delegated, f.endQueued = false, false
+			f.delegated = false
+			f.endQueued = false
 		}
 		if !fl.shared {
 			reuse(fl.bytes.all())
@@ -325,7 +331,8 @@ func (f *File) requeueFailed() {
 	}
 	newer := f.buffered
 	failed := f.flushes
-	f.buffered, f.flushes = change{}, nil
+	f.buffered = change{}
+	f.flushes = nil
 	waiting := f.retries
 	f.retries = nil
 	for _, fl := range failed {

@@ -273,7 +273,8 @@ type Intent struct {
 func ReadIntent(body []byte) (p Intent, err error) {
 	d := wire.NewReader(body)
 	p.Ino, _, p.Off = meta.Ino(d.Uint()), d.Uint(), d.Int()
-	p.Span.First, p.Span.Count = d.Uint32(), 1
+	p.Span.First = d.Uint32()
+	p.Span.Count = 1
 	copy(p.Span.Extent[:], d.Fixed(len(p.Span.Extent)))
 	return p, d.Done()
 }

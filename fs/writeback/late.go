@@ -80,7 +80,8 @@ func (f *File) MarkLate() {
 // MarkOvertaken makes all uncommitted changes late and overtaken.
 func (f *File) MarkOvertaken() {
 	for c := range f.uncommitted() {
-		c.late, c.overtaken = true, true
+		c.late = true
+		c.overtaken = true
 	}
 }
 
@@ -163,7 +164,8 @@ func (f *File) condemn(to *Copy) {
 	for c := range f.uncommitted() {
 		c.copy = to
 	}
-	f.delegated, f.endQueued = false, false
+	f.delegated = false
+	f.endQueued = false
 	f.setAside()
 	f.report(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
 }
@@ -187,7 +189,8 @@ func (f *File) divert(fl *Flush) Divert {
 func (fl *Flush) diverted() {
 	fl.copy.size += int64(len(fl.tail) + len(fl.moved))
 	unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
-	fl.done, fl.endDelegation = true, false
+	fl.done = true
+	fl.endDelegation = false
 }
 
 // Under returns the value of Looked.Under for the file st in the view v. The caller need not hold its lock on the File.

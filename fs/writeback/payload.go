@@ -99,7 +99,9 @@ func (l Payload) Off() int64 {
 func (l Payload) placed(es []extent.Extent, session, since uint64) {
 	from := int64(0)
 	for _, x := range l.parts {
-		x.samePayload, x.session, x.since = l.parts, session, since
+		x.samePayload = l.parts
+		x.session = session
+		x.since = since
 		x.extents = make([]extent.Extent, 0, 1)
 		end := from + x.n
 		for len(es) > 0 {

@@ -4,7 +4,8 @@ import "testing"
 
 func TestWindowsShareOneSync(t *testing.T) {
 	for _, size := range []int64{0, 1, 9 * WindowBytes} {
-		l, syncs := newLab(t), 0
+		l := newLab(t)
+		syncs := 0
 		l.size = size
 		l.answer = func(a Answer) Answer {
 			if _, is := a.(Synced); is {

@@ -65,7 +65,8 @@ func (j *judge) allows(p *play, tr trouble, want outcome) bool {
 	}
 	before, after := p.row, p.row
 	before.writing = untouched
-	before.mount, after.mount = otherMount, otherMount
+	before.mount = otherMount
+	after.mount = otherMount
 	return partOfChange(p.seen, j.onExt4(before).seen, j.onExt4(after).seen, p.writing.empties)
 }
 

@@ -149,7 +149,8 @@ func (f *Failing) answer(listener int) {
 				})
 				continue
 			}
-			v.errno, v.flags = -int32(f.errno), 0
+			v.errno = -int32(f.errno)
+			v.flags = 0
 			f.hits.Add(1)
 		}
 		send()

@@ -130,7 +130,8 @@ func (p *Peer) Metric(name string) (value float64) {
 		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
 			var one float64
 			fmt.Sscan(line[strings.LastIndex(line, " "):], &one)
-			value, found = value+one, true
+			value = value + one
+			found = true
 		}
 	}
 	if !found {

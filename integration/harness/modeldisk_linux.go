@@ -89,7 +89,8 @@ const paceSlack = 2 * time.Millisecond
 func (d *ModelDisk) serve(kind string, off, size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	cost, seek := time.Duration(size)*time.Second/time.Duration(d.model.Rate), "-"
+	cost := time.Duration(size) * time.Second / time.Duration(d.model.Rate)
+	seek := "-"
 	switch kind {
 	case "read":
 		d.work.Read += size
@@ -101,7 +102,8 @@ func (d *ModelDisk) serve(kind string, off, size int64) {
 	}
 	if off != d.head {
 		d.work.Seeks++
-		cost, seek = cost+d.model.Seek, "seek"
+		cost = cost + d.model.Seek
+		seek = "seek"
 	}
 	d.head = off + size
 	d.work.Time += cost

@@ -92,7 +92,8 @@ func (n *Net) plug(behind Barrier) string {
 	s := n.newSpace()
 	n.spaces = append(n.spaces, s)
 	i := len(n.spaces)
-	cable, outer := fmt.Sprintf("p%d", i), s
+	cable := fmt.Sprintf("p%d", i)
+	outer := s
 	if behind == NAT {
 		outer = n.newSpace() // the router
 	}

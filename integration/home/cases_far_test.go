@@ -172,7 +172,10 @@ func TestDurableStaysOnFarPeer(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 3, func(c *farCase) {
 		for _, m := range c.members { // idle minutes are costly
-			m.Configure = func(c *node.Config) { c.Calm, c.StripeAfter = 30*time.Second, 30*time.Second }
+			m.Configure = func(c *node.Config) {
+				c.Calm = 30 * time.Second
+				c.StripeAfter = 30 * time.Second
+			}
 		}
 		night(c.story)
 		c.awaitHealth()
@@ -335,7 +338,8 @@ func TestNewFarPeerHoldsNoOtherUp(t *testing.T) {
 		}
 		c.awaitHealth()
 		slow := farAway
-		slow.Zone, slow.CopyLater = "office", 64*kiB
+		slow.Zone = "office"
+		slow.CopyLater = 64 * kiB
 		second := c.join(slow)
 		c.save(c.a, "/letter", 100*kiB)
 		c.until("the first has the letter", func() bool { return peerStatus(c.a, first).Far.BehindBytes == 0 })

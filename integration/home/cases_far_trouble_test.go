@@ -55,7 +55,8 @@ func TestDeletedFileDoesNotKeepDeadFarDisk(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runFarCase(t, 1, func(c *farCase) {
 		withDisk := farAway
-		withDisk.Capacity, withDisk.Disk = 40*miB, 2<<30
+		withDisk.Capacity = 40 * miB
+		withDisk.Disk = 2 << 30
 		far := c.join(withDisk)
 		c.save(c.a, "/thesis", 200*kiB)
 		c.save(c.a, "/film", 2*miB)

@@ -144,7 +144,10 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		laptop.Stop()
-		laptop.Configure = func(cfg *node.Config) { cfg.WhenCutOff, cfg.Cache = "read", 64<<20 }
+		laptop.Configure = func(cfg *node.Config) {
+			cfg.WhenCutOff = "read"
+			cfg.Cache = 64 << 20
+		}
 		laptop.Start()
 		for i, meanwhile := range []func(Mount, string) error{nil, overwrite, lockBriefly} {
 			path := fmt.Sprint("/f", i)

@@ -24,7 +24,8 @@ func largeLoss(t *testing.T, play func(s *story, nas, desktop *Machine)) {
 	}
 	Run(t, func(h *Home) {
 		w := server
-		w.Capacity, w.Disk = 8*miB, vast
+		w.Capacity = 8 * miB
+		w.Disk = vast
 		s := storyOf(h, newDice(1), w, server)
 		nas := s.members[0]
 		s.Must(nas.Use(func(d Mount) error { return cmp.Or(d.Mkdir("/films"), d.Mkdir("/single")) }))

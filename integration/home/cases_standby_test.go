@@ -33,7 +33,10 @@ const soon = 5 * time.Second
 func runStandbyCase(t *testing.T, restAfter time.Duration, play func(*standbyCase)) {
 	testenv.NeedAll(t, "its machines idle for minutes")
 	runFarCase(t, 2, func(f *farCase) {
-		f.Configure = func(c *node.Config) { c.RestAfter, c.Cache = restAfter, 64*miB }
+		f.Configure = func(c *node.Config) {
+			c.RestAfter = restAfter
+			c.Cache = 64 * miB
+		}
 		c := &standbyCase{f, f.members[1], f.join(Hardware{Link: server.Link})}
 		c.awaitHealth()
 		c.put("/file", "old")

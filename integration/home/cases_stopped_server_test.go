@@ -22,7 +22,11 @@ func (c *farCase) joinWithPins() *Machine {
 	link.Rate = 1e6
 	laptop := c.join(Hardware{Link: link})
 	laptop.Stop()
-	laptop.Configure = func(cfg *node.Config) { cfg.WhenCutOff, cfg.Cache, cfg.RestAfter = "read", 64<<20, restSoon }
+	laptop.Configure = func(cfg *node.Config) {
+		cfg.WhenCutOff = "read"
+		cfg.Cache = 64 << 20
+		cfg.RestAfter = restSoon
+	}
 	laptop.Start()
 	c.awaitHealth()
 	c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {

@@ -96,7 +96,8 @@ func fill(s *story) {
 	s.discard(dir)
 	s.awaitRoom()
 	for _, f := range s.folders() {
-		f.trash, f.removed = nil, nil
+		f.trash = nil
+		f.removed = nil
 	}
 }
 

@@ -25,10 +25,12 @@ func TestHomesCrossEachCap(t *testing.T) {
 			caps.Shrink(t)
 			Run(t, func(h *Home) {
 				h.Configure = func(cfg *node.Config) {
-					cfg.BalanceAfter, cfg.SweepEvery = 20*time.Second, time.Minute
+					cfg.BalanceAfter = 20 * time.Second
+					cfg.SweepEvery = time.Minute
 				}
 				w := plainServer
-				w.Capacity, w.Disk = 8*miB, roomy
+				w.Capacity = 8 * miB
+				w.Disk = roomy
 				s := storyOf(h, dice, w, w)
 				s.play(opening[0])
 				for _, e := range crowding {

@@ -52,7 +52,9 @@ func TestHomes(t *testing.T) {
 func TestEachEvent(t *testing.T) {
 	testenv.NeedAll(t, "it plays a home for each event")
 	withDisk, spare := plainServer, plainServer
-	withDisk.Capacity, withDisk.Disk, spare.Vote = roomy, roomy, cluster.VoteSpare
+	withDisk.Capacity = roomy
+	withDisk.Disk = roomy
+	spare.Vote = cluster.VoteSpare
 	for _, e := range events {
 		if _, done := everPlayed.Load(e.name); done {
 			continue

@@ -51,10 +51,13 @@ func TestEachJobWorks(t *testing.T) {
 			dice := newDice(testenv.Seed(t))
 			Run(t, func(h *Home) {
 				h.Configure = func(cfg *node.Config) { // idle hours would cost more than all stories
-					cfg.StripeAfter, cfg.SurplusAfter, cfg.BalanceAfter = time.Minute, 20*time.Second, 20*time.Second
+					cfg.StripeAfter = time.Minute
+					cfg.SurplusAfter = 20 * time.Second
+					cfg.BalanceAfter = 20 * time.Second
 					cfg.RepairRate = 512 * kiB // a repair lasts long enough to be measured
 					if c.servers == 0 {
-						cfg.BeginOld, cfg.Trash = true, 0
+						cfg.BeginOld = true
+						cfg.Trash = 0
 					}
 				}
 				s := storyOf(h, dice, slices.Repeat([]Hardware{plainServer}, max(1, c.servers))...)
@@ -245,7 +248,8 @@ func stripesChange(s *story) {
 
 func farPeerLags(s *story) {
 	w := plainServer
-	w.Zone, w.CopyLater = farAway.Zone, 64*kiB
+	w.Zone = farAway.Zone
+	w.CopyLater = 64 * kiB
 	s.members = append(s.members, s.Add(w, s.members[0]))
 	s.settle()
 	s.editAlbum(func(e editor) error { return e.truncate(e.files.names()[0]) })

@@ -178,7 +178,8 @@ func TestModel(t *testing.T) {
 				f.next()
 				f.files = parseFiles(state)
 			}
-			f.earlier, f.unsure = f.earlier[1:], true
+			f.earlier = f.earlier[1:]
+			f.unsure = true
 			if f.mayEndAs(parseFiles(c.seen)) == nil {
 				accepted = append(accepted, doubt)
 			}

@@ -84,8 +84,13 @@ func (f *folder) synced() {
 	if !f.unsure {
 		f.trash = append(f.trash, f.removed...)
 	}
-	f.earlier, f.removed, f.unsure = nil, nil, false
-	f.confirmed, f.revivable, f.crossed, f.early = 0, nil, false, nil
+	f.earlier = nil
+	f.removed = nil
+	f.unsure = false
+	f.confirmed = 0
+	f.revivable = nil
+	f.crossed = false
+	f.early = nil
 }
 
 // seenBy notes that a machine has seen the last state of all files. So the log has the changes of the others.

@@ -182,7 +182,8 @@ func (s *story) doubtEarly(machines ...*Machine) {
 // doubtUnsynced follows the death of the only voter, which may take the end of the log with it.
 func (s *story) doubtUnsynced() {
 	for _, f := range s.folders() {
-		f.unsure, f.confirmed = len(f.earlier) > 0, 0
+		f.unsure = len(f.earlier) > 0
+		f.confirmed = 0
 	}
 }
 

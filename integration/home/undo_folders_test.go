@@ -59,7 +59,8 @@ func (s *study) renameFolder() {
 
 // hideOrPublish moves the notice's folder into Ann's private one, or out of it. Only a snapshot has its last text.
 func (s *study) hideOrPublish() {
-	p, into := s.paperNamed("notice"), "/study"
+	p := s.paperNamed("notice")
+	into := "/study"
 	s.save(p, styles[0])
 	s.pause()
 	s.takeSnapshot()

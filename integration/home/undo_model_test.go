@@ -109,7 +109,8 @@ func (p *paper) present() *draft {
 // end ends the present draft.
 func (p *paper) end(how fate, during period) {
 	d := p.present()
-	d.fate, d.ended = how, during
+	d.fate = how
+	d.ended = during
 	if how == movedAside {
 		p.endBackup(during)
 		p.backup = d
@@ -244,7 +245,8 @@ func (p *paper) at(t time.Time) (exact *draft, alike []*draft) {
 	if i < 0 {
 		return nil, nil
 	}
-	first, last := i, i
+	first := i
+	last := i
 	for first > 0 && p.drafts[first-1].fate == changedInPlace {
 		first--
 	}

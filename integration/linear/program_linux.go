@@ -360,7 +360,9 @@ func (w *worker) list(o Op) bool {
 	}
 	o.Return = clock()
 	for _, name := range Names {
-		o.Name, o.There, o.Ino = name, false, 0
+		o.Name = name
+		o.There = false
+		o.Ino = 0
 		for _, e := range entries {
 			if e.Name() == name {
 				o.There = true

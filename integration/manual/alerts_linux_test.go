@@ -22,7 +22,8 @@ import (
 
 // takeMail serves one connection as a provider's server does, and sends the subject and the text to got.
 func takeMail(conn net.Conn, got chan<- string) {
-	c, known := textproto.NewConn(conn), false
+	c := textproto.NewConn(conn)
+	known := false
 	defer c.Close()
 	for answer := "220 ready"; c.PrintfLine("%s", answer) == nil; {
 		line, err := c.ReadLine()
@@ -34,7 +35,8 @@ func takeMail(conn net.Conn, got chan<- string) {
 		case verb == "AUTH":
 			answer = "334 "
 		case line == base64.StdEncoding.EncodeToString([]byte("\x00ann\x00secret")):
-			answer, known = "235 welcome", true
+			answer = "235 welcome"
+			known = true
 		case !known:
 			answer = "535 wrong login"
 		case verb == "DATA":

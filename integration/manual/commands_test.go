@@ -172,7 +172,8 @@ func (w *writer) prose(text string) {
 			}
 			if code != "" { // the text continues after an example
 				chunks = append(chunks, wrap(words), fence(code))
-				words, code = nil, ""
+				words = nil
+				code = ""
 			}
 			words = append(words, strings.Fields(strings.ReplaceAll(line, "<", `\<`))...)
 		}
@@ -192,12 +193,14 @@ const lineMax = 120
 
 // wrap breaks a paragraph into lines.
 func wrap(words []string) string {
-	text, column := "", 0
+	text := ""
+	column := 0
 	for _, word := range words {
 		switch {
 		case column == 0:
 		case column+1+len(word) > lineMax:
-			text, column = text+"\n", 0
+			text = text + "\n"
+			column = 0
 		default:
 			text, column = text+" ", column+1
 		}

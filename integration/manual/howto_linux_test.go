@@ -27,7 +27,8 @@ type terminal struct {
 
 func (x terminal) command(ctx context.Context, line string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", x.prelude+"\n"+x.places.Replace(line))
-	cmd.Dir, cmd.WaitDelay = x.home, time.Second
+	cmd.Dir = x.home
+	cmd.WaitDelay = time.Second
 	// The user's own variables could lead restic and rclone to real repositories.
 	cmd.Env = append([]string{"HOME=" + x.home,
 		"PATH=" + filepath.Dir(harness.Program("dfsd")) + ":" + os.Getenv("PATH")}, x.env...)

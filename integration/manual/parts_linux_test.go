@@ -49,7 +49,8 @@ func TestPartsOfTheManual(t *testing.T) {
 			parts[m[1]] = append(parts[m[1]], title)
 		}
 	}
-	count, words := 0, 0
+	count := 0
+	words := 0
 	for _, p := range pages(t) {
 		if p.name != "README.md" && len(parts[p.name]) != 1 {
 			t.Errorf("README.md lists %s under %q, want one part", p.name, parts[p.name])

@@ -118,7 +118,8 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 	blocks := uint64(e.Inode.Size) / blockBytes
 	l.say("present %s %d", name, blocks)
 	p := make([]byte, blockBytes)
-	last, first := "", uint64(0)
+	last := ""
+	first := uint64(0)
 	for at := uint64(0); at <= blocks; at++ {
 		what := "end"
 		if at < blocks {
@@ -138,7 +139,8 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 			if last != "" {
 				l.say("holds %s %d %d %s", name, first, at-first, last)
 			}
-			last, first = what, at
+			last = what
+			first = at
 		}
 	}
 	return nil

@@ -116,7 +116,8 @@ func (f *files) records(m *machine) (map[string]bool, error) {
 
 func (f *files) compare(found map[string]bool) error {
 	var lost []string
-	confirmed, starts := 0, 0
+	confirmed := 0
+	starts := 0
 	for _, w := range f.all() {
 		confirmed, starts = confirmed+len(w.confirmed), starts+w.starts
 		for n, c := range w.confirmed {

@@ -30,7 +30,8 @@ var never = map[string][]string{
 
 // layerOf returns the place of a directory in layers, or -1.
 func layerOf(dir string) int {
-	at, longest := -1, 0
+	at := -1
+	longest := 0
 	for i, parts := range layers {
 		for _, p := range parts {
 			if Within(dir, p) && len(p) > longest {

@@ -67,7 +67,8 @@ func (t *totals) printSkips() {
 		}
 	}
 	for _, why := range slices.Sorted(maps.Keys(byReason)) {
-		names, more := byReason[why], ""
+		names := byReason[why]
+		more := ""
 		slices.Sort(names)
 		if len(names) > named {
 			names, more = names[:named], fmt.Sprintf(" and %d more", len(names)-named)

@@ -56,7 +56,8 @@ func (p *Prefix) boot() error {
 	defer log.Close()
 	// The server would otherwise end whenever no program runs. Wine 8 would call itself Windows 7.
 	for _, cmd := range []*exec.Cmd{p.tool("wineserver", "-p"), p.Command("winecfg", "-v", "win10")} {
-		cmd.Stdout, cmd.Stderr = log, log
+		cmd.Stdout = log
+		cmd.Stderr = log
 		if err := cmd.Run(); err != nil {
 			out, _ := os.ReadFile(log.Name())
 			return fmt.Errorf("%v in %s: %w\n%s", cmd, p.Dir, err, out)

@@ -26,7 +26,8 @@ func First[T any](
 	defer cancel()
 	results := make(chan result, len(addrs))
 	errs = make([]error, len(addrs))
-	begun, ended := 0, 0
+	begun := 0
+	ended := 0
 	begin := func() {
 		if begun < len(addrs) && at == "" && ctx.Err() == nil {
 			i := begun

@@ -45,7 +45,8 @@ func ParseDuration(s string) (time.Duration, error) {
 	if monthOrMinute.MatchString(s) {
 		return 0, fault.New("duration", fault.Invalid, "%q: write mo for months, or min for minutes", s)
 	}
-	rest, sum := abbreviate(s), time.Duration(0)
+	rest := abbreviate(s)
+	sum := time.Duration(0)
 	for _, u := range longUnits {
 		number, after, found := strings.Cut(rest, u.letters)
 		if !found {

@@ -94,7 +94,8 @@ func (t *Ticker) leftLocked() time.Duration {
 		every *= 2
 	}
 	if t.standby.On() {
-		every, t.slowed = max(every, StandbyTick), true
+		every = max(every, StandbyTick)
+		t.slowed = true
 	}
 	return every + least - time.Duration((t.last.UnixNano()+int64(least))%int64(every)) - time.Since(t.last)
 }

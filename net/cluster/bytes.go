@@ -8,7 +8,8 @@ func Bytes(n int64) string {
 	if n < 1000 {
 		return strconv.FormatInt(n, 10) + " B"
 	}
-	f, i := float64(n)/1000, 0
+	f := float64(n) / 1000
+	i := 0
 	for f >= 999.95 && i < len(units)-1 {
 		f, i = f/1000, i+1
 	}

@@ -113,7 +113,9 @@ func TestTracker(t *testing.T) {
 	from := func(n byte) netip.AddrPort { return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, n, 1}), 9050) }
 	send := func(n byte, now time.Time) (out []string) {
 		b := peer(n)
-		b.kind, b.Addrs, b.Sent = register, nil, now
+		b.kind = register
+		b.Addrs = nil
+		b.Sent = now
 		for _, p := range d.handle(b.append(nil, key), from(n), now) {
 			if p.beacon.kind != relayed {
 				t.Errorf("sent on as kind %d", p.beacon.kind)

@@ -68,7 +68,8 @@ func (t *table) add(h Heard) (fresh, moved bool) {
 		return false, false
 	}
 	if !known {
-		limit, n := strangersMax, 0
+		limit := strangersMax
+		n := 0
 		if h.Proven {
 			limit = membersMax
 		}

@@ -71,7 +71,9 @@ func (t *tracker) hear(h Heard, from netip.AddrPort, moved bool, known []Heard) 
 // passOn returns the beacon of h for members in other networks.
 func passOn(h Heard) Beacon {
 	b := h.Beacon
-	b.kind, b.Port, b.Addrs = relayed, 0, nil
+	b.kind = relayed
+	b.Port = 0
+	b.Addrs = nil
 	for _, a := range addr.Merge(h.At) {
 		if at, err := netip.ParseAddrPort(a); err == nil && at.Addr().Zone() == "" { // a zone means this machine's link
 			b.Addrs = append(b.Addrs, at)

@@ -24,7 +24,9 @@ func Bound(s *http.Server) { BoundTo(s, connsMax) }
 func BoundTo(s *http.Server, conns int) {
 	c := &connLimit{max: conns}
 	s.ConnState, s.Handler = c.state, crashOnPanic(s.Handler)
-	s.ReadHeaderTimeout, s.IdleTimeout, s.MaxHeaderBytes = AskWithin, idleMax, 16<<10
+	s.ReadHeaderTimeout = AskWithin
+	s.IdleTimeout = idleMax
+	s.MaxHeaderBytes = 16 << 10
 }
 
 // connLimit holds the connections that are waiting for a question, oldest first, and the set of the other ones.

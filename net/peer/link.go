@@ -412,7 +412,9 @@ func (p *pipe) cut(err error) {
 
 // handshake dials the peer and verifies its certificate.
 func (p *pipe) handshake(ctx context.Context) (*conn, error) {
-	proto, best, worst := protoControl, Direct, Relayed
+	proto := protoControl
+	best := Direct
+	worst := Relayed
 	if p.lead != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = p.lead.untilSilent(ctx)

@@ -66,7 +66,8 @@ func (c *conn) watchFlow() {
 	if !c.bulk && received-f.received >= streamBytes {
 		c.wire.tally.streamed.Store(c.net.clock())
 	}
-	f.received, f.frame = received, frame
+	f.received = received
+	f.frame = frame
 	if c.pingIsQueued() {
 		c.net.queued.Store(c.net.clock())
 	}

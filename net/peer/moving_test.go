@@ -32,7 +32,8 @@ func TestCallsLastWhileBytesMove(t *testing.T) {
 		large := blob{make([]byte, 1<<20)} // takes twice the limit
 		var network memnet.Network
 		nets := newGroup(t, 2, func(_ int, o *Options) {
-			o.Network, o.CallTimeout = network.Add(memnet.Link{Rate: 2e6}), limit
+			o.Network = network.Add(memnet.Link{Rate: 2e6})
+			o.CallTimeout = limit
 		})
 		nets[1].Serve(wire.KindBlock, wire.KindBlock,
 			func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) { return large, nil })

@@ -59,7 +59,9 @@ func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				var doubted atomic.Bool
 				nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
-					o.Ping, o.Quiet, o.Idle = 10*time.Millisecond, 200*time.Millisecond, time.Hour
+					o.Ping = 10 * time.Millisecond
+					o.Quiet = 200 * time.Millisecond
+					o.Idle = time.Hour
 					o.Doubted = func(cluster.PeerID) bool { return doubted.Load() }
 				})
 				a, b := nets[0], nets[1]

@@ -72,7 +72,8 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(i int, o *Options) {
 			if i == 0 {
-				o.Ping, o.Silence = 10*time.Millisecond, 600*time.Millisecond
+				o.Ping = 10 * time.Millisecond
+				o.Silence = 600 * time.Millisecond
 			}
 		})
 		block := func(ctx context.Context, _ cluster.PeerID, k wire.Kind, b wire.Body) (wire.Message, error) {
@@ -116,7 +117,8 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var network memnet.Network
 		nets := newGroup(t, 2, func(i int, o *Options) {
-			o.Network, o.Handlers = network.Add(memnet.Link{}), 2
+			o.Network = network.Add(memnet.Link{})
+			o.Handlers = 2
 			o.Ping = 10 * time.Millisecond
 			if i == 0 {
 				o.Silence = time.Second
@@ -189,7 +191,9 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
-			o.Ping, o.Silence, o.Handshake = 10*time.Millisecond, 600*time.Millisecond, time.Hour
+			o.Ping = 10 * time.Millisecond
+			o.Silence = 600 * time.Millisecond
+			o.Handshake = time.Hour
 		})
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
 		r := newRelay(t, nets[1])
@@ -209,7 +213,8 @@ func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 func TestHangingDialCountsAsSilence(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(i int, o *Options) {
-			o.Handshake, o.Quiet = time.Minute, 50*time.Millisecond
+			o.Handshake = time.Minute
+			o.Quiet = 50 * time.Millisecond
 		})
 		deaf := listenBeside(t, nets[1])
 		defer deaf.Close()
@@ -287,7 +292,10 @@ func TestBackoffIsLimited(t *testing.T) {
 
 // A peer that calls us is alive, so we can call back before the end of the back-off.
 func TestIncomingCallEndsBackoff(t *testing.T) {
-	nets := newGroup(t, 2, func(_ int, o *Options) { o.BackoffMin, o.BackoffMax = time.Hour, time.Hour })
+	nets := newGroup(t, 2, func(_ int, o *Options) {
+		o.BackoffMin = time.Hour
+		o.BackoffMax = time.Hour
+	})
 	for _, n := range nets {
 		n.Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	}

@@ -172,8 +172,10 @@ func TestSlowSendersTimeOut(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
-					o.Ping, o.FrameTime = 5*time.Millisecond, 100*time.Millisecond
-					o.Idle, o.Handshake = 500*time.Millisecond, 300*time.Millisecond
+					o.Ping = 5 * time.Millisecond
+					o.FrameTime = 100 * time.Millisecond
+					o.Idle = 500 * time.Millisecond
+					o.Handshake = 300 * time.Millisecond
 				})
 				run(t, nets[1])
 				c := send(t, nets[0], nets[1])
@@ -208,7 +210,8 @@ func TestSlowSendersTimeOut(t *testing.T) {
 func TestFrameOverThinLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
-			o.Ping, o.FrameTime = 5*time.Millisecond, 200*time.Millisecond
+			o.Ping = 5 * time.Millisecond
+			o.FrameTime = 200 * time.Millisecond
 		})
 		run(t, nets[1])
 		frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
@@ -231,7 +234,10 @@ func TestFrameOverThinLink(t *testing.T) {
 
 // A peer that does not read cannot make this side store more than a connection's queue.
 func TestSlowReadersUseLimitedMemory(t *testing.T) {
-	nets := newGroup(t, 2, func(_ int, o *Options) { o.Ping, o.FrameTime = 5*time.Millisecond, 200*time.Millisecond })
+	nets := newGroup(t, 2, func(_ int, o *Options) {
+		o.Ping = 5 * time.Millisecond
+		o.FrameTime = 200 * time.Millisecond
+	})
 	reply := make([]byte, 4<<20)
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
 		func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {

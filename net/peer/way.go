@@ -116,7 +116,8 @@ func (n *Net) open(ctx context.Context, to cluster.PeerID, proto string, best, w
 func (o *opening) run(ctx context.Context) (line, error) {
 	last := o.net.paths.to(o.to)
 	afar := last > Direct
-	ask, search := backAfter, relayAfter
+	ask := backAfter
+	search := relayAfter
 	if afar {
 		ask = 0
 	}

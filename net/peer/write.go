@@ -59,7 +59,8 @@ func (n *Net) encodeAfter(before *outgoing, h wire.Header, m wire.Message) (*out
 func (c *conn) send(ctx context.Context, o *outgoing) error {
 	if len(o.payload) > 0 && o.bytes <= promptMax {
 		o.frame = slices.Concat(append([][]byte{o.frame}, o.payload...)...)
-		o.payload, o.done = nil, nil
+		o.payload = nil
+		o.done = nil
 	}
 	if c.post(o) {
 		return nil

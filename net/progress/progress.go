@@ -53,7 +53,8 @@ func Follow(ctx context.Context, counter func() uint64) (stop func()) {
 		if known && now != last {
 			Report(ctx)
 		}
-		last, known = now, true
+		last = now
+		known = true
 		return pollEvery
 	})
 }

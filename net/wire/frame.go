@@ -85,7 +85,8 @@ func Encode(b []byte, h Header, m Message, limit Limit) (frame []byte, payload [
 			payload = bulk.Payload()
 		}
 	}
-	h.Fields, h.Payload = len(b)-start-HeaderBytes, 0
+	h.Fields = len(b) - start - HeaderBytes
+	h.Payload = 0
 	for _, p := range payload {
 		h.Payload += len(p)
 	}

@@ -68,7 +68,8 @@ type Body struct {
 func (b *Body) Reuse() {
 	if b.spare {
 		bufpool.Put(b.Payload)
-		b.Payload, b.spare = nil, false
+		b.Payload = nil
+		b.spare = false
 	}
 }
 

@@ -124,7 +124,8 @@ func (f *Fit) Free(address int64) (int64, error) {
 	i, _ := slices.BinarySearchFunc(f.holes, hole.Start, func(h Block, at int64) int {
 		return int(min(1, max(-1, h.Start-at)))
 	})
-	low, high := i, i
+	low := i
+	high := i
 	if i > 0 && f.holes[i-1].End() == hole.Start {
 		low--
 		hole = Block{Start: f.holes[low].Start, Size: f.holes[low].Size + hole.Size}

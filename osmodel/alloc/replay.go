@@ -330,12 +330,14 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 	line(0, "empty", draw.Ink)
 	for i, op := range ops[:shown] {
 		s := r.Do(op)
-		words, colour := strings.TrimSpace(op.Verb+" "+op.Name), draw.Ink
+		words := strings.TrimSpace(op.Verb + " " + op.Name)
+		colour := draw.Ink
 		if op.Verb == "allocate" {
 			words += " " + r.Unit.Text(op.Size)
 		}
 		if s.Err != nil {
-			words, colour = words+": fails", draw.Alarm
+			words = words + ": fails"
+			colour = draw.Alarm
 		}
 		line(i+1, words, colour)
 	}

@@ -25,7 +25,8 @@ func Restore(n Name, size int64, used []Block, rover int64) (Allocator, error) {
 	}
 	switch a := a.(type) {
 	case *Fit:
-		a.holes, a.rover = gaps(used, size), rover
+		a.holes = gaps(used, size)
+		a.rover = rover
 		for _, b := range used {
 			a.grant(b.Start, b)
 		}
@@ -73,7 +74,8 @@ func (t *twoLevel) restore(used []Block) {
 		if below != nil {
 			below.above = p
 		}
-		t.pieces[b.Start], below = p, p
+		t.pieces[b.Start] = p
+		below = p
 		if b.Requested > 0 {
 			p.Used = true
 			t.grant(b.Start, b)

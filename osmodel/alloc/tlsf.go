@@ -74,7 +74,8 @@ func (t *twoLevel) remove(p *piece) {
 			t.first &^= 1 << f
 		}
 	}
-	p.prev, p.next = nil, nil
+	p.prev = nil
+	p.next = nil
 }
 
 // find returns a free piece from the lists at or above the class of size.
@@ -107,7 +108,8 @@ func (t *twoLevel) Allocate(size int64) (Grant, error) {
 		if p.above != nil {
 			p.above.below = rest
 		}
-		p.above, p.Size = rest, size
+		p.above = rest
+		p.Size = size
 		t.pieces[rest.Start] = rest
 		t.insert(rest)
 	}

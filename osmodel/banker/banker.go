@@ -178,7 +178,8 @@ func (b *Bank) try(i int, want []int64) bool {
 	if _, safe := b.Safe(); safe {
 		return true
 	}
-	b.available, p.Allocated = available, allocated
+	b.available = available
+	p.Allocated = allocated
 	return false
 }
 
@@ -259,7 +260,8 @@ func (b *Bank) Check(finish func(id string, work []int64)) bool {
 		for i, p := range b.processes {
 			if !done[i] && fits(p, work) {
 				add(work, p.Allocated)
-				done[i], progress = true, true
+				done[i] = true
+				progress = true
 				finish(p.ID, work)
 			}
 		}

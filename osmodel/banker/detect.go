@@ -30,7 +30,8 @@ func Detect(available []int64, holders []Holder) (deadlocked, finished []string)
 		for i, h := range holders {
 			if !done[i] && atMost(h.Request, work) {
 				add(work, h.Allocated)
-				done[i], progress = true, true
+				done[i] = true
+				progress = true
 				finished = append(finished, h.ID)
 			}
 		}

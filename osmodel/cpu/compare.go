@@ -50,7 +50,8 @@ func (c Comparison) Best() (names []discipline.Name, waiting float64) {
 	for _, e := range c.Entries {
 		switch w := e.Result.Mean.Waiting; {
 		case len(names) == 0 || w < waiting:
-			names, waiting = []discipline.Name{e.Name}, w
+			names = []discipline.Name{e.Name}
+			waiting = w
 		case w == waiting:
 			names = append(names, e.Name)
 		}
@@ -85,7 +86,8 @@ func (c Comparison) SVG(title string) *draw.Picture {
 		return p
 	}
 	p.Text(left+chart+10, 42, "start", 11, draw.Faint, "mean waiting")
-	start, end := c.Entries[0].Result.Gantt[0].Start, int64(0)
+	start := c.Entries[0].Result.Gantt[0].Start
+	end := int64(0)
 	for _, e := range c.Entries {
 		end = max(end, start+e.Result.Makespan)
 	}

@@ -98,7 +98,8 @@ func (r Result) margin() float64 {
 // box draws s in the row at y, in the colour of its process.
 func (s Span) box(p *draw.Picture, x func(int64) float64, y float64, rows map[string]int, named bool) {
 	w := max(x(s.End)-x(s.Start), 0.5)
-	fill, label := draw.Ink, ""
+	fill := draw.Ink
+	label := ""
 	switch s.Kind {
 	case Run:
 		fill = draw.Colour(rows[s.ID])
@@ -106,7 +107,8 @@ func (s Span) box(p *draw.Picture, x func(int64) float64, y float64, rows map[st
 			label = s.ID
 		}
 	case Idle:
-		fill, label = draw.Empty, "idle"
+		fill = draw.Empty
+		label = "idle"
 	}
 	p.Box(x(s.Start), y+4, w, row-8, fill, within(label, w))
 }
@@ -133,7 +135,8 @@ func (r Result) legend() string {
 
 // axis draws the times at which slices meet, as many as are readable.
 func axis(p *draw.Picture, gantt []Span, d Decimals, x func(int64) float64, bottom float64) {
-	lastText, lastLine := -1e9, -1e9
+	lastText := -1e9
+	lastLine := -1e9
 	at := func(t int64) {
 		if x(t)-lastLine < 2 {
 			return

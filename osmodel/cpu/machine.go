@@ -185,7 +185,8 @@ func (m *machine) dispatch(c *core) {
 	if c.last != i || m.idled(c) {
 		m.noteRun(i)
 	}
-	c.running, c.last = i, i
+	c.running = i
+	c.last = i
 	c.sliceEnd = 0
 	if slice > 0 {
 		c.sliceEnd = m.now + slice

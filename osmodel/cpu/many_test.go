@@ -52,7 +52,8 @@ func TestEveryScheduleOfManyCPUs(t *testing.T) {
 			}
 		}
 		for tick := got.Gantt[0].Start; tick < end; tick++ {
-			there, running := 0, 0
+			there := 0
+			running := 0
 			for i, p := range ps {
 				if p.Arrival <= tick && tick < got.Processes[i].Completion {
 					there++

@@ -26,7 +26,8 @@ func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
 	}
 	st := make([]state, len(ps))
 	var ready []int
-	left, running := len(ps), -1
+	left := len(ps)
+	running := -1
 	for i, p := range ps {
 		st[i].rest, st[i].wake = p.Bursts[0], p.Arrival
 	}
@@ -149,7 +150,8 @@ func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
 			s.ran++
 			s.used++
 			if s.used >= allotment {
-				s.level, s.used = min(s.level+1, levels-1), 0
+				s.level = min(s.level+1, levels-1)
+				s.used = 0
 			}
 		}
 	}

@@ -165,7 +165,8 @@ func TestSemaphoreInvariant(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		posts, done := 0, 0
+		posts := 0
+		done := 0
 		var order []string
 		for i := range 200 {
 			who := fmt.Sprint(i)
@@ -439,7 +440,8 @@ func TestNothingIsLostInTheBuffer(t *testing.T) {
 	for s := *seed; s < *seed+100; s++ {
 		stage := Buffer(3, 5, 2, false)
 		stage.Play(rand.New(rand.NewPCG(s, 4)), 10_000)
-		puts, takes := 0, 0
+		puts := 0
+		takes := 0
 		for _, line := range stage.Log {
 			switch {
 			case strings.Contains(line, "puts"):

@@ -63,7 +63,8 @@ func (q *Queue) TrySend(m Message) (wakes []Wake, notify string, err error) {
 	}
 	q.insert(m)
 	if len(q.messages) == 1 {
-		notify, q.notify = q.notify, ""
+		notify = q.notify
+		q.notify = ""
 	}
 	return nil, notify, nil
 }

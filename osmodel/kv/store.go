@@ -87,7 +87,8 @@ func (s *Store) Commit(t Txn) (Outcome, error) {
 	before, size := maps.Clone(s.entries), s.bytes
 	o := Run(s, t, s.revision+1)
 	if len(s.entries) > max(s.o.Keys, len(before)) || s.bytes > max(s.o.Bytes, size) {
-		s.entries, s.bytes = before, size
+		s.entries = before
+		s.bytes = size
 		return Outcome{}, ErrFull
 	}
 	s.note(o.Events)

@@ -85,7 +85,8 @@ func (r Result) SVG(title string) *draw.Picture {
 		p.Text(x+cell/2, top-8, "middle", 12, draw.Ink, page)
 		pages[s.Frame], ok[s.Frame] = s.Page, true
 		for f := range rows {
-			fill, words := draw.Empty, ""
+			fill := draw.Empty
+			words := ""
 			if ok[f] {
 				fill, words = "#ffffff", r.Labels.Text(pages[f])
 			}

@@ -158,7 +158,8 @@ func refsOf(lines []trace.Line, pageOf func(trace.Line, string) (int64, error)) 
 		for _, word := range l.Words {
 			var ref Ref
 			if last := len(word) - 1; last > 0 && strings.EqualFold(word[last:], "w") {
-				word, ref.Write = word[:last], true
+				word = word[:last]
+				ref.Write = true
 			}
 			ref.Page, err = pageOf(l, word)
 			if err != nil {

@@ -235,7 +235,10 @@ func (t *Table) Exit(pid PID, status int) error {
 
 // end makes a living process a zombie, and reaps it if its parent is init.
 func (t *Table) end(p *Process, status int) {
-	p.State, p.Status, p.Stopped, p.Pending = Zombie, status, false, nil
+	p.State = Zombie
+	p.Status = status
+	p.Stopped = false
+	p.Pending = nil
 	for _, id := range p.Children {
 		t.adopt(t.procs[id])
 	}
@@ -341,7 +344,10 @@ func (t *Table) RemoveNode(node string) ([]PID, error) {
 		if p.Alive() {
 			p.Status = StatusKill
 		}
-		p.State, p.Children, p.Stopped, p.Pending = Zombie, nil, false, nil
+		p.State = Zombie
+		p.Children = nil
+		p.Stopped = false
+		p.Pending = nil
 	}
 	for _, id := range gone {
 		p := t.procs[id]

@@ -20,7 +20,8 @@ func unwrapCells(text string) string {
 		return text
 	}
 	var b strings.Builder
-	breaks, comment := 0, false
+	breaks := 0
+	comment := false
 	for text != "" {
 		if m := quotedCell.FindStringSubmatch(text); m != nil && !comment && !dittoMarks.MatchString(m[1]) {
 			b.WriteString(strings.ReplaceAll(m[1], "\n", " "))
@@ -33,7 +34,8 @@ func unwrapCells(text string) string {
 		b.WriteString(text[:end+1])
 		if text[end] == '\n' {
 			b.WriteString(strings.Repeat("#\n", breaks))
-			breaks, comment = 0, false
+			breaks = 0
+			comment = false
 		} else if at := strings.IndexByte(text[:end], '#'); at == 0 || (at > 0 && at < end-1) { // not "Process #"
 			comment = true
 		}

@@ -78,7 +78,8 @@ func (f Form) findHeader(rows []row, sep rune) (best header, index int) {
 	for i, r := range rows[:min(len(rows), headerWithin)] {
 		h, ok := n.header(r, rows[i+1:], sep)
 		if ok && !f.isTitleOrData(h) && !f.standsApart(h, rows[i:], sep) && (index < 0 || h.grade() > best.grade()) {
-			best, index = h, i
+			best = h
+			index = i
 		}
 	}
 	return best, index
@@ -121,14 +122,16 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 			}
 			width := h.width
 			if s == '\t' && indent > 0 && width == indent+len(cells) { // the first columns have no name
-				h, indent = n.locate(append(make([]string, indent), cells...)), 0
+				h = n.locate(append(make([]string, indent), cells...))
+				indent = 0
 				h.width = width
 			}
 			h = n.widen(h, s)
 			h.sep, h.indent, h.literal = s, indent, h.literal && !strings.ContainsFunc(text, unicode.IsDigit)
 			if !ok || cmp.Or(min(h.grade(), 1)-min(best.grade(), 1), h.columns()-best.columns(),
 				fit(h)-fit(best)) > 0 {
-				best, ok = h, true
+				best = h
+				ok = true
 			}
 		}
 	}
@@ -160,7 +163,8 @@ func (n names) locate(cells []string) header {
 	for i, cell := range cells {
 		m, ok := n.find(cell)
 		if cell == "" && vector >= 0 { // merged cells are saved as empty ones
-			m, ok = match{column: vector}, true
+			m = match{column: vector}
+			ok = true
 		}
 		vector = -1
 		if !ok {

@@ -51,7 +51,8 @@ type List struct {
 
 // Read returns the items of each line, or nil unless text is one such list. Titles without digits may stand above it.
 func (f List) Read(text string) []Line {
-	texts, labelled := strings.Split(text, "\n"), 0
+	texts := strings.Split(text, "\n")
+	labelled := 0
 	for i, line := range texts {
 		data, comment, _ := strings.Cut(line, "#")
 		if groupedDigits.MatchString(data) && strings.Contains(data, ", ") { // "1,200, 300"

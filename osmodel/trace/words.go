@@ -26,7 +26,8 @@ func split(line string, sep rune) []string {
 	}
 	words, all := bySpace, !slices.ContainsFunc(bySpace, func(w string) bool { return !quoted(w) })
 	if sep != 0 && sep != space {
-		words, all = cut(line, sep), true
+		words = cut(line, sep)
+		all = true
 	}
 	for i, w := range words {
 		w = strings.TrimSpace(w)

@@ -48,7 +48,8 @@ func tarjan(n int, out [][]int) (group []int) {
 	index, low, on := make([]int, n), make([]int, n), make([]bool, n)
 	group = make([]int, n)
 	var stack []int
-	next, groups := 1, 0
+	next := 1
+	groups := 0
 	var visit func(int)
 	visit = func(v int) {
 		index[v], low[v], on[v] = next, next, true

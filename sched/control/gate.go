@@ -157,7 +157,8 @@ func (g *Gate) answerWhile(ctx context.Context, box *inbox, f *fields) (map[stri
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	box.conn.SetReadDeadline(time.Time{})
-	heard, left := make(chan struct{}), false
+	heard := make(chan struct{})
+	left := false
 	go func() {
 		defer close(heard)
 		if box.gone(ctx) { // otherwise the client has sent its next message

@@ -179,7 +179,9 @@ var (
 // readObject reads a JSON object up to its closing brace, and at most limit bytes. It calls part whenever partBytes
 // more are about to be read. The text between the braces may be invalid.
 func readObject(in io.ByteReader, limit int, part func()) (body []byte, err error) {
-	depth, quoted, escaped := 0, false, false
+	depth := 0
+	quoted := false
+	escaped := false
 	for {
 		if len(body)%partBytes == 0 {
 			part()

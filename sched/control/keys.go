@@ -134,7 +134,8 @@ func (k *keys) watch(ctx context.Context, q KVAsk) (doc Entries, err error) {
 		}
 	})
 	if fault.KindOf(err) == fault.Timeout { // no change: the client asks again from Next
-		doc, err = Entries{Schema: Schema, Entries: []Entry{}}, nil
+		doc = Entries{Schema: Schema, Entries: []Entry{}}
+		err = nil
 	}
 	doc.AgeNS, doc.Next = 0, next
 	return doc, err

@@ -77,7 +77,8 @@ func (q *quotas) set(ctx context.Context, a QuotaAsk) (Quota, error) {
 func limitsText(limits map[string]*QuotaLimit) string {
 	var parts []string
 	for _, of := range slices.Sorted(maps.Keys(limits)) {
-		l, value := limits[of], "none"
+		l := limits[of]
+		value := "none"
 		if l != nil {
 			value = strconv.FormatUint(l.Most, 10)
 			if l.Within > 0 {

@@ -9,7 +9,8 @@ import (
 
 // Every change of something that a result depends on changes the digest. Tasks that may have other effects have none.
 func TestSameResultDigest(t *testing.T) {
-	yes, no := true, false
+	yes := true
+	no := false
 	var none plane.RunOptions
 	file := []plane.Input{{Ino: 1, Written: 5}}
 	plain := TaskAsk{Program: []byte("def main(x): return x"), Function: "main", Args: []byte("[1]")}

@@ -43,7 +43,9 @@ func (t *tasks) history(ctx context.Context, f TaskFilter) (Tasks, error) {
 		for _, ended := range slices.Backward(r.Tasks) {
 			if x := t.describe(ended); len(doc.Tasks) < most && visible(ctx, &ended) && f.selects(&x) {
 				if f.Brief {
-					x.Result, x.Error, x.Command = nil, "", nil
+					x.Result = nil
+					x.Error = ""
+					x.Command = nil
 				}
 				doc.Tasks = append(doc.Tasks, x)
 			}

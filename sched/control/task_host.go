@@ -174,7 +174,8 @@ func (h *Host) kv(ctx context.Context, name string, a hostAsk) (any, error) {
 	case "kv.cas":
 		is := kv.Condition{Key: a.Key, Field: kv.Value, Value: plain(a.Old)}
 		if len(a.Old) == 0 || string(a.Old) == "null" {
-			is.Value, is.Absent = nil, true
+			is.Value = nil
+			is.Absent = true
 		}
 		op.If = []kv.Condition{is}
 		op.Then = []kv.Step{{Do: kv.Set, Key: a.Key, Value: plain(a.New)}}

@@ -81,7 +81,8 @@ func (s *submitter) op(ctx context.Context, a TaskAsk, languages *chooser) (op *
 		if a.Array.Last < a.Array.First || a.Array.Last-a.Array.First >= plane.TasksAtOnce {
 			return nil, fault.New("task submit", fault.Invalid, "an array has 1 to %d tasks", plane.TasksAtOnce)
 		}
-		op.AtOnce, op.Tasks = a.Array.AtOnce, nil
+		op.AtOnce = a.Array.AtOnce
+		op.Tasks = nil
 		shared := spec.Env
 		for i := range a.Array.Last - a.Array.First + 1 {
 			spec.Index = a.Array.First + i

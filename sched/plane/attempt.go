@@ -116,7 +116,8 @@ func (o *Finish) record(m *machine, s *Schedule) error {
 	}
 	t.Ending = o.Ending
 	if t.Private != "" {
-		t.Result, t.Error = nil, ""
+		t.Result = nil
+		t.Error = ""
 	}
 	m.endAttempt(s, &t)
 	switch {
@@ -130,13 +131,15 @@ func (o *Finish) record(m *machine, s *Schedule) error {
 		if o.GiveBack {
 			t.Attempt--
 		}
-		t.State, t.Moving = TaskPending, false
+		t.State = TaskPending
+		t.Moving = false
 		s.Pending++
 		m.makeReady(s, &t)
 		m.saveTask(&t)
 	case t.Failures < t.Retries && !o.NoRetry:
 		t.Failures++
-		t.State, t.Waits = TaskPending, ForBackoff
+		t.State = TaskPending
+		t.Waits = ForBackoff
 		s.Pending++
 		m.arm(Alarm{ID: t.ID, After: int64(backoff(t.Failures))})
 		m.saveTask(&t)
@@ -216,7 +219,8 @@ func (m *machine) loseTask(id uint64) {
 	case t.Once, t.Lost >= LostMax:
 		m.end(s, &t, TaskFailed)
 	default:
-		t.State, t.Moving = TaskPending, false
+		t.State = TaskPending
+		t.Moving = false
 		s.Pending++
 		m.makeReady(s, &t)
 		m.saveTask(&t)
@@ -339,8 +343,14 @@ func (o *Retry) apply(m *machine) (Result, error) {
 	m.delete(key(keyEnded, t.end, t.ID))
 	s.Remembered--
 	s.Pending++
-	t.State, t.Cancelled, t.Moving, t.Failures, t.Lost, t.end = TaskPending, false, false, 0, 0, 0
-	t.Submitted, t.After = m.c.Time, nil
+	t.State = TaskPending
+	t.Cancelled = false
+	t.Moving = false
+	t.Failures = 0
+	t.Lost = 0
+	t.end = 0
+	t.Submitted = m.c.Time
+	t.After = nil
 	if !m.waitsForItsPeer(&t) {
 		t.OnlyPeer = ""
 	}

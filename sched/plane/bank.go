@@ -350,7 +350,8 @@ func (b *Bank) take(model *banker.Bank) {
 	for _, p := range model.Processes() {
 		ps = append(ps, Banker{Name: p.ID, Session: b.session(p.ID), Claim: p.Max, Allocated: p.Allocated})
 	}
-	b.Processes, b.Waiting = ps, nil
+	b.Processes = ps
+	b.Waiting = nil
 	for _, r := range model.Waiting() {
 		b.Waiting = append(b.Waiting, BankWait{r.ID, r.Want, uint64(r.Overtaken)})
 	}

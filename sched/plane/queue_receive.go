@@ -164,7 +164,8 @@ func (m *machine) requeue(name string, receipt uint64) {
 	m.disown(msg.Holder, keyFlight, flightName(name, receipt))
 	q.InFlight--
 	q.Bytes -= uint64(len(msg.Body))
-	msg.Receipt, msg.Holder = 0, 0
+	msg.Receipt = 0
+	msg.Holder = 0
 	if msg.For != 0 && !slices.Contains(q.Subscribers, msg.For) {
 		m.saveQueue(&q) // its only receiver has gone
 		return
@@ -183,7 +184,10 @@ func (m *machine) deadLetter(dead string, msg Message, from string) bool {
 	if err != nil || q.room(len(msg.Body), 1) != nil {
 		return false
 	}
-	msg.Number, msg.From, msg.Tries, msg.For = m.token(), from, 0, 0
+	msg.Number = m.token()
+	msg.From = from
+	msg.Tries = 0
+	msg.For = 0
 	m.ready(&q, msg)
 	q.Sent++
 	m.saveQueue(&q)

@@ -65,7 +65,8 @@ func TestMemoryQuotas(t *testing.T) {
 	w := newWorld(t)
 	by := func(user, k, v string) *Commit {
 		op := set(k, v)
-		op.User, op.Peer = user, "host-a"
+		op.User = user
+		op.Peer = "host-a"
 		return op
 	}
 	w.ok(&SetQuota{Account: "user:ann", Limits: []Limit{{Of: OfKeys, Most: 2}, {Of: OfBytes, Most: 10}}})

@@ -14,7 +14,8 @@ func TestResultFromTheFutureIsNotUsed(t *testing.T) {
 		w := newWorld(t)
 		w.raw(state.Encode(state.SetLevel{Level: now}))
 		spec := program("sq.py")
-		spec.Same, spec.TrustCache = []byte("a"), true
+		spec.Same = []byte("a")
+		spec.TrustCache = true
 		w.ahead = 30 * 24 * time.Hour
 		id := w.submit(spec)
 		w.ok(ended(id, w.take(w.session("host-a"), id), 0))

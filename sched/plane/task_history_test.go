@@ -55,7 +55,8 @@ func TestResultsAreUsedAgain(t *testing.T) {
 	}
 	run := func(id uint64, code int64, repeatable bool) uint64 {
 		done := ended(id, w.take(s, id), code)
-		done.Result, done.Repeatable = fmt.Append(nil, id), repeatable
+		done.Result = fmt.Append(nil, id)
+		done.Repeatable = repeatable
 		w.ok(done)
 		return id
 	}
@@ -112,7 +113,8 @@ func TestConfidential(t *testing.T) {
 	}
 	token := w.ok(&Take{Session: s, Peer: "host-b", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
 	told := ended(id, token, 0)
-	told.Result, told.Error = []byte("1"), "secret"
+	told.Result = []byte("1")
+	told.Error = "secret"
 	w.ok(told)
 	if x := w.task(id); x.State != TaskDone || len(x.Result)+len(x.Error) != 0 {
 		t.Fatalf("%+v", x)
@@ -139,7 +141,8 @@ func TestExpectedTimesOfSimilarTasks(t *testing.T) {
 		t.Errorf("%v, want %v", expected, want)
 	}
 	unknown, alike, quick := program("new.py"), program("sq.py"), program("quick")
-	alike.Like, quick.Estimate = []uint64{2, 100}, 3
+	alike.Like = []uint64{2, 100}
+	quick.Estimate = 3
 	a := w.submit(unknown, alike, quick)
 	if got := w.work(); !slices.Equal(got, []uint64{a + 2, a + 1, a}) {
 		t.Errorf("%v after %d", got, a)

@@ -44,7 +44,8 @@ func playTasks(t *testing.T, r *rand.Rand) {
 				if len(ids) > 0 && r.IntN(3) == 0 {
 					s.After = []uint64{any(ids), any(ids)}
 				} else if r.IntN(4) == 0 {
-					s.Same, s.TrustCache = []byte{byte(r.IntN(5))}, true
+					s.Same = []byte{byte(r.IntN(5))}
+					s.TrustCache = true
 				}
 				op.Tasks[i] = s
 			}

@@ -52,7 +52,8 @@ func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
 	if from <= c.Compacted && c.Compacted > 0 {
 		return nil, fault.New("kv watch", fault.Stale, "revision %d: the history begins at %d", from, c.Compacted+1)
 	}
-	size, full := 0, false
+	size := 0
+	full := false
 	err = each(v.r, key(keyEvent), key(keyEvent, from), unbounded, func(e *event) bool {
 		if full = full || (len(es) > 0 && e.Modified != es[len(es)-1].Modified &&
 			(len(es) >= limit || size > askedBytes)); full {

@@ -57,7 +57,9 @@ func executableCommand(program []byte, copied, original string) (argv, env []str
 	if !isScript || !strings.Contains(line, "/") || strings.ContainsAny(line, "\r\x00") {
 		return []string{copied}, nil
 	}
-	interpreter, option := line, "" // the kernel splits the line only once
+	// The kernel splits the line only once.
+	interpreter := line
+	option := ""
 	if i := strings.IndexAny(line, " \t"); i >= 0 {
 		interpreter, option = line[:i], strings.TrimLeft(line[i:], " \t")
 	}

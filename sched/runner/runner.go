@@ -79,9 +79,11 @@ func New(o Options) (*Runner, error) {
 	}
 	python := Ability{Runtime: Python}
 	if runtime.GOOS != "linux" {
-		python.Missing, python.Fix = "python3 programs need Linux", "run it on a peer with Linux"
+		python.Missing = "python3 programs need Linux"
+		python.Fix = "run it on a peer with Linux"
 	} else if r.python = findPython(); r.python == "" {
-		python.Missing, python.Fix = "there is no python3 in /usr/bin", "install the package python3"
+		python.Missing = "there is no python3 in /usr/bin"
+		python.Fix = "install the package python3"
 	}
 	r.abilities = []Ability{
 		{Runtime: Starlark, Missing: worker}, {Runtime: Wasm, Missing: worker},

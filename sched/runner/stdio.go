@@ -37,7 +37,9 @@ func (s *stdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 	j := &s.p.job
 	if j.Terminal != nil {
 		t, err := s.terminal(*j.Terminal)
-		p.Stdin, p.Stdout, p.Stderr = t, t, t
+		p.Stdin = t
+		p.Stdout = t
+		p.Stderr = t
 		return p, conn, err
 	}
 	var err error

@@ -237,7 +237,10 @@ func truncate(s string, limit int) string { return s[:min(len(s), limit)] }
 func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
 	op.Error = truncate(op.Error, plane.ErrorMax)
 	if len(op.Result) > plane.ResultMax {
-		op.Result, op.Cause, op.ExitCode, op.NoRetry = nil, "too much output", 1, true
+		op.Result = nil
+		op.Cause = "too much output"
+		op.ExitCode = 1
+		op.NoRetry = true
 		op.Error = fmt.Sprintf("a result has at most %d bytes: write it into a file on the drive", plane.ResultMax)
 	}
 	for ctx.Err() == nil {

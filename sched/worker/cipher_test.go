@@ -45,7 +45,8 @@ func TestTasksAreEncrypted(t *testing.T) {
 		names = append(names, name)
 		cipher.Begin()
 	}
-	old, found := 0, false
+	old := 0
+	found := false
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err

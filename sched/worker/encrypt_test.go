@@ -52,7 +52,9 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 		for at, ended := int64(0), false; !ended; {
 			ps, next, end, err := w.Read(t.Context(), task, 1, at)
 			must(err)
-			all[at], at, ended = ps, next, end
+			all[at] = ps
+			at = next
+			ended = end
 		}
 		return all
 	}

@@ -294,7 +294,8 @@ func (l *lab) anyEnded(first, n uint64) bool {
 // submitSurely submits through a peer that is never cut off.
 func (l *lab) submitSurely(s plane.Spec) uint64 {
 	l.t.Helper()
-	s.Runtime, s.Home = "auto", "host-a"
+	s.Runtime = "auto"
+	s.Home = "host-a"
 	if s.Name == "" {
 		s.Name = "sleep"
 	}

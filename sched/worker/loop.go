@@ -23,7 +23,8 @@ func (w *Worker) requestStepIn(d time.Duration) {
 		if w.stepTimer != nil {
 			w.stepTimer.Stop()
 		}
-		w.stepTimer, w.stepAt = time.AfterFunc(d, w.requestStep), at
+		w.stepTimer = time.AfterFunc(d, w.requestStep)
+		w.stepAt = at
 	}
 }
 
@@ -149,7 +150,8 @@ func (w *Worker) recordDuration(d time.Duration) {
 // tasks that are assigned to this peer. If upToDate is true, step first catches up with the leader, which needs a
 // quorum. Otherwise it reads this peer's copy of the state as it is, although that copy may lag.
 func (w *Worker) step(ctx context.Context, upToDate bool) error {
-	w.full, w.unused = false, false
+	w.full = false
+	w.unused = false
 	if w.stepTimer != nil {
 		w.stepTimer.Stop()
 		w.stepTimer = nil

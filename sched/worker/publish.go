@@ -47,7 +47,8 @@ func (j *Job) asOwner(fn func(mount string) error) error {
 }
 
 func makeAttemptDir(j *Job, mount string, token uint64) error {
-	out, mode := j.Task.Out, fs.FileMode(0o755)
+	out := j.Task.Out
+	mode := fs.FileMode(0o755)
 	if o, _ := j.Task.RunOptions(); o.Umask != nil {
 		mode = fs.ModePerm &^ fs.FileMode(*o.Umask)
 	}

@@ -144,7 +144,8 @@ func (w *Worker) loadSecret(j *Job) error {
 	}
 	private, home := j.Task.Private, j.Task.Home
 	j.Task.Spec, j.Program, j.Restored = s.Spec, s.Program, s.Checkpoint
-	j.Task.Private, j.Task.Home = private, home
+	j.Task.Private = private
+	j.Task.Home = home
 	return nil
 }
 

@@ -174,9 +174,11 @@ func TestTasksOfADeadPeerRunElsewhere(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		id := l.submit(sleep(time.Minute))
 		time.Sleep(10 * time.Second)
-		dead, other := l.hosts[0], "host-b"
+		dead := l.hosts[0]
+		other := "host-b"
 		if l.task(id).Peer == other {
-			dead, other = l.hosts[1], "host-a"
+			dead = l.hosts[1]
+			other = "host-a"
 		}
 		dead.crash()
 		begun := time.Now()
@@ -322,7 +324,8 @@ func TestOpenShellsTakeNoSlot(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		l := newLab(t, 1)
 		shell := sleep(time.Hour)
-		shell.Columns, shell.Rows = 80, 24
+		shell.Columns = 80
+		shell.Rows = 24
 		first := l.submit(shell, shell, shell, shell)
 		for i := range uint64(4) {
 			for l.task(first+i).State != plane.TaskRunning {

@@ -67,7 +67,8 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	if drained {
 		w.endAllLocked(false)
 	}
-	left, back := 0, false
+	left := 0
+	back := false
 	for _, a := range w.attempts {
 		back = back || a.giveBack
 		if !a.isDone() {
@@ -123,7 +124,8 @@ func (w *Worker) Signal(_ context.Context, task uint64, name string, grace *time
 			continue
 		}
 		if grace != nil {
-			a.grace, a.ending = grace, true
+			a.grace = grace
+			a.ending = true
 			w.stopLocked(a)
 			return nil
 		}

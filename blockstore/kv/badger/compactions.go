@@ -157,9 +157,12 @@ func (c *compactions) readLocked() error {
 		}
 		b, offset = b[n:], offset+int64(n)
 	}
-	c.manifest, c.offset = info, offset
+	c.manifest = info
+	c.offset = offset
 	if fresh {
-		c.done, c.failed, c.recorded = nil, nil, nil
+		c.done = nil
+		c.failed = nil
+		c.recorded = nil
 		for _, one := range c.running {
 			one.blind = true
 		}

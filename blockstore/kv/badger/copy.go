@@ -18,7 +18,8 @@ import (
 func Copy(from, to string) (closed bool, err error) {
 	const op = "kv copy"
 	entries, err := disk.ReadOnly(from).Entries()
-	newest, name := 0, ""
+	newest := 0
+	name := ""
 	for _, e := range entries {
 		if n, err := strconv.Atoi(e.Name()); err == nil && e.IsDir() && n > newest {
 			newest, name = n, e.Name()
@@ -42,7 +43,8 @@ func Copy(from, to string) (closed bool, err error) {
 	// end unnoticed. The oldest log is then still right as far as it goes, but later ones are not.
 	was, err := disk.ReadOnly(from).ReadFile("BOOT", 1<<10)
 	closed = errors.Is(err, os.ErrNotExist)
-	allLogs, hasLog := closed || disk.BootOf(from).Lasted(disk.Boot(was)), false
+	allLogs := closed || disk.BootOf(from).Lasted(disk.Boot(was))
+	hasLog := false
 	slices.Sort(files)
 	for _, file := range files {
 		if filepath.Ext(file) == ".mem" {

@@ -204,7 +204,8 @@ func TestEveryByteIsVerified(t *testing.T) {
 			write(name, b)
 		}
 		for _, name := range slices.Concat(files.named(".sst"), files.named("MANIFEST"), files.named("KEYREGISTRY")) {
-			whole, first := files[name], 0
+			whole := files[name]
+			first := 0
 			if o.Key == nil && strings.HasSuffix(name, "KEYREGISTRY") {
 				first = registryNonce // a plain registry does not use its nonce
 			}

@@ -100,9 +100,11 @@ func (gen *generation) limitPayload(version uint64) error {
 		return nil // the limit only saves memory
 	}
 	if now != p.memtable {
-		p.memtable, p.checked = now, 0
+		p.memtable = now
+		p.checked = 0
 	}
-	p.checked, p.recent = p.checked+p.recent, 0
+	p.checked = p.checked + p.recent
+	p.recent = 0
 	if p.checked < payloadMax {
 		return nil
 	}

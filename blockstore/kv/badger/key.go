@@ -143,7 +143,8 @@ func (s *Store) Encrypt() error {
 	if old != r.gen { // closed or wiped meanwhile
 		return errors.Join(next.close(), os.RemoveAll(dir))
 	}
-	next.copyOf, old.wiped = old.dir, true
+	next.copyOf = old.dir
+	old.wiped = true
 	s.gen, s.durable = next, s.newest
 	return s.releaseLocked(old)
 }

@@ -95,7 +95,8 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 
 func TestKeysOfStores(t *testing.T) {
 	dir := t.TempDir()
-	o, on := encrypting, false
+	o := encrypting
+	on := false
 	o.Encrypt = func() bool { return on }
 	s := open(t, dir, o)
 	write := func(version uint64) {
@@ -148,7 +149,8 @@ func TestKeysOfStores(t *testing.T) {
 // A plain store is encrypted while it is used. Readers and a transaction that began before go on, and every version
 // from the floor on can still be read.
 func TestEncryptInUse(t *testing.T) {
-	dir, on := t.TempDir(), false
+	dir := t.TempDir()
+	on := false
 	o := encrypting
 	o.Encrypt = func() bool { return on }
 	s := open(t, dir, o)

@@ -51,7 +51,8 @@ func TestPatchOfACopy(t *testing.T) {
 			check(err)
 			s, err := Open(dir, o)
 			check(err)
-			r, lost := s.At(1), 0
+			r := s.At(1)
+			lost := 0
 			for i := range keys {
 				v, _, err := r.Get(name(i))
 				check(err)

@@ -50,7 +50,8 @@ func testModel(t *testing.T, s kv.Store) {
 	var open []held
 	look := func(r kv.Reader, of map[string]string, what string) {
 		t.Helper()
-		prefix, from := "", ""
+		prefix := ""
+		from := ""
 		switch rng.IntN(4) {
 		case 0:
 			prefix = key()[:1]

@@ -297,7 +297,8 @@ func (f *Fake) Recover(_ context.Context, yes bool) (admin.Recovery, error) {
 	r := admin.Recovery{Peer: f.status.Self.Name, Epoch: f.status.Cluster.Epoch, Index: f.status.Cluster.Index,
 		Unreachable: []string{"host-b"}}
 	if f.status.Cluster.Leader != "" {
-		r.Refused, r.Next = "the cluster has a leader", "dfsctl status"
+		r.Refused = "the cluster has a leader"
+		r.Next = "dfsctl status"
 	}
 	r.Begun = yes && r.Refused == ""
 	if r.Begun {

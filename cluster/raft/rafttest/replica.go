@@ -154,7 +154,8 @@ func (r *Replica) Start() {
 // restore opens the machine, and brings it to the index at which the Core begins. It reports whether that is possible.
 func (r *Replica) restore() bool {
 	log := r.log
-	r.machine, r.durable = r.host.Open(), 0
+	r.machine = r.host.Open()
+	r.durable = 0
 	r.checkRestart()
 	if a := r.machine.Applied(); a+1 < log.First() || a > log.Last() {
 		r.host.Wipe()
@@ -220,7 +221,9 @@ func (r *Replica) tick() {
 	if pause := r.Core.Pause(); pause != raft.Tick {
 		r.skipped += raft.Tick
 		if r.skipped >= pause {
-			r.resting, r.behind, r.skipped = false, false, 0
+			r.resting = false
+			r.behind = false
+			r.skipped = 0
 			r.Core.Doze(r.Clock())
 		}
 		return
@@ -234,7 +237,8 @@ func (r *Replica) tick() {
 		r.Core.Tick(r.Clock())
 	}
 	r.Core.Tick(r.Clock())
-	r.resting, r.behind = r.Core.Steady(), false
+	r.resting = r.Core.Steady()
+	r.behind = false
 	if st := r.Core.Status(r.Clock()); st.Leading && st.Term != r.term {
 		r.c.Counts.Elections++
 		r.term = st.Term
@@ -411,7 +415,9 @@ func (r *Replica) Crash(power bool) {
 	if r.HasUnsynced() {
 		r.atRisk = r.Through
 	}
-	r.Core, r.resting, r.behind = nil, false, false
+	r.Core = nil
+	r.resting = false
+	r.behind = false
 	c.Net.Forget(r.ID)
 	c.Net.Down(r.ID)
 	if power {

@@ -152,7 +152,8 @@ func (r *Remains) take(rec record, each func(Entry)) {
 			each(e)
 			r.Term = max(r.Term, e.Term)
 			if e.Index > r.Last {
-				r.Last, r.Hole = e.Index, false
+				r.Last = e.Index
+				r.Hole = false
 			}
 		}
 	case kindHard:

@@ -283,7 +283,10 @@ func (l *Log) replay(seg *segment, records []placed) error {
 			return err
 		}
 		l.segs = []*segment{seg}
-		l.base, l.slots, l.firstCached, l.cachedBytes = h.base, nil, 0, 0
+		l.base = h.base
+		l.slots = nil
+		l.firstCached = 0
+		l.cachedBytes = 0
 	case h.base.Index > l.last():
 		return fault.New("log replay", fault.Corrupt, "segment %d goes on after entry %d, the log has %d to %d",
 			seg.seq, h.base.Index, l.base.Index+1, l.last())

@@ -86,7 +86,8 @@ func (l *ReadOnly) take(seg *segment, rec record, off int64) {
 		if err != nil {
 			return
 		}
-		l.Commit, l.Ragged = max(l.Commit, h.hard.Commit), false
+		l.Commit = max(l.Commit, h.hard.Commit)
+		l.Ragged = false
 		l.cutFrom(h.base.Index + 1)
 		if last := l.Last(); h.reset || last.Term > h.base.Term || (last.Index == h.base.Index && last != h.base) {
 			l.known = nil // they are obsolete, or a lost segment had replaced some of them
@@ -97,7 +98,8 @@ func (l *ReadOnly) take(seg *segment, rec record, off int64) {
 	case kindEntry, kindSecret:
 		if e, err := readEntry(rec.payload); err == nil {
 			l.cutFrom(e.Index)
-			l.known, l.Ragged = append(l.known, position{Mark{e.Index, e.Term}, seg, off, len(e.Data)}), false
+			l.known = append(l.known, position{Mark{e.Index, e.Term}, seg, off, len(e.Data)})
+			l.Ragged = false
 		}
 	case kindHard:
 		d := wire.NewReader(rec.payload)

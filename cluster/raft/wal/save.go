@@ -25,7 +25,8 @@ func (l *Log) Save(batches ...Batch) error {
 
 func (l *Log) save(batches []Batch) error {
 	l.noteSynced()
-	lazy, late := true, true
+	lazy := true
+	late := true
 	for _, b := range batches {
 		if err := l.add(b); err != nil {
 			return err

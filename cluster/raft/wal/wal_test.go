@@ -156,7 +156,8 @@ func powerCuts(t *testing.T, seed uint64) error {
 		if l == nil {
 			var opened *Log
 			o := small
-			o.SegmentBytes, o.CacheBytes = 2<<10, 1<<10
+			o.SegmentBytes = 2 << 10
+			o.CacheBytes = 1 << 10
 			if opened, err = Open(d, "me", o); err == nil {
 				l = opened
 				base = Mark{l.First() - 1, 0}

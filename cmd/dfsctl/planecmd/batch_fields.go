@@ -149,7 +149,8 @@ func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, e
 		err = json.Unmarshal(object, &t)
 	}
 	if t.Out != "" && !path.IsAbs(t.Out) { // a path on the drive is absolute
-		files.out, t.Out = t.Out, ""
+		files.out = t.Out
+		t.Out = ""
 	}
 	return t, files, err
 }

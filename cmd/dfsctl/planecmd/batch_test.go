@@ -25,7 +25,8 @@ func readBatch(t *testing.T, text string) ([]control.BatchTask, error) {
 }
 
 func TestBatchInput(t *testing.T) {
-	one, two := `{"program": "print(1)"}`, `{"command": ["echo", "x"]}`
+	one := `{"program": "print(1)"}`
+	two := `{"command": ["echo", "x"]}`
 	for _, text := range []string{
 		one + "\n" + two + "\n", one + two, one + " " + two, "\n" + one + "\n\n" + two, "[" + one + "," + two + "]",
 		"[\n" + one + ",\n" + two + "\n]\n", "[" + one + "]\n" + two,

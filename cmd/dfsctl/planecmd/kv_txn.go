@@ -128,10 +128,12 @@ func parseCondition(s string) (x control.KVIf, err error) {
 	}
 	x = control.KVIf{Key: s[:i], Is: s[i : i+1], Value: []byte(s[i+1:])}
 	if key, ok := strings.CutSuffix(x.Key, "!"); ok && x.Is == "=" {
-		x.Key, x.Is = key, "!="
+		x.Key = key
+		x.Is = "!="
 	}
 	if key, field, ok := strings.Cut(x.Key, "@"); ok {
-		x.Key, x.Field = key, field
+		x.Key = key
+		x.Field = field
 		if _, err := fmt.Sscan(human.Ungrouped(string(x.Value)), &x.Number); err != nil {
 			return x, bad
 		}

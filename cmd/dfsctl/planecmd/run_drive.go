@@ -44,7 +44,8 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 // placeDrive sets where the task finds the drive, and returns the path within the drive for one below the mount m. A
 // task gets the whole drive, so it cannot get it at the place of a bound directory.
 func placeDrive(ask *control.TaskAsk, mounts []mounttab.Mount, m mounttab.Mount, below string) (string, error) {
-	whole, ok := m, true
+	whole := m
+	ok := true
 	if m.Root != "" {
 		whole, ok = mounttab.WholeDrive(mounts, m.Data)
 	}

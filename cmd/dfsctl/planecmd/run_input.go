@@ -48,7 +48,8 @@ func terminalOf(c *cobra.Command) (fd int, columns, rows uint16, err error) {
 		fd = int(f.Fd())
 		width, height, err := term.GetSize(fd)
 		if err != nil || width == 0 || height == 0 { // the size is unknown
-			width, height = 80, 24
+			width = 80
+			height = 24
 		}
 		return fd, uint16(width), uint16(height), nil
 	}
@@ -126,7 +127,8 @@ func (a *inputSender) send(ctx context.Context, id string) {
 		case b, more := <-typed:
 			ask.Data = b
 			if !more {
-				ask.End, typed = true, nil
+				ask.End = true
+				typed = nil
 			}
 		case <-resized:
 		case <-tick.C:

@@ -205,7 +205,8 @@ func writeWaiting(w io.Writer, c cpu.Comparison, width int) {
 	for _, e := range c.Entries {
 		end = max(end, e.Result.Makespan)
 	}
-	curves, peak := make([]curve, len(c.Entries)), 0.0
+	curves := make([]curve, len(c.Entries))
+	peak := 0.0
 	for i, e := range c.Entries {
 		curves[i] = newCurve(width, end)
 		first := e.Result.Gantt[0].Start

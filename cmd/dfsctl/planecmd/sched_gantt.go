@@ -116,7 +116,8 @@ func span(all []lane) (end int64) {
 // writeGantt draws tasks in lines of at most width characters. The number of lines is limited, however many tasks there
 // are.
 func writeGantt(w io.Writer, all []lane, width int) {
-	tasks, name := 0, 0
+	tasks := 0
+	name := 0
 	for _, l := range all {
 		tasks += len(l.Tasks)
 		name = max(name, len(l.Peer))
@@ -158,7 +159,8 @@ func writeLoads(w io.Writer, all []lane, chart int) {
 		curve curve
 	}
 	var peers []*load
-	end, peak := span(all), 0.0
+	end := span(all)
+	peak := 0.0
 	for _, l := range all { // ordered by peer
 		if len(peers) == 0 || peers[len(peers)-1].peer != l.Peer {
 			peers = append(peers, &load{peer: l.Peer, curve: newCurve(chart, end)})

@@ -69,7 +69,8 @@ func (c *copier) copy(from, to entry, only []string) error {
 	first, linked := c.links[a.ino]
 	if linked {
 		if err = os.Link(first.at(), to.at()); oserr.Is(err, syscall.EXDEV) { // a quota lies between the names
-			linked, err = c.try("hard links", err), nil
+			linked = c.try("hard links", err)
+			err = nil
 		}
 	}
 	switch {

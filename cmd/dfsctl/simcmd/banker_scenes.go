@@ -52,7 +52,8 @@ func bankerScenes(f *film, p banker.Problem) {
 			}
 		}
 		s := bankScene(f, b, nil)
-		s.Text, s.Row = sentence(func(w io.Writer) { bankerLine(w, newBankerStep(step)) }), row
+		s.Text = sentence(func(w io.Writer) { bankerLine(w, newBankerStep(step)) })
+		s.Row = row
 		s.Tone = cmp.Or(toneIf(step.Outcome == banker.Granted, good), toneIf(step.Outcome == banker.Waits, warn), bad)
 		f.add(s)
 	}
@@ -93,7 +94,8 @@ func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
 	case len(processes) == 0:
 		s.Text = "safe: nobody is registered"
 	case !safe:
-		s.Text, s.Tone = "unsafe: no other need fits into work "+vector(work), bad
+		s.Text = "unsafe: no other need fits into work " + vector(work)
+		s.Tone = bad
 		for i, p := range processes {
 			s.Grid.Rows[i][3].Tone = toneIf(!slices.Contains(order, p.ID), bad)
 		}

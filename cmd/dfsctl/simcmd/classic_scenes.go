@@ -27,7 +27,8 @@ func classicScenes(f *film, problem string, d classicDoc) {
 		for _, who := range actors {
 			move := mark{Text: last[who], Tone: toneIf(who == m.Who, changed)}
 			if slices.Contains(waiting, who) {
-				move.Note, move.Tone = "waits", warn
+				move.Note = "waits"
+				move.Tone = warn
 			}
 			s.Grid.Rows = append(s.Grid.Rows, []mark{f.named(who), move})
 		}
@@ -36,7 +37,8 @@ func classicScenes(f *film, problem string, d classicDoc) {
 				slices.DeleteFunc(slices.Clone(waiting), func(who string) bool { return last[who] != what })...))
 		}
 		if i == len(d.Moves)-1 {
-			s.Text, s.Tone = s.Text+"; "+classicEnd(d), good
+			s.Text = s.Text + "; " + classicEnd(d)
+			s.Tone = good
 			if len(d.Deadlocked) > 0 {
 				s.Tone = bad
 			}

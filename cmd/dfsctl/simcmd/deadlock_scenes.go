@@ -177,7 +177,8 @@ func chaseScenes(f *film, places layout, g *waitfor.Graph, c *deadlockChase) {
 	for _, p := range c.Probes {
 		s := graphScene(places, g, "", "")
 		text := fmt.Sprintf("(%s, %s, %s)", p.Initiator, p.From, p.To)
-		s.Text, s.Tone = fmt.Sprintf("%s sends the probe %s to %s", p.From, text, p.To), ""
+		s.Text = fmt.Sprintf("%s sends the probe %s to %s", p.From, text, p.To)
+		s.Tone = ""
 		for i, e := range s.Graphs[1].Edges {
 			s.Graphs[1].Edges[i].Tone = toneIf(circle[e.From].name == p.From && circle[e.To].name == p.To, changed)
 		}
@@ -212,7 +213,8 @@ func preventionScenes(f *film, places layout, lines []trace.Line, last *waitfor.
 		s := graphScene(places, g, m.Process, m.Resource)
 		victim := map[waitfor.Verdict]string{waitfor.Die: m.Process, waitfor.Wound: m.Holder}[m.Verdict]
 		if victim != "" {
-			rolledBack.Items, s.Tone = append(rolledBack.Items, mark{Text: victim, Tone: warn}), warn
+			rolledBack.Items = append(rolledBack.Items, mark{Text: victim, Tone: warn})
+			s.Tone = warn
 		}
 		s.Text, s.Queues = d.Meetings[i].String(), []queue{age, rolledBack}
 		s.Row = 1 + slices.IndexFunc(lines, func(l trace.Line) bool {

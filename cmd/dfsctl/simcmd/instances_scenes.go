@@ -44,7 +44,8 @@ func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
 		work = after
 	}
 	s := snapshotScene(f, places, last, d, turns, trace.Line{})
-	s.Text, s.Tone = sentence(func(w io.Writer) { instancesText(w, d, finish) }), good
+	s.Text = sentence(func(w io.Writer) { instancesText(w, d, finish) })
+	s.Tone = good
 	if len(d.Deadlocked) > 0 {
 		s.Tone = bad
 	}

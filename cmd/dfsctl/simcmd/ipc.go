@@ -267,7 +267,8 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 }
 
 func ipcText(w io.Writer, title string, d ipcDoc) {
-	waits, errors := 0, 0
+	waits := 0
+	errors := 0
 	for _, s := range d.Steps {
 		switch s.Outcome {
 		case "waits":

@@ -62,7 +62,8 @@ func pagingScenes(f *film, refs []paging.Ref, d pagingDoc, tlbs [][]paging.Mappi
 	}
 	f.Rows = append(f.Rows, "fault")
 	policy := paging.Name(d.Policy)
-	i, faults := 0, 0
+	i := 0
+	faults := 0
 	_, _ = paging.Watch(refs, d.Frames, policy, func(step paging.Step, m paging.Memory) bool { // it had no error for d
 		cells := frameCells(policy, m, d.Labels, d.Frames)
 		cells[step.Frame].Tone = good
@@ -147,7 +148,8 @@ func workingSetScenes(f *film, steps []paging.WorkingSetStep, d pagingDoc, windo
 		set = slices.DeleteFunc(set, func(page int64) bool { return slices.Contains(step.Dropped, page) })
 		mine := good
 		if step.Fault {
-			set, mine = append(set, step.Page), bad
+			set = append(set, step.Page)
+			mine = bad
 		}
 		cells := make([]mark, d.Frames)
 		for k, page := range set {

@@ -157,7 +157,8 @@ func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, 
 	o.Failures /= 100
 	if f.Changed("trace") {
 		if !f.Changed("years") && !f.Changed("failures") {
-			o.Years, o.Failures = 0, 0
+			o.Years = 0
+			o.Failures = 0
 		}
 		o.Steps, err = readSteps(c, f)
 		if err != nil {

@@ -120,7 +120,8 @@ func TestSheetsAreTheirProblems(t *testing.T) {
 			text += "\n" + strings.Join(row, ";")
 		}
 		got := labOf(t, text, append([]string{e.Kind, "--trace", "-"}, e.Flags...)...)
-		got.Settings, want.Settings = nil, nil
+		got.Settings = nil
+		want.Settings = nil
 		if len(want.Scenes) < 2 || want.Cut != "" || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %+v\nwant %+v", e.Name, got, want)
 		}

@@ -120,7 +120,8 @@ func newSchedDoc(n discipline.Name, r cpu.Result) schedDoc {
 // schedOptions reads the flags.
 func schedOptions(f *pflag.FlagSet, d cpu.Decimals) (o cpu.Options, err error) {
 	name, _ := f.GetString("discipline")
-	o.Name, o.Decimals = discipline.Name(name), d
+	o.Name = discipline.Name(name)
+	o.Decimals = d
 	if !slices.Contains(discipline.Names, o.Name) {
 		return o, fmt.Errorf("unknown discipline %q, want one of %v", name, discipline.Names)
 	}

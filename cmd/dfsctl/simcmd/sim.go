@@ -214,7 +214,8 @@ func exerciseFlags(f *pflag.FlagSet, words []string) error {
 	// These flags describe the problem itself, so they apply to every algorithm.
 	keep := []string{"--holes", "--size", "--frames", "--page-bytes", "--levels", "--tlb"}
 	for i := 0; i < len(words); i++ {
-		name, value := words[i], "true"
+		name := words[i]
+		value := "true"
 		if i+1 < len(words) && !strings.HasPrefix(words[i+1], "--") {
 			i++
 			value = words[i]

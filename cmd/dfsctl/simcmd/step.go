@@ -44,7 +44,8 @@ func walk(in io.Reader, out io.Writer, s *solution) error {
 				fmt.Fprintf(out, "there are steps 1 to %d\n", s.steps)
 				continue
 			}
-			i, moved = to-1, true
+			i = to - 1
+			moved = true
 		}
 	}
 	return nil

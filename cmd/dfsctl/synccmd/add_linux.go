@@ -63,7 +63,8 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
 	c.RunE = body(p, func(c call, args []string) error {
-		a.call, a.doc.Schema = c, admin.Schema
+		a.call = c
+		a.doc.Schema = admin.Schema
 		return a.run(args[0], args[1])
 	})
 	return c

@@ -162,7 +162,8 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 		there = there.Behind(plan.mode, gid, false)
 	}
 	if a.private && !there.Nobody {
-		plan.Close, there.Nobody = []string{"."}, true
+		plan.Close = []string{"."}
+		there.Nobody = true
 	} else {
 		plan.Exposed = p.exposed(inner)
 	}

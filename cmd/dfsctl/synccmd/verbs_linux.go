@@ -121,7 +121,8 @@ func listCommand(p Progress) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			folders, unread = []keeper.Folder{f}, nil
+			folders = []keeper.Folder{f}
+			unread = nil
 		}
 		return cmp.Or(unread, c.list(folders, *wait, func(f keeper.Folder) (keeper.Report, error) {
 			if *wait && c.store.Kept(f) {

@@ -35,7 +35,8 @@ type condition struct {
 func parseIf(text string) (lists []ifList, err error) {
 	bad := badRequest("the header If is malformed")
 	var list ifList
-	open, not := false, false
+	open := false
+	not := false
 	enclosed := func(end string) (inner string, ok bool) {
 		inner, text, ok = strings.Cut(text[1:], end)
 		return inner, ok && inner != ""

@@ -108,7 +108,8 @@ func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time
 	case wait > 0:
 		return false, false, wait
 	case ofLogin || subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1:
-		ok, s.known = true, true
+		ok = true
+		s.known = true
 	case slices.Contains(s.last[:], sum): // devices that repeat old passwords must not lock out their household
 		return false, false, 0
 	default:

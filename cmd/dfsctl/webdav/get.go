@@ -25,9 +25,11 @@ func (q *request) get() error {
 	if info.IsDir() {
 		return q.page()
 	}
-	kind, how := typeOf(q.name), "inline"
+	kind := typeOf(q.name)
+	how := "inline"
 	if !slices.Contains(harmless, kind) {
-		kind, how = "application/octet-stream", "attachment"
+		kind = "application/octet-stream"
+		how = "attachment"
 	} else if kind == "text/plain" {
 		kind += "; charset=utf-8"
 	}

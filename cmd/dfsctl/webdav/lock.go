@@ -159,14 +159,17 @@ func (q *request) answerLock(status int, l lock, now time.Time) error {
 }
 
 func (q *request) describeLock(l lock, now time.Time) string {
-	scope, depth := "exclusive", "0"
+	scope := "exclusive"
+	depth := "0"
 	if l.shared {
 		scope = "shared"
 	}
 	if l.deep {
 		depth = infinity
 	}
-	token, root := "", "." // a lock above the visitor's root appears at that root
+	// A lock above the visitor's root appears at that root.
+	token := ""
+	root := "."
 	if l.token != "" {
 		token = "<D:locktoken><D:href>" + l.token + "</D:href></D:locktoken>"
 	}

@@ -123,12 +123,14 @@ func (q *request) describe(e entry, f query) (string, error) {
 	}
 	var found, absent strings.Builder
 	for i, name := range names {
-		text, ok := "", false
+		text := ""
+		ok := false
 		if name.Space == dav {
 			text, ok = q.computed(name.Local, e)
 			text = tag(name, "", text)
 		} else if at := indexOf(stored, name); at >= 0 {
-			text, ok = stored[at].xml, true
+			text = stored[at].xml
+			ok = true
 		}
 		switch {
 		case ok && f.namesOnly:

@@ -49,7 +49,8 @@ func (c *redirectConn) Read(p []byte) (int, error) {
 // seem to work, and reveal the password with each request.
 func redirect(r *http.Request) *http.Response {
 	to := url.URL{Scheme: "https", Host: r.Host, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
-	status, text := http.StatusTemporaryRedirect, "use https:// in the address\n"
+	status := http.StatusTemporaryRedirect
+	text := "use https:// in the address\n"
 	h := http.Header{"Content-Type": {"text/plain"}}
 	if r.Header.Get("Authorization") != "" {
 		status, text = http.StatusBadRequest, "the password was sent without encryption: "+text

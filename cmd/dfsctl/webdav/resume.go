@@ -44,12 +44,16 @@ func (u *upload) release() {
 	if u.meter != nil {
 		u.meter.release()
 	}
-	u.draft, u.meter, u.received, u.sum = nil, nil, 0, 0
+	u.draft = nil
+	u.meter = nil
+	u.received = 0
+	u.sum = 0
 }
 
 func (u *upload) end(failure error) {
 	u.release()
-	u.ended, u.failure = true, failure
+	u.ended = true
+	u.failure = failure
 }
 
 // part is the share of one request in an upload.

@@ -67,14 +67,20 @@ func (t *uploadTable) expire(now time.Time) {
 
 // trim removes a visitor's uploads that are beyond the limits, and returns them.
 func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*keptUpload) {
-	all, paused, ended := t.byVisitor[visitor], 0, 0
+	all := t.byVisitor[visitor]
+	paused := 0
+	ended := 0
 	for i, u := range slices.Backward(all) {
 		if u.requests > 0 {
 			continue
 		}
-		count, most, lasts := &paused, pausedMax, pausedLasts
+		count := &paused
+		most := pausedMax
+		lasts := pausedLasts
 		if u.ended {
-			count, most, lasts = &ended, endedMax, endedLasts
+			count = &ended
+			most = endedMax
+			lasts = endedLasts
 		}
 		*count++
 		if *count > most || now.Sub(u.used) > lasts {

@@ -71,7 +71,8 @@ func (q *request) admit(row access.Row) (err error) {
 	if !inside {
 		return refusal{http.StatusForbidden, "the server now serves another directory"}
 	}
-	q.row, q.dir = row, dir
+	q.row = row
+	q.dir = dir
 	if row.Kind == access.File {
 		q.dir, q.file = path.Dir(dir), path.Base(dir)
 	}

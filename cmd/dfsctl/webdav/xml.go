@@ -62,7 +62,8 @@ func newDecoder(text []byte) *xml.Decoder {
 func parseXML(text []byte) (*element, error) {
 	bad := badRequest("the body is no valid XML")
 	d := newDecoder(text)
-	open, count := []*element{{}}, 0
+	open := []*element{{}}
+	count := 0
 	for {
 		token, err := d.Token()
 		if err == io.EOF {

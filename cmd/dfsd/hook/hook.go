@@ -251,7 +251,9 @@ func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 		if runtime.GOOS == "windows" {
 			c = exec.CommandContext(ctx, "cmd", "/C", h.target)
 		}
-		c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(text), out, out
+		c.Stdin = bytes.NewReader(text)
+		c.Stdout = out
+		c.Stderr = out
 		message := e.Peer + ": " + e.Text // a person may see nothing else
 		c.Env = append(os.Environ(), "DFS_EVENT_KIND="+e.Kind, "DFS_EVENT_TEXT="+message, "DFS_EVENT_PEER="+e.Peer,
 			"DFS_EVENT_SEVERITY="+e.Severity)

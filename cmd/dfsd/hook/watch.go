@@ -65,7 +65,8 @@ func (h *Hook) watch(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case events := <-answers:
-			silent, limit = 0, silentAfter
+			silent = 0
+			limit = silentAfter
 			waiting = h.tellStuck(ctx, events, waiting)
 		case <-tick.C:
 			if h.looping.Swap(false) {

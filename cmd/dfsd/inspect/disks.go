@@ -158,7 +158,8 @@ func (o *Observer) diskMetrics() (all []admin.Metric) {
 			continue
 		}
 		seen[d.Path] = true
-		label, up := []admin.Label{{Name: "disk", Value: d.Path}}, 1.0
+		label := []admin.Label{{Name: "disk", Value: d.Path}}
+		up := 1.0
 		if d.Out() {
 			up = 0
 		}

@@ -155,7 +155,8 @@ func (e exposure) caveat(v cluster.View, lost meta.Amount) (clause string) {
 	most := lost.Bytes()
 	for _, p := range v.Peers {
 		if only := e.sole[p.ID].Bytes(); only > most {
-			clause, most = fmt.Sprintf("; %s depends on %s alone", e.amount(only), p.Name), only
+			clause = fmt.Sprintf("; %s depends on %s alone", e.amount(only), p.Name)
+			most = only
 		}
 	}
 	switch {
@@ -170,11 +171,14 @@ func (e exposure) caveat(v cluster.View, lost meta.Amount) (clause string) {
 // nextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose failure
 // costs most.
 func (e exposure) nextFailure(v cluster.View) string {
-	voters, there := 0, 0
-	too, more := "", ""
+	voters := 0
+	there := 0
+	too := ""
+	more := ""
 	for i := range v.Peers {
 		if v.Peers[i].Seen == cluster.Dead && !v.Peers[i].Optional() {
-			too, more = " too", " more"
+			too = " too"
+			more = " more"
 		}
 		if v.Peers[i].Voter {
 			voters++
@@ -192,7 +196,9 @@ func (e exposure) nextFailure(v cluster.View) string {
 		}
 		stops, only := critical && p.Voter, e.sole[p.ID]
 		if (stops && !worstStops) || (stops == worstStops && only.Blocks > lost.Blocks) {
-			worst, worstStops, lost = p.Name, stops, only
+			worst = p.Name
+			worstStops = stops
+			lost = only
 		}
 	}
 	until := "most voters are back"

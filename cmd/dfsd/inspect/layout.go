@@ -164,7 +164,8 @@ func (in *Inspector) directory(ctx context.Context, path string) (top meta.Inode
 // below calls fn for all files and directories below a directory, once for each inode. elsewhere says that a file also
 // has a name outside. It leaves out the contents of the directories that the user may not list, and counts these.
 func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool)) (int, error) {
-	who, shut := actorOf(ctx, in.IDs, in.Roster.Role()), 0
+	who := actorOf(ctx, in.IDs, in.Roster.Role())
+	shut := 0
 	linked := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
 		for after, more := meta.Cursor(0), true; more; {

@@ -21,7 +21,8 @@ func linkOf(net *peer.Net, members *roster.Roster, id cluster.PeerID) (link, rel
 // soleRelay returns the name of the only machine that connects the others, or "" if the links of this peer do not show
 // one. relays reports whether this peer relays connections now.
 func soleRelay(s admin.Status, relays bool) string {
-	links, relay := map[string]int{}, ""
+	links := map[string]int{}
+	relay := ""
 	others := 0
 	for _, p := range s.Peers {
 		if p.ID != s.Self.ID && p.State != cluster.Dead.String() {

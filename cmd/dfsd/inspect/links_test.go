@@ -31,7 +31,8 @@ func TestSoleRelay(t *testing.T) {
 			case "relayed":
 				p.Relay = "b"
 			case "dead":
-				p.State, p.Link = link, ""
+				p.State = link
+				p.Link = ""
 			}
 			s.Peers = append(s.Peers, p)
 		}

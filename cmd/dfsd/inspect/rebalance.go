@@ -107,7 +107,8 @@ func (b *Balancer) Progress() (s admin.Balancing) {
 	s.Began, s.Ended = moment(known.Began), moment(known.Ended)
 	switch {
 	case known.Held:
-		s.State, s.LeftBytes = admin.BalancingStopped, 0
+		s.State = admin.BalancingStopped
+		s.LeftBytes = 0
 	case known.Runs() && b.Store.Safety().Repairable.Extents > 0:
 		s.State = admin.BalancingWaits
 	case known.Runs() || known.Wanted:

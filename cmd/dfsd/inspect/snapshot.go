@@ -192,7 +192,8 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 			return err
 		}
 		freed, inTrash, err := trash.FreedBy(ctx, c.v, doomed)
-		doc.FreedBytes, doc.TrashBytes = &freed, inTrash
+		doc.FreedBytes = &freed
+		doc.TrashBytes = inTrash
 		return err
 	})
 	for _, x := range doomed {

@@ -183,7 +183,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		}
 	}
 	if s.Self.Removed { // the return of other machines would not help
-		s.Self.Advice, s.Self.Meanwhile = "", ""
+		s.Self.Advice = ""
+		s.Self.Meanwhile = ""
 	}
 	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
 	uncopied := o.Upkeep.Checkpoints.CopyProblem()
@@ -199,7 +200,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	case unready != "":
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, unready+" is starting or stopping"
 	case safety.Moving:
-		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "moved files are getting the layouts of their directories"
+		s.Cluster.Health = admin.Degraded
+		s.Cluster.Reason = "moved files are getting the layouts of their directories"
 	}
 	if why := o.Members.Refusal(); why != "" {
 		s.Cluster.Reason = why
@@ -234,7 +236,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 
 // meanwhile says how to get at the files if this peer does not serve because most voters are silent.
 func (o *Observer) meanwhile(v cluster.View) string {
-	all, silent := 0, 0
+	all := 0
+	silent := 0
 	for _, p := range v.Peers {
 		if p.Voter {
 			all++

@@ -16,7 +16,10 @@ func TestHealth(t *testing.T) {
 	}
 	well := []cluster.Peer{peer("a", cluster.Alive, cluster.Alive), peer("b", cluster.Draining, cluster.Alive)}
 	status := func(change ...func(*admin.Status)) (s admin.Status) {
-		s.Cluster.Leader, s.Cluster.Voters, s.Cluster.VotersTarget, s.Self.Ready = "a", 1, 1, true
+		s.Cluster.Leader = "a"
+		s.Cluster.Voters = 1
+		s.Cluster.VotersTarget = 1
+		s.Self.Ready = true
 		for _, f := range change {
 			f(&s)
 		}
@@ -31,7 +34,10 @@ func TestHealth(t *testing.T) {
 		{"well", well, status(), admin.Healthy, ""},
 		{"no leader", well, status(func(s *admin.Status) { s.Cluster.Leader = "" }), admin.Unavailable,
 			"no voter is known"},
-		{"not ready", well, status(func(s *admin.Status) { s.Self.Ready, s.Self.Reason = false, "starting" }),
+		{"not ready", well, status(func(s *admin.Status) {
+			s.Self.Ready = false
+			s.Self.Reason = "starting"
+		}),
 			admin.Unavailable, "starting"},
 		{"away", []cluster.Peer{well[0], peer("b", cluster.Alive, cluster.Dead),
 			peer("c", cluster.Lost, cluster.Alive)}, status(), admin.Degraded, "b is away, c is leaving"},

@@ -74,7 +74,8 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 		if err := in.describeDirectory(ctx, v, &l); err != nil {
 			return err
 		}
-		counted, room := map[meta.Ino]bool{}, listBytes
+		counted := map[meta.Ino]bool{}
+		room := listBytes
 		for _, it := range found.Rows {
 			st, err := v.Stat(it.Ino)
 			room -= len(it.Path)

@@ -180,7 +180,8 @@ func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 		if err := errors.Join(aerr, lerr); err != nil {
 			return doc, fault.Wrap("sessions", err)
 		}
-		x.Alone, x.Locks = len(alone), locks
+		x.Alone = len(alone)
+		x.Locks = locks
 		doc.Sessions = append(doc.Sessions, x)
 	}
 	slices.SortFunc(doc.Sessions,

@@ -32,7 +32,8 @@ func (o *Observer) ifStopped(v cluster.View, e exposure) string {
 		}
 		return ""
 	}
-	all, others := 0, 0
+	all := 0
+	others := 0
 	for _, p := range v.Peers {
 		if p.Voter {
 			all++

@@ -89,7 +89,8 @@ func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.Watch
 	}
 	at, err := watchedPath(v, who, string(ask.Path))
 	if errors.Is(err, fault.NotExist) && ask.From > 0 { // its removal may be among the events
-		at, err = path.Join("/", string(ask.Path)), nil
+		at = path.Join("/", string(ask.Path))
+		err = nil
 	}
 	ask.Path = admin.Path(at)
 	if ask.From == 0 {

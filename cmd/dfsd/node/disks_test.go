@@ -22,7 +22,8 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		dir, disk, ctx := t.TempDir(), t.TempDir(), t.Context()
 		withDisk := func(c *Config) {
-			c.Disks, c.Grace.Vanished = []disks.Setting{{Path: disk, Limit: 1 << 29}}, time.Hour
+			c.Disks = []disks.Setting{{Path: disk, Limit: 1 << 29}}
+			c.Grace.Vanished = time.Hour
 			c.Capacity = 1 << 28
 		}
 		a := up(t, filepath.Join(dir, "a"), withDisk)
@@ -81,7 +82,10 @@ func TestLateDiskRaisesNoAlarm(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir, disk := t.TempDir(), t.TempDir()
-		withDisk := func(c *Config) { c.Disks, c.Capacity = []disks.Setting{{Path: disk, Limit: 1 << 29}}, 1<<10 }
+		withDisk := func(c *Config) {
+			c.Disks = []disks.Setting{{Path: disk, Limit: 1 << 29}}
+			c.Capacity = 1 << 10
+		}
 		a := up(t, filepath.Join(dir, "a"), withDisk)
 		a.write("f", content(20))
 		a.until("all is on disk", a.durable)

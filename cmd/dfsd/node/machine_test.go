@@ -46,7 +46,8 @@ func config(t testing.TB, data string, change ...func(*Config)) Config {
 	}
 	if found, fake := hosts.Load(t); fake {
 		host := found.(*memnet.Host)
-		cfg.Listen, cfg.NoBeacon = host.FreeAddr(), true
+		cfg.Listen = host.FreeAddr()
+		cfg.NoBeacon = true
 		local := host.FreeAddr()
 		sockets.Store(data, local)
 		cfg.Machine = &Machine{

@@ -49,9 +49,11 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 		toA, toB := a.plane(), b.plane()
 		ctx := t.Context()
 		for i := range 20 {
-			from, at := a, toB
+			from := a
+			at := toB
 			if i%2 == 1 {
-				from, at = b, toA
+				from = b
+				at = toA
 			}
 			want := string(rune('a' + i))
 			from.planeOp(setKey("k", want))

@@ -17,7 +17,10 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		small := func(c *Config) { c.Capacity, c.BalanceAfter = 16<<20, time.Second }
+		small := func(c *Config) {
+			c.Capacity = 16 << 20
+			c.BalanceAfter = time.Second
+		}
 		a := up(t, filepath.Join(dir, "a"), small)
 		b := up(t, filepath.Join(dir, "b"), a.token(), small)
 		a.until("all is well", a.healthy)

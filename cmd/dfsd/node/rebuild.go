@@ -126,7 +126,8 @@ func (n *Node) mendState(fn func(*state.Machine) error) error {
 
 func (n *Node) closeState() (err error) {
 	if n.state != nil {
-		err, n.state = n.state.Close(), nil
+		err = n.state.Close()
+		n.state = nil
 	}
 	return err
 }

@@ -40,7 +40,8 @@ func TestOnlyAFullPeerSweepsOutsideItsHours(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onFakeClock(t, func(t *testing.T) {
 				a := up(t, filepath.Join(t.TempDir(), "a"), func(c *Config) {
-					c.Capacity, c.SweepEvery = capacity, 10*time.Second
+					c.Capacity = capacity
+					c.SweepEvery = 10 * time.Second
 					c.UpkeepHours = clock.Hours{From: 10 * time.Minute, Length: time.Second}
 				})
 				note := blockstore.Note{Ino: uint64(a.write("kept", content(3))), Session: 1 << 40}

@@ -198,7 +198,8 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 		}
 		now := clock.Boot()
 		if !p.Leading.Load() || now-looked > stage.StoppedAfter {
-			looked, leadsSince = now, now
+			looked = now
+			leadsSince = now
 			continue
 		}
 		var wg sync.WaitGroup

@@ -33,7 +33,10 @@ func typing(t *testing.T, lines []string) *os.File {
 
 func TestMachinesAndTheirLoss(t *testing.T) {
 	fresh := func(s *state) {
-		s.member, s.running, s.lingers, s.data = false, false, true, "/var/lib/dfs"
+		s.member = false
+		s.running = false
+		s.lingers = true
+		s.data = "/var/lib/dfs"
 		s.places = []place{{s.data, 3e9}, {"/srv/disk/dfs-data", 40e9}}
 		s.checkData = func(string, bool) error { return nil }
 	}
@@ -144,7 +147,8 @@ func TestALaptopPromisesNoReportOfTheServer(t *testing.T) {
 	for kind, want := range map[string]string{laptop: "does not report a dead server", sometimesOff: "each reports"} {
 		var out strings.Builder
 		p := newPlanner(&dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, tty: typing(t, nil)})
-		p.joins, p.kind = true, kind
+		p.joins = true
+		p.kind = kind
 		p.planAlert()
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%s: %s", kind, &out)

@@ -82,7 +82,9 @@ func (p *planner) done() bool { return len(p.topics) == 0 }
 
 // plan returns the steps of all further topics that can be decided in this state.
 func (p *planner) plan(s state) ([]step, error) {
-	p.state, p.steps, p.lookAgain = s, nil, false
+	p.state = s
+	p.steps = nil
+	p.lookAgain = false
 	p.planStandstill()
 	for ; !p.done() && !p.lookAgain && p.err == nil; p.topics = p.topics[1:] {
 		p.topics[0]()

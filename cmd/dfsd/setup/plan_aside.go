@@ -93,6 +93,8 @@ func (p *planner) offerAside() bool {
 	}
 	p.askForToken()
 	p.add("stop the peer, and put the old drive aside", "dfsd", "leave", "--put-aside", "--yes")
-	p.oldMount, p.movesOn, p.lookAgain = cmp.Or(p.status.Self.Mount, p.mount), true, true
+	p.oldMount = cmp.Or(p.status.Self.Mount, p.mount)
+	p.movesOn = true
+	p.lookAgain = true
 	return true
 }

@@ -99,7 +99,8 @@ func (p *planner) chooseDisk() {
 	if !p.present() || len(p.places) == 0 {
 		return
 	}
-	usual, text := p.data, "Setup formats nothing. The disk must be mounted at each start, as by /etc/fstab.\n"
+	usual := p.data
+	text := "Setup formats nothing. The disk must be mounted at each start, as by /etc/fstab.\n"
 	if len(p.places) == 1 && p.checkData(usual, false) == nil {
 		return
 	}

@@ -190,7 +190,8 @@ func (p *planner) others(match func(admin.PeerStatus) bool) []admin.PeerStatus {
 // undeclared returns the machines of unknown kind, if that matters: of three or more, they may hold a vote or all
 // copies of a file while the others expect to go on.
 func (s state) undeclared() (names []string) {
-	storing, declared := 0, false
+	storing := 0
+	declared := false
 	for _, x := range s.status.Peers {
 		if storesAtOnce(x) {
 			storing++

@@ -67,7 +67,11 @@ func TestPlans(t *testing.T) {
 		"a new alert": {nil, flags{askAlert: "call SECRET"}, "dfsd config set on-event -; dfsctl events test"},
 		"switching off": {nil, flags{askSpare: no, askTasks: no, askAlert: none, askBackup: none},
 			"dfsd config set vote auto; dfsd config unset task-group; dfsd config unset on-event"},
-		"a token": {func(s *state) { s.member, s.running, s.lingers = false, false, true },
+		"a token": {func(s *state) {
+			s.member = false
+			s.running = false
+			s.lingers = true
+		},
 			flags{askToken: "SECRET"}, "dfsd service install - --mount /dfs"},
 	} {
 		s := settled()

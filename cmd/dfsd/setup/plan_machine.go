@@ -17,7 +17,8 @@ func (p *planner) planUnfinishedJoin() {
 	if p.joining && p.enabled && !p.member {
 		p.steps = append(p.steps, step{why: "end the earlier attempt to join",
 			args: []string{"dfsd", "service", "remove"}}) // it takes no --data
-		p.joins, p.lookAgain = true, true
+		p.joins = true
+		p.lookAgain = true
 	}
 }
 

@@ -121,7 +121,8 @@ func (p *planner) choosePeople(names string) error {
 }
 
 func (p *planner) planGroup() {
-	usual, gid := none, uint32(usualGID)
+	usual := none
+	gid := uint32(usualGID)
 	if p.shared != nil {
 		gid = p.shared.gid
 		if p.shared.name != "" && p.checkGroup(p.shared.name) == nil {

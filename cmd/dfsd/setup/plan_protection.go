@@ -15,7 +15,8 @@ func (p *planner) planSnapshots() {
 		return
 	}
 	present := cmp.Or(p.snapshots, off)
-	usual, text := present, "Snapshots bring back files that were overwritten."
+	usual := present
+	text := "Snapshots bring back files that were overwritten."
 	if p.creates {
 		usual = usualSnapshots
 	} else if present == off {
@@ -36,12 +37,15 @@ func (p *planner) planSnapshots() {
 
 func (p *planner) planAlert() {
 	present := peerconf.Hook(p.settings["on-event"])
-	usual, text := keep, "This machine has an alert. Another web address or command replaces it."
+	usual := keep
+	text := "This machine has an alert. Another web address or command replaces it."
 	if present == "" && p.joins && (p.kind == laptop || p.self().Optional()) {
-		usual, text = none, "Give the same address or command as on the other machine, to hear of failures here.\n"+
+		usual = none
+		text = "Give the same address or command as on the other machine, to hear of failures here.\n" +
 			"A machine without copies does not report a dead server, because it may be away itself."
 	} else if present == "" && p.joins {
-		usual, text = none, "Give the same address or command as on the other machine, so that each reports the other."
+		usual = none
+		text = "Give the same address or command as on the other machine, so that each reports the other."
 	} else if present == "" {
 		usual, text = none, "Alerts tell you of failures. For your phone, subscribe in the app ntfy to a secret "+
 			"topic, such as\n"+p.ntfy+", and paste its address on each machine. A command works too."
@@ -74,7 +78,8 @@ func (p *planner) planBackup() {
 	if !p.administers() {
 		return
 	}
-	usual, text := none, "A daily backup needs another disk, as in /mnt/usb/backup, or s3:https://HOST/BUCKET."
+	usual := none
+	text := "A daily backup needs another disk, as in /mnt/usb/backup, or s3:https://HOST/BUCKET."
 	for _, b := range p.backups {
 		if b.Here {
 			usual = string(b.Repository)
@@ -150,7 +155,9 @@ func (p *planner) changeBackup(b admin.Backup) {
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", string(b.Repository)}
 	if p.present() && p.hasLostMachine() && p.status.Cluster.Unreadable != "" && p.flag(askRestore) != no {
 		s := p.add("look for lost files in the backup, and then back up", slices.Concat(args, p.missingFlag())...)
-		s.asks, s.optional = true, true // it fails while files are unreadable
+		// It fails while files are unreadable.
+		s.asks = true
+		s.optional = true
 	}
 	presentAt, presentRuns := cmp.Or(b.At, off), keepText(b.Keep)
 	if at, runs := p.askRules(presentAt, presentRuns); at != presentAt || runs != presentRuns {

@@ -116,7 +116,8 @@ func (p *planner) planKeptPeer() {
 	data, _ := p.ask(prompt{askKept, "Answer none to begin anew, or if another machine runs with a copy of it.\n" +
 		"Which data should this machine go on with?", usual, p.checkKept})
 	if p.err == nil && data != none {
-		p.data, p.lookAgain = data, true
+		p.data = data
+		p.lookAgain = true
 	}
 }
 

@@ -63,7 +63,8 @@ runs the plan.`,
 }
 
 func run(ctx context.Context, d *dialogue, m machine) error {
-	p, changed := newPlanner(d), false
+	p := newPlanner(d)
+	changed := false
 	if d.present() {
 		d.say("Enter takes the answer in brackets. Nothing changes before you have agreed to a plan.")
 	}

@@ -129,12 +129,14 @@ func sharesLog(out io.Writer) bool {
 
 // invitation tells how to join. The command has a line of its own, so that it can be copied as a whole.
 func (s *Supervisor) invitation(ctx context.Context, client *admin.Client) string {
-	token, about := "TOKEN", "a token"
+	token := "TOKEN"
+	about := "a token"
 	if !toJournal(s.out, os.LookupEnv) { // a token must not end up in the system's journal
 		if t, err := client.CreateToken(ctx, admin.TokenAsk{}); err != nil {
 			s.log.Warn("no token could be created", "err", err)
 		} else {
-			token, about = t.Text, "valid 24 h; new one"
+			token = t.Text
+			about = "valid 24 h; new one"
 		}
 	}
 	return fmt.Sprintf("join from another machine (%s: dfsctl token create):\n\n    dfsd join %s --mount %s\n\n",

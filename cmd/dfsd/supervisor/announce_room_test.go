@@ -9,7 +9,9 @@ import (
 // The first peer's last report may be older than its newest files.
 func TestRoomForCopiesWithAnOldReport(t *testing.T) {
 	var st admin.Status
-	st.Self.ID, st.Cluster.Copies, st.Repair.BytesBelowTarget = "new", 2, 55
+	st.Self.ID = "new"
+	st.Cluster.Copies = 2
+	st.Repair.BytesBelowTarget = 55
 	need, room := roomForCopies(st, []admin.PeerStatus{
 		{ID: "first", CapacityBytes: 1000, StoredBytes: 15}, {ID: "new", CapacityBytes: 20},
 	})

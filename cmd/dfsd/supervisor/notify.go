@@ -47,7 +47,8 @@ func (m manager) report(ctx context.Context, client *admin.Client, served <-chan
 	defer late.Stop()
 	tick := time.NewTicker(reportEvery)
 	defer tick.Stop()
-	told, answered := "starting", false
+	told := "starting"
+	answered := false
 	m.tell("STATUS=" + told)
 	defer m.tell("STATUS=") // systemd would keep showing the last text
 	for {
@@ -57,14 +58,16 @@ func (m manager) report(ctx context.Context, client *admin.Client, served <-chan
 			return
 		case <-tick.C:
 		case <-served:
-			served, ready = nil, true
+			served = nil
+			ready = true
 		}
 		asking, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
 		self, err := client.Serving(asking)
 		cancel()
 		text := told
 		if err == nil {
-			text, answered = StatusText(self), true
+			text = StatusText(self)
+			answered = true
 		} else if answered {
 			text = "the daemon does not answer"
 		}
@@ -80,7 +83,8 @@ func (m manager) report(ctx context.Context, client *admin.Client, served <-chan
 
 // StatusText says in one line whether the peer serves, or why not.
 func StatusText(self admin.SelfStatus) string {
-	text, unready := "serving", "not serving: "
+	text := "serving"
+	unready := "not serving: "
 	if self.ReadsLastState {
 		unready = "read-only: "
 	}

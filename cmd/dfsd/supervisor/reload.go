@@ -36,7 +36,8 @@ func reloadCause(err error) string { return strings.TrimPrefix(fault.Text(err), 
 
 // refusal returns the answer to a refused reload.
 func (s *Supervisor) refusal(err error) error {
-	why, next := reloadCause(err), "dfsctl status, then try again"
+	why := reloadCause(err)
+	next := "dfsctl status, then try again"
 	s.log.Warn("a reload was refused", "why", why)
 	switch fault.KindOf(err) {
 	case fault.Unsupported:

@@ -117,7 +117,8 @@ func (s *Supervisor) restore(edits peerconf.Edits, refused error) error {
 	result, next := "nothing was stored", fault.NextStep(refused)
 	if err := edits.Undo(); err != nil {
 		s.log.Error("the refused settings are still stored; see dfsd config", "err", err)
-		result, next = "the old settings could not be restored", "dfsd config"
+		result = "the old settings could not be restored"
+		next = "dfsd config"
 	} else if next == "" && errors.Is(refused, fault.Invalid) {
 		next = "choose another value"
 	}

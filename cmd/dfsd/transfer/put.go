@@ -156,7 +156,8 @@ func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
 	}
 	flags := uint32(meta.RenameNoReplace)
 	if old.Ino != 0 {
-		mode, flags = old.Mode&0o777, 0
+		mode = old.Mode & 0o777
+		flags = 0
 		if err := u.inherit(ctx, draft, old); err != nil {
 			return err
 		}

@@ -22,7 +22,8 @@ type Setting struct {
 
 // DescribeSettings compares values with their sources. err is the error of reading those.
 func DescribeSettings(values map[string]peerconf.Value, in *peerconf.Sources, err error) Settings {
-	doc, stored := Settings{Schema: admin.Schema, Settings: map[string]Setting{}}, values
+	doc := Settings{Schema: admin.Schema, Settings: map[string]Setting{}}
+	stored := values
 	if err == nil {
 		stored = in.Values()
 		_, err = in.Config()

@@ -37,11 +37,13 @@ func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
 
 func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 	for _, emptied := range []int{0, 1, 3, 9, 77, 299} {
-		runs, measured := make([]saved, 300), 0
+		runs := make([]saved, 300)
+		measured := 0
 		for i := range runs {
 			runs[i] = saved{ID: fmt.Sprintf("%04d", i), Time: time.Unix(int64(1000-i), 0), Tags: []string{"dfs"}}
 		}
-		want, screen := runs[emptied].ID, ""
+		want := runs[emptied].ID
+		screen := ""
 		answers := []string{"", "1", "none", want}
 		r := restoration{RestoreJob: RestoreJob{Note: func(text string) { screen += text },
 			Ask: func(context.Context, string) (text string, _ error) {

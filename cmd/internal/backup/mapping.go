@@ -154,7 +154,8 @@ func (m *mapping) decide(o owner) Mapped {
 	row := Mapped{Kind: o.Kind, Name: strings.Join(names, ","), From: o.Number, Reason: ambiguous}
 	switch {
 	case len(names) == 0 && !m.given[o] && len(m.here.names(o)) == 0:
-		row.To, row.Reason = o.Number, nameless
+		row.To = o.Number
+		row.Reason = nameless
 	case len(names) == 0:
 		row.Reason = taken
 	case len(names) == 1:

@@ -32,7 +32,8 @@ func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
 	if err != nil || m.Files != 6 {
 		t.Fatalf("%+v, %v", m, err)
 	}
-	target, batches := filepath.Join(top, "new"), 0
+	target := filepath.Join(top, "new")
+	batches := 0
 	err = restoreInBatches(target, m.paths, 70, func(flags ...string) error {
 		batches++
 		_, err := tool.call(t.Context(), nil, nil, append([]string{"restore", "latest", "-t", target}, flags...)...)

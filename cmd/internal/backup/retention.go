@@ -43,7 +43,9 @@ func halved(runs []record) (found bool) {
 	var files, bytes int64
 	for _, r := range runs {
 		if r.Resumed {
-			files, bytes, found = 0, 0, false
+			files = 0
+			bytes = 0
+			found = false
 		}
 		found = found || (files > 0 && r.Files <= files/2) || (bytes > 0 && r.Bytes <= bytes/2)
 		files, bytes = max(files, r.Files), max(bytes, r.Bytes)
@@ -86,7 +88,8 @@ func (r *run) applyRetention(ctx context.Context) error {
 	}
 	report := admin.BackupReport{ID: r.result.ID, Retention: true}
 	if halved(append(slices.Clip(runs), r.record)) {
-		r.result.Paused, report.Pause = causeHalved, causeHalved
+		r.result.Paused = causeHalved
+		report.Pause = causeHalved
 	} else if err == nil {
 		err = r.whileReporting(ctx, func(ctx context.Context) error { return r.thin(ctx, runs) })
 	}
@@ -175,7 +178,8 @@ func without(runs, removed []record) (left []record) {
 			continue
 		}
 		if i < newest {
-			r.Files, r.Bytes = 0, 0
+			r.Files = 0
+			r.Bytes = 0
 		}
 		left = append(left, r)
 	}

@@ -32,7 +32,8 @@ esac`
 	}
 	note := func(string) {}
 	r := &run{Job: Job{Note: note}, tool: &restic{access: admin.BackupAccess{Program: program}, note: note}}
-	r.result.ID, r.result.Keep = "ab", 1
+	r.result.ID = "ab"
+	r.result.Keep = 1
 	if err := r.thin(t.Context(), runs); causeOf(err) != causeCheck {
 		t.Errorf("the error is %v", err)
 	}

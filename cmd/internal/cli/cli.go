@@ -135,7 +135,8 @@ func nextStep(program string, err error) string {
 
 // Main runs root and returns the exit code. Errors that cobra finds (unknown command, unknown flag) are usage errors.
 func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
-	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SilenceErrors = true
+	root.SilenceUsage = true
 	root.Version = Version // cobra adds --version
 	root.SetVersionTemplate(versionLine(root.Name()))
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {

@@ -144,7 +144,8 @@ func mistyped(c *cobra.Command, word string) (best *cobra.Command) {
 			continue
 		}
 		if best == nil || n < least {
-			best, least = sub, n
+			best = sub
+			least = n
 		}
 	}
 	return best

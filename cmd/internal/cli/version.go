@@ -41,7 +41,8 @@ func version(commit string, build func() (*debug.BuildInfo, bool)) string {
 		if when, err = time.Parse(time.RFC3339, noted["vcs.time"]); err != nil {
 			return unreleased
 		}
-		id, tag = noted["vcs.revision"], ""
+		id = noted["vcs.revision"]
+		tag = ""
 	}
 	if tagged, ok := strings.CutPrefix(tag, "v"); ok && !strings.Contains(tagged, "-g") {
 		return tagged

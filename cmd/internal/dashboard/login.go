@@ -129,7 +129,8 @@ func showLoginPage(w http.ResponseWriter, code int, d loginPage) {
 
 // login starts a session for a browser that opens a link. From another machine the password is needed too.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
-	needed, given := "", ""
+	needed := ""
+	given := ""
 	if !admin.FromLoopback(r) {
 		needed = s.o.Password
 		if needed == "" { // without a password there is no access from other machines

@@ -80,9 +80,11 @@ func (q *request) download() error {
 		return err
 	}
 	defer f.Close()
-	kind, how := q.shownAs(q.name), "inline"
+	kind := q.shownAs(q.name)
+	how := "inline"
 	if kind == "" || !q.r.URL.Query().Has("show") {
-		kind, how = "application/octet-stream", "attachment"
+		kind = "application/octet-stream"
+		how = "attachment"
 	}
 	Announce(q.w, kind, how, path.Base(q.name))
 	http.ServeContent(q.w, q.r, "", info.ModTime(), f)

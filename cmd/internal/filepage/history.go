@@ -31,7 +31,8 @@ type place struct {
 
 // locate finds a name in the drive. The last element of the name is followed only with follow.
 func (q *request) locate(follow bool) (p place, err error) {
-	dir, base := q.name, ""
+	dir := q.name
+	base := ""
 	if !follow {
 		dir, base = path.Dir(q.name), path.Base(q.name)
 	}
@@ -93,7 +94,8 @@ func (q *request) trash() error {
 	}
 	ask := admin.TrashAsk{Path: admin.Path(p.path), Limit: mostRemoved, Brief: q.r.URL.Query().Has("brief")}
 	if q.r.URL.Query().Has("rules") {
-		ask.Limit, ask.Shallow = 1, true
+		ask.Limit = 1
+		ask.Shallow = true
 	}
 	l, err := p.client.ListTrash(q.r.Context(), ask)
 	if err == nil && l.More && !ask.Shallow { // one large removal must not hide those of the directory itself
@@ -103,7 +105,8 @@ func (q *request) trash() error {
 		l.Entries = append(l.Entries, own.Entries...)
 	}
 	if errors.Is(err, fault.Unsupported) { // the cluster has peers without a trash
-		l.Keep, l.KeepLeast = "off", "off"
+		l.Keep = "off"
+		l.KeepLeast = "off"
 	} else if err != nil {
 		return err
 	}

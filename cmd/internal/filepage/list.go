@@ -53,9 +53,11 @@ func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
 	e.Size, e.Time = info.Size(), info.ModTime()
 	switch {
 	case info.IsDir():
-		e.Kind, e.Dir = "dir", true
+		e.Kind = "dir"
+		e.Dir = true
 	case info.Mode().IsRegular():
-		e.Kind, e.File = "file", true
+		e.Kind = "file"
+		e.File = true
 	case info.Mode()&fs.ModeSymlink != 0:
 		e.Kind = "link"
 		if s.Dashboard {
@@ -146,7 +148,8 @@ func (q *request) readPage(here *os.Root, l *listing, most int) error {
 func (q *request) one() error {
 	return q.inDirectory(path.Dir(q.name), func(here *os.Root, l *listing) error {
 		if e, ok := q.describe(here, q.name); ok {
-			l.Entries, l.Total = append(l.Entries, e), 1
+			l.Entries = append(l.Entries, e)
+			l.Total = 1
 		}
 		return nil
 	})

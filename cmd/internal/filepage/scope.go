@@ -109,7 +109,8 @@ var errLeadsOut = fmt.Errorf("a symbolic link leads out of the folder, or in a c
 
 // Resolve returns the name without symbolic links to which a name in root leads. Missing elements stay as they are.
 func Resolve(root *os.Root, name string) (string, error) {
-	real, links := ".", 0
+	real := "."
+	links := 0
 	for rest := strings.Split(name, "/"); len(rest) > 0; {
 		next := path.Join(real, rest[0])
 		rest = rest[1:]

@@ -36,7 +36,8 @@ func TestEveryRouteKeepsItsScope(t *testing.T) {
 		"entry file thumb list search zip": {},
 		"zip search list thumb file entry": {ReadOnly: true, History: true},
 	} {
-		s.Root, s.Prefix = p.scope.Root, "/"
+		s.Root = p.scope.Root
+		s.Prefix = "/"
 		p.scope = s
 		for route := range routes {
 			method, first, _ := strings.Cut(route, " ")

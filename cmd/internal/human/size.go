@@ -86,13 +86,15 @@ func SizeInWords(s string) string {
 // a short number: 100G is "100 GiB", and 100GB is "100 GB".
 func Limit(n int64) string {
 	const digitsMax = 4
-	text, fewest := cluster.Bytes(n), digitsMax+1
+	text := cluster.Bytes(n)
+	fewest := digitsMax + 1
 	for _, unit := range slices.Concat(decimalUnits, binaryUnits) {
 		x := math.Round(float64(n)/bytesIn(unit)*100) / 100
 		number := strconv.FormatFloat(x, 'f', -1, 64)
 		digits := len(strings.Replace(number, ".", "", 1))
 		if x >= 1 && int64(x*bytesIn(unit)) == n && digits < fewest {
-			text, fewest = number+" "+unit, digits
+			text = number + " " + unit
+			fewest = digits
 		}
 	}
 	return text

@@ -46,7 +46,9 @@ func Containing(mounts []Mount, path string) (m Mount, below string, ok bool) {
 			continue
 		}
 		rest = cmp.Or(rest, "/")
-		m, below, ok = c, rest, true
+		m = c
+		below = rest
+		ok = true
 	}
 	return m, below, ok
 }
@@ -69,7 +71,8 @@ func (m Mount) Locate(below string) (string, error) {
 func WholeDrive(mounts []Mount, data string) (whole Mount, ok bool) {
 	for _, m := range mounts {
 		if m.Data == data && m.Root == "" && (!ok || (m.Device != whole.Device && Dead(whole.Point))) {
-			whole, ok = m, true
+			whole = m
+			ok = true
 		}
 	}
 	return whole, ok

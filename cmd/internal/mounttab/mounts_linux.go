@@ -39,7 +39,8 @@ func boundPath(m Mount) (string, error) {
 	for err == unix.EINTR {
 		n, err = unix.Getxattr(m.Point, meta.PathXattr, path)
 	}
-	op, next := "bind mount "+cli.Printable(m.Point), "give the path below the drive's own mount point"
+	op := "bind mount " + cli.Printable(m.Point)
+	next := "give the path below the drive's own mount point"
 	switch err {
 	case nil:
 		return string(path[:n]), nil

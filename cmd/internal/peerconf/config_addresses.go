@@ -36,7 +36,8 @@ func setTrackers(c *Config, s string) error {
 func checkAdvertised(s string) error {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
-		host, port = strings.Trim(s, "[]"), "1"
+		host = strings.Trim(s, "[]")
+		port = "1"
 	}
 	ip, perr := netip.ParseAddr(host)
 	n, nerr := strconv.ParseUint(port, 10, 16)

@@ -181,7 +181,8 @@ func statement(name, text string) string {
 
 // replaceStatement replaces or adds the statement of a setting in valid TOML; "" deletes it. All comments stay.
 func replaceStatement(text, name, with string) string {
-	start, end := 0, 0
+	start := 0
+	end := 0
 	for line := range strings.Lines(text) {
 		end += len(line)
 		var parsed map[string]any

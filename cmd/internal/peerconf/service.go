@@ -69,10 +69,12 @@ func dataOfUnit(link string) string {
 
 // LastError returns the last error that PrintError has written for program into the log of a service, or nil.
 func LastError(program, log string) error {
-	why, next := "", ""
+	why := ""
+	next := ""
 	for line := range strings.Lines(log) {
 		if said, ok := strings.CutPrefix(line, program+": "); ok {
-			why, next = strings.TrimSpace(said), ""
+			why = strings.TrimSpace(said)
+			next = ""
 		} else if said, ok := strings.CutPrefix(line, "next: "); ok {
 			next = strings.TrimSpace(said)
 		}

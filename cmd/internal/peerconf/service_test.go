@@ -50,7 +50,10 @@ func TestExistingData(t *testing.T) {
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", "")
 	t.Setenv("XDG_DATA_HOME", home)
-	defer func(unit, data string) { enabledUnit, machineData = unit, data }(enabledUnit, machineData)
+	defer func(unit, data string) {
+		enabledUnit = unit
+		machineData = data
+	}(enabledUnit, machineData)
 	enabledUnit, machineData = filepath.Join(home, "system.service"), filepath.Join(home, "none")
 	check := func(what, named, want string) {
 		t.Helper()
@@ -80,7 +83,10 @@ func TestServiceNamesThePeerAfterAMove(t *testing.T) {
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", "")
 	t.Setenv("XDG_DATA_HOME", home)
-	defer func(unit, data string) { enabledUnit, machineData = unit, data }(enabledUnit, machineData)
+	defer func(unit, data string) {
+		enabledUnit = unit
+		machineData = data
+	}(enabledUnit, machineData)
 	units := filepath.Join(home, ".config/systemd/user")
 	enabledUnit, machineData = filepath.Join(units, "default.target.wants/dfsd.service"), filepath.Join(home, "none")
 	old, moved := filepath.Join(home, "dfs"), filepath.Join(home, "moved")

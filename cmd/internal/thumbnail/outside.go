@@ -69,9 +69,12 @@ func formatOf(file io.ReaderAt) (format, error) {
 
 // command returns a command that turns its standard input into an upright PNG. A video passes the filters last.
 func (f format) command(size Size, filters string) []string {
-	edge, primary := size, "-p"
+	edge := size
+	primary := "-p"
 	if size == Tile {
-		edge, primary = 3*side, "" // takes the small picture within the file, if there is one
+		// takes the small picture within the file, if there is one
+		edge = 3 * side
+		primary = ""
 	}
 	if f == heif {
 		return strings.Fields(fmt.Sprintf("heif-thumbnailer -s %d %s /dev/stdin /dev/stdout", heifEdge, primary))
@@ -94,7 +97,8 @@ func (f format) needed(file *io.SectionReader) (spans []span, err error) {
 		return []span{{0, min(file.Size(), videoStart)}}, nil
 	}
 	// The file is a row of boxes. Its index, "moov", may lie before or after its frames, "mdat".
-	seen, room := map[string]bool{}, int64(mostRead)
+	seen := map[string]bool{}
+	room := int64(mostRead)
 	for at := int64(0); at < file.Size() && len(spans) < mostBoxes && !(seen["moov"] && seen["mdat"]); {
 		var head [16]byte
 		if _, err := file.ReadAt(head[:], at); err != nil && err != io.EOF {

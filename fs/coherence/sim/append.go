@@ -119,7 +119,8 @@ func (c *client) append() {
 	k.p.append(r)
 	k.travel()
 	k.version++
-	n.taken, n.invalid = k.version, true
+	n.taken = k.version
+	n.invalid = true
 	if c.chance(3) {
 		c.sleep(c.between(0, 5*time.Millisecond))
 	}

@@ -15,7 +15,8 @@ func TestSimOfACrowd(t *testing.T) {
 	}
 	for i := range uint64(n) {
 		for _, o := range []Options{{}, {Rough: true, Guard: true, Prepare: true}, {Rough: true, Rests: true}} {
-			o.Seed, o.Crowd = *seed+i, 97
+			o.Seed = *seed + i
+			o.Crowd = 97
 			r := Run(o)
 			if len(r.Faults) > 0 || r.Commits == 0 {
 				t.Fatalf("%+v: %d changes, %v", o, r.Commits, r.Faults)

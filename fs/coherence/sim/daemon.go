@@ -189,7 +189,8 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 	if r.ino != 0 && w == renaming && asked < max(p.moved[0], p.moved[r.ino]) && p.count[r.ino] > 1 {
 		p.count[r.ino]--
 		p.lastFake++
-		r.ino, r.valid = p.lastFake, 0
+		r.ino = p.lastFake
+		r.valid = 0
 		p.count[r.ino]++
 	}
 	p.lengthen(&r, place{dir, name}, changes)
@@ -414,7 +415,8 @@ func (p *peer) fresh(create *applied) attrReply {
 func (p *peer) propose(c *change) *applied {
 	p.seq++
 	seq := p.seq
-	c.session, c.seq = p.session, seq
+	c.session = p.session
+	c.seq = seq
 	p.calls[seq] = nil
 	c.low = seq
 	for other := range p.calls {

@@ -373,7 +373,8 @@ func (k *kernel) invalInode(ino meta.Ino, pages bool) bool {
 		return false
 	}
 	k.version++
-	n.taken, n.invalid = k.version, true
+	n.taken = k.version
+	n.invalid = true
 	k.invalListing(ino, pages)
 	if pages {
 		k.dropPages(n)

@@ -83,7 +83,9 @@ func (s *sim) append(l *leader, c *change) {
 		l.taken[id] = true
 	}
 	l.busy = max(l.busy, s.now) + s.between(200*time.Microsecond, s.commitSlow)
-	at, lead := l.busy, time.Duration(0) // the entry is on the disks of a majority before any peer knows that
+	// The entry is on the disks of a majority before any peer knows that.
+	at := l.busy
+	lead := time.Duration(0)
 	if s.o.Prepare {
 		lead = s.between(200*time.Microsecond, s.commitSlow)
 		l.busy += lead

@@ -73,7 +73,8 @@ func (k *kernel) getdents(h *openDir, part int) (version uint64) {
 			k.fromCache++
 			return *cache.pages[part]
 		}
-		cache.filled, cache.whole = 0, false
+		cache.filled = 0
+		cache.whole = false
 	}
 	k.travel()
 	version = k.p.readdir(h, part)

@@ -120,7 +120,8 @@ func (q *queue) end() {
 	for _, p := range q.all {
 		p.stop()
 	}
-	q.all, q.idle = nil, nil
+	q.all = nil
+	q.idle = nil
 }
 
 // gate is an event that processes can wait for.

@@ -109,7 +109,8 @@ func (p *peer) watchUse() {
 		return
 	}
 	if r.used || frozen || len(p.calls) > 0 || p.usesFile() {
-		r.used, r.since = false, now
+		r.used = false
+		r.since = now
 	}
 	if now-r.since >= restAfter && p.held && len(p.oldPages) == 0 {
 		r.emptying = true

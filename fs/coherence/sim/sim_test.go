@@ -51,7 +51,12 @@ func TestSim(t *testing.T) {
 	for _, w := range weathers {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
-			calls, shown, losses, cached, long, failed := 0, 0, 0, 0, 0, 0
+			calls := 0
+			shown := 0
+			losses := 0
+			cached := 0
+			long := 0
+			failed := 0
 			for i := range n {
 				o := w.o
 				o.Seed = *seed + uint64(i)

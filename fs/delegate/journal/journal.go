@@ -406,7 +406,8 @@ func (j *Journal) empty(f *file) error {
 		return fault.Because("journal", kindOf(err), err)
 	}
 	j.size -= f.size - headLen
-	f.size, f.plain = headLen, false
+	f.size = headLen
+	f.plain = false
 	return nil
 }
 

@@ -150,7 +150,8 @@ func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
 
 func TestAnEventIsDiscardedOnlyAfterALaterSearch(t *testing.T) {
 	replaying(t, func(r *rig) {
-		r.marks[meta.Root], r.searchCost = false, searchBurst+150*time.Second/searchShare
+		r.marks[meta.Root] = false
+		r.searchCost = searchBurst + 150*time.Second/searchShare
 		r.expect("", r.Mkdir("early"))
 		r.marks[meta.Root] = true
 		r.expect("", r.Mkdir("late"))
@@ -164,7 +165,8 @@ func TestAnEventIsDiscardedOnlyAfterALaterSearch(t *testing.T) {
 
 func TestSearchesKeepToTheirShare(t *testing.T) {
 	replaying(t, func(r *rig) {
-		r.marks, r.searchCost = nil, 20*time.Millisecond
+		r.marks = nil
+		r.searchCost = 20 * time.Millisecond
 		began := time.Now()
 		for i := range 500 {
 			if err := r.Mkdir(fmt.Sprint(i)); err != nil {

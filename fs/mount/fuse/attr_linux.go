@@ -49,7 +49,8 @@ func (r *raw) fillAttr(a *fuse.Attr, st *meta.Inode) {
 	case meta.Dir:
 		// The C library reads a directory in steps of its block size, and the kernel allocates as much for
 		// each request.
-		a.Size, a.Blksize = 4096, 4096
+		a.Size = 4096
+		a.Blksize = 4096
 	case meta.Symlink:
 		a.Size = uint64(len(st.Target))
 	}
@@ -154,7 +155,8 @@ func (r *raw) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 	r.fillAttr(&a, st)
 	stamp := func(t meta.Time) (x fuse.SxTime) {
 		sec, nsec := split(t)
-		x.Sec, x.Nsec = sec, nsec
+		x.Sec = sec
+		x.Nsec = nsec
 		return x
 	}
 	out.Mask = unix.STATX_BASIC_STATS | unix.STATX_BTIME

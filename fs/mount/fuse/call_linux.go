@@ -160,7 +160,8 @@ func dying(pid uint32) bool {
 // memory left and is no kernel thread, so it is closing its files.
 func dyingStatus(text string) (killed, ending bool) {
 	var pending uint64
-	memory, kernel := false, false
+	memory := false
+	kernel := false
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		value = strings.TrimSpace(value)

@@ -242,7 +242,9 @@ func (r replay) examine() error {
 // ghost returns the entry of a new ghost. It belongs to this user, so that the kernel lets it be moved and removed.
 func (r replay) ghost() []byte {
 	out := fuse.EntryOut{NodeId: fakeBit | r.s.raw.moves.last.Add(1)}
-	out.Ino, out.Nlink, out.Mode = out.NodeId, 1, unix.S_IFREG|0o600
+	out.Ino = out.NodeId
+	out.Nlink = 1
+	out.Mode = unix.S_IFREG | 0o600
 	if r.Dir {
 		out.Mode = unix.S_IFDIR | 0o700
 	}

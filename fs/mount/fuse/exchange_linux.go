@@ -209,5 +209,7 @@ func (x *exchange) dropRequest() {
 		largeBuffers.Put(x.large)
 	}
 	x.ledger.Return(x.loan)
-	x.request, x.large, x.ledger = nil, nil, nil
+	x.request = nil
+	x.large = nil
+	x.ledger = nil
 }

@@ -121,7 +121,8 @@ func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint
 	direct := in.WriteFlags&fuse.WRITE_LOCKOWNER != 0 // the kernel names no owner for a transfer of cached pages
 	switch {
 	case in.WriteFlags&fuse.WRITE_CACHE != 0:
-		write, ctx.mapped = r.fs.WriteMapped, true
+		write = r.fs.WriteMapped
+		ctx.mapped = true
 		appends = false // mapped bytes keep their offset
 		defer r.fs.Refills(ctx.node).WritingMapped(off, p)()
 	case !direct || appends || in.Flags&syscall.O_DIRECT == 0: // otherwise the kernel itself drops the pages

@@ -103,9 +103,12 @@ func (r *raw) listingOf(in *fuse.ReadIn) *listing {
 	switch {
 	case l == nil:
 	case in.Offset == 0:
-		l.next, l.bytes, l.hasFiles = 0, 0, false
+		l.next = 0
+		l.bytes = 0
+		l.hasFiles = false
 	case in.Offset != l.next:
-		l.next, l.bytes = in.Offset, -1
+		l.next = in.Offset
+		l.bytes = -1
 	}
 	return l
 }
@@ -126,7 +129,8 @@ func (l *listing) sent(e fuse.DirEntry) {
 // sentFile notes an entry that is no directory, with the end of its long name, or 0.
 func (l *listing) sentFile(longUntil time.Duration) {
 	if !l.hasFiles || longUntil < l.longUntil {
-		l.hasFiles, l.longUntil = true, longUntil
+		l.hasFiles = true
+		l.longUntil = longUntil
 	}
 }
 

@@ -35,7 +35,8 @@ func lockOf(in *fuse.LkIn) (l lock.Lock, ok bool) {
 		From: in.Lk.Start, End: in.Lk.End + 1,
 	}
 	if l.Whole {
-		l.From, l.End = 0, lock.EndOfAll
+		l.From = 0
+		l.End = lock.EndOfAll
 	}
 	return l, l.Valid()
 }

@@ -90,7 +90,8 @@ func (r *raw) fakeInode(e *vfs.Entry, thread uint32, asked time.Time) bool {
 	if !r.moves.moved(ino, asked) || !renames(thread) {
 		return false
 	}
-	e.Inode.Ino, e.EntryUntil = meta.Ino(fakeBit|r.moves.last.Add(1)), 0
+	e.Inode.Ino = meta.Ino(fakeBit | r.moves.last.Add(1))
+	e.EntryUntil = 0
 	r.refs.Add(e.Inode.Ino)
 	r.refs.Drop(ino)
 	return true

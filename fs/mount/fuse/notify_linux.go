@@ -103,7 +103,8 @@ func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
 // invalInode sends the notify. If the kernel does not know an inode that refs has counted, the reply with that inode is
 // still on its way. Then invalInode repeats the notify until the reply has arrived.
 func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
-	waited, pause := time.Duration(0), time.Duration(0)
+	waited := time.Duration(0)
+	pause := time.Duration(0)
 	for {
 		// Check this before the notify. If the inode is counted only later, its state is also read later, after the
 		// change.

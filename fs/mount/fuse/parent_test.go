@@ -38,7 +38,9 @@ func (m *parentModel) getattr(thread uint32, pause func()) {
 	pause()
 	if m.version == version {
 		m.version++
-		m.mode, m.times, m.shown = valid, valid, state
+		m.mode = valid
+		m.times = valid
+		m.shown = state
 	}
 }
 
@@ -65,7 +67,8 @@ func (m *parentModel) step(thread uint32, change bool, pause func()) {
 	if m.change(thread, m.now) {
 		pause()
 		m.version++
-		m.mode, m.times = false, false
+		m.mode = false
+		m.times = false
 	} else {
 		m.skips++
 	}
@@ -101,7 +104,8 @@ func (m *parentModel) play(seed uint64, threads int) {
 
 func TestParentWithoutNotifyShowsNoOldTimes(t *testing.T) {
 	for threads := 1; threads <= 4; threads++ {
-		skips, checks := 0, 0
+		skips := 0
+		checks := 0
 		for seed := range testenv.Seeds(t, 200) {
 			var m parentModel
 			m.play(seed, threads)

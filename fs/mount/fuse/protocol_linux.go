@@ -21,7 +21,8 @@ const FirstProtocol = "7.28, capabilities 0x1070d6b47f, writes of 1048576"
 // over each other's mounts.
 func Protocol() string {
 	in := fuse.InitIn{Major: 7, Minor: math.MaxUint16, Flags: math.MaxUint32, Flags2: math.MaxUint32}
-	in.Opcode, in.Length = opInit, uint32(unsafe.Sizeof(in))
+	in.Opcode = opInit
+	in.Length = uint32(unsafe.Sizeof(in))
 	var s Server
 	s.o.setDefaults()
 	reply := make([]byte, smallBytes)

@@ -26,7 +26,10 @@ func TestOnlyTheProtocolMustStayForAMount(t *testing.T) {
 		return s.sum(bytesOf(&in), reply[:n])
 	}
 	usual := sum(func(*fuse.MountOptions) {})
-	if sum(func(o *fuse.MountOptions) { o.MaxBackground, o.MaxReadAhead = 128, 4096 }) != usual {
+	if sum(func(o *fuse.MountOptions) {
+		o.MaxBackground = 128
+		o.MaxReadAhead = 4096
+	}) != usual {
 		t.Error("other tuning ends the mount")
 	}
 	if sum(func(o *fuse.MountOptions) { o.EnableLocks = false }) == usual ||

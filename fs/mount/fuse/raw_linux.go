@@ -308,7 +308,9 @@ func (r *raw) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) f
 		return r.status(err)
 	}
 	const block = 4096
-	out.Bsize, out.Frsize, out.NameLen = block, block, meta.NameMax
+	out.Bsize = block
+	out.Frsize = block
+	out.NameLen = meta.NameMax
 	out.Blocks = uint64(s.Total) / block
 	out.Bfree = uint64(max(0, s.Free)) / block
 	out.Bavail = uint64(max(0, s.Writable)) / block

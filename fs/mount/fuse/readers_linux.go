@@ -189,7 +189,8 @@ func (r *readers) measure(from origin, took time.Duration, now time.Time) {
 	r.locked = cmp.Or(from.locks, r.locked)
 	if elapsed := now.Sub(r.period); elapsed >= loadPeriod {
 		r.overloaded = r.answering.Seconds() > overloadAt*elapsed.Seconds()
-		r.period, r.answering = now, 0
+		r.period = now
+		r.answering = 0
 	}
 }
 

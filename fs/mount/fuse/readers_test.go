@@ -128,7 +128,8 @@ func TestOneSlowAnswerAmongManyKeepsTheMode(t *testing.T) {
 }
 
 func TestPollsThatFailEveryThirdTimeStayRare(t *testing.T) {
-	w, polls := newCrew(2), 0
+	w := newCrew(2)
+	polls := 0
 	for range 1000 {
 		if w.quick(1) == stepPoll {
 			polls++

@@ -55,7 +55,8 @@ func (r *refs) Add(ino meta.Ino) {
 		s.counts = map[meta.Ino]ref{}
 	}
 	c := s.counts[ino]
-	c.n, c.added = c.n+1, true
+	c.n = c.n + 1
+	c.added = true
 	if c.record == nil {
 		c.record = r.ledger.Add(ledger.Entry{Kind: ledger.Inode, Ino: uint64(ino), Count: c.n})
 	}

@@ -71,7 +71,9 @@ func (z *resize) reply(to requester, now time.Time) bool {
 			(to.thread != 0 && to.thread == z.last.thread && to.began.After(z.last.began))
 		switch {
 		case follows && z.phase == notified:
-			z.phase, z.last, z.since = answered, to, now
+			z.phase = answered
+			z.last = to
+			z.since = now
 		case follows:
 			z.phase = settled
 		case z.phase == notified:

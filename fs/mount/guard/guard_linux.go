@@ -146,7 +146,8 @@ func (g *Guard) Begin(ctx context.Context) error {
 // process has been told to end.
 func (g *Guard) Run(ctx context.Context) {
 	defer g.shared.Close()
-	pause, told := pauseMin, false
+	pause := pauseMin
+	told := false
 	for {
 		if p := g.process; p != nil {
 			select {

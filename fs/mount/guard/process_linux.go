@@ -142,7 +142,8 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 		if err != nil {
 			return err
 		}
-		expire, wait := false, checkEvery
+		expire := false
+		wait := checkEvery
 		if w.Names {
 			end := time.Duration(lease.Load())
 			expire, wait = coherence.GuardDue(now, end)

@@ -130,7 +130,8 @@ func (h *Holder) Drop() {
 func (h *Holder) dropLocked() {
 	if m := h.mount; m != nil {
 		unix.Close(m.Device)
-		h.ended, h.dropped = &Mount{Ledger: m.Ledger, Below: m.Below}, true
+		h.ended = &Mount{Ledger: m.Ledger, Below: m.Below}
+		h.dropped = true
 	}
 	h.mount, h.unserved = nil, time.Time{}
 }

@@ -161,10 +161,12 @@ func (h *host) Chown3(path string, uid, gid uint32, fh uint64) int {
 	}
 	var s meta.SetAttr
 	if uid != ^uint32(0) {
-		s.Mask, s.UID = s.Mask|meta.SetUID, uid
+		s.Mask = s.Mask | meta.SetUID
+		s.UID = uid
 	}
 	if gid != ^uint32(0) {
-		s.Mask, s.GID = s.Mask|meta.SetGID, gid
+		s.Mask = s.Mask | meta.SetGID
+		s.GID = gid
 	}
 	return errc(h.set(path, fh, s))
 }
@@ -174,10 +176,12 @@ func (h *host) Utimens(path string, ts []fuse.Timespec) int { return h.Utimens3(
 func (h *host) Utimens3(path string, ts []fuse.Timespec, fh uint64) int {
 	var s meta.SetAttr
 	if t, ok := timeOf(ts[0]); ok {
-		s.Mask, s.Atime = s.Mask|meta.SetAtime, t
+		s.Mask = s.Mask | meta.SetAtime
+		s.Atime = t
 	}
 	if t, ok := timeOf(ts[1]); ok {
-		s.Mask, s.Mtime = s.Mask|meta.SetMtime, t
+		s.Mask = s.Mask | meta.SetMtime
+		s.Mtime = t
 	}
 	if s.Mask == 0 {
 		return 0

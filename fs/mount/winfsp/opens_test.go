@@ -95,7 +95,8 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 			t.Errorf("%+v: %+v", r, got)
 		}
 	}
-	rename, anonymous := request{kind: setInfoRequest}, ^uint32(0)
+	rename := request{kind: setInfoRequest}
+	anonymous := ^uint32(0)
 	if !rename.keepsTarget(anonymous) || rename.keepsTarget(18) || (request{}).keepsTarget(anonymous) {
 		t.Error("only a rename without an identity keeps its target")
 	}

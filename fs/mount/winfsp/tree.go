@@ -103,7 +103,8 @@ func (t *tree) step(p place, name string) (place, error) {
 			next.never = fault.New("name", fault.Invalid, "%q is not a valid name", name)
 			return next, nil
 		}
-		next.name, next.asked = real, real
+		next.name = real
+		next.asked = real
 	}
 	err := t.find(&next)
 	t.spareTwin(&next)

@@ -276,7 +276,8 @@ func TestListing(t *testing.T) {
 	f.ok("opendir", err)
 	defer f.release(fh)
 	seen := map[string]int{}
-	at, more := int64(0), true
+	at := int64(0)
+	more := true
 	for more { // a few entries at a time, like a kernel with a small buffer
 		n := 0
 		more = false

@@ -121,7 +121,8 @@ func (t *Tracker) Syncs(id uint64) {
 	if h := t.handles[id]; h.listed != 0 {
 		t.end(id)
 		if r := h.by.removal; r != nil && r.unsynced && r.busy(h.use.last) { // a slow disk is no pause
-			r.last, r.unsynced = t.now(), false
+			r.last = t.now()
+			r.unsynced = false
 		}
 		h.use.last = h.before
 		if h.before.IsZero() && h.use.open == 0 {
@@ -179,7 +180,8 @@ func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error
 		defer t.mu.Lock()
 		fn()
 	}
-	p.refused, o.Kind = 0, meta.Deliberate
+	p.refused = 0
+	o.Kind = meta.Deliberate
 	var ino meta.Ino
 	if n.IsDir || len(p.written.of) > 0 {
 		unlocked(func() { ino = n.Ino() })
@@ -285,7 +287,9 @@ func (r *removal) interrupt(dir meta.Ino, now time.Time) {
 
 // add counts a name of dir. way may be nil if r has that directory.
 func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
-	r.names, r.last, r.unsynced = r.names+1, now, true
+	r.names = r.names + 1
+	r.last = now
+	r.unsynced = true
 	if len(r.dirs) >= dirsMax {
 		maps.DeleteFunc(r.dirs, func(ino meta.Ino, _ *reached) bool { return !slices.Contains(way, ino) })
 	}

@@ -117,7 +117,8 @@ func TestUnknownOutcomes(t *testing.T) {
 // If it is unknown whether a lock became shared, the owner loses it, and its handles fail.
 func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 	part := func(l lock.Lock, from, end uint64) lock.Lock {
-		l.From, l.End = from, end
+		l.From = from
+		l.End = end
 		return l
 	}
 	m := vfstest.NewMates(t)

@@ -136,10 +136,12 @@ func (fc *fences) keepsOpen(x *fence, thread, process uint32) bool {
 // command of flock(1). The kernel does not tell the handle of a descriptor, so the nearest ancestor decides that has
 // opened the file.
 func (fc *fences) inherits(x *fence, process uint32) bool {
-	others, alone := map[uint32]bool{}, true
+	others := map[uint32]bool{}
+	alone := true
 	for id, h := range fc.mount.OpenFilesOf(x.ino) {
 		if id != x.handle {
-			others[cmp.Or(fc.stakeOf(id).opener, processOf(h.Opener))], alone = true, false
+			others[cmp.Or(fc.stakeOf(id).opener, processOf(h.Opener))] = true
+			alone = false
 		}
 	}
 	for i := 0; !alone && i < ancestorsMax && process != 0 && !others[process]; i++ {

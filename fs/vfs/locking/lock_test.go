@@ -158,7 +158,8 @@ func TestClosesEndLocks(t *testing.T) {
 	other, err := m.A.Open(bg, ino, update)
 	must(t, err)
 	part := excl(2)
-	part.From, part.End = 10, 20
+	part.From = 10
+	part.End = 20
 	low := excl(1)
 	low.End = 10
 	must(t, m.A.Locks().Lock(bg, a, low, false, nil))
@@ -287,7 +288,8 @@ func TestWhoHoldsALock(t *testing.T) {
 	m := vfstest.NewMates(t)
 	_, a, b := m.OpenOnBoth(t, "f")
 	l := shar(4)
-	l.From, l.End = 100, 200
+	l.From = 100
+	l.End = 200
 	must(t, m.A.Locks().Lock(bg, a, l, false, nil))
 	ask := func(fs *vfs.FS, h vfs.Handle, q lock.Lock) (lock.Lock, bool) {
 		held, locked, err := fs.Locks().TestLock(bg, h, q)
@@ -316,9 +318,11 @@ func TestTheQueueIsFair(t *testing.T) {
 	var order []uint64
 	var all []<-chan error
 	for i := range uint64(10) {
-		fs, h := m.A, a
+		fs := m.A
+		h := a
 		if i%2 == 0 {
-			fs, h = m.B, b
+			fs = m.B
+			h = b
 		}
 		all = append(all, begin(func() error { return fs.Locks().Lock(bg, h, excl(i), true, nil) }))
 		m.AwaitQueue(t, ino, int(i)+1)
@@ -328,9 +332,11 @@ func TestTheQueueIsFair(t *testing.T) {
 		must(t, <-all[i])
 		held := m.Table(t, ino).Held
 		order = append(order, held[0].Owner.ID)
-		fs, h := m.A, a
+		fs := m.A
+		h := a
 		if i%2 == 0 {
-			fs, h = m.B, b
+			fs = m.B
+			h = b
 		}
 		must(t, fs.Locks().Unlock(bg, h, excl(i)))
 	}

@@ -38,7 +38,8 @@ func (m *Manager) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival
 	if m.o.DatabaseInUse != nil {
 		m.o.DatabaseInUse(ino, rival)
 	}
-	rival.Write, rival.PID = true, 0
+	rival.Write = true
+	rival.PID = 0
 	return rival, true, nil
 }
 

@@ -15,7 +15,8 @@ import (
 )
 
 func presence(l lock.Lock) lock.Lock {
-	l.From, l.End = 128, 129
+	l.From = 128
+	l.End = 129
 	return l
 }
 
@@ -109,7 +110,8 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 		_, shared := create(t, m.A, "keys-lock")
 		_, data := create(t, m.A, "keys")
 		first, then := excl(1), shar(1)
-		first.End, then.End = 1, 1
+		first.End = 1
+		then.End = 1
 		must(t, m.A.Locks().Lock(bg, shared, first, false, nil))
 		_, err := m.A.Fsetattr(bg, shared, meta.SetAttr{Mask: meta.SetSize, Size: size})
 		must(t, err)

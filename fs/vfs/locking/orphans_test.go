@@ -15,7 +15,8 @@ func TestUnknownProcessGetsNoOrphanedLock(t *testing.T) {
 	d := vfstest.NewHeirs(t)
 	ino, h := create(t, d.FS, "f")
 	held, wanted := bytesLock(1, 0, 1, true), bytesLock(2, 0, 1, true)
-	held.PID, wanted.PID = 0, 0
+	held.PID = 0
+	wanted.PID = 0
 	must(t, d.FS.Locks().Lock(bg, h, held, false, nil))
 	d.MountAnew(t)
 	again, err := d.FS.Open(bg, ino, update)

@@ -209,7 +209,8 @@ func (k *locks) end(a *lockRequest, granted bool) bool {
 			}
 		}
 		x.take(a.lock)
-		x.writable, x.converting = x.writable || !a.offline, false
+		x.writable = x.writable || !a.offline
+		x.converting = false
 		k.record(a.ino, x)
 	}
 	k.forget(a.ino, o)

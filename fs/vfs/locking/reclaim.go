@@ -164,7 +164,8 @@ func (k *locks) attempt() (c attempt, ok bool) {
 	for _, ino := range slices.Compact(inos) {
 		file := meta.FileLocks{Ino: ino}
 		for _, x := range k.files[ino] {
-			file.Held, x.logged = append(file.Held, x.table.Held...), true
+			file.Held = append(file.Held, x.table.Held...)
+			x.logged = true
 			owner := attemptOwner{ino: ino, handles: slices.Collect(maps.Keys(x.through))}
 			for _, l := range x.table.Held {
 				owner.lockers = append(owner.lockers, l.PID)

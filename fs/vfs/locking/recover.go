@@ -272,7 +272,8 @@ func (rs *reservations) inherit(k lockKind, owners map[holder]*lockOwner) {
 // CheckHandover returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.
 func (m *Manager) CheckHandover() error {
 	const op = "file locks"
-	k, n := &m.locks, 0
+	k := &m.locks
+	n := 0
 	k.mu.Lock()
 	for _, owners := range k.files {
 		for _, x := range owners {

@@ -165,7 +165,8 @@ func (rs *reservations) leave(k lockKind, x *reservation) *reservation {
 	if rs.all[k] != x || x.changing != nil {
 		return nil
 	}
-	x.changing, x.leaving = make(chan struct{}), true
+	x.changing = make(chan struct{})
+	x.leaving = true
 	return x
 }
 
@@ -177,7 +178,8 @@ func (rs *reservations) end(k lockKind, x *reservation, there bool, now time.Tim
 		delete(rs.all, k)
 	}
 	close(x.changing)
-	x.changing, x.used = nil, now
+	x.changing = nil
+	x.used = now
 }
 
 // change runs fn on the locks granted here, if locks of k are granted here now.
@@ -252,7 +254,8 @@ func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (de
 	if err := rs.manager.caughtUp(ctx, a.ino, x.index); err != nil {
 		return true, err
 	}
-	l, granted := a.lock, false
+	l := a.lock
+	granted := false
 	l.Owner.Session = 0
 	if rs.usable(k, x.tied) { // a recall that begins from now on brings this lock into the log
 		rs.change(k, func(now *reservation) {
@@ -412,7 +415,8 @@ func (m *Manager) RecallAll(ctx context.Context) (err error) {
 
 // unlock gives up locks that were granted here. If it returns false, they are in the log.
 func (rs *reservations) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
-	k, stays := lockKind{op.Ino, op.Whole}, false
+	k := lockKind{op.Ino, op.Whole}
+	stays := false
 	if _, err := rs.get(ctx, k); err != nil {
 		return false, err
 	}
@@ -433,7 +437,8 @@ func (rs *reservations) locked(ino meta.Ino, l lock.Lock) (held lock.Lock, locke
 	l.Owner.Session = 0
 	here = rs.usable(k, rs.isTied(k)) && rs.change(k, func(x *reservation) {
 		if list := x.Blockers(l); len(list) > 0 {
-			held, locked = list[0], true
+			held = list[0]
+			locked = true
 		}
 	})
 	return held, locked, here

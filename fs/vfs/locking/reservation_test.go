@@ -61,7 +61,8 @@ func loneMates(t *testing.T) (*vfstest.Mates, *lone) {
 
 func part(owner, from, end uint64) lock.Lock {
 	l := excl(owner)
-	l.From, l.End = from, end
+	l.From = from
+	l.End = end
 	return l
 }
 
@@ -185,7 +186,8 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 			q := part(1+r.Uint64N(4), r.Uint64N(20), 0)
 			q.End, q.Write, q.Whole = q.From+1+r.Uint64N(20), r.IntN(2) == 0, r.IntN(4) == 0
 			if q.Whole {
-				q.From, q.End = 0, lock.EndOfAll
+				q.From = 0
+				q.End = lock.EndOfAll
 			}
 			do := func(h vfs.Handle) error { return m.B.Locks().Unlock(bg, h, q) }
 			if r.IntN(3) > 0 {

@@ -59,7 +59,8 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 	withTies(t, func(t *testing.T, m *vfstest.Mates) {
 		ino, a, b := m.OpenOnBoth(t, "f")
 		var model lock.Table
-		side, reserved := 0, 0
+		side := 0
+		reserved := 0
 		for step := range testenv.ByTier(1000, 5000, 100000) {
 			if r.IntN(10) == 0 {
 				side = 1 - side
@@ -73,7 +74,8 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 			switch r.IntN(6) {
 			case 0, 1:
 				if r.IntN(4) > 0 {
-					l.From, l.End = 0, lock.EndOfAll
+					l.From = 0
+					l.End = lock.EndOfAll
 				}
 				model.Release(l.Owner, false, l.From, l.End)
 				must(t, fs.Locks().Unlock(bg, h, l))

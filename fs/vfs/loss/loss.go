@@ -153,7 +153,8 @@ func (b *Book) keep(ino meta.Ino, r *ledger.Record) {
 func (b *Book) Report(call Call, ino meta.Ino, h *Handle, err error) error {
 	b.mu.Lock()
 	if h != nil && h.untold != nil {
-		err, h.untold = cmp.Or(err, h.untold), nil
+		err = cmp.Or(err, h.untold)
+		h.untold = nil
 		h.record.Mark(untold, false)
 	}
 	if call == SyncDir {

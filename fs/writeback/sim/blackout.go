@@ -20,7 +20,8 @@ func (m *mount) leaveUnsynced(op *meta.Commit) {
 	st, _ := v.Stat(m.ino)
 	if len(op.Extents) > 0 && op.Extents[0].Off >= st.Size && op.Extents[0].Inline == "" && op.Logged == nil &&
 		st.TruncGen == 0 {
-		op.Grows, op.Synced = true, false
+		op.Grows = true
+		op.Synced = false
 		m.disk.note(*op, func(x *stored) { x.synced = x.named })
 	}
 }

@@ -90,7 +90,9 @@ func (d *daemon) Started() {
 	m.file = &writeback.File{Ino: m.ino}
 	m.coherent = &coherent{core: coherence.NewCore(d.Session, d.machine.Applied()), begun: map[uint64]bool{}}
 	d.entry, d.ended, d.reported, d.pages, d.leaseUntil = nil, nil, lease.Seen{}, nil, 0
-	d.proposals, d.opening, d.program = map[uint64]*proposal{}, nil, nil
+	d.proposals = map[uint64]*proposal{}
+	d.opening = nil
+	d.program = nil
 	m.heardFrom, m.heardTo = d.machine.Applied(), d.machine.Applied()
 	m.session = d.Session
 	m.closed()
@@ -180,7 +182,8 @@ func (d *daemon) Applied(e *raft.Entry) {
 		m.core.Apply(d.entry...)
 		m.hear(d.entry...)
 	}
-	d.entry, d.ended = nil, nil
+	d.entry = nil
+	d.ended = nil
 	d.acknowledge()
 }
 

@@ -64,7 +64,8 @@ type flight struct {
 
 // restart starts a daemon that has only the journal.
 func (m *mount) restart() {
-	m.file, m.flights = &writeback.File{Ino: m.ino}, nil
+	m.file = &writeback.File{Ino: m.ino}
+	m.flights = nil
 	m.look()
 }
 
@@ -301,7 +302,8 @@ func (s *sim) committed(op meta.Commit) {
 // lose loses the answer of an op.
 func (m *mount) lose(op meta.Commit) writeback.Answer {
 	m.disk.note(op, func(x *stored) { x.unknown = true })
-	happened, index := false, uint64(0)
+	happened := false
+	index := uint64(0)
 	happen := func() {
 		res, err := m.apply(op)
 		happened, index = err == nil, res.Index

@@ -111,7 +111,10 @@ func (m *mount) hasConflict() bool {
 }
 
 // closed tells the model that a close has succeeded, or that the daemon is new.
-func (h *hearing) closed() { h.unclosed, h.blind = false, false }
+func (h *hearing) closed() {
+	h.unclosed = false
+	h.blind = false
+}
 
 func (m *mount) divert(a writeback.Divert) writeback.Answer {
 	if m.unlucky(4) {

@@ -84,7 +84,8 @@ func (c *cluster) admin(i int) *admin.Client { return admin.NewClient(c.path(i, 
 
 // add starts peer i and returns when it serves. The first one creates the cluster.
 func (c *cluster) add(ctx context.Context, i int) error {
-	verb, token := []string{"up"}, ""
+	verb := []string{"up"}
+	token := ""
 	if i > 1 {
 		t, err := c.admin(1).CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 1})
 		if err != nil {

@@ -63,7 +63,8 @@ func (t *trial) saveInPlace(path string, text []byte) {
 func savesFromAfar(t *trial) {
 	d, desktop, laptop := t.startAfar()
 	d.storeOld(letters)
-	name, saves := letters.names()[0], 0
+	name := letters.names()[0]
+	saves := 0
 	t.reportTrips(laptop, "round trips", func() {
 		saves++
 		t.saveInPlace(filepath.Join(laptop.mount, name), noise[saves:][:letters.size])

@@ -47,7 +47,8 @@ func idleBesideLog(t *trial) {
 	const line = "the temperature in the cellar is 12.5 degrees\n"
 	server, laptop := &machine{}, t.withDisk(harness.HardDisk)
 	wait := t.startIdle(server, laptop)
-	name, lines := filepath.Join(letters.dir, "log"), 0
+	name := filepath.Join(letters.dir, "log")
+	lines := 0
 	appendFor := func(d time.Duration) {
 		tick := time.Tick(time.Second)
 		for range d / time.Second {

@@ -47,7 +47,8 @@ func (t *trial) startMooseFS(machines []*machine) {
 		t.Cleanup(func() { _ = unix.Unmount(m.mount, unix.MNT_DETACH) })
 	}
 	// The master knows all chunk servers once a new file gets a copy on each.
-	servers, tries := 0, 0
+	servers := 0
+	tries := 0
 	for _, m := range machines {
 		if !m.laptop {
 			servers++

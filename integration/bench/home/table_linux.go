@@ -80,7 +80,8 @@ func printSummary(to io.Writer, tables []*table) {
 		subject := t.row.about
 		for _, name := range t.headlines {
 			fmt.Fprintf(to, "%s| %s: %s |", head, subject, name)
-			head, subject = "", "the same"
+			head = ""
+			subject = "the same"
 			for _, system := range columns {
 				if v := t.values[name][strings.ToLower(system)]; len(v) > 0 {
 					fmt.Fprint(to, " ", rounded(median(v)))

@@ -205,7 +205,8 @@ func (a *archive) countLoss() {
 		args = append(args, "--all")
 	}
 	a.measure("fsck lists it", func() { found = a.fsck(degraded, args...) })
-	listed, lost := map[string]bool{}, int64(0)
+	listed := map[string]bool{}
+	lost := int64(0)
 	for _, f := range found.Damaged {
 		if strings.HasPrefix(strings.TrimPrefix(f.Path, a.server.mount), "/"+a.files.dir+"/") {
 			listed[f.Path] = true

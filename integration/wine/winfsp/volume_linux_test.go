@@ -26,7 +26,8 @@ func (d desk) up() {
 	d.must(err)
 	defer log.Close()
 	cmd := d.windows.Command("dfsd", "up", "--data", wine.Path(d.windows.Data))
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	d.must(cmd.Start())
 	go cmd.Wait() // ends with the peer
 }

@@ -176,7 +176,8 @@ func (q *Queue) Push(now int64, it Item) {
 	} else {
 		e = &entity{Item: it}
 	}
-	e.since, e.raised = now, 0
+	e.since = now
+	e.raised = 0
 	q.rule.join(e, q.present, again)
 	q.waiting = append(q.waiting, e)
 }
@@ -209,7 +210,8 @@ func (q *Queue) Return(now int64, id string) {
 	q.rule.advance(now, q.everyone)
 	if e := q.running[id]; e != nil {
 		delete(q.running, id)
-		e.since, e.raised = now, 0
+		e.since = now
+		e.raised = 0
 		q.waiting = append(q.waiting, e)
 	}
 }

@@ -20,7 +20,8 @@ func queue(t *testing.T, o Options) *Queue {
 func TestG14_StridePasses_OSTEP(t *testing.T) {
 	q := queue(t, Options{Name: Stride})
 	for i, it := range []Item{{ID: "A", Priority: 100}, {ID: "B", Priority: 50}, {ID: "C", Priority: 250}} {
-		it.Seq, it.Burst = i, 100
+		it.Seq = i
+		it.Burst = 100
 		q.Push(0, it)
 	}
 	for i, e := range q.waiting {

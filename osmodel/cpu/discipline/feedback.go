@@ -33,7 +33,8 @@ func (r feedback) preempts(now int64, waiting []*entity, running *entity) bool {
 func (r feedback) charge(e *entity, ticks int64) {
 	e.used += ticks
 	if e.used >= r.allotment {
-		e.level, e.used = min(e.level+1, r.levels-1), 0
+		e.level = min(e.level+1, r.levels-1)
+		e.used = 0
 	}
 }
 
@@ -50,6 +51,7 @@ func (r feedback) advance(now int64, everyone func(func(*entity) bool)) {
 	}
 	*r.boosts = now / r.boost
 	for e := range everyone {
-		e.level, e.used = 0, 0
+		e.level = 0
+		e.used = 0
 	}
 }

@@ -35,7 +35,8 @@ func (h *Hub) Publish(topics []string) {
 			}
 		}
 		if topics == nil || len(f.topics) > topicsMax {
-			f.all, f.topics = true, nil
+			f.all = true
+			f.topics = nil
 		}
 		clock.Wake(f.ready)
 	}

@@ -174,9 +174,11 @@ func (g *group) dirs() []string {
 // open returns the descriptors by which a process begins in the group, or joins it: see request.
 func (g *group) open() (fds []int, err error) {
 	for _, dir := range g.dirs() {
-		name, flags := dir+"/tasks", unix.O_WRONLY
+		name := dir + "/tasks"
+		flags := unix.O_WRONLY
 		if dir == g.unified {
-			name, flags = dir, unix.O_PATH
+			name = dir
+			flags = unix.O_PATH
 		}
 		fd, err := unix.Open(name, flags|unix.O_CLOEXEC, 0)
 		if err != nil {

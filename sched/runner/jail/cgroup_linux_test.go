@@ -78,7 +78,8 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	if h.unified == "" {
 		testenv.Lacks(t, testenv.UnifiedGroups, "this user has no such group")
 	}
-	h.memory, h.pids = "", ""
+	h.memory = ""
+	h.pids = ""
 	ours = func() hierarchy { return h }
 	defer func() { ours = was }()
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)

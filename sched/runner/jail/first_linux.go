@@ -99,8 +99,10 @@ func exit(code uintptr) {
 func expect(to, bytes uintptr) (message uintptr) {
 	m := &first.message
 	first.iov[0], first.iov[1], first.rights.Len = to, bytes, unix.SizeofCmsghdr
-	m.iov, m.iovLen = uintptr(unsafe.Pointer(&first.iov)), 1
-	m.control, m.controlLen = uintptr(unsafe.Pointer(&first.rights)), unsafe.Sizeof(first.rights)
+	m.iov = uintptr(unsafe.Pointer(&first.iov))
+	m.iovLen = 1
+	m.control = uintptr(unsafe.Pointer(&first.rights))
+	m.controlLen = unsafe.Sizeof(first.rights)
 	return uintptr(unsafe.Pointer(m))
 }
 
@@ -117,10 +119,12 @@ func greet(socket uintptr, errno unix.Errno) {
 //go:nosplit
 //go:norace
 func spawn(r *request, fds []int32) {
-	socket, blocked := uintptr(fds[0]), ^uint64(0)
+	socket := uintptr(fds[0])
+	blocked := ^uint64(0)
 	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
 		uintptr(unsafe.Pointer(&first.mask)), 8) // Go's handlers must not run in the child
-	pid, errno := uintptr(0), unix.ENOSYS
+	pid := uintptr(0)
+	errno := unix.ENOSYS
 	fds = fds[1:]
 	if r.unified {
 		first.clone[0], first.clone[10] = r.namespaces|unix.CLONE_PARENT|unix.CLONE_INTO_CGROUP, uint64(fds[0])
@@ -152,7 +156,8 @@ func spawn(r *request, fds []int32) {
 //go:nosplit
 //go:norace
 func arrive(socket uintptr, groups []int32) {
-	first.hello.started, first.signal = true, '0'
+	first.hello.started = true
+	first.signal = '0'
 	var errno unix.Errno
 	for i := 0; i < len(groups) && errno == 0; i++ {
 		_, errno = raw(unix.SYS_WRITE, uintptr(groups[i]), uintptr(unsafe.Pointer(&first.signal)), 1, 0)
@@ -292,7 +297,9 @@ func supervise() {
 	group, connector := uintptr(-*valueOf(first.program)), valueOf(first.connector)
 	orders, children, connects := &first.polled[0], &first.polled[1], &first.polled[2]
 	orders.Fd, children.Fd = runnerFD, *valueOf(first.signals)
-	orders.Events, children.Events, connects.Events = unix.POLLIN, unix.POLLIN, unix.POLLIN
+	orders.Events = unix.POLLIN
+	children.Events = unix.POLLIN
+	connects.Events = unix.POLLIN
 	for ended, terminated, failed := false, false, false; ; {
 		connects.Fd = first.listener
 		if *connector > 0 {
@@ -334,7 +341,8 @@ func supervise() {
 		raw(unix.SYS_READ, uintptr(children.Fd), uintptr(unsafe.Pointer(&first.info)), unsafe.Sizeof(first.info), 0)
 		for pid := reap(); pid > 0; pid = reap() {
 			if pid == *connector {
-				*connector, failed = -1, true
+				*connector = -1
+				failed = true
 				run(first.abandon)
 			} else if pid == *valueOf(first.program) && !ended {
 				first.report.code = int32(first.status >> 8 & 0xff)
@@ -373,7 +381,8 @@ func refuseConnect() {
 	first.asked = notification{}
 	if _, errno := raw(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_RECV,
 		uintptr(unsafe.Pointer(&first.asked)), 0); errno == 0 {
-		first.refusal.id, first.refusal.errno = first.asked.id, -int32(unix.EAGAIN)
+		first.refusal.id = first.asked.id
+		first.refusal.errno = -int32(unix.EAGAIN)
 		raw(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&first.refusal)), 0)
 	}
 }

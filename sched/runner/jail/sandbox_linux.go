@@ -167,7 +167,8 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 		return h, err
 	}
 	answer, control := []hello{{}}, make([]byte, unix.CmsgSpace(unix.SizeofUcred))
-	n, size := 0, 0
+	n := 0
+	size := 0
 	for err = unix.EINTR; err == unix.EINTR; {
 		n, size, _, _, err = unix.Recvmsg(pair[0], bytesOf(answer...), control, 0)
 	}
@@ -267,7 +268,8 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	b.end.Peak, b.end.OutOfMemory = b.group.memoryPeak(), b.group.outOfMemory()
 	b.end.Processes, b.end.OutOfProcesses, b.end.RlimitOnly = s.Processes, b.group.outOfProcesses(), s.RlimitOnly
 	if b.bare {
-		b.end.HadScratch, b.end.ScratchFull = false, false
+		b.end.HadScratch = false
+		b.end.ScratchFull = false
 	}
 	b.close()
 	close(b.ended)

@@ -40,9 +40,11 @@ func (s Store) Report(ctx context.Context, f Folder) Report {
 // lastReport describes a folder without a keeper.
 func (s Store) lastReport(f Folder) (r Report) {
 	_ = s.read(f.ID+reportExt, &r) // the next round finds it all again
-	r.Folder, r.Note = f, ""
+	r.Folder = f
+	r.Note = ""
 	if r.State != synced.Paused {
-		r.State, r.Reason = Stopped, "no process keeps it equal"
+		r.State = Stopped
+		r.Reason = "no process keeps it equal"
 		r.Cure = "dfsctl sync run; or for a service: dfsctl sync add " + cli.Quoted(f.Local) + " " +
 			cli.Quoted(f.Drive)
 	}

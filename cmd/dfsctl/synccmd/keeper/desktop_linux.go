@@ -43,7 +43,8 @@ func (k *keeper) announce(ctx context.Context, bus string, told Report) {
 			now.Exposed = now.ExposedFiles(now.PrivateFiles)
 		}
 		if title, text := notice(told, now); title == "" || notify(ctx, bus, title, text) == nil {
-			told, delay = now, firstRetry
+			told = now
+			delay = firstRetry
 		} else if delay = min(2*delay, pollEvery); clock.Sleep(ctx, delay) {
 			clock.Wake(k.reported)
 		}

@@ -43,7 +43,9 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 			t.Fatalf("%q instead of %q", got, want)
 		}
 	}
-	r.State, r.Cause, r.Reason = synced.Paused, synced.TooManyRemovals, "30 files"
+	r.State = synced.Paused
+	r.Cause = synced.TooManyRemovals
+	r.Reason = "30 files"
 	hears("/docs is paused: 30 files")
 	r.Reason, r.Conflicts = "31 files", []string{"old", "<b>"}
 	hears("/docs has 1 new conflict: Compare &lt;b&gt;")

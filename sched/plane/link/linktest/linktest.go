@@ -258,7 +258,8 @@ func (c *Cluster) workers() (all []plane.Report) {
 		w := p.worker
 		w.Peer, w.Available = name, !p.cut && (p.rests || (!p.told.IsZero() && time.Since(p.told) < link.ReportTTL))
 		if p.drains {
-			w.Available, w.Capacity = false, 0
+			w.Available = false
+			w.Capacity = 0
 		}
 		all = append(all, w)
 	}
