@@ -17,7 +17,9 @@ func TestBootFollowsTheKernel(t *testing.T) {
 	}
 	var last time.Duration
 	for range 100_000 {
-		before, got, after := kernel(), Boot(), kernel()
+		before := kernel()
+		got := Boot()
+		after := kernel()
 		if got < last || got < before-apartMax || got > after+apartMax {
 			t.Fatalf("%v follows %v, between %v and %v", got, last, before, after)
 		}

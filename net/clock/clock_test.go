@@ -80,7 +80,8 @@ func TestTickersTickTogether(t *testing.T) {
 func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const every = 50 * time.Millisecond
-		start, tick := time.Now(), NewTicker(t.Context(), every)
+		start := time.Now()
+		tick := NewTicker(t.Context(), every)
 		defer tick.Stop()
 		for _, step := range []struct {
 			after time.Duration // since the last tick

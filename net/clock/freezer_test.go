@@ -16,7 +16,8 @@ func TestFreezerHoldsOnlyItsOwnWaits(t *testing.T) {
 	for name, wait := range waits {
 		clocktest.Run(t, func(t *testing.T) {
 			var f Freezer
-			began, own := time.Now(), f.Context(t.Context())
+			began := time.Now()
+			own := f.Context(t.Context())
 			endsAt := func(ctx context.Context, want time.Duration) {
 				t.Helper()
 				wait(ctx)

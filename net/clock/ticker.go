@@ -27,7 +27,8 @@ type Ticker struct {
 // Freezer and the Standby of ctx.
 func NewTicker(ctx context.Context, every time.Duration) *Ticker {
 	t := &Ticker{ticks: make(chan time.Time, 1), every: every, freezer: freezerOf(ctx), last: time.Now()}
-	t.C, t.standby = t.ticks, standbyOf(ctx)
+	t.C = t.ticks
+	t.standby = standbyOf(ctx)
 	if t.standby != nil {
 		t.standby.tickers.Store(t, nil)
 	}
@@ -67,7 +68,8 @@ func (t *Ticker) Rest(resting bool) {
 func (t *Ticker) SetPeriod(every time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.every, t.resting = every, false
+	t.every = every
+	t.resting = false
 	t.rearmLocked()
 }
 
@@ -89,7 +91,8 @@ func (t *Ticker) rearmLocked() {
 // leftLocked returns the time until the next multiple of the period that is at least a quarter of the period after the
 // last tick. A wall clock that is slowed down may show a moment before the last multiple, which must not tick twice.
 func (t *Ticker) leftLocked() time.Duration {
-	every, least := t.every, t.every/4
+	every := t.every
+	least := t.every / 4
 	if t.resting {
 		every *= 2
 	}

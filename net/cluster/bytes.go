@@ -11,7 +11,8 @@ func Bytes(n int64) string {
 	f := float64(n) / 1000
 	i := 0
 	for f >= 999.95 && i < len(units)-1 {
-		f, i = f/1000, i+1
+		f = f / 1000
+		i = i + 1
 	}
 	return strconv.FormatFloat(f, 'f', 1, 64) + " " + units[i:i+1] + "B"
 }

@@ -74,8 +74,10 @@ func decode(p, key []byte, now time.Time) (b Beacon, proven bool, err error) {
 	text, proof := p[:len(p)-proofSize], p[len(p)-proofSize:]
 	r := wire.NewReader(text[len(magic):])
 	b.kind = r.Byte()
-	b.Cluster, b.Peer = [16]byte(r.Fixed(16)), cluster.PeerID(r.Fixed(20))
-	b.Name, b.PeerName = r.String(nameMax), r.String(nameMax)
+	b.Cluster = [16]byte(r.Fixed(16))
+	b.Peer = cluster.PeerID(r.Fixed(20))
+	b.Name = r.String(nameMax)
+	b.PeerName = r.String(nameMax)
 	port := r.Uint()
 	for range r.Count(addr.Max) {
 		ip, _ := netip.AddrFromSlice(r.Bytes(16))

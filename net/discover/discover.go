@@ -140,7 +140,8 @@ func (d *Discover) every(ctx context.Context, fn func()) {
 // packet returns this peer's beacon as a packet.
 func (d *Discover) packet(kind byte) []byte {
 	b := d.o.Beacon()
-	b.kind, b.Sent = kind, time.Now()
+	b.kind = kind
+	b.Sent = time.Now()
 	return b.append(nil, d.o.Key)
 }
 

@@ -54,7 +54,8 @@ func Attribute(get func([]byte) (int, error)) ([]byte, error) {
 // Inherit gives a new file the users' attributes, the ACL and the mode of the one that it replaces, and its owner and
 // group as far as this user may.
 func Inherit(f, old *os.File, info fs.FileInfo) error {
-	fd, oldPath := int(f.Fd()), procPath(old)
+	fd := int(f.Fd())
+	oldPath := procPath(old)
 	names, err := Attribute(func(b []byte) (int, error) { return unix.Listxattr(oldPath, b) })
 	if err != nil {
 		return err
@@ -76,7 +77,8 @@ func Inherit(f, old *os.File, info fs.FileInfo) error {
 			return err
 		}
 	}
-	st, perm := info.Sys().(*syscall.Stat_t), info.Mode().Perm()
+	st := info.Sys().(*syscall.Stat_t)
+	perm := info.Mode().Perm()
 	if f.Chown(int(st.Uid), int(st.Gid)) != nil && f.Chown(-1, int(st.Gid)) != nil {
 		perm &= 0o707 | perm<<3 // the new group gets no more than everybody
 	}

@@ -17,7 +17,8 @@ import (
 
 // exchange returns a Client of a server that reads each request, passes on its bytes, and answers with raw bytes.
 func exchange(t *testing.T, answer string) (c *Client, requests chan string) {
-	dir, requests := t.TempDir(), make(chan string, 1)
+	dir := t.TempDir()
+	requests = make(chan string, 1)
 	l, err := Listen(dir, "s")
 	if err != nil {
 		t.Fatal(err)

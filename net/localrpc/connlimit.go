@@ -23,7 +23,8 @@ func Bound(s *http.Server) { BoundTo(s, connsMax) }
 // BoundTo is Bound with another limit for connections.
 func BoundTo(s *http.Server, conns int) {
 	c := &connLimit{max: conns}
-	s.ConnState, s.Handler = c.state, crashOnPanic(s.Handler)
+	s.ConnState = c.state
+	s.Handler = crashOnPanic(s.Handler)
 	s.ReadHeaderTimeout = AskWithin
 	s.IdleTimeout = idleMax
 	s.MaxHeaderBytes = 16 << 10

@@ -31,7 +31,8 @@ func newRefusal(err error) refusal {
 	f := refusal{Kind: fault.KindOf(err), Detail: err.Error(), Next: fault.NextStep(err)}
 	err = fault.Plain(err)
 	if e, ok := err.(*fault.Error); ok {
-		f.Op, f.Detail = e.Op, e.Detail
+		f.Op = e.Op
+		f.Detail = e.Detail
 		if e.Err != nil {
 			if f.Detail != "" {
 				f.Detail += ": "

@@ -102,8 +102,10 @@ func (h *Host) delay(to *Host) time.Duration { return h.link.Delay + to.link.Del
 
 // transmit reserves both links for some bytes, and returns the time until they have passed.
 func (h *Host) transmit(to *Host, bytes int) time.Duration {
-	h.bytes, h.messages = h.bytes+bytes, h.messages+1
-	to.bytes, to.messages = to.bytes+bytes, to.messages+1
+	h.bytes = h.bytes + bytes
+	h.messages = h.messages + 1
+	to.bytes = to.bytes + bytes
+	to.messages = to.messages + 1
 	return max(h.link.reserve(&h.up, bytes), to.link.reserve(&to.down, bytes))
 }
 

@@ -46,7 +46,8 @@ func TestContractOfConnections(t *testing.T) {
 func TestStreamsShareTheSlowerLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var n Network
-		slow, began := n.Add(Link{Rate: 8e6}), time.Now()
+		slow := n.Add(Link{Rate: 8e6})
+		began := time.Now()
 		var all sync.WaitGroup
 		for range 2 {
 			near, far := connect(t, n.Add(Link{Rate: 1e9}), slow)

@@ -43,10 +43,12 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 
 // connect queues one end of a new connection for Accept, and returns the other.
 func (l *listener) connect(from *Host) *conn {
-	there, back := &stream{from: from, to: l.host}, &stream{from: l.host, to: from}
+	there := &stream{from: from, to: l.host}
+	back := &stream{from: l.host, to: from}
 	near := &conn{net: from.net, local: from.ephemeral(), remote: l.at, in: back, out: there}
 	far := &conn{net: from.net, local: l.at, remote: near.local, in: there, out: back}
-	from.conns[near], l.host.conns[far] = struct{}{}, struct{}{}
+	from.conns[near] = struct{}{}
+	l.host.conns[far] = struct{}{}
 	l.waiting = append(l.waiting, far)
 	l.changed.Send()
 	return near

@@ -82,7 +82,8 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 		return
 	}
 	c := newConn(n, secure, w, id, state.NegotiatedProtocol == inEpoch(protoBulk, n.o.Epoch), false)
-	c.number, c.way = s.number, s.wayTo(id)
+	c.number = s.number
+	c.way = s.wayTo(id)
 	c.wire.relayed = c.way == Relayed
 	if c.way == Direct {
 		n.found.Store(true)
@@ -122,7 +123,8 @@ func (n *Net) admit(c *conn) bool {
 				close = append(close, old)
 				c.after = old.noticesDone
 			}
-			n.control[c.peer], n.newest[c.peer] = c, c.number
+			n.control[c.peer] = c
+			n.newest[c.peer] = c.number
 			n.calling.Send()
 		}
 	}

@@ -181,6 +181,7 @@ func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k 
 		raw.Close()
 		return err
 	}
-	s.conn, s.host = raw, hostOf(raw.RemoteAddr())
+	s.conn = raw
+	s.host = hostOf(raw.RemoteAddr())
 	return nil
 }

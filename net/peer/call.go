@@ -21,7 +21,8 @@ import (
 func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
 	deadline, ok := ctx.Deadline() // of the handler
 	if !ok {
-		limit, bound := latency.Stretch(n.o.CallTimeout, n.orCongested(n.Delay(to))), progress.WithPatience
+		limit := latency.Stretch(n.o.CallTimeout, n.orCongested(n.Delay(to)))
+		bound := progress.WithPatience
 		deadline = time.Now().Add(limit)
 		if to == n.self {
 			bound = context.WithTimeout
@@ -57,7 +58,8 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 
 // ask sends a request on one of the connections and waits for the answer.
 func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a answer) {
-	bulk, began := isBulk(req), time.Now()
+	bulk := isBulk(req)
+	began := time.Now()
 	l.used.Store(true)
 	l.asking.Add(1)
 	defer l.asking.Add(-1)

@@ -167,7 +167,8 @@ func (n *Net) Links() []LinkState {
 		s := LinkState{Peer: p.peer, RTT: time.Duration(l.rtt.Load()), Fails: p.fails, Err: p.failed}
 		s.Up = p.conn != nil && p.conn.ctx.Err() == nil
 		p.mu.Unlock()
-		s.Refused, s.BadCertDates = !s.Up && refused(s.Err), !s.Up && isCertDateError(s.Err)
+		s.Refused = !s.Up && refused(s.Err)
+		s.BadCertDates = !s.Up && isCertDateError(s.Err)
 		states = append(states, s)
 	}
 	slices.SortFunc(states, func(a, b LinkState) int { return a.Peer.Compare(b.Peer) })
@@ -291,7 +292,9 @@ func (p *pipe) look() (c *conn, dial <-chan struct{}, briefly bool, err error) {
 		if !p.net.own(func() { p.connect(ctx, done) }) {
 			return nil, nil, false, fault.New("transport", fault.Closed, "stopped")
 		}
-		p.dial, p.began, p.wanted = done, p.net.clock(), by
+		p.dial = done
+		p.began = p.net.clock()
+		p.wanted = by
 	}
 	// A bulk connection falls silent with its control connection. That one is up again, so this dial will succeed.
 	revived := p.lead != nil && silent(p.failed)
@@ -340,7 +343,9 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 	old := p.conn
 	live := old != nil && old.ctx.Err() == nil // see look: it stays unless the dial has succeeded
 	if err == nil {
-		p.conn, p.fails, p.failed = c, 0, nil
+		p.conn = c
+		p.fails = 0
+		p.failed = nil
 		if p.lead == nil {
 			p.net.tallies.of(p.peer).opened.Add(1)
 		}
@@ -420,7 +425,8 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 		ctx, cancel = p.lead.untilSilent(ctx)
 		defer cancel()
 		way, _ := p.lead.way()
-		proto, worst = protoBulk, max(way, Inbound)
+		proto = protoBulk
+		worst = max(way, Inbound)
 		if way == Relayed { // pings through a relay would not notice the death of a direct connection
 			best = Relayed
 		}
@@ -430,7 +436,9 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 		return nil, err
 	}
 	c := newConn(p.net, l.tls, l.wire, p.peer, p.lead != nil, true)
-	c.way, c.by, c.link = l.way, l.by, p.link
+	c.way = l.way
+	c.by = l.by
+	c.link = p.link
 	c.wire.relayed = c.way == Relayed
 	if c.bulk {
 		c.wire.fetched = &p.link.fetched

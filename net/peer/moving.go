@@ -47,7 +47,8 @@ type flow struct {
 // frames do not count on a control connection, which always has some.
 func (c *conn) watchFlow() {
 	f := &c.flow
-	received, frame := c.wire.received.Load(), c.reading.Load()
+	received := c.wire.received.Load()
+	frame := c.reading.Load()
 	same := frame != 0 && frame == f.frame
 	// The parts of a large put follow each other without a gap, and count as one frame.
 	parts := c.bulk && frame != 0 && f.frame != 0 && received-f.received < crawlBytes
@@ -90,7 +91,8 @@ func (c *conn) watchFlow() {
 
 // pingIsQueued reports whether a ping waits behind bulk bytes: these still move, well after the ping has left.
 func (c *conn) pingIsQueued() bool {
-	pinged, moved := c.pinged.Load(), c.wire.tally.moved.Load()
+	pinged := c.pinged.Load()
+	moved := c.wire.tally.moved.Load()
 	return !c.bulk && pinged != 0 && time.Duration(moved-pinged) >= c.stretch(c.net.o.Quiet)/4 &&
 		c.net.lately(moved, c.net.o.Quiet)
 }

@@ -191,7 +191,8 @@ func (n *Net) Run(ctx context.Context) error {
 		n.mu.Unlock()
 		return fault.New("run", fault.Closed, "a Net runs once")
 	}
-	n.ctx, n.opened = ctx, n.clock()
+	n.ctx = ctx
+	n.opened = n.clock()
 	close(n.begun)
 	ln := n.ln
 	n.mu.Unlock()
@@ -203,7 +204,8 @@ func (n *Net) Run(ctx context.Context) error {
 	err := n.accept(ctx, ln)
 
 	n.mu.Lock()
-	n.ctx, n.ended = nil, true
+	n.ctx = nil
+	n.ended = true
 	n.mu.Unlock()
 	cancel()
 	ln.Close()

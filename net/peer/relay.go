@@ -87,7 +87,8 @@ func (n *Net) through(ctx context.Context, to cluster.PeerID) (net.Conn, cluster
 	relays := n.relaysTo(ctx, to)
 	_, pinged := n.Way(to)
 	for i, by := range toFront(relays, pinged) {
-		turn, end := ctx, func() {}
+		turn := ctx
+		end := func() {}
 		if i == 0 && len(relays) > 1 { // a relay that hangs must leave time for the next
 			turn, end = context.WithTimeout(ctx, n.Stretch(answerTime))
 		}

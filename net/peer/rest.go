@@ -27,7 +27,8 @@ func (o *Options) restFor(bulk bool, links int) time.Duration {
 
 // due reports whether a connection that this side has dialled is pinged at this tick.
 func (c *conn) due(now int64, links int) bool {
-	n, l := c.net, c.link
+	n := c.net
+	l := c.link
 	rested := time.Duration(now - c.lastSent.Load())
 	if c.bulk {
 		return rested >= n.o.restFor(true, links) || (rested >= bulkPingEvery*n.o.Ping && c.busy())

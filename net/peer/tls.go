@@ -34,9 +34,11 @@ func (n *Net) tlsBase() *tls.Config {
 
 // serverTLS selects the configuration by the one protocol that the client must offer.
 func (n *Net) serverTLS() *tls.Config {
-	joins, members := n.tlsBase(), n.tlsBase()
+	joins := n.tlsBase()
+	members := n.tlsBase()
 	getCert := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return n.o.Identity.Certificate(), nil }
-	joins.GetCertificate, members.GetCertificate = getCert, getCert
+	joins.GetCertificate = getCert
+	members.GetCertificate = getCert
 	joins.NextProtos = []string{JoinProtocol, JoinLaterProtocol}
 	for _, proto := range []string{protoControl, protoBulk, protoGossip, protoBack, protoPass} {
 		members.NextProtos = append(members.NextProtos, inEpoch(proto, n.o.Epoch))

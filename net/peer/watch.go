@@ -87,7 +87,8 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 	}
 	p := &l.control
 	p.mu.Lock()
-	c, fails := p.conn, p.fails
+	c := p.conn
+	fails := p.fails
 	now := n.clock()
 	slow := p.dial != nil && time.Duration(now-p.began) > latency.Stretch(n.o.Quiet, n.orCongested(l.delay()))
 	p.mu.Unlock()
@@ -162,7 +163,8 @@ func (c *conn) judge(now int64) error {
 		return since(max(began, last))
 	}
 	o := &c.net.o
-	heard, frameTime := c.wire.heard.Load(), c.stretch(o.FrameTime)
+	heard := c.wire.heard.Load()
+	frameTime := c.stretch(o.FrameTime)
 	switch {
 	case moving(c.reading.Load(), heard) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not arrive in time")

@@ -94,7 +94,8 @@ func (w *watched) Write(p []byte) (int, error) {
 		w.rest = append(w.rest, p[n:]...)
 		return len(p), nil
 	}
-	n, err := 0, w.drainLocked()
+	n := 0
+	err := w.drainLocked()
 	if err == nil {
 		n, err = w.Conn.Write(p)
 	}

@@ -124,7 +124,8 @@ func (o *opening) run(ctx context.Context) (line, error) {
 	if last == Relayed {
 		search = relayKnown
 	}
-	back, relay := time.NewTimer(ask), time.NewTimer(search)
+	back := time.NewTimer(ask)
+	relay := time.NewTimer(search)
 	defer back.Stop()
 	defer relay.Stop()
 	called := o.net.calls()
@@ -154,7 +155,8 @@ func (o *opening) run(ctx context.Context) (line, error) {
 			if e.err == nil {
 				return e.line, nil
 			}
-			o.running[e.way], o.errs[e.way] = false, e.err
+			o.running[e.way] = false
+			o.errs[e.way] = e.err
 			if !o.next(ctx) && o.best != Relayed { // with only this way, a relay is known to exist: search again
 				return line{}, o.failure()
 			}

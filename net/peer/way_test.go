@@ -120,7 +120,8 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 	})
 	run(t, all...)
 	awaitLink(t, all[1], all[2]) // over which it can be asked to dial
-	sent, seen := int64(0), map[Way]bool{}
+	sent := int64(0)
+	seen := map[Way]bool{}
 	for round := range 30 {
 		mode.Store(int32(round % 3))
 		before := got.Load()

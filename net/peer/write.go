@@ -44,7 +44,9 @@ func (n *Net) encodeAfter(before *outgoing, h wire.Header, m wire.Message) (*out
 	if err != nil {
 		return nil, err
 	}
-	o.frame, o.payload, o.bytes = frame, payload, int64(len(frame))
+	o.frame = frame
+	o.payload = payload
+	o.bytes = int64(len(frame))
 	for _, p := range payload {
 		o.bytes += int64(len(p))
 	}

@@ -33,7 +33,9 @@ func (f *Failed) Append(b []byte) []byte {
 // Decode stores a *fault.Error in Err. It keeps the number of a kind that only newer versions know.
 func (f *Failed) Decode(b []byte) error {
 	r := NewReader(b)
-	kind, op, detail := r.Uint(), r.String(failedOpMax), r.String(failedDetailMax)
+	kind := r.Uint()
+	op := r.String(failedOpMax)
+	detail := r.String(failedDetailMax)
 	if err := r.Done(); err != nil {
 		return err
 	}

@@ -36,7 +36,8 @@ func (f *Fields) Reading() bool { return f.in != nil }
 // Fail ends the reading with an error, unless err is nil or there is one already.
 func (f *Fields) Fail(err error) {
 	if err != nil && f.in != nil && f.in.err == nil {
-		f.in.err, f.in.b = err, nil
+		f.in.err = err
+		f.in.b = nil
 	}
 }
 

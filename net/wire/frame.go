@@ -100,7 +100,8 @@ func Encode(b []byte, h Header, m Message, limit Limit) (frame []byte, payload [
 // put writes h over the first HeaderBytes of b. The rest of b must be the fields.
 func (h Header) put(b []byte) {
 	copy(b, magic[:])
-	b[2], b[3] = version, byte(h.Type)
+	b[2] = version
+	b[3] = byte(h.Type)
 	binary.BigEndian.PutUint16(b[4:], uint16(h.Kind))
 	binary.BigEndian.PutUint16(b[6:], 0)
 	binary.BigEndian.PutUint32(b[8:], h.Wait)

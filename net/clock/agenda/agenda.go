@@ -43,7 +43,8 @@ func (a *Agenda[T]) Due(by time.Duration) bool { return len(a.entries) > 0 && a.
 
 // Pop removes and returns the next entry. There must be one.
 func (a *Agenda[T]) Pop() Entry[T] {
-	next, last := a.entries[0], len(a.entries)-1
+	next := a.entries[0]
+	last := len(a.entries) - 1
 	a.entries[0] = a.entries[last]
 	a.entries = a.entries[:last]
 	if last > 0 {
