@@ -31,7 +31,8 @@ type Patch struct {
 // Check returns fault.Invalid unless p is well-formed, and fault.Corrupt unless its blocks match their sums. Every
 // Mender begins its Mend with it.
 func (p *Patch) Check() error {
-	n, sealed := int(p.Set.Len()), p.Key != 0
+	n := int(p.Set.Len())
+	sealed := p.Key != 0
 	if n == 0 || p.Blocks > MaxBlocks || len(p.Set.Minus(blockset.Of(0, p.Blocks))) > 0 ||
 		(sealed && p.Set.Whole(RunBlocks, p.Blocks).Len() != p.Set.Len()) ||
 		int64(len(p.Data)) != BytesOf(uint32(n), sealed) || len(p.Sums) != n {

@@ -141,7 +141,8 @@ func Read(r *wire.Reader, limit uint32) (Set, error) {
 	var s Set
 	var at uint64
 	for i := range n {
-		gap, count := r.Uint(), r.Uint()
+		gap := r.Uint()
+		count := r.Uint()
 		if r.Err() != nil {
 			break
 		}

@@ -244,7 +244,8 @@ func within(data []byte, whole, part blockstore.Span) []byte {
 const warnEvery = 10 * time.Second
 
 func (c *Cache) warn(what string, err error) {
-	now, last := int64(clock.Boot()), c.logged.Load()
+	now := int64(clock.Boot())
+	last := c.logged.Load()
 	if (last == 0 || time.Duration(now-last) >= warnEvery) && c.logged.CompareAndSwap(last, now) {
 		c.o.Log.Warn(what, "dir", c.o.Dir, "err", err)
 	}

@@ -267,7 +267,8 @@ func TestUnwritableCacheOnlyMisses(t *testing.T) {
 
 func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 	const size = 40 * pageBytes
-	r, seed := newRig(t, size), testenv.Seed(t)
+	r := newRig(t, size)
+	seed := testenv.Seed(t)
 	var all sync.WaitGroup
 	for n := range uint64(4) {
 		all.Go(func() {

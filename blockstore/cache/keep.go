@@ -127,7 +127,8 @@ func (c *Cache) distrust(p *piece, err error) (gone bool) {
 	damage := errors.Is(err, fault.Corrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) ||
 		oserr.Is(err, syscall.EIO)
 	c.mu.Lock()
-	evicted, wasSound := p.gone, p.checked != 0
+	evicted := p.gone
+	wasSound := p.checked != 0
 	p.checked = 0
 	if damage {
 		c.dropLocked(p)

@@ -89,7 +89,8 @@ func (c *Cache) read(p *piece, part blockstore.Span, dst []byte) error {
 	defer f.Close()
 	part.First -= p.span.First
 	runs := part.Runs(p.span.Count)
-	off, n := blockstore.SealedBytes(runs.First), int(blockstore.SealedBytes(runs.Count))
+	off := blockstore.SealedBytes(runs.First)
+	n := int(blockstore.SealedBytes(runs.Count))
 	b := bufpool.Get(n + disk.Slack)
 	defer bufpool.Put(b)
 	if cold, can := f.(disk.Bypasser); can && n >= coldBytes { // the kernel caches the decrypted bytes

@@ -8,7 +8,8 @@ import (
 )
 
 func TestSoundPiecesOutlastAPowerCut(t *testing.T) {
-	r, s := newRig(t, three), span(1, 0, 7)
+	r := newRig(t, three)
+	s := span(1, 0, 7)
 	m := disktest.Attach(t, filepath.Dir(r.o.Dir))
 	r.Hold(s.Extent)
 	r.add(span(1, 0, 3))

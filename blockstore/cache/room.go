@@ -48,7 +48,9 @@ func (c *Cache) hold(id blockstore.ID, holds, looseHolds int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entryLocked(id)
-	e.holds, e.looseHolds, e.awaited = e.holds+holds, e.looseHolds+looseHolds, 0
+	e.holds = e.holds + holds
+	e.looseHolds = e.looseHolds + looseHolds
+	e.awaited = 0
 	c.placeLocked(e)
 }
 
@@ -96,7 +98,8 @@ func (c *Cache) claim(s blockstore.Span, evict rank) (fresh []*piece, err error)
 	var need int64
 	for _, gap := range gaps(c.overlapLocked(s), s) {
 		p := &piece{span: gap, cipher: ownCipher, writing: make(chan struct{})}
-		fresh, need = append(fresh, p), need+p.room()
+		fresh = append(fresh, p)
+		need = need + p.room()
 	}
 	var evictable int64
 	for r := idle; c.evicting && r <= evict; r++ {

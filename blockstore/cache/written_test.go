@@ -50,7 +50,9 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 
 func TestStalledDiskDelaysOneWrite(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, began, data := newRig(t, 1<<30), time.Now(), make([]byte, blockstore.Size)
+		r := newRig(t, 1<<30)
+		began := time.Now()
+		data := make([]byte, blockstore.Size)
 		for i := range cap(r.queue) + 5 {
 			s := blockstore.Span{Extent: blockstore.ID{byte(i), byte(i >> 8)}, Count: 1}
 			r.AddWritten(t.Context(), s, data, false)

@@ -114,7 +114,8 @@ func (x *Extent) Seal(sealed, plain []byte) []blockstore.Sum {
 		for i := range n / blockstore.Size {
 			sums = append(sums, blockstore.SumOf(blockstore.BlockOf(out, i, true)))
 		}
-		plain, sealed = plain[n:], sealed[len(out):]
+		plain = plain[n:]
+		sealed = sealed[len(out):]
 	}
 	return sums
 }
@@ -146,7 +147,9 @@ func (x *Extent) Open(plain []byte, s blockstore.Span, sealed []byte) error {
 		if part {
 			used = copy(plain, out[skip:])
 		}
-		plain, sealed, skip = plain[used:], sealed[n:], 0
+		plain = plain[used:]
+		sealed = sealed[n:]
+		skip = 0
 	}
 	return nil
 }

@@ -35,7 +35,8 @@ func cipherOf(t testing.TB, k Key, n Number, id blockstore.ID) *Extent {
 
 // Every span of an extent can be decrypted from the runs around it, with both ciphers.
 func TestSpans(t *testing.T) {
-	k, id := NewKey(), blockstore.ID{1, 2}
+	k := NewKey()
+	id := blockstore.ID{1, 2}
 	for _, n := range []Number{2, 3} {
 		for _, blocks := range []int{1, 7, 8, 9, 27} {
 			plain := plainOf(blocks)
@@ -62,7 +63,8 @@ func TestSpans(t *testing.T) {
 
 // Bytes that were changed, or come from another place, another extent or another key, are refused.
 func TestForgeriesAreRefused(t *testing.T) {
-	k, id := NewKey(), blockstore.ID{1}
+	k := NewKey()
+	id := blockstore.ID{1}
 	sealed := make([]byte, blockstore.SealedBytes(16))
 	cipherOf(t, k, 2, id).Seal(sealed, plainOf(16))
 	half := len(sealed) / 2
@@ -123,7 +125,8 @@ func TestChaChaWithoutAES(t *testing.T) {
 // A key that the cluster gets is used for the next extent, and one that cannot be read stops writes.
 func TestRing(t *testing.T) {
 	var mu sync.Mutex
-	keys, fail := map[uint32]Key{}, error(nil)
+	keys := map[uint32]Key{}
+	fail := error(nil)
 	r := NewRing(func() (map[uint32]Key, error) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -173,7 +176,8 @@ func TestRing(t *testing.T) {
 func BenchmarkSeal(b *testing.B) {
 	for _, n := range []Number{2, 3} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			plain, sealed := plainOf(blockstore.MaxBlocks), make([]byte, blockstore.SealedBytes(blockstore.MaxBlocks))
+			plain := plainOf(blockstore.MaxBlocks)
+			sealed := make([]byte, blockstore.SealedBytes(blockstore.MaxBlocks))
 			b.SetBytes(int64(len(plain)))
 			for b.Loop() {
 				cipherOf(b, Key{1}, n, blockstore.ID{1}).Seal(sealed, plain)
@@ -183,7 +187,8 @@ func BenchmarkSeal(b *testing.B) {
 }
 
 func BenchmarkOpen(b *testing.B) {
-	plain, sealed := plainOf(blockstore.MaxBlocks), make([]byte, blockstore.SealedBytes(blockstore.MaxBlocks))
+	plain := plainOf(blockstore.MaxBlocks)
+	sealed := make([]byte, blockstore.SealedBytes(blockstore.MaxBlocks))
 	cipherOf(b, Key{1}, 2, blockstore.ID{1}).Seal(sealed, plain)
 	s := blockstore.Span{Extent: blockstore.ID{1}, Count: blockstore.MaxBlocks}
 	b.SetBytes(int64(len(plain)))

@@ -69,7 +69,9 @@ const goldenLocal = "ca03e5416e3c5ecdde0937c29a9f77170000000000000001a35d587bb96
 func BenchmarkLocal(b *testing.B) {
 	for _, n := range []int{100, 4096, 1 << 20} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			l, plain, out := NewLocal(Key{1}), make([]byte, n), []byte(nil)
+			l := NewLocal(Key{1})
+			plain := make([]byte, n)
+			out := []byte(nil)
 			b.SetBytes(int64(n))
 			for b.Loop() {
 				out = l.Seal(out[:0], plain, nil)

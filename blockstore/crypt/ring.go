@@ -87,7 +87,8 @@ func (r *Ring) refresh(anyway bool) error {
 		r.keys = map[uint32]Key{}
 	}
 	for g, k := range keys { // a concurrent load may have found more
-		r.keys[g], r.newest = k, max(r.newest, g)
+		r.keys[g] = k
+		r.newest = max(r.newest, g)
 	}
 	r.loaded = max(r.loaded, covers)
 	return nil

@@ -12,7 +12,8 @@ import (
 func TestBootNeedsUniqueMountID(t *testing.T) {
 	answer := func(mask uint32, id uint64, err error) Boot {
 		return bootOf("/", nil, func(_ int, _ string, _, _ int, x *unix.Statx_t) error {
-			x.Mask, x.Mnt_id = mask, id
+			x.Mask = mask
+			x.Mnt_id = id
 			return err
 		})
 	}

@@ -39,7 +39,8 @@ func mountOf(dir string) (source, kind string) {
 		point, rest, _ := strings.Cut(rest, " ")
 		point = strings.TrimSuffix(strings.ReplaceAll(point, `\040`, " "), "/") + "/"
 		if len(point) >= longest && strings.HasPrefix(dir+"/", point) {
-			source, longest = device, len(point)
+			source = device
+			longest = len(point)
 			kind, _, _ = strings.Cut(rest, " ")
 		}
 	}
@@ -89,7 +90,8 @@ func activityOf(devices []string) (a activity) {
 		}
 		a.all += n[readSectors] + n[writeSectors] + n[discards]
 		if i == 0 {
-			a.written, a.queued = n[writeSectors]+n[discards], n[inFlight] > 0
+			a.written = n[writeSectors] + n[discards]
+			a.queued = n[inFlight] > 0
 		}
 	}
 	return a

@@ -32,7 +32,8 @@ func TestFullDiskOfWindows(t *testing.T) {
 }
 
 func TestHeldFileIsWaitedFor(t *testing.T) {
-	f, calls := create(t), 0
+	f := create(t)
+	calls := 0
 	err := whileHeld(func() error {
 		calls++
 		if calls == 3 {

@@ -275,7 +275,9 @@ func (s *Store) addNew(m *member, create bool) error {
 	}
 	path := m.Path
 	s.mu.Lock()
-	m.open, m.state, m.rebuild = d, OK, nil
+	m.open = d
+	m.state = OK
+	m.rebuild = nil
 	s.members = append(s.members, m)
 	s.publishLocked()
 	if !create {
@@ -293,7 +295,9 @@ func (s *Store) addNew(m *member, create bool) error {
 // addAgain is add for a directory that has the store of m.
 func (s *Store) addAgain(m *member, at Setting) error {
 	s.mu.Lock()
-	d, usable, path := m.open, m.state == OK, m.Path
+	d := m.open
+	usable := m.state == OK
+	path := m.Path
 	if at.Limit == 0 && (!usable || m.Removal != nil) { // the user wants the disk back, not another size
 		at.Limit = m.Limit
 	}

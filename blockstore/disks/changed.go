@@ -83,7 +83,8 @@ func (s *Store) isLost(m *member) bool {
 // is set already if it has needed a new index, or was lost before a restart.
 func (s *Store) judge(d *opened, added bool) {
 	home := s.home(d.id)
-	known, now := s.knownMedium(d.member), s.o.Medium(d.dir)
+	known := s.knownMedium(d.member)
+	now := s.o.Medium(d.dir)
 	noted := true
 	switch {
 	case d.Usage().Live == 0:

@@ -206,10 +206,13 @@ func Open(o Options) (*Store, error) {
 	if err := s.openFirst(); err != nil {
 		return nil, err
 	}
-	s.given, s.members = l.Given, []*member{s.first}
+	s.given = l.Given
+	s.members = []*member{s.first}
 	for _, e := range l.Disks {
 		m := s.newMember(e)
-		m.state, m.problem, m.since = "", "it is being opened", o.Now()
+		m.state = ""
+		m.problem = "it is being opened"
+		m.since = o.Now()
 		s.members = append(s.members, m)
 	}
 	s.publishLocked()
@@ -248,7 +251,8 @@ func (s *Store) openFirst() error {
 		return errors.Join(err, store.Close())
 	}
 	s.judge(d, false)
-	s.first.open, s.first.state = d, OK
+	s.first.open = d
+	s.first.state = OK
 	s.measure(d)
 	return nil
 }
@@ -355,7 +359,8 @@ func (s *Store) Close() error {
 				m.busy.Lock()
 				defer m.busy.Unlock()
 				s.mu.Lock()
-				d, usable := m.open, m.state == OK
+				d := m.open
+				usable := m.state == OK
 				m.dropped = true
 				s.mu.Unlock()
 				if d == nil {

@@ -189,7 +189,8 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 
 func TestReturnedDiskCatchesUp(t *testing.T) {
 	t.Parallel()
-	r, ctx := newRig(t), t.Context()
+	r := newRig(t)
+	ctx := t.Context()
 	r.fill()
 	away := r.unmount(r.b)
 	r.lookAtAll()
@@ -221,7 +222,8 @@ func TestReturnedDiskCatchesUp(t *testing.T) {
 
 func TestSwappedClonedAndForeignDisks(t *testing.T) {
 	t.Parallel()
-	r, other := newRig(t), t.TempDir()
+	r := newRig(t)
+	other := t.TempDir()
 	r.fill()
 	b := r.info(r.b)
 	away := r.unmount(r.b)
@@ -305,7 +307,8 @@ func TestDisksOnOneFileSystemShareItsSpace(t *testing.T) {
 // A failed disk returns its synced extents. A writer must notice that the others are gone.
 func TestFailedDisk(t *testing.T) {
 	t.Parallel()
-	r, ctx := newRig(t), t.Context()
+	r := newRig(t)
+	ctx := t.Context()
 	r.fill()
 	synced := r.count(r.b)
 	for n := uint64(100); r.count(r.b) == synced; n++ {
@@ -356,7 +359,8 @@ func TestHungDiskIsLost(t *testing.T) {
 
 func TestRemoval(t *testing.T) {
 	t.Parallel()
-	r, ctx := newRig(t), t.Context()
+	r := newRig(t)
+	ctx := t.Context()
 	r.fill()
 	var partly []blockstore.Span
 	for n := range uint64(12) {
@@ -394,7 +398,8 @@ func TestRemoval(t *testing.T) {
 
 func TestRemovalWaitsForRottenExtent(t *testing.T) {
 	t.Parallel()
-	r, ctx := newRig(t), t.Context()
+	r := newRig(t)
+	ctx := t.Context()
 	r.fill()
 	files, _ := filepath.Glob(filepath.Join(r.b, Folder, "*.seg"))
 	f, err := os.OpenFile(files[0], os.O_WRONLY, 0)

@@ -52,7 +52,8 @@ func (f Further) Use(ctx context.Context, fn func() error) error {
 		}
 		done <- err
 	}()
-	ended, late := ctx.Done(), (<-chan time.Time)(nil)
+	ended := ctx.Done()
+	late := (<-chan time.Time)(nil)
 	for {
 		select {
 		case err := <-done:
@@ -60,7 +61,8 @@ func (f Further) Use(ctx context.Context, fn func() error) error {
 		case <-f.d.lost:
 			return errLost
 		case <-ended:
-			ended, late = nil, time.After(hungAfter)
+			ended = nil
+			late = time.After(hungAfter)
 		case <-late:
 			return fault.Because("disks", fault.EndOf(ctx), ctx.Err())
 		}

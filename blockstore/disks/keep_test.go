@@ -36,7 +36,8 @@ func TestNoDiskInsideAnother(t *testing.T) {
 // A returned disk does not delete an extent that is needed again, also if it is the only disk by then.
 func TestMissedDeletesAreCanceled(t *testing.T) {
 	t.Parallel()
-	r, ctx := newRig(t), t.Context()
+	r := newRig(t)
+	ctx := t.Context()
 	r.fill()
 	r.lose(r.first.open, Failed, "a test")
 	for _, b := range r.all {
@@ -65,9 +66,11 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 
 func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
 	t.Parallel()
-	r, ctx := newRig(t), t.Context()
+	r := newRig(t)
+	ctx := t.Context()
 	r.fill()
-	live, away := r.Usage().Live, r.unmount(r.b)
+	live := r.Usage().Live
+	away := r.unmount(r.b)
 	r.lookAtAll()
 	must(t, r.Remove(r.info(r.b).ID, true))
 	must(t, r.Put(ctx, r.lacking()...))
@@ -81,8 +84,10 @@ func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
 
 func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	t.Parallel()
-	r, ctx := newRig(t), t.Context()
-	b, from := storetest.Extent(1, 20), r.Store.all()[1].open
+	r := newRig(t)
+	ctx := t.Context()
+	b := storetest.Extent(1, 20)
+	from := r.Store.all()[1].open
 	r.all = append(r.all, b)
 	heal := func(first, end uint32) error {
 		return from.Mend(ctx, blockstore.Patch{ID: b.ID, Blocks: 20, Set: blockset.Of(first, end-first), Note: b.Note,

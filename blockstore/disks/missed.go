@@ -251,7 +251,8 @@ func (m *missed) find(f disk.File, id blockstore.ID) (list []blockstore.Span, of
 			if s := read(at); s.Extent != id {
 				break
 			} else if s.Count > 0 {
-				list, offsets = append(list, s), append(offsets, at)
+				list = append(list, s)
+				offsets = append(offsets, at)
 			}
 		}
 	}
@@ -296,7 +297,8 @@ func (m *missed) keepAll(ids []blockstore.ID, before func([]blockstore.Span) err
 				return err
 			}
 			for _, at := range offsets {
-				changed, failed = true, errors.Join(failed, writeSpans(f, at, []blockstore.Span{{Extent: id}}))
+				changed = true
+				failed = errors.Join(failed, writeSpans(f, at, []blockstore.Span{{Extent: id}}))
 			}
 		}
 		if changed && (failed != nil || f.Sync() != nil) { // the next call would take them for canceled

@@ -68,7 +68,8 @@ func TestRotInMissedDeletesHidesNoneFromKeep(t *testing.T) {
 
 func TestReturningDiskDeletesLater(t *testing.T) {
 	t.Parallel()
-	r, ctx := newRig(t), t.Context()
+	r := newRig(t)
+	ctx := t.Context()
 	r.fill()
 	r.lose(r.openOf(r.at(r.b)), Missing, "a test")
 	onB := r.lacking()

@@ -28,11 +28,14 @@ func identify(path string) (segment.Identity, error) {
 
 // openAt opens the store of m, which is in path, or creates it there.
 func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
-	dir, home := filepath.Join(at.Path, Folder), s.home(m.id)
+	dir := filepath.Join(at.Path, Folder)
+	home := s.home(m.id)
 	d := &opened{member: m, dir: dir, watched: &disk.Watched{Dir: disk.Dir(dir)},
 		fileSystem: disk.FileSystemOf(at.Path), lost: make(chan struct{})}
 	o := s.o.First
-	o.Disk, o.Index, o.IndexFree = d.watched, filepath.Join(home, "index"), s.o.First.Free
+	o.Disk = d.watched
+	o.Index = filepath.Join(home, "index")
+	o.IndexFree = s.o.First.Free
 	o.Free = func() (int64, error) { return s.o.Free(at.Path) }
 	o.Log = s.log.With("disk", at.Path)
 	o.OnReplay = func(p segment.Progress) bool { return s.onReplay(m, p) }
@@ -46,7 +49,8 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	}
 	o.Store = m.id
 	if create {
-		o.Store, o.Rand = storeID{}, bytes.NewReader(m.id[:])
+		o.Store = storeID{}
+		o.Rand = bytes.NewReader(m.id[:])
 		if err := disk.Mkdir(dir); err != nil {
 			return nil, err
 		}

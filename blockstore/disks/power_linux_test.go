@@ -72,7 +72,8 @@ func TestIndexOutlastsAPowerCut(t *testing.T) {
 
 func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
-	ctx, d := t.Context(), r.openOf(r.at(r.b))
+	ctx := t.Context()
+	d := r.openOf(r.at(r.b))
 	list, err := page(ctx, d.Store, blockstore.ID{})
 	must(t, err)
 	r.lose(d, Failed, "a test")

@@ -49,7 +49,8 @@ func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.Note
 // reads its extents back to find out whether a lost disk has taken them.
 func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Store) error) error {
 	for {
-		moves, l := s.moves.Load(), s.now.Load()
+		moves := s.moves.Load()
+		l := s.now.Load()
 		if l.only != nil {
 			l.usable[0].noteUse()
 			return fn(l.only)
@@ -82,7 +83,8 @@ func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Sto
 // each calls fn for all usable disks. It calls reset and begins again if an extent may have moved meanwhile.
 func (s *Store) each(reset func(), fn func(*opened) error) error {
 	for {
-		moves, l := s.moves.Load(), s.now.Load()
+		moves := s.moves.Load()
+		l := s.now.Load()
 		for _, d := range l.usable {
 			if err := fn(d); err != nil && !errors.Is(err, fault.Closed) {
 				return err
@@ -132,9 +134,13 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (all blockstore.C
 			d.doubted.Store(true)
 		}
 		if c.Noted && !all.Noted {
-			all.Note, all.Noted, all.Key = c.Note, true, c.Key
+			all.Note = c.Note
+			all.Noted = true
+			all.Key = c.Key
 		}
-		all.Blocks, all.Live, all.Bad = max(all.Blocks, c.Blocks), all.Live.Union(c.Live), all.Bad.Union(c.Bad)
+		all.Blocks = max(all.Blocks, c.Blocks)
+		all.Live = all.Live.Union(c.Live)
+		all.Bad = all.Bad.Union(c.Bad)
 		return err
 	})
 	return all, err

@@ -58,7 +58,10 @@ func (s *Store) Remove(id string, force bool) error {
 	}
 	m := members[i]
 	s.mu.Lock()
-	d, usable, path, begun := m.open, m.state == OK, m.Path, m.Removal
+	d := m.open
+	usable := m.state == OK
+	path := m.Path
+	begun := m.Removal
 	s.mu.Unlock()
 	if !usable {
 		if err := s.unlist(m); err != nil {
@@ -70,7 +73,8 @@ func (s *Store) Remove(id string, force bool) error {
 	s.measure(s.first.open)
 	order := &removal{Bytes: d.Usage().Live, Force: force}
 	if begun != nil {
-		order.Bytes, order.Force = begun.Bytes, force || begun.Force
+		order.Bytes = begun.Bytes
+		order.Force = force || begun.Force
 	} else if room := s.total(d).room; room+s.expendable() < order.Bytes {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
 			"%s has %s, and this peer's other disks have room for %s", path, cluster.Bytes(order.Bytes),
@@ -111,7 +115,8 @@ func (s *Store) drop(m *member, how string) {
 	s.mu.Lock()
 	m.dropped = true
 	s.members = slices.DeleteFunc(slices.Clone(s.members), func(o *member) bool { return o == m })
-	d, path := m.open, m.Path
+	d := m.open
+	path := m.Path
 	if d != nil && !clock.Closed(d.lost) { // it has come back just now
 		s.o.OnChange(s.losses.Add(1))
 		close(d.lost)
@@ -179,7 +184,9 @@ func (s *Store) tidy(ctx context.Context, d *opened) error {
 	if time.Now().Before(d.tidyAt) || s.returning(d) {
 		return nil
 	}
-	first, began, dropped := d.tidyAt.IsZero(), time.Now(), false
+	first := d.tidyAt.IsZero()
+	began := time.Now()
+	dropped := false
 	done := true
 	for at, more := int64(0), true; more; {
 		pending, next, err := d.missed.pending(ctx, d.Store, at)
@@ -193,7 +200,9 @@ func (s *Store) tidy(ctx context.Context, d *opened) error {
 		if err != nil {
 			return err
 		}
-		done, at, more = done && all, next, next > 0
+		done = done && all
+		at = next
+		more = next > 0
 	}
 	d.tidyAt = time.Now()
 	if !dropped { // each attempt walks over all maps
@@ -417,7 +426,8 @@ func (s *Store) retire(d *opened) bool {
 		s.mu.Unlock()
 		return false
 	}
-	d.open, d.dropped = nil, true
+	d.open = nil
+	d.dropped = true
 	s.publishLocked()
 	close(d.lost)
 	s.mu.Unlock()

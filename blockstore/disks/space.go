@@ -60,7 +60,8 @@ func (s *Store) measure(d *opened) {
 	} else if free, err := s.o.Free(d.dir); err == nil {
 		d.SetCapacity(DefaultOffer(free, d.Usage().Disk))
 	}
-	u, allowance := d.Usage(), d.Allowance()
+	u := d.Usage()
+	allowance := d.Allowance()
 	now := space{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
 	if left, err := d.Left(); err == nil {
 		left -= allowance
@@ -83,8 +84,11 @@ func (s *Store) measure(d *opened) {
 
 // space returns the last measurement, corrected by the blocks that were stored since. It does not use the disk.
 func (d *opened) space() space {
-	now, live := *d.measured.Load(), d.Usage().Live
-	now.room, now.live, now.capacity = max(0, now.room-max(0, live-now.live)), live, max(now.capacity, live)
+	now := *d.measured.Load()
+	live := d.Usage().Live
+	now.room = max(0, now.room-max(0, live-now.live))
+	now.live = live
+	now.capacity = max(now.capacity, live)
 	return now
 }
 
@@ -167,7 +171,9 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 func (s *Store) Usage() (sum blockstore.Usage) {
 	for _, d := range s.now.Load().usable {
 		u := d.Usage()
-		sum.Live, sum.Disk, sum.Capacity = sum.Live+u.Live, sum.Disk+u.Disk, sum.Capacity+u.Capacity
+		sum.Live = sum.Live + u.Live
+		sum.Disk = sum.Disk + u.Disk
+		sum.Capacity = sum.Capacity + u.Capacity
 	}
 	return sum
 }
@@ -201,22 +207,27 @@ func (s *Store) Disks() []Info {
 		i := Info{ID: m.Store.String(), Setting: m.Setting, First: m == s.first, State: m.state, Problem: m.problem}
 		switch d := m.open; {
 		case m.state != OK:
-			i.Since, i.RepairAt = m.since, s.repairAtLocked(m)
+			i.Since = m.since
+			i.RepairAt = s.repairAtLocked(m)
 			if m.state == "" {
 				i.State = Missing
 			}
 			i.Copied = m.problem == copied && m.rebuild == nil
 			i.Rebuilds = s.rebuildsLocked(m)
 			if i.Rebuilds {
-				i.Problem, i.RepairAt = "its index is being rebuilt: "+m.rebuild.String(), time.Time{}
+				i.Problem = "its index is being rebuilt: " + m.rebuild.String()
+				i.RepairAt = time.Time{}
 			}
 		case d == nil:
 			i.State = Removing
 		case d.Failed() != nil:
-			i.State, i.Problem = Failed, cause(d.Failed())
+			i.State = Failed
+			i.Problem = cause(d.Failed())
 		default:
 			now := d.space()
-			i.Stored, i.Capacity, i.Shares = now.live, now.capacity, fileSystems[d.fileSystem]
+			i.Stored = now.live
+			i.Capacity = now.capacity
+			i.Shares = fileSystems[d.fileSystem]
 			if i.Shares == "" {
 				fileSystems[d.fileSystem] = m.Path
 			}
@@ -225,7 +236,8 @@ func (s *Store) Disks() []Info {
 				i.Problem = noAnswer
 			}
 			if m.Removal != nil {
-				i.State, i.Removed = Removing, max(0, m.Removal.Bytes-i.Stored)
+				i.State = Removing
+				i.Removed = max(0, m.Removal.Bytes-i.Stored)
 			}
 		}
 		all = append(all, i)

@@ -4,7 +4,8 @@ import "testing"
 
 func TestOnlyTheDiskOfAReadIsInUse(t *testing.T) {
 	t.Parallel()
-	r, ctx := newRig(t), t.Context()
+	r := newRig(t)
+	ctx := t.Context()
 	r.fill()
 	usable := r.now.Load().usable
 	usable[2].fileSystem = "another one"

@@ -46,7 +46,8 @@ func (s *Store) Run(ctx context.Context) error {
 	defer parts.Wait()
 	parts.Go(func() { _ = s.first.open.Run(ctx) }) // it returns no error
 	parts.Go(func() { s.moveLoop(ctx) })
-	watched, hangs := map[*member]bool{}, map[*opened]hang{}
+	watched := map[*member]bool{}
+	hangs := map[*opened]hang{}
 	for {
 		var again <-chan time.Time
 		now := map[*member]bool{}
@@ -58,7 +59,8 @@ func (s *Store) Run(ctx context.Context) error {
 					parts.Go(func() { s.watch(ctx, m) })
 				}
 			}
-			watched, hangs = now, s.loseHung(hangs)
+			watched = now
+			hangs = s.loseHung(hangs)
 		}
 		select {
 		case <-ctx.Done():
@@ -93,7 +95,8 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 		var still int32
 		waiting := max(d.watched.Waiting(), d.watched.Reading())
 		if waiting >= lookEvery || (h.looking%2 == 1 && h.looking == before[d].looking) {
-			h.looks, h.progress = before[d].looks+1, d.watched.Progress()
+			h.looks = before[d].looks + 1
+			h.progress = d.watched.Progress()
 			if h.looks == 1 || h.progress == before[d].progress || h.looks > busyLooks {
 				still = d.still.Load() + 1
 			}
@@ -191,7 +194,8 @@ func (s *Store) look(m *member) bool {
 		}
 	}
 	s.mu.Lock()
-	closed, dropped := m.open == nil, m.dropped
+	closed := m.open == nil
+	dropped := m.dropped
 	s.mu.Unlock()
 	if closed && !dropped && !s.closing.Load() {
 		s.takeUp(m)
@@ -265,7 +269,10 @@ func (s *Store) lose(d *opened, state State, problem string) {
 		s.mu.Unlock()
 		return
 	}
-	d.state, d.problem, d.since, d.retry = state, problem, s.o.Now(), time.Time{}
+	d.state = state
+	d.problem = problem
+	d.since = s.o.Now()
+	d.retry = time.Time{}
 	s.o.OnChange(s.losses.Add(1))
 	d.missed.away.Store(true)
 	s.publishLocked()
@@ -299,7 +306,10 @@ func Describe(path string, state State) string {
 // Only a start or a person opens a copy of the disk. It may still be growing, and opening would cut off its end.
 func (s *Store) takeUp(m *member) {
 	s.mu.Lock()
-	at, was, starting, added := m.Setting, m.state, m.state == "", m.reopen
+	at := m.Setting
+	was := m.state
+	starting := m.state == ""
+	added := m.reopen
 	if m.late {
 		was = ""
 	}
@@ -324,20 +334,25 @@ func (s *Store) takeUp(m *member) {
 		if d, err = s.openAt(m, at, false); errors.Is(err, segment.ErrStopped) {
 			return // the peer stops, or the disk was given up
 		} else if err != nil {
-			state, problem, retry = Failed, cause(err), s.o.Now().Add(retryIn)
+			state = Failed
+			problem = cause(err)
+			retry = s.o.Now().Add(retryIn)
 		} else {
 			s.judge(d, added)
 		}
 	}
 	s.mu.Lock()
-	m.retry, m.rebuild = retry, nil
+	m.retry = retry
+	m.rebuild = nil
 	if d == nil {
 		if was != Failed || state == Failed { // unmounting a failed disk gives it no grace time
-			m.state, m.problem = state, problem
+			m.state = state
+			m.problem = problem
 		} else if problem == copied || m.problem == copied {
 			m.problem = problem
 		}
-		at.Path, state = m.Path, m.state
+		at.Path = m.Path
+		state = m.state
 		late := was == "" && state == Missing && s.o.Now().Sub(m.since).Abs() < min(MountWithin, s.o.Grace)
 		m.late = late
 		s.publishLocked()
@@ -348,7 +363,10 @@ func (s *Store) takeUp(m *member) {
 		return
 	}
 	s.placeLocked(m, path)
-	m.open, m.state, m.problem, m.late = d, OK, "", false
+	m.open = d
+	m.state = OK
+	m.problem = ""
+	m.late = false
 	s.publishLocked()
 	s.o.OnChange(s.losses.Load())
 	s.mu.Unlock()

@@ -137,7 +137,8 @@ func (s *Store) putOn(ctx context.Context, d *opened, put putter, patient bool, 
 		if err := b.CheckShape(); err != nil {
 			return err
 		}
-		own[i].Data, own[i].Sums = bufpool.Get(len(b.Data)), slices.Clone(b.Sums)
+		own[i].Data = bufpool.Get(len(b.Data))
+		own[i].Sums = slices.Clone(b.Sums)
 		copy(own[i].Data, b.Data)
 	}
 	done := make(chan error, 1)
@@ -247,7 +248,8 @@ func (s *Store) choose(id blockstore.ID, avoid []*opened) *opened {
 		if d.watched == nil || d.watched.Waiting() < 2*lookEvery {
 			total += float64(d.measured.Load().room)
 		}
-		candidates, upTo = append(candidates, d), append(upTo, total)
+		candidates = append(candidates, d)
+		upTo = append(upTo, total)
 	}
 	if len(candidates) == 0 {
 		return nil

@@ -62,7 +62,8 @@ func New(inner blockstore.Store, rules ...Rule) *Store { return &Store{inner: in
 func (s *Store) Set(rules ...Rule) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.rules, s.calls = rules, [methods]int{}
+	s.rules = rules
+	s.calls = [methods]int{}
 }
 
 // Calls returns how often m was called since New or Set.

@@ -69,14 +69,17 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 			p.ID, len(e.sums), e.key, p.Blocks, p.Key)
 	}
 	s.live -= e.live()
-	e.data, e.sums = bytes.Clone(e.data), slices.Clone(e.sums)
-	at, data := 0, p.Data
+	e.data = bytes.Clone(e.data)
+	e.sums = slices.Clone(e.sums)
+	at := 0
+	data := p.Data
 	for _, run := range p.Set {
 		n := run.End - run.First
 		size := blockstore.BytesOf(n, p.Key != 0)
 		copy(e.data[e.at(run.First):], data[:size])
 		copy(e.sums[run.First:], p.Sums[at:at+int(n)])
-		at, data = at+int(n), data[size:]
+		at = at + int(n)
+		data = data[size:]
 	}
 	e.lost = e.lost.Minus(p.Set)
 	if len(e.alive()) > 0 {

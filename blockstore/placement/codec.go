@@ -78,7 +78,8 @@ func ReadLocation(r *wire.Reader) Location {
 	}
 	if l.Data&sealedBit != 0 {
 		l.Data &^= sealedBit
-		l.Key, l.Blocks = r.Uint32(), r.Uint32()
+		l.Key = r.Uint32()
+		l.Blocks = r.Uint32()
 	}
 	return l
 }

@@ -27,7 +27,8 @@ func TestSharedDiskCountsOnce(t *testing.T) {
 		var peers []cluster.Peer
 		for i, volumes := range c.volumes {
 			p := healthy(i + 1)
-			p.Volumes, p.Capacity = volumes, p.Reserve+volumes[0].Room+volumes[1].Room
+			p.Volumes = volumes
+			p.Capacity = p.Reserve + volumes[0].Room + volumes[1].Room
 			if i < c.away {
 				p.Seen = cluster.Dead
 			}

@@ -32,7 +32,9 @@ type Judge struct {
 // NewJudge returns the judge of a cluster with these members.
 func NewJudge(members []cluster.Member) *Judge {
 	j := &Judge{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
-	hosts, zones, awaited := map[string]int{}, map[string]int{}, map[string]bool{}
+	hosts := map[string]int{}
+	zones := map[string]int{}
+	awaited := map[string]bool{}
 	anyNear := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Near() })
 	for i := range members {
 		m := &members[i]
@@ -41,7 +43,8 @@ func NewJudge(members []cluster.Member) *Judge {
 			continue
 		}
 		if m.Awaited() {
-			j.awaited, awaited[m.Zone] = append(j.awaited, m), true
+			j.awaited = append(j.awaited, m)
+			awaited[m.Zone] = true
 		}
 		if m.State == cluster.Draining && !m.NoStore {
 			j.drained = append(j.drained, m.ID)
@@ -49,7 +52,8 @@ func NewJudge(members []cluster.Member) *Judge {
 		if !m.Counts() {
 			continue
 		}
-		j.members[m.ID], j.all = m, append(j.all, m)
+		j.members[m.ID] = m
+		j.all = append(j.all, m)
 		zones[m.Zone]++
 		if m.Host == "" {
 			j.hosts = append(j.hosts, 1)
@@ -57,8 +61,10 @@ func NewJudge(members []cluster.Member) *Judge {
 			hosts[m.Host]++
 		}
 	}
-	j.hosts, j.zones = slices.AppendSeq(j.hosts, maps.Values(hosts)), slices.Collect(maps.Values(zones))
-	j.awaitedZones, j.size = len(awaited), len(j.all)+len(j.drained)
+	j.hosts = slices.AppendSeq(j.hosts, maps.Values(hosts))
+	j.zones = slices.Collect(maps.Values(zones))
+	j.awaitedZones = len(awaited)
+	j.size = len(j.all) + len(j.drained)
 	return j
 }
 
@@ -157,7 +163,8 @@ func (j *Judge) Verdict(g Goal, peers []cluster.PeerID) Verdict {
 		v.Late = len(j.FarFor(g)) - v.Far
 	}
 	if g.Parity > 0 {
-		v.Want, v.Need = int(g.Data)+int(g.Parity), int(g.Data)
+		v.Want = int(g.Data) + int(g.Parity)
+		v.Need = int(g.Data)
 	}
 	if v.Have < v.Want {
 		v.Repairable = g.Parity > 0 || v.Have < len(j.all) // a stripe that is too wide becomes replicas
@@ -210,7 +217,8 @@ func (j *Judge) Best(g Goal, peers []cluster.PeerID, n int) (ids []cluster.PeerI
 
 // Weakens reports whether data would be less safe on the peers in "after" than it is on those in "before".
 func (j *Judge) Weakens(g Goal, before, after []cluster.PeerID) bool {
-	was, now := j.Verdict(g, before), j.Verdict(g, after)
+	was := j.Verdict(g, before)
+	now := j.Verdict(g, after)
 	return now.Have < min(was.Have, was.Want) || (was.Have >= was.Want && now.Crowded > was.Crowded) ||
 		now.Far < was.Far
 }
@@ -239,7 +247,8 @@ func (j *Judge) spread(g Goal) (spread, []*cluster.Member) {
 	s := spread{hosts: len(j.hosts), zones: len(j.zones)}
 	switch {
 	case g.Parity > 0:
-		s.perHost, s.perZone = limit(g, j.hosts), limit(g, j.zones)
+		s.perHost = limit(g, j.hosts)
+		s.perZone = limit(g, j.zones)
 	case int(g.Zones) > s.zones && j.awaitedZones > s.zones:
 		s.zones = min(int(g.Zones), j.awaitedZones)
 		return s, j.awaited

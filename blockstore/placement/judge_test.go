@@ -70,7 +70,8 @@ func TestVerdicts(t *testing.T) {
 // best of all placements, and the policy finds such a one at once.
 func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 	for seed := range testenv.Seeds(t, 2000) {
-		r, nested := rng(seed), seed%4 > 0
+		r := rng(seed)
+		nested := seed%4 > 0
 		var places []string
 		for range 3 + r.IntN(6) {
 			zone, host := r.IntN(4), r.IntN(3)
@@ -85,7 +86,8 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 		if parity := 1 + r.IntN(2); n-parity >= 2 && r.IntN(2) == 0 {
 			w = Layout{Data: uint8(n - parity), Parity: uint8(parity)}
 		}
-		j, g := JudgeOf(v), w.Options(nil).Goal
+		j := JudgeOf(v)
+		g := w.Options(nil).Goal
 		var on []cluster.PeerID
 		for _, i := range r.Perm(len(places))[:n] {
 			on = append(on, id(i+1))
@@ -132,14 +134,16 @@ func survives(v cluster.View, g Goal, on []cluster.PeerID) (s struct{ host, zone
 		p := v.Find(id)
 		hosts[p.Host]++
 		zones[p.Zone]++
-		s.host, s.zone = s.host && hosts[p.Host] <= spare, s.zone && zones[p.Zone] <= spare
+		s.host = s.host && hosts[p.Host] <= spare
+		s.zone = s.zone && zones[p.Zone] <= spare
 	}
 	return s
 }
 
 func TestDrainedMembersAreNeededUntilOthersCanReplaceThem(t *testing.T) {
 	replicas := func(on ...int) Location { return Location{Data: 1, Peers: idsOf(on...)} }
-	coded, stripe := Layout{Data: 2, Parity: 1}, Location{Data: 2, Parity: 1, Peers: idsOf(1, 2, 3)}
+	coded := Layout{Data: 2, Parity: 1}
+	stripe := Location{Data: 2, Parity: 1, Peers: idsOf(1, 2, 3)}
 	for _, c := range []struct {
 		name, members string
 		drained       int // so many of the first members

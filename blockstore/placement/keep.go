@@ -15,7 +15,9 @@ func Keep(p Policy, v cluster.View, holders []cluster.PeerID, n int) ([]cluster.
 	})
 	for i := range peers { // none of them is to take anything new
 		h := &peers[i]
-		h.Reserve, h.InFlight, h.Capacity = 0, 0, max(h.Capacity, h.Stored, 1)
+		h.Reserve = 0
+		h.InFlight = 0
+		h.Capacity = max(h.Capacity, h.Stored, 1)
 	}
 	keep, _, err := p.Pick(cluster.NewView(v.Self, v.Index, peers), n, 0, nil)
 	if err == nil && len(keep) < n {

@@ -51,7 +51,9 @@ func (l Layout) Redundancy() Redundancy { return Redundancy{l.Copies, l.Data, l.
 
 // As returns l with another redundancy.
 func (l Layout) As(r Redundancy) Layout {
-	l.Copies, l.Data, l.Parity = r.Copies, r.Data, r.Parity
+	l.Copies = r.Copies
+	l.Data = r.Data
+	l.Parity = r.Parity
 	return l
 }
 
@@ -83,7 +85,8 @@ func (l Layout) With(text string) (Layout, error) {
 	seen := map[string]bool{}
 	for part := range strings.SplitSeq(text, ",") {
 		key, value, ok := strings.Cut(strings.TrimSpace(part), "=")
-		key, value = strings.TrimSpace(key), strings.TrimSpace(value)
+		key = strings.TrimSpace(key)
+		value = strings.TrimSpace(value)
 		if key == "replicas" {
 			key = "copies"
 		}
@@ -220,7 +223,8 @@ func parseUnit(s string) (uint32, bool) {
 		factor uint64
 	}{{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"K", 1 << 10}, {"M", 1 << 20}, {"k", 1 << 10}} {
 		if rest, ok := strings.CutSuffix(s, u.suffix); ok {
-			digits, factor = rest, u.factor
+			digits = rest
+			factor = u.factor
 			break
 		}
 	}

@@ -11,7 +11,9 @@ import (
 func TestPeerInMaintenanceGetsOnlyWhatWouldBeLessSafe(t *testing.T) {
 	peers := func(zone string) cluster.View {
 		v := view(healthy(1), healthy(2), healthy(3))
-		v.Peers[0].InMaintenance, v.Peers[0].Zone, v.Peers[0].Latency = true, zone, 1
+		v.Peers[0].InMaintenance = true
+		v.Peers[0].Zone = zone
+		v.Peers[0].Latency = 1
 		v.Peers[1].Stored, v.Peers[2].Stored = 50*gib, 50*gib
 		return v
 	}

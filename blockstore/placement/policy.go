@@ -69,7 +69,8 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 		return nil, why, fault.New("place", fault.NoSpace, "none of %d peers can take %d bytes",
 			len(v.Peers), int64(blocks)*blockstore.Size)
 	}
-	used, apart := p.holders(&v), p.spread(v)
+	used := p.holders(&v)
+	apart := p.spread(v)
 	large := p.largeRoom(&v, left, n, blocks)
 	var picked []cluster.PeerID
 	for len(picked) < n && len(left) > 0 {
@@ -141,7 +142,8 @@ func best(v *cluster.View, left []int, used []*cluster.Member, apart spread) []i
 		}
 		return c
 	}
-	best, least := make([]int, 0, len(left)), class(left[0])
+	best := make([]int, 0, len(left))
+	least := class(left[0])
 	for _, i := range left {
 		c := class(i)
 		if c < least {

@@ -173,7 +173,9 @@ func TestRelayedPeersOnlyForAnotherHost(t *testing.T) {
 		hosts [3]string
 		want  bool
 	}{{[3]string{"a", "b", "c"}, false}, {[3]string{"a", "b", "b"}, true}} {
-		a.Host, b.Host, c.Host = p.hosts[0], p.hosts[1], p.hosts[2]
+		a.Host = p.hosts[0]
+		b.Host = p.hosts[1]
+		c.Host = p.hosts[2]
 		if got := pick(t, For(LeastStored, rng(1)), view(a, b, c), 2); slices.Contains(got, a.ID) != p.want {
 			t.Errorf("hosts %v: %v", p.hosts, got)
 		}
@@ -202,11 +204,14 @@ func TestPickProperties(t *testing.T) {
 			p.State, p.Seen = cluster.State(r.IntN(4)), []cluster.State{
 				cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Dead,
 			}[r.IntN(4)]
-			p.Stored, p.Errors = r.Int64N(110*gib), r.Float64()*0.7
+			p.Stored = r.Int64N(110 * gib)
+			p.Errors = r.Float64() * 0.7
 			p.Latency = time.Duration(r.Int64N(int64(time.Second)))
 			peers = append(peers, p)
 		}
-		v, n, avoid := view(peers...), 1+r.IntN(4), []cluster.PeerID{id(r.IntN(9))}
+		v := view(peers...)
+		n := 1 + r.IntN(4)
+		avoid := []cluster.PeerID{id(r.IntN(9))}
 		o := Options{Name: Names[r.IntN(len(Names))], Goal: Goal{Zones: uint8(r.IntN(4))}}
 		got, why, err := New(o, rng(seed)).Pick(v, n, 8, avoid)
 		again, _, _ := New(o, rng(seed)).Pick(v, n, 8, avoid)
@@ -243,7 +248,8 @@ func TestSharesEvenOut(t *testing.T) {
 		p.Capacity = int64(i+1) * 2 * gib
 		peers = append(peers, p)
 	}
-	v, p := view(peers...), For(Balanced, rng(7))
+	v := view(peers...)
+	p := For(Balanced, rng(7))
 	for range 1000 {
 		for _, id := range pick(t, p, v, 2) {
 			v.Find(id).Stored += 4 << 20
@@ -284,7 +290,8 @@ func TestWritersAtOnceSpread(t *testing.T) {
 	for _, name := range []Name{LeastStored, Balanced, LowestLatency} {
 		fast := healthy(1)
 		fast.Latency = 900 * time.Microsecond
-		v, p := view(fast, healthy(2), healthy(3), healthy(4), healthy(5)), For(name, rng(3))
+		v := view(fast, healthy(2), healthy(3), healthy(4), healthy(5))
+		p := For(name, rng(3))
 		v.Self = cluster.PeerID{} // this peer is not among them
 		for range 100 {
 			v.Find(pick(t, p, v, 1)[0]).InFlight += 4 << 20
@@ -331,7 +338,9 @@ func TestLocalCopyUntilPeerIsFuller(t *testing.T) {
 // Peers of similar speed share new extents, even if one is a little faster.
 func TestBalancedSpreadsOverSimilarPeers(t *testing.T) {
 	v := view(healthy(1), healthy(2), healthy(3))
-	v.Peers[0].Latency, v.Peers[1].Latency = 50*time.Microsecond, 1500*time.Microsecond // the first is this peer
+	// the first is this peer
+	v.Peers[0].Latency = 50 * time.Microsecond
+	v.Peers[1].Latency = 1500 * time.Microsecond
 	p := For(Balanced, rng(1))
 	for range 100 {
 		for _, id := range pick(t, p, v, 2) {

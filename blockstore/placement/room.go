@@ -79,7 +79,9 @@ func (m *Missing) place(v *cluster.View) bool {
 	if !readable || each == 0 {
 		return true
 	}
-	need, rooms, most := each*int64(m.Pieces), map[*cluster.Peer]int64{}, int64(0)
+	need := each * int64(m.Pieces)
+	rooms := map[*cluster.Peer]int64{}
+	most := int64(0)
 	for _, id := range m.To {
 		p := v.Find(id)
 		if !Known(p) {

@@ -58,7 +58,8 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 	if full == 0 || members-full < copies || w.Zones < 2 {
 		return members-full < copies
 	}
-	all, open := map[string]bool{}, map[string]bool{}
+	all := map[string]bool{}
+	open := map[string]bool{}
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() {
 			all[p.Zone] = true
@@ -157,10 +158,13 @@ func fitting(rooms []int64, copies int) int64 {
 
 // grouped reports whether some of the peers that take extents share a machine or a zone, but not all of them.
 func grouped(v *cluster.View) bool {
-	n, hosts, zones := 0, map[string]bool{}, map[string]bool{}
+	n := 0
+	hosts := map[string]bool{}
+	zones := map[string]bool{}
 	for i := range v.Peers {
 		if p := &v.Peers[i]; takes(p) {
-			n, zones[p.Zone] = n+1, true
+			n = n + 1
+			zones[p.Zone] = true
 			if p.Host == "" {
 				hosts[string(p.ID[:])] = true
 			} else {
@@ -185,7 +189,9 @@ func forecast(v cluster.View, w Layout, copies int, grain, most int64) (placed i
 		if !takes(p) {
 			avoid = append(avoid, p.ID)
 		}
-		p.Stored, p.InFlight, p.Reserve = p.Stored+p.InFlight, 0, p.Reserve+grain
+		p.Stored = p.Stored + p.InFlight
+		p.InFlight = 0
+		p.Reserve = p.Reserve + grain
 	}
 	policy := New(Options{Name: w.PolicyName(), Goal: w.Goal()}, rand.New(rand.NewPCG(1, 1)))
 	for placed < most && !Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, blockstore.Size) }) {

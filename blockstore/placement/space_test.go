@@ -77,7 +77,8 @@ func TestDfCountsStripes(t *testing.T) {
 		{"one is full: three replicas", peers(0, 90, 90, 90, 90, 90), 60 + 150, 150},
 	} {
 		v := cluster.View{Peers: c.peers}
-		s, replicas := spaceOf(v, Layout{Data: 4, Parity: 2}, 0), spaceOf(v, Layout{Copies: 3}, 0)
+		s := spaceOf(v, Layout{Data: 4, Parity: 2}, 0)
+		replicas := spaceOf(v, Layout{Copies: 3}, 0)
 		if s != (Space{c.total, c.free, replicas.Free}) {
 			t.Errorf("%s: %+v, want %d of %d free, and %d at once", c.what, s, c.free, c.total, replicas.Free)
 		}

@@ -18,7 +18,8 @@ func (p *policy) largeRoom(v *cluster.View, left []int, n int, blocks uint32) in
 	var sum, most int64
 	for _, i := range left {
 		r := Room(&v.Peers[i]) - v.Peers[i].InFlight
-		sum, most = sum+r, max(most, r)
+		sum = sum + r
+		most = max(most, r)
 	}
 	if p.Name.ignoresCapacity() || n < 2 || n >= len(left) || most+bytes <= sum/int64(n) {
 		return 0

@@ -16,11 +16,14 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 	for seed := range testenv.Seeds(t, 500) {
 		r := rng(seed)
 		peers := make([]cluster.Peer, 2+r.IntN(7))
-		zones, hosts := 1+r.IntN(4), r.IntN(2)*(1+r.IntN(4))
+		zones := 1 + r.IntN(4)
+		hosts := r.IntN(2) * (1 + r.IntN(4))
 		for i := range peers {
 			p := healthy(i + 1)
-			p.Capacity, p.Latency = 1<<20+r.Int64N(20<<20<<r.IntN(6)), time.Duration(1+r.IntN(8))*time.Millisecond
-			p.Stored, p.Zone = r.Int64N(p.Capacity)*r.Int64N(2), fmt.Sprint(r.IntN(zones))
+			p.Capacity = 1<<20 + r.Int64N(20<<20<<r.IntN(6))
+			p.Latency = time.Duration(1+r.IntN(8)) * time.Millisecond
+			p.Stored = r.Int64N(p.Capacity) * r.Int64N(2)
+			p.Zone = fmt.Sprint(r.IntN(zones))
 			if hosts > 0 {
 				p.Host = fmt.Sprint(p.Zone, r.IntN(hosts))
 			}
@@ -55,7 +58,8 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 		if written < promised {
 			t.Errorf("seed %d, %v: %d bytes were promised, and %d fitted", seed, w, promised, written)
 		}
-		promisedAll, writtenAll = promisedAll+promised, writtenAll+written
+		promisedAll = promisedAll + promised
+		writtenAll = writtenAll + written
 	}
 	if promisedAll < writtenAll*3/4 {
 		t.Errorf("only %d of %d bytes were promised", promisedAll, writtenAll)

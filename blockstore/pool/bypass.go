@@ -50,7 +50,8 @@ func (p *Pool) putUnlessSlow(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*draft, withSync bool,
 	spares func() []cluster.PeerID,
 ) error {
-	began, patience := time.Now(), p.o.PutTimeout
+	began := time.Now()
+	patience := p.o.PutTimeout
 	if withSync {
 		patience += p.o.SyncTimeout
 	}
@@ -59,7 +60,8 @@ func (p *Pool) putUnlessSlow(
 	ctx, cancel := context.WithCancelCause(progress.Observe(ctx, func() { moved.Store(int64(time.Since(began))) }))
 	defer cancel(nil)
 	defer progress.Repeat(silentFirst, func() time.Duration {
-		took, silent := time.Since(began), p.o.Silent(peer) && p.o.Loaded(peer)
+		took := time.Since(began)
+		silent := p.o.Silent(peer) && p.o.Loaded(peer)
 		if took < p.o.PutTimeout && !silent {
 			return silentPoll
 		}

@@ -87,13 +87,15 @@ func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*draft) map[cl
 	slices.SortFunc(left, func(a, b holder) int { return chainOrder(self.Zone, a.Peer, b.Peer) })
 	hops := map[cluster.PeerID]*hop{}
 	for len(left) > 1 {
-		last, ds := left[0], byPeer[left[0].ID]
+		last := left[0]
+		ds := byPeer[left[0].ID]
 		stores := []*remote.Store{last.store}
 		var others []holder
 		for _, next := range left[1:] {
 			// A restricted peer does not forward, because it could then spoil the replicas of others.
 			if last.Role == cluster.Admin && slices.Equal(ds, byPeer[next.ID]) && !p.rests(route{last.ID, next.ID}) {
-				last, stores = next, append(stores, next.store)
+				last = next
+				stores = append(stores, next.store)
 			} else {
 				others = append(others, next)
 			}
@@ -194,7 +196,8 @@ func (h *hop) settle(arrived bool) {
 		if arrived && h.before != nil {
 			h.before.settle(true) // its own answer may come later
 		}
-		h.arrived, h.took = arrived, time.Since(h.began)
+		h.arrived = arrived
+		h.took = time.Since(h.began)
 		close(h.settled)
 	})
 }
@@ -212,7 +215,9 @@ func (h *hop) overdue(ctx context.Context) bool {
 
 // judgeRoute records how the route to a settled hop has served.
 func (h *hop) judgeRoute() {
-	p, r, now := h.pool, route{h.before.peer, h.peer}, h.pool.o.Now()
+	p := h.pool
+	r := route{h.before.peer, h.peer}
+	now := h.pool.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.routes[r]

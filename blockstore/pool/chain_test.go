@@ -97,7 +97,8 @@ type meshEnd struct {
 }
 
 func (e meshEnd) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Message) error {
-	to, body := slices.Index(e.ids, id), wire.Body{Fields: req.Append(nil)}
+	to := slices.Index(e.ids, id)
+	body := wire.Body{Fields: req.Append(nil)}
 	if b, ok := req.(wire.Bulk); ok {
 		body.Payload = bytes.Join(b.Payload(), nil)
 	}
@@ -116,7 +117,8 @@ func (e meshEnd) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Me
 }
 
 func TestChain(t *testing.T) {
-	broken, all := fails("call", fault.Unreachable), []int{1, 2, 3}
+	broken := fails("call", fault.Unreachable)
+	all := []int{1, 2, 3}
 	for name, c := range map[string]struct {
 		change  func(*mesh)
 		holders []int

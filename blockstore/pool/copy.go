@@ -88,7 +88,8 @@ func (p *Pool) copy(ctx context.Context, o Order, to cluster.PeerID, hard bool) 
 	if store == nil {
 		return unknownPeer(to)
 	}
-	s, sealed := o.Span, o.From.Sealed()
+	s := o.Span
+	sealed := o.From.Sealed()
 	release, err := p.reserveBytes(ctx, int(s.Bytes()))
 	if err != nil {
 		return err

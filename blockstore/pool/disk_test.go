@@ -21,7 +21,8 @@ import (
 // Synced extents must be readable, even after that peer's process was killed too. In the short tier, the kinds
 // of faults take turns.
 func TestDisksFailUnderOneOfThree(t *testing.T) {
-	first, stride := int64(0), testenv.ByTier[int64](4, 1, 1)
+	first := int64(0)
+	stride := testenv.ByTier[int64](4, 1, 1)
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
 		for _, forGood := range []bool{false, true} {
 			calls := failingDisk(t, 1<<30, errno, false) // without any fault

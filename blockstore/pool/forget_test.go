@@ -53,7 +53,9 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var mu sync.Mutex
-		named, asked, fail := true, 0, error(nil)
+		named := true
+		asked := 0
+		fail := error(nil)
 		r := newRig(2, 1, func(o *Options) {
 			o.Tries = 1
 			o.Named = func(_ context.Context, strays []Stray) ([]bool, error) {
@@ -93,7 +95,8 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		if asked < 3 || asked > 10 {
 			t.Errorf("asked %d times", asked)
 		}
-		named, fail = false, errors.New("lookup failed")
+		named = false
+		fail = errors.New("lookup failed")
 		mu.Unlock()
 		time.Sleep(time.Minute)
 		if r.stores[1].len() != 1 {

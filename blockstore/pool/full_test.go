@@ -45,7 +45,8 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 			for i, letter := range c.peers {
 				p := &r.peers[i]
 				if letter < 'a' {
-					p.Zone, letter = "second", letter-'A'+'a'
+					p.Zone = "second"
+					letter = letter - 'A' + 'a'
 				}
 				switch letter {
 				case 'f':

@@ -51,7 +51,8 @@ func (p *Pool) watchInflow(peer cluster.PeerID) inflow {
 // queued reports whether the get is late only because this peer's own link is full. A second request would then make
 // all reads slower.
 func (f *inflow) queued() bool {
-	p, now := f.pool, f.pool.o.Now()
+	p := f.pool
+	now := f.pool.o.Now()
 	own, all := p.o.Fetched(f.peer)
 	if own-f.seen >= flowBytes {
 		f.seen = own

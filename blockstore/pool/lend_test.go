@@ -54,7 +54,8 @@ func TestRotInLentBlocksIsReported(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			x, got := pieces[0], make([]byte, len(data))
+			x := pieces[0]
+			got := make([]byte, len(data))
 			stores[r.ids[bad]].rot = rot
 			err = r.Read(t.Context(), x.Span, x.Location.At(r.ids[bad]), got)
 			if rot == nil {

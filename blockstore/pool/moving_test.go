@@ -62,7 +62,8 @@ func TestMuchSlowerPeerIsBypassed(t *testing.T) {
 	} {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(4, 1)
-			r.peers[0].NoStore, r.peers[3].Stored = true, 1<<29
+			r.peers[0].NoStore = true
+			r.peers[3].Stored = 1 << 29
 			r.stores[1].set(crawls(time.Minute))
 			c.change(r)
 			for i := range uint64(2) {

@@ -86,7 +86,8 @@ func (p *Pool) beginProbes(stores []*remote.Store, most, bytes int) ([]*remote.S
 	for _, g := range p.gauges {
 		busy = busy || g.sending >= chainBytes
 		if now.Sub(s.wrote) > probeLife {
-			g.slowLink, g.probed = false, time.Time{}
+			g.slowLink = false
+			g.probed = time.Time{}
 		}
 	}
 	s.written = s.written + int64(bytes)
@@ -117,7 +118,8 @@ func raceProbes(
 ) (slow map[cluster.PeerID]bool, took time.Duration) {
 	ctx, cancel := context.WithCancel(caller)
 	defer cancel()
-	began, limit := time.Now(), time.NewTimer(probeLimit)
+	began := time.Now()
+	limit := time.NewTimer(probeLimit)
 	defer limit.Stop()
 	type result struct {
 		peer cluster.PeerID

@@ -48,7 +48,8 @@ func (p *Pool) readWhole(ctx context.Context, s blockstore.Span, from []cluster.
 		if err == nil {
 			return nil
 		}
-		causes, peers = append(causes, err), peers[1:]
+		causes = append(causes, err)
+		peers = peers[1:]
 	}
 	return p.race(ctx, by, peers, s, dst, causes)
 }
@@ -201,10 +202,13 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 	if i := slices.Index(peers, p.o.Self); i > 0 {
 		return slices.Concat(peers[i:], peers[:i])
 	}
-	v, now := p.o.View(), p.o.Now()
-	silent, relayed := make([]bool, len(peers)), make([]bool, len(peers))
+	v := p.o.View()
+	now := p.o.Now()
+	silent := make([]bool, len(peers))
+	relayed := make([]bool, len(peers))
 	for i, id := range peers {
-		silent[i], relayed[i] = p.o.Silent(id), p.o.Relayed(id)
+		silent[i] = p.o.Silent(id)
+		relayed[i] = p.o.Relayed(id)
 	}
 	type rank struct {
 		class int // four times the class, plus two for a far peer, plus one for a relayed link
@@ -238,7 +242,8 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 	p.mu.Unlock()
 	peers = slices.Clone(peers)
 	slices.SortStableFunc(peers, func(a, b cluster.PeerID) int {
-		ra, rb := ranks[a], ranks[b]
+		ra := ranks[a]
+		rb := ranks[b]
 		return cmp.Or(cmp.Compare(ra.class, rb.class), cmp.Compare(ra.wait, rb.wait))
 	})
 	return peers

@@ -204,7 +204,8 @@ func TestTheReceiverPullsALargeCopy(t *testing.T) {
 			return receiver.Pull(ctx, o)
 		}
 		err := r.Copy(t.Context(), s, blockstore.Note{}, placement.Location{Data: 1, Peers: r.ids[1:2]}, r.ids[2])
-		readHere, copied := r.Stats(r.ids[1]).Get > 0, bytes.Equal(r.stores[2].extents[s.Extent], data)
+		readHere := r.Stats(r.ids[1]).Get > 0
+		copied := bytes.Equal(r.stores[2].extents[s.Extent], data)
 		switch answer {
 		case nil:
 			if err != nil || readHere || !copied || r.stores[2].count("sync") == 0 ||

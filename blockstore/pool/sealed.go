@@ -77,7 +77,8 @@ func (s *sealer) fill(b *blockstore.Extent) error {
 	sealed, release := buffer(blockstore.SealedBytes(uint32(len(b.Data) / blockstore.Size)))
 	s.releases = append(s.releases, release)
 	b.Sums = x.Seal(sealed, b.Data)
-	b.Data, b.Key = sealed, uint32(s.number)
+	b.Data = sealed
+	b.Key = uint32(s.number)
 	return nil
 }
 
@@ -194,7 +195,8 @@ func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Lo
 	left := s
 	right := s
 	left.Count = (s.Count/2 + unit - 1) / unit * unit
-	right.First, right.Count = s.First+left.Count, s.Count-left.Count
+	right.First = s.First + left.Count
+	right.Count = s.Count - left.Count
 	at := blockstore.BytesOf(left.Count, l.Sealed())
 	if err = p.readReplicas(ctx, left, l, dst[:at:at]); err == nil {
 		err = p.readReplicas(ctx, right, l, dst[at:])
@@ -211,7 +213,8 @@ func (p *Pool) assemble(ctx context.Context, s blockstore.Span, peers []cluster.
 		if !can {
 			continue
 		}
-		data, sums := make([]byte, len(dst)), make([]blockstore.Sum, s.Count)
+		data := make([]byte, len(dst))
+		sums := make([]blockstore.Sum, s.Count)
 		getCtx, cancel := p.whileAnswering(ctx, peer)
 		err := store.GetRaw(getCtx, s, data, sums)
 		cancel()

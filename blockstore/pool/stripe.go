@@ -38,7 +38,8 @@ type Stripe struct {
 func (p *Pool) WriteStripe(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, relieved ...cluster.PeerID,
 ) (s Stripe, err error) {
-	k, n := int(w.Data), int(w.Data)+int(w.Parity)
+	k := int(w.Data)
+	n := int(w.Data) + int(w.Parity)
 	size := len(data) / max(k, 1)
 	whole := size > 0 && size*k == len(data) && size%blockstore.Size == 0
 	if !w.Striped() || !whole || size > blockstore.MaxBlocks*blockstore.Size {
@@ -62,7 +63,8 @@ func (p *Pool) WriteStripe(
 		return s, err
 	}
 	defer sealer.close()
-	shards, extents := make([][]byte, n), make([]blockstore.Extent, n)
+	shards := make([][]byte, n)
+	extents := make([]blockstore.Extent, n)
 	for i := range k {
 		b := &extents[i]
 		*b = blockstore.Extent{ID: placement.ShardOf(id, i), Data: data[i*size : (i+1)*size : (i+1)*size], Note: note}
@@ -75,7 +77,8 @@ func (p *Pool) WriteStripe(
 	length := len(shards[0])
 	parity := make([]byte, int(w.Parity)*length)
 	for i := k; i < n; i++ {
-		shards[i], parity = parity[:length:length], parity[length:]
+		shards[i] = parity[:length:length]
+		parity = parity[length:]
 	}
 	if err := code.Encode(shards); err != nil {
 		return s, err
@@ -294,7 +297,8 @@ func (p *Pool) readDirect(
 // rebuild fills dst with blocks of a shard from the same blocks of as many other shards as there are data shards. It
 // first asks the peers that should answer first, and then others for those that fail or are late.
 func (p *Pool) rebuild(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	k, want := int(l.Data), placement.ShardNumber(s.Extent)
+	k := int(l.Data)
+	want := placement.ShardNumber(s.Extent)
 	var others []cluster.PeerID
 	for i, peer := range l.Peers {
 		if i != want && !peer.IsZero() {

@@ -52,7 +52,8 @@ func (p *Pool) SyncLocations(ctx context.Context, locations []placement.Location
 // SyncAnswering is SyncLocations, but also does without a silent peer whose link may only be full.
 func (p *Pool) SyncAnswering(ctx context.Context, locations []placement.Location) (failed []cluster.PeerID, err error) {
 	return p.syncLocations(ctx, locations, func(ctx context.Context, peers []cluster.PeerID) []error {
-		errs, results := make([]error, len(peers)), make([]chan error, len(peers))
+		errs := make([]error, len(peers))
+		results := make([]chan error, len(peers))
 		for i := range peers {
 			results[i] = make(chan error, 1)
 			go func() { results[i] <- p.SyncEach(ctx, peers[i:i+1])[0] }() // it ends with the time limit of the sync
@@ -91,7 +92,8 @@ func (p *Pool) syncLocations(
 	var causes []error
 	for i, err := range errs {
 		if err != nil {
-			failed, causes = append(failed, peers[i]), append(causes, err)
+			failed = append(failed, peers[i])
+			causes = append(causes, err)
 		}
 	}
 	for _, l := range locations {
@@ -128,7 +130,8 @@ func (p *Pool) awaitStalled(ctx context.Context, locations []placement.Location,
 	v := p.o.View()
 	var wg sync.WaitGroup
 	for i, id := range peers {
-		peer, store := v.Find(id), p.o.Store(id)
+		peer := v.Find(id)
+		store := p.o.Store(id)
 		if needed[id] && errors.Is(errs[i], fault.Timeout) && peer != nil && store != nil &&
 			(peer.Stalled || p.slow(id) || !p.o.Silent(id)) {
 			wg.Go(func() {
@@ -207,7 +210,8 @@ func (g *syncer) do(ctx context.Context, run func() error) error {
 	case <-t.token:
 	}
 	g.mu.Lock()
-	g.running, g.next = true, nil
+	g.running = true
+	g.next = nil
 	g.mu.Unlock()
 	t.err = run()
 	close(t.done)

@@ -55,7 +55,8 @@ func TestWriteAll(t *testing.T) {
 	var data [][]byte
 	var notes []blockstore.Note
 	for i := range 50 {
-		data, notes = append(data, blocks(i%7+1, uint64(i))), append(notes, blockstore.Note{Ino: uint64(i), Off: 512})
+		data = append(data, blocks(i%7+1, uint64(i)))
+		notes = append(notes, blockstore.Note{Ino: uint64(i), Off: 512})
 	}
 	all, err := r.WriteAll(t.Context(), data, notes, placement.Layout{UnitBlocks: 3})
 	if err != nil || len(all) != len(data) {
@@ -170,7 +171,8 @@ func TestWriteFailsByKind(t *testing.T) {
 		}
 	}
 	r := newRig(2, 1)
-	r.peers[0].Capacity, r.peers[1].State = 100, cluster.Draining
+	r.peers[0].Capacity = 100
+	r.peers[1].State = cluster.Draining
 	if _, err := r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{}); !errors.Is(err,
 		fault.NoSpace) {
 		t.Error(err)

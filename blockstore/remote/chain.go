@@ -66,7 +66,9 @@ func (s *Store) sendParts(
 	ctx context.Context, t transfer, data [][]byte, next func(context.Context) (int, error),
 ) error {
 	calls, ctx := errgroup.WithContext(ctx)
-	w, open, answers := window{extra: int(s.window.Load())}, 0, make(chan trip, t.parts())
+	w := window{extra: int(s.window.Load())}
+	open := 0
+	answers := make(chan trip, t.parts())
 	for range t.parts() {
 		i, err := next(ctx)
 		if err != nil {
@@ -80,7 +82,9 @@ func (s *Store) sendParts(
 			s.window.Store(int64(w.extra))
 		}
 		open++
-		parts, full, began := w.parts(), open >= w.parts(), time.Now()
+		parts := w.parts()
+		full := open >= w.parts()
+		began := time.Now()
 		from, to := t.bounds(i)
 		m := &part{t, uint32(i), between(data, from, to)}
 		calls.Go(func() error {

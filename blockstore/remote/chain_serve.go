@@ -146,7 +146,9 @@ func (h *holder) put(ctx context.Context, from cluster.PeerID, m *putParts) (mes
 func (h *holder) await(ctx context.Context, a *arrival, n int) (int, error) {
 	for {
 		h.mu.Lock()
-		order, dropped, changed := a.order, a.dropped, a.changed.C()
+		order := a.order
+		dropped := a.dropped
+		changed := a.changed.C()
 		h.mu.Unlock()
 		switch {
 		case n < len(order):
@@ -176,7 +178,9 @@ func (h *holder) findLocked(t transfer) (*arrival, error) {
 		defer h.mu.Unlock()
 		h.dropLocked(a)
 	})
-	h.arrivals[t], h.count, h.bytes = a, h.count+1, h.bytes+t.bytes()
+	h.arrivals[t] = a
+	h.count = h.count + 1
+	h.bytes = h.bytes + t.bytes()
 	return a, nil
 }
 
@@ -216,6 +220,8 @@ func (h *holder) dropLocked(a *arrival) {
 	}
 	if a.users == 0 && a.data != nil {
 		bufpool.Put(a.data)
-		a.data, h.count, h.bytes = nil, h.count-1, h.bytes-a.bytes()
+		a.data = nil
+		h.count = h.count - 1
+		h.bytes = h.bytes - a.bytes()
 	}
 }

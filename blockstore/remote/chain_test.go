@@ -52,7 +52,8 @@ func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
 func TestBadRequestsOfChains(t *testing.T) {
 	h := Chained(Handler(mem.New()), nil, nil)
 	call := func(m message) error { return safe{h}.Call(context.Background(), cluster.PeerID{2}, m, &done{}) }
-	small, one := transfer{payload: 1}, [][]byte{{0}}
+	small := transfer{payload: 1}
+	one := [][]byte{{0}}
 	if err := call(&part{small, 0, one}); err != nil {
 		t.Fatal(err)
 	}

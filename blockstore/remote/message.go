@@ -93,7 +93,9 @@ func (m *put) Append(b []byte) []byte {
 func (m *put) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	n := r.Count(blockstore.MaxBlocks)
-	m.extents, m.blocks, m.bytes = nil, 0, 0
+	m.extents = nil
+	m.blocks = 0
+	m.bytes = 0
 	for range n {
 		x := blockstore.Extent{ID: blockstore.ID(r.Fixed(len(blockstore.ID{})))}
 		x.Note = blockstore.Note{Ino: r.Uint(), Off: r.Int(), Session: r.Uint(), Time: r.Int()}
@@ -133,7 +135,8 @@ func (m *put) SetPayload(p []byte) error {
 	for i := range m.extents {
 		x := &m.extents[i]
 		n := blockstore.BytesOf(uint32(len(x.Sums)), x.Key != 0)
-		x.Data, p = p[:n:n], p[n:]
+		x.Data = p[:n:n]
+		p = p[n:]
 	}
 	return nil
 }

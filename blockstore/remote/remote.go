@@ -93,7 +93,8 @@ func fitting(extents []blockstore.Extent) int {
 	bytes := 0
 	for ; n < len(extents) && blocks+len(extents[n].Sums) <= blockstore.MaxBlocks &&
 		bytes+len(extents[n].Data) <= bytesMax; n++ {
-		blocks, bytes = blocks+len(extents[n].Sums), bytes+len(extents[n].Data)
+		blocks = blocks + len(extents[n].Sums)
+		bytes = bytes + len(extents[n].Data)
 	}
 	return n
 }

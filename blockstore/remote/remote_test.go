@@ -177,7 +177,8 @@ func TestErrorKindsTravel(t *testing.T) {
 
 // A peer confirms a sync only if its store has done so.
 func TestSyncsReachTheStore(t *testing.T) {
-	ctx, b := t.Context(), storetest.Extent(1, 1)
+	ctx := t.Context()
+	b := storetest.Extent(1, 1)
 	for name, sync := range map[string]func(blockstore.Store) error{
 		"Sync":      func(s blockstore.Store) error { return s.Sync(ctx) },
 		"PutSynced": func(s blockstore.Store) error { return blockstore.PutSynced(ctx, s, b) },

@@ -27,7 +27,8 @@ func TestPartsFillLinkButNotItsQueue(t *testing.T) {
 				mu.Lock()
 				wait := time.Until(free)
 				if wait < 0 {
-					wait, gaps = 0, gaps+1
+					wait = 0
+					gaps = gaps + 1
 				}
 				free = time.Now().Add(wait + each)
 				mu.Unlock()

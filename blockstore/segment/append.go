@@ -207,14 +207,17 @@ func (s *Store) append(ctx context.Context, op string, records []record) error {
 func (s *Store) appendChunk(op string, records []record) (int, error) {
 	seg := s.active
 	s.mu.Lock()
-	at, seq := seg.size, s.seq
+	at := seg.size
+	seq := s.seq
 	s.mu.Unlock()
 	var parts [][]byte
 	var size int64
 	n := 0
 	for ; n < len(records) && size < chunkBytes && len(parts) < chunkParts; n++ {
 		r := &records[n]
-		r.header.segment, r.header.offset, r.header.cluster = seg.number, at+size, s.id.Cluster
+		r.header.segment = seg.number
+		r.header.offset = at + size
+		r.header.cluster = s.id.Cluster
 		seq++
 		r.header.seq = seq
 		parts = append(parts, r.header.encode(s.id.Store, r.set, r.sums))
@@ -225,7 +228,8 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 			parts = append(parts, make([]byte, rest))
 		}
 		if r.header.kind != kindTombstone {
-			r.next.segment, r.next.offset = r.header.segment, r.header.offset
+			r.next.segment = r.header.segment
+			r.next.offset = r.header.offset
 		}
 		size += r.header.size()
 	}
@@ -341,7 +345,8 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 			return err
 		}
 		number = max(number, s.active.number)
-		s.pace.queue, s.pace.queued = nil, 0
+		s.pace.queue = nil
+		s.pace.queued = 0
 	}
 	number++
 	f, err := s.disk.Open(segmentName(number), true)

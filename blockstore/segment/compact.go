@@ -92,7 +92,8 @@ func (s *Store) tidy() error {
 // pacer returns a function to call after each n copied bytes. Now and then it waits for the rest of the time that the
 // copied bytes may take.
 func (s *Store) pacer() func(ctx context.Context, n int64) error {
-	owed, began := int64(0), time.Now()
+	owed := int64(0)
+	began := time.Now()
 	return func(ctx context.Context, n int64) error {
 		owed += n
 		if owed < paceBytes || s.starved.Load() {
@@ -101,7 +102,8 @@ func (s *Store) pacer() func(ctx context.Context, n int64) error {
 		}
 		wait := time.Duration(float64(owed) / float64(s.o.CompactBytes) * float64(time.Second))
 		wait = max(0, wait-time.Since(began))
-		owed, began = 0, time.Now().Add(wait)
+		owed = 0
+		began = time.Now().Add(wait)
 		select {
 		case <-ctx.Done():
 			return fault.Because("segment compact", fault.Canceled, ctx.Err())
@@ -153,7 +155,8 @@ func (s *Store) markIfUnreadable(seg *segment, err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		s.mu.Lock()
 		s.doneLocked(seg)
-		seg.stuck, seg.spent = true, seg.live == 0
+		seg.stuck = true
+		seg.spent = seg.live == 0
 		s.mu.Unlock()
 	}
 	return err
@@ -202,7 +205,8 @@ func (s *Store) retireActive() error {
 // segment is. left is the result of Left. Tombstones count as alive, because compaction may have to copy them.
 func (s *Store) withholdsRoomLocked(left int64) bool {
 	const largestExtent = blockstore.MaxBlocks * blockstore.Size
-	seg, full := s.active, s.segmentBytes.Load()
+	seg := s.active
+	full := s.segmentBytes.Load()
 	short := min(left, s.belowCapacityLocked())-s.Allowance() < full-seg.size+largestExtent
 	return short && s.worthCompacting(seg.live+seg.tombstones, seg.size)
 }
@@ -315,21 +319,26 @@ func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
 	if s.compactableBytes() == 0 {
 		return nil, fault.New("segment compact", fault.NoSpace, "others have filled the disk meanwhile")
 	}
-	held, alive, left := e.held(), e.alive(), e.readable()
+	held := e.held()
+	alive := e.alive()
+	left := e.readable()
 	_, sums, err := r.decodeMeta(r.meta)
 	if err != nil {
 		return nil, err
 	}
 	rec := &record{header: r.header, before: e, next: &entry{blocks: e.blocks, sealed: e.sealed}}
-	rec.header.kind, rec.header.from = kindMove, victim.number
+	rec.header.kind = kindMove
+	rec.header.from = victim.number
 	if alive.Len() < e.blocks {
-		rec.set, rec.next.kept = alive, alive
+		rec.set = alive
+		rec.next.kept = alive
 	}
 	rec.data = make([]byte, r.lenOf(left.Len()))
 	at := 0
 	rotten := false
 	for _, run := range left {
-		first, n := held.Rank(run.First), run.End-run.First
+		first := held.Rank(run.First)
+		n := run.End - run.First
 		own := sums[first : first+n]
 		rec.sums = append(rec.sums, own...)
 		part := rec.data[at : at+int(r.lenOf(n))]
@@ -343,7 +352,8 @@ func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
 	if rotten {
 		s.o.OnBad(r.extent)
 	}
-	rec.header.held, rec.header.runs = uint32(len(rec.sums)), uint32(len(rec.set))
+	rec.header.held = uint32(len(rec.sums))
+	rec.header.runs = uint32(len(rec.set))
 	return rec, nil
 }
 

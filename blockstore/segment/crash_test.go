@@ -86,7 +86,8 @@ func (o *oracle) synced() {
 
 // readBlock reads block i of b and compares it. In a sealed extent it reads the run around it, if the block is alive.
 func readBlock(s *Store, b blockstore.Extent, i int) (right bool, err error) {
-	x, sealed := blockstore.Span{Extent: b.ID, First: uint32(i), Count: 1}, b.Key != 0
+	x := blockstore.Span{Extent: b.ID, First: uint32(i), Count: 1}
+	sealed := b.Key != 0
 	if sealed {
 		live, err := s.Live(ctx, b.ID)
 		if err == nil && !live.Meets(blockset.Run{First: x.First, End: x.First + 1}) {
@@ -141,7 +142,8 @@ func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
 		for _, b := range all {
 			o.put(b, false)
 		}
-		put, hard := s.Put, rng.IntN(3) == 0
+		put := s.Put
+		hard := rng.IntN(3) == 0
 		if hard {
 			put = s.PutSynced
 		}
@@ -256,7 +258,9 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 	rng := storetest.Rand(t)
 	unread := 0
 	for round := range *rounds * 3 {
-		d, index, o := newFaults(rng.Uint64()), mem.New(), newOracle()
+		d := newFaults(rng.Uint64())
+		index := mem.New()
+		o := newOracle()
 		page := &scratched{Disk: d}
 		if round%3 > 0 { // with lists, an opening seldom reads the page
 			page.Disk = withoutLists(d)
@@ -336,8 +340,10 @@ func TestFaults(t *testing.T) {
 	testenv.NeedAll(t, "tries every fault in turn")
 	for _, errno := range []error{syscall.EIO, syscall.ENOSPC} {
 		for failAt := 1; failAt < 300; failAt++ {
-			d, index := newFaults(uint64(failAt)), mem.New()
-			d.failAt, d.fail = failAt, errno
+			d := newFaults(uint64(failAt))
+			index := mem.New()
+			d.failAt = failAt
+			d.fail = errno
 			withFaults(t, fmt.Sprintf("%v at call %d", errno, failAt), d, index, allVersions{index}, errno,
 				func() { d.failAt = 0 })
 		}
@@ -348,7 +354,10 @@ func TestFaults(t *testing.T) {
 func TestFaultsOfTheIndex(t *testing.T) {
 	for _, err := range []error{syscall.EIO, fault.Because("kv commit", fault.NoSpace, syscall.ENOSPC)} {
 		for failAt := 1; ; failAt += testenv.ByTier(3, 1, 1) {
-			index, full, calls, well := mem.New(), errors.Is(err, fault.NoSpace), 0, false
+			index := mem.New()
+			full := errors.Is(err, fault.NoSpace)
+			calls := 0
+			well := false
 			faulty := kvtest.Faulty(allVersions{index}, func(c kvtest.Call) error {
 				if well || (full && c != kvtest.Commit) { // only commits need room
 					return nil

@@ -45,7 +45,8 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 	c = blockstore.Condition{Blocks: e.blocks, Live: e.alive()}
 	h := e.header()
 	s.forget(seg, e.offset, h.size())
-	direct, readable := s.directReader(seg), e.readable()
+	direct := s.directReader(seg)
+	readable := e.readable()
 	read := func(b []byte, off int64) bool { return direct(b, off) || readAt(seg, b, off) == nil }
 	b := make([]byte, h.dataAt()+h.lenOf(readable.Len()))
 	head := b[:headerSize+h.metaLen()]
@@ -56,7 +57,9 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 	}
 	got, all, err := s.readHead(head, id, e)
 	if got.extent == id {
-		c.Note, c.Noted, c.Key = got.note, true, got.key
+		c.Note = got.note
+		c.Noted = true
+		c.Key = got.key
 	}
 	if err != nil {
 		c.Bad = readable
@@ -66,12 +69,14 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 	f = examinedBlocks{set: readable, data: b[h.dataAt():], sealed: e.sealed}
 	at := 0
 	for _, run := range f.set {
-		first, n := held.Rank(run.First), run.End-run.First
+		first := held.Rank(run.First)
+		n := run.End - run.First
 		part := f.data[at : at+int(h.lenOf(n))]
 		from := e.offset + h.dataAt() + h.lenOf(first)
 		whole := atOnce || read(part, from)
 		for i := range int(n) {
-			block, sum := blockstore.BlockOf(part, i, e.sealed), all[int(first)+i]
+			block := blockstore.BlockOf(part, i, e.sealed)
+			sum := all[int(first)+i]
 			// If the disk cannot read the whole run, it may still read most of its blocks.
 			unread := !whole && readAt(seg, block, from) != nil
 			from += int64(len(block))

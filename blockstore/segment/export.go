@@ -14,13 +14,15 @@ func (s *Store) Export(ctx context.Context, id blockstore.ID) (p blockstore.Patc
 		c, read = s.examine(seg, id, e)
 		p = blockstore.Patch{ID: id, Blocks: c.Blocks, Set: read.set.Minus(c.Bad), Note: c.Note, Key: c.Key}
 		if len(c.Bad) == 0 {
-			p.Data, p.Sums = read.data, read.sums
+			p.Data = read.data
+			p.Sums = read.sums
 			return nil
 		}
 		for _, run := range p.Set {
 			for b := run.First; b < run.End; b++ {
 				block, sum, _ := read.block(b)
-				p.Data, p.Sums = append(p.Data, block...), append(p.Sums, sum)
+				p.Data = append(p.Data, block...)
+				p.Sums = append(p.Sums, sum)
 			}
 		}
 		return nil

@@ -111,7 +111,8 @@ func TestNoRoomForInterruptedCompaction(t *testing.T) {
 	free := int64(1 << 30)
 	d := disktest.NewMemory()
 	o := gauged(&free)
-	o.Disk, o.KV = d, mem.New()
+	o.Disk = d
+	o.KV = mem.New()
 	s := open(t, "", o)
 	moved, left, filler, more := storetest.Extent(1, 400), storetest.Extent(2, 400), storetest.Extent(3, 1400),
 		storetest.Extent(4, 1000)

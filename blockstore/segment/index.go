@@ -65,7 +65,8 @@ func (e *entry) neededBytes() int64 {
 func (e *entry) header() header {
 	h := header{held: e.blocks}
 	if e.kept != nil {
-		h.held, h.runs = e.held().Len(), uint32(len(e.kept))
+		h.held = e.held().Len()
+		h.runs = uint32(len(e.kept))
 	}
 	if e.sealed {
 		h.key = 1

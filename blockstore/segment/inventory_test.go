@@ -33,7 +33,8 @@ func TestSegmentsThatComeBack(t *testing.T) {
 		"one is missing, and no index": {[]uint64{2}, os.Remove, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, o := t.TempDir(), Options{SegmentBytes: 1 << 16}
+			dir := t.TempDir()
+			o := Options{SegmentBytes: 1 << 16}
 			var all []blockstore.Extent
 			s := open(t, dir, o)
 			put := func() {

@@ -50,7 +50,8 @@ func (d *draft) add(h *header, set blockset.Set, most int64) {
 		uint64(h.note.Time), uint64(h.blocks), uint64(h.held), uint64(h.key), h.from, uint64(h.metaSum)} {
 		b = wire.AppendUint(b, n)
 	}
-	d.records, d.to = set.Append(b), h.offset+h.size()
+	d.records = set.Append(b)
+	d.to = h.offset + h.size()
 }
 
 func listSum(store [16]byte, b []byte) uint32 {
@@ -74,9 +75,14 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scanned) error) e
 	d := wire.NewReader(b[len(listMagic):end])
 	for r := (scanned{header: header{segment: number, cluster: id.Cluster}}); d.Len() > 0; r.offset += r.size() {
 		copy(r.extent[:], d.Fixed(len(r.extent)))
-		r.kind, r.seq = kind(min(d.Uint(), 255)), d.Uint()
+		r.kind = kind(min(d.Uint(), 255))
+		r.seq = d.Uint()
 		r.note = blockstore.Note{Ino: d.Uint(), Off: int64(d.Uint()), Session: d.Uint(), Time: int64(d.Uint())}
-		r.blocks, r.held, r.key, r.from, r.metaSum = d.Uint32(), d.Uint32(), d.Uint32(), d.Uint(), d.Uint32()
+		r.blocks = d.Uint32()
+		r.held = d.Uint32()
+		r.key = d.Uint32()
+		r.from = d.Uint()
+		r.metaSum = d.Uint32()
 		var err error
 		r.set, err = blockset.Read(d, min(r.blocks, blockstore.MaxBlocks))
 		r.runs = uint32(len(r.set))
@@ -102,7 +108,8 @@ func readList(d disk.Disk, id Identity, seg *segment) []byte {
 	if err != nil || size > listMax(seg.size) {
 		return nil
 	}
-	list, head := make([]byte, size), make([]byte, headerSize)
+	list := make([]byte, size)
+	head := make([]byte, headerSize)
 	_, _ = f.ReadAt(list, 0) // the sum decides
 	var last header
 	err = decodeList(id, seg.number, list, func(r *scanned) error { last = r.header; return nil })

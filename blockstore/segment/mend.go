@@ -85,7 +85,8 @@ func newRecord(p blockstore.Patch, note blockstore.Note, set blockset.Set, own *
 		next:   &entry{blocks: p.Blocks, sealed: sealed}, before: before,
 	}
 	if set.Len() < p.Blocks {
-		rec.set, rec.next.kept = set, set
+		rec.set = set
+		rec.next.kept = set
 	}
 	patch := examinedBlocks{set: p.Set, data: p.Data, sums: p.Sums, sealed: sealed}
 	for _, run := range stored(set, p.Blocks, sealed) {
@@ -95,11 +96,13 @@ func newRecord(p blockstore.Patch, note blockstore.Note, set blockset.Set, own *
 				block, sum, ok = own.block(b)
 			}
 			if ok {
-				rec.data, rec.sums = append(rec.data, block...), append(rec.sums, sum)
+				rec.data = append(rec.data, block...)
+				rec.sums = append(rec.sums, sum)
 			}
 		}
 	}
-	rec.header.held, rec.header.runs = uint32(len(rec.sums)), uint32(len(rec.set))
+	rec.header.held = uint32(len(rec.sums))
+	rec.header.runs = uint32(len(rec.set))
 	return rec
 }
 

@@ -44,7 +44,8 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 	for i := range 40 {
 		b := storetest.Any(rng, uint64(i+1), 1+rng.IntN(64))
 		ok(t, s.Put(ctx, b))
-		extents[b.ID], ids = b, append(ids, b.ID)
+		extents[b.ID] = b
+		ids = append(ids, b.ID)
 	}
 	dead := map[blockstore.ID]blockset.Set{}
 	for _, id := range ids[:20] { // some extents have dead blocks
@@ -106,7 +107,8 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 // flip inverts one bit in the live part of e's record and returns the blocks that it damages.
 func flip(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *entry) (bad blockset.Set) {
 	t.Helper()
-	h, live := e.header(), e.alive()
+	h := e.header()
+	live := e.alive()
 	at := rng.Int64N(headerSize + int64(h.metaLen()))
 	bad = stored(live, e.blocks, e.sealed)
 	if rng.IntN(3) > 0 {

@@ -47,7 +47,8 @@ func (s *Store) writePaced(f disk.Awaiter, at, size int64, parts [][]byte) error
 			return err
 		}
 		if off, n := beginPages(f, at, to); n > 0 {
-			p.queue, p.queued = append(p.queue, begun{off, n, time.Now()}), p.queued+n
+			p.queue = append(p.queue, begun{off, n, time.Now()})
+			p.queued = p.queued + n
 		}
 		at = to
 	}
@@ -66,7 +67,8 @@ func (p *pace) limit() int64 {
 func (p *pace) makeRoom(f disk.Awaiter, n int64) error {
 	for len(p.queue) > 1 && p.queued+n > p.limit() {
 		b := p.queue[0]
-		p.queue, p.queued = p.queue[1:], p.queued-b.n
+		p.queue = p.queue[1:]
+		p.queued = p.queued - b.n
 		asked := time.Now()
 		if err := f.Await(b.off, b.n); err != nil {
 			return err
@@ -81,7 +83,8 @@ func (p *pace) makeRoom(f disk.Awaiter, n int64) error {
 // Behind the requests of other programs, ranges finish in bunches: the first one seems slow, and the next one fast.
 // Holding back would then only give the disk away. So a slice may take a part of the time that the first one has lost.
 func (p *pace) learn(b begun, asked, now time.Time) {
-	took, waited := min(now.Sub(b.at), now.Sub(p.finished)), now.Sub(asked) >= noWait
+	took := min(now.Sub(b.at), now.Sub(p.finished))
+	waited := now.Sub(asked) >= noWait
 	limit := max(sliceTime, p.took/crowded)
 	p.took = took
 	switch {

@@ -40,8 +40,10 @@ type queueFile struct {
 }
 
 func openQueued(t *testing.T, d *queueDisk, o Options) *Store {
-	d.Disk, d.done = disktest.NewMemory(), map[int64]time.Time{}
-	o.Disk, o.KV = d, mem.New()
+	d.Disk = disktest.NewMemory()
+	d.done = map[int64]time.Time{}
+	o.Disk = d
+	o.KV = mem.New()
 	return open(t, "", o)
 }
 
@@ -58,11 +60,13 @@ func (queueFile) Forget(_, _ int64) {}
 func (f queueFile) Begin(off, n int64) {
 	d := f.d
 	wait := max(time.Until(d.free), d.behind) + time.Duration(n)*time.Second/d.rate
-	d.free, d.longest = time.Now().Add(wait), max(d.longest, wait)
+	d.free = time.Now().Add(wait)
+	d.longest = max(d.longest, wait)
 	if off != d.head {
 		d.seeks++
 	}
-	d.done[off], d.head = d.free, off+n
+	d.done[off] = d.free
+	d.head = off + n
 }
 
 func (f queueFile) Await(off, _ int64) error {

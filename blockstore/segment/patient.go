@@ -59,9 +59,11 @@ func (s *Store) syncLast() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.syncing == nil && s.failed == nil { // of two syncs at the same time, only one gets the disk's error
-		s.synced, s.unsynced = s.seq, 0
+		s.synced = s.seq
+		s.unsynced = 0
 		s.safeLocked(position{segment: s.active.number, offset: s.active.size})
-		s.rhythm.rolled, s.rhythm.syncTook = began, time.Since(began)
+		s.rhythm.rolled = began
+		s.rhythm.syncTook = time.Since(began)
 	}
 	return nil
 }

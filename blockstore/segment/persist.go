@@ -28,7 +28,8 @@ func (s *Store) persistLoop(ctx context.Context) {
 	for clock.Sleep(ctx, persistLook) {
 		s.mu.Lock()
 		indexed := s.indexed
-		grown, size = grown+max(0, s.diskBytes-size), s.diskBytes
+		grown = grown + max(0, s.diskBytes-size)
+		size = s.diskBytes
 		s.mu.Unlock()
 		lacks := indexed - persisted
 		if (indexed == seen && lacks >= restRecords) || (lacks >= bulkRecords && grown >= bulkRecords*bulkBytes) {

@@ -52,7 +52,8 @@ func (s *Store) lendCold(
 	if err != nil {
 		return false
 	}
-	first, h := e.held().Rank(span.First), e.header()
+	first := e.held().Rank(span.First)
+	h := e.header()
 	bufpool.WithContiguous(n+disk.Slack, func(b []byte) {
 		data, ok := f.ReadCold(b, e.offset+h.dataAt()+h.lenOf(first), n)
 		accepted = ok && use(data, sums[first:first+span.Count]) == nil

@@ -51,7 +51,9 @@ func TestExamineReadsEachByteOnce(t *testing.T) {
 func TestStartAfterAPowerCutAtRestReadsNoRecords(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const extents = 600
-		dir, afterCut, platter := t.TempDir(), t.TempDir(), disktest.NewMemory()
+		dir := t.TempDir()
+		afterCut := t.TempDir()
+		platter := disktest.NewMemory()
 		s := open(t, dir, Options{Disk: platter})
 		running, stop := context.WithCancel(ctx)
 		var run sync.WaitGroup

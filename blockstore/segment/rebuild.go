@@ -117,11 +117,13 @@ func (s *Store) resumeReplay(from position) (position, error) {
 		return from, err
 	}
 	d := wire.NewReader(note)
-	reached, unread := position{d.Uint(), int64(d.Uint()), d.Uint()}, d.Uint32()
+	reached := position{d.Uint(), int64(d.Uint()), d.Uint()}
+	unread := d.Uint32()
 	if err := d.Done(); err != nil {
 		return from, fault.Because("segment index", fault.Corrupt, err)
 	}
-	s.noted, s.unread = true, int(unread)
+	s.noted = true
+	s.unread = int(unread)
 	if reached.seq < from.seq {
 		return from, nil
 	}

@@ -112,7 +112,8 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 		synctest.Wait()
 		stop()
 		synctest.Wait()
-		want, reads := entriesOf(t, s), map[string]int{}
+		want := entriesOf(t, s)
+		reads := map[string]int{}
 		counted := onRead(d, func(name string) { reads[name]++ })
 		once := func(who string) {
 			for name, n := range reads {
@@ -140,7 +141,8 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 }
 
 func TestUnfitListIsIgnored(t *testing.T) {
-	list, seg := listName(2), segmentName(2)
+	list := listName(2)
+	seg := segmentName(2)
 	for name, spoil := range map[string]func(*testing.T, *disktest.Memory){
 		"rotten":      func(_ *testing.T, d *disktest.Memory) { d.Flip(list, 20, 1) },
 		"empty":       func(t *testing.T, d *disktest.Memory) { setContent(t, d, list, nil) },
@@ -184,7 +186,8 @@ func TestPowerCutsDuringRebuild(t *testing.T) {
 	rng := storetest.Rand(t)
 	clocktest.RunFor(t, time.Duration(*rounds)*clocktest.Limit, func(t *testing.T) {
 		for range *rounds {
-			d, o := newFaults(rng.Uint64()), newOracle()
+			d := newFaults(rng.Uint64())
+			o := newOracle()
 			for turn := range 3 {
 				s := open(t, "", Options{Disk: []disk.Disk{d, withoutLists(d)}[turn%2], KV: mem.New(),
 					SegmentBytes: 24 << 10})
@@ -231,7 +234,8 @@ func (f *flushed) Size() int64                 { return 0 }
 
 func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		d, index := newFaults(1), &flushed{allVersions: allVersions{mem.New()}}
+		d := newFaults(1)
+		index := &flushed{allVersions: allVersions{mem.New()}}
 		fillSegments(t, withoutLists(d), 1, 10*perSegment+1)
 		var last Progress
 		o := Options{Disk: slow(d, time.Second), KV: index,
@@ -274,7 +278,8 @@ func TestResumedRebuildKeepsItsFindings(t *testing.T) {
 		likeFullScan(t, d, open(t, "", o))
 
 		ok(t, d.Remove(segmentName(8)))
-		d.name, d.to = segmentName(1), page
+		d.name = segmentName(1)
+		d.to = page
 		s := open(t, "", stopHalfway(o))
 		if s.Unread() == 0 || s.segments[1].hidden == 0 || s.segments[8] != nil || s.Mark() < lostRecords {
 			t.Errorf("%d unread pages; the stream continues in segment %d at %d", s.Unread(), s.active.number, s.Mark())

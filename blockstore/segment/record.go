@@ -103,7 +103,8 @@ func aligned(n int64) int64 { return (n + alignment - 1) &^ (alignment - 1) }
 // encode returns the record without its blocks. set lists the blocks that the record is about (nil: all), and sums
 // those of the blocks held.
 func (h *header) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum) []byte {
-	h.runs, h.held = uint32(len(set)), uint32(len(sums))
+	h.runs = uint32(len(set))
+	h.held = uint32(len(sums))
 	b := make([]byte, h.dataAt())
 	le := binary.LittleEndian
 	meta := b[headerSize : headerSize+h.metaLen()]
@@ -119,7 +120,8 @@ func (h *header) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum)
 	}
 	h.metaSum = crc32.Checksum(meta, castagnoli)
 	le.PutUint32(b[0:], magic)
-	b[4], b[5] = format, byte(h.kind)
+	b[4] = format
+	b[5] = byte(h.kind)
 	le.PutUint64(b[8:], h.segment)
 	le.PutUint64(b[16:], uint64(h.offset))
 	le.PutUint64(b[24:], h.seq)
@@ -205,7 +207,8 @@ func (h *header) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, error)
 		if r.First >= r.End || r.End > h.blocks || (i > 0 && r.First <= last) {
 			return nil, nil, fault.New("segment header", fault.Corrupt, "runs of extent %v", h.extent)
 		}
-		set, last = append(set, r), r.End
+		set = append(set, r)
+		last = r.End
 		at += 8
 	}
 	if !h.holds(set) {

@@ -87,7 +87,8 @@ func (s *Store) catchUp(from, reached position, victim uint64) error {
 			return err
 		}
 	}
-	s.synced, s.indexed = s.seq, s.seq
+	s.synced = s.seq
+	s.indexed = s.seq
 	if s.active != nil {
 		s.safe = position{segment: s.active.number, offset: s.active.size}
 	}
@@ -167,7 +168,8 @@ func (s *Store) reaches(p position) bool {
 
 // replay applies every record after from to the index. It saves its position now and then, and when it is stopped.
 func (s *Store) replay(from, reached position) error {
-	m, saved := s.newMeter(from), time.Now()
+	m := s.newMeter(from)
+	saved := time.Now()
 	done := m.first
 	for _, n := range slices.Sorted(maps.Keys(s.segments)) {
 		if n < from.segment {
@@ -487,7 +489,8 @@ type window struct {
 
 func (w *window) bytes(at, n int64) ([]byte, error) {
 	if at < w.at || at+n > w.at+int64(len(w.buf)) {
-		want, least := min(max(n, int64(w.ahead), page), w.size-at), min(pageEnd(at+n), w.size)-at
+		want := min(max(n, int64(w.ahead), page), w.size-at)
+		least := min(pageEnd(at+n), w.size) - at
 		if at < w.near {
 			want = least
 		}

@@ -95,7 +95,8 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 	}
 	reader := &Store{id: id}
 	place := binary.BigEndian.AppendUint32(nil, uint32(len(r.segments)))
-	r.segments, r.bytes = append(r.segments, remaining{d, seg.number, reader}), r.bytes+size
+	r.segments = append(r.segments, remaining{d, seg.number, reader})
+	r.bytes = r.bytes + size
 	x := r.index.Begin(r.index.Newest() + 1)
 	pending := 0
 	defer func() { x.Close() }()
@@ -132,7 +133,8 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 		if stopped == nil {
 			break
 		}
-		skipped, start = stopped, pageEnd(end+unreadMax*page)
+		skipped = stopped
+		start = pageEnd(end + unreadMax*page)
 	}
 	return skipped, x.Commit()
 }

@@ -40,7 +40,8 @@ func Measure(dir string) (files, bytes int64) {
 	for _, e := range entries {
 		_, is := segmentNumber(e.Name())
 		if info, err := e.Info(); is && err == nil {
-			files, bytes = files+1, bytes+info.Size()
+			files = files + 1
+			bytes = bytes + info.Size()
 		}
 	}
 	return files, bytes
@@ -193,7 +194,8 @@ func (s *Store) checkRoom(need int64, use roomUse) error {
 	case ordinary:
 		need += s.Allowance()
 	case freeing:
-		ofCapacity, ofDisk = s.segmentBytes.Load(), s.o.Reserve/8*3
+		ofCapacity = s.segmentBytes.Load()
+		ofDisk = s.o.Reserve / 8 * 3
 	}
 	switch {
 	case need-ofCapacity > s.belowCapacityLocked():

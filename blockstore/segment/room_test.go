@@ -32,7 +32,8 @@ func TestRoomCanBeFilled(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %d promised bytes do not fit: %v", when, room, err)
 			}
-			room, n = room-bytes, n+1
+			room = room - bytes
+			n = n + 1
 		}
 	}
 	fill("empty", 3<<20)

@@ -68,7 +68,8 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 func TestInterruptedCompactionComesFirst(t *testing.T) {
 	for name, restart := range map[string]bool{"running": false, "after a restart": true} {
 		t.Run(name, func(t *testing.T) {
-			m, index := disktest.NewMemory(), mem.New()
+			m := disktest.NewMemory()
+			index := mem.New()
 			o := Options{Disk: m, KV: index, SegmentBytes: 16 << 10}
 			s := open(t, "", o)
 			// The victim has few live blocks.
@@ -111,7 +112,8 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 
 // A segment is synced before the next one starts, so a sync of the last one covers all.
 func TestSyncAtTheRoll(t *testing.T) {
-	m, index := disktest.NewMemory(), mem.New()
+	m := disktest.NewMemory()
+	index := mem.New()
 	o := Options{Disk: m, KV: index, SegmentBytes: 8 << 10}
 	s := open(t, "", o)
 	first, second := storetest.Extent(1, 30), storetest.Extent(2, 1)
@@ -128,7 +130,8 @@ func TestSyncAtTheRoll(t *testing.T) {
 // confirms a sync of that segment.
 func TestNameOfNewSegmentIsSynced(t *testing.T) {
 	for seed := range testenv.Seeds(t, 10) {
-		m, index := disktest.NewMemory(), mem.New()
+		m := disktest.NewMemory()
+		index := mem.New()
 		armed := false
 		d := disktest.Faulty(m, func(op disktest.Op, _ string) error {
 			if op == disktest.SyncDir && armed {
@@ -180,9 +183,12 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 			ok(t, s.Sync(ctx))
 			m.Cut(nil)
 
-			d.name, d.from, d.to = segmentName(segment), at, at+page
+			d.name = segmentName(segment)
+			d.from = at
+			d.to = at + page
 			var reported []blockstore.ID
-			o.KV, o.OnBad = mem.New(), func(id blockstore.ID) { reported = append(reported, id) }
+			o.KV = mem.New()
+			o.OnBad = func(id blockstore.ID) { reported = append(reported, id) }
 			s = open(t, "", o)
 			ended, cancel := context.WithCancel(ctx)
 			cancel()
@@ -219,7 +225,8 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 			ok(t, s.Sync(ctx))
 			m.Cut(nil)
 
-			d.name, o.KV = "", mem.New()
+			d.name = ""
+			o.KV = mem.New()
 			s = open(t, "", o)
 			for _, b := range append(kept, later) {
 				if err := get(s, b); err != nil {
@@ -352,7 +359,8 @@ func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 	m := disktest.NewMemory()
 	d := &scratched{Disk: m}
 	o := Options{Disk: d, KV: mem.New()}
-	s, b := open(t, "", o), storetest.Extent(1, 6)
+	s := open(t, "", o)
+	b := storetest.Extent(1, 6)
 	ok(t, s.Put(ctx, b))
 	ok(t, s.Sync(ctx))
 	o.KV = mem.New()

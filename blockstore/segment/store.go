@@ -283,9 +283,11 @@ var (
 func Open(dir string, o Options) (*Store, error) {
 	s := &Store{o: o.filled(), segments: map[uint64]*segment{}, kick: make(chan struct{}, 1),
 		pending: changes{}, flushing: changes{}, pace: pace{slice: sliceFirst}}
-	s.sums, s.heat = newSumCache(s.o.SumsBytes), newReadCounter()
+	s.sums = newSumCache(s.o.SumsBytes)
+	s.heat = newReadCounter()
 	s.SetCapacity(o.Capacity)
-	s.hot, s.begunEarlier = make(chan hotRecord, hotQueue), make(chan *segment, 1)
+	s.hot = make(chan hotRecord, hotQueue)
+	s.begunEarlier = make(chan *segment, 1)
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.closeFiles())
 	}
@@ -328,7 +330,8 @@ func (s *Store) open(dir string) (err error) {
 // openIndex opens the index in badger's directory. It puts a damaged index aside, because the segments contain all its
 // information.
 func (s *Store) openIndex(dir string) (kv.Store, error) {
-	so, log := s.o, s.o.Log
+	so := s.o
+	log := s.o.Log
 	if files, _ := os.ReadDir(dir); len(files) == 0 && s.mayHaveSegments() {
 		so.OnNewIndex(s.id)
 	}
@@ -424,7 +427,8 @@ func (s *Store) acquire(number uint64) *segment {
 func (s *Store) release(seg *segment) error {
 	s.mu.Lock()
 	seg.refs--
-	last, idle := seg.refs == 0, seg.idle
+	last := seg.refs == 0
+	idle := seg.idle
 	s.mu.Unlock()
 	switch {
 	case !last:

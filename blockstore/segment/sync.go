@@ -77,7 +77,8 @@ func (s *Store) syncOnce(index bool) error {
 	s.mu.Lock()
 	seg := s.active
 	if seg == nil {
-		s.synced, s.indexed = s.seq, s.seq
+		s.synced = s.seq
+		s.indexed = s.seq
 		s.mu.Unlock()
 		return nil
 	}
@@ -86,7 +87,8 @@ func (s *Store) syncOnce(index bool) error {
 	victim := s.victim
 	fresh := s.synced < s.seq || s.mended
 	if index {
-		s.flushing, s.pending = s.pending, changes{}
+		s.flushing = s.pending
+		s.pending = changes{}
 	}
 	s.unsynced = 0
 	s.mu.Unlock()
@@ -148,7 +150,8 @@ func (s *Store) keepFlushing() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.Copy(s.flushing, s.pending)
-	s.pending, s.flushing = s.flushing, changes{}
+	s.pending = s.flushing
+	s.flushing = changes{}
 }
 
 // syncIfBacklog syncs when too many changes wait for it.

@@ -50,7 +50,9 @@ func (d *Driver) changeBytes(c disk.Call) error {
 	w := write{off: c.Off / Sector * Sector, end: c.Off + c.N, size: info.Size()}
 	size := max(w.size, w.end)
 	if c.Op == disk.OpResize {
-		size, w.end, w.shrinks = c.Off, w.size, c.Off < w.size
+		size = c.Off
+		w.end = w.size
+		w.shrinks = c.Off < w.size
 	}
 	if err := d.grow(c.Path, size-w.size); err != nil {
 		return err

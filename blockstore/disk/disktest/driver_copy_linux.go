@@ -97,7 +97,8 @@ func (c copier) copyDir(dir *os.File, to string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a removed directory cannot be listed
 		return err
 	}
-	id, sources := idOf(dir.Stat()), map[string]string{}
+	id := idOf(dir.Stat())
+	sources := map[string]string{}
 	for _, name := range names {
 		sources[name] = filepath.Join(pathOf(dir), name)
 	}

@@ -69,14 +69,16 @@ func TestDriverLeavesEveryPossibleOutcome(t *testing.T) {
 			f.WriteAll(3*Sector, sectorsOf("d"))
 		},
 	} {
-		m, left := Attach(t, t.TempDir()), t.TempDir()
+		m := Attach(t, t.TempDir())
+		left := t.TempDir()
 		err := os.WriteFile(m.root+"/f", sectorsOf("ab"), 0o600)
 		f, err2 := disk.Dir(m.root).Open("f", false)
 		if err = errors.Join(err, err2); err != nil {
 			t.Fatal(err)
 		}
 		change(m, f)
-		seen, luck := map[string]bool{}, Luck{0.5, testenv.PCG(t, 1, 1)}
+		seen := map[string]bool{}
+		luck := Luck{0.5, testenv.PCG(t, 1, 1)}
 		for range 150 {
 			err = errors.Join(err, m.Copy(left, luck))
 			seen[picture(left)] = true

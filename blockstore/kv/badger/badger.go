@@ -218,7 +218,8 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		return nil, fault.Wrap("kv open", err)
 	}
 	log := &logger{log: o.Log, flushFailed: make(chan struct{})}
-	log.compactions.dir, log.compactions.running = dir, map[int]*compaction{}
+	log.compactions.dir = dir
+	log.compactions.running = map[int]*compaction{}
 	defer recoverAsError("kv open "+dir, &err)
 	tuning := tuned(dir, o.MemtableBytes, log)
 	if encrypted {
@@ -327,7 +328,11 @@ func (s *Store) Wipe() error {
 	}
 	old := s.gen
 	old.wiped = true
-	s.gen, s.newest, s.floor, s.durable, s.broken = next, 0, 0, 0, nil
+	s.gen = next
+	s.newest = 0
+	s.floor = 0
+	s.durable = 0
+	s.broken = nil
 	return s.releaseLocked(old)
 }
 

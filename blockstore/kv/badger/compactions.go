@@ -116,7 +116,8 @@ func (c *compactions) checkLocked() error {
 		for _, tables := range c.failed {
 			take(tables)
 		}
-		lost, c.failed = lost || len(c.recorded) > 0, nil
+		lost = lost || len(c.recorded) > 0
+		c.failed = nil
 	}
 	if !lost {
 		return nil
@@ -142,7 +143,8 @@ func (c *compactions) readLocked() error {
 	if err != nil {
 		return err
 	}
-	offset, fresh := c.offset, c.manifest == nil || !os.SameFile(info, c.manifest) || info.Size() < c.offset
+	offset := c.offset
+	fresh := c.manifest == nil || !os.SameFile(info, c.manifest) || info.Size() < c.offset
 	if fresh {
 		offset = int64(len(manifestMagic))
 	}
@@ -155,7 +157,8 @@ func (c *compactions) readLocked() error {
 		if created, deleted := changesOf(b[recordHeader:n]); deleted > 0 {
 			c.recorded = append(c.recorded, len(created))
 		}
-		b, offset = b[n:], offset+int64(n)
+		b = b[n:]
+		offset = offset + int64(n)
 	}
 	c.manifest = info
 	c.offset = offset

@@ -18,7 +18,8 @@ import (
 // A compaction that cannot create its table makes the store corrupt, for good. One that can does not.
 func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 	for _, blocked := range []bool{false, true} {
-		dir, o := t.TempDir(), Options{MemtableBytes: 1 << 20}
+		dir := t.TempDir()
+		o := Options{MemtableBytes: 1 << 20}
 		s := open(t, dir, o)
 		if blocked { // the first two tables come from flushes
 			if err := os.WriteFile(filepath.Join(dir, "000001", "000003.sst"), nil, 0o600); err != nil {
@@ -32,7 +33,8 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		tick, late := time.NewTicker(10*time.Millisecond), time.After(time.Minute)
+		tick := time.NewTicker(10 * time.Millisecond)
+		late := time.After(time.Minute)
 		defer tick.Stop()
 		for slices.ContainsFunc(s.gen.db.Tables(), func(t bdg.TableInfo) bool { return t.ID == 1 }) {
 			select {

@@ -22,7 +22,8 @@ func Copy(from, to string) (closed bool, err error) {
 	name := ""
 	for _, e := range entries {
 		if n, err := strconv.Atoi(e.Name()); err == nil && e.IsDir() && n > newest {
-			newest, name = n, e.Name()
+			newest = n
+			name = e.Name()
 		}
 	}
 	if errors.Is(err, os.ErrNotExist) || (err == nil && name == "") {
@@ -31,7 +32,8 @@ func Copy(from, to string) (closed bool, err error) {
 	if err != nil {
 		return false, fault.Wrap(op, err)
 	}
-	source, target := disk.ReadOnly(filepath.Join(from, name)), filepath.Join(to, name)
+	source := disk.ReadOnly(filepath.Join(from, name))
+	target := filepath.Join(to, name)
 	files, err := source.Names()
 	if err == nil {
 		err = os.MkdirAll(target, 0o700)
@@ -78,7 +80,8 @@ func copySparse(from disk.Disk, name, to string) error {
 	if err != nil {
 		return err
 	}
-	chunk, zeros := make([]byte, 256<<10), make([]byte, 256<<10)
+	chunk := make([]byte, 256<<10)
+	zeros := make([]byte, 256<<10)
 	for at := int64(0); at < size && err == nil; at += int64(len(chunk)) {
 		b := chunk[:min(int64(len(chunk)), size-at)]
 		if err = disk.ReadAround(in, b, at); err == nil && !bytes.Equal(b, zeros[:len(b)]) {

@@ -127,7 +127,8 @@ func allocated() uint64 {
 
 func plainAndEncrypted(t *testing.T, test func(t *testing.T, o Options)) {
 	for name, o := range map[string]Options{"plain": {}, "encrypted": encrypting} {
-		o.MemtableBytes, o.Boot = 1<<20, onBoot("one")
+		o.MemtableBytes = 1 << 20
+		o.Boot = onBoot("one")
 		t.Run(name, func(t *testing.T) { test(t, o) })
 	}
 }
@@ -150,7 +151,9 @@ func damages(rng *rand.Rand, b []byte, at int) []damage {
 // up to some version. DFS_SOAK=1 damages every byte.
 func TestDamageAnywhere(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, o Options) {
-		files, dir, rng := killedImage(t, o), t.TempDir(), testenv.PCG(t, 1, 2)
+		files := killedImage(t, o)
+		dir := t.TempDir()
+		rng := testenv.PCG(t, 1, 2)
 		if newest, err := reopen(t, dir, files, o); newest != imageVersions || err != nil {
 			t.Fatalf("without damage: version %d, %v", newest, err)
 		}
@@ -173,7 +176,8 @@ func TestDamageAnywhere(t *testing.T) {
 			}
 			for at := range whole {
 				for _, d := range damages(rng, whole, at) {
-					what, content := d.what, d.content
+					what := d.what
+					content := d.content
 					if testenv.Soak() || rng.IntN(len(whole)) < testenv.ByTier(1, 2, 2) {
 						try(fmt.Sprint(what, " at ", at), content)
 					}
@@ -186,7 +190,9 @@ func TestDamageAnywhere(t *testing.T) {
 // The checks before an opening find damage to every byte of a table, the manifest and the key registry.
 func TestEveryByteIsVerified(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, o Options) {
-		files, dir, rng := killedImage(t, o), t.TempDir(), testenv.PCG(t, 3, 4)
+		files := killedImage(t, o)
+		dir := t.TempDir()
+		rng := testenv.PCG(t, 3, 4)
 		tuning := tuned(dir, o.MemtableBytes, nil)
 		if o.Key != nil {
 			tuning = withKey(tuning, *o.Key)
@@ -211,7 +217,8 @@ func TestEveryByteIsVerified(t *testing.T) {
 			}
 			for at := first; at < len(whole); at++ {
 				for _, d := range damages(rng, whole, at) {
-					what, content := d.what, d.content
+					what := d.what
+					content := d.content
 					write(name, content)
 					if c, err := verifyClosed(tuning); err != nil || c.torn || bytes.Equal(content, whole) {
 						continue
@@ -232,7 +239,8 @@ func TestEveryByteIsVerified(t *testing.T) {
 // manifest. Neither is damage.
 func TestInterruptedWritesAreNoDamage(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, o Options) {
-		files, dir := killedImage(t, o), t.TempDir()
+		files := killedImage(t, o)
+		dir := t.TempDir()
 		torn := append(bytes.Clone(files["000001/MANIFEST"]), 0, 0, 0, 9, 1, 2, 3, 4, 5, 6)
 		newest, err := reopen(t, dir, files.with("000001/MANIFEST", torn), o)
 		if newest != imageVersions/3 || err != nil {

@@ -27,7 +27,8 @@ const (
 // DESIGN.md. Commits go on meanwhile.
 func (s *Store) Flush(ctx context.Context) error {
 	s.mu.Lock()
-	newest, broken := s.newest, s.brokenLocked(s.gen)
+	newest := s.newest
+	broken := s.brokenLocked(s.gen)
 	durable := s.durable >= newest
 	r := s.readerLocked(newest) // keeps the generation open
 	s.mu.Unlock()

@@ -71,7 +71,8 @@ func (g *gaps) learn(from, to []byte, version uint64) {
 			x.to = y.to
 		}
 	}
-	x.from, x.to = bytes.Clone(x.from), bytes.Clone(x.to)
+	x.from = bytes.Clone(x.from)
+	x.to = bytes.Clone(x.to)
 	g.known = slices.Replace(g.known, i, end, x)
 	// Drop a random gap. Dropping the oldest would leave none to a reader that walks over more than gapsMax gaps in
 	// order.

@@ -173,7 +173,8 @@ func keysOf(t testing.TB, s kv.Store, version uint64, prefix, from string, n int
 func TestGapsModel(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	s, m := opened(t, t.TempDir(), 1+rng.IntN(3)), mem.New()
+	s := opened(t, t.TempDir(), 1+rng.IntN(3))
+	m := mem.New()
 	keys := func(n int) string {
 		var b strings.Builder
 		for range n {

@@ -31,7 +31,9 @@ type idlePause struct {
 func (r *idlePause) start(gen *generation, spare func() error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.gen, r.checkSpace, r.timer = gen, spare, time.AfterFunc(idleAfter, r.pauseIfIdle)
+	r.gen = gen
+	r.checkSpace = spare
+	r.timer = time.AfterFunc(idleAfter, r.pauseIfIdle)
 }
 
 // during runs a write, with badger's goroutines running.
@@ -46,7 +48,8 @@ func (r *idlePause) during(write func() error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.writers--
-	r.written, r.filled = true, err == nil
+	r.written = true
+	r.filled = err == nil
 	return err
 }
 

@@ -63,7 +63,8 @@ func TestIdlePause(t *testing.T) {
 
 // A store that was only opened rests without rewriting its tables, and loses nothing by a kill or a Close.
 func TestIdlePauseAfterOpening(t *testing.T) {
-	dir, o := t.TempDir(), Options{Boot: onBoot("one")}
+	dir := t.TempDir()
+	o := Options{Boot: onBoot("one")}
 	s := open(t, dir, o)
 	rested(t, s)
 	commit(t, s, 1)

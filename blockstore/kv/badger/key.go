@@ -111,7 +111,10 @@ func (s *Store) Encrypt() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.mu.Lock()
-	r, floor, broken := s.readerLocked(s.newest), s.floor, s.brokenLocked(s.gen) // r keeps the generation open
+	// r keeps the generation open
+	r := s.readerLocked(s.newest)
+	floor := s.floor
+	broken := s.brokenLocked(s.gen)
 	s.mu.Unlock()
 	defer r.Close()
 	switch {
@@ -145,7 +148,8 @@ func (s *Store) Encrypt() error {
 	}
 	next.copyOf = old.dir
 	old.wiped = true
-	s.gen, s.durable = next, s.newest
+	s.gen = next
+	s.durable = s.newest
 	return s.releaseLocked(old)
 }
 
@@ -189,7 +193,8 @@ func (s *Store) copyTo(dir string, from *generation, floor uint64) error {
 		w := to.db.NewStreamWriter()
 		if err = w.Prepare(); err == nil {
 			all := from.db.NewStreamAt(newest)
-			all.NumGo, all.Send = 1, w.Write
+			all.NumGo = 1
+			all.Send = w.Write
 			all.KeyToList = func(key []byte, it *bdg.Iterator) (*pb.KVList, error) { return versions(key, it, floor) }
 			err = all.Orchestrate(context.Background())
 		}

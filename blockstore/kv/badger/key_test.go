@@ -68,7 +68,8 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 	}
 
 	full := encrypting
-	full.Spare, full.Free = 1<<20, func() (int64, error) { return 1 << 20, nil }
+	full.Spare = 1 << 20
+	full.Free = func() (int64, error) { return 1 << 20, nil }
 	s = open(t, dir, full)
 	if got := content(s); got != want || !shows(t, dir, "a secret key") {
 		t.Error("without room for a copy, the store did not stay as it was")
@@ -217,7 +218,8 @@ func TestEncryptInUse(t *testing.T) {
 // A damaged table is an error at the start, wherever the damage is: not a panic of badger, which would come again at
 // every start.
 func TestEncryptedRotIsFoundAtTheStart(t *testing.T) {
-	dir, o := t.TempDir(), encrypting
+	dir := t.TempDir()
+	o := encrypting
 	s, err := Open(dir, o)
 	if err != nil {
 		t.Fatal(err)

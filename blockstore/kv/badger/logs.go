@@ -76,7 +76,8 @@ func (c *catalog) scanLog(name string, complete bool) (end int64, damaged bool, 
 	if err != nil || !complete {
 		return end, false, err
 	}
-	chunk, zeros := make([]byte, 64<<10), make([]byte, 64<<10)
+	chunk := make([]byte, 64<<10)
+	zeros := make([]byte, 64<<10)
 	for at := max(end, logHeader); at < info.Size() && !damaged; at += int64(len(chunk)) {
 		n, err := f.ReadAt(chunk, at)
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -145,9 +146,11 @@ func entryLength(head []byte) (body int, length int64) {
 		if n <= 0 {
 			return 0, 0
 		}
-		fields[i], body = v, body+n
+		fields[i] = v
+		body = body + n
 	}
-	key, value := fields[0], fields[1]
+	key := fields[0]
+	value := fields[1]
 	if key == 0 || key > 1<<16 || value > 1<<31 {
 		return 0, 0
 	}

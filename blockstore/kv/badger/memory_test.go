@@ -16,7 +16,8 @@ func BenchmarkRewrite(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer s.Close()
-	random, live := rand.New(rand.NewPCG(1, 2)), []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	random := rand.New(rand.NewPCG(1, 2))
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	var peak uint64
 	write := func(key func(int) int) {
 		for at := 0; at < records; at += batch {

@@ -22,7 +22,8 @@ func TestPatchOfACopy(t *testing.T) {
 		}
 	}
 	for _, encrypted := range []bool{false, true} {
-		o, from := Options{Key: &key, Encrypt: func() bool { return encrypted }}, t.TempDir()
+		o := Options{Key: &key, Encrypt: func() bool { return encrypted }}
+		from := t.TempDir()
 		s, err := Open(from, o)
 		check(err)
 		x := s.Begin(1)

@@ -134,7 +134,8 @@ func (r *reader) Close() {
 	if r.txn != nil {
 		r.txn.Discard()
 	}
-	s, gen := r.store, r.gen
+	s := r.store
+	gen := r.gen
 	r.gen = nil
 	s.mu.Lock()
 	defer s.mu.Unlock()

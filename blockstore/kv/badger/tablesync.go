@@ -40,7 +40,8 @@ func syncTablesFirst(manifest *os.File) error {
 	var last []byte
 	for len(b) >= recordHeader && int64(binary.BigEndian.Uint32(b)) <= int64(len(b)-recordHeader) {
 		n := recordHeader + int(binary.BigEndian.Uint32(b))
-		last, b = b[recordHeader:n], b[n:]
+		last = b[recordHeader:n]
+		b = b[n:]
 	}
 	dir := filepath.Dir(manifest.Name())
 	created, _ := changesOf(last)

@@ -16,7 +16,8 @@ import (
 
 // tableSyncs makes the store sync tables as on Windows, and calls before ahead of each sync.
 func tableSyncs(t *testing.T, before func(name string) error) {
-	manifest, real := syncManifest, syncTable
+	manifest := syncManifest
+	real := syncTable
 	t.Cleanup(func() { syncManifest, syncTable = manifest, real })
 	if runtime.GOOS != "windows" {
 		syncManifest = syncTablesFirst
@@ -49,7 +50,8 @@ func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
 		synced = append(synced, id)
 		return nil
 	})
-	dir, o := t.TempDir(), Options{MemtableBytes: 1 << 20}
+	dir := t.TempDir()
+	o := Options{MemtableBytes: 1 << 20}
 	s := open(t, dir, o)
 	for v := uint64(1); v <= 2; v++ {
 		x := s.Begin(v)

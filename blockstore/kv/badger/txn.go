@@ -61,7 +61,9 @@ func (t *txn) Commit() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.mu.Lock()
-	gen, newest, broken := s.gen, s.newest, s.brokenLocked(s.gen)
+	gen := s.gen
+	newest := s.newest
+	broken := s.brokenLocked(s.gen)
 	s.mu.Unlock()
 	switch {
 	case t.gen == nil || gen == nil || (t.gen != gen && t.gen.dir != gen.copyOf):

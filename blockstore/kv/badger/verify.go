@@ -155,7 +155,9 @@ func wholeRecords(b []byte) bool {
 		if len(b) < recordHeader {
 			return false
 		}
-		n, sum, rest := int64(binary.BigEndian.Uint32(b)), binary.BigEndian.Uint32(b[4:]), b[recordHeader:]
+		n := int64(binary.BigEndian.Uint32(b))
+		sum := binary.BigEndian.Uint32(b[4:])
+		rest := b[recordHeader:]
 		if n == 0 || n > int64(len(rest)) || crc32.Checksum(rest[:n], y.CastagnoliCrcTable) != sum {
 			return false
 		}
@@ -202,7 +204,8 @@ func (c *catalog) readManifest(o bdg.Options) error {
 	if err != nil {
 		return err
 	}
-	last, rest := b[:recordHeader], b[recordHeader:]
+	last := b[:recordHeader]
+	rest := b[recordHeader:]
 	if wrongLength(rest) {
 		return corrupt("a record of " + bdg.ManifestFilename + " has a wrong length")
 	}
@@ -219,7 +222,9 @@ func wrongLength(b []byte) bool {
 	if len(b) < recordHeader {
 		return false
 	}
-	length, want, body := binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:]), b[recordHeader:]
+	length := binary.BigEndian.Uint32(b)
+	want := binary.BigEndian.Uint32(b[4:])
+	body := b[recordHeader:]
 	var sum uint32
 	for i := range body {
 		if sum = crc32.Update(sum, y.CastagnoliCrcTable, body[i:i+1]); sum == want {

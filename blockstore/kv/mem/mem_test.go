@@ -21,7 +21,8 @@ func TestClone(t *testing.T) {
 	if d := s.Durable(); d != 1 {
 		t.Fatalf("Durable %d", d)
 	}
-	crashed, whole := s.CloneAt(s.Durable()), s.Clone()
+	crashed := s.CloneAt(s.Durable())
+	whole := s.Clone()
 	commit(t, s, 3, "c")
 	for _, c := range []struct {
 		s      *mem.Store

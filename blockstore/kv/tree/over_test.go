@@ -35,13 +35,17 @@ func TestScanOverEqualsScanOfBoth(t *testing.T) {
 		}
 		for range rng.IntN(30) {
 			if k := key(); rng.IntN(3) == 0 {
-				over, both = over.Set(k, nil), both.Delete(k)
+				over = over.Set(k, nil)
+				both = both.Delete(k)
 			} else {
 				v := []byte("over")[:rng.IntN(5)] // an empty value is no delete
-				over, both = over.Set(k, v), both.Set(k, v)
+				over = over.Set(k, v)
+				both = both.Set(k, v)
 			}
 		}
-		prefix, from, most := key()[:rng.IntN(2)], key(), 1+rng.IntN(40)
+		prefix := key()[:rng.IntN(2)]
+		from := key()
+		most := 1 + rng.IntN(40)
 		list := func(scan func(prefix, from []byte, fn func(key, value []byte) bool) error) (got []string) {
 			err := scan(prefix, from, func(k, v []byte) bool {
 				got = append(got, fmt.Sprintf("%s=%s", k, v))

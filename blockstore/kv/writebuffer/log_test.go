@@ -18,7 +18,8 @@ func (l *lateLog) SyncUpTo(index uint64) error {
 }
 
 func TestStoreBelowStaysBehindTheLog(t *testing.T) {
-	below, log := mem.New(), &lateLog{synced: 2}
+	below := mem.New()
+	log := &lateLog{synced: 2}
 	s := New(below, Options{FlushVersions: 2, MaxVersions: 10, LargeBytes: 500})
 	s.StayBehind(log)
 	commit := func(times, bytes int) (err error) {

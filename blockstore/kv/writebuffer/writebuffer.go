@@ -168,7 +168,11 @@ func (s *Store) Wipe() error {
 	if err := s.below.Wipe(); err != nil {
 		return err
 	}
-	s.newest, s.floor, s.buffered, s.bytes, s.cache = 0, 0, nil, 0, newReadCache(0)
+	s.newest = 0
+	s.floor = 0
+	s.buffered = nil
+	s.bytes = 0
+	s.cache = newReadCache(0)
 	return nil
 }
 
@@ -195,7 +199,8 @@ func (s *Store) commit(base, drops uint64, c change) error {
 	defer s.writing.Unlock()
 	failed := s.failed
 	s.mu.Lock()
-	newest, closed := s.newest, s.closed
+	newest := s.newest
+	closed := s.closed
 	s.mu.Unlock()
 	switch {
 	case closed:
@@ -282,7 +287,8 @@ func (s *Store) flush(keep int) error {
 		return err
 	}
 	s.mu.Lock()
-	buffered, bytes := s.buffered, s.bytes
+	buffered := s.buffered
+	bytes := s.bytes
 	s.mu.Unlock()
 	n := 0
 	// Call drop only once, because each call rebuilds the trees of all remaining transactions. This loop runs often

@@ -180,7 +180,8 @@ func TestFlushDuringCommits(t *testing.T) {
 			v++
 			commit(v)
 		}
-		before, flushed := v, make(chan error, 1)
+		before := v
+		flushed := make(chan error, 1)
 		go func() { flushed <- s.Flush(t.Context()) }()
 		for done := false; !done; {
 			v++
