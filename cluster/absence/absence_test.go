@@ -94,7 +94,8 @@ func TestAbsenceIsLoggedOnce(t *testing.T) {
 			t.Errorf("%v: %v", s, facts)
 		}
 	}
-	w, p := &Watch{}, Peer{ID: cluster.PeerID{1}, Known: state.Absence{Until: 7}}
+	w := &Watch{}
+	p := Peer{ID: cluster.PeerID{1}, Known: state.Absence{Until: 7}}
 	w.Look(now, []Peer{p}, Default)
 	want := []state.Fact{Left(p.ID, now, false)}
 	if facts := w.Look(now.Add(notice), []Peer{p}, Default); !reflect.DeepEqual(facts, want) {

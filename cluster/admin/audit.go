@@ -37,7 +37,8 @@ func ResultOf(err error) string {
 	if err == nil {
 		return Done
 	}
-	text, e := fault.Text(err), (*fault.Error)(nil)
+	text := fault.Text(err)
+	e := (*fault.Error)(nil)
 	if errors.As(err, &e) {
 		text = strings.TrimPrefix(text, e.Op+": ") // the act says what was asked for
 	}

@@ -24,7 +24,8 @@ func TestCallerHasAllGroups(t *testing.T) {
 	var groups []int
 	var want []uint32
 	for g := range 100 { // more than the first buffer takes
-		groups, want = append(groups, 1000+g), append(want, uint32(1000+g))
+		groups = append(groups, 1000+g)
+		want = append(want, uint32(1000+g))
 	}
 	dialed := make(chan error)
 	go func() {

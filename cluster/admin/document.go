@@ -37,7 +37,9 @@ func complete[D any](doc *D) {
 	case *FileEvents:
 		for i := range d.Events {
 			e := &d.Events[i]
-			e.Schema, e.Name, e.FromName = Schema, nonUTF8(e.Path), nonUTF8(e.From)
+			e.Schema = Schema
+			e.Name = nonUTF8(e.Path)
+			e.FromName = nonUTF8(e.From)
 		}
 	case *Nearby:
 		if d.Peers == nil {

@@ -19,7 +19,8 @@ type FsckPart struct {
 
 // Add adds the next part to f, which then lists at most so many files.
 func (f *Fsck) Add(p FsckPart, most int) {
-	list, found := f.Damaged, p.Damaged
+	list := f.Damaged
+	found := p.Damaged
 	if list == nil {
 		list = []DamagedFile{}
 	}

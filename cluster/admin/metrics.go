@@ -23,9 +23,11 @@ func (c series) Collect(out chan<- prometheus.Metric) {
 	figures = append(figures, Metric{Name: "dfs_uptime_seconds", Help: "Time since this daemon started.",
 		Value: time.Since(c.s.started).Seconds()})
 	for _, m := range figures {
-		names, values := make([]string, len(m.Labels)), make([]string, len(m.Labels))
+		names := make([]string, len(m.Labels))
+		values := make([]string, len(m.Labels))
 		for i, l := range m.Labels {
-			names[i], values[i] = l.Name, l.Value
+			names[i] = l.Name
+			values[i] = l.Value
 		}
 		kind := prometheus.GaugeValue
 		if m.Counter {

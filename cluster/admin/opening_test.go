@@ -17,7 +17,8 @@ func TestOpeningPeerTellsItsProgress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client, waited := admin.NewClient(data), make(chan error, 1)
+	client := admin.NewClient(data)
+	waited := make(chan error, 1)
 	go func() { _, err := client.Status(t.Context()); waited <- err }()
 	for _, reason := range []string{"1 %", "2 %"} {
 		s.Opening(reason)

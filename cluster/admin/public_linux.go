@@ -18,7 +18,8 @@ func UserOf(c net.Conn) (user int, groups []uint32) {
 	if raw, err := s.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { // after an error the user stays unknown
 			if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-				user, groups = int(cred.Uid), append(furtherGroups(fd), cred.Gid)
+				user = int(cred.Uid)
+				groups = append(furtherGroups(fd), cred.Gid)
 			}
 		})
 	}

@@ -47,7 +47,8 @@ func TestPublicSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(run)
-	data, public := t.TempDir(), filepath.Join(run, "dfs", admin.SocketName)
+	data := t.TempDir()
+	public := filepath.Join(run, "dfs", admin.SocketName)
 	s, err := admin.NewServer(admin.Options{Data: data, Public: public})
 	if err != nil {
 		t.Fatal(err)

@@ -140,7 +140,8 @@ func (s *Server) serve() {
 func (s *Server) status(ctx context.Context) (Status, error) {
 	st, err := s.node.Status(ctx)
 	st.Schema = Schema
-	st.Self.HTTP, st.Self.ByRoot = s.HTTP(), s.o.Public != ""
+	st.Self.HTTP = s.HTTP()
+	st.Self.ByRoot = s.o.Public != ""
 	if st.Peers == nil {
 		st.Peers = []PeerStatus{}
 	}

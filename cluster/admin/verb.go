@@ -120,7 +120,8 @@ func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err err
 	if !acts {
 		return s.answer(request{q, c, ctx})
 	}
-	a.what, a.on = Plain(a.what), Plain(a.on)
+	a.what = Plain(a.what)
+	a.on = Plain(a.on)
 	if a.last {
 		c.record(r, a, nil) // afterwards nothing can be recorded here
 	}

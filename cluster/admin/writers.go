@@ -41,7 +41,8 @@ func (c *Client) Writers(ctx context.Context, paths []string) (all []Writing, er
 		if err != nil {
 			return nil, err
 		}
-		all, paths = append(all, answers...), paths[len(asked):]
+		all = append(all, answers...)
+		paths = paths[len(asked):]
 		if len(paths) == 0 {
 			return all, nil
 		}

@@ -117,7 +117,8 @@ func TestLifeOfABackup(t *testing.T) {
 		t.Errorf("another peer: %v", err)
 	}
 
-	failure, later := admin.BackupReport{ID: id, Cause: "why", Detail: "/photos/x"}, time.Now().Add(2*day)
+	failure := admin.BackupReport{ID: id, Cause: "why", Detail: "/photos/x"}
+	later := time.Now().Add(2 * day)
 	must(a.ReportBackup(ctx, failure), a.ReportBackup(ctx, failure), b.remind(ctx, time.Now()))
 	all, err := b.Backups(ctx)
 	if s := all.Backups[0]; err != nil || s.State != admin.BackupFailed || s.Failures != 2 || s.Detail != "" || s.Here {

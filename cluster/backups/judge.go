@@ -50,10 +50,13 @@ func judge(b state.Backup, rules admin.BackupRules, peer string, now time.Time) 
 	s := admin.BackupStatus{ID: idText(b.ID), Peer: peer, State: admin.BackupNone,
 		EverySeconds: time.Duration(b.Every).Seconds(), Failures: int(b.Failures), Cause: b.Cause}
 	if good := believed(b.Good, now); good.UnixNano() != 0 {
-		s.State, s.LastGood, s.AgeSeconds = admin.BackupGood, &good, new(max(0, now.Sub(good).Seconds()))
+		s.State = admin.BackupGood
+		s.LastGood = &good
+		s.AgeSeconds = new(max(0, now.Sub(good).Seconds()))
 	}
 	if b.Failures > 0 {
-		s.State, s.FailedAt = admin.BackupFailed, new(time.Unix(0, b.Failed).UTC())
+		s.State = admin.BackupFailed
+		s.FailedAt = new(time.Unix(0, b.Failed).UTC())
 	}
 	if b.Every > 0 {
 		s.Next = new(nextRun(b, rules.At, now))
@@ -84,7 +87,8 @@ func Span(seconds float64) string {
 		if n < u.seconds {
 			continue
 		}
-		text, small := fmt.Sprint(n/u.seconds, u.name), units[i+1]
+		text := fmt.Sprint(n/u.seconds, u.name)
+		small := units[i+1]
 		if rest := n % u.seconds / small.seconds; rest > 0 {
 			text += fmt.Sprint(rest, small.name)
 		}

@@ -43,7 +43,8 @@ func NewPlan(v cluster.View, distinct int64) *Plan {
 	for i := range p.view.Peers {
 		peer := &p.view.Peers[i]
 		l := load{in: takesPart(peer) && !v.Far(peer.ID), capacity: peer.Capacity, stored: peer.Stored + peer.InFlight}
-		l.unseen, l.most = l.stored, max(l.stored, peer.Capacity-peer.Reserve)
+		l.unseen = l.stored
+		l.most = max(l.stored, peer.Capacity-peer.Reserve)
 		// If many peers must each give less than one extent, the right number of them gives one.
 		_, l.patience = math.Modf(float64(i+1) * math.Phi)
 		p.loads[i] = l
@@ -108,7 +109,8 @@ func (p *Plan) Spread() float64 {
 	high := 0.0
 	for i := range p.loads {
 		if l := &p.loads[i]; l.in {
-			low, high = min(low, l.over(l.stored)), max(high, l.over(l.stored))
+			low = min(low, l.over(l.stored))
+			high = max(high, l.over(l.stored))
 		}
 	}
 	return high - low

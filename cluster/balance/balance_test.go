@@ -92,7 +92,8 @@ func TestANewPeerGetsItsShareOfAllData(t *testing.T) {
 	if got := c.fills(); slices.Max(got)-slices.Min(got) > 1 {
 		t.Errorf("%v %%", got)
 	}
-	early, last := 0, c.peers[3].ID
+	early := 0
+	last := c.peers[3].ID
 	for _, holders := range c.extents[:450] {
 		if slices.Contains(holders, last) {
 			early++
@@ -173,7 +174,9 @@ func TestWhoTakesNothing(t *testing.T) {
 			c.peers[i].Zone = string(rune('a' + i))
 		}
 		spoil(&c.peers[3])
-		c.peers[0].Stored, c.peers[1].Stored, c.peers[2].Stored = 800*mib, 600*mib, 600*mib
+		c.peers[0].Stored = 800 * mib
+		c.peers[1].Stored = 600 * mib
+		c.peers[2].Stored = 600 * mib
 		e := Extent{Bytes: 400 * mib, Holders: []cluster.PeerID{c.peers[0].ID},
 			Others: []cluster.PeerID{c.peers[1].ID, c.peers[2].ID}}
 		if _, to, ok := c.plan().Move(e); ok {

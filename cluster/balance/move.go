@@ -75,7 +75,8 @@ func (p *Plan) receiver(e Extent, giver int) int {
 	least := 0.0
 	bestCrowd := placement.Crowding(0)
 	for i := range p.loads {
-		l, peer := &p.loads[i], &p.view.Peers[i]
+		l := &p.loads[i]
+		peer := &p.view.Peers[i]
 		if !l.in || l.stored >= l.goal || l.stored+e.Bytes > l.most || l.over(l.stored+e.Bytes) > after {
 			continue
 		}

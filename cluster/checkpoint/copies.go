@@ -113,7 +113,9 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on occasion) {
 			sv.copies.on[d] = c
 		}
 		if mark := d.Mark(); mark != c.mark {
-			c.used, c.mark, c.moved = true, mark, now
+			c.used = true
+			c.mark = mark
+			c.moved = now
 		} else if c.index == sv.Applied() && now.Sub(c.moved) >= copyInUse {
 			c.used = false // the copy knows all its blocks, and it may be asleep by now
 		}
@@ -137,9 +139,12 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on occasion) {
 				sv.o.Log.Warn("cannot copy the checkpoint to a disk", "dir", d.Dir(), "err", err)
 				sv.o.OnProblem(c.err)
 			}
-			c.tried, c.used, c.retry = now, false, min(max(2*c.retry, copyRetry), copyIdle)
+			c.tried = now
+			c.used = false
+			c.retry = min(max(2*c.retry, copyRetry), copyIdle)
 		}
-		problem, kept = cmp.Or(problem, c.err), cmp.Or(kept, c.kept)
+		problem = cmp.Or(problem, c.err)
+		kept = cmp.Or(kept, c.kept)
 	}
 	sv.copies.kept.Store(&kept)
 	sv.copies.problem.Store(&problem)
@@ -157,7 +162,10 @@ func (sv *Saver) renewCopy(
 		if err != nil {
 			return err
 		}
-		c.read, c.index, c.tried, c.err = true, head.Index, time.Unix(0, head.Taken), nil
+		c.read = true
+		c.index = head.Index
+		c.tried = time.Unix(0, head.Taken)
+		c.err = nil
 	} else if c.kept != "" {
 		_ = sv.findKept(ctx, d, c) // after an error the finding stands
 	}
@@ -178,7 +186,8 @@ func (sv *Saver) renewCopy(
 // the state moves aside: the data directory was restored from a backup, and no other peer has the later changes.
 func (sv *Saver) findCopy(ctx context.Context, d Disk) (Head, error) {
 	var head Head
-	lost, alone := sv.lostEntries(), sv.o.Alone()
+	lost := sv.lostEntries()
+	alone := sv.o.Alone()
 	err := d.Use(ctx, func() error {
 		r, err := Open(Path(d.Dir()), sv.o.Cipher)
 		if errors.Is(err, fault.NotExist) || errors.Is(err, fault.Corrupt) {

@@ -29,7 +29,8 @@ func (d *furtherDisk) Use(_ context.Context, fn func() error) error {
 }
 
 func rigWithDisk(t *testing.T, dir string) (*rig, *furtherDisk) {
-	r, d := newRig(t, t.TempDir()), &furtherDisk{dir: dir, room: 1 << 30}
+	r := newRig(t, t.TempDir())
+	d := &furtherDisk{dir: dir, room: 1 << 30}
 	r.o.Disks = func() []Disk { return []Disk{d} }
 	r.o.Burst = func() (time.Time, bool) { return time.Time{}, false }
 	return r, d

@@ -109,7 +109,8 @@ func (r *Reader) readHead() error {
 	version := d.String(textMax)
 	r.Head = Head{Owner: d.String(textMax), Index: d.Uint(), Encrypted: d.Bool()}
 	if version == copyMagic {
-		version, r.Taken = magic, d.Int()
+		version = magic
+		r.Taken = d.Int()
 	}
 	if version != magic || d.Done() != nil {
 		return fault.New("checkpoint", fault.Unsupported, "%s was written by a newer dfs", r.f.Name())

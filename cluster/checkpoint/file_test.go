@@ -20,7 +20,8 @@ func must(t *testing.T, err error) {
 func chunks(texts ...string) func() ([]byte, error) {
 	return func() (b []byte, _ error) {
 		if len(texts) > 0 {
-			b, texts = []byte(texts[0]), texts[1:]
+			b = []byte(texts[0])
+			texts = texts[1:]
 		}
 		return b, nil
 	}
@@ -30,7 +31,8 @@ func anyRoom(int64) error { return nil }
 
 func TestEveryDamageIsFound(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
-		dir, cipher := t.TempDir(), crypt.NewLocal(crypt.Key{1})
+		dir := t.TempDir()
+		cipher := crypt.NewLocal(crypt.Key{1})
 		head := Head{Owner: "peer", Index: 7, Encrypted: encrypted}
 		must(t, writeFresh(dir, head, cipher, chunks("a secret name", "another"), anyRoom))
 		must(t, promote(dir))

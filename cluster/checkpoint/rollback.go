@@ -21,7 +21,8 @@ func (sv *Saver) RolledBack() string {
 // lostEntries returns a function that reports whether a copy has entries that the data directory has lost. The log uses
 // their indexes again, so the copy of an earlier run is compared with the log's end at the start. copies.mu is held.
 func (sv *Saver) lostEntries() func(Head) bool {
-	applied, first := sv.Applied(), sv.copies.first
+	applied := sv.Applied()
+	first := sv.copies.first
 	return func(h Head) bool {
 		earlier := first == 0 || h.Taken < first
 		return h.Index > applied || (earlier && h.Owner == sv.o.Owner && sv.began > 0 && h.Index > sv.began)

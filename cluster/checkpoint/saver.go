@@ -106,7 +106,8 @@ func (sv *Saver) Open(last uint64) error {
 	}
 	r.Close()
 	if r.Owner == sv.o.Owner && r.Index > last {
-		move, alone := disk.PutAside, sv.o.Alone()
+		move := disk.PutAside
+		alone := sv.o.Alone()
 		if alone { // nothing else has the later changes
 			move = disk.KeepAside
 		}
@@ -162,7 +163,8 @@ func (sv *Saver) Run(ctx context.Context) error {
 		case <-sv.asked:
 			asked = true
 		case <-tick.C:
-			looks, pause = looks+1, pause-1
+			looks = looks + 1
+			pause = pause - 1
 			sv.follow(ctx, looks%flushLooks == 0)
 		}
 		if pause <= 0 && (asked || sv.lacking()) {
@@ -230,7 +232,8 @@ func (sv *Saver) stalePlain() bool { return sv.plain.Load() && sv.o.Cipher.On() 
 func (sv *Saver) renew(ctx context.Context, asked bool) error {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
-	replaces, applied := sv.damaged.Load() && sv.o.Serves(), sv.Applied()
+	replaces := sv.damaged.Load() && sv.o.Serves()
+	applied := sv.Applied()
 	if applied == 0 || (applied == sv.index.Load() && !sv.lacking()) {
 		return nil
 	}

@@ -62,7 +62,8 @@ func (d *Dir) At(part string) string { return filepath.Join(d.Path, part) }
 // BelongTo sets the peer that owns the directory. Data that only this peer reads is encrypted from now on, if the peer
 // has begun with that.
 func (d *Dir) BelongTo(id *identity.Identity) {
-	d.id, d.Cipher = id, cipherOf(id)
+	d.id = id
+	d.Cipher = cipherOf(id)
 }
 
 func cipherOf(id *identity.Identity) *crypt.Local {

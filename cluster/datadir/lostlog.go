@@ -37,7 +37,8 @@ func (d *Dir) NoteRejoin(cause error) error {
 }
 
 func (d *Dir) writeLost(l lostNote) error {
-	l.Schema, l.Since = 1, time.Now().UTC()
+	l.Schema = 1
+	l.Since = time.Now().UTC()
 	text, err := json.Marshal(l)
 	if err != nil {
 		return err

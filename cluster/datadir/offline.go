@@ -14,7 +14,8 @@ func Left(data string) error { return offline(data).HasLeft() }
 
 // Farewell tells people that the peer in data has left its cluster, and what to do next. It returns "" for a member.
 func Farewell(data string) string {
-	d, left := offline(data), "the peer in "+data+" has left its cluster"
+	d := offline(data)
+	left := "the peer in " + data + " has left its cluster"
 	switch err := d.HasLeft(); {
 	case errors.Is(err, fault.Refused):
 		return left + "\nto join a cluster again: " + fault.NextStep(err)

@@ -23,7 +23,8 @@ const (
 // moves the others back.
 func PutAside(data, name string, stay []string) (string, error) {
 	const op = "put aside"
-	half, whole := filepath.Join(data, halfAside), filepath.Join(data, OldDrives, name)
+	half := filepath.Join(data, halfAside)
+	whole := filepath.Join(data, OldDrives, name)
 	entries, err := os.ReadDir(data)
 	if err == nil {
 		err = disk.MkdirAll(half)

@@ -59,7 +59,8 @@ func (d *Dir) SavePeers(members *roster.Roster) error {
 		m, _ := members.Member(id) // a newcomer has no name yet
 		k := known{ID: id, Name: m.Name}
 		if addrs := members.AddrsOf(id); len(addrs) > 0 {
-			k.Addr, k.Others = addrs[0], addrs[1:]
+			k.Addr = addrs[0]
+			k.Others = addrs[1:]
 		}
 		b.Members = append(b.Members, k)
 	}

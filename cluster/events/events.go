@@ -42,7 +42,8 @@ func (e *List) heard(ev admin.Event) {
 	e.mu.Lock()
 	for i, old := range e.ring {
 		if old.Number == 0 && old.Kind == ev.Kind && old.Time.Equal(ev.Time) {
-			e.ring[i].Number, e.ring[i].Peer = ev.Number, ev.Peer
+			e.ring[i].Number = ev.Number
+			e.ring[i].Peer = ev.Peer
 			e.mu.Unlock()
 			return
 		}
@@ -55,7 +56,8 @@ func (e *List) keep(ev admin.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.next++
-	ev.Seq, ev.Severity = e.next, admin.SeverityOf(ev.Kind, ev.Text)
+	ev.Seq = e.next
+	ev.Severity = admin.SeverityOf(ev.Kind, ev.Text)
 	e.ring = append(e.ring, ev)
 	if len(e.ring) > eventsMax {
 		e.ring = append(e.ring[:0], e.ring[len(e.ring)-eventsMax:]...)

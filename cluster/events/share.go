@@ -80,7 +80,8 @@ func (b *Sharer) Run(ctx context.Context) error {
 	if err := b.Paths.load(); err != nil {
 		b.Log.Warn("cannot read the names of files in earlier events", "err", err)
 	}
-	seen, began := uint64(0), time.Now()
+	seen := uint64(0)
+	began := time.Now()
 	var waiting []admin.Event
 	for {
 		select {

@@ -34,7 +34,8 @@ func TestDriftWaits(t *testing.T) {
 		"stored": {func(r *Report) { r.Stored++ }, false},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			g, next := &Gossip{o: Options{Refresh: time.Second}}, first
+			g := &Gossip{o: Options{Refresh: time.Second}}
+			next := first
 			c.change(&next)
 			g.SetReport(first)
 			g.SetReport(next)

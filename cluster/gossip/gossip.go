@@ -116,7 +116,8 @@ func New(o Options) (*Gossip, error) {
 		switched: make(chan struct{}, 1), owed: make(chan struct{}, 1),
 	}
 	g.transport = newTransport(o.Self, o.Packets, g.addrs, g.dial)
-	g.transport.link, g.transport.slow = o.Link, o.Slow
+	g.transport.link = o.Link
+	g.transport.slow = o.Slow
 	return g, nil
 }
 
@@ -187,7 +188,8 @@ func (g *Gossip) config(s *stay) *memberlist.Config {
 	c.Events = d
 	c.Alive = d
 	c.Ping = d
-	c.ProbeInterval, c.ProbeTimeout = g.o.Probe, g.o.Probe*3/5
+	c.ProbeInterval = g.o.Probe
+	c.ProbeTimeout = g.o.Probe * 3 / 5
 	// dead after 4 to 8 probes without an answer
 	c.SuspicionMult = 4
 	c.SuspicionMaxTimeoutMult = 2
@@ -217,7 +219,9 @@ func (g *Gossip) SetReport(r Report) {
 		g.checkInWithAllLocked()
 	}
 	if r != g.report && !(r.near(g.report) && time.Since(g.reported) < driftRounds*g.o.Refresh) {
-		g.report, g.fresh, g.reported = r, true, time.Now()
+		g.report = r
+		g.fresh = true
+		g.reported = time.Now()
 	}
 }
 

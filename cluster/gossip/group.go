@@ -74,7 +74,8 @@ func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 func (g *Gossip) forgetGroup() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.list, g.leaving = nil, false
+	g.list = nil
+	g.leaving = false
 	for _, h := range g.heard {
 		h.owed = h.owed || (h.up && !h.direct)
 		h.up, h.direct = false, h.direct || h.up

@@ -40,7 +40,8 @@ func (g *Gossip) Hints() map[cluster.PeerID]Hint {
 			hint = Hint{Seen: h.seen(), Since: h.since, RTT: h.rtt, Report: h.report, Reports: h.reports}
 		}
 		if id == g.o.Self {
-			hint.Seen, hint.Report = cluster.Alive, g.report
+			hint.Seen = cluster.Alive
+			hint.Report = g.report
 		}
 		hints[id] = hint
 	}
@@ -82,14 +83,17 @@ func (g *Gossip) note(id cluster.PeerID, up bool, meta []byte) {
 	report, err := decodeReport(meta)
 	g.edit(id, func(h *heard) {
 		if h.up != up {
-			h.up, h.answered, h.suspect = up, time.Now(), false
+			h.up = up
+			h.answered = time.Now()
+			h.suspect = false
 			switch {
 			case up && h.standby: // it has restarted, or the news is old
 				h.owed = true
 			case up:
 				h.direct = h.direct && g.standby
 			case !h.standby && id != g.o.Self:
-				h.direct, g.losses = false, append(g.losses, id)
+				h.direct = false
+				g.losses = append(g.losses, id)
 			}
 		}
 		if err == nil && (up || !h.direct) {
@@ -142,9 +146,11 @@ func (g *Gossip) pong(id cluster.PeerID, rtt time.Duration) {
 
 // suspect marks peers that have not answered this peer's probes for some rounds, and forgets former members.
 func (g *Gossip) suspect() {
-	members, slow := map[cluster.PeerID]bool{}, map[cluster.PeerID]bool{}
+	members := map[cluster.PeerID]bool{}
+	slow := map[cluster.PeerID]bool{}
 	for _, id := range g.o.Members() {
-		members[id], slow[id] = true, g.o.Slow(id)
+		members[id] = true
+		slow[id] = g.o.Slow(id)
 	}
 	now := time.Now()
 	g.mu.Lock()
@@ -161,7 +167,10 @@ func (g *Gossip) suspect() {
 	changed := false
 	for id, h := range g.heard {
 		late := id != g.o.Self && h.up && now.Sub(h.answered) > patience
-		changed = h.update(now, func() { h.slow, h.suspect = slow[id], h.suspect || late }) || changed
+		changed = h.update(now, func() {
+			h.slow = slow[id]
+			h.suspect = h.suspect || late
+		}) || changed
 	}
 	g.mu.Unlock()
 	if changed {

@@ -57,9 +57,14 @@ type Report struct {
 
 // alike reports whether two reports differ only in load and free space.
 func (r Report) alike(old Report) bool {
-	r.Free, r.Capacity, r.Reserve, r.Load = old.Free, old.Capacity, old.Reserve, old.Load
-	r.Allowance, r.Volumes = old.Allowance, old.Volumes
-	r.Work.Busy, r.Work.Memory = old.Work.Busy, old.Work.Memory
+	r.Free = old.Free
+	r.Capacity = old.Capacity
+	r.Reserve = old.Reserve
+	r.Load = old.Load
+	r.Allowance = old.Allowance
+	r.Volumes = old.Volumes
+	r.Work.Busy = old.Work.Busy
+	r.Work.Memory = old.Work.Memory
 	return r == old
 }
 
@@ -78,7 +83,8 @@ func (r Report) near(old Report) bool {
 // SetAddrs sets the peer's addresses, HOST:PORT, the most promising first. Of those after the first it keeps IP
 // addresses with the port of the first.
 func (r *Report) SetAddrs(addrs []string) {
-	r.Addr, r.Others = "", [addr.Max - 1]netip.Addr{}
+	r.Addr = ""
+	r.Others = [addr.Max - 1]netip.Addr{}
 	if len(addrs) == 0 {
 		return
 	}
@@ -222,9 +228,14 @@ func decodeReport(b []byte) (Report, error) {
 		}
 	}
 	v.Secrecy = cluster.Secrecy(r.Uint())
-	v.Stalled, v.Surveying, v.Unreadable = r.Bool(), r.Bool(), r.Uint()
-	v.DiskTrouble, v.Waits, v.Unverified = r.String(troubleMax), cluster.Waits(r.Byte()), r.Bool()
-	v.ScrubLeft, v.Allowance = cluster.ScrubLeft(r.Int()), r.Int()
+	v.Stalled = r.Bool()
+	v.Surveying = r.Bool()
+	v.Unreadable = r.Uint()
+	v.DiskTrouble = r.String(troubleMax)
+	v.Waits = cluster.Waits(r.Byte())
+	v.Unverified = r.Bool()
+	v.ScrubLeft = cluster.ScrubLeft(r.Int())
+	v.Allowance = r.Int()
 	for i := range v.Volumes {
 		id := r.Uint()
 		if id == 0 {

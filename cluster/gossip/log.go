@@ -62,7 +62,9 @@ func (w *logWriter) may() bool {
 		if w.left > 0 {
 			w.log.Info("gossip: more log lines were suppressed", "lines", w.left)
 		}
-		w.since, w.lines, w.left = now, 0, 0
+		w.since = now
+		w.lines = 0
+		w.left = 0
 	}
 	if w.lines >= logLines {
 		w.left++

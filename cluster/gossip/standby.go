@@ -119,7 +119,8 @@ func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
 		silent := g.o.Links.Silent(id)
 		g.mu.Lock()
 		if h := g.heard[id]; h != nil && !h.calling && (h.owed || silent || g.checkInIsDue(h)) {
-			h.calling, h.owed = true, false
+			h.calling = true
+			h.owed = false
 			calls.Go(func() {
 				g.checkIn(ctx, id)
 				g.mu.Lock()
@@ -174,7 +175,8 @@ func (g *Gossip) ownCheckIn() *checkIn {
 
 func (g *Gossip) checkedIn(id cluster.PeerID, m *checkIn) {
 	g.edit(id, func(h *heard) {
-		h.standby, h.direct = m.standby, m.standby || g.standby || !h.up
+		h.standby = m.standby
+		h.direct = m.standby || g.standby || !h.up
 		h.answered = time.Now()
 		h.suspect = false
 		h.setReport(m.report)

@@ -123,7 +123,8 @@ func answer(c net.Conn, reply JoinReply, err error) error {
 	}
 	var m wire.Message = &reply
 	if err != nil {
-		h.Type, m = wire.Failure, &wire.Failed{For: kindRequest, Err: err}
+		h.Type = wire.Failure
+		m = &wire.Failed{For: kindRequest, Err: err}
 	}
 	frame, _, err := wire.Encode(nil, h, m, wire.Limits(limits).For(h.Type, h.Kind))
 	if err != nil {

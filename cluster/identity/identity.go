@@ -133,7 +133,8 @@ func (i *Identity) RenewAt() time.Time { return i.cert.Load().Leaf.NotAfter.Add(
 // Due reports whether a new certificate is due: after RenewAt, or if the current one is not valid yet and a new one
 // would be. Old versions made certificates valid only from the time of issue, by a clock that may have been ahead.
 func (i *Identity) Due() bool {
-	now, from := i.now(), i.cert.Load().Leaf.NotBefore
+	now := i.now()
+	from := i.cert.Load().Leaf.NotBefore
 	return !now.Before(i.RenewAt()) || (now.Before(from) && from.After(i.ca.NotBefore))
 }
 

@@ -134,7 +134,8 @@ func TestClocksMayDiffer(t *testing.T) {
 		}
 	}
 	// A peer joins just after the founder's clock was set back.
-	key, now := newKey(t), (&clock{t: noon.Add(-9 * time.Minute)}).now
+	key := newKey(t)
+	now := (&clock{t: noon.Add(-9 * time.Minute)}).now
 	founder, ca := create(t, (&clock{t: noon}).now)
 	leaf := issue(t, ca, public(key), now())
 	if _, err := identity.New(ca.Cluster, "", founder.Secret, key, ca.Cert.Raw, leaf.Raw, now); err != nil {
@@ -255,7 +256,9 @@ func TestClusterNamesAreStable(t *testing.T) {
 }
 
 func TestWrappedKeyNeedsSecretAndCluster(t *testing.T) {
-	s, c, key := identity.NewSecret(), identity.NewClusterID(), newKey(t)
+	s := identity.NewSecret()
+	c := identity.NewClusterID()
+	key := newKey(t)
 	wrapped := identity.WrapKey(s, c, key)
 	if bytes.Contains(wrapped, key.Seed()) {
 		t.Fatal("the key is in the open")

@@ -74,7 +74,8 @@ func join(
 		o.Now = time.Now
 	}
 	o.Patience = cmp.Or(o.Patience, 15*time.Second)
-	req.TokenID, req.PublicKey = t.ID, key.Public().(ed25519.PublicKey)
+	req.TokenID = t.ID
+	req.PublicKey = key.Public().(ed25519.PublicKey)
 	req.Level = cmp.Or(req.Level, level.Newest)
 	if len(t.Addrs) == 0 {
 		return nil, JoinReply{}, fault.New("join", fault.Invalid, "the token holds no address")

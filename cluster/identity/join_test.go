@@ -213,7 +213,8 @@ func TestTooOldVersionIsRefused(t *testing.T) {
 
 func TestRepeatedJoinUsesTokenOnce(t *testing.T) {
 	c := newTestCluster(t)
-	token, key := c.token(1), newKey(t)
+	token := c.token(1)
+	key := newKey(t)
 	for range 3 {
 		if _, _, err := c.join(t, token, key); err != nil {
 			t.Fatal(err)
@@ -335,7 +336,8 @@ func dialJoin(t *testing.T, addr string) *tls.Conn {
 
 func TestProofIsValidOnOneConnectionOnly(t *testing.T) {
 	c := newTestCluster(t)
-	token, key := c.token(-1), newKey(t)
+	token := c.token(-1)
+	key := newKey(t)
 	first, second := dialJoin(t, c.addr), dialJoin(t, c.addr)
 	frame, err := identity.FrameFor(first, token, key, identity.JoinRequest{PublicKey: public(key), Name: "x"})
 	if err != nil {
@@ -461,7 +463,8 @@ func (r recorder) Read(p []byte) (int, error) {
 
 func TestJoinerChecksReply(t *testing.T) {
 	c := newTestCluster(t)
-	token, key := c.token(-1), newKey(t)
+	token := c.token(-1)
+	key := newKey(t)
 	_, good, err := c.join(t, token, key)
 	if err != nil {
 		t.Fatal(err)

@@ -71,7 +71,8 @@ func montgomery(key ed25519.PublicKey) (*ecdh.PublicKey, error) {
 	b := slices.Clone(key)
 	slices.Reverse(b) // keys are little-endian
 	b[0] &= 0x7f      // the sign of x
-	one, y := big.NewInt(1), new(big.Int).SetBytes(b)
+	one := big.NewInt(1)
+	y := new(big.Int).SetBytes(b)
 	prime := new(big.Int).Sub(new(big.Int).Lsh(one, 255), big.NewInt(19))
 	u := new(big.Int).ModInverse(new(big.Int).Sub(one, y), prime)
 	if u == nil {

@@ -29,7 +29,8 @@ func TestWrapFor(t *testing.T) {
 			t.Errorf("another generation: %v", err)
 		}
 		if other != nil {
-			other.Cluster, other.Secret = id.Cluster, id.Secret
+			other.Cluster = id.Cluster
+			other.Secret = id.Secret
 			if _, err := other.Unwrap(3, wrapped); !errors.Is(err, fault.Refused) {
 				t.Errorf("another peer: %v", err)
 			}

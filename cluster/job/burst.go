@@ -47,7 +47,8 @@ func (b *Burst) State() BurstState {
 	if gap := now.Sub(b.looked); gap > 0 && gap <= 2*BurstLook {
 		b.state.Ran += gap
 	}
-	b.looked, b.state.Ran = now, min(b.state.Ran, now.Sub(began), b.Hours.Length)
+	b.looked = now
+	b.state.Ran = min(b.state.Ran, now.Sub(began), b.Hours.Length)
 	return b.state
 }
 

@@ -48,7 +48,8 @@ func (c *Courtesy) Busy() bool {
 	defer c.mu.Unlock()
 	if since := time.Since(c.looked); since >= busyLook {
 		c.busy = count > c.count && float64(count-c.count) >= busyRate*since.Seconds()
-		c.looked, c.count = time.Now(), count
+		c.looked = time.Now()
+		c.count = count
 	}
 	return c.busy
 }

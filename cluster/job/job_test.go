@@ -30,7 +30,10 @@ func (p *peer) Level() uint32 { return p.level.Load() }
 // start runs jobs on a peer that serves and does not lead.
 func start(t *testing.T, jobs ...Job) *peer {
 	p := &peer{}
-	p.Levels, p.Index, p.Serving, p.Log = p, p.index.Load, p.serving.Load, slog.New(slog.NewTextHandler(&p.logged, nil))
+	p.Levels = p
+	p.Index = p.index.Load
+	p.Serving = p.serving.Load
+	p.Log = slog.New(slog.NewTextHandler(&p.logged, nil))
 	p.index.Store(1)
 	p.serving.Store(true)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -50,7 +50,9 @@ func (s *Places[P]) Take(compare func(a, b P) int) (list []P, everything bool) {
 	s.set = map[P]struct{}{}
 	s.moved = s.moved || len(taken) > 0
 	if everything = taken == nil || (s.moved && time.Since(s.whole) >= WholeWalkAfter); everything {
-		s.whole, s.moved, taken = time.Now(), false, nil
+		s.whole = time.Now()
+		s.moved = false
+		taken = nil
 	}
 	s.mu.Unlock()
 	return slices.SortedFunc(maps.Keys(taken), compare), everything

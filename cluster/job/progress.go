@@ -24,11 +24,13 @@ func (m *Meter) Look(now time.Time, left int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if left == 0 {
-		m.most, m.seen = 0, nil
+		m.most = 0
+		m.seen = nil
 		return
 	}
 	if n := len(m.seen); n > 0 && left > m.seen[n-1].left { // more work has come: measure the speed again
-		m.most, m.seen = m.most+left-m.seen[n-1].left, nil
+		m.most = m.most + left - m.seen[n-1].left
+		m.seen = nil
 	}
 	m.most = max(m.most, left)
 	m.seen = append(m.seen, sample{now, left})

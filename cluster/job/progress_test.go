@@ -6,7 +6,8 @@ import (
 )
 
 func TestMeter(t *testing.T) {
-	p, now := &Meter{}, time.Unix(100, 0)
+	p := &Meter{}
+	now := time.Unix(100, 0)
 	check := func(what string, done int64, left float64) {
 		t.Helper()
 		did, seconds := p.Estimate()

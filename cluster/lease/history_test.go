@@ -43,7 +43,8 @@ func (w *simulation) elect(removedLately bool) {
 	if w.tab != nil {
 		w.past = append(w.past[max(0, len(w.past)-1):], w.tab)
 	}
-	w.tab, w.own = NewTable(w.now, members, removedLately), w.commit+1
+	w.tab = NewTable(w.now, members, removedLately)
+	w.own = w.commit + 1
 	if !w.long {
 		w.tab.Limited(w.now, Length)
 	}
@@ -56,7 +57,8 @@ func (w *simulation) elect(removedLately bool) {
 
 // vary changes the lengths that holders need, cuts holders off, and lets the log follow the limit.
 func (w *simulation) vary() {
-	tab, i := w.tab, w.rng.IntN(len(w.holders))
+	tab := w.tab
+	i := w.rng.IntN(len(w.holders))
 	switch n := w.rng.IntN(100); {
 	case n < 5:
 		tab.Needs(id(byte(i)), time.Duration(w.rng.Int64N(int64(Longest))*w.rng.Int64N(2)))
@@ -166,7 +168,8 @@ func TestHistories(t *testing.T) {
 		w.deaf = make([]bool, 3)
 		for i := range 3 {
 			w.holders = append(w.holders, NewHolder(true, uint64(i+1)*1000))
-			w.seen, w.stuck = append(w.seen, Seen{}), append(w.stuck, false)
+			w.seen = append(w.seen, Seen{})
+			w.stuck = append(w.stuck, false)
 		}
 		w.elect(false)
 		for k := range 600 {

@@ -66,7 +66,9 @@ func (h *Holder) Acked(seen Seen, note []byte) {
 		h.dirty = true // not needed if Prepared has already announced these changes
 	}
 	if note != nil {
-		h.note, h.lastNote, h.mustReport = note, note, h.mustReport || !repeated
+		h.note = note
+		h.lastNote = note
+		h.mustReport = h.mustReport || !repeated
 	}
 }
 
@@ -95,7 +97,8 @@ func (h *Holder) Prepared(now time.Duration, index, term uint64) (Prepared, bool
 	if h.state != Held {
 		return Prepared{}, false
 	}
-	h.prepared, h.everPrepared = max(h.prepared, index), max(h.everPrepared, index)
+	h.prepared = max(h.prepared, index)
+	h.everPrepared = max(h.everPrepared, index)
 	return Prepared{Lease: h.lease, Index: index, Term: term}, true
 }
 
@@ -129,9 +132,11 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 		}
 		return r, true
 	}
-	r.Lease, r.Holding = h.lease, h.state == Held
+	r.Lease = h.lease
+	r.Holding = h.state == Held
 	if h.state == Lost {
-		r.Holding, r.Seen = now < h.lostEnd, h.seenAtLoss
+		r.Holding = now < h.lostEnd
+		r.Seen = h.seenAtLoss
 	}
 	if renew && h.abstains {
 		h.lastRenewal = now
@@ -231,7 +236,8 @@ func (h *Holder) check(now time.Duration) {
 }
 
 func (h *Holder) lose() {
-	h.lostEnd, h.seenAtLoss = h.until, h.seen
+	h.lostEnd = h.until
+	h.seenAtLoss = h.seen
 	h.state = Lost
 	h.until = 0
 	clear(h.sent)

@@ -66,7 +66,8 @@ func (t *Table) NextLimit(now time.Duration) (limit time.Duration, wanted bool) 
 	limit = Length
 	end := t.holdOff // of all leases
 	for id, h := range t.holders {
-		limit, end = max(limit, (t.needs[id]+Length-1)/Length*Length), max(end, h.end)
+		limit = max(limit, (t.needs[id]+Length-1)/Length*Length)
+		end = max(end, h.end)
 	}
 	// The next leader may be elected at once, and waits only for the new limit.
 	return limit, limit > t.limit || (limit < t.limit && now-t.changed >= lowerAfter && end <= now+Span(limit))

@@ -16,7 +16,9 @@ func shortTable(now time.Duration, members []cluster.PeerID, removedLately bool)
 
 // A lease grows only when the log allows that, and only for the mount that needs it.
 func TestLongLeaseWaitsForTheLimit(t *testing.T) {
-	tab, slow, fast := shortTable(0, nil, false), NewHolder(true, 1), NewHolder(true, 1)
+	tab := shortTable(0, nil, false)
+	slow := NewHolder(true, 1)
+	fast := NewHolder(true, 1)
 	tab.Committed(0, 1, 1)
 	slow.Acked(Seen{Prefix: 1}, nil)
 	fast.Acked(Seen{Prefix: 1}, nil)
@@ -50,7 +52,8 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 
 // The limit goes down only when the next leader, which waits for the lower limit, would outwait every lease.
 func TestLimitOutlastsLongLeases(t *testing.T) {
-	tab, h := NewTable(0, nil, false), NewHolder(true, 1)
+	tab := NewTable(0, nil, false)
+	h := NewHolder(true, 1)
 	tab.Limited(0, Longest)
 	tab.Committed(0, 1, 1)
 	h.Acked(Seen{Prefix: 1}, nil)

@@ -25,6 +25,7 @@ func (a *average) add(now, busy time.Duration) float64 {
 		kept := math.Exp(-passed.Minutes())
 		a.load = kept*a.load + (1-kept)*float64(max(0, busy-a.busy))/float64(passed)
 	}
-	a.at, a.busy = now, busy
+	a.at = now
+	a.busy = busy
 	return a.load
 }

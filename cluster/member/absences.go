@@ -195,11 +195,13 @@ func (a *Absences) Describe(peers []admin.PeerStatus) {
 			peers[i].RepairDone = peers[i].RepairDone && peers[i].RepairProblem == ""
 		}
 		if k.Since != 0 && !peers[i].NoStore && id != a.Self { // no repair waits for a peer that stores nothing
-			since, due := time.Unix(0, k.Since).UTC(), a.Grace.Due(k).UTC()
+			since := time.Unix(0, k.Since).UTC()
+			due := a.Grace.Due(k).UTC()
 			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && due.After(time.Now()) {
 				due = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter
 			}
-			peers[i].AwaySince, peers[i].RepairAt = &since, &due
+			peers[i].AwaySince = &since
+			peers[i].RepairAt = &due
 		}
 		if k.Until > time.Now().UnixNano() {
 			until := time.Unix(0, k.Until).UTC()

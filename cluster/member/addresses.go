@@ -15,7 +15,8 @@ import (
 
 // FindMembers implements admin.Node. One member is enough, because gossip brings the addresses of the others.
 func (mb *Membership) FindMembers(ctx context.Context, addrs []string) (found []admin.Found, err error) {
-	ids, errs := make([]cluster.PeerID, len(addrs)), make([]error, len(addrs))
+	ids := make([]cluster.PeerID, len(addrs))
+	errs := make([]error, len(addrs))
 	var calls sync.WaitGroup
 	for i, at := range addrs {
 		calls.Go(func() { ids[i], errs[i] = mb.Net.WhoIsAt(ctx, at) })

@@ -57,7 +57,8 @@ func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 		if err != nil {
 			return err
 		}
-		key, left = t.Key[:], usesLeft(t)
+		key = t.Key[:]
+		left = usesLeft(t)
 		if t.Expiry != 0 {
 			expiry = time.Unix(0, t.Expiry)
 		}

@@ -45,8 +45,11 @@ type Leader struct {
 func (l *Leader) NewTerm(leading bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.leading, l.ledSince = leading, time.Now()
-	l.acked, l.hasUnsent, l.leavingMembers = map[cluster.PeerID]uint64{}, map[cluster.PeerID]bool{}, nil
+	l.leading = leading
+	l.ledSince = time.Now()
+	l.acked = map[cluster.PeerID]uint64{}
+	l.hasUnsent = map[cluster.PeerID]bool{}
+	l.leavingMembers = nil
 	l.readmits = map[cluster.PeerID]*readmission{}
 }
 
@@ -54,7 +57,8 @@ func (l *Leader) NewTerm(leading bool) {
 func (l *Leader) Reported(from cluster.PeerID, acked uint64, unsent bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.acked[from], l.hasUnsent[from] = acked, unsent
+	l.acked[from] = acked
+	l.hasUnsent[from] = unsent
 }
 
 // HearAnew starts to measure the absence of each voter again.
@@ -65,7 +69,10 @@ func (l *Leader) HearAnew() {
 }
 
 // Follow takes the place of round while another peer leads. The next term then starts counting again.
-func (l *Leader) Follow() { l.noLeaderSince, l.Levels.Since = nil, time.Time{} }
+func (l *Leader) Follow() {
+	l.noLeaderSince = nil
+	l.Levels.Since = time.Time{}
+}
 
 // Round does the short tasks once, and passes their errors to warn.
 func (l *Leader) Round(ctx context.Context, warn func(what string, err error)) {

@@ -37,7 +37,8 @@ func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (
 	ask.Peer = p.Name
 	if ask.For > 0 {
 		until := time.Now().Add(ask.For).UTC()
-		ask.Until, ask.Late = &until, p.State == cluster.Dead
+		ask.Until = &until
+		ask.Late = p.State == cluster.Dead
 	}
 	return ask, nil
 }
@@ -89,7 +90,8 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 	if p.State == cluster.Lost {
 		ask.Verification = c.Members.verification(ctx, p.ID)
 	}
-	ask.HeldExtents, ask.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
+	ask.HeldExtents = all.Held.Extents
+	ask.HeldBytes = int64(all.Held.Blocks) * blockstore.Size
 	ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size
 	if p.State == cluster.Draining && ask.CopyBytes > 0 {
 		ask.SecondsLeft = c.Copying()

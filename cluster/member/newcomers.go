@@ -46,7 +46,8 @@ func (in *Introductions) Run(ctx context.Context) error {
 	for {
 		if from, ok := in.peerToAsk(); ok && !clock.OnStandby(ctx) { // a standby ends when the leader is lost
 			call, cancel := context.WithTimeout(ctx, newcomersWithin)
-			ask, reply := roster.JoinedSince{Index: in.State.Machine.Applied()}, roster.Newcomers{}
+			ask := roster.JoinedSince{Index: in.State.Machine.Applied()}
+			reply := roster.Newcomers{}
 			if err := in.Net.Call(call, from, &ask, &reply); err == nil {
 				in.Roster.Introduce(reply.Peers)
 			}

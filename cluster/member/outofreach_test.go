@@ -90,7 +90,10 @@ func TestClosedPortIsDetected(t *testing.T) {
 func TestExplainNamesTheLeader(t *testing.T) {
 	a, b := cluster.PeerID{'a'}, cluster.PeerID{'b'}
 	voter := func(name byte, seen cluster.State) (p cluster.Peer) {
-		p.ID, p.Name, p.Voter, p.Seen = cluster.PeerID{name}, string(name), true, seen
+		p.ID = cluster.PeerID{name}
+		p.Name = string(name)
+		p.Voter = true
+		p.Seen = seen
 		return p
 	}
 	const waits = "b is the leader, but has not confirmed in time that this peer is up to date"

@@ -73,10 +73,13 @@ func (l *Leader) handTo(st raft.Status, all map[cluster.PeerID]roster.Hints, sil
 	}
 	best := mine
 	for _, id := range slices.SortedFunc(slices.Values(st.Voters), cluster.PeerID.Compare) {
-		h, m := all[id], st.Match[id]
+		h := all[id]
+		m := st.Match[id]
 		if id != st.Self && h.Seen == cluster.Alive && !h.NoLeader && !silent(id) && m.Recent &&
 			m.Match+voters.LagMax >= st.Commit && h.Misses < best {
-			to, best, ok = id, h.Misses, true
+			to = id
+			best = h.Misses
+			ok = true
 		}
 	}
 	return to, ok

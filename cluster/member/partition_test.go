@@ -56,7 +56,8 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 			}
 		}
 		silent := func(id cluster.PeerID) bool { return slices.Contains(c.silent, id[0]) }
-		l, now := &Leader{}, time.Unix(1, 0)
+		l := &Leader{}
+		now := time.Unix(1, 0)
 		for _, at := range []time.Duration{0, handOverAfter - 1} {
 			if to, ok := l.handTo(st, all, silent, now.Add(at)); ok {
 				t.Errorf("%s: handed over to %d after %v", c.name, to[0], at)

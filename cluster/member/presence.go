@@ -129,8 +129,11 @@ func (p *Presence) Report() roster.Hints {
 func (p *Presence) own() roster.Hints {
 	h := p.Measure()
 	h.Version = p.Version
-	h.Seen, h.Load, h.Free = cluster.Alive, machine.Load(), p.Data.RoomOfState()
-	h.Trouble, h.Stalled = p.trouble(h.Free), p.Data.Stalls.Stalled(p.ID)
+	h.Seen = cluster.Alive
+	h.Load = machine.Load()
+	h.Free = p.Data.RoomOfState()
+	h.Trouble = p.trouble(h.Free)
+	h.Stalled = p.Data.Stalls.Stalled(p.ID)
 	return h
 }
 

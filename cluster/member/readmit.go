@@ -62,7 +62,8 @@ func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.K
 	defer tick.Stop()
 	for {
 		l.mu.Lock()
-		leading, r := l.leading, l.readmits[from]
+		leading := l.leading
+		r := l.readmits[from]
 		if leading && (r == nil || r.nonce != m.Nonce) {
 			r = &readmission{nonce: m.Nonce}
 			l.readmits[from] = r

@@ -32,7 +32,9 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	if err != nil {
 		return r, err
 	}
-	r.ID, r.Name, r.State = p.ID.String(), p.Name, roster.StateOf(p).String()
+	r.ID = p.ID.String()
+	r.Name = p.Name
+	r.State = roster.StateOf(p).String()
 	alsoLost, err := mb.findAlsoLost(ask)
 	if err != nil {
 		return r, err
@@ -53,8 +55,10 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	if err != nil {
 		return r, err
 	}
-	r.HeldExtents, r.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
-	r.LostExtents, r.LostBytes = there.Only.Extents, int64(there.Only.Blocks)*blockstore.Size
+	r.HeldExtents = all.Held.Extents
+	r.HeldBytes = int64(all.Held.Blocks) * blockstore.Size
+	r.LostExtents = there.Only.Extents
+	r.LostBytes = int64(there.Only.Blocks) * blockstore.Size
 	if (!live || p.State == cluster.Dead) && there.Only.Extents > 0 {
 		r.Survivors = survivors
 		r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPaths)
@@ -409,7 +413,8 @@ func (l *Leader) leavers(now time.Time) (all []cluster.Peer) {
 			f = leavingMember{since: now, index: at}
 		}
 		farewells[p.ID] = f
-		acked, owes := l.acked[p.ID], l.hasUnsent[p.ID]
+		acked := l.acked[p.ID]
+		owes := l.hasUnsent[p.ID]
 		if dead[i] {
 			acked = f.index
 			owes = false
@@ -440,7 +445,8 @@ func (l *Leader) RemoveLeavers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		v, hints := l.Roster.View(), l.Roster.AllHints()
+		v := l.Roster.View()
+		hints := l.Roster.AllHints()
 		if !released(all, there, l.leavesFor(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
 			awaitsSurvey(v, hints, p.ID, all) || (!VerifiesItself(&p) && !l.Verifier.Verified(p.ID)) {
 			continue

@@ -40,7 +40,8 @@ func TestNoRemovalDuringASurvey(t *testing.T) {
 		{Member: cluster.Member{ID: started}}, {Member: cluster.Member{ID: other}}})
 	for bits := range 8 {
 		surveying, holds, itself := bits&1 != 0, bits&2 != 0, bits&4 != 0
-		goes, all := other, RemovalEffect{}
+		goes := other
+		all := RemovalEffect{}
 		if itself {
 			goes = started
 		}

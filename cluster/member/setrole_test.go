@@ -10,7 +10,8 @@ import (
 
 // The last admin keeps its role, also if it is alone.
 func TestTheLastAdminStays(t *testing.T) {
-	admin, dead := cluster.Member{ID: pid(1)}, cluster.Member{ID: pid(2), State: cluster.Dead}
+	admin := cluster.Member{ID: pid(1)}
+	dead := cluster.Member{ID: pid(2), State: cluster.Dead}
 	user, other := cluster.Member{ID: pid(3), Role: cluster.User}, cluster.Member{ID: pid(4)}
 	for _, c := range []struct {
 		all     []cluster.Member

@@ -90,7 +90,10 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 			defer mu.Unlock()
 			h := hints[p.ID]
 			if err == nil {
-				h.Surveying, h.Bad, h.Damaged, h.DiskTrouble = s.Surveying, s.Bad, s.Damaged, s.DiskTrouble
+				h.Surveying = s.Surveying
+				h.Bad = s.Bad
+				h.Damaged = s.Damaged
+				h.DiskTrouble = s.DiskTrouble
 			} else if p.Available() && !errors.Is(err, fault.Unsupported) {
 				h.Surveying = true // its copies count, and gossip may not say yet that they are unverified
 			}

@@ -24,7 +24,8 @@ func TestRemovalAwaitsTheAnswersOfPresentMembers(t *testing.T) {
 	nas := cluster.PeerID{1}
 	for kind, waits := range map[fault.Kind]bool{fault.Unreachable: true, fault.Unsupported: false} {
 		var mb Membership
-		mb.Roster, mb.Verifier = roster.New(nas, []cluster.Member{{ID: nas}}), failingVerifier{kind: kind}
+		mb.Roster = roster.New(nas, []cluster.Member{{ID: nas}})
+		mb.Verifier = failingVerifier{kind: kind}
 		if hints, _ := mb.freshHints(t.Context()); hints[nas].Surveying != waits {
 			t.Errorf("%v: %+v", kind, hints[nas])
 		}

@@ -26,7 +26,9 @@ func (l *Leader) setVoters(ctx context.Context) error {
 		return l.State.Group.SetMembers(ctx, without(st.Voters, out), without(st.Learners, out))
 	}
 	l.mu.Lock()
-	s.Now, s.Began, s.Grace = time.Now(), l.ledSince, l.VoterGrace
+	s.Now = time.Now()
+	s.Began = l.ledSince
+	s.Grace = l.VoterGrace
 	l.mu.Unlock()
 	hints := l.Roster.AllHints()
 	s.Well = func(p *cluster.Peer) bool {
@@ -56,13 +58,16 @@ func (l *Leader) leaveLeadToServer(ctx context.Context) error {
 	if self.Vote != cluster.VoteYes || voters.StoresAtOnce(&self) || time.Since(l.handed) < handAgain {
 		return nil
 	}
-	st, v, hints := l.State.Group.Status(), l.Roster.View(), l.Roster.AllHints()
+	st := l.State.Group.Status()
+	v := l.Roster.View()
+	hints := l.Roster.AllHints()
 	known, err := l.Absences.Known()
 	if err != nil || !st.Leading || st.Joint || len(st.Voters) < 3 {
 		return err
 	}
 	for _, id := range st.Voters {
-		p, m := v.Find(id), st.Match[id]
+		p := v.Find(id)
+		m := st.Match[id]
 		if p != nil && voters.StoresAtOnce(&p.Member) && m.Recent && m.Match+voters.LagMax >= st.Commit &&
 			fitToLead(p, hints[id], known[id], time.Now()) && !roster.NotDirect(l.Net, id) {
 			l.handed = time.Now()

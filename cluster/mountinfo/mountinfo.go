@@ -41,7 +41,8 @@ func Parse(table string) (mounts []Mount, err error) {
 		line = strings.TrimSuffix(line, "\n")
 		// Only spaces separate fields: a source may be empty, and the kernel does not escape all other white space.
 		left, right, ok := strings.Cut(line, " - ")
-		l, r := strings.Split(left, " "), append(strings.Split(right, " "), "", "")
+		l := strings.Split(left, " ")
+		r := append(strings.Split(right, " "), "", "")
 		if !ok || len(l) < 6 || r[0] == "" {
 			err = fault.New("mount table", fault.Invalid, "line %q", line)
 			continue

@@ -42,7 +42,8 @@ func (reg Register) Compare(machines []Machine) (conflicts []Conflict, fixes []F
 	var split []Conflict
 	for _, k := range []Kind{User, Group} {
 		t := newTable(k, machines, reg)
-		conflicts, split = append(conflicts, t.shared...), append(split, t.split...)
+		conflicts = append(conflicts, t.shared...)
+		split = append(split, t.split...)
 		for i, m := range machines {
 			if f, needed := t.fix(m, t.accounts[i]); needed {
 				fixes = append(fixes, f)
@@ -116,7 +117,9 @@ func newTable(k Kind, machines []Machine, reg Register) *table {
 	for _, a := range all {
 		for ; t.number[a.person] == 0; free++ {
 			if !used[free] && t.person[free] == "" && mappable(free) {
-				t.number[a.person], t.person[free], t.invented[a.person] = free, a.person, true
+				t.number[a.person] = free
+				t.person[free] = a.person
+				t.invented[a.person] = true
 			}
 		}
 	}
@@ -124,7 +127,8 @@ func newTable(k Kind, machines []Machine, reg Register) *table {
 }
 
 func (t *table) findConflicts(all []account) {
-	byNumber, byPerson := map[uint32]account{}, map[string]account{}
+	byNumber := map[uint32]account{}
+	byPerson := map[string]account{}
 	for _, a := range all {
 		if first, ok := byNumber[a.Drive]; !ok {
 			byNumber[a.Drive] = a
@@ -145,13 +149,15 @@ func (t *table) findConflicts(all []account) {
 func (t *table) remember(reg Register, all []account) {
 	for _, r := range reg {
 		if r.Kind == t.kind && r.Name != "" {
-			t.person[r.Number], t.number[r.Name] = r.Name, cmp.Or(t.number[r.Name], r.Number)
+			t.person[r.Number] = r.Name
+			t.number[r.Name] = cmp.Or(t.number[r.Name], r.Number)
 		}
 	}
 	present := map[uint32]bool{}
 	for _, a := range slices.Backward(all) { // of a person's numbers, that on the earliest machine counts
 		if t.person[a.Drive] == a.person {
-			t.number[a.person], present[a.Drive] = a.Drive, true
+			t.number[a.person] = a.Drive
+			present[a.Drive] = true
 		}
 	}
 	for _, a := range all {
@@ -179,7 +185,8 @@ func (t *table) fix(m Machine, accounts []account) (_ Fix, needed bool) {
 		apart = append(apart, p.text(a.Name))
 		other := t.person[a.Drive]
 		if t.invented[a.person] && !slices.ContainsFunc(accounts, func(b account) bool { return b.person == other }) {
-			p.Drive, p.Alias = a.Drive, other
+			p.Drive = a.Drive
+			p.Alias = other
 			guesses = append(guesses, a.Name+" is "+other)
 		}
 		same = append(same, p.text(a.Name))
@@ -187,12 +194,14 @@ func (t *table) fix(m Machine, accounts []account) (_ Fix, needed bool) {
 	for _, l := range m.Of(t.kind) {
 		taken := func(a account) bool { return t.number[a.person] == l.Drive }
 		if l.Name == "" && !slices.ContainsFunc(accounts, taken) {
-			apart, same = append(apart, l.text(decimal(l.Here))), append(same, l.text(decimal(l.Here)))
+			apart = append(apart, l.text(decimal(l.Here)))
+			same = append(same, l.text(decimal(l.Here)))
 		}
 	}
 	f := Fix{Peer: m.Name, Setting: t.kind.Setting(), Value: cmp.Or(strings.Join(apart, ","), off)}
 	if len(guesses) > 0 {
-		f.If, f.Instead = strings.Join(guesses, " and "), strings.Join(same, ",")
+		f.If = strings.Join(guesses, " and ")
+		f.Instead = strings.Join(same, ",")
 	}
 	return f, needed
 }

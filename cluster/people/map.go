@@ -92,7 +92,9 @@ func Parse(k Kind, text string) (*Map, error) {
 		case m.here[p.Drive] != 0:
 			return nil, k.invalid("%q: two %ss cannot have the number %d", one, k, p.Drive)
 		}
-		m.pairs, m.drive[p.Here], m.here[p.Drive] = append(m.pairs, p), p.Drive, p.Here
+		m.pairs = append(m.pairs, p)
+		m.drive[p.Here] = p.Drive
+		m.here[p.Drive] = p.Here
 	}
 	for _, p := range m.pairs {
 		if m.drive[p.Drive] == 0 {

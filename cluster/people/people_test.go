@@ -87,7 +87,8 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 			r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 			all = all[:r.IntN(len(all))]
 			pair := fmt.Sprint(1000+r.IntN(6), "=", 1000+r.IntN(6))
-			users, machines = append(users, all), append(machines, machine(t, name, pair, all...))
+			users = append(users, all)
+			machines = append(machines, machine(t, name, pair, all...))
 		}
 		reg := Register{}.Learn(machines[:r.IntN(5)], time.Time{})
 		_, fixes := reg.Compare(machines)

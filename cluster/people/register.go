@@ -107,7 +107,8 @@ func (reg Register) Forget(name string, machines []Machine) (Register, error) {
 				r.Account(machines[i]))
 			continue
 		}
-		r.Name, r.Version = "", r.Version+1
+		r.Name = ""
+		r.Version = r.Version + 1
 		freed = append(freed, r)
 	}
 	if len(freed) == 0 {

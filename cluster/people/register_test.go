@@ -39,7 +39,8 @@ func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
 }
 
 func TestOnlyForgettingReplacesAName(t *testing.T) {
-	then, now := []Machine{machine(t, "a", "", "carl")}, []Machine{machine(t, "a", "", "bea")}
+	then := []Machine{machine(t, "a", "", "carl")}
+	now := []Machine{machine(t, "a", "", "bea")}
 	old := Register{}.Learn(then, time.Unix(1, 0))
 	wins := func(a, b Register) {
 		t.Helper()

@@ -67,8 +67,11 @@ func (c *Core) noteRest(from cluster.PeerID, r lease.Report) {
 		s = &sleeper{}
 		c.sleepers.all[id] = s
 	}
-	s.reported, s.batches = c.now, r.Batches
-	s.standby, s.eager, s.seen = r.Standby, r.Eager, r.Seen.Prefix
+	s.reported = c.now
+	s.batches = r.Batches
+	s.standby = r.Standby
+	s.eager = r.Eager
+	s.seen = r.Seen.Prefix
 }
 
 // rouse makes the leader serve a resting peer like any other for a while, because that peer waits for something.
@@ -163,7 +166,8 @@ func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 		w.app = m
 		m.Entries = slices.Clip(m.Entries) // the library may own the array
 	} else {
-		w.app.Entries, w.app.Commit = append(w.app.Entries, m.GetEntries()...), m.Commit
+		w.app.Entries = append(w.app.Entries, m.GetEntries()...)
+		w.app.Commit = m.Commit
 	}
 	for _, e := range m.GetEntries() {
 		w.bytes += len(e.GetData())

@@ -32,7 +32,9 @@ func (g *Group) holdForCheckpoint(c *compaction, plain bool) {
 	if !ok {
 		return
 	}
-	at, applied, size := m.Checkpointed(), g.o.Machine.Applied(), g.size.Load()
+	at := m.Checkpointed()
+	applied := g.o.Machine.Applied()
+	size := g.size.Load()
 	if g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull() {
 		size = 0
 	}
@@ -40,5 +42,6 @@ func (g *Group) holdForCheckpoint(c *compaction, plain bool) {
 	if plain || at+1 < g.log.First() || checkpointDue(since, size, g.o.Keep) {
 		m.AskCheckpoint()
 	}
-	c.to, c.most = min(c.to, at), min(c.most, at)
+	c.to = min(c.to, at)
+	c.most = min(c.most, at)
 }

@@ -414,7 +414,8 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		if from == c.leader {
-			c.heartbeatTick, c.rest.beaten = c.ticks, c.now
+			c.heartbeatTick = c.ticks
+			c.rest.beaten = c.now
 		}
 	case pb.MsgReadIndex:
 		// Wait for an entry of this term. A single voter would otherwise answer with a commit index that may be too
@@ -436,7 +437,8 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 		if c.handedConf > c.applied {
 			return nil
 		}
-		c.snapFrom, c.snapSize = from, snapshotSize(m)
+		c.snapFrom = from
+		c.snapSize = snapshotSize(m)
 		c.lag.see(c.applied, m.GetSnapshot().GetMetadata().GetIndex())
 	case pb.MsgTimeoutNow:
 		c.takeOver = bid{m, c.now}
@@ -486,7 +488,9 @@ func (c *Core) Persisted(now time.Duration, w *Write) {
 	c.now = now
 	c.writing = slices.Delete(c.writing, 0, 1)
 	if in := w.Install; in != nil {
-		c.conf, c.applied, c.confAt = in.conf, in.Index, in.Index
+		c.conf = in.conf
+		c.applied = in.Index
+		c.confAt = in.Index
 		c.learn(in.conf.peers...)
 		if in.conf.limit > lease.Length { // the snapshot may hide a removal, and a long lease outlasts an election
 			c.removed = now

@@ -69,7 +69,8 @@ func (c *Core) write(m *pb.Message) {
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
 		h := wal.HardState{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
 		votes = h.Term != c.hard.Term || h.Vote != c.hard.Vote
-		c.hard, c.unsaved = h, true
+		c.hard = h
+		c.unsaved = true
 		if !votes && len(w.Batch.Entries) == 0 && etcd.IsEmptySnap(m.GetSnapshot()) {
 			c.respondAfterWrites(w.responses)
 			return
@@ -79,7 +80,8 @@ func (c *Core) write(m *pb.Message) {
 		return
 	}
 	if c.unsaved {
-		w.Batch.Hard, c.unsaved = new(c.hard), false
+		w.Batch.Hard = new(c.hard)
+		c.unsaved = false
 	}
 	w.Batch.Lazy = len(w.responses) == 0
 	if s := m.GetSnapshot(); !etcd.IsEmptySnap(s) {
@@ -91,7 +93,8 @@ func (c *Core) write(m *pb.Message) {
 		at := wal.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 		w.Batch.Base = &at
 		w.Batch.Conf = &wal.Conf{Index: at.Index, Data: conf.append(nil)}
-		c.handed, c.tail = max(c.handed, at.Index), nil
+		c.handed = max(c.handed, at.Index)
+		c.tail = nil
 		c.dropPrepared()
 		// The snapshot contains the dropped entry, which may be released before the snapshot is installed.
 		c.holder.Undone()
@@ -149,7 +152,8 @@ func decodeEntry(index uint64, kind pb.EntryType, data []byte) (e Entry, err err
 func (c *Core) observe() {
 	st := c.node.BasicStatus()
 	leading := st.RaftState == etcd.StateLeader
-	term, leader := st.GetTerm(), c.names[st.Lead]
+	term := st.GetTerm()
+	leader := c.names[st.Lead]
 	c.commit = st.GetCommit()
 	c.lag.see(c.applied, c.commit)
 	if leading != c.leading || leader != c.leader || term != c.term {
@@ -170,9 +174,14 @@ func (c *Core) observe() {
 func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	fresh := leading && (!c.leading || term != c.term)
 	changed := leader != c.leader || term != c.term
-	c.term, c.leader, c.leading = term, leader, leading
+	c.term = term
+	c.leader = leader
+	c.leading = leading
 	if fresh || !leading {
-		c.termIndex, c.table, c.nextLeaseRound, c.shortcut.offered = 0, nil, 0, nil
+		c.termIndex = 0
+		c.table = nil
+		c.nextLeaseRound = 0
+		c.shortcut.offered = nil
 		c.queue = nil
 		clear(c.accepted)
 		clear(c.active)
@@ -187,8 +196,11 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		c.sleepers = sleepers{all: map[uint64]*sleeper{}}
 	}
 	if changed {
-		c.delayed, c.acked, c.preparedLogged = nil, 0, false
-		c.heartbeatTick, c.matches = c.ticks, newMatches()
+		c.delayed = nil
+		c.acked = 0
+		c.preparedLogged = false
+		c.heartbeatTick = c.ticks
+		c.matches = newMatches()
 	}
 	if fresh {
 		removedLately := c.now-c.removed < lease.Span(lease.Longest)
@@ -202,7 +214,8 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	if changed && !leader.IsZero() {
 		c.holder.LeaderChanged()
 		for _, p := range c.window { // proposals sent to the previous leader may be lost
-			p.next, p.retry = c.now, c.stretch(retryFirst)
+			p.next = c.now
+			p.retry = c.stretch(retryFirst)
 		}
 		c.sendDue()
 		c.retryRounds()

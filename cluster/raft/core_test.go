@@ -28,7 +28,9 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 	}
 	var applies []*Apply
 	receive := func(m *pb.Message) {
-		m.From, m.To, m.Term = new(leader.Raft()), new(self.Raft()), new(uint64(2))
+		m.From = new(leader.Raft())
+		m.To = new(self.Raft())
+		m.Term = new(uint64(2))
 		if err := c.step(leader, m); err != nil {
 			t.Fatal(err)
 		}

@@ -255,7 +255,8 @@ func (g *Group) begin() (err error) {
 		o.Admits = m.Admits
 	}
 	if m, ok := g.o.Machine.(Owner); ok {
-		o.Owns, o.MayLead = m.Owns, m.MayLead
+		o.Owns = m.Owns
+		o.MayLead = m.MayLead
 	}
 	g.core, err = NewCore(o, g.log, g.o.Now())
 	return err

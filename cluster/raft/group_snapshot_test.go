@@ -112,7 +112,9 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 			l.mustPropose(fmt.Sprint(i))
 		}
 		l.stop()
-		l.o.Keep, l.o.KeepBytes, l.machine.durable = 1, 1, l.machine.applied
+		l.o.Keep = 1
+		l.o.KeepBytes = 1
+		l.machine.durable = l.machine.applied
 		l.start()
 		for l.Status().First == 1 {
 			l.mustPropose(fmt.Sprint(time.Now()))

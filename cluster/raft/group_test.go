@@ -417,7 +417,8 @@ func TestInRealTime(t *testing.T) {
 	for i := range 3 {
 		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newJournal(),
 			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
-		r.o.Bootstrap, r.o.Dir = i == 0, t.TempDir()
+		r.o.Bootstrap = i == 0
+		r.o.Dir = t.TempDir()
 		r.start()
 		c.all = append(c.all, r)
 		t.Cleanup(func() { r.stop() })
@@ -445,7 +446,9 @@ func BenchmarkPropose(b *testing.B) {
 			for i := range 3 {
 				r := &replica{t: t, net: c.net, id: peerID(i), machine: newJournal(), session: uint64(i+1) << 32,
 					boot: time.Now().Add(-time.Hour)}
-				r.o.Bootstrap, r.o.Dir, r.o.SegmentBytes = i == 0, b.TempDir(), 16<<20
+				r.o.Bootstrap = i == 0
+				r.o.Dir = b.TempDir()
+				r.o.SegmentBytes = 16 << 20
 				if err := r.tryStart(); err != nil {
 					b.Fatal(err)
 				}

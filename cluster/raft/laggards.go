@@ -42,7 +42,8 @@ func (c *Core) watchLaggards() {
 		return true
 	})
 	if c.commit > l.commit && len(l.awaited) == 0 && c.now-l.committed >= Tick {
-		l.index, l.committed = c.commit, c.now
+		l.index = c.commit
+		l.committed = c.now
 		for _, id := range c.conf.peers {
 			switch {
 			case slices.Contains(c.awaitedBy[id], l.index): // its own change
@@ -58,7 +59,8 @@ func (c *Core) watchLaggards() {
 
 // record notes that the measured entry no longer waits for a mount.
 func (l *laggards) record(id cluster.PeerID, now time.Duration) {
-	m, wait := l.mounts[id], now-l.committed
+	m := l.mounts[id]
+	wait := now - l.committed
 	switch {
 	case wait < laggardWait:
 		m.score = max(m.score-1, 0)

@@ -86,7 +86,8 @@ func (c *Core) wrote(b *wal.Batch) {
 	switch {
 	case b.SyncLater:
 		if s.written == s.begun {
-			s.since, s.bytes = c.now, 0
+			s.since = c.now
+			s.bytes = 0
 		}
 		s.written++
 		for _, e := range b.Entries {
@@ -96,7 +97,8 @@ func (c *Core) wrote(b *wal.Batch) {
 		if n := len(b.Entries); n > 0 {
 			c.shortcut.synced = wal.Mark{Index: b.Entries[n-1].Index, Term: b.Entries[n-1].Term}
 		}
-		s.begun, s.synced = s.written, s.written
+		s.begun = s.written
+		s.synced = s.written
 		c.sendHeld(&s.afterRunning)
 		c.sendHeld(&s.afterNext)
 	}
@@ -109,7 +111,8 @@ func (c *Core) holdUntilSynced(m *pb.Message) bool {
 		return false
 	}
 	if m.GetReject() {
-		s.probed, s.wanted = true, s.handed
+		s.probed = true
+		s.wanted = s.handed
 		return false
 	}
 	if s.synced == s.written {
@@ -141,7 +144,8 @@ func (c *Core) syncIfDue() {
 		return
 	}
 	if s.wanted > s.begun || s.written-s.begun >= lateWrites || s.bytes >= lateBytes || c.now-s.since >= lateFor {
-		s.running, s.begun = true, s.written
+		s.running = true
+		s.begun = s.written
 		s.afterRunning = s.afterNext
 		s.afterNext = nil
 		c.out.Sync = true
@@ -151,7 +155,8 @@ func (c *Core) syncIfDue() {
 // Synced answers Effects.Sync.
 func (c *Core) Synced(now time.Duration) {
 	c.now = now
-	c.late.running, c.late.synced = false, c.late.begun
+	c.late.running = false
+	c.late.synced = c.late.begun
 	c.sendHeld(&c.late.afterRunning)
 }
 

@@ -280,7 +280,9 @@ func (c *Core) beginRound(r *round) {
 	c.roundSeq++
 	ctx := binary.BigEndian.AppendUint64(nil, c.o.Session)
 	ctx = binary.BigEndian.AppendUint64(ctx, c.roundSeq)
-	r.ctx, r.began, r.term = string(ctx), c.now, c.term
+	r.ctx = string(ctx)
+	r.began = c.now
+	r.term = c.term
 	c.rounds = append(c.rounds, r)
 	c.node.ReadIndex(ctx)
 }

@@ -103,7 +103,8 @@ func (g *Group) loop(ctx, work context.Context) error {
 	every := Tick
 	defer tick.Stop()
 	ticks, last, resting := 0, time.Now(), false // used only in turns
-	stopping, patience := ctx.Done(), (<-chan time.Time)(nil)
+	stopping := ctx.Done()
+	patience := (<-chan time.Time)(nil)
 	g.alarm = time.AfterFunc(time.Hour, func() {
 		g.inbox.post(func() {
 			g.alarmed = 0
@@ -138,7 +139,8 @@ func (g *Group) loop(ctx, work context.Context) error {
 					ticks = 0
 					g.compact()
 				}
-				last, resting = at, pause == Tick && g.core.Steady()
+				last = at
+				resting = pause == Tick && g.core.Steady()
 				tick.Rest(resting)
 			})
 			g.served.expire(g.o.Now())
@@ -333,7 +335,8 @@ func (g *Group) tellHooks() {
 		g.o.OnStandby(on)
 	}
 	if g.core.term != g.term || g.core.leading != g.leading {
-		g.term, g.leading = g.core.term, g.core.leading
+		g.term = g.core.term
+		g.leading = g.core.leading
 		if g.core.leader.IsZero() {
 			g.o.Log.Info("no leader", "term", g.term)
 		} else {

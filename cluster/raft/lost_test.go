@@ -171,7 +171,8 @@ func TestReplicaSetBack(t *testing.T) {
 		l := c.leader()
 		back := c.all[(slices.Index(c.all, l)+1)%3]
 		back.kill(nil)
-		log, machine := copyOf(t, back.disk), back.machine.clone()
+		log := copyOf(t, back.disk)
+		machine := back.machine.clone()
 		back.start()
 		l.mustPropose("after")
 		c.agree()

@@ -36,7 +36,8 @@ const stepRetry = 2 * time.Second
 func (c *Core) SetMembers(now time.Duration, voters, learners []cluster.PeerID) (token uint64, err error) {
 	const op = "set members"
 	c.now = now
-	voters, learners = sorted(voters), sorted(learners)
+	voters = sorted(voters)
+	learners = sorted(learners)
 	switch {
 	case !c.leading:
 		return 0, fault.New(op, fault.NotLeader, "%s leads", c.leader.Short())
@@ -92,7 +93,8 @@ func (c *Core) advanceChange() {
 		if len(steps) == 1 {
 			cc.Transition = pb.ConfChangeTransitionAuto.Enum()
 		}
-		c.change.underWay, c.change.sent = true, c.now
+		c.change.underWay = true
+		c.change.sent = c.now
 		_ = c.node.ProposeConfChange(cc)
 	case c.reached() && !c.changes.within(c.commit): // the others have been told
 		c.endChange(nil)
@@ -243,7 +245,8 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 			pr, ok := progress[id.Raft()]
 			votes := slices.Contains(c.conf.state.Voters, id.Raft())
 			if ok && votes && id != c.o.Self && pr.RecentActive && pr.Match >= best && !c.stalled(id) {
-				to, best = id, pr.Match
+				to = id
+				best = pr.Match
 			}
 		}
 	}
@@ -336,7 +339,8 @@ func (c *Core) Status(now time.Duration) Status {
 		return s
 	}
 	s.Changing = c.change != nil
-	s.Behind, s.Laggard = c.table.Behind(), c.laggard()
+	s.Behind = c.table.Behind()
+	s.Laggard = c.laggard()
 	s.Holders, s.HoldersKnown = c.table.Holders()
 	s.Proposed = maps.Clone(c.proposed)
 	s.Match = map[cluster.PeerID]MemberLog{}

@@ -112,7 +112,8 @@ func (j *journal) take(index uint64, ps []raft.Proposal) ([][]byte, error) {
 	if index <= j.applied {
 		return nil, fmt.Errorf("entry %d after %d", index, j.applied)
 	}
-	j.applied, j.next = index, 0
+	j.applied = index
+	j.next = 0
 	var out [][]byte
 	for _, p := range ps {
 		key := [2]uint64{p.Session, p.Seq}
@@ -160,7 +161,9 @@ func (j *journal) clone() *journal {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	c := newJournal()
-	c.applied, c.ops, c.durable = j.applied, slices.Clone(j.ops), j.durable
+	c.applied = j.applied
+	c.ops = slices.Clone(j.ops)
+	c.durable = j.durable
 	for k, v := range j.results {
 		c.results[k] = v
 	}
@@ -219,7 +222,10 @@ func (j *journal) Restore(index uint64, next func() ([]byte, error)) error {
 		if err != nil {
 			j.mu.Lock()
 			defer j.mu.Unlock()
-			j.applied, j.ops, j.results, j.durable = 0, nil, map[[2]uint64][]byte{}, 0
+			j.applied = 0
+			j.ops = nil
+			j.results = map[[2]uint64][]byte{}
+			j.durable = 0
 			return err
 		}
 		if b == nil {
@@ -236,7 +242,11 @@ func (j *journal) Restore(index uint64, next func() ([]byte, error)) error {
 		fresh.results[[2]uint64{binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint64(b[9:])}] = b[17:]
 	}
 	j.mu.Lock()
-	j.applied, j.ops, j.results, j.low, j.durable = index, fresh.ops, fresh.results, fresh.low, index
+	j.applied = index
+	j.ops = fresh.ops
+	j.results = fresh.results
+	j.low = fresh.low
+	j.durable = index
 	j.mu.Unlock()
 	if j.restored != nil {
 		j.restored()
@@ -299,7 +309,11 @@ func (r *replica) tryStart() error {
 	r.session++
 	port := r.net.Port(r.id)
 	o := r.o
-	o.Self, o.Cluster, o.Transport, o.Machine, o.Session = r.id, "test", port, r.machine, r.session
+	o.Self = r.id
+	o.Cluster = "test"
+	o.Transport = port
+	o.Machine = r.machine
+	o.Session = r.session
 	if o.Dir == "" {
 		o.Disk = disktest.Faulty(r.disk, func(op disktest.Op, name string) error {
 			if r.fail == nil {

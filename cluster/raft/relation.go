@@ -20,7 +20,8 @@ const (
 // Relate compares two stopped logs of one epoch.
 func Relate(a, b *wal.ReadOnly) Relation {
 	logs := NewHistory([]*wal.ReadOnly{a, b}).logs
-	winner, loser := logs[0], logs[1]
+	winner := logs[0]
+	loser := logs[1]
 	end := min(a.Last().Index, b.Last().Index)
 	found := Unproven
 	for at := loser.From(1); at.Index != 0 && at.Index <= end; at = loser.From(at.Index + 1) {

@@ -40,7 +40,8 @@ func (r *repeats) tooSoon(l Outgoing, now func() time.Duration) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	this, last := largeAppend{m.m.GetTerm(), m.m.GetIndex(), now()}, r.last[l.To]
+	this := largeAppend{m.m.GetTerm(), m.m.GetIndex(), now()}
+	last := r.last[l.To]
 	if this.term == last.term && this.index == last.index && this.at-last.at < time.Second {
 		return true
 	}

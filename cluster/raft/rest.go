@@ -93,7 +93,8 @@ func (c *Core) Doze(now time.Duration) {
 			c.tickLibrary()
 		}
 	}
-	c.rest.dozed, c.rest.greeted = now, c.rest.greeted[:0]
+	c.rest.dozed = now
+	c.rest.greeted = c.rest.greeted[:0]
 	c.Tick(now)
 }
 

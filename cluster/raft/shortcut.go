@@ -108,7 +108,9 @@ func (c *Core) sendConditions() {
 	} else if o.committed && (o.releases || !t.releases) {
 		return
 	}
-	o.committed, o.releases, c.shortcut.promised = true, t.releases, o.index
+	o.committed = true
+	o.releases = t.releases
+	c.shortcut.promised = o.index
 	c.out.Send = append(c.out.Send, Outgoing{o.to, t})
 }
 

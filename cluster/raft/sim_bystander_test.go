@@ -59,7 +59,8 @@ func TestSimulationNoticesBrokenLateSyncs(t *testing.T) {
 			for seed := range uint64(60) {
 				var fault string
 				s := newBystanderSim(t, seed)
-				s.Break, s.expect = rule, func(text string) { fault += text }
+				s.Break = rule
+				s.expect = func(text string) { fault += text }
 				s.After(time.Second, s.members)
 				s.Until(*simFor)
 				if strings.Contains(fault, want) {

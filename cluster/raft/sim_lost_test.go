@@ -126,7 +126,9 @@ func (r *simReplica) rejoin() {
 	if err := wal.Discard(r.Disk); err != nil {
 		r.s.failf("replica %d: %v", r.N, err)
 	}
-	r.machine, r.kept, r.Epoch = newJournal(), newJournal(), r.s.epoch
+	r.machine = newJournal()
+	r.kept = newJournal()
+	r.Epoch = r.s.epoch
 	r.Start()
 }
 

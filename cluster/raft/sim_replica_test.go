@@ -40,8 +40,12 @@ func (r *simReplica) Crashed(power bool) {
 }
 
 func (r *simReplica) Started() {
-	r.prep, r.early, r.acked = nil, 0, r.machine.Applied()
-	r.bodies, r.indexes, r.reads = map[uint64]string{}, map[uint64]uint64{}, map[uint64]uint64{}
+	r.prep = nil
+	r.early = 0
+	r.acked = r.machine.Applied()
+	r.bodies = map[uint64]string{}
+	r.indexes = map[uint64]uint64{}
+	r.reads = map[uint64]uint64{}
 	r.After(r.s.Between(0, time.Second), r.propose)
 }
 
@@ -111,7 +115,8 @@ func (r *simReplica) ackPrepared() {
 	if r.prep == nil || r.prep.Index != r.Through+1 || r.acked != r.Through || r.early == r.prep.Index {
 		return
 	}
-	r.early, r.guess = r.prep.Index, rafttest.Bodies(r.prep.Proposals)
+	r.early = r.prep.Index
+	r.guess = rafttest.Bodies(r.prep.Proposals)
 	r.s.counts.Early++
 	r.Core.KernelAckedPrepared(r.Clock(), r.prep.ID)
 }

@@ -152,7 +152,8 @@ func TestRestingLearnerGetsBatches(t *testing.T) {
 			t.Fatal("the learner looks absent")
 		}
 		if m.Match != match {
-			steps, match = steps+1, m.Match
+			steps = steps + 1
+			match = m.Match
 		}
 	}
 	if steps == 0 || steps > 10 {

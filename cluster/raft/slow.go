@@ -57,7 +57,8 @@ func (c *Core) answers(id uint64) bool {
 	at, ok := c.heard[id]
 	limit := electionTicks * Tick
 	if s := c.dormant(id); s != nil {
-		limit, at = restSilence, at+extraSilence(s.standby)
+		limit = restSilence
+		at = at + extraSilence(s.standby)
 	}
 	return ok && c.now-at < latency.Stretch(limit, c.delayOf(c.names[id]))
 }

@@ -56,7 +56,8 @@ func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 	}
 	s.Until(s.Now + time.Second)
 	s.Net.SetConditions(simnet.Conditions{Min: 500 * time.Millisecond, Max: time.Second})
-	before, released := s.Counts, s.counts.Released
+	before := s.Counts
+	released := s.counts.Released
 	last := s.all[len(s.all)-1]
 	token := last.Core.ReadIndex(last.Clock())
 	last.reads[token] = 0

@@ -153,7 +153,8 @@ func (e *servedSnapshot) chunk(n uint64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.n, e.last = n, b
+	e.n = n
+	e.last = b
 	return b, nil
 }
 

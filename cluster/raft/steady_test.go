@@ -27,7 +27,8 @@ func newLoneCore(t *testing.T) *Core {
 
 // A follower is calm only while it hears the leader, so that it times an election in single ticks.
 func TestFollowerIsSteadyWhileItHearsTheLeader(t *testing.T) {
-	c, leader := newLoneCore(t), cluster.PeerID{2}
+	c := newLoneCore(t)
+	leader := cluster.PeerID{2}
 	if c.Steady() {
 		t.Error("calm without a leader")
 	}
@@ -48,7 +49,9 @@ func TestFollowerIsSteadyWhileItHearsTheLeader(t *testing.T) {
 
 // The heartbeat of a round replaces the next plain one for that follower, and no other.
 func TestRoundReplacesHeartbeat(t *testing.T) {
-	c, a, b := newLoneCore(t), cluster.PeerID{2}, cluster.PeerID{3}
+	c := newLoneCore(t)
+	a := cluster.PeerID{2}
+	b := cluster.PeerID{3}
 	c.learn(a, b)
 	for _, step := range []struct {
 		ticks time.Duration
@@ -57,7 +60,8 @@ func TestRoundReplacesHeartbeat(t *testing.T) {
 		sent  bool
 	}{{0, a, nil, true}, {0, a, []byte{1}, true}, {1, a, []byte{2}, true}, {3, a, nil, false}, {3, b, nil, true},
 		{5, a, nil, true}, {7, a, nil, true}} {
-		c.now, c.out = step.ticks*Tick, Effects{}
+		c.now = step.ticks * Tick
+		c.out = Effects{}
 		c.send(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(step.to.Raft()), Context: step.round})
 		sent := slices.ContainsFunc(c.out.Send, func(l Outgoing) bool { return l.To == step.to })
 		if sent != step.sent {

@@ -39,7 +39,8 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 			c.now += electionTicks * Tick
 		}
 		c.send(preVote(c.id, test.from.Raft(), 0))
-		c.now, c.out = c.now+test.after, Effects{}
+		c.now = c.now + test.after
+		c.out = Effects{}
 		if err := c.step(test.from, preVote(test.from.Raft(), c.id, test.index)); err != nil {
 			t.Fatal(err)
 		}

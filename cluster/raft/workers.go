@@ -24,7 +24,8 @@ type compaction struct {
 func (g *Group) compact() {
 	g.applier.push(applyJob{check: true}) // for the next compaction
 	g.core.StateSize(g.size.Load())
-	durable, applied := g.durable.Load(), g.core.applied
+	durable := g.durable.Load()
+	applied := g.core.applied
 	most := min(durable, applied)
 	g.writer.push(writeJob{compact: &compaction{min(most, g.keepFrom(applied)), most, g.core.Conf()}})
 	unflushed := g.log.Weight(durable, entryWeight) - g.log.Weight(max(durable, applied), entryWeight)

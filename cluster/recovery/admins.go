@@ -17,7 +17,9 @@ type loggedRoles struct {
 
 func (l *loggedRoles) add(index uint64, ps []raft.Proposal) {
 	if l.last == 0 {
-		l.tokens, l.admitted, l.demoted = map[state.TokenID]bool{}, map[cluster.PeerID]bool{}, map[cluster.PeerID]bool{}
+		l.tokens = map[state.TokenID]bool{}
+		l.admitted = map[cluster.PeerID]bool{}
+		l.demoted = map[cluster.PeerID]bool{}
 	}
 	l.last = index
 	for _, p := range ps {

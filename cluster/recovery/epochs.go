@@ -117,12 +117,14 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 	members := e.Roster.View()
 	self, others := e.survey(ctx, members)
 	r = admin.Recovery{Peer: self.name, Epoch: e.ID.Epoch.String(), Index: self.tail.Last}
-	r.Unreachable, r.Survivors = []string{}, []admin.Survivor{}
+	r.Unreachable = []string{}
+	r.Survivors = []admin.Survivor{}
 	if !self.tail.Written.IsZero() {
 		r.Written = &self.tail.Written
 	}
 	r.LateSync = e.syncsLate()
-	stay, gone := []cluster.PeerID{self.id}, []cluster.PeerID{}
+	stay := []cluster.PeerID{self.id}
+	gone := []cluster.PeerID{}
 	var givenUp []cluster.PeerID
 	for _, o := range others {
 		if !o.answers && (o.voter || self.logless) { // only the log says who votes
@@ -136,14 +138,16 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 			gone = append(gone, o.id)
 		}
 	}
-	r.Rival, r.Different = e.RecoveredWithout(), e.Histories.names(e.Histories.different())
+	r.Rival = e.RecoveredWithout()
+	r.Different = e.Histories.names(e.Histories.different())
 	r.Restored = e.Histories.restored()
 	if err := e.loss(&r, gone, stay); err != nil {
 		return r, err
 	}
 	r.Refused, r.Next = judge(self, others)
 	if by := e.firstRecovery(ctx); by != "" {
-		r.Refused, r.Next = "the drive was recovered already, and goes on with "+by, cmp.Or(e.Advice(), adviceRejoin)
+		r.Refused = "the drive was recovered already, and goes on with " + by
+		r.Next = cmp.Or(e.Advice(), adviceRejoin)
 	} else if best := newest(self, others); r.Next == adviceRecoverOn(best) {
 		r.Newest = best.name
 	}
@@ -181,7 +185,9 @@ func (e *Epochs) loss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
 		r.Unread = true
 		return nil
 	}
-	r.LostExtents, r.LostBytes, r.Files = only.Extents, int64(only.Blocks)*blockstore.Size, files
+	r.LostExtents = only.Extents
+	r.LostBytes = int64(only.Blocks) * blockstore.Size
+	r.Files = files
 	if err == nil {
 		r.FarState, err = e.Members.Holdings.FarOffer(stay)
 	}
@@ -267,7 +273,8 @@ func (e *Epochs) apart() []peer.OtherEpochPeer {
 // OtherEpochProblems describes the problem of each member of another epoch or history, and the next step. A peer that
 // is held back or read-only already has a message.
 func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
-	own, words := e.ID.Epoch, map[cluster.PeerID]string{}
+	own := e.ID.Epoch
+	words := map[cluster.PeerID]string{}
 	if e.HeldBack() != "" || e.RemovedErr() != nil {
 		return nil
 	}

@@ -92,7 +92,8 @@ func openHistories(e *Epochs) (*Histories, error) {
 			h.others[id] = compared{standing: different}
 		}
 		delete(h.others, e.ID.ID())
-		h.voters, h.spare = note.Voters, note.Spare
+		h.voters = note.Voters
+		h.spare = note.Spare
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.Because("data directory", fault.Permission, err)
 	}
@@ -117,7 +118,8 @@ func (h *Histories) describe(g greeting) []byte {
 		return nil
 	}
 	st := h.e.State.Group.Status()
-	g.end, g.serves = h.own.printAt(st.Last), !st.Leader.IsZero()
+	g.end = h.own.printAt(st.Last)
+	g.serves = !st.Leader.IsZero()
 	return wire.AppendFields(nil, g.fields)
 }
 

@@ -47,7 +47,9 @@ func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejo
 	if err != nil {
 		return r, to, err
 	}
-	r.By, r.To, r.Recovered = by, to.String(), to.Number > e.ID.Epoch.Number
+	r.By = by
+	r.To = to.String()
+	r.Recovered = to.Number > e.ID.Epoch.Number
 	if to.Number < e.ID.Epoch.Number {
 		r.Followers = e.linked()
 	}
@@ -65,7 +67,9 @@ func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejo
 	}
 	r.Different = len(e.Histories.different()) > 0
 	if r.Different { // terms and indexes say nothing then
-		r.Entries, r.More, since = 0, true, time.Time{}
+		r.Entries = 0
+		r.More = true
+		since = time.Time{}
 	}
 	e.Unsent(&r)
 	if !since.IsZero() {

@@ -37,7 +37,8 @@ func (o *otherDrives) choose(prefix string) (to cluster.Epoch, by []string, err 
 		if !slices.Contains(found, a.Epoch.String()) {
 			found = append(found, a.Epoch.String())
 		}
-		to, there = a.Epoch, there || !a.Heard.Before(o.asked)
+		to = a.Epoch
+		there = there || !a.Heard.Before(o.asked)
 		by = append(by, o.name(a.Peer))
 	}
 	if len(found) == 0 {

@@ -226,7 +226,8 @@ func (p *Peer) inspect(s *raft.Survivor, id *identity.Identity, w *request) erro
 	}
 	last, term := s.End()
 	w.Epoch = id.Epoch.Next(max(last.Index, m.Applied()), last.Term, time.Now())
-	w.From, w.Term = max(last.Index, m.Applied())+raft.RecoveryIndexGap, term+1
+	w.From = max(last.Index, m.Applied()) + raft.RecoveryIndexGap
+	w.Term = term + 1
 	return write(p.Data, *w)
 }
 
@@ -267,7 +268,8 @@ func (p *Peer) advance(s *raft.Survivor, id *identity.Identity, w request) (appl
 	if m, close, err = p.open(id); err != nil {
 		return 0, err
 	}
-	applied, durable := m.Applied(), m.Durable()
+	applied = m.Applied()
+	durable := m.Durable()
 	if err := close(); err != nil {
 		return 0, err
 	}
@@ -346,7 +348,8 @@ func promote(m *state.Machine, self cluster.PeerID, from uint64) error {
 
 // enter applies facts from index from on, in a session that the first of them opens.
 func enter(m *state.Machine, from uint64, facts []state.Fact, step func() error) error {
-	session, now := rand.Uint64()|1, time.Now().UnixNano()
+	session := rand.Uint64() | 1
+	now := time.Now().UnixNano()
 	for i, f := range facts {
 		seq := uint64(i) + 1
 		one := raft.Proposal{Session: session, Seq: seq, Low: seq, Time: now, Body: state.Encode(f)}

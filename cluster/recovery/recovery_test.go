@@ -331,7 +331,8 @@ func TestInterruptedRejoin(t *testing.T) {
 // dropped asks for a recovery from p, and checks that the request is dropped and the peer stays in its epoch.
 func (h *home) dropped(p *Peer, epoch cluster.Epoch) {
 	h.Helper()
-	last, said := h.last(), error(nil)
+	last := h.last()
+	said := error(nil)
 	p.Dropped = func(why error) { said = why }
 	if done, err := p.Finish(); done || err != nil {
 		h.Fatal(done, err)

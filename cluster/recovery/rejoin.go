@@ -132,7 +132,8 @@ func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 		return fault.Because("rejoin", fault.Permission, err)
 	}
 	for _, part := range asideParts {
-		from, to := filepath.Join(r.Data, part), filepath.Join(aside, part)
+		from := filepath.Join(r.Data, part)
+		to := filepath.Join(aside, part)
 		if _, err := os.Lstat(to); err == nil {
 			continue // an earlier start moved it
 		}

@@ -50,7 +50,10 @@ func (w *logSummary) Append(b []byte) []byte {
 func (w *logSummary) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	w.tail = raft.Tail{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
-	w.leader, w.logless, w.stateless, w.held = r.String(300), r.Bool(), r.Bool(), r.Bool()
+	w.leader = r.String(300)
+	w.logless = r.Bool()
+	w.stateless = r.Bool()
+	w.held = r.Bool()
 	return r.Err()
 }
 
@@ -91,7 +94,8 @@ func (e *Epochs) survey(ctx context.Context, v cluster.View) (self surveyedMembe
 	self = surveyedMember{id: e.ID.ID(), name: e.Name, answers: true, logSummary: e.own()}
 	for _, p := range v.Peers {
 		if p.ID == self.id {
-			self.name, self.voter = p.Name, p.Voter
+			self.name = p.Name
+			self.voter = p.Voter
 			continue
 		}
 		others = append(others, surveyedMember{id: p.ID, name: p.Name, voter: p.Voter})
@@ -102,7 +106,8 @@ func (e *Epochs) survey(ctx context.Context, v cluster.View) (self surveyedMembe
 			err := e.Net.Call(ctx, o.id, &askLogSummary{}, &o.logSummary)
 			o.answers = err == nil
 			if errors.Is(err, fault.Unsupported) {
-				o.answers, o.tooOld = true, true
+				o.answers = true
+				o.tooOld = true
 			}
 		})
 	}

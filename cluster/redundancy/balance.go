@@ -83,7 +83,8 @@ func (w *world) walked() {
 		w.walk(p)
 		return
 	}
-	w.plan, w.rest = nil, p.Spread()
+	w.plan = nil
+	w.rest = p.Spread()
 	w.r.Rests++
 }
 

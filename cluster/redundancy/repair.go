@@ -223,7 +223,8 @@ func (w *world) unstripe(e *extent) (bytes int64, do func()) {
 		for _, id := range e.location.Peers {
 			w.store(id, -e.each())
 		}
-		e.location, e.written = placement.Location{Data: 1, Peers: picked}, w.time()
+		e.location = placement.Location{Data: 1, Peers: picked}
+		e.written = w.time()
 		for _, id := range picked {
 			w.store(id, e.bytes)
 			w.r.Traffic.Repaired += e.bytes

@@ -60,7 +60,8 @@ func newRisks(c Config) *risks {
 	if each < 1 {
 		// The more stripes there are, the more probable it is that one of them is on exactly the peers that fail
 		// together.
-		r.k, r.extents = int(c.Layout.Data), math.Ceil(data/(float64(striping.Room(c.Layout))*blockstore.Size))
+		r.k = int(c.Layout.Data)
+		r.extents = math.Ceil(data / (float64(striping.Room(c.Layout)) * blockstore.Size))
 	}
 	return r
 }
@@ -158,7 +159,8 @@ func (l *life) pass(now, until float64) {
 		}
 		work := l.masses[mask] * float64(lacks) * l.restore
 		done := min(1, (step-now)/max(work, math.SmallestNonzeroFloat64))
-		before, part := l.critical(), l.masses[mask]*done
+		before := l.critical()
+		part := l.masses[mask] * done
 		l.masses[mask] -= part
 		if done == 1 {
 			delete(l.masses, mask)

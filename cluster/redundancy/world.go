@@ -382,10 +382,13 @@ func (w *world) counting() (n int) {
 
 func (w *world) result() Result {
 	r := w.r
-	r.Peers, r.Extents, r.Least = len(w.members.Peers), len(w.extents), 1
+	r.Peers = len(w.members.Peers)
+	r.Extents = len(w.extents)
+	r.Least = 1
 	for _, p := range w.members.Peers {
 		fill := float64(p.Stored) / float64(p.Capacity)
-		r.Least, r.Most = min(r.Least, fill), max(r.Most, fill)
+		r.Least = min(r.Least, fill)
+		r.Most = max(r.Most, fill)
 		r.Mean += fill / float64(len(w.members.Peers))
 	}
 	return r

@@ -302,7 +302,8 @@ func (r *Roster) View() cluster.View {
 		case !known:
 			p.Seen = cluster.Suspect
 		}
-		p.Reserve, p.Allowance = max(h.Reserve, p.Capacity/100), h.Allowance
+		p.Reserve = max(h.Reserve, p.Capacity/100)
+		p.Allowance = h.Allowance
 		if m.NoStore {
 			p.Capacity = 0
 			p.Reserve = 0
@@ -320,7 +321,8 @@ func (r *Roster) Replicas() (bad, damaged uint64) {
 	defer r.mu.Unlock()
 	for id, m := range r.members {
 		if h := r.hints[id]; !m.NoStore || h.Seen != cluster.Dead {
-			bad, damaged = bad+h.Bad, damaged+h.Damaged
+			bad = bad + h.Bad
+			damaged = damaged + h.Damaged
 		}
 	}
 	return bad, damaged

@@ -100,7 +100,8 @@ func (w *Watch) Run(ctx context.Context) error {
 		case <-tick.C:
 		}
 		doubt := j.verdict != Well || j.busy
-		log, blocks := w.parts[0].look(doubt), w.parts[1].look(doubt)
+		log := w.parts[0].look(doubt)
+		blocks := w.parts[1].look(doubt)
 		looks := max(log, blocks)
 		now := j.look(looks, w.age(looks), w.age(max(w.parts[0].still, w.parts[1].still)))
 		w.logLate.Store(log > 0 && (now == Stalled || j.behind))
@@ -252,7 +253,8 @@ func (p *part) run(ctx context.Context) {
 func (p *part) look(doubt bool) int {
 	p.age++
 	if n := p.returned.Load(); n != p.seen {
-		p.seen, p.age = n, 0
+		p.seen = n
+		p.age = 0
 	}
 	p.still = min(p.still+1, p.age)
 	if p.age > 0 {

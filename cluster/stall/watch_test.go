@@ -92,7 +92,8 @@ func start(t *testing.T, n int, at uint32) *peers {
 	for i := range n {
 		id := cluster.PeerID{byte(i), 1}
 		all = append(all, cluster.Peer{Member: cluster.Member{ID: id}})
-		c.logs, c.blocks = append(c.logs, &drive{}), append(c.blocks, &drive{})
+		c.logs = append(c.logs, &drive{})
+		c.blocks = append(c.blocks, &drive{})
 		c.watches = append(c.watches, New(Options{Log: c.logs[i], Blocks: c.blocks[i], Levels: c, Net: c,
 			Delay: func(cluster.PeerID) time.Duration { return time.Duration(c.delay.Load()) },
 			View:  func() cluster.View { return cluster.View{Self: id, Peers: all} }}))
@@ -108,11 +109,13 @@ func start(t *testing.T, n int, at uint32) *peers {
 
 // verdicts lets time pass, and returns the changes of a peer's verdict with their times.
 func (c *peers) verdicts(peer int, length time.Duration) (list []Verdict, at []time.Duration) {
-	began, end := time.Now(), time.After(length)
+	began := time.Now()
+	end := time.After(length)
 	for {
 		select {
 		case <-c.watches[peer].Changed():
-			list, at = append(list, c.watches[peer].Verdict()), append(at, time.Since(began))
+			list = append(list, c.watches[peer].Verdict())
+			at = append(at, time.Since(began))
 		case <-end:
 			return list, at
 		}
@@ -123,7 +126,8 @@ func (c *peers) verdicts(peer int, length time.Duration) (list []Verdict, at []t
 func TestBusyDiskIsWellUntilItStops(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		c := start(t, 3, level.Safety)
-		d, w := c.logs[0], c.watches[0]
+		d := c.logs[0]
+		w := c.watches[0]
 		d.change(func() { d.works = time.Now().Add(time.Minute) })
 		d.hang(2 * time.Minute)
 		if list, _ := c.verdicts(0, time.Minute); len(list) > 0 || !w.Busy() || !w.LogStalled() {

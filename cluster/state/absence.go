@@ -81,7 +81,8 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 		case now >= level.Programs && (next.Since == 0 || f.Planned):
 			next.Index = a.c.Index
 		}
-		next.Since, next.Planned = f.Since, f.Planned
+		next.Since = f.Since
+		next.Planned = f.Planned
 	}
 	if f.Mask&SetUntil != 0 {
 		next.Until = f.Until

@@ -169,7 +169,9 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 		opErr = fault.New("apply", fault.Busy, "entry %d is full", e.index)
 	}
 	if opErr != nil {
-		o, changes, e.showsEarlier = newOverlay(e.tx), nil, true
+		o = newOverlay(e.tx)
+		changes = nil
+		e.showsEarlier = true
 	}
 	if len(changes) == 0 {
 		e.showsEarlier = true // the result describes changes of earlier entries
@@ -183,7 +185,8 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	e.writes += len(o.writes)
 	e.keys = append(e.keys, o.sorted()...)
 	for _, ch := range changes {
-		ch.Session, ch.Seq = p.Session, p.Seq
+		ch.Session = p.Session
+		ch.Seq = p.Seq
 		e.changes = append(e.changes, ch)
 	}
 	return result, o.flush()

@@ -122,7 +122,8 @@ func (a *factApplier) admit(f AdmitWithKey) ([]byte, error) {
 		return nil, err
 	}
 	if known && old.State != cluster.Lost {
-		f.Member.Zone, f.Member.Capacity = old.Zone, old.Capacity
+		f.Member.Zone = old.Zone
+		f.Member.Capacity = old.Capacity
 		return a.save(f.Member, old)
 	}
 	role, err := a.useToken(f.Token)
@@ -171,7 +172,8 @@ func (a *factApplier) join(m cluster.Member, role cluster.Role) ([]byte, error) 
 	if len(all) >= membersMax {
 		return nil, fault.New("admit", fault.Quota, "%d members", len(all))
 	}
-	m.State, m.Joined = cluster.Alive, a.c.Index
+	m.State = cluster.Alive
+	m.Joined = a.c.Index
 	b, err := a.save(m, cluster.Member{State: m.State, Joined: m.Joined, Key: m.Key, Role: role})
 	if err == nil {
 		now, err := DecodeMember(b)
@@ -187,8 +189,13 @@ func (a *factApplier) save(m, old cluster.Member) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.Name, m.Key, m.State, m.Joined, m.Role = name, old.Key, old.State, old.Joined, old.Role
-	a.changed.Members, a.changed.NonAdmin = true, a.changed.NonAdmin || m.Role != cluster.Admin
+	m.Name = name
+	m.Key = old.Key
+	m.State = old.State
+	m.Joined = old.Joined
+	m.Role = old.Role
+	a.changed.Members = true
+	a.changed.NonAdmin = a.changed.NonAdmin || m.Role != cluster.Admin
 	b := AppendMember(nil, m)
 	return b, a.tx.Set(memberKey(m.ID), b)
 }
@@ -229,7 +236,8 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 		m.Name = f.Name
 	}
 	if f.Mask&SetAddr != 0 {
-		m.Addr, m.Others = f.Addr, f.Others
+		m.Addr = f.Addr
+		m.Others = f.Others
 	}
 	if f.Mask&SetZone != 0 {
 		m.Zone = f.Zone
@@ -291,7 +299,8 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 	if err := a.checkNotLastAdmin(m); err != nil {
 		return err
 	}
-	a.changed.Members, a.changed.Removed = true, &m
+	a.changed.Members = true
+	a.changed.Removed = &m
 	if err := a.tx.Delete(memberKey(f.ID)); err != nil {
 		return err
 	}

@@ -104,13 +104,18 @@ func (a *factApplier) setBackup(f SetBackup) error {
 		}
 		b.Every = f.Every
 	case BackupGood:
-		b.Good, b.Took, b.Files, b.Bytes = f.Good, f.Took, f.Files, f.Bytes
+		b.Good = f.Good
+		b.Took = f.Took
+		b.Files = f.Files
+		b.Bytes = f.Bytes
 		b.Failed = 0
 		b.Failures = 0
 		b.Cause = ""
 		b.Reminded = false
 	case BackupFailed:
-		b.Failed, b.Failures, b.Cause = f.Failed, b.Failures+1, f.Cause
+		b.Failed = f.Failed
+		b.Failures = b.Failures + 1
+		b.Cause = f.Cause
 	case BackupReminded:
 		if b.Reminded || b.Good != f.Good {
 			return fault.New("backup", fault.Conflict, "%x needs no reminder", f.ID)

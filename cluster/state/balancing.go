@@ -54,13 +54,15 @@ func (a *factApplier) setBalancing(f SetBalancing) error {
 		return err
 	}
 	if f.Mask&SetRun != 0 {
-		held, wanted := next.Held, next.Wanted && f.Began == next.Began
+		held := next.Held
+		wanted := next.Wanted && f.Began == next.Began
 		next = f.Balancing
 		next.Held = held
 		next.Wanted = wanted
 	}
 	if f.Mask&SetWanted != 0 {
-		next.Held, next.Wanted = f.Held, f.Wanted
+		next.Held = f.Held
+		next.Wanted = f.Wanted
 	}
 	return a.tx.Set(balancingKey, wire.AppendFields(nil, next.fields))
 }

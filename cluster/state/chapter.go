@@ -40,7 +40,9 @@ func (c Chapter) Next(index uint64, ps []raft.Proposal) Chapter {
 	if c.First == 0 && !slices.ContainsFunc(ps, beginsChapters) {
 		return c
 	}
-	c.Last, c.LastPrint, c.Ended = index, raft.Fingerprint(ps), ps[0].Time
+	c.Last = index
+	c.LastPrint = raft.Fingerprint(ps)
+	c.Ended = ps[0].Time
 	b := make([]byte, 0, 24)
 	for _, n := range [...]uint64{c.LastSum, c.Last, c.LastPrint} {
 		b = binary.BigEndian.AppendUint64(b, n)
@@ -49,7 +51,9 @@ func (c Chapter) Next(index uint64, ps []raft.Proposal) Chapter {
 	c.LastSum = binary.BigEndian.Uint64(sum[:])
 	opens := func(p raft.Proposal) bool { return isOpenSession(p.Body) || isSetLevel(p.Body) }
 	if c.Ended-c.Began >= int64(chapterTime) || slices.ContainsFunc(ps, opens) {
-		c.First, c.FirstSum, c.Began = c.Last, c.LastSum, c.Ended
+		c.First = c.Last
+		c.FirstSum = c.LastSum
+		c.Began = c.Ended
 	}
 	return c
 }

@@ -51,7 +51,8 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 	members := &fixedMembers{level.First, "host-b runs an older dfs"}
 	l.openIn(members)
 	l.wantLevel(level.First)
-	op, up := []byte{TagMeta, 'n', 'x'}, Encode(SetLevel{Level: level.Newest})
+	op := []byte{TagMeta, 'n', 'x'}
+	up := Encode(SetLevel{Level: level.Newest})
 	for _, body := range [][]byte{op, up} {
 		err := l.m.Admits(body)
 		says := err != nil && strings.Contains(err.Error(), "host-b runs an older dfs") && fault.NextStep(err) != ""

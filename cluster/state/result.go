@@ -20,9 +20,11 @@ func EncodeResult(payload []byte, err error) []byte {
 	if err == nil {
 		return append([]byte{0}, payload...)
 	}
-	op, detail := "apply", err.Error()
+	op := "apply"
+	detail := err.Error()
 	if f, ok := errors.AsType[*fault.Error](err); ok {
-		op, detail = f.Op, f.Detail
+		op = f.Op
+		detail = f.Detail
 		if f.Err != nil {
 			if detail != "" {
 				detail += ": "

@@ -8,7 +8,8 @@ import (
 )
 
 func TestADeadUserDeclaresItsReturn(t *testing.T) {
-	l, user := ranked(t), member(2, "").ID
+	l := ranked(t)
+	user := member(2, "").ID
 	back := SetMember{ID: user, Mask: SetState, State: cluster.Alive}
 	l.ok(fact(1, 7, SetMember{ID: user, Mask: SetState, State: cluster.Dead}))
 	l.want([]string{"permission denied"}, fact(2, 2, back)) // as in the logs of earlier versions

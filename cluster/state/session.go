@@ -133,7 +133,8 @@ func endedKey(index, session uint64) []byte {
 func (v View) SessionEnd(session uint64) (index uint64, silent bool, err error) {
 	err = v.r.Scan([]byte{TagFacts, 'e'}, nil, func(k, value []byte) bool {
 		if len(k) == 18 && binary.BigEndian.Uint64(k[10:]) == session {
-			index, silent = binary.BigEndian.Uint64(k[2:]), len(value) > 0
+			index = binary.BigEndian.Uint64(k[2:])
+			silent = len(value) > 0
 		}
 		return index == 0
 	})

@@ -93,14 +93,18 @@ func decodeChunk(b []byte) (c chunk, err error) {
 		return c, fault.New("state restore", fault.Corrupt, "a chunk does not match its sum")
 	}
 	d := wire.NewReader(b[4:])
-	c.index, c.number, c.last = d.Uint(), d.Uint(), d.Bool()
+	c.index = d.Uint()
+	c.number = d.Uint()
+	c.last = d.Bool()
 	n := d.Count(ChunkBytes)
 	for range n {
-		k, v := d.Bytes(keyMax), d.Bytes(valueMax)
+		k := d.Bytes(keyMax)
+		v := d.Bytes(valueMax)
 		if d.Err() == nil && len(k) == 0 {
 			return c, fault.New("state restore", fault.Invalid, "an empty key")
 		}
-		c.keys, c.values = append(c.keys, k), append(c.values, v)
+		c.keys = append(c.keys, k)
+		c.values = append(c.values, v)
 	}
 	return c, d.Done()
 }

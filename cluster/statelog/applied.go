@@ -69,7 +69,8 @@ func (r *Applied) Index() uint64 {
 func (r *Applied) Wait(ctx context.Context, index uint64) error {
 	for {
 		r.mu.Lock()
-		at, next := r.at, r.next.C()
+		at := r.at
+		next := r.next.C()
 		r.mu.Unlock()
 		if at >= index {
 			return nil

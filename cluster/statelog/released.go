@@ -52,7 +52,8 @@ func (g *Releases) WaitUpTo(ctx context.Context, index uint64) error {
 func (g *Releases) wait(ctx context.Context, enough func(lease.Seen) bool) error {
 	for {
 		g.mu.Lock()
-		has, next := enough(g.seen), g.next.C()
+		has := enough(g.seen)
+		next := g.next.C()
 		g.mu.Unlock()
 		if has {
 			return nil

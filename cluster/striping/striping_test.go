@@ -55,8 +55,10 @@ func TestCollector(t *testing.T) {
 	var loads []Load[int]
 	sizes, shapes := map[int]uint32{}, map[int]placement.Layout{}
 	for i := range 20_000 {
-		w, n := layouts[rng.IntN(len(layouts))], 1+rng.Uint32N(1+uint32(i%3)*4000)
-		sizes[i], shapes[i] = n, Shape(w)
+		w := layouts[rng.IntN(len(layouts))]
+		n := 1 + rng.Uint32N(1+uint32(i%3)*4000)
+		sizes[i] = n
+		shapes[i] = Shape(w)
 		if full, any := p.Put(w, n, i); any {
 			if room := Room(w); full.Blocks+n <= room && len(full.Pieces) < MaxPieces {
 				t.Fatalf("%d blocks are full, with %d for %d", full.Blocks, room, n)

@@ -17,7 +17,8 @@ func (d *diary) Wake()                 { *d = append(*d, "wake") }
 func TestSleepIsNoticedOnWindows(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var told diary
-	ended, number := make(chan error), lastWatcher.Load()+1
+	ended := make(chan error)
+	number := lastWatcher.Load() + 1
 	go func() { ended <- Watch(ctx, &told) }()
 	for _, ok := watchers.Load(number); !ok; _, ok = watchers.Load(number) {
 		select {

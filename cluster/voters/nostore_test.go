@@ -37,9 +37,11 @@ func TestMembersThatStoreNothing(t *testing.T) {
 			case 'u':
 				p.Role = cluster.User
 			case 'S':
-				p.Seen, absent = cluster.Dead, append(absent, p.ID)
+				p.Seen = cluster.Dead
+				absent = append(absent, p.ID)
 			}
-			peers, st.Match[p.ID] = append(peers, p), raft.MemberLog{Recent: p.Seen == cluster.Alive}
+			peers = append(peers, p)
+			st.Match[p.ID] = raft.MemberLog{Recent: p.Seen == cluster.Alive}
 		}
 		if voters, _ := plan(peers, st, absent, nil); !Same(voters, pids(c.want...)) {
 			t.Errorf("%s: %v vote", c.name, voters)

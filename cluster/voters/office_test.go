@@ -95,12 +95,14 @@ func TestSpreadingTakesNoVoteFromAServer(t *testing.T) {
 			p := &l.Peers[i]
 			p.Zone, p.Host = fmt.Sprint(rng.IntN(3)), fmt.Sprint(rng.IntN(n))
 			if rng.IntN(2) == 0 {
-				p.Vote, servers = cluster.VoteYes, append(servers, p.ID)
+				p.Vote = cluster.VoteYes
+				servers = append(servers, p.ID)
 			}
 		}
 		seen := [][]cluster.PeerID{l.Log.Voters}
 		for range 30 {
-			l.Now, l.Log.Self = l.Now.Add(time.Minute), l.Log.Voters[rng.IntN(count)]
+			l.Now = l.Now.Add(time.Minute)
+			l.Log.Self = l.Log.Voters[rng.IntN(count)]
 			next, _ := l.Look(l.Situation)
 			if Same(next, l.Log.Voters) {
 				continue
@@ -108,7 +110,8 @@ func TestSpreadingTakesNoVoteFromAServer(t *testing.T) {
 			if len(next) != count || slices.ContainsFunc(seen, func(v []cluster.PeerID) bool { return Same(v, next) }) {
 				t.Fatalf("seed %d: %v after %v", seed, next, seen)
 			}
-			l.Log.Voters, seen = next, append(seen, next)
+			l.Log.Voters = next
+			seen = append(seen, next)
 		}
 		if len(without(l.Log.Voters, servers...)) != max(0, count-len(servers)) {
 			t.Fatalf("seed %d: %v vote, and the servers are %v", seed, l.Log.Voters, servers)

@@ -115,7 +115,8 @@ func TestChoiceOfVoters(t *testing.T) {
 			if slices.Contains(c.lost, n) {
 				p.State = cluster.Lost
 			}
-			peers, st.Match[pid(n)] = append([]cluster.Peer{p}, peers...), m
+			peers = append([]cluster.Peer{p}, peers...)
+			st.Match[pid(n)] = m
 		}
 		voters, learners := plan(peers, st, pids(c.away...), nil)
 		if !Same(voters, pids(c.want...)) {

@@ -19,14 +19,16 @@ func homeOf(members string, votes ...byte) Situation {
 		kind := unicode.ToLower(letter)
 		p := cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1)), Name: "m" + string(rune('1'+i)),
 			Joined: uint64(i), NoStore: kind == 'w' || kind == 'l'}}
-		p.Vote, p.Voter = cluster.Vote(strings.IndexRune("aysnlwu", kind)%4), slices.Contains(s.Log.Voters, p.ID)
+		p.Vote = cluster.Vote(strings.IndexRune("aysnlwu", kind) % 4)
+		p.Voter = slices.Contains(s.Log.Voters, p.ID)
 		if kind == 'u' {
 			p.Role = cluster.User
 		}
 		if kind != letter {
 			p.Seen = cluster.Dead
 		}
-		s.Peers, s.Log.Match[p.ID] = append(s.Peers, p), raft.MemberLog{Match: 10, Recent: kind == letter}
+		s.Peers = append(s.Peers, p)
+		s.Log.Match[p.ID] = raft.MemberLog{Match: 10, Recent: kind == letter}
 	}
 	return s
 }
@@ -55,7 +57,8 @@ func TestVoteSettings(t *testing.T) {
 		{name: "silence gives a spare no vote", members: "aaAs", votes: []byte{1, 2, 3}, want: []byte{1, 2, 3}},
 	} {
 		s := homeOf(c.members, c.votes...)
-		s.Away, s.Left = pids(c.away...), c.left
+		s.Away = pids(c.away...)
+		s.Left = c.left
 		voters, learners := new(Watch).Look(s)
 		if !Same(voters, pids(c.want...)) || len(voters)+len(learners) != len(s.Peers) {
 			t.Errorf("%s: %v vote, and %v learn", c.name, voters, learners)

@@ -18,7 +18,8 @@ func (c crowding) less(o crowding) bool { return slices.Compare(c[:], o[:]) < 0 
 
 // crowdingOf measures voters. A peer that names no machine is alone on its own.
 func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowding) {
-	zones, hosts := map[string]int{}, map[string]int{}
+	zones := map[string]int{}
+	hosts := map[string]int{}
 	largest := 1
 	for i := range peers {
 		p := &peers[i]
@@ -43,7 +44,8 @@ func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowding) {
 // best returns the first of the choices that leave the voters least crowded, or -1 if there is no choice. with returns
 // the voters for one of them.
 func best(peers []cluster.Peer, choices []cluster.PeerID, with func(cluster.PeerID) []cluster.PeerID) int {
-	at, least := -1, crowding{}
+	at := -1
+	least := crowding{}
 	for i, id := range choices {
 		if c := crowdingOf(peers, with(id)); at < 0 || c.less(least) {
 			at = i
@@ -106,7 +108,8 @@ func promote(peers []cluster.Peer, voters, able []cluster.PeerID, leader cluster
 // swap moves one vote to one of the candidates, if that spreads the voters better. The leader keeps its vote. Each swap
 // lowers the crowding, which depends on facts alone. So swaps come to an end, whoever leads.
 func swap(peers []cluster.Peer, voters, candidates []cluster.PeerID, leader cluster.PeerID) []cluster.PeerID {
-	result, least := voters, crowdingOf(peers, voters)
+	result := voters
+	least := crowdingOf(peers, voters)
 	for _, out := range slices.Backward(without(voters, leader)) {
 		next, ok := addBest(peers, without(voters, out), without(candidates, out))
 		if c := crowdingOf(peers, next); ok && c.less(least) {

@@ -34,7 +34,8 @@ func newLeader(members string, self byte, votes ...byte) *leader {
 }
 
 func (l *leader) see(n byte, as cluster.State) {
-	l.Peers[n-1].Seen, l.Log.Match[pid(n)] = as, raft.MemberLog{Recent: as == cluster.Alive}
+	l.Peers[n-1].Seen = as
+	l.Log.Match[pid(n)] = raft.MemberLog{Recent: as == cluster.Alive}
 }
 
 // pass lets time pass, in ten looks.
@@ -139,7 +140,8 @@ func TestSpreadingComesToRest(t *testing.T) {
 		count := cluster.VotersFor(n)
 		l := newLeader(members, 1, []byte{1, 2, 3, 4, 5}[:count]...)
 		for step := range 30 {
-			l.Now, l.Log.Self = l.Now.Add(time.Minute), l.Log.Voters[rng.IntN(count)]
+			l.Now = l.Now.Add(time.Minute)
+			l.Log.Self = l.Log.Voters[rng.IntN(count)]
 			next, _ := l.Look(l.Situation)
 			if moved := len(without(next, l.Log.Voters...)); len(next) != count || moved > 1 ||
 				(moved > 0 && step > 5) ||
@@ -148,7 +150,8 @@ func TestSpreadingComesToRest(t *testing.T) {
 			}
 			l.Log.Voters = next
 		}
-		places, votes := 0, map[string]int{}
+		places := 0
+		votes := map[string]int{}
 		for _, size := range sizes {
 			places += min(size, count/2)
 		}

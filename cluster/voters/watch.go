@@ -48,7 +48,8 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 		w.away = nil
 		w.well = nil
 	}
-	away, well := map[cluster.PeerID]time.Time{}, map[cluster.PeerID]time.Time{}
+	away := map[cluster.PeerID]time.Time{}
+	well := map[cluster.PeerID]time.Time{}
 	unreliable := map[cluster.PeerID]bool{}
 	lasted := func(old, next map[cluster.PeerID]time.Time, id cluster.PeerID) time.Duration {
 		since, known := old[id]
@@ -69,10 +70,12 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 		switch {
 		case p.Stalled || (p.Seen == cluster.Dead && !s.Log.Match[p.ID].Recent):
 			if slices.Contains(s.Log.Voters, p.ID) && lasted(w.away, away, p.ID) >= s.Grace {
-				absent, unreliable[p.ID] = append(absent, p.ID), true
+				absent = append(absent, p.ID)
+				unreliable[p.ID] = true
 			}
 		case s.Well(p) && lasted(w.well, well, p.ID) >= needs:
-			steady, unreliable[p.ID] = append(steady, p.ID), false
+			steady = append(steady, p.ID)
+			unreliable[p.ID] = false
 		}
 	}
 	w.away = away

@@ -114,7 +114,8 @@ func (f *Fake) SetLayout(_ context.Context, path, text string) (admin.Layout, er
 	if text != "copies=3" {
 		return admin.Layout{}, fault.New("layout set", fault.Invalid, "%q: known is copies=3", text)
 	}
-	f.layout.Copies, f.layout.Text = 3, "copies=3,policy=balanced,unit=4M"
+	f.layout.Copies = 3
+	f.layout.Text = "copies=3,policy=balanced,unit=4M"
 	return f.layout, nil
 }
 
@@ -302,7 +303,8 @@ func (f *Fake) Recover(_ context.Context, yes bool) (admin.Recovery, error) {
 	}
 	r.Begun = yes && r.Refused == ""
 	if r.Begun {
-		f.status.Cluster.Epoch, f.status.Cluster.Leader = "1-abcdefgh", f.status.Self.ID
+		f.status.Cluster.Epoch = "1-abcdefgh"
+		f.status.Cluster.Leader = f.status.Self.ID
 	}
 	return r, nil
 }

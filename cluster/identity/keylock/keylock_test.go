@@ -15,7 +15,8 @@ var cheap = Cost{Passes: 1, KiB: 8, Threads: 1}
 
 // Each way opens the slots, whether its secret ends with a line break or not, and no other secret does.
 func TestEachWayOpens(t *testing.T) {
-	k, now := NewKey(), time.Now()
+	k := NewKey()
+	now := time.Now()
 	var s Slots
 	s = s.With(k, Passphrase, []byte("first"), cheap, now)
 	s = s.With(k, KeyFile, []byte{0, 1, 2, '\r', '\n', 3}, cheap, now)
@@ -41,7 +42,8 @@ func TestEachWayOpens(t *testing.T) {
 }
 
 func TestFilesAreBoundToNameAndKey(t *testing.T) {
-	k, plain := NewKey(), []byte("contents")
+	k := NewKey()
+	plain := []byte("contents")
 	sealed := k.Seal("a", plain)
 	if got, err := k.Open("a", sealed); err != nil || !bytes.Equal(got, plain) {
 		t.Fatalf("%q, %v", got, err)

@@ -54,7 +54,8 @@ func (r *Replica) batchOf(w *raft.Write) wal.Batch {
 
 // checkUnsynced checks that nothing counts on entries which a power cut could take from this replica now.
 func (r *Replica) checkUnsynced(e raft.Effects) {
-	c, first := r.c, r.log.FirstUnsynced()
+	c := r.c
+	first := r.log.FirstUnsynced()
 	if first == wal.AllSynced {
 		return
 	}

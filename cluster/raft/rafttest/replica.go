@@ -117,12 +117,18 @@ func (r *Replica) Start() {
 	c := r.c
 	r.era++
 	r.Session++
-	r.writes, r.jobs, r.busy, r.lost, r.wake, r.term = nil, nil, false, false, 0, 0
+	r.writes = nil
+	r.jobs = nil
+	r.busy = false
+	r.lost = false
+	r.wake = 0
+	r.term = 0
 	log, err := r.OpenLog()
 	if !r.ok("open", err) {
 		return
 	}
-	r.log, r.hard = log, log.Hard()
+	r.log = log
+	r.hard = log.Hard()
 	if r.N == 0 && r.Epoch == 0 && log.Last() == 0 {
 		entry, conf := raft.Bootstrap(r.ID)
 		r.save(wal.Batch{

@@ -130,7 +130,8 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 		if err := l.Save(next); err != nil {
 			return false, err
 		}
-		promised, term = append(promised, next.Entries...), term+1
+		promised = append(promised, next.Entries...)
+		term = term + 1
 	}
 	return false, nil
 }

@@ -150,7 +150,8 @@ func appendEntry(b []byte, e Entry) []byte {
 
 // appendSecret is appendEntry with encrypted data.
 func appendSecret(b []byte, e Entry, c *crypt.Local) []byte {
-	start, data := len(b), e.Data
+	start := len(b)
+	data := e.Data
 	e.Data = nil
 	b = appendEntry(b, e)
 	return c.Seal(b, data, secretPlace(b[start:]))

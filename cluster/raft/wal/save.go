@@ -102,9 +102,12 @@ func (l *Log) addEntries(entries []Entry) error {
 				return err
 			}
 		}
-		k, size, payload := kindEntry, len(e.Data)+24, func(p []byte) []byte { return appendEntry(p, e) }
+		k := kindEntry
+		size := len(e.Data) + 24
+		payload := func(p []byte) []byte { return appendEntry(p, e) }
 		if e.Kind == l.o.Secret && len(e.Data) > 0 && l.o.Cipher.On() {
-			k, size = kindSecret, size+crypt.LocalExtra
+			k = kindSecret
+			size = size + crypt.LocalExtra
 			payload = func(p []byte) []byte { return appendSecret(p, e, l.o.Cipher) }
 		}
 		seg, off, err := l.put(k, size, payload)
@@ -254,7 +257,10 @@ func (l *Log) reset(base Mark) error {
 		return err
 	}
 	l.mu.Lock()
-	l.base, l.slots, l.firstCached, l.cachedBytes = base, nil, 0, 0
+	l.base = base
+	l.slots = nil
+	l.firstCached = 0
+	l.cachedBytes = 0
 	l.mu.Unlock()
 	l.segs = l.segs[len(old):]
 	return l.remove(old)

@@ -177,7 +177,10 @@ func powerCuts(t *testing.T, seed uint64) error {
 					return fmt.Errorf("hard %v, promised %v; conf %v, promised %v", l.Hard(), hard, l.Conf().Index,
 						conf.Index)
 				}
-				log, hard, conf, term = got, l.Hard(), l.Conf(), max(term, l.Hard().Term)+1
+				log = got
+				hard = l.Hard()
+				conf = l.Conf()
+				term = max(term, l.Hard().Term) + 1
 			}
 		}
 		for err == nil && left > -1 {
@@ -220,10 +223,12 @@ func powerCuts(t *testing.T, seed uint64) error {
 				err = l.Save(b)
 				if err != nil {
 					// Either state is valid; the next open shows which one it is.
-					log, base = nil, Mark{}
+					log = nil
+					base = Mark{}
 					break
 				}
-				base, log = *b.Base, slices.Clone(b.Entries)
+				base = *b.Base
+				log = slices.Clone(b.Entries)
 			} else if err = l.Save(b); err == nil {
 				log = append(log, b.Entries...)
 			}
