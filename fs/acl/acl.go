@@ -160,7 +160,8 @@ func (a ACL) Inherit(mode uint32) (ACL, uint32) {
 // ForGroup returns a list in which only the mask limits the owning group. Named users and groups lose the rights that
 // the present mask withholds, so that they gain nothing from a wider one.
 func (a ACL) ForGroup() ACL {
-	b, mask := slices.Clone(a), uint16(a.Mode()>>3&7)
+	b := slices.Clone(a)
+	mask := uint16(a.Mode() >> 3 & 7)
 	for i, e := range b {
 		switch e.Tag {
 		case User, Group:

@@ -33,7 +33,10 @@ func TestReadBack(t *testing.T) {
 }
 
 func TestUnsoundLists(t *testing.T) {
-	u, g, o, m := entry(acl.UserObj, 7), entry(acl.GroupObj, 7), entry(acl.Other, 7), entry(acl.Mask, 7)
+	u := entry(acl.UserObj, 7)
+	g := entry(acl.GroupObj, 7)
+	o := entry(acl.Other, 7)
+	m := entry(acl.Mask, 7)
 	for name, a := range map[string]acl.ACL{
 		"empty":             {},
 		"no owner":          {g, o},

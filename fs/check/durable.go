@@ -225,7 +225,8 @@ func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) 
 	if e.Inline != "" {
 		return d.inlineSafe(ctx, i.Layout), nil
 	}
-	has, peers := make([]bool, 0, 8), make([]byte, 0, 256)
+	has := make([]bool, 0, 8)
+	peers := make([]byte, 0, 256)
 	for k, id := range e.Location.Peers {
 		away := false
 		if list := d.missed[id]; list != nil && !e.Location.Striped() { // shards are on disk before a file names them
@@ -265,7 +266,8 @@ func matters(j *placement.Judge, id cluster.PeerID) bool {
 // confirms reports whether the peer at place k of e's location has its replica or shard. It asks only peers that have
 // bad or unverified replicas, or that have not checked their stores since they started.
 func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool {
-	id, span := e.Location.Peers[k], e.Span
+	id := e.Location.Peers[k]
+	span := e.Span
 	h := d.hints[id]
 	if d.Upkeep.Pool.Awaits(span.Extent, id) {
 		if h.Seen != cluster.Dead && !slices.Contains(d.hurried, id) {

@@ -35,7 +35,8 @@ func (d *durability) wholeDrive(ctx context.Context, root meta.Inode) (bool, err
 		return nil
 	}
 	err = d.v.EachMap(func(i *meta.Inode) error {
-		file, earlier = i, i.Ino.IsShadow() || (i.InTrash() && i.Type == meta.File && trash.Blocks > 0)
+		file = i
+		earlier = i.Ino.IsShadow() || (i.InTrash() && i.Type == meta.File && trash.Blocks > 0)
 		switch {
 		case earlier && !history, !earlier && i.Nlink == 0:
 			file = nil

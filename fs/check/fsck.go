@@ -122,9 +122,12 @@ func (f *fsck) skipDead() {
 }
 
 func (f *fsck) report() {
-	f.out.Checked, f.out.Total = f.done.Load(), f.total.Load()
+	f.out.Checked = f.done.Load()
+	f.out.Total = f.total.Load()
 	f.send(f.out)
-	f.out.Damaged, f.out.Continues, f.outBytes = nil, false, 0
+	f.out.Damaged = nil
+	f.out.Continues = false
+	f.outBytes = 0
 }
 
 // add adds the pieces of a file to the batch, and checks the batch whenever it is full.
@@ -170,7 +173,8 @@ func (f *fsck) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, more 
 	if m, err = v.ExtentsFrom(ino, off, room); len(m) == 0 || err != nil {
 		return nil, off, false, err
 	}
-	next, more = m[len(m)-1].End(), len(m) == room
+	next = m[len(m)-1].End()
+	more = len(m) == room
 	if ino.IsShadow() { // without the far-only records
 		m, err = v.Extents(ino, off, next-off)
 	}
@@ -181,7 +185,8 @@ func (f *fsck) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, more 
 func (f *fsck) checkBatch(ctx context.Context) error {
 	members := f.Roster.View()
 	for _, p := range f.pieces {
-		holders, left := f.whole(WithoutReplaced(p.Extent, p.layout, &members)).Location.Peers, p.Span.Bytes()
+		holders := f.whole(WithoutReplaced(p.Extent, p.layout, &members)).Location.Peers
+		left := p.Span.Bytes()
 		for i, id := range holders {
 			share := left / int64(len(holders)-i)
 			f.plan(id, p.Span, share)
@@ -272,8 +277,10 @@ func (f *fsck) note(x *file, r DamagedRange) {
 	}
 	if x != f.last || len(f.out.Damaged) == 0 {
 		d := DamagedFile{Path: x.name.path(), Ino: x.ino, InTrash: x.inTrash}
-		f.out.Damaged, f.out.Continues = append(f.out.Damaged, d), f.out.Continues || x == f.last
-		f.last, f.outBytes = x, f.outBytes+len(d.Path)
+		f.out.Damaged = append(f.out.Damaged, d)
+		f.out.Continues = f.out.Continues || x == f.last
+		f.last = x
+		f.outBytes = f.outBytes + len(d.Path)
 	}
 	d := &f.out.Damaged[len(f.out.Damaged)-1]
 	d.Ranges = append(d.Ranges, r)
@@ -317,7 +324,8 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost bl
 			continue
 		}
 		other := own
-		other.Span.Extent, other.Location.Peers = placement.ShardOf(e.Span.Extent, i), []cluster.PeerID{p}
+		other.Span.Extent = placement.ShardOf(e.Span.Extent, i)
+		other.Location.Peers = []cluster.PeerID{p}
 		more, why := f.extent(ctx, other, bad)
 		if why == Unreachable {
 			state = why

@@ -53,13 +53,16 @@ func (a *asker) plan(p cluster.PeerID, s blockstore.Span, bytes int64) {
 		return
 	}
 	if a.batch == nil {
-		a.batch, a.planned = map[replica]*question{}, map[cluster.PeerID][]*question{}
+		a.batch = map[replica]*question{}
+		a.planned = map[cluster.PeerID][]*question{}
 	}
 	if q == nil {
 		q = &question{replica: r}
-		a.batch[r], a.planned[p] = q, append(a.planned[p], q)
+		a.batch[r] = q
+		a.planned[p] = append(a.planned[p], q)
 	}
-	q.want, q.bytes = q.want.Union(blockset.Of(s.First, s.Count)), q.bytes+bytes
+	q.want = q.want.Union(blockset.Of(s.First, s.Count))
+	q.bytes = q.bytes + bytes
 }
 
 func (a *asker) askPlanned(ctx context.Context) {
@@ -81,9 +84,11 @@ func (a *asker) askPlanned(ctx context.Context) {
 
 // streams divides the questions to a peer.
 func (a *asker) streams(ctx context.Context, p cluster.PeerID, list []*question) map[byte][]*question {
-	ids, numbers := make([]blockstore.ID, len(list)), make([]byte, len(list))
+	ids := make([]blockstore.ID, len(list))
+	numbers := make([]byte, len(list))
 	for i, q := range list {
-		ids[i], numbers[i] = q.extent, byte(i%quickStreams)
+		ids[i] = q.extent
+		numbers[i] = byte(i % quickStreams)
 	}
 	if !a.quick && len(list) > 1 {
 		numbers = a.stores.DisksOf(ctx, p, ids)
@@ -105,7 +110,8 @@ func (a *asker) ask(ctx context.Context, q *question) {
 		a.away.Store(q.peer, true)
 		return
 	}
-	q.answered, q.good = true, has.Live.Minus(has.Bad)
+	q.answered = true
+	q.good = has.Live.Minus(has.Bad)
 	if len(q.want.Minus(q.good)) > 0 {
 		a.stores.ReportBad(ctx, q.peer, q.extent)
 	}
@@ -114,7 +120,8 @@ func (a *asker) ask(ctx context.Context, q *question) {
 // lacking returns the blocks of s that are missing or rotten on a peer, and whether the peer has answered. It asks now
 // unless the question was planned.
 func (a *asker) lacking(ctx context.Context, p cluster.PeerID, s blockstore.Span) (_ blockset.Set, answered bool) {
-	r, want := replica{p, s.Extent}, blockset.Of(s.First, s.Count)
+	r := replica{p, s.Extent}
+	want := blockset.Of(s.First, s.Count)
 	q := a.batch[r]
 	if q == nil || len(want.Minus(q.good).Minus(q.want)) > 0 {
 		if _, away := a.away.Load(p); !away && a.known.covers(p, s) {

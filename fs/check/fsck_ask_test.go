@@ -44,7 +44,8 @@ func (s *threeDisks) ReportBad(context.Context, cluster.PeerID, blockstore.ID) {
 
 func TestEachDiskReadsOneStream(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		s, began := &threeDisks{}, time.Now()
+		s := &threeDisks{}
+		began := time.Now()
 		a := asker{stores: s}
 		span := func(i byte) blockstore.Span { return blockstore.Span{Extent: blockstore.ID{i / 2}, Count: 1} }
 		for i := range byte(60) {

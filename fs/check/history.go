@@ -53,7 +53,8 @@ func nextShadows(v *meta.Image, dir, after meta.Ino) (files []meta.Inode, paths 
 			path = "/" + meta.SnapshotsName
 		}
 		if err == nil && wasBelow(path, top) {
-			files, paths = append(files, st), append(paths, path)
+			files = append(files, st)
+			paths = append(paths, path)
 		}
 	}
 	return files, paths, after, err
@@ -87,7 +88,8 @@ func (c Drive) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta
 	var inos []meta.Ino
 	v := c.Store.Image(0)
 	err := filesInTrash(ctx, v, dir, in, func(path string, st meta.Inode) error {
-		paths, inos = append(paths, path), append(inos, st.Ino)
+		paths = append(paths, path)
+		inos = append(inos, st.Ino)
 		return nil
 	})
 	v.Close()

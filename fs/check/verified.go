@@ -48,7 +48,8 @@ func (v *verified) lacking(
 	if err != nil {
 		return nil, err
 	}
-	good, wanted := has.Live.Minus(has.Bad), blockset.Of(s.First, s.Count)
+	good := has.Live.Minus(has.Bad)
+	wanted := blockset.Of(s.First, s.Count)
 	if len(good.Minus(wanted)) > 0 { // most extents are one piece of one file, and need no room here
 		v.remember(r, good)
 	}
@@ -57,7 +58,8 @@ func (v *verified) lacking(
 
 // covers reports whether a peer is known to have all blocks of s.
 func (v *verified) covers(p cluster.PeerID, s blockstore.Span) bool {
-	r, want := replica{p, s.Extent}, blockset.Run{First: s.First, End: s.First + s.Count}
+	r := replica{p, s.Extent}
+	want := blockset.Run{First: s.First, End: s.First + s.Count}
 	return v.young[r].Covers(want) || v.old[r].Covers(want)
 }
 
@@ -68,7 +70,9 @@ func (v *verified) forget(r replica) {
 
 func (v *verified) remember(r replica, good blockset.Set) {
 	if v.young == nil || v.bytes >= verifiedBytes {
-		v.young, v.old, v.bytes = map[replica]blockset.Set{}, v.young, 0
+		v.old = v.young
+		v.young = map[replica]blockset.Set{}
+		v.bytes = 0
 	}
 	v.young[r] = good
 	v.bytes += answerBytes + runBytes*cap(good)

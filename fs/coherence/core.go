@@ -314,7 +314,8 @@ func (m *Core) carryValidity(names []meta.Name) {
 	var until, late time.Duration
 	for _, n := range names {
 		if d := m.dirs[n.Dir]; d != nil {
-			until, late = max(until, d.until), max(late, d.late)
+			until = max(until, d.until)
+			late = max(late, d.late)
 		}
 	}
 	for _, n := range names {

@@ -24,7 +24,8 @@ func (d *dir) contended() bool { return d.conflict || d.calmAt != 0 }
 func (d *dir) cool(now time.Duration) {
 	switch {
 	case d.conflict:
-		d.conflict, d.calmAt = false, now+contendedFor
+		d.conflict = false
+		d.calmAt = now + contendedFor
 	case now > d.calmAt:
 		d.calmAt = 0
 	}

@@ -10,7 +10,8 @@ import (
 // writeAndCreate changes the bytes of fileF, and the name "a" in dirD.
 func writeAndCreate(index, session uint64) meta.Change {
 	c := create(index, session, "a")
-	c.Attrs, c.Data = append(c.Attrs, fileF), []meta.Data{{Ino: fileF}}
+	c.Attrs = append(c.Attrs, fileF)
+	c.Data = []meta.Data{{Ino: fileF}}
 	return c
 }
 
@@ -33,7 +34,8 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 			m.Apply(first, meta.Change{Index: 1, Session: other, Acquired: []meta.Acquired{{Ino: 99, Dir: true}}})
 		}
 		own := writeAndCreate(2, me)
-		own.Local, own.Batched = tc.local, tc.batched
+		own.Local = tc.local
+		own.Batched = tc.batched
 		m.Apply(own, meta.Change{Index: 2, Session: other, Attrs: []meta.Ino{dirE},
 			Names: []meta.Name{{Dir: dirE, Name: "b"}}})
 		objects := []Object{Attr(fileF), Bytes(fileF), Entry(dirD, "a"), List(dirD), Rest(dirD, 0)}
@@ -57,7 +59,8 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 
 func TestBatchStaysHiddenIfItIsForeignOrOnlyPrepared(t *testing.T) {
 	for session, record := range map[uint64]func(*Core, ...meta.Change){other: (*Core).Apply, me: (*Core).Prepare} {
-		m, c := leased(me, 0), writeAndCreate(1, session)
+		m := leased(me, 0)
+		c := writeAndCreate(1, session)
 		c.Batched = true
 		record(m, c)
 		for _, obj := range []Object{Attr(fileF), Bytes(fileF), Entry(dirD, "a")} {

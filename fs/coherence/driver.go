@@ -165,7 +165,10 @@ func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
 		d.pruner = pruner
 		d.core.UseMarks(pruner.UseLongNames(d))
 	}
-	d.kernel, d.canExpire, d.guard, d.guarded = k, canExpire, g, g != nil && g.Working()
+	d.kernel = k
+	d.canExpire = canExpire
+	d.guard = g
+	d.guarded = g != nil && g.Working()
 	d.updateGuard()
 }
 
@@ -261,7 +264,9 @@ func (d *Driver) report() {
 	d.reporting.Lock()
 	defer d.reporting.Unlock()
 	d.mu.Lock()
-	acked, ackedPrepared, id := d.core.Acked(), d.core.AckedPrepared(), d.id
+	acked := d.core.Acked()
+	ackedPrepared := d.core.AckedPrepared()
+	id := d.id
 	d.mu.Unlock()
 	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
 		d.reported = acked

@@ -52,7 +52,9 @@ func TestInodesOfALateListingAreAwaitedTogether(t *testing.T) {
 	drive(t, Options{}, false, func(b *bench) {
 		late := make(chan struct{})
 		defer close(late)
-		b.k.knows, b.k.stuck["attr 20"], b.k.stuck["attr 21"] = []meta.Ino{20, 21}, late, late
+		b.k.knows = []meta.Ino{20, 21}
+		b.k.stuck["attr 20"] = late
+		b.k.stuck["attr 21"] = late
 		b.lease(time.Second)
 		time.Sleep(2 * time.Second)
 		if got := b.k.heard(); len(got) != 2 {

@@ -40,7 +40,8 @@ func (d *Driver) Serve() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.o.Now()
-	d.early, d.lostAt = false, now
+	d.early = false
+	d.lostAt = now
 	if d.newest > now {
 		d.leased(d.newest)
 	}
@@ -54,7 +55,8 @@ func (d *Driver) leased(until time.Duration) {
 	case until > 0 && d.stale && !d.drop:
 		// The kernel may have cached pages that were read without a lease. Drop them first, and ignore this grant. The
 		// next renewal sets the lease.
-		d.drop, d.dropAt = true, d.o.Now()
+		d.drop = true
+		d.dropAt = d.o.Now()
 		d.noStaleUntil = d.dropAt + d.o.Stretch(lease.Length)
 		d.wakeRun()
 	case until > 0 && !d.drop:
@@ -96,7 +98,9 @@ func (d *Driver) lose() {
 			}
 		}
 	}
-	d.held, d.until, d.drop = false, 0, true
+	d.held = false
+	d.until = 0
+	d.drop = true
 	d.pushes.lose()
 }
 
@@ -105,7 +109,8 @@ func (d *Driver) lose() {
 // and use it until dropCaches runs.
 func (d *Driver) dropUrgently() {
 	d.mu.Lock()
-	k, urgent := d.kernel, d.urgent
+	k := d.kernel
+	urgent := d.urgent
 	d.urgent = false
 	d.mu.Unlock()
 	if k != nil && urgent {
@@ -155,7 +160,8 @@ func (d *Driver) expire(k Kernel) {
 // cached beyond the lease (Validity).
 func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 	d.mu.Lock()
-	k, now := d.kernel, d.o.Now()
+	k := d.kernel
+	now := d.o.Now()
 	due := d.guarded && d.held && now < d.validUntil && d.revoked != d.until && now >= d.until-GuardMargin
 	if due {
 		d.revoked = d.until
@@ -192,7 +198,8 @@ func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 // beyond the lease. So checkGuard then makes the kernel forget all names and attributes.
 func (d *Driver) checkGuard() {
 	d.mu.Lock()
-	k, g := d.kernel, d.guard
+	k := d.kernel
+	g := d.guard
 	if g == nil || g.Working() == d.guarded {
 		d.mu.Unlock()
 		return
@@ -296,7 +303,8 @@ func (d *Driver) checkLease() {
 // dropped in the background (driver_pages.go).
 func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.mu.Lock()
-	k, drop := d.kernel, d.drop && (d.kernel == nil || d.o.Now() >= d.dropAt)
+	k := d.kernel
+	drop := d.drop && (d.kernel == nil || d.o.Now() >= d.dropAt)
 	d.mu.Unlock()
 	if !drop {
 		return false
@@ -309,7 +317,9 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 		d.dropPages(k, d.forget(k, epoch), senders)
 	}
 	d.mu.Lock()
-	d.drop, d.stale, d.due = false, false, nil
+	d.drop = false
+	d.stale = false
+	d.due = nil
 	// If long validities were ever given, drop again later. A frozen daemon may still send an old reply, and its
 	// validity begins only when it arrives.
 	if d.validUntil > 0 {

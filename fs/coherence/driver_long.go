@@ -111,7 +111,8 @@ func (d *Driver) evict(k Kernel, n Notify) error {
 // ends all long names. One such round runs at a time.
 func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 	d.mu.Lock()
-	marks, all := d.core.marks, !d.canExpire
+	marks := d.core.marks
+	all := !d.canExpire
 	d.mu.Unlock()
 	if !marks.Any() || d.shortening.Swap(true) {
 		return

@@ -30,7 +30,9 @@ func (d *Driver) CanExpire(ok bool) {
 		return
 	}
 	now := d.o.Now()
-	d.canExpire, d.shorten, d.namesUntil = ok, !ok && d.validUntil > 0, 0
+	d.canExpire = ok
+	d.shorten = !ok && d.validUntil > 0
+	d.namesUntil = 0
 	if d.shorten {
 		d.namesUntil = now + NameValidity + DeliverySlack
 		d.wakeRun()
@@ -41,7 +43,8 @@ func (d *Driver) CanExpire(ok bool) {
 // mayExpire reports whether all names may be expired now. Call it before each expiry.
 func (d *Driver) mayExpire() bool {
 	d.mu.Lock()
-	k, ok := d.kernel, d.canExpire
+	k := d.kernel
+	ok := d.canExpire
 	d.mu.Unlock()
 	if n, is := k.(Nester); is && ok && n.Nested() {
 		d.CanExpire(false)
@@ -54,7 +57,9 @@ func (d *Driver) mayExpire() bool {
 // has no work after that.
 func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
 	d.mu.Lock()
-	k, due, until := d.kernel, d.shorten, d.namesUntil
+	k := d.kernel
+	due := d.shorten
+	until := d.namesUntil
 	d.shorten = false
 	d.mu.Unlock()
 	if !due {
@@ -65,7 +70,8 @@ func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if d.namesUntil == until {
-			d.validUntil, d.dropAgainAt = 0, d.o.Now()+deliveredAfter
+			d.validUntil = 0
+			d.dropAgainAt = d.o.Now() + deliveredAfter
 			d.guard.Watch(0)
 		}
 	})

@@ -34,7 +34,8 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 	old.open = len(old.left)
 	for _, ino := range inos {
 		if !old.left[ino] {
-			old.left[ino], others = false, append(others, ino)
+			old.left[ino] = false
+			others = append(others, ino)
 		}
 	}
 	d.mu.Lock()

@@ -112,12 +112,14 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r, now := &d.rest, d.o.Now()
+	r := &d.rest
+	now := d.o.Now()
 	if r.phase != awake || d.o.Rest == nil {
 		return
 	}
 	if r.used || d.early {
-		r.used, r.since = false, now
+		r.used = false
+		r.since = now
 		if r.tried != 0 && now-r.tried < d.o.RestAfter/5 {
 			r.doubled = min(r.doubled+1, doubledMax)
 		} else if r.tried != 0 {
@@ -180,7 +182,8 @@ func (d *Driver) empty(ctx context.Context, k Kernel) (done bool) {
 // order. It reports whether the mount rests now.
 func (d *Driver) followRest() (rests bool) {
 	d.mu.Lock()
-	r, was := &d.rest, d.rest.phase
+	r := &d.rest
+	was := d.rest.phase
 	switch {
 	case was == called:
 		r.phase = waking
@@ -189,7 +192,11 @@ func (d *Driver) followRest() (rests bool) {
 	case was == emptied:
 		r.phase = asleep
 		d.leases.Add(1)
-		d.held, d.until, d.newest, d.validUntil, d.due = false, 0, 0, 0, nil
+		d.held = false
+		d.until = 0
+		d.newest = 0
+		d.validUntil = 0
+		d.due = nil
 		d.core.Dropped()
 		if d.guard != nil {
 			d.guard.Watch(0)

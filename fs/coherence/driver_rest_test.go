@@ -25,7 +25,8 @@ func driveRests(t *testing.T, o Options, test func(*restBench)) {
 	o.Rest = func() { b.rests.Add(1) }
 	o.Unused = func(context.Context) bool { return !b.locked.Load() }
 	drive(t, o, true, func(plain *bench) {
-		b.bench, plain.k.knows = plain, []meta.Ino{fileF}
+		b.bench = plain
+		plain.k.knows = []meta.Ino{fileF}
 		b.lease(24 * time.Hour)
 		test(b)
 	})

@@ -30,7 +30,8 @@ func (k *kernel) tell(format string, args ...any) error {
 	what := fmt.Sprintf(format, args...)
 	k.mu.Lock()
 	k.told = append(k.told, what)
-	wait, fails := k.stuck[what], k.fails[what]
+	wait := k.stuck[what]
+	fails := k.fails[what]
 	k.mu.Unlock()
 	if wait != nil {
 		<-wait

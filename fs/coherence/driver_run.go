@@ -33,7 +33,8 @@ func (d *Driver) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 func (d *Driver) Run(ctx context.Context) error {
 	var senders sync.WaitGroup
 	defer senders.Wait()
-	slots, quicks := make(chan struct{}, notifyMax), make(chan struct{}, notifyMax)
+	slots := make(chan struct{}, notifyMax)
+	quicks := make(chan struct{}, notifyMax)
 	tick := &restTicker{Ticker: clock.NewTicker(ctx, poll)}
 	defer tick.pause(ctx, true)
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.

@@ -99,7 +99,9 @@ func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool
 		return false, false
 	}
 	if l.now == nil || now-l.rotated > keptFor {
-		l.now, l.before, l.rotated = map[meta.Ino]filling{}, l.now, now
+		l.before = l.now
+		l.now = map[meta.Ino]filling{}
+		l.rotated = now
 	}
 	f, there := l.now[h.dir]
 	if !there {

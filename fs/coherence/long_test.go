@@ -57,7 +57,8 @@ func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
 		m.Named(dirD, NameValidity)
 		m.Request(c.requested)
 		change := removal(c.session)
-		change.Local, change.Batched = c.local, c.batched
+		change.Local = c.local
+		change.Batched = c.batched
 		m.Apply(change)
 		if blocked := finish(m, dirD); (len(blocked) > 0) != c.notified || m.Acked().Has(5) == c.notified {
 			t.Errorf("%s: notifies %v, acknowledged %v", c.what, blocked, m.Acked())
@@ -108,7 +109,8 @@ func (p *pruner) Shorten(meta.Name) bool        { return !p.locked.Load() }
 // withLongName runs test with a guarded driver whose kernel has the long name nameA of fileF.
 func withLongName(t *testing.T, test func(*bench, *pruner, *guard)) {
 	drive(t, Options{}, true, func(b *bench) {
-		p, g := &pruner{kernel: b.k}, &guard{}
+		p := &pruner{kernel: b.k}
+		g := &guard{}
 		g.working.Store(true)
 		b.Attach(p, true, g)
 		b.lease(24 * time.Hour)

@@ -51,7 +51,9 @@ func (m *Marks) set(ino meta.Ino, name meta.Entry, now time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.files == nil {
-		m.files, m.names, m.revoked = map[meta.Ino]*mark{}, map[meta.Ino]map[string]meta.Ino{}, map[meta.Ino]bool{}
+		m.files = map[meta.Ino]*mark{}
+		m.names = map[meta.Ino]map[string]meta.Ino{}
+		m.revoked = map[meta.Ino]bool{}
 	}
 	if m.files[ino] == nil {
 		erase := func() {}
@@ -63,7 +65,8 @@ func (m *Marks) set(ino meta.Ino, name meta.Entry, now time.Duration) bool {
 		}
 		m.files[ino] = &mark{erase: erase}
 	}
-	m.files[ino].granted, m.files[ino].sweeps = now, 0
+	m.files[ino].granted = now
+	m.files[ino].sweeps = 0
 	m.place(ino, name)
 	return true
 }
@@ -71,7 +74,8 @@ func (m *Marks) set(ino meta.Ino, name meta.Entry, now time.Duration) bool {
 // place sets the name of a marked file. The caller holds mu.
 func (m *Marks) place(ino meta.Ino, name meta.Entry) {
 	m.unplace(ino)
-	m.files[ino].name, m.files[ino].ending = name, false
+	m.files[ino].name = name
+	m.files[ino].ending = false
 	if m.names[name.Dir] == nil {
 		m.names[name.Dir] = map[string]meta.Ino{}
 	}
@@ -111,7 +115,8 @@ func (m *Marks) Forget(ino meta.Ino) {
 func (m *Marks) Renamed(from, to meta.Entry, exchange bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	source, target := m.names[from.Dir][from.Name], m.names[to.Dir][to.Name]
+	source := m.names[from.Dir][from.Name]
+	target := m.names[to.Dir][to.Name]
 	if source != 0 {
 		m.place(source, to)
 	}

@@ -77,7 +77,8 @@ func (ps pushes) markStale(ino meta.Ino) {
 func (ps pushes) lose() {
 	for _, on := range ps {
 		for _, p := range on {
-			p.stale, p.late = true, p.delivered != nil
+			p.stale = true
+			p.late = p.delivered != nil
 		}
 	}
 }

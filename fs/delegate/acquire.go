@@ -136,7 +136,8 @@ func (m *Manager) noteChange(op meta.Op) {
 	uses := meta.Touches(op)
 	for _, e := range append(uses.Old, uses.New) {
 		if e.Dir != 0 && m.acquiring.changed(e.Dir, m.now()) {
-			m.acquiring.want, m.acquiring.files = e.Dir, len(uses.Old) > 0
+			m.acquiring.want = e.Dir
+			m.acquiring.files = len(uses.Old) > 0
 			clock.Wake(m.acquireWanted)
 		}
 	}
@@ -161,7 +162,9 @@ func (m *Manager) acquire(ctx context.Context) {
 		}
 		m.endFailed(ctx)
 		m.lock()
-		now, dir, files := m.now(), m.acquiring.want, m.acquiring.files
+		now := m.now()
+		dir := m.acquiring.want
+		files := m.acquiring.files
 		m.acquiring.inFlight = true
 		m.mu.Unlock()
 		all := m.worthAcquiring(dir, files, now)
@@ -170,10 +173,12 @@ func (m *Manager) acquire(ctx context.Context) {
 			err = m.acquireAll(ctx, all)
 		}
 		m.lock()
-		m.acquiring.inFlight, m.acquiring.dirOf = false, nil
+		m.acquiring.inFlight = false
+		m.acquiring.dirOf = nil
 		switch {
 		case err != nil:
-			m.acquiring.next, m.acquiring.failed = m.now()+acquireRetry, true
+			m.acquiring.next = m.now() + acquireRetry
+			m.acquiring.failed = true
 		case len(all) == 0:
 			m.acquiring.next = m.now() + acquireWithin
 		}
@@ -227,7 +232,8 @@ func (m *Manager) acquireAll(ctx context.Context, all []candidate) error {
 	_, err := m.metadata.Apply(ctx, op) // returns when no other kernel has any of them in its caches
 	for err == nil {
 		m.lock()
-		uninspected, progress := m.acquiring.uninspected, m.progress.C()
+		uninspected := m.acquiring.uninspected
+		progress := m.progress.C()
 		if uninspected == 0 {
 			for _, c := range all {
 				if h := m.delegations[c.ino]; h != nil {

@@ -214,7 +214,8 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 	for name, change := range changesOfDoc {
 		for _, state := range []string{"exclusive", "shared", "released", "elsewhere"} {
 			clocktest.Run(t, func(t *testing.T) {
-				ctx, r := t.Context(), newRig(t, "")
+				ctx := t.Context()
+				r := newRig(t, "")
 				tree := r.begun(t)
 				dir, doc := makeDoc(t, tree)
 				locked := "db"
@@ -246,7 +247,8 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 func TestCloseBesideALockReachesTheLog(t *testing.T) {
 	for locked, waits := range map[string]bool{"lock": true, "counter": true, "other/lock": false} {
 		clocktest.Run(t, func(t *testing.T) {
-			ctx, r := t.Context(), newRig(t, t.TempDir())
+			ctx := t.Context()
+			r := newRig(t, t.TempDir())
 			tree := r.begun(t)
 			mkdir(t, tree, "other")
 			for _, name := range []string{"lock", "counter", "other/lock"} {

@@ -23,7 +23,8 @@ func TestLateChangesIgnoreClocks(t *testing.T) {
 }
 
 func lateChmods(t *testing.T, skew time.Duration, crash bool) {
-	dir, ctx := t.TempDir(), t.Context()
+	dir := t.TempDir()
+	ctx := t.Context()
 	r := newRig(t, dir)
 	tree := r.begun(t)
 	names := []string{"secret", "written", "renamed", "plain"}
@@ -88,7 +89,8 @@ func TestLateChangesOfAcquiredFiles(t *testing.T) {
 		return res
 	}
 	ino := do(two, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1}).Inode.Ino
-	acquire, chmod := meta.Acquire{Inos: []meta.Ino{ino}}, meta.SetAttr{Ino: ino, Mask: meta.SetMode, Time: 1}
+	acquire := meta.Acquire{Inos: []meta.Ino{ino}}
+	chmod := meta.SetAttr{Ino: ino, Mask: meta.SetMode, Time: 1}
 	late := func(n uint64, refused int) {
 		t.Helper()
 		failures, err := two.ApplyBatch(meta.Batch{For: 77, Upto: n, Ops: []meta.Op{chmod}})
@@ -106,11 +108,13 @@ func TestLateChangesOfAcquiredFiles(t *testing.T) {
 // The daemon dies between a commit and the revocation of the record that it completes.
 func TestCrashAfterTheCommitOfARecord(t *testing.T) {
 	for _, format := range []uint32{level.Safety, level.Homes} {
-		dir, ctx := t.TempDir(), t.Context()
+		dir := t.TempDir()
+		ctx := t.Context()
 		r := newRigAt(t, dir, format)
 		r.begun(t)
 		fs := r.newFS() // without flushes in the background
-		tree, later := below{fstest.Paths(fs), "own"}, strings.Repeat("later", 200)
+		tree := below{fstest.Paths(fs), "own"}
+		later := strings.Repeat("later", 200)
 		write(t, tree, "f", "closed")
 		ino := inoOf(t, tree, "f")
 		o, err := fs.Open(ctx, ino, vfs.Mode{Write: true})

@@ -89,7 +89,8 @@ func (k *rescue) keep(r refusal) (err error) {
 		return k.rename(o)
 	case meta.Unlink:
 		if k.has(o.Ino) && k.asked[o.Ino] == (meta.Entry{Dir: o.Dir, Name: o.Name}) {
-			o.Dir, o.Name = k.names[o.Ino].Dir, k.names[o.Ino].Name
+			o.Dir = k.names[o.Ino].Dir
+			o.Name = k.names[o.Ino].Name
 			_, err = k.apply(o)
 		}
 		return err
@@ -142,7 +143,8 @@ func (k *rescue) rename(op meta.Rename) error {
 		return nil
 	}
 	k.asked[op.Ino] = meta.Entry{Dir: op.NewDir, Name: op.NewName}
-	op.OldDir, op.OldName = k.names[op.Ino].Dir, k.names[op.Ino].Name
+	op.OldDir = k.names[op.Ino].Dir
+	op.OldName = k.names[op.Ino].Name
 	if k.m.namelessInLog(op.NewDir) {
 		op.NewDir = op.OldDir
 	}

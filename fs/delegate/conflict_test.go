@@ -67,7 +67,8 @@ func (s sleeper) sleep(t *testing.T, meanwhile func(other fstest.Tree, log meta.
 func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 	for _, unsent := range []string{"bytes", "commit", "name and bytes", "name and commit"} {
 		eachSleeper(t, unsent, func(t *testing.T, s sleeper) {
-			older, named := strings.Repeat("older", 400), !strings.HasPrefix(unsent, "name")
+			older := strings.Repeat("older", 400)
+			named := !strings.HasPrefix(unsent, "name")
 			write(t, s, "f.conflict-1.txt", "taken")
 			if named {
 				write(t, s, "f.txt", "")

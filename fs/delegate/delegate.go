@@ -271,8 +271,11 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 
 func (m *Manager) clear() {
 	m.lost = map[meta.Ino]meta.Label{}
-	m.delegations, m.busy = map[meta.Ino]*delegation{}, map[meta.Ino]int{}
-	m.overlay, m.wrote, m.touched = new(meta.Overlay), map[string]uint64{}, map[meta.Ino]uint64{}
+	m.delegations = map[meta.Ino]*delegation{}
+	m.busy = map[meta.Ino]int{}
+	m.overlay = new(meta.Overlay)
+	m.wrote = map[string]uint64{}
+	m.touched = map[meta.Ino]uint64{}
 }
 
 // Applied notes the changes of a log entry; the next call of Manager.lock processes them. Call it in log order, after
@@ -361,7 +364,8 @@ func (m *Manager) Reset() error {
 	}
 	m.lock()
 	defer m.mu.Unlock()
-	now, old := m.now(), m.delegations
+	now := m.now()
+	old := m.delegations
 	m.outdated = m.last
 	m.delegations = map[meta.Ino]*delegation{}
 	for _, ino := range inos {
@@ -411,7 +415,8 @@ func (m *Manager) Begun(session uint64) bool {
 // op is not applied yet, or a record of the journal is still needed.
 func (m *Manager) End(ctx context.Context) error {
 	m.lock()
-	begun, left := m.begun, m.last-m.applied
+	begun := m.begun
+	left := m.last - m.applied
 	m.mu.Unlock()
 	if left > 0 || (m.o.Journal != nil && m.o.Journal.Live() > 0) {
 		return nil
@@ -432,7 +437,8 @@ func (m *Manager) Renew(session uint64) {
 	for ino, h := range m.delegations {
 		m.keepLabel(ino, h)
 	}
-	m.session, m.delegations = session, map[meta.Ino]*delegation{}
+	m.session = session
+	m.delegations = map[meta.Ino]*delegation{}
 }
 
 // Delegated reports whether ino is delegated to this mount.

@@ -37,7 +37,8 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.log.mu.Lock()
-	throughLog, batches := r.log.throughLog, r.log.batches
+	throughLog := r.log.throughLog
+	batches := r.log.batches
 	r.log.mu.Unlock()
 	r.log.freeze()
 	work(t, tree)

@@ -82,7 +82,8 @@ func (e *ends) end(inos []meta.Ino) {
 func (m *Manager) awaitEnd(ctx context.Context, ino meta.Ino) error {
 	for {
 		m.lock()
-		under, done := m.ends.inFlight[ino] > 0, m.ends.done.C()
+		under := m.ends.inFlight[ino] > 0
+		done := m.ends.done.C()
 		m.mu.Unlock()
 		if !under {
 			return nil
@@ -147,7 +148,8 @@ func (m *Manager) likelyNext(ino meta.Ino) []meta.Ino {
 // neighbours returns delegated inodes in and below a directory, or in the directory of a file.
 func (m *Manager) neighbours(ino meta.Ino) (inos []meta.Ino) {
 	m.lock()
-	v, h := m.view(), m.delegations[ino]
+	v := m.view()
+	h := m.delegations[ino]
 	if h != nil && h.dir != 0 {
 		if st, err := v.Stat(ino); err != nil || st.Type != meta.Dir {
 			defer m.mu.Unlock()

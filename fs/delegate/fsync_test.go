@@ -27,7 +27,8 @@ func fsyncKeepsTheOrder(t *testing.T) {
 	sync := func(text string) (throughLog, batches int) {
 		t.Helper()
 		r.log.mu.Lock()
-		throughLog, batches = r.log.throughLog, r.log.batches
+		throughLog = r.log.throughLog
+		batches = r.log.batches
 		r.log.mu.Unlock()
 		if _, err := f.WriteAt([]byte(text), 0); err != nil {
 			t.Fatal(err)

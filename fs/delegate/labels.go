@@ -21,7 +21,9 @@ func (m *Manager) relabel(op meta.Op, st *meta.Inode) {
 	if h == nil || !h.newDir || st.Type != meta.File {
 		return
 	}
-	h.label.UID, h.label.GID, h.label.Size = st.UID, st.GID, st.Size
+	h.label.UID = st.UID
+	h.label.GID = st.GID
+	h.label.Size = st.Size
 	if _, e := nameGivenBy(op); e.Name != "" || st.Nlink == 0 {
 		h.label.Name = e.Name
 	}

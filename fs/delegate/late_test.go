@@ -148,7 +148,8 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 // Only an op outside a batch waits for its release. Without that, a stat after EEXIST could miss the name.
 func TestAwaitedRefusalIsReleased(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		ctx, r := t.Context(), newRig(t, "")
+		ctx := t.Context()
+		r := newRig(t, "")
 		create := meta.Create{Dir: old(t, r.log, 4), Name: "f", Type: meta.File, Mode: 0o644}
 		for _, name := range []string{"0", "1", "2", "3"} {
 			must(t, fstest.Paths(r.fs).Remove("old/"+name))
@@ -212,7 +213,8 @@ func TestLateChangesSpareWrittenFiles(t *testing.T) {
 // Another mount wrote the files long ago. Only a write after the removal keeps a file.
 func TestLateRemovalOfOldFiles(t *testing.T) {
 	eachSleeper(t, "unlink", func(t *testing.T, s sleeper) {
-		ctx, top := t.Context(), fstest.Paths(s.fs)
+		ctx := t.Context()
+		top := fstest.Paths(s.fs)
 		var author meta.Store
 		author, err := s.log.Local.Join(66, 1)
 		must(t, err)

@@ -209,7 +209,8 @@ type touches struct {
 // that.
 func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	uses := meta.Touches(op)
-	t.inos, t.ending = uses.Inos, uses.Ending
+	t.inos = uses.Inos
+	t.ending = uses.Ending
 	if uses.New.Dir != 0 {
 		t.inos = append([]meta.Ino{uses.New.Dir}, t.inos...)
 	}
@@ -224,7 +225,8 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 			t.inos = append(t.inos, found[i])
 		}
 	}
-	t.want, t.over = found[0], found[1]
+	t.want = found[0]
+	t.over = found[1]
 	switch {
 	case meta.TraitsOf(op).Route != meta.Batched || len(t.ending) > 0:
 		return t, nil
@@ -335,7 +337,8 @@ func (m *Manager) tryLocally(l *localOp, t touches) error {
 		o.Ino = t.want
 		op = o
 	case meta.Rename:
-		o.Ino, o.Over = t.want, t.over
+		o.Ino = t.want
+		o.Over = t.over
 		if t.over == 0 {
 			o.Over = meta.Nothing
 		}
@@ -358,8 +361,10 @@ func (m *Manager) tryLocally(l *localOp, t touches) error {
 	if !l.fills && !commutes(op) {
 		m.freeSlots(t.inos...)
 	}
-	l.op, l.result = op, res
-	l.inos, l.orphaned = slices.Clone(ch.Attrs), slices.Clone(ch.Orphaned)
+	l.op = op
+	l.result = res
+	l.inos = slices.Clone(ch.Attrs)
+	l.orphaned = slices.Clone(ch.Orphaned)
 	if m.record(&l.queued, index) != nil {
 		return errNotJournaled
 	}
@@ -370,10 +375,12 @@ func (m *Manager) tryLocally(l *localOp, t touches) error {
 // enqueue queues the op of the last try, and adds its writes to the overlay unless it is awaited.
 func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
 	now := m.now()
-	m.last, q.at = max(m.last, q.n), m.o.Now()
+	m.last = max(m.last, q.n)
+	q.at = m.o.Now()
 	// Count the bytes that the op writes. They can far exceed the op's own size, as when a new file inherits an ACL.
 	keys, wrote := m.overlay.Written()
-	q.keys, q.bytes = keys, max(q.bytes, wrote)
+	q.keys = keys
+	q.bytes = max(q.bytes, wrote)
 	if q.marked() {
 		m.undecided = append(m.undecided, undecided{n: q.n, inos: q.inos, keys: keys})
 	} else {
@@ -523,7 +530,9 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 	for {
 		m.lock()
 		_, fills := m.numberOf(op)
-		full, progress, numbers := m.full() && !fills, m.progress.C(), m.nextIno < m.endIno
+		full := m.full() && !fills
+		progress := m.progress.C()
+		numbers := m.nextIno < m.endIno
 		m.mu.Unlock()
 		switch {
 		case full:
@@ -557,6 +566,7 @@ func (m *Manager) reserve(ctx context.Context) error {
 	}
 	m.lock()
 	defer m.mu.Unlock()
-	m.nextIno, m.endIno = r.Inode.Ino, r.Inode.Ino+reserveCount
+	m.nextIno = r.Inode.Ino
+	m.endIno = r.Inode.Ino + reserveCount
 	return nil
 }

@@ -25,7 +25,9 @@ func TestConflictCopyOutlastsItsObstacle(t *testing.T) {
 }
 
 func copyDespite(t *testing.T, event string) {
-	ctx, dir, older := t.Context(), t.TempDir(), strings.Repeat("older", 4000)
+	ctx := t.Context()
+	dir := t.TempDir()
+	older := strings.Repeat("older", 4000)
 	r := newRig(t, dir)
 	synctest.Wait()
 	var away atomic.Bool
@@ -112,7 +114,8 @@ func TestRemovedFileGetsNoConflictCopy(t *testing.T) {
 // In an old directory a create waits for the log. Nobody was told of its success, so a crash leaves no copy.
 func TestAwaitedCreateGetsNoConflictCopy(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		ctx, dir := t.Context(), t.TempDir()
+		ctx := t.Context()
+		dir := t.TempDir()
 		r := newRig(t, dir)
 		r.begun(t)
 		d := old(t, r.log, 4)

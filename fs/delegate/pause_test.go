@@ -17,7 +17,8 @@ func TestPhotosShareBatches(t *testing.T) {
 		defer r.stop()
 		tree := r.begun(t)
 		const sync, perSecond = 50 * time.Millisecond, 25
-		dir, photo := inoOf(t, tree, "."), strings.Repeat("x", 600<<10)
+		dir := inoOf(t, tree, ".")
+		photo := strings.Repeat("x", 600<<10)
 		var batches atomic.Int32
 		r.log.mu.Lock()
 		r.log.carried = func() { batches.Add(1); time.Sleep(sync) }

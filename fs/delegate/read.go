@@ -32,7 +32,8 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 	var ask recaller
 	for {
 		m.lock()
-		alone, after := m.delegated(obj.Ino()), m.touched[obj.Ino()]
+		alone := m.delegated(obj.Ino())
+		after := m.touched[obj.Ino()]
 		failed := m.failedOn(obj.Ino())
 		m.mu.Unlock()
 		if !alone {

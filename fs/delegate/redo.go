@@ -289,7 +289,8 @@ func (m *Manager) continueJournal(ctx context.Context, journal uint64) error {
 	}
 	m.lock()
 	defer m.mu.Unlock()
-	m.last, m.applied = n, n
+	m.last = n
+	m.applied = n
 	return nil
 }
 

@@ -60,7 +60,8 @@ func (m mishap) play(t *testing.T, crashAt int) (crashed bool) {
 		}
 		return nil
 	}
-	top, session := m.happen(t, r, refuse), r.log.Session()
+	top := m.happen(t, r, refuse)
+	session := r.log.Session()
 	if m.cause == "power cut" {
 		dir = frozen(t, dir)
 		r = r.successor(dir)
@@ -166,7 +167,9 @@ func crashAfter(t *testing.T, r *rig, dir string, entries int) <-chan string {
 	}
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
-	r.log.carried, r.log.after, r.log.closed = step, func(meta.Op) { step() }, false
+	r.log.carried = step
+	r.log.after = func(meta.Op) { step() }
+	r.log.closed = false
 	return remains
 }
 

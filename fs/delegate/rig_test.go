@@ -76,7 +76,10 @@ func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 		return meta.Result{}, fault.Closed
 	}
 	l.throughLog++
-	before, after, full, fail := l.before, l.after, l.full, l.failCommit
+	before := l.before
+	after := l.after
+	full := l.full
+	fail := l.failCommit
 	commit, writes := op.(meta.Commit)
 	if writes {
 		l.failCommit = nil
@@ -137,7 +140,8 @@ func (l *log) Wait(ctx context.Context, done <-chan struct{}) error {
 	if l.died == nil {
 		l.died = make(chan struct{})
 	}
-	dead, died := l.dead, l.died
+	dead := l.dead
+	died := l.died
 	l.mu.Unlock()
 	if dead {
 		return fault.Closed
@@ -160,7 +164,8 @@ func (l *log) Wait(ctx context.Context, done <-chan struct{}) error {
 func (l *log) freeze() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closed, l.frozenAt = true, time.Now()
+	l.closed = true
+	l.frozenAt = time.Now()
 }
 
 func (l *log) now() time.Time {
@@ -292,7 +297,8 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.j, r.undone = j, left
+		r.j = j
+		r.undone = left
 	}
 	var flushClosed func()
 	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},

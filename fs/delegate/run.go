@@ -332,7 +332,9 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 func (m *Manager) waitApplied(ctx context.Context, n uint64) error {
 	for {
 		m.lock()
-		done, progress, empty := m.applied >= n, m.progress.C(), len(m.slots.of) > 0
+		done := m.applied >= n
+		progress := m.progress.C()
+		empty := len(m.slots.of) > 0
 		m.mu.Unlock()
 		if done {
 			return nil

@@ -32,7 +32,8 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 		"old: setuid is cleared":      {atime, meta.SetAttr{Mask: meta.KillPriv}, 0o644, level.Safety},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, ctx := t.TempDir(), t.Context()
+			dir := t.TempDir()
+			ctx := t.Context()
 			r := newRigAt(t, dir, c.format)
 			r.begun(t)
 			fs := r.newFS() // without flushes in the background

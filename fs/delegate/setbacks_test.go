@@ -35,7 +35,9 @@ func TestCrashAfterARefusalKeepsTheBytes(t *testing.T) {
 }
 
 func crashInRescue(t *testing.T, deed string, entries int) {
-	ctx, dir, late := t.Context(), t.TempDir(), strings.Repeat("late", 4000)
+	ctx := t.Context()
+	dir := t.TempDir()
+	late := strings.Repeat("late", 4000)
 	r := newRig(t, dir)
 	synctest.Wait()
 	r.begun(t)
@@ -80,7 +82,9 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 		}
 	}
 	r.log.mu.Lock()
-	r.log.carried, r.log.after, r.log.closed = step, func(meta.Op) { step() }, false
+	r.log.carried = step
+	r.log.after = func(meta.Op) { step() }
+	r.log.closed = false
 	r.log.mu.Unlock()
 	if !queued {
 		go func() {
@@ -109,7 +113,8 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 // The daemon that replays a closed file has no room for its conflict copy, and dies too.
 func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		ctx, dir := t.Context(), t.TempDir()
+		ctx := t.Context()
+		dir := t.TempDir()
 		r := newRig(t, dir)
 		synctest.Wait()
 		r.begun(t)

@@ -85,7 +85,9 @@ func (m *Manager) numberOf(op meta.Op) (n uint64, fills bool) {
 func (m *Manager) fill(ino meta.Ino, q queued) {
 	i, _ := slices.BinarySearchFunc(m.queue, q.n, func(q queued, n uint64) int { return cmp.Compare(q.n, n) })
 	was := m.queue[i]
-	q.at, q.bytes, q.replaced = was.at, q.bytes+was.bytes, was.ticket
+	q.at = was.at
+	q.bytes = q.bytes + was.bytes
+	q.replaced = was.ticket
 	m.queue[i] = q
 	delete(m.slots.of, ino)
 	clock.Wake(m.work)

@@ -86,7 +86,8 @@ func explain(programs [][]call) (stuck string) {
 			return ""
 		}
 		if n := now.done[0] + now.done[1] + now.done[2]; n > longest {
-			longest, stuck = n, fmt.Sprint("names: ", now.state)
+			longest = n
+			stuck = fmt.Sprint("names: ", now.state)
 			for i, p := range programs {
 				d := now.done[i]
 				stuck += fmt.Sprintf("\n%d: %+v | %+v", i, p[max(0, d-3):d], p[d:min(d+3, len(p))])

@@ -138,7 +138,8 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 	p := place{dir, o.Name}
 	if o.Do == statName {
 		if d, ok := k.cached(p); ok { // without a lock
-			o.There, o.Ino = d.ino != 0, uint64(d.ino)
+			o.There = d.ino != 0
+			o.Ino = uint64(d.ino)
 			return nil
 		}
 	}

@@ -141,7 +141,8 @@ func (l *townLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure,
 func (l *townLog) Released(ctx context.Context, index uint64) error {
 	for w := l.p.town; ; {
 		w.mu.Lock()
-		done, changed := w.released >= index, w.changed
+		done := w.released >= index
+		changed := w.changed
 		w.mu.Unlock()
 		if done {
 			return nil
@@ -159,7 +160,8 @@ func (l *townLog) reach(ctx context.Context) error {
 	for w := l.p.town; ; {
 		w.nap(5 * time.Millisecond)
 		w.mu.Lock()
-		slow, cut := w.r.IntN(10) == 0, l.p.cut
+		slow := w.r.IntN(10) == 0
+		cut := l.p.cut
 		w.mu.Unlock()
 		if ctx.Err() != nil {
 			return fault.Because("propose", fault.Timeout, ctx.Err())
@@ -210,7 +212,8 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 		if skew := time.Duration(l.Session()%3) * 5 * time.Second; seed%4 != 0 {
 			o.Now = func() time.Time { return time.Now().Add(skew) }
 		}
-		o.Boot, o.Recall = w.now, w.recall
+		o.Boot = w.now
+		o.Recall = w.recall
 		fs := fstest.NewFS(l.Machine(), p.m, blocks, p.m, o)
 		p.kernel = newKernel(w, fs)
 		switch seed % 4 {
@@ -257,7 +260,9 @@ func (w *town) lead(ctx context.Context) {
 		now := w.now()
 		for i, p := range w.mounts {
 			w.mu.Lock()
-			cut, holds, over := p.cut, p.holds, p.end != 0 && now > p.end+lease.Slack
+			cut := p.cut
+			holds := p.holds
+			over := p.end != 0 && now > p.end+lease.Slack
 			if over {
 				p.holds = false
 				p.end = 0
@@ -288,7 +293,8 @@ func (w *town) lead(ctx context.Context) {
 		w.release()
 		for _, p := range w.mounts {
 			w.mu.Lock()
-			cut, upto := p.cut, w.released
+			cut := p.cut
+			upto := w.released
 			w.mu.Unlock()
 			if !cut {
 				p.driver.Released(lease.NewSeen(upto, nil))

@@ -36,7 +36,9 @@ func (m *Manager) StrandedIn(left journal.Leftover, files Files) ([]Stranded, er
 	for _, s := range all {
 		if st, err := v.Stat(s.Ino); err == nil {
 			l := m.unknownLabel(s.Ino)
-			l.UID, l.GID, l.Size = st.UID, st.GID, st.Size
+			l.UID = st.UID
+			l.GID = st.GID
+			l.Size = st.Size
 			if names, _, _ := v.Names(s.Ino); len(names) > 0 {
 				l.Name = names[0].Name
 			}

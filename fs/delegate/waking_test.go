@@ -14,10 +14,12 @@ import (
 func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 	for _, when := range []string{"never", "before the flush", "before the commit"} {
 		t.Run(when, func(t *testing.T) {
-			r, ctx := newRig(t, t.TempDir()), t.Context()
+			r := newRig(t, t.TempDir())
+			ctx := t.Context()
 			r.begun(t)
 			fs := r.newFS() // without flushes in the background
-			tree, want := below{fstest.Paths(fs), "own"}, strings.Repeat("older", 400)
+			tree := below{fstest.Paths(fs), "own"}
+			want := strings.Repeat("older", 400)
 			write(t, tree, "f", want)
 			ino := inoOf(t, tree, "f")
 			must(t, r.m.GiveUp(ctx, ino))

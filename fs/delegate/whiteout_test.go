@@ -23,7 +23,9 @@ func TestRefusedWhiteoutIsNotAcknowledged(t *testing.T) {
 	must(t, err)
 	user, err := admin.Join(2, 1)
 	must(t, err)
-	r, ctx, caller := newRigOn(t, &log{Local: user}, fstest.NewBlocks(), ""), t.Context(), vfs.Caller{UID: 7, GID: 7}
+	r := newRigOn(t, &log{Local: user}, fstest.NewBlocks(), "")
+	ctx := t.Context()
+	caller := vfs.Caller{UID: 7, GID: 7}
 	dir, err := r.fs.Mkdir(ctx, caller, meta.Root, "own", 0o755, nil)
 	must(t, err)
 	whiteout := meta.Create{Dir: dir.Inode.Ino, Name: "hidden", Type: meta.CharDev, UID: 7, GID: 7}

@@ -57,7 +57,9 @@ func (d *Walk) next() (e meta.Dentry, err error) {
 			}
 		}
 		if len(l.read) > 0 {
-			e, l.after, l.read = l.read[0], l.read[0].Cursor, l.read[1:]
+			e = l.read[0]
+			l.after = l.read[0].Cursor
+			l.read = l.read[1:]
 			break
 		}
 		l.read = nil

@@ -29,7 +29,8 @@ func TestDescentOfADeepAndWideTree(t *testing.T) {
 		for i := range max(3, page+9-depth*page) {
 			want[fmt.Sprint(at, "/", i)] = create(meta.Create{Dir: dir, Name: fmt.Sprint(i), Type: meta.File})
 		}
-		dir, at = create(meta.Create{Dir: dir, Name: "d", Type: meta.Dir}), at+"/d"
+		dir = create(meta.Create{Dir: dir, Name: "d", Type: meta.Dir})
+		at = at + "/d"
 		want[at] = dir
 	}
 	v, err := d.At(0)
@@ -37,7 +38,8 @@ func TestDescentOfADeepAndWideTree(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer v.Close()
-	walk, got := Walk{List: v.List}, map[string]meta.Ino{}
+	walk := Walk{List: v.List}
+	got := map[string]meta.Ino{}
 	top := meta.Dentry{Name: "/top", Inode: meta.Inode{Ino: meta.Root, Type: meta.Dir}}
 	whole, err := walk.Run(top, func(e meta.Dentry) (bool, error) {
 		got[walk.Path(e.Name)] += e.Inode.Ino // an entry that comes twice gets a wrong number

@@ -103,7 +103,8 @@ func (d *Mount) watchCutOff() {
 	if !ok {
 		d.noteOffline()
 	}
-	before, leader := d.watchedIndex, d.Store.Group.Status().Leader
+	before := d.watchedIndex
+	leader := d.Store.Group.Status().Leader
 	d.watchedIndex = d.Store.Applied.Index()
 	switch {
 	case !ok && !p.long && d.watchedIndex > before && (d.Net.Slow(leader) || d.Net.Streams(leader)):

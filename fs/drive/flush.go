@@ -57,7 +57,8 @@ func (f *Flushes) Hold(ctx context.Context, fn func() error) (missed []string, e
 	if err != nil {
 		return nil, err
 	}
-	hold, began := rand.Uint64()|1, time.Now()
+	hold := rand.Uint64() | 1
+	began := time.Now()
 	defer func() {
 		heard := slices.DeleteFunc(peers, f.Net.Silent)
 		f.askAll(context.WithoutCancel(ctx), heard, &message.Flush{Hold: hold, End: true})
@@ -218,7 +219,8 @@ func (f *Flushes) beginHold(hold uint64) error {
 	if f.holds == nil {
 		f.holds = map[uint64]func(){}
 	}
-	ops, files := f.Mounted.Delegations.WriteThrough(), f.Mounted.FS.WriteThrough()
+	ops := f.Mounted.Delegations.WriteThrough()
+	files := f.Mounted.FS.WriteThrough()
 	late := time.AfterFunc(f.Net.Stretch(holdMax), func() { f.endHold(hold) })
 	f.holds[hold] = func() {
 		late.Stop()

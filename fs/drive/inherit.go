@@ -197,7 +197,8 @@ func (d *Mount) settle(ctx context.Context) error {
 	if d.owes() && !d.Driver.Serves() && d.Driver.Ready(ctx) != nil {
 		return fault.New("flush", fault.CutOff, "this peer is cut off, and has written bytes that are not stored yet")
 	}
-	locks, flush := d.FS.Locks().CheckHandover(), d.FS.Settle(ctx)
+	locks := d.FS.Locks().CheckHandover()
+	flush := d.FS.Settle(ctx)
 	if files := d.stuckFiles(); files != "" {
 		flush = fault.New("flush", fault.Busy, "written bytes are not stored yet, in %s; %s", files, StuckAdvice)
 	}

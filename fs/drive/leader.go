@@ -49,7 +49,8 @@ type Leader struct {
 func (l *Leader) NewTerm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.peerReports, l.reportedAt = map[cluster.PeerID]repair.PeerReport{}, map[uint64]time.Time{}
+	l.peerReports = map[cluster.PeerID]repair.PeerReport{}
+	l.reportedAt = map[uint64]time.Time{}
 	l.lapses = nil
 }
 

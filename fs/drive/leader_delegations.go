@@ -78,14 +78,17 @@ func (l *Leader) overDelegations() (over []uint64, files []meta.EndDelegation, e
 
 // noteLapses takes the sessions without a lease. It returns those whose grace begins, and those whose grace is over.
 func (l *Leader) noteLapses(lost []uint64) (begun, over []uint64) {
-	now, silent, alive := time.Now(), l.Stretch(silentGrace), l.Stretch(aliveGrace)
+	now := time.Now()
+	silent := l.Stretch(silentGrace)
+	alive := l.Stretch(aliveGrace)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	lapses := map[uint64]lapse{}
 	for _, id := range lost {
 		x, known := l.lapses[id]
 		if !known {
-			x.began, begun = now, append(begun, id)
+			x.began = now
+			begun = append(begun, id)
 		}
 		if !known || l.reportedAt[id].After(x.silentSince) {
 			x.silentSince = now

@@ -114,7 +114,8 @@ func (l *LogCopies) await(
 
 // follow waits until a peer has synced the entry at index, or is away or stalled. s is from after that entry's commit.
 func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64, s raft.Status) (has bool, err error) {
-	term, within := s.Term, l.Stretch(logAskWithin)
+	term := s.Term
+	within := l.Stretch(logAskWithin)
 	for pause := time.Millisecond; !l.away(id); pause = min(2*pause, logLook) {
 		var last uint64
 		if s.Leading {

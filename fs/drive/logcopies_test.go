@@ -83,7 +83,8 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 // One late answer, long after a wait that was interrupted, does not let an fsync do without the second log.
 func TestInterruptedWaitIsNoStall(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		l, id := &LogCopies{Stretch: latency.Unstretched}, cluster.PeerID{2}
+		l := &LogCopies{Stretch: latency.Unstretched}
+		id := cluster.PeerID{2}
 		l.stuck(id, 9)
 		for i, c := range []struct {
 			pause time.Duration

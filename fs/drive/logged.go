@@ -64,7 +64,8 @@ func (c Carrier) logged() (blocks uint64, err error) {
 // logMeets reports whether the entries of an fsync are on enough disks for the layout w when it returns. awaited says
 // that this takes a log for which LogCopies.SecureNames waits; otherwise the commit is enough.
 func (c Carrier) logMeets(w placement.Layout) (meets, awaited bool) {
-	s, members := c.Store.Group.Status(), c.Pool.View()
+	s := c.Store.Group.Status()
+	members := c.Pool.View()
 	if s.Joint {
 		return false, false
 	}

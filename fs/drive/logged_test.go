@@ -58,7 +58,8 @@ func TestASecondLogMeetsALayout(t *testing.T) {
 			m := cluster.Member{ID: cluster.PeerID{byte(i + 1)}, Zone: string(zone), NoStore: zone == '-'}
 			peers = append(peers, cluster.Peer{Member: m})
 		}
-		voter, w := peers[0].ID, placement.Layout{Copies: c.copies}
+		voter := peers[0].ID
+		w := placement.Layout{Copies: c.copies}
 		if got := secondLogMeets(cluster.NewView(voter, 1, peers), w, voter); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}

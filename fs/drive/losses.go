@@ -60,7 +60,8 @@ func (d *Mount) reportEarlierLosses() {
 	}
 	d.risks.mu.Lock()
 	defer d.risks.mu.Unlock()
-	d.risks.ours, d.risks.paths = true, marked
+	d.risks.ours = true
+	d.risks.paths = marked
 }
 
 // reportEarlierRefusals names the files whose changes the log has refused after a crash. The daemon that learned of it

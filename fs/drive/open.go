@@ -138,10 +138,17 @@ func (d *Mount) newDelegations() *delegate.Manager {
 
 // commonOptions adds the options that the file systems of a mount and of a visit share.
 func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
-	o.Self, o.Log, o.Recall = d.ID.ID(), d.Log, d.Recalls.Recall
-	o.Barrier, o.CatchUp, o.Applied = d.Store.Barrier, d.Store.CatchUp, d.Store.Machine.Applied
-	o.Leaving, o.Stretch, o.Distance = d.leavingErr, d.Net.Stretch, d.distance
-	o.Room, o.DiskAway = d.Blocks.Blocks, d.Blocks.Blocks.diskAway
+	o.Self = d.ID.ID()
+	o.Log = d.Log
+	o.Recall = d.Recalls.Recall
+	o.Barrier = d.Store.Barrier
+	o.CatchUp = d.Store.CatchUp
+	o.Applied = d.Store.Machine.Applied
+	o.Leaving = d.leavingErr
+	o.Stretch = d.Net.Stretch
+	o.Distance = d.distance
+	o.Room = d.Blocks.Blocks
+	o.DiskAway = d.Blocks.Blocks.diskAway
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Cramped = d.Store.Cramped.Load
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
@@ -154,11 +161,18 @@ func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
 
 func (d *Mount) newFS() *vfs.FS {
 	o := d.files
-	o.Session, o.Labels, o.Rescued = d.Store.Session.ID.Load(), d.Delegations, d.rescued
-	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
+	o.Session = d.Store.Session.ID.Load()
+	o.Labels = d.Delegations
+	o.Rescued = d.rescued
+	o.Proposer = d.Delegations
+	o.Delegations = d.Delegations
+	o.Pusher = d.Delegations
 	o.Dropped = d.droppedEvents()
-	o.Journal, o.Ledger = d.Journal, d.Early.ledger()
-	o.SetNoWriters, o.CutOff, o.Cached = d.Store.setNoWriters, d.cutOffErr, d.Blocks.cached
+	o.Journal = d.Journal
+	o.Ledger = d.Early.ledger()
+	o.SetNoWriters = d.Store.setNoWriters
+	o.CutOff = d.cutOffErr
+	o.Cached = d.Blocks.cached
 	o.Locks = locking.Options{
 		History: d.Store, MayReserve: d.mayReserve, DrainCloses: d.Recalls.drainCloses,
 		Processes:     mount.Processes{Point: d.Config.Mount},

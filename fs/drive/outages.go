@@ -29,7 +29,8 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 	limit := min(restartWithin, d.Config.patience())
 	wasAbsent := true // unknown for the first request
 	for began := clock.Boot(); err != nil; err = request() {
-		v, kind := d.Pool.View(), fault.KindOf(err)
+		v := d.Pool.View()
+		kind := fault.KindOf(err)
 		// A write that finds no peer to ask fails with NoSpace.
 		absent := !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Counts() && p.Available() })
 		unanswered := kind == fault.Unreachable || kind == fault.Timeout ||

@@ -56,7 +56,8 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	}
 	d.Log.Warn("the session ended during a long absence; a new one begins")
 	id := statelog.RandomSession()
-	i.Number, i.Asked = max(i.Number+1, uint64(time.Now().UnixNano())), time.Now()
+	i.Number = max(i.Number+1, uint64(time.Now().UnixNano()))
+	i.Asked = time.Now()
 	i.ID.Store(id)
 	renewed(id)
 	d.Driver.Renew(id)
@@ -93,7 +94,8 @@ func (d *Mount) regainLocks(ctx context.Context) {
 	if lost.Why == nil {
 		return
 	}
-	loss, files := d.lossOfLocks("it was away"), d.namesOfLocked(lost.Files)
+	loss := d.lossOfLocks("it was away")
+	files := d.namesOfLocked(lost.Files)
 	d.Log.Warn(loss, "why", lost.Why)
 	d.Events.Add("locks lost", loss, "files", files)
 }

@@ -58,7 +58,8 @@ func (s *Sleeper) Sleep(ctx context.Context) {
 		return
 	}
 	d.Log.Info("this machine is about to be suspended")
-	flushed, quiet := make(chan struct{}), make(chan struct{})
+	flushed := make(chan struct{})
+	quiet := make(chan struct{})
 	if e, ok := front.(waitEnder); ok {
 		ctx, s.stop = context.WithTimeout(ctx, suspend.Within)
 		s.ending.Go(func() { d.endWaits(ctx, e, flushed, sync.OnceFunc(func() { close(quiet) })) })
@@ -128,7 +129,8 @@ func (s *Store) setNoWriters(ctx context.Context, on bool) error {
 func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan struct{}, ready func()) {
 	defer ready()
 	defer d.Driver.Hasten(0)
-	began, boot := time.Now(), clock.Boot()
+	began := time.Now()
+	boot := clock.Boot()
 	for last, released := began, false; clock.Sleep(ctx, sleepPoll); {
 		now := time.Now()
 		passed := now.Sub(began)

@@ -62,7 +62,8 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 		}
 		dropped, _ := d.Journal.Dropped(time.Time{})
 		d.stop.mu.Lock()
-		d.stop.counts, d.stop.dropped = true, dropped
+		d.stop.counts = true
+		d.stop.dropped = dropped
 		d.stop.mu.Unlock()
 		if clock.Sleep(running, sealAfter) {
 			d.stop.refuses.Store(true)
@@ -77,7 +78,8 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 		d.Remainder()
 		d.stop.mu.Lock()
 		defer d.stop.mu.Unlock()
-		d.stop.counts, d.stop.ended = false, true
+		d.stop.counts = false
+		d.stop.ended = true
 	}
 }
 
@@ -94,7 +96,8 @@ func (d *Mount) Remainder() Remainder {
 		s.last = Remainder{Bytes: bytes, Changes: max(d.Journal.Live(), queued.Queue)}
 		if !d.Early.Redone() {
 			u := d.Unsent()
-			s.last.Bytes, s.last.Changes = max(bytes, u.Bytes), s.last.Changes+int(u.Ops+u.Files)
+			s.last.Bytes = max(bytes, u.Bytes)
+			s.last.Changes = s.last.Changes + int(u.Ops+u.Files)
 		}
 		dropped, _ := d.Journal.Dropped(time.Time{})
 		for _, ino := range dropped {

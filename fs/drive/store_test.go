@@ -64,7 +64,8 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 		"a part was skipped, and its session goes on: that knows what it answered": {raw: state.EncodeResult(make(
 			[]byte, 3), nil), skipped: true, happened: true},
 	} {
-		raw, end = c.raw, c.end
+		raw = c.raw
+		end = c.end
 		s.Session.Snapshots.Store(0)
 		if c.skipped {
 			s.Session.Snapshots.Store(1)

@@ -86,7 +86,8 @@ func (m Map) Joined() Map {
 	next := slices.Clone(m[:apart])
 	for _, e := range m[apart:] {
 		if last := &next[len(next)-1]; e.Continues(*last) {
-			last.Span.Count, last.Tail = last.Span.Count+e.Span.Count, e.Tail
+			last.Span.Count = last.Span.Count + e.Span.Count
+			last.Tail = e.Tail
 		} else {
 			next = append(next, e)
 		}

@@ -170,7 +170,8 @@ func FuzzMap(f *testing.F) {
 		var m Map
 		want := make(model, 320)
 		for n := uint64(1); len(b) >= 3 && n < 64; n++ {
-			off, count := int64(b[1]), uint32(b[2]%32)+1
+			off := int64(b[1])
+			count := uint32(b[2]%32) + 1
 			if b[0]&1 == 0 {
 				e := Extent{Off: off * 512, Span: blockstore.Span{Extent: idOf(n), Count: count}}
 				m, _ = m.Insert(e)

@@ -28,7 +28,8 @@ const childVar = "FSTEST_CHILD"
 // Child runs cases if this process was started for that, and then does not return. TestMain of a package that uses
 // RunDir or RunRandom must call it first.
 func Child() {
-	root, random := os.Getenv(childVar), os.Getenv(randomVar)
+	root := os.Getenv(childVar)
+	random := os.Getenv(randomVar)
 	var err error
 	switch {
 	case root != "":
@@ -56,7 +57,8 @@ func serveCases(root string, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	asked, answer := json.NewDecoder(in), json.NewEncoder(out)
+	asked := json.NewDecoder(in)
+	answer := json.NewEncoder(out)
 	for {
 		var i int
 		if err := asked.Decode(&i); err == io.EOF {
@@ -189,7 +191,9 @@ func (c *child) start() error {
 			lines <- in.Text()
 		}
 	}()
-	c.cmd, c.ask, c.lines = cmd, ask, lines
+	c.cmd = cmd
+	c.ask = ask
+	c.lines = lines
 	return nil
 }
 

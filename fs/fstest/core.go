@@ -143,10 +143,12 @@ func (c core) rename(old, p string, flags []string) error {
 func (c core) chown(p string, uid, gid int64) error {
 	var s meta.SetAttr
 	if uid >= 0 {
-		s.Mask, s.UID = s.Mask|meta.SetUID, uint32(uid)
+		s.Mask = s.Mask | meta.SetUID
+		s.UID = uint32(uid)
 	}
 	if gid >= 0 {
-		s.Mask, s.GID = s.Mask|meta.SetGID, uint32(gid)
+		s.Mask = s.Mask | meta.SetGID
+		s.GID = uint32(gid)
 	}
 	return c.setNow(p, s)
 }

@@ -63,7 +63,8 @@ func (d *Drive) Join(o vfs.Options) *vfs.FS {
 // must not be used any more.
 func (d *Drive) Remount(s meta.Store, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
 	d.t.Helper()
-	ctx, session := context.Background(), d.Meta.Session()
+	ctx := context.Background()
+	session := d.Meta.Session()
 	d.FS.FlushAll(ctx)
 	old, _ := d.mounts.Load(session)
 	old.(*mounted).stop()

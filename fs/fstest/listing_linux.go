@@ -12,7 +12,8 @@ import (
 // callListing is listing DIR N, for an even N. It lists a directory with files 0 to N-1 (see fill) in small steps, and
 // changes other names between them. It returns "whole" if each file that existed all the time was listed exactly once.
 func callListing(p *player, a []string) (any, error) {
-	dir, n := a[0], int(num(a, 1))
+	dir := a[0]
+	n := int(num(a, 1))
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err

@@ -30,7 +30,8 @@ type mounted struct {
 // mount wires a file system as drive.OpenMount does. Parts that o names take the place of the real ones.
 func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
 	d.t.Helper()
-	o.Session, l.Proposer = l.local.Session(), o.Proposer
+	o.Session = l.local.Session()
+	l.Proposer = o.Proposer
 	if l.Proposer == nil {
 		l.Proposer = waitingProposer{l.Store}
 	}
@@ -48,7 +49,8 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 			m.fs.Overtaken(ctx, file, cs, wait, done)
 		},
 	})
-	o.Proposer, o.Labels = m.delegations, m.delegations
+	o.Proposer = m.delegations
+	o.Labels = m.delegations
 	if o.Delegations == nil {
 		o.Delegations = m.delegations
 	}

@@ -343,7 +343,9 @@ func (s Script) needsRoot() bool {
 
 // play runs s and returns the first failed step. Then it closes all files.
 func (p *player) play(s Script) (err error) {
-	p.files, p.notes, p.maps = map[string]file{}, map[string]string{}, map[string][]byte{}
+	p.files = map[string]file{}
+	p.notes = map[string]string{}
+	p.maps = map[string][]byte{}
 	defer func() {
 		for _, f := range p.files {
 			f.close()

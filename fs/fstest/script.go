@@ -193,7 +193,8 @@ func parseStep(words []string) (s step, err error) {
 	if len(words) == 0 {
 		return s, fmt.Errorf("%q calls nothing", s.text)
 	}
-	s.verb, s.args = words[0], words[1:]
+	s.verb = words[0]
+	s.args = words[1:]
 	return s, nil
 }
 

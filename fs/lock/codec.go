@@ -44,7 +44,10 @@ func ReadLock(d *wire.Reader) (Lock, error) {
 func readLock(d *wire.Reader) (l Lock, flag byte, err error) {
 	flag = d.Byte()
 	l = Lock{Whole: flag&flagWhole != 0, Write: flag&flagWrite != 0}
-	l.Owner.Session, l.Owner.ID, l.PID, l.From = d.Uint(), d.Uint(), d.Uint32(), d.Uint()
+	l.Owner.Session = d.Uint()
+	l.Owner.ID = d.Uint()
+	l.PID = d.Uint32()
+	l.From = d.Uint()
 	n := d.Uint()
 	l.End = l.From + n
 	switch {

@@ -19,7 +19,8 @@ func TestAccessedOnlyAdvancesAtimes(t *testing.T) {
 	d.do(Accessed{Inos: []Ino{f, 999}, Times: []Time{before.Atime + 5, 7}})
 	d.do(Accessed{Inos: []Ino{f}, Times: []Time{before.Atime + 4}})
 	want := before
-	want.Atime, want.Changed = before.Atime+5, d.stat(f).Changed
+	want.Atime = before.Atime + 5
+	want.Changed = d.stat(f).Changed
 	if got := d.stat(f); !reflect.DeepEqual(got, want) {
 		t.Fatalf("%+v, want %+v", got, want)
 	}

@@ -103,7 +103,9 @@ func (s SetAttr) Then(next SetAttr) SetAttr {
 	if next.Mask&(SetUID|SetGID|KillPriv) != 0 {
 		both.Mode = WithoutPriv(s.Mode) // On does not change a mode that the same change sets
 	}
-	both.Ino, both.Mask, both.Time = next.Ino, s.Mask|next.Mask, max(s.Time, next.Time)
+	both.Ino = next.Ino
+	both.Mask = s.Mask | next.Mask
+	both.Time = max(s.Time, next.Time)
 	if next.Mask&SetMode != 0 {
 		both.Mode = next.Mode
 	}
@@ -169,7 +171,8 @@ func (a *apply) accessed(op Accessed) error {
 // the writer's kernel.
 func (a *apply) wrote(n *node, at Time, past bool) {
 	a.ch.Data = append(a.ch.Data, Data{Ino: n.Ino, Merged: past || (n.Writer != 0 && n.Writer != a.c.Session)})
-	n.DataGen, n.Writer = a.c.Index, a.c.Session
+	n.DataGen = a.c.Index
+	n.Writer = a.c.Session
 	a.setDataTime(n, at)
 	n.replay.changedBy(a.c.Session)
 	n.Aside.forgetFormerName()

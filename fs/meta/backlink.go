@@ -57,7 +57,8 @@ func (l backlink) appendCursor(b []byte) []byte {
 
 func (l *backlink) readDir(d *wire.Reader) {
 	head := d.Uint()
-	l.dir, l.at = Ino(head>>1), Cursor(head)<<63
+	l.dir = Ino(head >> 1)
+	l.at = Cursor(head) << 63
 }
 
 func (l *backlink) readCursor(d *wire.Reader) {

@@ -126,7 +126,8 @@ func TestHardLinksInTheRangeOfARoughBacklink(t *testing.T) {
 		d := newDrive(t, 1)
 		d.fact(state.SetLevel{Level: level.Safety})
 		d.file("abC")
-		ino, left := d.file(names[first]), slices.Clone(names)
+		ino := d.file(names[first])
+		left := slices.Clone(names)
 		for _, name := range slices.Delete(slices.Clone(names), first, first+1) {
 			d.do(Link{Ino: ino, Dir: Root, Name: name})
 		}

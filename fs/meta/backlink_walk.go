@@ -51,7 +51,8 @@ func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
 			return false, nil
 		}
 		e, err := decodeDent(0, b)
-		keys, inos = append(keys, slices.Clone(k)), append(inos, e.ino)
+		keys = append(keys, slices.Clone(k))
+		inos = append(inos, e.ino)
 		return len(keys) <= DropMax, err
 	})
 	if err != nil {

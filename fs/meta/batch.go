@@ -24,7 +24,8 @@ const triedWritesMax = state.OpWrites * 3 / 4
 // touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen; Result.Index is 0).
 // After an error l is unchanged.
 func Try(l *Layer, session, n uint64, op Op) (Result, *Change, error) {
-	a, w := apply{form: &form{}}, opWrites{below: l}
+	a := apply{form: &form{}}
+	w := opWrites{below: l}
 	r, ch, err := a.try(&w, session, n, op)
 	if err == nil {
 		err = w.flush()
@@ -76,7 +77,8 @@ func readJournal(session uint64, b []byte) Journal {
 	if named := uptoLen + len(j.Peer); len(b) >= named {
 		j.Peer = cluster.PeerID(b[uptoLen:named])
 		if len(b) > named {
-			j.In, j.Marked = number(b, named), len(b) > named+8
+			j.In = number(b, named)
+			j.Marked = len(b) > named+8
 		}
 	}
 	return j
@@ -147,7 +149,8 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	if tx, err = aheadOfInodes(tx, b.subjects()); err != nil {
 		return nil, nil, err
 	}
-	a, l := newApply(tx, c), &opWrites{below: tx}
+	a := newApply(tx, c)
+	l := &opWrites{below: tx}
 	snapshots, err := readEra(tx) // no op of a batch changes it
 	if err != nil {
 		return nil, nil, err
@@ -238,7 +241,8 @@ type lateness struct {
 // later session compares clocks itself, because the ops that it repeats have other times.
 func (l lateness) fence(r reader, op Op) (Op, error) {
 	t := Touches(op)
-	ino, at := t.Overwrites, t.At
+	ino := t.Overwrites
+	at := t.At
 	if ino == 0 || ino == Nothing {
 		return op, nil
 	}

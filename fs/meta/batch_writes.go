@@ -27,7 +27,11 @@ type opWrite struct {
 }
 
 // reset drops all writes.
-func (w *opWrites) reset() { w.list, w.bytes, w.layer = w.list[:0], w.bytes[:0], nil }
+func (w *opWrites) reset() {
+	w.list = w.list[:0]
+	w.bytes = w.bytes[:0]
+	w.layer = nil
+}
 
 func (w *opWrites) find(key []byte) *opWrite {
 	for i := range w.list {

@@ -42,11 +42,13 @@ func (c *Census) Applied(a state.Applied) {
 			if c.changed == nil {
 				c.changed = map[string]uint64{}
 			}
-			c.changed[k], c.counted = a.Index, a.Index
+			c.changed[k] = a.Index
+			c.counted = a.Index
 		}
 	}
 	if c.heard == 0 || len(c.changed) > censusMax || slices.ContainsFunc(a.Keys, state.IsMemberKey) {
-		c.upset, c.changed = a.Index, nil
+		c.upset = a.Index
+		c.changed = nil
 	}
 	c.heard = a.Index
 }
@@ -55,7 +57,9 @@ func (c *Census) Applied(a state.Applied) {
 func (c *Census) Reset(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.heard, c.upset, c.changed = index, index, nil
+	c.heard = index
+	c.upset = index
+	c.changed = nil
 }
 
 // followsLocked reports whether c knows all changes from one state to another.
@@ -80,7 +84,8 @@ func (c *Census) Safety(v *Image) (s Safety, err error) {
 	if err != nil {
 		return s, err
 	}
-	c.safety, c.judged = s, v.index
+	c.safety = s
+	c.judged = v.index
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.changed, func(_ string, index uint64) bool { return index <= v.index })
@@ -94,7 +99,8 @@ func (c *Census) sameSafety(v *Image) (bool, error) {
 		return true, nil
 	}
 	c.mu.Lock()
-	follows, keys := c.followsLocked(c.judged, v.index), slices.Collect(maps.Keys(c.changed))
+	follows := c.followsLocked(c.judged, v.index)
+	keys := slices.Collect(maps.Keys(c.changed))
 	c.mu.Unlock()
 	if follows && c.safety.stripesStayNear {
 		if copied, err := v.StripesGoFar(); err != nil || copied {
@@ -144,6 +150,9 @@ func (c *Census) Exposure(v *Image, sure, maybe []cluster.PeerID) (e Exposure, e
 	if err != nil {
 		return e, err
 	}
-	c.exposure, c.exposed, c.sure, c.maybe = e, v.index, slices.Clone(sure), slices.Clone(maybe)
+	c.exposure = e
+	c.exposed = v.index
+	c.sure = slices.Clone(sure)
+	c.maybe = slices.Clone(maybe)
 	return e, nil
 }

@@ -79,7 +79,9 @@ func ChangeOf(e state.Applied) Change {
 			c.Members = c.Members || what.Members
 		case *Change:
 			if first {
-				c.Session, c.Local, first = what.Session, what.Local, false
+				c.Session = what.Session
+				c.Local = what.Local
+				first = false
 			} else if c.Session != what.Session {
 				c.Session = 0
 			}

@@ -95,7 +95,8 @@ func checkClone(src, dst *node, op Clone) error {
 
 // SameLayout reports whether writes to both files get the same promises, so that the files may share blocks.
 func SameLayout(a, b Inode) bool {
-	x, y := a.Layout, b.Layout
+	x := a.Layout
+	y := b.Layout
 	// how a close waits does not matter for blocks
 	x.CommitClose = false
 	y.CommitClose = false
@@ -124,7 +125,8 @@ func (a *apply) pieces(list []mapped, dst *node, op Clone) (copies []record, err
 			c.Tail = rest
 		}
 		c.Off += op.DstOff - op.SrcOff
-		next.Extent, next.shared = c, rec.shared
+		next.Extent = c
+		next.shared = rec.shared
 		copies = append(copies, next)
 	}
 	return copies, nil

@@ -18,7 +18,8 @@ import (
 
 // clone clones a random range of file i to another place.
 func (w *world) clone(i Ino) {
-	src, j := w.m.files[i], w.aFile()
+	src := w.m.files[i]
+	j := w.aFile()
 	dst := w.m.files[j]
 	if src.typ != File || dst.typ != File || len(src.data) == 0 {
 		return
@@ -264,7 +265,9 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 		_, err := d.Apply(context.Background(), Replace{Ino: f, Old: []extent.Extent{old}, New: []extent.Extent{next}})
 		return err
 	}
-	p, q, r := e.Location.Peers[0], e.Location.Peers[1], without(d.peers, e.Location.Peers)[0]
+	p := e.Location.Peers[0]
+	q := e.Location.Peers[1]
+	r := without(d.peers, e.Location.Peers)[0]
 	d.freedOn()
 	if err := move(a, q, r); err != nil {
 		t.Fatal(err)

@@ -107,7 +107,9 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case f <= last:
 			return fault.New("decode inode", fault.Invalid, "field %d after %d", f, last)
 		case f == fieldXattrs:
-			n.Special, n.Xattrs, n.xbytes = Special(d.Byte()), d.Uint32(), d.Uint32()
+			n.Special = Special(d.Byte())
+			n.Xattrs = d.Uint32()
+			n.xbytes = d.Uint32()
 		case f == fieldFlags:
 			n.Flags = Flags(d.Byte())
 		case f == fieldFolded:
@@ -157,7 +159,11 @@ func readInode(d *wire.Reader) (Inode, error) {
 		GID: d.Uint32(), Nlink: d.Uint32(),
 		Blocks: d.Uint(), Rdev: d.Uint32(), TruncGen: d.Uint(), Changed: d.Uint(), DataGen: d.Uint(), Writer: d.Uint(),
 		DelegatedTo: d.Uint(), Parent: Ino(d.Uint()), cuts: uint8(d.Uint())}
-	n.Size, n.Atime, n.Mtime, n.Ctime, n.Btime = d.Int(), Time(d.Int()), Time(d.Int()), Time(d.Int()), Time(d.Int())
+	n.Size = d.Int()
+	n.Atime = Time(d.Int())
+	n.Mtime = Time(d.Int())
+	n.Ctime = Time(d.Int())
+	n.Btime = Time(d.Int())
 	n.Target = d.String(TargetMax)
 	var err error
 	n.Layout, err = placement.ReadLayout(d)

@@ -126,7 +126,8 @@ func appendShort(to []byte, n *Inode) []byte {
 		}
 	}
 	format := n.storedFormat()
-	inline, written := has(hasInline, n.inline != ""), has(hasWritten, n.DataGen != 0 || n.Writer != 0)
+	inline := has(hasInline, n.inline != "")
+	written := has(hasWritten, n.DataGen != 0 || n.Writer != 0)
 	if hasBacklink(format) {
 		b = n.back.appendDir(b)
 		number(hasUID, uint64(n.UID), 0)
@@ -230,7 +231,8 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.back.readDir(d)
 		n.UID = uint32(number(hasUID, 0))
 		if set&hasWritten != 0 {
-			n.DataGen, n.Writer = n.Changed-uint64(d.Int()), fixed()
+			n.DataGen = n.Changed - uint64(d.Int())
+			n.Writer = fixed()
 		}
 		n.Btime = Time(fixed())
 		n.back.readCursor(d)
@@ -243,7 +245,8 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		}
 		n.Mtime = since(hasMtime, n.Btime)
 		if set&hasWritten != 0 {
-			n.DataGen, n.Writer = n.Changed-uint64(d.Int()), d.Uint()
+			n.DataGen = n.Changed - uint64(d.Int())
+			n.Writer = d.Uint()
 		}
 	}
 	n.Size, n.Blocks = int64(number(hasSize, 0)), number(hasBlocks, 0) // their usual values are known at the end
@@ -264,14 +267,18 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	n.TruncGen = number(hasTruncGen, 0)
 	n.older = number(hasOlder, 0)
 	if set&hasCuts != 0 {
-		n.cuts, n.doomed, n.rough = uint8(d.Uint()), d.Uint(), d.Bool()
+		n.cuts = uint8(d.Uint())
+		n.doomed = d.Uint()
+		n.rough = d.Bool()
 	}
 	n.Rdev = uint32(number(hasRdev, 0))
 	if set&hasTarget != 0 {
 		n.Target = d.String(TargetMax)
 	}
 	if set&hasXattrs != 0 {
-		n.Special, n.Xattrs, n.xbytes = Special(d.Byte()), d.Uint32(), d.Uint32()
+		n.Special = Special(d.Byte())
+		n.Xattrs = d.Uint32()
+		n.xbytes = d.Uint32()
 	}
 	if set&hasFlags != 0 {
 		n.Flags = Flags(d.Byte())
@@ -301,7 +308,8 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.DataTime = n.Ctime + Time(d.Int())
 	}
 	if set&hasInline != 0 && hasBacklink(format) {
-		n.salt, n.inline = binary.BigEndian.Uint32(d.Fixed(4)), string(d.Rest())
+		n.salt = binary.BigEndian.Uint32(d.Fixed(4))
+		n.inline = string(d.Rest())
 		if d.Err() == nil && (n.inline == "" || len(n.inline) > extent.InlineMax) {
 			return n, fault.New("decode inode", fault.Invalid, "%d inline bytes", len(n.inline))
 		}

@@ -139,7 +139,8 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 		for run < len(list) && list[run].Off == list[run-1].End() {
 			run++
 		}
-		from, to := list[0].Off, list[run-1].End()
+		from := list[0].Off
+		to := list[run-1].End()
 		for len(old) > 0 && old[0].End() <= from {
 			old = old[1:]
 		}
@@ -191,7 +192,9 @@ func recordsUnder(r reader, n *Inode, list []extent.Extent) (under []record, err
 		far = false
 		passed := 0
 		err = scanRecords(r, n, list[0].Off, func(rec record) bool {
-			seen, size, passed = seen+1, size+rec.Span.Bytes(), passed+1
+			seen = seen + 1
+			size = size + rec.Span.Bytes()
+			passed = passed + 1
 			skipTo(rec.Off)
 			if len(list) > 0 && list[0].Off < rec.End() {
 				under = append(under, rec)
@@ -274,12 +277,14 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 	var last []cluster.PeerID
 	for _, e := range op.Extents {
 		if !slices.Equal(last, e.Location.Peers) {
-			peers, last = append(peers, e.Location.Peers...), e.Location.Peers
+			peers = append(peers, e.Location.Peers...)
+			last = e.Location.Peers
 		}
 	}
 	g := addition{peers: sortPeers(peers)}
 	if op.Grows {
-		g.from, g.to = n.Size, op.End
+		g.from = n.Size
+		g.to = op.End
 	}
 	return a.putUnsynced(n.Ino, g, replaced)
 }

@@ -111,7 +111,8 @@ func (all EndChecks) next(r reader, n *Inode) (EndCheck, error) {
 	}
 	for _, g := range end {
 		if g.from < n.Size && (len(all) == 0 || g.index() > all[0].DataGen) {
-			c.from, c.Waiting = min(c.from, g.from), sortPeers(append(c.Waiting, g.peers...))
+			c.from = min(c.from, g.from)
+			c.Waiting = sortPeers(append(c.Waiting, g.peers...))
 		}
 	}
 	w := newWithSnapshots(r)

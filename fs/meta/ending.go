@@ -15,7 +15,8 @@ const (
 
 // endDelegation ends delegations: the named ones, or as many of a session as one op may.
 func (a *apply) endDelegation(op EndDelegation) (r Result, err error) {
-	inos, all := op.Inos, len(op.Inos) == 0
+	inos := op.Inos
+	all := len(op.Inos) == 0
 	if all {
 		keys, more, err := a.some(delegationsOf(op.Session), nil, func([]byte) bool { return true })
 		if err != nil {

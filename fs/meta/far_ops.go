@@ -116,7 +116,8 @@ func (a *apply) settleFarState(f *FarStates, op SettleFarState) error {
 	case op.Step == FarArrived && !slices.Contains(s.Stored, op.Peer): // it has lost a copy since
 		return nil
 	case op.Step == FarArrived:
-		s.Holders, s.Gapped = sortPeers(append(s.Holders, op.Peer)), without(s.Gapped, []cluster.PeerID{op.Peer})
+		s.Holders = sortPeers(append(s.Holders, op.Peer))
+		s.Gapped = without(s.Gapped, []cluster.PeerID{op.Peer})
 		if older := f.List[0]; i > 0 && len(without(older.Holders, without(s.Holders, s.Gapped))) == 0 {
 			return a.settleFarState(f, SettleFarState{Number: older.Number, Step: FarObsolete})
 		}

@@ -72,7 +72,8 @@ func readFarStates(r reader) (f FarStates, err error) {
 		return f, err
 	}
 	d := wire.NewReader(b)
-	f.Last, f.Wanted = Time(d.Int()), d.Bool()
+	f.Last = Time(d.Int())
+	f.Wanted = d.Bool()
 	for range d.Count(farStatesMax) {
 		f.List = append(f.List, FarState{Snapshot: Snapshot{slot: slot(d.Uint())}, Index: d.Uint(),
 			Holders: readPeers(d, peersMax), Gapped: readPeers(d, peersMax), Stored: readPeers(d, peersMax)})

@@ -46,7 +46,8 @@ func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 func TestSnapshotsAndRemovedFilesStillGetFarCopies(t *testing.T) {
 	d := newTrashDrive(t)
 	d.fact(state.SetMember{ID: d.peers[2], Mask: state.SetCopyLater, CopyLater: 1 << 20})
-	ino, later := d.file("f"), d.extent(1, 1, 2)
+	ino := d.file("f")
+	later := d.extent(1, 1, 2)
 	d.write(ino, d.extent(0, 1, 2))
 	d.snapshot(Root, "s")
 	d.write(ino, later)

@@ -48,7 +48,8 @@ func (v *Image) FragmentedWindows(
 		here := Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		if off := (here.End - 1) / WindowBytes * WindowBytes; at.Pieces == 0 || at.Ino != here.Ino || at.Off != off {
 			end()
-			at, before = FragmentedWindow{Ino: here.Ino, Off: off}, last
+			at = FragmentedWindow{Ino: here.Ino, Off: off}
+			before = last
 		}
 		rec, err := decodeRecord(here.End, b)
 		if err != nil {

@@ -121,7 +121,8 @@ func eachRepeated(r reader, fn func(peers []cluster.PeerID, bytes int64)) error 
 			blocks += int64(t.refs-1) * int64(t.end-t.first)
 		}
 		if len(ts) > 0 {
-			peers, most = append(peers, cluster.PeerID(k[2+len(id):])), max(most, blocks)
+			peers = append(peers, cluster.PeerID(k[2+len(id):]))
+			most = max(most, blocks)
 		}
 		return true, err
 	})

@@ -88,15 +88,18 @@ func bucketKey(g placement.Goal, peers []cluster.PeerID) []byte {
 // splitBucketKey is the inverse of bucketKey and of stripesKey. The far peers of stripes follow the others.
 func splitBucketKey(k []byte) (g placement.Goal, peers []cluster.PeerID) {
 	if k[1] == 'j' {
-		g, k = placement.Goal{Data: k[2], Parity: k[3]}, k[4:]
+		g = placement.Goal{Data: k[2], Parity: k[3]}
+		k = k[4:]
 	} else {
-		g, k = placement.Goal{Copies: k[2]}, k[3:]
+		g = placement.Goal{Copies: k[2]}
+		k = k[3:]
 	}
 	for ; len(k) >= 20; k = k[20:] {
 		peers = append(peers, cluster.PeerID(k[:20]))
 	}
 	if len(k) > 0 {
-		g.Zones, g.Version = k[0], len(k) > 1
+		g.Zones = k[0]
+		g.Version = len(k) > 1
 	}
 	return g, peers
 }

@@ -188,7 +188,9 @@ func (p past) Get(key []byte) (value []byte, there bool, err error) {
 	saved := false
 	err = scan(p.r, versionsOf(key), versionKey(key, p.number), func(k, b []byte) (more bool, err error) {
 		v, err := decodeVersion(p.r, k, b)
-		value, there, saved = v.value, v.there, true
+		value = v.value
+		there = v.there
+		saved = true
 		return false, err
 	})
 	if err != nil || saved {

@@ -170,7 +170,8 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 	}
 	was := n.identity()
 	n.saves.successor = 0
-	from, to := Entry{oldDir.Ino, old.name}, Entry{newDir.Ino, place.name}
+	from := Entry{oldDir.Ino, old.name}
+	to := Entry{newDir.Ino, place.name}
 	n.Aside.followRename(from, to)
 	if err := a.renewIdentity(n); err != nil {
 		return err

@@ -51,7 +51,8 @@ func TestIdentityOfAName(t *testing.T) {
 			case "sym":
 				d.do(Create{Dir: Root, Name: w[1], Type: Symlink, Target: "x", UID: uid, Time: now})
 			case "swap":
-				move.Flags, inos[w[1]] = RenameExchange, inos[w[2]]
+				move.Flags = RenameExchange
+				inos[w[1]] = inos[w[2]]
 				fallthrough
 			case "mv":
 				inos[w[2]] = d.do(move).Inode.Ino

@@ -24,7 +24,9 @@ func (n *Inode) allInline() bool {
 
 // setInline stores rec in n, without the bytes that a truncation has removed.
 func (n *Inode) setInline(rec record) {
-	n.salt, n.inline, n.older = rec.Salt(), rec.Inline, n.TruncGen-rec.gen
+	n.salt = rec.Salt()
+	n.inline = rec.Inline
+	n.older = n.TruncGen - rec.gen
 	if tail := int(rec.Tail); tail > 0 && tail < len(n.inline) {
 		n.inline = n.inline[:tail]
 	}

@@ -113,7 +113,8 @@ func (l *Layer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 func (l *Layer) Close() {
 	if l.open != nil {
 		l.open.Add(-1)
-		l.open, l.writes = nil, treap.Edit{}
+		l.open = nil
+		l.writes = treap.Edit{}
 	}
 	if c, ok := l.below.(kv.Reader); ok {
 		c.Close()

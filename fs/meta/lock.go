@@ -244,7 +244,8 @@ func (a *apply) lockTable(ino Ino) (*lockTable, error) {
 			return nil, corrupt("locks", err)
 		}
 	}
-	t.before, t.len = countOwned(&t.Table), t.Len()
+	t.before = countOwned(&t.Table)
+	t.len = t.Len()
 	return t, nil
 }
 
@@ -291,7 +292,8 @@ func (t *lockTable) save(woken []lock.Wait) error {
 	maps.Copy(owners, after)
 	more := map[uint64]int64{}
 	for o := range owners {
-		was, is := t.before[o], after[o]
+		was := t.before[o]
+		is := after[o]
 		if was == is {
 			continue
 		}

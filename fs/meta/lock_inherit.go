@@ -20,7 +20,8 @@ func (a *apply) inheritLocks(ended uint64) error {
 		if err != nil {
 			return err
 		}
-		bytes, locks = bytes+t.bytes, locks+t.Pass(ended, a.c.Session)
+		bytes = bytes + t.bytes
+		locks = locks + t.Pass(ended, a.c.Session)
 		if bytes > 2*endBytes || locks > InheritMax || i >= 2*InheritMax {
 			return nil
 		}

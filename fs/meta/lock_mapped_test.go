@@ -33,7 +33,8 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 			{"empty-lock", shared(0, 1), shared(0, 1), false},
 			{"db", shared(128, 129), shared(128, 129), false},
 		} {
-			f, neighbour := d.file(tc.name), tc.wanted
+			f := d.file(tc.name)
+			neighbour := tc.wanted
 			neighbour.Owner.ID = 2
 			for _, l := range []lock.Lock{tc.held, neighbour} {
 				if _, err := a.op(Lock{Ino: f, ID: 1, Lock: l}); err != nil {

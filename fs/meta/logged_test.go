@@ -33,7 +33,8 @@ func loggedCommit() Commit {
 func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	op := carrying(d.file("f"), d.extent(0, 3, 2))
-	id, peers := op.Logged.ID, op.Extents[0].Location.Peers
+	id := op.Logged.ID
+	peers := op.Extents[0].Location.Peers
 	expect := func(blocks uint64, waiting ...bool) {
 		t.Helper()
 		v := d.view()

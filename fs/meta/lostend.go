@@ -54,7 +54,8 @@ func (a *apply) reportEnd(op ReportEnd) error {
 	if err != nil {
 		return err
 	}
-	c, reporter := all.named(op.DataGen), []cluster.PeerID{op.Peer}
+	c := all.named(op.DataGen)
+	reporter := []cluster.PeerID{op.Peer}
 	for _, e := range op.Missing {
 		n, rec, err := a.checkedPiece(op.Ino, c, MapEntry{op.In, e}, op.Peer)
 		if err != nil {
@@ -232,7 +233,8 @@ func (a *apply) checkAbandoned(n *node, c *EndCheck) error {
 func (a *apply) markLoss(n *node, c *EndCheck) error {
 	a.setWriteTimes(n, n.Mtime, Time(a.c.Time))
 	a.setDataTime(n, Time(a.c.Time))
-	n.Writer, n.replay.holder = CutWriter(c.Writer), 0
+	n.Writer = CutWriter(c.Writer)
+	n.replay.holder = 0
 	n.Loss = EndLoss{n.Writer, n.DataGen}
 	return a.setCut(&n.Inode, cutOpen)
 }

@@ -25,14 +25,16 @@ func (m *model) overwrite(ino Ino, at Time) {
 	if !m.inTrash(m.next) {
 		delete(m.files, m.next)
 	}
-	f.emptied, f.rested = at, !young
+	f.emptied = at
+	f.rested = !young
 }
 
 // sampled reports whether contents have seen a full minute.
 func (m *model) sampled(from, to Time) bool { return m.thinsSaves && from < to-to%Time(time.Minute) }
 
 func (f *mfile) succeed(old *mfile, at Time) {
-	f.replaces, f.rested = true, at-old.born >= Time(time.Minute)
+	f.replaces = true
+	f.rested = at-old.born >= Time(time.Minute)
 }
 
 // refill follows the new name e of an inode.

@@ -248,7 +248,8 @@ func (m *model) restore(i int, to Entry) (done bool) {
 		return false
 	}
 	ino := m.trash[i].ino
-	d.names[to.Name], m.files[ino].parent = ino, to.Dir
+	d.names[to.Name] = ino
+	m.files[ino].parent = to.Dir
 	m.files[ino].links++
 	m.trash = slices.Delete(m.trash, i, i+1)
 	return true
@@ -292,7 +293,8 @@ func (m *model) rename(op Rename) fault.Kind {
 	if op.Flags == RenameExchange {
 		m.markRename(op, i, j)
 		m.files[j].parent = op.OldDir
-		od.names[op.OldName], nd.names[op.NewName] = j, i
+		od.names[op.OldName] = j
+		nd.names[op.NewName] = i
 		return 0
 	}
 	if there {

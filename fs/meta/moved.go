@@ -141,7 +141,9 @@ func (a *apply) raiseGoals(n *node, off int64, left *int) (more bool, err error)
 		return false, err
 	}
 	*left -= len(list)
-	goal, failures, weak := n.Layout.Goal(), n.Layout.Failures(), false
+	goal := n.Layout.Goal()
+	failures := n.Layout.Failures()
+	weak := false
 	for _, rec := range list {
 		switch {
 		case cs.doomed(rec) || rec.Inline != "":

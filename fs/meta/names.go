@@ -86,7 +86,9 @@ func (a *apply) create(op Create) error {
 		}
 	}
 	if n.Type == Dir {
-		n.Nlink, n.Parent, n.folded = 2, dir.Ino, true
+		n.Nlink = 2
+		n.Parent = dir.Ino
+		n.folded = true
 		dir.Nlink++
 	}
 	if err := a.inheritACL(dir, n, op.Mode); err != nil {
@@ -103,7 +105,8 @@ func (a *apply) create(op Create) error {
 		}
 	}
 	if nameless {
-		n.Nlink, n.Parent = 0, dir.Ino
+		n.Nlink = 0
+		n.Parent = dir.Ino
 	}
 	if err := a.addInode(n); err != nil {
 		return err
@@ -111,7 +114,8 @@ func (a *apply) create(op Create) error {
 	if nameless {
 		return a.orphan(n)
 	}
-	e.ino, e.typ = n.Ino, n.Type
+	e.ino = n.Ino
+	e.typ = n.Type
 	if err := a.refill(dir, n, e, n.UID, op.Time); err != nil {
 		return err
 	}
@@ -185,7 +189,8 @@ func (a *apply) link(op Link) error {
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}
-	e.ino, e.typ = n.Ino, n.Type
+	e.ino = n.Ino
+	e.typ = n.Type
 	if err := a.refill(dir, n, e, n.UID, op.Time); err != nil {
 		return err
 	}

@@ -242,7 +242,8 @@ func commitFields(f *wire.Fields, o *Commit) {
 	}
 	if f.More(o.Logged != nil) { // since level.Safety
 		if f.Reading() {
-			inline, o.Logged = nil, &blockstore.Extent{}
+			inline = nil
+			o.Logged = &blockstore.Extent{}
 		}
 		loggedFields(f, o.Logged)
 	}

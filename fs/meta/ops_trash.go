@@ -148,7 +148,9 @@ var wantRoomOp = describe(spec[WantRoom]{
 	},
 	apply: plain(func(a *apply, o WantRoom) error {
 		t, err := a.trashState()
-		t.Wanted, t.WantedAt, t.WantedLoan = o.Layout, o.Time, o.Loan
+		t.Wanted = o.Layout
+		t.WantedAt = o.Time
+		t.WantedLoan = o.Loan
 		return err
 	}),
 })
@@ -208,7 +210,9 @@ func (a *apply) restore(op Restore) (Result, error) {
 	if err := a.readRestoredAhead(op.Names); err != nil {
 		return Result{}, err
 	}
-	bytes, marks, done := 0, DropMax, Result{Inode: Inode{Ino: Root, Type: File}}
+	bytes := 0
+	marks := DropMax
+	done := Result{Inode: Inode{Ino: Root, Type: File}}
 	for _, r := range op.Names {
 		e, n, err := a.trashed(r.Key)
 		if err != nil {
@@ -268,7 +272,8 @@ func (a *apply) readRestoredAhead(names []Restored) error {
 	entries := make([]TrashKey, len(names))
 	byDir := map[Ino][]string{}
 	for i, r := range names {
-		entries[i], byDir[r.To.Dir] = r.Key, append(byDir[r.To.Dir], r.To.Name)
+		entries[i] = r.Key
+		byDir[r.To.Dir] = append(byDir[r.To.Dir], r.To.Name)
 	}
 	for ino, list := range byDir {
 		if len(list) < aheadMin {
@@ -312,7 +317,8 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	}
 	n.Nlink++
 	if n.Type == Dir {
-		n.Nlink, n.Parent = 2, dir.Ino
+		n.Nlink = 2
+		n.Parent = dir.Ino
 		n.trash.restores++
 		dir.Nlink++
 	}
@@ -339,7 +345,8 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	if err := a.arrive(n, from, dir); err != nil {
 		return err
 	}
-	place.ino, place.typ = n.Ino, n.Type
+	place.ino = n.Ino
+	place.typ = n.Type
 	return a.enter(dir, place, at)
 }
 
@@ -352,7 +359,8 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 	if err := a.readTrashedAhead(op.Keys); err != nil {
 		return Result{}, err
 	}
-	bytes, lost := 0, changedLosses{}
+	bytes := 0
+	lost := changedLosses{}
 	for _, key := range op.Keys {
 		e, n, err := a.trashed(key)
 		if err != nil {

@@ -32,7 +32,8 @@ func TestViewsOfAnOverlayDoNotChange(t *testing.T) {
 		t.Errorf("%d keys are left", o.Len())
 	}
 	for want, v := range views {
-		names, links := len(must(v.List(Root, 0, 1000))), must(v.Stat(f)).Nlink
+		names := len(must(v.List(Root, 0, 1000)))
+		links := must(v.Stat(f)).Nlink
 		if names != want || int(links) != want {
 			t.Errorf("%d names and %d links, want %d", names, links, want)
 		}

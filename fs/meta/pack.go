@@ -86,7 +86,9 @@ func (a *apply) packSmallOne(op PackSmall, p Packed) (packed bool, err error) {
 		return false, err
 	}
 	rec.Span = blockstore.Span{Extent: op.Span.Extent, First: p.At, Count: p.Span.Count}
-	rec.Location.Key, rec.Location.Blocks = op.Location.Key, op.Location.Blocks // the order of its peers stays
+	// the order of its peers stays
+	rec.Location.Key = op.Location.Key
+	rec.Location.Blocks = op.Location.Blocks
 	return true, a.addShared(n, rec, false)
 }
 

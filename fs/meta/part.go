@@ -257,7 +257,8 @@ func (a *apply) loadNode(ino Ino) (*node, error) {
 		return nil, err
 	}
 	n := a.newNode(in)
-	n.links, n.nameless = in.Nlink, in.Type == File && in.Nlink == 0 && in.Tree != 0
+	n.links = in.Nlink
+	n.nameless = in.Type == File && in.Nlink == 0 && in.Tree != 0
 	n.counted = n.portion()
 	n.trashBlocksWas = in.trashBlocks()
 	a.nodes = append(a.nodes, n)
@@ -307,7 +308,8 @@ func (a *apply) counters() (*counters, error) {
 		if err != nil {
 			return nil, err
 		}
-		a.count.now, a.count.loaded = c, true
+		a.count.now = c
+		a.count.loaded = true
 	}
 	a.count.changed = true
 	return &a.count.now, nil

@@ -132,7 +132,10 @@ func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
 		}
 		s.uncount(&n)
 	}
-	n.Ino, n.shown, n.DelegatedTo, n.rough = ino, s.shown, 0, false
+	n.Ino = ino
+	n.shown = s.shown
+	n.DelegatedTo = 0
+	n.rough = false
 	n.replay = replayMarks{}
 	switch {
 	case ino == s.Root():

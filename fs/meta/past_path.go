@@ -15,7 +15,8 @@ func (v *Image) snapshotPath(ino Ino) (string, error) {
 	r := newReach(v.r, all)
 	upto := uint64(0)
 	if i := slices.IndexFunc(all, func(s Snapshot) bool { return s.slot == ino.slot() }); i >= 0 {
-		ino, upto = Live(ino), all[i].Number
+		ino = Live(ino)
+		upto = all[i].Number
 	} else if ino.IsShadow() {
 		ino, upto, err = v.fileOf(ino)
 	}
@@ -51,7 +52,8 @@ func (r *reach) pathIn(s Snapshot, ino Ino) (below string, there bool, _ error) 
 		if err != nil || name.Dir == 0 || depth == depthMax {
 			return "", false, err
 		}
-		below, ino = path.Join(name.Name, below), name.Dir
+		below = path.Join(name.Name, below)
+		ino = name.Dir
 	}
 	return below, true, nil
 }
@@ -65,7 +67,8 @@ func (v *Image) fileOf(ino Ino) (file Ino, snapshot uint64, err error) {
 	err = scan(v.r, shadowsOf(n.Parent), nil, func(k, b []byte) (more bool, err error) {
 		s, err := decodeShadow(k, b)
 		if s.ino == ino {
-			file, snapshot = s.file, s.number
+			file = s.file
+			snapshot = s.number
 		}
 		return file == 0, err
 	})

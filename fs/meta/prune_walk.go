@@ -50,7 +50,9 @@ func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
 		return op, false, err
 	}
 	if p.from == nil {
-		p.now, p.from = pass{index: v.index}, prefix('Y') // shadows come first, because they hold the space
+		// shadows come first, because they hold the space
+		p.now = pass{index: v.index}
+		p.from = prefix('Y')
 		for _, s := range all {
 			p.now.snapshots = append(p.now.snapshots, s.Number)
 		}
@@ -254,7 +256,8 @@ func (r *reach) layout(snapshot uint64, file Ino, now placement.Layout) (placeme
 		case n.Nlink > 0:
 			return now.As(n.Layout.Redundancy()), nil
 		}
-		was, ino = then.Layout.Redundancy(), then.back.dir
+		was = then.Layout.Redundancy()
+		ino = then.back.dir
 	}
 	return now, nil
 }

@@ -178,7 +178,9 @@ func (a *apply) checkQuotas(op Op) error {
 	}
 	_, create := op.(Create)
 	for _, t := range a.trees {
-		q, moreBytes, moreFiles := t.quota(t.dir), t.blocks > t.was.blocks, t.files > t.was.files
+		q := t.quota(t.dir)
+		moreBytes := t.blocks > t.was.blocks
+		moreFiles := t.files > t.was.files
 		fits := int64(0)
 		switch {
 		case moreBytes && q.MaxBytes != NoLimit && q.Bytes > q.MaxBytes:

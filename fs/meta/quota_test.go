@@ -92,7 +92,9 @@ func (d *drive) late(op Op) error {
 func TestQuotaRefusesGrowth(t *testing.T) {
 	d := newQuotaDrive(t)
 	top := d.dir(Root, "top")
-	in, big, small := d.filled(top, "in", 4), d.filled(Root, "big", 7), d.filled(Root, "small", 6)
+	in := d.filled(top, "in", 4)
+	big := d.filled(Root, "big", 7)
+	small := d.filled(Root, "small", 6)
 	d.do(SetQuota{Dir: top, MaxBytes: 10 * 512, MaxFiles: 2})
 	d.refuse(fault.Quota, Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "big"})
 	d.refuse(fault.Quota, Clone{Src: big, Dst: in, DstOff: 4 * 512, N: 7 * 512})
@@ -219,8 +221,10 @@ func (d *drive) survey() survey {
 		}
 		for _, e := range list {
 			ino := e.Inode.Ino
-			s.entries, s.inos = append(s.entries, Entry{s.dirs[i], e.Name}), append(s.inos, ino)
-			s.inodes[ino], s.in[ino] = e.Inode, append(s.in[ino], s.dirs[i])
+			s.entries = append(s.entries, Entry{s.dirs[i], e.Name})
+			s.inos = append(s.inos, ino)
+			s.inodes[ino] = e.Inode
+			s.in[ino] = append(s.in[ino], s.dirs[i])
 			if e.Inode.Type == Dir {
 				s.dirs = append(s.dirs, ino)
 			}
@@ -256,7 +260,8 @@ func (d *drive) recount(limited map[Ino]bool) {
 		for _, top := range above(dirs[i]) {
 			q := want[top]
 			if top != ino {
-				q.Bytes, q.Files = q.Bytes+int64(n.Blocks)*512, q.Files+1
+				q.Bytes = q.Bytes + int64(n.Blocks)*512
+				q.Files = q.Files + 1
 			}
 			want[top] = q
 		}
@@ -275,13 +280,16 @@ func (d *drive) recount(limited map[Ino]bool) {
 
 // randomQuotaOp returns an op on the drive that s describes.
 func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
-	dir, name := s.dirs[r.IntN(len(s.dirs))], string(rune('a'+r.IntN(5)))
+	dir := s.dirs[r.IntN(len(s.dirs))]
+	name := string(rune('a' + r.IntN(5)))
 	n := r.IntN(100)
 	if n < 25 || len(s.entries) == 0 {
 		return Create{Dir: dir, Name: name, Type: []Type{File, Dir}[r.IntN(2)]}
 	}
 	i := r.IntN(len(s.entries))
-	e, ino, other := s.entries[i], s.inos[i], s.inos[r.IntN(len(s.inos))]
+	e := s.entries[i]
+	ino := s.inos[i]
+	other := s.inos[r.IntN(len(s.inos))]
 	switch {
 	case n < 33:
 		return Link{Ino: ino, Dir: dir, Name: name}
@@ -323,7 +331,8 @@ func TestQuotasAgreeWithARecount(t *testing.T) {
 	seed := testenv.Seed(t)
 	for i := range testenv.ByTier[uint64](1, 3, 3) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			d, r := newQuotaDrive(t), rand.New(rand.NewPCG(seed, i))
+			d := newQuotaDrive(t)
+			r := rand.New(rand.NewPCG(seed, i))
 			limited := map[Ino]bool{}
 			for step := range 500 {
 				op := d.randomQuotaOp(r, d.survey())

@@ -266,7 +266,8 @@ func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
 		if err != nil {
 			return err
 		}
-		after, *left = e.at, *left-n.storedBytes()
+		after = e.at
+		*left = *left - n.storedBytes()
 	}
 	if more {
 		return a.tx.Set(treeWalkKey(ino), wire.AppendUint(nil, uint64(after)))

@@ -74,9 +74,11 @@ func decodeRecord(end int64, b []byte) (record, error) {
 	rec := record{gen: d.Uint()}
 	copies := d.Uint()
 	rec.goal = placement.Goal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
-	rec.shared, rec.born = copies&sharedBit != 0, copies>>bornShift
+	rec.shared = copies&sharedBit != 0
+	rec.born = copies >> bornShift
 	tail := d.Uint()
-	rec.Tail, rec.goal.Version = uint16(tail), tail&versionBit != 0
+	rec.Tail = uint16(tail)
+	rec.goal.Version = tail&versionBit != 0
 	rec.Span = readSpan(d)
 	rec.Location = placement.ReadLocation(d)
 	rec.Off = end - rec.Span.Bytes()

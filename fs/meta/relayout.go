@@ -183,7 +183,8 @@ func (a *apply) spreadToParent(n *node) (*node, error) {
 		return nil, nil
 	}
 	for i := len(above) - 1; i > 0; i-- {
-		dir, entry := above[i], above[i-1]
+		dir := above[i]
+		entry := above[i-1]
 		f, pending, err := readFollowing(a.tx, dir.Ino)
 		if err != nil {
 			return nil, err

@@ -93,7 +93,8 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 		}
 	}
 	was := n.Ino
-	place.ino, place.typ = n.Ino, n.Type
+	place.ino = n.Ino
+	place.typ = n.Type
 	if target != nil {
 		was = target.Ino
 		a.event(EventReplace, target, Entry{newDir.Ino, place.name}, Entry{})
@@ -126,11 +127,14 @@ func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, ta
 	if err := a.dropBacklink(target, backlink{newDir.Ino, place.at}); err != nil {
 		return err
 	}
-	from, to := Entry{oldDir.Ino, old.name}, Entry{newDir.Ino, place.name}
+	from := Entry{oldDir.Ino, old.name}
+	to := Entry{newDir.Ino, place.name}
 	a.event(EventExchange, n, from, to)
 	a.event(EventExchange, target, to, from)
-	old.ino, old.typ = target.Ino, target.Type
-	place.ino, place.typ = n.Ino, n.Type
+	old.ino = target.Ino
+	old.typ = target.Type
+	place.ino = n.Ino
+	place.typ = n.Type
 	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {
 		return err
 	}

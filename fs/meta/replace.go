@@ -169,7 +169,8 @@ type stretch struct {
 func cover(m extent.Map) (list []stretch) {
 	for _, e := range m {
 		if k := len(list) - 1; k >= 0 && list[k].end == e.Off && list[k].tail == 0 {
-			list[k].end, list[k].tail = e.End(), e.Tail
+			list[k].end = e.End()
+			list[k].tail = e.Tail
 			continue
 		}
 		list = append(list, stretch{e.Off, e.End(), e.Tail})

@@ -139,7 +139,9 @@ func (a *apply) markSetter(n *node, rights bool) error {
 func (a *apply) markRecord(n *node, op Commit) {
 	batched := a.late || a.tried
 	if op.Record != 0 && ((op.Partial && n.replay.record != op.Record) || (!op.Partial && !batched)) {
-		n.replay.record, n.replay.partial, n.dirty = op.Record, op.Partial, true
+		n.replay.record = op.Record
+		n.replay.partial = op.Partial
+		n.dirty = true
 	}
 }
 

@@ -75,7 +75,8 @@ func (a *apply) marksSaves(n *Inode) (bool, error) {
 
 // succeed notes that n has taken the name of old.
 func (n *Inode) succeed(old *Inode, at Time) {
-	n.saves.replaces, n.saves.rested = true, !briefly(old.Btime, at)
+	n.saves.replaces = true
+	n.saves.rested = !briefly(old.Btime, at)
 }
 
 // passDocument returns the link to next for the entry of n, which is about to lose a name. A file with further names
@@ -115,7 +116,8 @@ func (a *apply) setAside(moved *Inode, n *node, name Entry, at Time) error {
 func (a *apply) noteRemoval(dir, n *node, e dent, op Unlink) error {
 	marks, err := a.marksSaves(&n.Inode)
 	if marks && !briefly(n.Btime, op.Time) && !op.Origin.Temporary() {
-		dir.saves.removed, dir.saves.removedAt = e.nameHash(), op.Time
+		dir.saves.removed = e.nameHash()
+		dir.saves.removedAt = op.Time
 	}
 	return err
 }

@@ -72,7 +72,8 @@ func ParseRetention(text string) (r Retention, err error) {
 		case seen[p]:
 			return Retention{}, fault.New("schedule", fault.Invalid, "%s is given twice", words[0])
 		}
-		r[p], seen[p] = uint32(n), true
+		r[p] = uint32(n)
+		seen[p] = true
 	}
 	return r, nil
 }

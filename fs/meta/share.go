@@ -51,7 +51,8 @@ func (ts tallies) add(first, end uint32) (next tallies, most uint32) {
 		if from, to := max(t.first, first), min(t.end, end); from < to {
 			next = next.push(tally{at, from, 1})
 			next = next.push(tally{from, to, t.refs + 1})
-			at, most = to, max(most, t.refs+1)
+			at = to
+			most = max(most, t.refs+1)
 		}
 		next = next.push(tally{max(t.first, end), t.end, t.refs})
 	}
@@ -111,7 +112,8 @@ func decodeTallies(b []byte) (ts tallies, err error) {
 		if d.Err() == nil && (t.first < at || t.end <= t.first || t.end > blockstore.MaxBlocks || t.refs == 0) {
 			return nil, corrupt("shares", fault.New("tallies", fault.Invalid, "%+v", t))
 		}
-		ts, at = append(ts, t), t.end
+		ts = append(ts, t)
+		at = t.end
 	}
 	return ts, corrupt("shares", d.Err())
 }

@@ -32,7 +32,8 @@ func (s slot) isSnapshot() bool { return s != live && s < shadows }
 func (s slot) nextFree(all []Snapshot) slot {
 	used := make(map[slot]bool, len(all))
 	for _, x := range all {
-		used[x.slot], used[x.shown] = true, true
+		used[x.slot] = true
+		used[x.shown] = true
 	}
 	for s++; used[s] || !s.isSnapshot(); {
 		s++

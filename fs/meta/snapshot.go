@@ -220,10 +220,14 @@ func (a *apply) beginEra(s Snapshot, all []Snapshot) (Snapshot, error) {
 	if err != nil {
 		return s, err
 	}
-	s.Number, s.slot = e.last+1, e.slot.nextFree(all)
+	s.Number = e.last + 1
+	s.slot = e.slot.nextFree(all)
 	s.shown = s.slot
 	s.backlinked, err = allBacklinked(a.tx)
-	e.last, e.index, e.slot, e.newest = s.Number, a.c.Index, s.slot, s.Number
+	e.last = s.Number
+	e.index = a.c.Index
+	e.slot = s.slot
+	e.newest = s.Number
 	return s, cmp.Or(err, a.tx.Set(eraKey, e.encode()))
 }
 

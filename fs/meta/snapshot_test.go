@@ -75,7 +75,8 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 	f := d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
 	d.write(f, d.extent(0, 2, 2))
 	s := d.snapshot(dir, "s")
-	old, shelf := s.slot.of(f), shelves.of(dir)
+	old := s.slot.of(f)
+	shelf := shelves.of(dir)
 	d.write(f, d.extent(0, 2, 2))
 	v := d.view()
 	defer v.Close()

@@ -84,7 +84,8 @@ func decodeUnsynced(k, v []byte) (unsyncedPart, error) {
 	}
 	d := wire.NewReader(v)
 	w := unsyncedPart{index: number(k, 2), op: binary.BigEndian.Uint32(k[10:]), n: binary.BigEndian.Uint16(k[14:])}
-	w.ino, w.peers = Ino(d.Uint()), readPeers(d, peersMax)
+	w.ino = Ino(d.Uint())
+	w.peers = readPeers(d, peersMax)
 	var last []cluster.PeerID
 	for range d.Count(1 << 16) {
 		how := d.Byte()

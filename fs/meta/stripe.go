@@ -371,7 +371,8 @@ func (a *apply) stripeOne(s *stripe, p Packed, leftOut []cluster.PeerID) error {
 		if err := a.addRecord(n, next); err != nil {
 			return err
 		}
-		off, at = next.End(), at+count
+		off = next.End()
+		at = at + count
 	}
 	return nil
 }

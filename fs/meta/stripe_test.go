@@ -74,7 +74,8 @@ func (w *world) moveShard() {
 		return
 	}
 	s := list[w.r.IntN(len(list))]
-	i, to := w.r.IntN(3), without(w.peers, s.Peers)[0]
+	i := w.r.IntN(3)
+	to := without(w.peers, s.Peers)[0]
 	e := s.Shard(i)
 	if w.held[held{to, e.Span.Extent, 0}] {
 		return
@@ -222,7 +223,10 @@ func TestPackLeavesBusyFilesAlone(t *testing.T) {
 		d := newDrive(t, 3)
 		i := d.do(Create{Dir: Root, Name: "a", Type: File, Time: 1, Delegate: name == "alone"}).Inode.Ino
 		e := d.extent(0, 4, 2)
-		last.Ino, last.Extents, last.End, last.Time = i, []extent.Extent{e}, 2048, 5
+		last.Ino = i
+		last.Extents = []extent.Extent{e}
+		last.End = 2048
+		last.Time = 5
 		d.do(last)
 		op := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers}}
 		op.Pieces = []Packed{{Ino: i, Span: e.Span}}

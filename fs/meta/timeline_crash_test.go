@@ -26,7 +26,8 @@ func (w *timeline) crash() {
 	w.machine = w.Machine()
 	w.machine.Subscribe(w.drive)
 	w.Local = must(w.Join(w.Session()+1, 0))
-	w.pruner, w.stale = Pruner{}, Prune{}
+	w.pruner = Pruner{}
+	w.stale = Prune{}
 	w.followHistory()
 }
 

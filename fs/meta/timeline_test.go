@@ -42,7 +42,8 @@ type copied struct {
 // exclusions, pruning, sweeps and crashes. The tree and the trash must equal the model, and every snapshot its copy.
 // No block that they need may be freed or swept, and all others must be freed in the end.
 func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
-	seed, runs := testenv.Seed(t), testenv.ByTier[uint64](2, 3, 300)
+	seed := testenv.Seed(t)
+	runs := testenv.ByTier[uint64](2, 3, 300)
 	for i := range runs {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			w := &timeline{world: newWorld(t, seed, i), excluded: map[Ino]bool{}}
@@ -197,7 +198,9 @@ func (w *timeline) take() {
 	var add func(Ino, string)
 	add = func(i Ino, at string) {
 		f := *w.m.files[i]
-		f.names, f.xattrs, f.data = maps.Clone(f.names), maps.Clone(f.xattrs), slices.Clone(f.data)
+		f.names = maps.Clone(f.names)
+		f.xattrs = maps.Clone(f.xattrs)
+		f.data = slices.Clone(f.data)
 		c.files[i] = &f
 		for name, child := range f.names {
 			if op.Scheduled && w.excluded[child] {
@@ -318,7 +321,8 @@ func (w *timeline) rewrite() {
 
 // packSmall puts pieces of random files and shadows into a pack. The op leaves those that are on other peers.
 func (w *timeline) packSmall() {
-	all, copies := w.maps(), 1+w.r.IntN(3)
+	all := w.maps()
+	copies := 1 + w.r.IntN(3)
 	w.r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	var data []byte
 	var pieces []Packed
@@ -377,7 +381,8 @@ func (w *timeline) compareSnapshots() {
 }
 
 func (w *timeline) compareExcluded(v *Image, c copied) {
-	got, paths := map[Ino]string{}, must(v.ExcludedPaths(c.Snapshot))
+	got := map[Ino]string{}
+	paths := must(v.ExcludedPaths(c.Snapshot))
 	for i, dir := range c.Excluded() {
 		got[dir] = paths[i]
 	}
@@ -436,7 +441,9 @@ func (w *timeline) checkNothingIsKept() {
 	if len(w.copies) == 0 {
 		return
 	}
-	v, before, oldest := w.view(), w.usage().Blocks, w.copies[0]
+	v := w.view()
+	before := w.usage().Blocks
+	oldest := w.copies[0]
 	held := must(v.Held([]Snapshot{oldest.Snapshot}))
 	v.Close()
 	w.do(DropSnapshot{Dir: oldest.Dir, Name: oldest.Name})

@@ -60,7 +60,8 @@ func (w *timeline) restoreTrash() {
 	if w.r.IntN(4) > 0 {
 		w.do(EndDelegation{Session: w.Session()})
 	}
-	all, top := w.trashed(), w.r.IntN(len(w.m.trash))
+	all := w.trashed()
+	top := w.r.IntN(len(w.m.trash))
 	op := Restore{Time: Time(w.clock)}
 	var places []int // in the trash, the newest first
 	dirs := map[Ino]bool{}
@@ -72,7 +73,9 @@ func (w *timeline) restoreTrash() {
 		if i == top && w.r.IntN(2) == 0 {
 			e.Entry = Entry{w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 }), w.name()}
 		}
-		op.Names, places, dirs[e.Ino] = append(op.Names, Restored{e.Key, e.Entry}), append(places, i), true
+		op.Names = append(op.Names, Restored{e.Key, e.Entry})
+		places = append(places, i)
+		dirs[e.Ino] = true
 		delegated = delegated || w.stat(e.Ino).DelegatedTo != 0 || w.stat(e.Dir).DelegatedTo != 0
 	}
 	r, err := w.Apply(context.Background(), op)

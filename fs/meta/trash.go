@@ -139,10 +139,12 @@ func decodeTrashed(key TrashKey, b []byte) (Trashed, error) {
 		DirUID: d.Uint32(), DirGID: d.Uint32(), DirMode: d.Uint32(), Time: Time(d.Int()),
 		Uptime: time.Duration(d.Int()), inherited: d.Bool()}
 	if e.Type&hasOrigin != 0 {
-		e.Type, e.Origin = e.Type&^hasOrigin, Origin{d.Uint32(), OriginKind(d.Byte())}
+		e.Type = e.Type &^ hasOrigin
+		e.Origin = Origin{d.Uint32(), OriginKind(d.Byte())}
 	}
 	if e.Type&hasSave != 0 {
-		e.Type, e.Save = e.Type&^hasSave, Save{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
+		e.Type = e.Type &^ hasSave
+		e.Save = Save{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
 	}
 	e.Type, e.indexed = e.Type&^isIndexed, e.Type&isIndexed != 0
 	e.Name = string(d.Rest())
@@ -249,7 +251,8 @@ type trashing struct {
 func (a *apply) trashState() (_ *Trash, err error) {
 	if t := &a.trash; !t.loaded {
 		t.was, err = readTrash(a.tx)
-		t.now, t.loaded = t.was, err == nil
+		t.now = t.was
+		t.loaded = err == nil
 	}
 	return &a.trash.now, err
 }
@@ -312,9 +315,13 @@ func (a *apply) addEntry(n *node, dir *Inode, e Trashed, keep Keep) error {
 	e.indexed = now >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 && n.trash.entries == 0
 	n.trash.entries++
 	t.Entries++
-	e.Key, e.Uptime = TrashKey{keep, a.c.Index, a.c.Op}, t.Uptime
-	e.Ino, e.Type = n.Ino, n.Type
-	e.DirUID, e.DirGID, e.DirMode = dir.UID, dir.GID, dir.Mode
+	e.Key = TrashKey{keep, a.c.Index, a.c.Op}
+	e.Uptime = t.Uptime
+	e.Ino = n.Ino
+	e.Type = n.Type
+	e.DirUID = dir.UID
+	e.DirGID = dir.GID
+	e.DirMode = dir.Mode
 	e.inherited = n.Layout.Redundancy() == dir.Layout.Redundancy()
 	return a.storeEntry(dir, e, n.Blocks)
 }

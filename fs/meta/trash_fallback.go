@@ -74,7 +74,8 @@ func (f *Fallback) fields(w *wire.Fields) {
 }
 
 func decodeFallback(file Ino, b []byte) (*Fallback, error) {
-	f, d := &Fallback{File: file}, wire.NewReader(b)
+	f := &Fallback{File: file}
+	d := wire.NewReader(b)
 	f.fields(d.Fields())
 	return f, corrupt("fallback", d.Done())
 }
@@ -132,13 +133,17 @@ func (a *apply) beginSave(n *node, op SetAttr, version TrashKey) error {
 		last := f
 		f = &Fallback{File: n.Ino, Key: version, Bytes: n.Size}
 		if last != nil && last.Doubts(&n.Inode) {
-			f.Earlier, f.EarlierBytes = last.Key, last.Bytes
+			f.Earlier = last.Key
+			f.EarlierBytes = last.Bytes
 		}
 		if last != nil {
 			f.Held = last.Held
 		}
 	}
-	f.Peer, f.State, f.Index, f.Time = a.c.Peer, SaveRuns, a.c.Index, op.Time
+	f.Peer = a.c.Peer
+	f.State = SaveRuns
+	f.Index = a.c.Index
+	f.Time = op.Time
 	return a.putFallback(f)
 }
 
@@ -214,7 +219,9 @@ func (a *apply) settleFallback(s EndedSave, op EndSaves) error {
 		}
 	}
 
-	f.State, f.Index, f.Time = SaveDoubtful, a.c.Index, op.Time
+	f.State = SaveDoubtful
+	f.Index = a.c.Index
+	f.Time = op.Time
 	if s.State == SaveFailed {
 		f.State = SaveFailed
 	}

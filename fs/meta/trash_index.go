@@ -62,7 +62,8 @@ func lasted(e Trashed, n *Inode) Time { return max(0, e.Time-n.ContentsBegan()) 
 // them the oldest.
 func (v *Image) EachVersion(fn func(Version) (more bool, err error)) error {
 	return scan(v.r, prefix('V'), nil, func(k, b []byte) (bool, error) {
-		key, ino := readTrashKey(k), Ino(number(b, 0))
+		key := readTrashKey(k)
+		ino := Ino(number(b, 0))
 		if len(b) >= wholeVersionBytes {
 			bytes := int64(number(b, 16)) * blockstore.Size
 			return fn(Version{key, ino, Ino(number(b, 8)), bytes, Time(number(b, 24))})

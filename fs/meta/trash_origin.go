@@ -108,9 +108,11 @@ func (l *losses) fields(f *wire.Fields) {
 
 func (l losses) with(x Loss) losses {
 	if i := slices.IndexFunc(l, func(y Loss) bool { return y.Removal == x.Removal }); i >= 0 {
-		x.Names, x.Born = x.Names+l[i].Names, min(x.Born, l[i].Born)
+		x.Names = x.Names + l[i].Names
+		x.Born = min(x.Born, l[i].Born)
 		if l[i].Last.Compare(x.Last) > 0 {
-			x.Last, x.Time = l[i].Last, l[i].Time
+			x.Last = l[i].Last
+			x.Time = l[i].Time
 		}
 		l = slices.Delete(l, i, i+1)
 	} else if len(l) == lossesMax {

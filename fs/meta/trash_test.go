@@ -35,7 +35,8 @@ func allTrashed(t *testing.T, l *Local) (all []Trashed) {
 	keeps, err := v.TrashKeeps()
 	for _, keep := range keeps {
 		list, failed := v.TrashAfter(TrashKey{Keep: keep}, 1<<20)
-		all, err = append(all, list...), errors.Join(err, failed)
+		all = append(all, list...)
+		err = errors.Join(err, failed)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +107,8 @@ func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 	}}); err != nil || len(failed) > 0 {
 		t.Fatal(failed, err)
 	}
-	entries, c := d.trashed(), d.last()
+	entries := d.trashed()
+	c := d.last()
 	if !c.Local || !slices.Equal(c.Trashed, inos[:2]) || len(entries) != 2 || entries[0].Key.Keep != 300 {
 		t.Fatalf("%+v, with the entries %+v", c, entries)
 	}

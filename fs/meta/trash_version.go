@@ -43,7 +43,8 @@ func (a *apply) keepOverwritten(n *node, at Time) (TrashKey, error) {
 	young := briefly(began, at)
 	sampled, err := a.sampled(began, at)
 	fleeting := young && !n.saves.rested && !sampled
-	n.saves.emptied, n.saves.rested = at, !young
+	n.saves.emptied = at
+	n.saves.rested = !young
 	if err != nil || a.tried {
 		return TrashKey{}, err
 	}

@@ -165,12 +165,15 @@ func (a *apply) doom(n *node, old cuts, c cut) error {
 		return err
 	}
 	if whole {
-		n.Blocks, n.doomed, n.rough = stay, all-stay, false
+		n.Blocks = stay
+		n.doomed = all - stay
+		n.rough = false
 		return nil
 	}
 	gone, whole, err := sum(c.from, SizeMax, func(rec record) bool { return !old.doomed(rec) })
 	if err == nil && whole {
-		n.Blocks, n.doomed = n.Blocks-gone, n.doomed+gone
+		n.Blocks = n.Blocks - gone
+		n.doomed = n.doomed + gone
 	}
 	n.rough = n.rough || !whole
 	return err
@@ -271,7 +274,9 @@ func (a *apply) trimmed(n *node) error {
 	if more {
 		return a.tx.Set(cutKey(n.Ino, 0), wire.AppendInt(nil, at))
 	}
-	n.cuts, n.rough, n.dirty = 0, false, true
+	n.cuts = 0
+	n.rough = false
+	n.dirty = true
 	keys, _, err := a.some(cutsOf(n.Ino), nil, func([]byte) bool { return true })
 	return a.deleteAll(keys, err)
 }

@@ -37,7 +37,8 @@ func decodeAddition(b []byte) (addition, error) {
 	d := wire.NewReader(b)
 	g := addition{peers: readPeers(d, peersMax)}
 	if d.Fields().More(false) {
-		g.from, g.to = d.Int(), d.Int()
+		g.from = d.Int()
+		g.to = d.Int()
 	}
 	return g, corrupt("unsynced commit", d.Done())
 }
@@ -75,7 +76,8 @@ func unsyncedEnd(r reader, n *Inode, limit int) (end []addition, err error) {
 		if err != nil || other || len(end) == limit {
 			break
 		}
-		end, from = append(end, g), min(from, g.from)
+		end = append(end, g)
+		from = min(from, g.from)
 	}
 	return end, err
 }

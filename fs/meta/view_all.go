@@ -43,7 +43,8 @@ func (v *Image) eachMapOf(page []Inode, inode func(*Inode) error, piece func(ext
 	}
 	advance := func(to Ino) (err error) {
 		for err == nil && len(page) > 0 && page[0].Ino <= to {
-			n, page = &page[0], page[1:]
+			n = &page[0]
+			page = page[1:]
 			if cs, err = loadCuts(v.r, n); err == nil {
 				err = inode(n)
 			}

@@ -61,7 +61,8 @@ func (v *Image) Path(ino Ino) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		names, ino = append(names, name), list[0].dir
+		names = append(names, name)
+		ino = list[0].dir
 	}
 	slices.Reverse(names)
 	return "/" + strings.Join(names, "/"), nil

@@ -34,7 +34,8 @@ func (v *Image) SettingsBelow(top Ino) ([]Ino, error) {
 			if n, _, err = getInode(v.r, at); n.Nlink == 0 {
 				break
 			}
-			way, at = append(way, at), n.Parent
+			way = append(way, at)
+			at = n.Parent
 		}
 		for i := 0; at == top && i < len(way); i++ {
 			below[way[i]] = true

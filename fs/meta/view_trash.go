@@ -41,7 +41,9 @@ func trashKeeps(r reader) (keeps []Keep, err error) {
 		more = false
 		err = r.Scan(prefix('T'), TrashKey{Keep: next}.encode(), func(k, _ []byte) bool {
 			keep := readTrashKey(k).Keep
-			keeps, next, more = append(keeps, keep), keep+1, keep < math.MaxUint32
+			keeps = append(keeps, keep)
+			next = keep + 1
+			more = keep < math.MaxUint32
 			return false
 		})
 	}

@@ -11,7 +11,8 @@ func (v *Image) LeastKeepBelow(dir Inode) (Keep, error) {
 	keeps := map[Ino]Keep{}
 	err = scan(v.r, prefix('R'), prefix('R'), func(k, b []byte) (bool, error) {
 		if ino, keep := Ino(number(k, 2)), rule(number(b, 0)).keep(); keep < least {
-			shorter, keeps[ino] = append(shorter, ino), keep
+			shorter = append(shorter, ino)
+			keeps[ino] = keep
 		}
 		return true, nil
 	})

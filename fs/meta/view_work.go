@@ -50,7 +50,9 @@ func (v *Image) sessionsUnder(prefix []byte, first func(uint64) []byte) (session
 		more = false
 		err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
 			s := number(k, 2)
-			sessions, from, more = append(sessions, s), first(s+1), s+1 != 0
+			sessions = append(sessions, s)
+			from = first(s + 1)
+			more = s+1 != 0
 			return false
 		})
 	}

@@ -25,7 +25,8 @@ func levelOfRename(op Rename) uint32 {
 
 // leaveWhiteout creates a whiteout under the name that a rename has just freed.
 func (a *apply) leaveWhiteout(op Rename) error {
-	moved, names := a.subject, len(a.ch.Names)
+	moved := a.subject
+	names := len(a.ch.Names)
 	if err := a.create(op.whiteout()); err != nil {
 		return err
 	}

@@ -41,7 +41,8 @@ func newWorld(t *testing.T, seed, run uint64) *world {
 
 // store gives the peers of a new extent its bytes.
 func (w *world) store(ino Ino, e extent.Extent, data []byte) {
-	w.blocks[e.Span.Extent], w.notes[e.Span.Extent] = slices.Clone(data), blockstore.Note{Ino: uint64(ino), Off: e.Off}
+	w.blocks[e.Span.Extent] = slices.Clone(data)
+	w.notes[e.Span.Extent] = blockstore.Note{Ino: uint64(ino), Off: e.Off}
 	each(e.Span, e.Location.Peers, func(h held) { w.held[h] = true })
 }
 
@@ -174,7 +175,8 @@ func (w *world) step() {
 }
 
 func (w *world) xattr(now Time) {
-	ino, name := w.ino(), []string{"user.a", "user.b", "trusted.c", Capability, "nowhere.d"}[w.r.IntN(5)]
+	ino := w.ino()
+	name := []string{"user.a", "user.b", "trusted.c", Capability, "nowhere.d"}[w.r.IntN(5)]
 	if w.r.IntN(3) == 0 {
 		w.both(RemoveXattr{Ino: ino, Name: name, Time: now})
 		return
@@ -386,7 +388,8 @@ func (w *world) compare() {
 	}
 	for _, i := range must(v.AllShadows(0, 1<<20)) {
 		m := w.extents(i)
-		blocks, extents = blocks+uint64(m.Bytes()/512), extents+uint64(len(m))
+		blocks = blocks + uint64(m.Bytes()/512)
+		extents = extents + uint64(len(m))
 	}
 	u, err := v.Usage()
 	if err != nil || u.Inodes != uint64(len(w.m.files)) || u.Blocks != blocks || u.Extents != extents {
@@ -444,7 +447,8 @@ func (w *world) compareDir(v *Image, i Ino, n Inode, f *mfile) {
 			w.t.Fatal(err)
 		}
 		for _, e := range list {
-			got[e.Name], after = e.Inode.Ino, e.Cursor
+			got[e.Name] = e.Inode.Ino
+			after = e.Cursor
 		}
 		if len(list) < 3 {
 			break

@@ -55,7 +55,9 @@ func TestXattrTable(t *testing.T) {
 	d := newDrive(t, 1)
 	ino := map[Type]Ino{File: d.file("f"), Dir: d.dir(Root, "d")}
 	for typ, op := range map[Type]Create{Symlink: {Target: "t"}, Fifo: {}, Socket: {}, CharDev: {}} {
-		op.Dir, op.Name, op.Type = Root, fmt.Sprint(typ), typ
+		op.Dir = Root
+		op.Name = fmt.Sprint(typ)
+		op.Type = typ
 		ino[typ] = d.do(op).Inode.Ino
 	}
 	d.do(SetXattr{Ino: ino[File], Name: "user.there", Value: []byte("x")})
@@ -227,7 +229,9 @@ func TestDefaultACLs(t *testing.T) {
 	create := func(op Create) Inode {
 		t.Helper()
 		n++
-		op.Dir, op.Name, op.Umask = max(op.Dir, dir), fmt.Sprint(n), 0o77
+		op.Dir = max(op.Dir, dir)
+		op.Name = fmt.Sprint(n)
+		op.Umask = 0o77
 		return d.do(op).Inode
 	}
 	f := create(Create{Type: File, Mode: 0o4664})

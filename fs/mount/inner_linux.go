@@ -87,14 +87,16 @@ func (in *Inner) collect(found *Nesting, table []mountinfo.Mount) {
 	drives := map[string]mountinfo.Mount{}
 	for _, m := range table {
 		if m.Device == in.device {
-			drives[m.ID], found.Bound[filepath.Base(m.Root)] = m, true
+			drives[m.ID] = m
+			found.Bound[filepath.Base(m.Root)] = true
 		}
 	}
 	for _, m := range table {
 		if drive, ok := drives[m.Parent]; ok {
 			path := drive.Root + "/" + strings.TrimPrefix(m.Point, drive.Point)
 			for name := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
-				found.Any, found.Names[name] = true, true
+				found.Any = true
+				found.Names[name] = true
 			}
 		}
 		if m.Type == "overlay" &&

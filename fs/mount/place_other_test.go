@@ -15,7 +15,9 @@ import (
 
 func TestCheck(t *testing.T) {
 	dir := t.TempDir()
-	file, full, empty := filepath.Join(dir, "file"), filepath.Join(dir, "full"), filepath.Join(dir, "empty")
+	file := filepath.Join(dir, "file")
+	full := filepath.Join(dir, "full")
+	empty := filepath.Join(dir, "empty")
 	for _, d := range []string{full, empty} {
 		if err := os.Mkdir(d, 0o755); err != nil {
 			t.Fatal(err)

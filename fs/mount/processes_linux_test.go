@@ -16,7 +16,9 @@ func TestProcessesKnowHeirsAndStarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	info, _ := f.Stat()
-	ino, before, child := info.Sys().(*syscall.Stat_t).Ino, clock.Boot(), exec.Command("sleep", "600")
+	ino := info.Sys().(*syscall.Stat_t).Ino
+	before := clock.Boot()
+	child := exec.Command("sleep", "600")
 	child.Stdin = f
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
@@ -24,7 +26,8 @@ func TestProcessesKnowHeirsAndStarts(t *testing.T) {
 	defer child.Wait()
 	defer child.Process.Kill()
 	f.Close()
-	p, heir := Processes{Point: "/proc"}, uint32(child.Process.Pid)
+	p := Processes{Point: "/proc"}
+	heir := uint32(child.Process.Pid)
 	if at := p.Started(heir); at < before-10*time.Millisecond || at > clock.Boot() {
 		t.Errorf("it began at %v, not just after %v", at, before)
 	}

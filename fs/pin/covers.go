@@ -40,7 +40,8 @@ func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, f
 	defer v.Close()
 	look := func(in map[meta.Ino]bool, at meta.Ino) {
 		fitting, found := in[at]
-		covered, fits = covered || found, fits || fitting
+		covered = covered || found
+		fits = fits || fitting
 	}
 	dirs, complete := directoriesOf(v, ino)
 	look(p.roots, ino)

@@ -167,7 +167,8 @@ func (set *Set) record(ctx context.Context, tries []*try) (failed int, why error
 			case !n.wanted: // otherwise its map has changed, and the error may concern the old one
 				t.tree.lacking[t.ino] = t.err
 				set.noRoom = set.noRoom || errors.Is(t.err, fault.NoSpace)
-				failed, why = failed+1, cmp.Or(why, t.err)
+				failed = failed + 1
+				why = cmp.Or(why, t.err)
 			}
 		}
 		return nil

@@ -213,8 +213,10 @@ func (r *rig) expect(what string, want State) Status {
 }
 
 func TestPinFollowsRandomChanges(t *testing.T) {
-	r, rnd := newRig(t, 1<<30), rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	dirs, files := []meta.Ino{meta.Root, r.mkdir(meta.Root, "top")}, []meta.Ino{r.file(meta.Root, "a")}
+	r := newRig(t, 1<<30)
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
+	dirs := []meta.Ino{meta.Root, r.mkdir(meta.Root, "top")}
+	files := []meta.Ino{r.file(meta.Root, "a")}
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
 	dir := func() meta.Ino { return dirs[rnd.IntN(len(dirs))] }
 	file := func() meta.Ino { return files[rnd.IntN(len(files))] }

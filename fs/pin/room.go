@@ -20,11 +20,14 @@ func (set *Set) shareRoom() {
 	for _, t := range set.trees {
 		switch {
 		case t.fits:
-			old, asks[t] = append(old, t), t.need-t.needed
+			old = append(old, t)
+			asks[t] = t.need - t.needed
 		case !set.known:
-			others, asks[t] = append(others, t), t.absent()
+			others = append(others, t)
+			asks[t] = t.absent()
 		case len(t.stale) == 0: // otherwise its size is not known yet
-			others, asks[t] = append(others, t), t.need
+			others = append(others, t)
+			asks[t] = t.need
 		}
 	}
 	modest := func(a, b *tree) int { return cmp.Or(cmp.Compare(asks[a], asks[b]), cmp.Compare(a.need, b.need)) }

@@ -80,13 +80,16 @@ func (t *tree) status(problem error) Status {
 			lacking += int64(span.Count-sound) * blockstore.Size
 			absent = absent || present < span.Count
 		}
-		s.Files, s.Bytes, s.BytesHere = s.Files+1, s.Bytes+n.size, s.BytesHere+max(0, n.size-lacking)
+		s.Files = s.Files + 1
+		s.Bytes = s.Bytes + n.size
+		s.BytesHere = s.BytesHere + max(0, n.size-lacking)
 		if lacking == 0 {
 			s.FilesHere++
 			continue
 		}
 		err := t.lacking[ino]
-		unsound, untried = true, untried || err == nil
+		unsound = true
+		untried = untried || err == nil
 		if s.Problem == nil || errors.Is(err, fault.NoSpace) {
 			s.Problem = err
 		}
@@ -95,7 +98,8 @@ func (t *tree) status(problem error) Status {
 	case problem != nil || len(t.stale) > 0:
 		s.State = Scanning
 	case t.root == 0:
-		s.State, s.Problem = Missing, t.lost
+		s.State = Missing
+		s.Problem = t.lost
 	case untried && absent:
 		s.State = Fetching
 	case untried:

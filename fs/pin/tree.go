@@ -83,7 +83,8 @@ func (t *tree) update(v *meta.Image, limit int) error {
 		return err
 	}
 	if root != t.root {
-		unnamed, t.root = append(unnamed, t.root), root
+		unnamed = append(unnamed, t.root)
+		t.root = root
 		t.name(root)
 		t.set.dirty = true
 	}
@@ -151,7 +152,8 @@ func (t *tree) read(v *meta.Image, ino meta.Ino, had int) (n node, err error) {
 		return node{denied: true}, err
 	}
 	if st.Type == meta.File {
-		n.file, n.size = true, st.Size
+		n.file = true
+		n.size = st.Size
 		for from := int64(0); from >= 0 && err == nil; {
 			var m extent.Map
 			m, from, err = storedExtents(v, ino, from)
@@ -192,7 +194,8 @@ func (t *tree) replace(ino meta.Ino, n *node, now node, unnamed []meta.Ino) []me
 	was := n.children
 	for _, child := range now.children {
 		for len(was) > 0 && was[0] < child {
-			unnamed, was = append(unnamed, was[0]), was[1:]
+			unnamed = append(unnamed, was[0])
+			was = was[1:]
 		}
 		if len(was) > 0 && was[0] == child {
 			was = was[1:]
@@ -201,7 +204,8 @@ func (t *tree) replace(ino meta.Ino, n *node, now node, unnamed []meta.Ino) []me
 		}
 	}
 	old := n.spans
-	now.names, now.wanted = n.names, n.wanted
+	now.names = n.names
+	now.wanted = n.wanted
 	*n = now
 	if !slices.Equal(old, n.spans) {
 		t.hold(n.spans, t.fits)

@@ -26,10 +26,13 @@ func interrupted(t *testing.T) (r *rig, inos []meta.Ino, contents [][]byte, to c
 	t.Helper()
 	r = newRig(t, 3)
 	for i := range 12 {
-		ino, twin, data := r.file(fmt.Sprint("a", i), two), r.file(fmt.Sprint("b", i), two), blocks(10, byte(i))
+		ino := r.file(fmt.Sprint("a", i), two)
+		twin := r.file(fmt.Sprint("b", i), two)
+		data := blocks(10, byte(i))
 		r.mustWrite(ino, 0, data)
 		r.do(meta.Clone{Src: ino, Dst: twin, N: int64(len(data))})
-		inos, contents = append(inos, ino, twin), append(contents, data, data)
+		inos = append(inos, ino, twin)
+		contents = append(contents, data, data)
 	}
 	r.quiet()
 	to = r.join()
@@ -177,7 +180,8 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 	r.quiet()
 	for i := 1; i < len(inos); i += 2 { // move a replica to the only peer without one
 		e := r.extents(inos[i])[0]
-		next, three := e, r.extents(inos[i-1])[0].Location.Peers
+		next := e
+		three := r.extents(inos[i-1])[0].Location.Peers
 		to := r.ids[slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(three, id) })]
 		if err := r.pool.Copy(ctx, e.Span, blockstore.Note{Ino: uint64(inos[i])}, e.Location, to); err != nil {
 			t.Fatal(err)
@@ -207,7 +211,8 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 
 func TestAlignEndsWhenItMayNotGoOn(t *testing.T) {
 	r, _, _, _ := interrupted(t)
-	before, stop := r.proposed(), errors.New("data moves")
+	before := r.proposed()
+	stop := errors.New("data moves")
 	if n, _, err := r.Align(ctx, func() error { return stop }); n != 0 || !errors.Is(err, stop) ||
 		r.proposed() != before {
 		t.Errorf("%d aligned, %v", n, err)

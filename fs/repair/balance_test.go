@@ -22,7 +22,9 @@ func (r *rig) loads(capacity int64) cluster.View {
 	v := r.pool.View()
 	for i := range v.Peers {
 		p := &v.Peers[i]
-		p.Stored, p.InFlight, p.Capacity = 0, 0, capacity*blockstore.Size
+		p.Stored = 0
+		p.InFlight = 0
+		p.Capacity = capacity * blockstore.Size
 		for _, n := range r.held(slices.Index(r.ids, p.ID)) {
 			p.Stored += int64(n) * blockstore.Size
 		}
@@ -63,9 +65,11 @@ func testANewPeerGetsItsShare(t *testing.T) {
 	var inos []meta.Ino
 	var contents [][]byte
 	for i := range 60 {
-		ino, data := r.file(string(rune('A'+i)), two), blocks(10, byte(i))
+		ino := r.file(string(rune('A'+i)), two)
+		data := blocks(10, byte(i))
 		r.mustWrite(ino, 0, data)
-		inos, contents = append(inos, ino), append(contents, data)
+		inos = append(inos, ino)
+		contents = append(contents, data)
 	}
 	r.quiet()
 	r.join()
@@ -137,7 +141,8 @@ func TestSharedExtentsMoveWithAllTheirNames(t *testing.T) {
 		r.mustWrite(ino, 0, data)
 		r.do(meta.Clone{Src: ino, Dst: twin, N: int64(len(data))})
 		r.do(meta.Clone{Src: ino, Dst: half, N: int64(len(data)) / 2})
-		inos, contents = append(inos, ino, twin, half), append(contents, data, data, data[:len(data)/2])
+		inos = append(inos, ino, twin, half)
+		contents = append(contents, data, data, data[:len(data)/2])
 	}
 	r.quiet()
 	r.join()
@@ -214,7 +219,8 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 		r.mustWrite(r.file(string(rune('A'+i)), two), 0, blocks(10, byte(i)))
 	}
 	r.settle()
-	to, before := r.join(), r.proposed()
+	to := r.join()
+	before := r.proposed()
 	err := r.Balance(ctx, rewrite.Balancing{
 		Plan:   balance.NewPlan(r.loads(100), 0),
 		Shared: &rewrite.Shared{},

@@ -25,7 +25,8 @@ func inBatches(pieces []meta.MapEntry, propose func([]meta.MapEntry) error) []er
 			pieces[end].Extent.Off >= pieces[end-1].Extent.End() {
 			end++
 		}
-		part, results := pieces[first:end], errs[first:end]
+		part := pieces[first:end]
+		results := errs[first:end]
 		for range part {
 			slots <- struct{}{}
 		}

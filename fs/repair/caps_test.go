@@ -91,7 +91,8 @@ func TestConversionReachesAllClones(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.From, more = done.Next, done.Partial()
+		o.From = done.Next
+		more = done.Partial()
 	}
 	for i, ino := range inos {
 		r.same(ino, blocks(10, byte(i%10)))

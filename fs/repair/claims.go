@@ -74,7 +74,8 @@ func (c *Claims) Applied(ch *meta.Change) {
 		}
 		c.news = append(c.news, k)
 		if claimsMax.Full(len(c.news) - 1) {
-			c.news, c.many = nil, true
+			c.news = nil
+			c.many = true
 		}
 	}
 }
@@ -90,14 +91,16 @@ func (c *Claims) add(list ...meta.MapEntry) {
 func (c *Claims) Reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.news, c.many = nil, true
+	c.news = nil
+	c.many = true
 }
 
 // Survey requests a check of all extents that this peer should hold. New commits do not wait for it.
 func (c *Claims) Survey() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.survey, c.surveying = true, true
+	c.survey = true
+	c.surveying = true
 }
 
 // Surveying reports whether the store may lack extents that nobody has been told of yet.
@@ -145,16 +148,23 @@ func (c *Claims) take() (list []meta.MapEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.spared && !waits {
-		c.spared, c.survey, c.surveying = false, true, true
+		c.spared = false
+		c.survey = true
+		c.surveying = true
 	}
 	if c.many {
 		c.again = nil // the walk finds them
 	}
 	if c.many || c.survey {
 		c.urgent = c.many || (c.walking && c.urgent)
-		c.many, c.survey, c.walking, c.at = false, false, true, meta.Place{}
+		c.many = false
+		c.survey = false
+		c.walking = true
+		c.at = meta.Place{}
 	}
-	list, c.news, c.again = append(c.again, c.news...), nil, nil
+	list = append(c.again, c.news...)
+	c.news = nil
+	c.again = nil
 	return list
 }
 
@@ -213,11 +223,14 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 		for _, p := range pieces {
 			at := piece{p.Ino, p.Extent.Off, id}
 			if !seen[at] && slices.Contains(p.Extent.Holders(), c.Self) && len(blocksOf(p.Extent).Minus(live)) > 0 {
-				missing, seen[at], listed = append(missing, p), true, listed || i < len(list)
+				missing = append(missing, p)
+				seen[at] = true
+				listed = listed || i < len(list)
 			}
 		}
 	}
-	c.at, c.walking = next, !last
+	c.at = next
+	c.walking = !last
 	return missing, listed, nil
 }
 

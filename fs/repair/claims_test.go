@@ -84,7 +84,8 @@ func TestClaimsAfterSkippedEntries(t *testing.T) {
 // A survey finds what a disk lost while its peer was off. A replica is given up only if another peer has it.
 func TestSurveyFindsLostReplicas(t *testing.T) {
 	r := newRig(t, 2)
-	ino, data := r.file("f", placement.Layout{}), blocks(5, 1)
+	ino := r.file("f", placement.Layout{})
+	data := blocks(5, 1)
 	r.mustWrite(ino, 0, data)
 	r.quiet()
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)

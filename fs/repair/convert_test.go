@@ -168,7 +168,9 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 	r := newRig(t, 3)
 	inos, want := r.tree(30)
 	r.settle()
-	o, puts, overtaken := r.Options(), r.faults[0].Calls(faulty.Put), false
+	o := r.Options()
+	puts := r.faults[0].Calls(faulty.Put)
+	overtaken := false
 	o.View = func() (*meta.Image, error) {
 		if !overtaken && r.faults[0].Calls(faulty.Put) > puts { // the shards are written
 			overtaken = true
@@ -344,7 +346,8 @@ func TestSmallFilesTakeLittle(t *testing.T) {
 		size := 1 + int64(math.Exp(rng.NormFloat64()*1.3+8.3))
 		r.mustWrite(ino, 0, blocks(int((size+blockstore.Size-1)/blockstore.Size), byte(i)))
 		r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
-		inos, logical = append(inos, ino), logical+size
+		inos = append(inos, ino)
+		logical = logical + size
 	}
 	r.convert(inos...)
 	r.quiet()

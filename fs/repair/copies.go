@@ -52,7 +52,8 @@ func (rp *Repairer) Raise(ctx context.Context) (raised, left int, err error) {
 				left, err = r.walk(ctx, math.MaxInt)
 			}
 		}
-		raised, again = raised+r.raised, r.worse
+		raised = raised + r.raised
+		again = r.worse
 	}
 	return raised, left, err
 }
@@ -100,7 +101,8 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 			for i := range n {
 				r.postponed = r.postponed || below[i].Err == errOverLine
 			}
-			r.raised, left = r.raised+ok, left+n-ok
+			r.raised = r.raised + ok
+			left = left + n - ok
 			below = below[n:]
 			now, err := r.lossMargins()
 			r.worse = len(now) > 0 && len(r.known) > 0 && now[0] < r.known[0]
@@ -133,7 +135,8 @@ func (rp *Repairer) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, er
 
 // plansFor returns the plans for extents of v, which are in the order of the maps.
 func (rp *Repairer) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err error) {
-	plans, byID := make([]Plan, len(below)), map[blockstore.ID][]*Plan{}
+	plans := make([]Plan, len(below))
+	byID := map[blockstore.ID][]*Plan{}
 	var around PieceCounts
 	for i, s := range below {
 		plans[i].Short = s
@@ -245,7 +248,8 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	if err := rp.findRelief(p); err != nil {
 		return err
 	}
-	have, policy := e.Location.Peers, rp.o.Pick(file.Layout, e.Location.Peers)
+	have := e.Location.Peers
+	policy := rp.o.Pick(file.Layout, e.Location.Peers)
 	p.New = rp.sharers(policy, p, shared)
 	missing := p.missing() - len(p.New)
 	whole := p.Whole(shared)
@@ -286,7 +290,8 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 
 // nameNew sets p.Next to the old extent with its new replicas.
 func (rp *Repairer) nameNew(p *Plan) {
-	e, members := p.Extent, rp.o.Members()
+	e := p.Extent
+	members := rp.o.Members()
 	e.Location.Peers = slices.DeleteFunc(slices.Concat(e.Location.Peers, p.New),
 		func(id cluster.PeerID) bool { return members.Find(id) == nil })
 	p.Next = []extent.Extent{e}
@@ -379,7 +384,9 @@ func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.Note, 
 
 // mayRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.far.
 func (rp *Repairer) mayRewrite(p *Plan, w placement.Layout) error {
-	members, have, blocks := rp.room(p), p.Extent.Location.Peers, p.Extent.Span.Count
+	members := rp.room(p)
+	have := p.Extent.Location.Peers
+	blocks := p.Extent.Span.Count
 	p.far = placement.JudgeOf(members).FarAmong(p.Goal, have)
 	if !p.late.IsZero() {
 		p.far = append(p.far, p.late)

@@ -39,7 +39,8 @@ func (y *yesterday) patch(pages, n int) {
 // Random histories of one image. Each walk leaves few pieces, all snapshots, no further blocks, and no further work.
 func TestAnImageDoesNotAge(t *testing.T) {
 	y, ino := newImage(t)
-	rng, snapshots := testenv.Rand(t), map[string][]meta.Ino{}
+	rng := testenv.Rand(t)
+	snapshots := map[string][]meta.Ino{}
 	for round := range testenv.ByTier(5, 60, 300) {
 		name := fmt.Sprint(rng.IntN(8))
 		if snapshots[name] != nil {
@@ -159,7 +160,8 @@ func TestRivalRewritesWasteFewReads(t *testing.T) {
 	for _, onePeer := range []bool{true, false} {
 		clocktest.Run(t, func(t *testing.T) {
 			r, ino, data := scattered(t, two, 300, 200)
-			o, most := r.Options(), int64(len(r.extents(ino)))
+			o := r.Options()
+			most := int64(len(r.extents(ino)))
 			reads := &slowReads{Pool: o.Pool}
 			o.Pool = reads
 			slow := rewrite.New(repair.New(o))

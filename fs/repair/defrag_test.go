@@ -46,7 +46,8 @@ func (r *rig) scatter(ino meta.Ino, n, writes int) []byte {
 	r.mustWrite(ino, 0, data)
 	rng := rand.New(rand.NewPCG(7, 7))
 	for i := range writes {
-		at, k := rng.IntN(n-2), 1+rng.IntN(2)
+		at := rng.IntN(n - 2)
+		k := 1 + rng.IntN(2)
 		b := blocks(k, byte(i))
 		r.mustWrite(ino, int64(at)*blockstore.Size, b)
 		copy(data[at*blockstore.Size:], b)
@@ -56,7 +57,8 @@ func (r *rig) scatter(ino meta.Ino, n, writes int) []byte {
 
 func TestFragmentedWindowIsRewritten(t *testing.T) {
 	r, ino, data := scattered(t, two, 1000, 300)
-	before, was := len(r.extents(ino)), r.stat(ino)
+	before := len(r.extents(ino))
+	was := r.stat(ino)
 	if bytes, young := r.defragment(0); bytes != int64(len(data)) || young {
 		t.Errorf("%d bytes of %d, young %v", bytes, len(data), young)
 	}

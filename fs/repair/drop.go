@@ -42,7 +42,8 @@ func (d *Dropper) Pass(ctx context.Context, released uint64) (uint64, error) {
 			if f.Index > until {
 				break
 			}
-			spans, last = append(spans, f.Spans...), f.Index
+			spans = append(spans, f.Spans...)
+			last = f.Index
 		}
 		if len(spans) == 0 {
 			if d.unsynced {
@@ -50,7 +51,8 @@ func (d *Dropper) Pass(ctx context.Context, released uint64) (uint64, error) {
 					return d.dropped, err
 				}
 			}
-			d.unsynced, d.dropped = false, max(d.dropped, d.deleted, until)
+			d.unsynced = false
+			d.dropped = max(d.dropped, d.deleted, until)
 			d.deleted = d.dropped
 			return d.dropped, nil
 		}

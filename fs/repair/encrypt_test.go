@@ -52,7 +52,8 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	add := func(name string, w placement.Layout, data []byte) meta.Ino {
 		ino := r.file(name, w)
 		r.mustWrite(ino, 0, data)
-		inos, want[ino] = append(inos, ino), data
+		inos = append(inos, ino)
+		want[ino] = data
 		return ino
 	}
 	for i := range 12 {
@@ -71,7 +72,8 @@ func TestOldDataIsEncrypted(t *testing.T) {
 		ino := r.file(fmt.Sprint("clone", i), placement.Layout{Copies: 2})
 		n := int64(64*blockstore.Size) - int64(i)*100 // the last block is shared in part
 		r.do(meta.Clone{Src: whole, Dst: ino, N: n})
-		inos, want[ino] = append(inos, ino), want[whole][:n]
+		inos = append(inos, ino)
+		want[ino] = want[whole][:n]
 	}
 	r.convert(striped[:3]...) // plain stripes
 	r.quiet()

@@ -73,10 +73,12 @@ func (c *EndChecker) each(
 		if err != nil || len(inos) == 0 {
 			return chosen, cmp.Or(err, failed)
 		}
-		yes, errs := make([]bool, len(inos)), make([]error, len(inos))
+		yes := make([]bool, len(inos))
+		errs := make([]error, len(inos))
 		EachCopy(len(inos), func(int) int64 { return 0 }, func(i int) { yes[i], errs[i] = fn(inos[i]) })
 		for i, ino := range inos {
-			after, failed = ino, cmp.Or(failed, errs[i])
+			after = ino
+			failed = cmp.Or(failed, errs[i])
 			if yes[i] {
 				chosen = append(chosen, ino)
 			}
@@ -188,7 +190,8 @@ func (c *EndChecker) look(ctx context.Context, f checkedFile, check meta.EndChec
 			found.missing = append(found.missing, m)
 		}
 	}
-	found.more, found.certain = more, len(found.missing) == 0 || (wasWhole && c.Whole())
+	found.more = more
+	found.certain = len(found.missing) == 0 || (wasWhole && c.Whole())
 	found.writerEnded, err = f.v.WriterEnded(check)
 	return found, err
 }
@@ -216,7 +219,8 @@ func (c *EndChecker) reports(f checkedFile, check meta.EndCheck, found endFindin
 	for _, op.In = range slices.Sorted(maps.Keys(news)) {
 		for part := range slices.Chunk(news[op.In], meta.ReportMax) {
 			// After several ops the peer looks again, because it may have become the last holder in an earlier one.
-			op.Missing, op.Final = part, len(part) == len(found.missing) && !found.more
+			op.Missing = part
+			op.Final = len(part) == len(found.missing) && !found.more
 			ops = append(ops, op)
 		}
 	}

@@ -102,7 +102,8 @@ func (rp *Repairer) CopyFar(
 	if len(far) == 0 {
 		return nil
 	}
-	since, errs := rp.o.Pool.Moment(), make([]error, len(pieces))
+	since := rp.o.Pool.Moment()
+	errs := make([]error, len(pieces))
 	EachCopy(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
 		x := &pieces[i]
 		o := pool.Order{Span: x.Span, Note: note, From: x.Location}
@@ -193,7 +194,8 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 		return err
 	}
 	s, there, err := v.Stripe(id)
-	p, shards := new(Plan), map[blockstore.ID][]*Plan{}
+	p := new(Plan)
+	shards := map[blockstore.ID][]*Plan{}
 	for i := range int(s.Data) {
 		shards[placement.ShardOf(id, i)] = []*Plan{p}
 	}

@@ -92,7 +92,8 @@ func (j *Jobs) farStates(members cluster.View) (f meta.FarStates, offers []meta.
 // obsolete returns a state that no member with --copy-later needs, or nil.
 func obsolete(f meta.FarStates, members cluster.View) *meta.FarState {
 	for i := range f.List {
-		s, newest := &f.List[i], f.Newest()
+		s := &f.List[i]
+		newest := f.Newest()
 		if !slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
 			keeps := slices.Contains(s.Holders, p.ID) && (s == newest || !newest.WholeOn(p.ID))
 			return p.CopyLater > 0 && p.Awaited() && (keeps || (s == newest && members.Far(p.ID)))

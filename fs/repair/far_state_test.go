@@ -16,7 +16,8 @@ import (
 func TestFarStateDoesNotArriveWithAGap(t *testing.T) {
 	for at, arrives := range []bool{false, false, false, true} {
 		r := newRig(t, 2)
-		ino, far := r.file("f", placement.Layout{Copies: 2}), r.ids[1]
+		ino := r.file("f", placement.Layout{Copies: 2})
+		far := r.ids[1]
 		r.mustWrite(ino, 0, blocks(8, 1))
 		r.settle()
 		r.fact(state.SetMember{ID: far, Mask: state.SetCopyLater, CopyLater: int64(time.Hour)})

@@ -105,9 +105,11 @@ func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone blockset.
 	}
 	h.mu.Lock()
 	first := len(s.damaged) == 0
-	s.damaged, s.goneAt = list, h.now()
+	s.damaged = list
+	s.goneAt = h.now()
 	if !slices.Equal(s.gone, gone) {
-		s.gone, s.goneSince = gone, s.goneAt
+		s.gone = gone
+		s.goneSince = s.goneAt
 	}
 	h.mu.Unlock()
 	if first {

@@ -172,7 +172,8 @@ func (c *checking) check(ctx context.Context, r *Release) error {
 			return err
 		}
 		if len(lacks) > 0 {
-			bad, unhealed = bad.Union(lacks), fault.New("verify", fault.Busy, "%s has a bad copy", c.name(p))
+			bad = bad.Union(lacks)
+			unhealed = fault.New("verify", fault.Busy, "%s has a bad copy", c.name(p))
 		}
 	}
 	if unhealed == nil {

@@ -45,7 +45,8 @@ func (d *doubts) repeat(s blockstore.Span, blocks uint32, ago time.Duration) boo
 	}
 	confirmed := time.Since(found.since) >= ago
 	if !confirmed && !doubtsMax.Full(len(d.first)) {
-		d.first[s], d.admitted = found, time.Now()
+		d.first[s] = found
+		d.admitted = time.Now()
 		return false
 	}
 	if d.latest == nil || doubtsMax.Full(len(d.latest)) {

@@ -89,7 +89,8 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 		r := newRigWith(t, 2, sealed)
 		ino := r.file("f", two)
 		r.mustWrite(ino, 0, blocks(100, 1))
-		e, g := r.extents(ino)[0], r.gate()
+		e := r.extents(ino)[0]
+		g := r.gate()
 		r.stores[0].Rot(e.Span.Extent, 2)
 		r.stores[1].Rot(e.Span.Extent, c.rotten)
 		c.change(r, g)
@@ -116,7 +117,8 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 		r.stores[0].Rot(pack, 140)
 		readable := func() (blocks int) {
 			for _, ino := range s.inos() {
-				e, b := r.extents(ino)[0], make([]byte, blockstore.Size)
+				e := r.extents(ino)[0]
+				b := make([]byte, blockstore.Size)
 				for i := range e.Span.Count {
 					one := blockstore.Span{Extent: e.Span.Extent, First: e.Span.First + i, Count: 1}
 					if r.pool.Read(ctx, one, e.Location, b) == nil {
@@ -194,7 +196,8 @@ func TestCleanCheckForgetsADoubt(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.file("f", placement.Layout{Copies: 3})
 	r.mustWrite(ino, 0, blocks(100, 1))
-	e, g := r.extents(ino)[0], r.gate()
+	e := r.extents(ino)[0]
+	g := r.gate()
 	r.stores[0].Rot(e.Span.Extent, 2)
 	r.stores[1].Rot(e.Span.Extent, 2)
 	clocktest.Run(t, func(t *testing.T) {
@@ -229,7 +232,8 @@ func (r *rig) unreadable(ino meta.Ino, want []byte) (lost []int64) {
 func TestDamagedStripeBecomesReplicas(t *testing.T) {
 	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
 		r := newRigWith(t, 3, crypt.NewRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
-		ino, data := r.file("f", twoAndOne), blocks(1024, 1)
+		ino := r.file("f", twoAndOne)
+		data := blocks(1024, 1)
 		r.mustWrite(ino, 0, data)
 		r.convert(ino)
 		r.quiet()

@@ -194,13 +194,15 @@ func (h *Healer) Retry() {
 	for _, s := range h.suspects {
 		s.due = h.now()
 	}
-	h.overflow.news, h.fullUntil = h.overflow.marked != nil, time.Time{}
+	h.overflow.news = h.overflow.marked != nil
+	h.fullUntil = time.Time{}
 	clock.Wake(h.kick)
 }
 
 func (h *Healer) initLocked() {
 	if h.kick == nil {
-		h.kick, h.suspects = make(chan struct{}, 1), map[blockstore.ID]*suspect{}
+		h.kick = make(chan struct{}, 1)
+		h.suspects = map[blockstore.ID]*suspect{}
 	}
 }
 
@@ -215,13 +217,16 @@ func (h *Healer) now() time.Time {
 func (h *Healer) Health() Health {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c, sum := h.counts, h.overflow.count
+	c := h.counts
+	sum := h.overflow.count
 	for _, s := range h.suspects {
 		if !h.overflow.marked.has(s.id, s.mark()) {
 			sum.add(s)
 		}
 	}
-	c.Waiting, c.Damaged, c.UnreadableBytes = sum.waiting, sum.damaged, sum.unreadable
+	c.Waiting = sum.waiting
+	c.Damaged = sum.damaged
+	c.UnreadableBytes = sum.unreadable
 	return c
 }
 
@@ -313,7 +318,8 @@ func (h *Healer) healSome(ctx context.Context, list []*suspect, settle func(*sus
 		return err
 	}
 	Each(len(list), func(i int) {
-		o, err := again, errs[i]
+		o := again
+		err := errs[i]
 		if err == nil {
 			o, err = h.heal(ctx, v, list[i], conds[i])
 		}

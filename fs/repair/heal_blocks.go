@@ -155,9 +155,11 @@ func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.
 	whole := placement.Location{Data: 1}
 	switch {
 	case c.Noted && c.Key != 0:
-		whole.Key, whole.Blocks = c.Key, c.Blocks
+		whole.Key = c.Key
+		whole.Blocks = c.Blocks
 	case len(list) > 0:
-		whole.Key, whole.Blocks = list[0].Extent.Location.Key, list[0].Extent.Location.Blocks
+		whole.Key = list[0].Extent.Location.Key
+		whole.Blocks = list[0].Extent.Location.Blocks
 	}
 	ino := s.ino
 	if c.Noted && meta.Ino(c.Note.Ino) == meta.InPack {
@@ -302,7 +304,8 @@ func (h *Healer) others(l placement.Location) placement.Location {
 // leaveOut returns l without some peers. The shards of a stripe keep their numbers.
 func leaveOut(l placement.Location, out func(cluster.PeerID) bool) placement.Location {
 	if l.Striped() {
-		l.Peers, l.Far = slices.Clone(l.Peers), slices.DeleteFunc(slices.Clone(l.Far), out)
+		l.Peers = slices.Clone(l.Peers)
+		l.Far = slices.DeleteFunc(slices.Clone(l.Far), out)
 		for i := range l.Peers {
 			if out(l.Peers[i]) {
 				l.Peers[i] = cluster.PeerID{}

@@ -14,7 +14,8 @@ import (
 func suspectOf(k meta.MapEntry) *suspect {
 	s := &suspect{id: k.Extent.Span.Extent, ino: k.Ino}
 	if isWhole(k) {
-		s.located, s.own = k.Ino, []meta.MapEntry{k}
+		s.located = k.Ino
+		s.own = []meta.MapEntry{k}
 	}
 	return s
 }
@@ -61,7 +62,8 @@ func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.Condi
 		if slices.ContainsFunc(wanted[ino][s.id], h.holds) {
 			s.ino = ino
 		}
-		s.located, s.own = s.ino, wanted[s.ino][s.id]
+		s.located = s.ino
+		s.own = wanted[s.ino][s.id]
 	}
 	return nil
 }

@@ -112,7 +112,8 @@ func (h *Healer) recountDue() (*recount, time.Duration) {
 	if o.walk == nil {
 		pause := max(backOff(o.tries), min(recountRest*o.took, recountRestMax))
 		if o.news {
-			o.tries, pause = 0, min(healAgain+o.took, walkEvery)
+			o.tries = 0
+			pause = min(healAgain+o.took, walkEvery)
 		}
 		if left := o.ended.Add(pause).Sub(now); left > 0 {
 			return nil, left
@@ -167,7 +168,8 @@ func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
 			continue
 		}
 		if at, queued := place[s.id]; !queued {
-			place[s.id], queue = len(queue), append(queue, s)
+			place[s.id] = len(queue)
+			queue = append(queue, s)
 		} else if counted, err := isCounted(v, found[i]); err == nil && !counted {
 			queue[at] = s // the better file, as in place
 		}
@@ -183,7 +185,8 @@ func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
 // sift returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a disk that
 // has returned costs little. It leaves missing pieces that another peer has to the survey.
 func (h *Healer) sift(ctx context.Context, v *meta.Image, w *recount, pieces []meta.MapEntry) []*suspect {
-	list, elsewhere := make([]*suspect, len(pieces)), make([]bool, len(pieces))
+	list := make([]*suspect, len(pieces))
+	elsewhere := make([]bool, len(pieces))
 	var marked []int
 	for i, k := range pieces {
 		s, seen := h.recall(w, k)
@@ -192,12 +195,14 @@ func (h *Healer) sift(ctx context.Context, v *meta.Image, w *recount, pieces []m
 			seen = counted || err != nil
 		}
 		if s != nil && !seen {
-			list[i], marked = s, append(marked, i)
+			list[i] = s
+			marked = append(marked, i)
 		}
 	}
 	EachCopy(len(marked), func(int) int64 { return 0 }, func(n int) {
 		i := marked[n]
-		s, e := list[i], pieces[i].Extent
+		s := list[i]
+		e := pieces[i].Extent
 		live, err := h.Store.Live(ctx, s.id)
 		if err != nil || s.found == Rotten || (s.rotten && len(live) > 0) {
 			return
@@ -216,8 +221,10 @@ func (h *Healer) sift(ctx context.Context, v *meta.Image, w *recount, pieces []m
 func (h *Healer) recall(w *recount, k meta.MapEntry) (s *suspect, seen bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	id, marked := k.Extent.Span.Extent, h.overflow.marked
-	counted, needsRead := marked.counted(id), marked.needsRead(id)
+	id := k.Extent.Span.Extent
+	marked := h.overflow.marked
+	counted := marked.counted(id)
+	needsRead := marked.needsRead(id)
 	if !counted && !needsRead {
 		return nil, false
 	}
@@ -260,6 +267,9 @@ func (h *Healer) endRecount(w *recount) {
 	} else {
 		o.count = w.count
 	}
-	o.marked, o.walk, o.ended, o.took = w.bad, nil, now, now.Sub(w.began)
+	o.marked = w.bad
+	o.walk = nil
+	o.ended = now
+	o.took = now.Sub(w.began)
 	o.tries++
 }

@@ -182,7 +182,8 @@ func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
 	r.mustWrite(ino, 0, data)
 	r.settle()
 	e := r.extents(ino)[0]
-	mine, other := slices.Index(r.ids, e.Location.Peers[0]), slices.Index(r.ids, e.Location.Peers[1])
+	mine := slices.Index(r.ids, e.Location.Peers[0])
+	other := slices.Index(r.ids, e.Location.Peers[1])
 	id := e.Span.Extent
 	lost := e.Location.Stored(blockstore.Span{Extent: id, First: 9, Count: 1}) // an encrypted run is lost as a whole
 	w := newWard(r, mine)
@@ -234,7 +235,8 @@ func TestAFullStoreRetiresItsReplica(t *testing.T) {
 	r.mustWrite(ino, 0, data)
 	r.settle()
 	e := r.extents(ino)[0]
-	mine, other := slices.Index(r.ids, e.Location.Peers[0]), slices.Index(r.ids, e.Location.Peers[1])
+	mine := slices.Index(r.ids, e.Location.Peers[0])
+	other := slices.Index(r.ids, e.Location.Peers[1])
 	w := newWard(r, mine)
 	w.store.kind = fault.NoSpace
 	r.stores[mine].Rot(e.Span.Extent, 0)
@@ -273,7 +275,8 @@ func TestHealingOverManyHistories(t *testing.T) {
 		var inos []meta.Ino
 		for i := range 4 {
 			ino := r.file(string(rune('a'+i)), placement.Layout{Copies: 2, UnitBlocks: 8})
-			want[ino], inos = blocks(24, byte(i)), append(inos, ino)
+			want[ino] = blocks(24, byte(i))
+			inos = append(inos, ino)
 			r.mustWrite(ino, 0, want[ino])
 		}
 		wards := []*ward{newWard(r, 0), newWard(r, 1), newWard(r, 2)}

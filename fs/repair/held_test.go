@@ -117,7 +117,8 @@ func (x *removedFiles) scrubbed() {
 			x.stores[0].Rot(id, 0)
 		}
 	}
-	s, w := newScrubbed(x.rig, repair.ScrubState{Began: time.Now()}), newWard(x.rig, 0)
+	s := newScrubbed(x.rig, repair.ScrubState{Began: time.Now()})
+	w := newWard(x.rig, 0)
 	s.Suspect = w.Suspect
 	s.run(func() {
 		s.Start()

@@ -166,7 +166,9 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 		err = cmp.Or(err, b.near.Mark(ctx, j.rp.o.View, j.rp.o.Propose))
 		if b.pass != nil || time.Since(b.ended) >= latePause {
 			going, failed := j.serve(ctx, b, members.Find(id))
-			more, err, b.ended = more || going, cmp.Or(err, failed), time.Now()
+			more = more || going
+			err = cmp.Or(err, failed)
+			b.ended = time.Now()
 		}
 	}
 	return more, err
@@ -196,7 +198,8 @@ func (j *Jobs) serve(ctx context.Context, b *backlog, to *cluster.Peer) (more bo
 	}
 	// A check may walk over all maps. So the checks become rarer while nothing moves.
 	if time.Since(b.checked) >= min(time.Since(b.moved)/4, stallAfter) {
-		err, b.checked = cmp.Or(j.noteArrival(ctx, to.ID), err), time.Now()
+		err = cmp.Or(j.noteArrival(ctx, to.ID), err)
+		b.checked = time.Now()
 	}
 	return false, err
 }
@@ -269,7 +272,8 @@ func (l *latePass) step(ctx context.Context) error {
 		} else if time.Since(pool.Written(s.Extent.Span.Extent)).Abs() < lateAfter {
 			l.records.Add(placeOf(s))
 		} else {
-			batch, bytes = append(batch, placeOf(s)), bytes+s.Extent.Span.Bytes()
+			batch = append(batch, placeOf(s))
+			bytes = bytes + s.Extent.Span.Bytes()
 		}
 		l.found = l.found[1:]
 	}

@@ -75,7 +75,8 @@ func (r *rig) logged() []meta.Awaited {
 func withLogged(t *testing.T) (r *rig, ino meta.Ino, data []byte, holders []cluster.PeerID) {
 	keys := func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil }
 	r = newRigWith(t, 5, crypt.NewRing(keys))
-	ino, data = r.file("f", placement.Layout{Copies: 2}), blocks(11, 1)
+	ino = r.file("f", placement.Layout{Copies: 2})
+	data = blocks(11, 1)
 	r.setAway(true, r.ids[0])
 	if _, err := r.writeLogged(ino, 0, data); err != nil || len(r.logged()) != 1 {
 		t.Fatalf("%d extents are logged, %v", len(r.logged()), err)

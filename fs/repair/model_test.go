@@ -112,7 +112,8 @@ func (h *history) step() {
 				w = placement.Layout{Data: 2, Parity: 1}
 			}
 			ino := h.file(name, w)
-			h.files[ino], h.names[ino] = nil, name
+			h.files[ino] = nil
+			h.names[ino] = name
 		}
 	case 1, 2, 3, 4:
 		h.overwrite()

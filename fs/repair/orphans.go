@@ -252,7 +252,8 @@ func (b *births) keep(seen uint64, lookups bool) {
 	b.recent = slices.DeleteFunc(b.recent, func(x birth) bool { return x.index <= seen })
 	var taken []birth
 	if lookups || len(b.recent) == 0 {
-		taken, b.recent = b.recent, nil
+		taken = b.recent
+		b.recent = nil
 	}
 	b.mu.Unlock()
 	if !lookups || b.byIno == nil {

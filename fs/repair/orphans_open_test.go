@@ -76,7 +76,8 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 		case 0:
 			name := fmt.Sprintf("f%d", len(files))
 			ino := r.file(name, placement.Layout{})
-			files, names[ino] = append(files, ino), name
+			files = append(files, ino)
+			names[ino] = name
 		case 1, 2: // opens by a name that the mount still knows
 			if len(files) > 0 {
 				ino := files[rng.IntN(len(files))]

@@ -73,7 +73,8 @@ func (o *Outdated) withoutOwn(ctx context.Context, spans []blockstore.Span) ([]b
 			return nil, err
 		}
 		for _, k := range list {
-			s, end := k.Extent.Span, k.Extent.Span.First+k.Extent.Span.Count
+			s := k.Extent.Span
+			end := k.Extent.Span.First + k.Extent.Span.Count
 			i, _ := slices.BinarySearchFunc(spans, s, order)
 			for ; i < len(spans) && spans[i].Extent == s.Extent && spans[i].First+spans[i].Count <= end; i++ {
 				spans[i].Count = 0
@@ -118,7 +119,8 @@ func (o *Outdated) decide(
 				done = false
 			} else {
 				for _, p := range plans[:n] {
-					batch, size = append(batch, p), size+p.Extent.Span.Bytes()
+					batch = append(batch, p)
+					size = size + p.Extent.Span.Bytes()
 				}
 			}
 			plans = plans[n:]
@@ -137,7 +139,8 @@ func (o *Outdated) decide(
 
 // judge returns the pieces with their verdicts, ordered by extent.
 func (o *Outdated) judge(v *meta.Image, named []meta.MapEntry) (plans []*Plan, err error) {
-	judge, byID := placement.JudgeOf(o.Gate.Members()), map[blockstore.ID][]*Plan{}
+	judge := placement.JudgeOf(o.Gate.Members())
+	byID := map[blockstore.ID][]*Plan{}
 	for _, k := range named {
 		p := &Plan{Short: meta.Short{Ino: k.Ino, Extent: k.Extent}}
 		if k.Ino != meta.Striped && !slices.Contains(k.Extent.Holders(), o.Self) {
@@ -158,7 +161,8 @@ func (o *Outdated) judge(v *meta.Image, named []meta.MapEntry) (plans []*Plan, e
 // release returns the blocks of plans that this peer may delete, and whether the maps place all others on it. If
 // another holder has a bad copy, this peer becomes a holder again, so that the other one can heal it.
 func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstore.Span, all bool) {
-	members, kept := o.Gate.Members(), blocksByExtent{}
+	members := o.Gate.Members()
+	kept := blocksByExtent{}
 	var asked []*Plan
 	var list []*Release
 	for _, p := range plans {
@@ -216,7 +220,8 @@ func Unnamed(
 	if pending, err := v.TrimPending(0, 1); err != nil || len(pending) > 0 {
 		return nil, nil, cmp.Or[error](err, fault.New("find unnamed blocks", fault.Busy, "a file is being truncated"))
 	}
-	asked, found := blocksByExtent{}, blocksByExtent{}
+	asked := blocksByExtent{}
+	found := blocksByExtent{}
 	for _, s := range spans {
 		asked.add(s)
 	}

@@ -39,7 +39,8 @@ func withSmall(r *rig, n int, w placement.Layout) *small {
 func (s *small) create(w placement.Layout) meta.Ino {
 	name := fmt.Sprint("f", len(s.names))
 	ino := s.file(name, w)
-	s.want[ino], s.names[ino] = nil, name
+	s.want[ino] = nil
+	s.names[ino] = name
 	return ino
 }
 
@@ -120,16 +121,20 @@ func TestSmallFilesArePacked(t *testing.T) {
 		peers := map[meta.Ino]string{}
 		for ino := range s.want {
 			e := s.extents(ino)[0]
-			before[ino], peers[ino] = e.Span.Extent, fmt.Sprint(e.Location.Peers)
+			before[ino] = e.Span.Extent
+			peers[ino] = fmt.Sprint(e.Location.Peers)
 		}
-		packed, moved, packs := s.walk(), 0, map[blockstore.ID]bool{}
+		packed := s.walk()
+		moved := 0
+		packs := map[blockstore.ID]bool{}
 		for ino := range s.want {
 			e := s.extents(ino)[0]
 			if fmt.Sprint(e.Location.Peers) != peers[ino] {
 				t.Errorf("inode %d has other peers", ino)
 			}
 			if e.Span.Extent != before[ino] {
-				moved, packs[e.Span.Extent] = moved+1, true
+				moved = moved + 1
+				packs[e.Span.Extent] = true
 			}
 			if (ino == large || ino == single) && e.Span.Extent != before[ino] {
 				t.Errorf("inode %d was packed", ino)

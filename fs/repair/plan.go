@@ -177,7 +177,8 @@ func (rp *Repairer) Check(ctx context.Context, n int, nth func(int) (*Plan, []*R
 			}
 		}
 		for _, r := range list {
-			all, owners = append(all, r), append(owners, p)
+			all = append(all, r)
+			owners = append(owners, p)
 		}
 	}
 	if len(all) == 0 {

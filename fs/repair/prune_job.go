@@ -50,7 +50,8 @@ func (p *pruning) now() uint64 {
 }
 
 func (p *pruning) step(ctx context.Context) (job.Result, error) {
-	began, history := time.Now(), p.rp.o.History
+	began := time.Now()
+	history := p.rp.o.History
 	if age := began.Sub(p.since); (age > rejudgeEvery && history.Layouts() != p.layouts) ||
 		(age > job.WholeWalkAfter && p.now() != p.index) {
 		p.forget()
@@ -67,7 +68,8 @@ func (p *pruning) step(ctx context.Context) (job.Result, error) {
 		p.forget()
 		return job.Retry, err
 	}
-	p.judged, p.next = changes, time.Now().Add(pruneRest*time.Since(began))
+	p.judged = changes
+	p.next = time.Now().Add(pruneRest * time.Since(began))
 	return job.Done, nil
 }
 

@@ -84,12 +84,14 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 		return nil, at, false, err
 	}
 	members := r.Members()
-	judge, there := placement.JudgeOf(members), NotDead(members)
+	judge := placement.JudgeOf(members)
+	there := NotDead(members)
 	isThere := func(id cluster.PeerID) bool { return slices.Contains(there, id) }
 	byID := map[blockstore.ID][]*Plan{}
 	var file meta.Inode
 	for _, k := range list {
-		id, holders := k.Extent.Span.Extent, k.Extent.Holders()
+		id := k.Extent.Span.Extent
+		holders := k.Extent.Holders()
 		if k.Ino == meta.Striped || slices.Contains(holders, r.Self) || (old(k) && !members.Far(r.Self)) {
 			continue
 		}
@@ -105,7 +107,8 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 		}
 		if !slices.ContainsFunc(holders, isThere) || r.helps(judge, file.Layout.Goal(), holders) {
 			p := &Plan{Short: meta.Short{Ino: k.Ino, Extent: k.Extent}}
-			plans, byID[id] = append(plans, p), append(byID[id], p)
+			plans = append(plans, p)
+			byID[id] = append(byID[id], p)
 		}
 	}
 	if len(plans) > 0 {
@@ -116,7 +119,8 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 
 // helps reports whether a copy on this peer brings data closer to its goal.
 func (r *Reclaimer) helps(j *placement.Judge, g placement.Goal, holders []cluster.PeerID) bool {
-	now, then := j.Verdict(g, holders), j.Verdict(g, append(slices.Clip(holders), r.Self))
+	now := j.Verdict(g, holders)
+	then := j.Verdict(g, append(slices.Clip(holders), r.Self))
 	return now.Have < min(now.Want, then.Have) || then.Crowded < now.Crowded || then.Late < now.Late
 }
 
@@ -125,9 +129,11 @@ func (r *Reclaimer) reclaim(ctx context.Context, plans []*Plan) error {
 	if len(plans) == 0 {
 		return nil
 	}
-	ids, pieces := make([]blockstore.ID, len(plans)), make([]meta.MapEntry, len(plans))
+	ids := make([]blockstore.ID, len(plans))
+	pieces := make([]meta.MapEntry, len(plans))
 	for i, p := range plans {
-		ids[i], pieces[i] = p.Extent.Span.Extent, meta.MapEntry{Ino: p.Ino, Extent: p.Extent}
+		ids[i] = p.Extent.Span.Extent
+		pieces[i] = meta.MapEntry{Ino: p.Ino, Extent: p.Extent}
 	}
 	if err := r.Store.Keep(ctx, ids...); err != nil {
 		return err
@@ -149,7 +155,8 @@ func (r *Reclaimer) name(ctx context.Context, pieces []meta.MapEntry) error {
 		}
 		next.Location.Peers = append(slices.DeleteFunc(slices.Clone(next.Location.Peers),
 			func(id cluster.PeerID) bool { return members.Find(id) == nil }), r.Self)
-		op.Old, op.New = append(op.Old, p.Extent), append(op.New, next)
+		op.Old = append(op.Old, p.Extent)
+		op.New = append(op.New, next)
 	}
 	_, err := r.Propose(ctx, op)
 	if errors.Is(err, fault.Conflict) { // Replace refuses a peer that once had a part of a shared extent

@@ -32,7 +32,9 @@ func (s *returning) Live(ctx context.Context, id blockstore.ID) (blockset.Set, e
 func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 	for _, removed := range []bool{false, true} {
 		r := newRig(t, 2)
-		ino, lost, data := r.file("f", placement.Layout{}), r.file("lost", placement.Layout{}), blocks(40, 1)
+		ino := r.file("f", placement.Layout{})
+		lost := r.file("lost", placement.Layout{})
+		data := blocks(40, 1)
 		r.mustWrite(ino, 0, data)
 		r.mustWrite(lost, 0, blocks(3, 2))
 		r.quiet()
@@ -86,7 +88,8 @@ func (r *rig) giveUpOn(i int, ino meta.Ino) *repair.Reclaimer {
 
 func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
 	r := newRig(t, 2)
-	ino, data := r.file("f", two), blocks(100, 1)
+	ino := r.file("f", two)
+	data := blocks(100, 1)
 	for off := 0; off < len(data); off += blockstore.Size {
 		r.mustWrite(ino, int64(off), data[off:off+blockstore.Size])
 	}
@@ -112,7 +115,8 @@ func TestLeaderCopiesNothingThatAReturningDiskHas(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(10, 1))
 	r.mustWrite(ino, 10*blockstore.Size, blocks(10, 2))
 	r.quiet()
-	x, g := r.giveUpOn(0, ino), r.gate()
+	x := r.giveUpOn(0, ino)
+	g := r.gate()
 	r.stores[0].Lose(r.extents(ino)[1].Span.Extent)
 	g.Members = func() cluster.View {
 		v := r.view()
@@ -134,7 +138,8 @@ func TestReturnedCopyDoesNotDisplaceANewMember(t *testing.T) {
 	ino := r.file("f", two)
 	r.mustWrite(ino, 0, blocks(10, 1))
 	r.quiet()
-	x, members := r.giveUpOn(0, ino), r.view()
+	x := r.giveUpOn(0, ino)
+	members := r.view()
 	members = cluster.NewView(r.ids[0], 1, []cluster.Peer{*members.Find(r.ids[0])})
 	x.Members = func() cluster.View { return members }
 	x.View = func() (*meta.Image, error) { // the other peer has joined since the pass began

@@ -36,7 +36,8 @@ func TestDataFollowsTheLayout(t *testing.T) {
 	want := map[meta.Ino][]byte{}
 	for i := range 20 {
 		ino := r.do(meta.Create{Dir: []meta.Ino{dir, sub}[i%2], Name: fmt.Sprint("f", i), Type: meta.File}).Inode.Ino
-		inos, want[ino] = append(inos, ino), blocks(1+i*i%40, byte(i))
+		inos = append(inos, ino)
+		want[ino] = blocks(1+i*i%40, byte(i))
 		r.mustWrite(ino, 0, want[ino])
 	}
 	for _, text := range []string{"ec=2+1", "ec=4+2", "copies=2", "copies=3", "copies=1", "ec=3+2", "copies=auto"} {
@@ -85,7 +86,8 @@ func TestClonesShareAStripe(t *testing.T) {
 	a := r.file("a", twoAndOne)
 	r.mustWrite(a, 0, data)
 	r.settle()
-	inos, want := []meta.Ino{a}, map[meta.Ino][]byte{a: data}
+	inos := []meta.Ino{a}
+	want := map[meta.Ino][]byte{a: data}
 	for i := range 3 {
 		ino := r.file(fmt.Sprint("copy", i), twoAndOne)
 		n := int64(len(data))
@@ -93,7 +95,8 @@ func TestClonesShareAStripe(t *testing.T) {
 			n -= 100 // the last block is shared in part
 		}
 		r.do(meta.Clone{Src: a, Dst: ino, N: n})
-		inos, want[ino] = append(inos, ino), data[:n]
+		inos = append(inos, ino)
+		want[ino] = data[:n]
 	}
 	r.convert(inos[:2]...)
 	for _, ino := range inos {

@@ -83,7 +83,8 @@ func (rp *Repairer) raiseRemains(ctx context.Context, p *Plan) error {
 
 // Adopt stores and syncs the blocks of a piece that its holders can still supply. It fails if one does not answer.
 func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
-	s, pieces := &suspect{id: k.Extent.Span.Extent, ino: k.Ino}, []meta.MapEntry{k}
+	s := &suspect{id: k.Extent.Span.Extent, ino: k.Ino}
+	pieces := []meta.MapEntry{k}
 	c, err := h.Store.Examine(ctx, s.id)
 	if err != nil {
 		return err
@@ -136,7 +137,8 @@ func (h *Healer) gatherRemains(
 		}
 		for _, part := range parts {
 			still, failed := gatherRun(ctx, h.Read, e.Span.Extent, l, e.Location, part, g)
-			gone, err = gone.Minus(blockset.Set{part}).Union(still), cmp.Or(err, failed)
+			gone = gone.Minus(blockset.Set{part}).Union(still)
+			err = cmp.Or(err, failed)
 		}
 	}
 	return gone, err

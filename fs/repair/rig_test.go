@@ -123,7 +123,9 @@ func (r *rig) join() cluster.PeerID {
 	s := blockmem.New()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ids, r.members, r.stores = append(r.ids, m.ID), append(r.members, m), append(r.stores, s)
+	r.ids = append(r.ids, m.ID)
+	r.members = append(r.members, m)
+	r.stores = append(r.stores, s)
 	r.faults = append(r.faults, faulty.New(s))
 	r.drops = append(r.drops, &repair.Dropper{Self: m.ID, View: r.newest, Store: s})
 	storer := &repair.Storer{Self: m.ID, View: r.newest, Store: indexed{Store: s}, Propose: r.propose}

@@ -114,7 +114,8 @@ func (s *Scrubber) change(fn func(*ScrubState)) {
 	fn(&s.state)
 	clock.Wake(s.kick)
 	close(s.asked)
-	s.asked, s.rate = make(chan struct{}), job.Rate{}
+	s.asked = make(chan struct{})
+	s.rate = job.Rate{}
 	s.mu.Unlock()
 	s.save()
 }
@@ -123,7 +124,8 @@ func (s *Scrubber) initLocked() {
 	if s.kick != nil {
 		return
 	}
-	s.kick, s.asked = make(chan struct{}, 1), make(chan struct{})
+	s.kick = make(chan struct{}, 1)
+	s.asked = make(chan struct{})
 	if s.Now == nil {
 		s.Now = time.Now
 	}
@@ -140,8 +142,14 @@ func (s *Scrubber) initLocked() {
 
 func (s *Scrubber) beginLocked() {
 	st := &s.state
-	st.Running, st.Fast, st.At, st.Began = true, false, meta.Place{}, s.Now()
-	st.Looked, st.Extents, st.Found, st.Total = 0, 0, 0, s.Stored()
+	st.Running = true
+	st.Fast = false
+	st.At = meta.Place{}
+	st.Began = s.Now()
+	st.Looked = 0
+	st.Extents = 0
+	st.Found = 0
+	st.Total = s.Stored()
 }
 
 // save saves the state. A failure is logged, and does not stop the scrub.
@@ -234,8 +242,11 @@ func (s *Scrubber) pass(ctx context.Context) error {
 func (s *Scrubber) end(st ScrubState) {
 	s.shared = nil
 	s.mu.Lock()
-	s.state.Running, s.state.Fast, s.state.At = false, false, meta.Place{}
-	s.state.Ended, s.state.owed = s.Now(), 0
+	s.state.Running = false
+	s.state.Fast = false
+	s.state.At = meta.Place{}
+	s.state.Ended = s.Now()
+	s.state.owed = 0
 	s.state.Passes++
 	s.mu.Unlock()
 	s.save()

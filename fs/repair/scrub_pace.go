@@ -61,9 +61,11 @@ func (s *Scrubber) GiveWay() {
 // pace keeps a pass to its rate after it has read n bytes from a disk, and leaves most of the time of a disk in use to
 // others.
 func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Duration) {
-	inUse, open := s.Disks.InUse(disk), s.Burst.Open()
+	inUse := s.Disks.InUse(disk)
+	open := s.Burst.Open()
 	s.mu.Lock()
-	st, asked := &s.state, s.asked
+	st := &s.state
+	asked := s.asked
 	if !st.Fast {
 		n = max(n, scrubSeek)
 	}

@@ -37,9 +37,12 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		const scale = 60
 		const extents = int(int64(8e12) / scale / fullExtent)
-		x, disk, hours := scrubOf(t, &heads{}, 1, extents), &hardDisk{}, upkeep.DefaultHours
+		x := scrubOf(t, &heads{}, 1, extents)
+		disk := &hardDisk{}
+		hours := upkeep.DefaultHours
 		hours.Length /= scale
-		x.Store, x.Burst.Hours = disk, hours
+		x.Store = disk
+		x.Burst.Hours = hours
 		time.Sleep(time.Until(x.Burst.Next()))
 		x.run(func() {
 			time.Sleep(clock.Day + 12*time.Hour)
@@ -75,7 +78,8 @@ func TestScrubReadsClonesOnce(t *testing.T) {
 		r.mustWrite(first, 0, blocks(8, 1))
 		r.mustWrite(between, 0, blocks(600, 2)) // more than one view
 		r.do(meta.Clone{Src: first, Dst: clone, N: 8 * blockstore.Size})
-		x, c := newScrubbed(r, repair.ScrubState{}), counted{r.stores[0], map[blockstore.ID]int{}}
+		x := newScrubbed(r, repair.ScrubState{})
+		c := counted{r.stores[0], map[blockstore.ID]int{}}
 		x.Store = c
 		x.run(func() {
 			time.Sleep(time.Minute)

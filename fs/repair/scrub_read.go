@@ -29,7 +29,8 @@ type scrubRead struct {
 func (s *Scrubber) beginReads(
 	ctx context.Context, readers *sync.WaitGroup, list []meta.MapEntry,
 ) map[blockstore.ID]*scrubRead {
-	reads, byDisk := map[blockstore.ID]*scrubRead{}, map[int][]*scrubRead{}
+	reads := map[blockstore.ID]*scrubRead{}
+	byDisk := map[int][]*scrubRead{}
 	for _, k := range list {
 		id := k.Extent.Span.Extent
 		if c, known := s.shared[id]; reads[id] != nil || (known && len(lacks([]meta.MapEntry{k}, c)) == 0) {

@@ -32,7 +32,9 @@ func (f *failsOnce) Examine(ctx context.Context, id blockstore.ID) (blockstore.C
 func TestInterruptedScrubAwaitsNoLaterRead(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, w := newRig(t, 1), placement.Layout{Copies: 1}
-		first, between, clone := r.file("a", w), r.file("b", placement.Layout{Copies: 1, UnitBlocks: 1}), r.file("c", w)
+		first := r.file("a", w)
+		between := r.file("b", placement.Layout{Copies: 1, UnitBlocks: 1})
+		clone := r.file("c", w)
 		r.mustWrite(first, 0, blocks(64, 1))
 		r.mustWrite(between, 0, blocks(600, 2)) // more than one view
 		r.do(meta.Clone{Src: first, Dst: clone, N: 64 * blockstore.Size})
@@ -50,10 +52,12 @@ func TestInterruptedScrubAwaitsNoLaterRead(t *testing.T) {
 func TestInterruptedScrubReadsAllOfAFarCopy(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, inos, _ := stripes(t, 6)
-		far, second := r.join(), placement.ShardOf(r.extents(inos[0])[0].Span.Extent, 1)
+		far := r.join()
+		second := placement.ShardOf(r.extents(inos[0])[0].Span.Extent, 1)
 		r.do(meta.AddFarShards{Stripe: placement.ShardOf(second, 0), Peer: far})
 		x := newScrubbed(r, repair.ScrubState{})
-		x.Self, x.Store = far, &failsOnce{r.stores[6], second}
+		x.Self = far
+		x.Store = &failsOnce{r.stores[6], second}
 		x.run(func() { time.Sleep(time.Hour) })
 		if !slices.Contains(x.list(), second) {
 			t.Errorf("the second shard is missing, but the scrub has found only %v", x.list())

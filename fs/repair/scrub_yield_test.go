@@ -70,7 +70,9 @@ func scrubOf(t *testing.T, h *heads, disks, extents int) *scrubbed {
 		h.turns = append(h.turns, make(chan struct{}, 1))
 	}
 	x := newScrubbed(r, repair.ScrubState{})
-	x.Store, x.Disks, x.Burst.Hours = h, h, upkeep.DefaultHours
+	x.Store = h
+	x.Disks = h
+	x.Burst.Hours = upkeep.DefaultHours
 	x.Stored = func() int64 { return int64(extents) * fullExtent }
 	return x
 }

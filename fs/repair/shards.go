@@ -62,7 +62,8 @@ func (rp *Repairer) copyShard(ctx context.Context, p *Plan, taken *chosen) error
 	if err := rp.findRelief(p); err != nil {
 		return err
 	}
-	members, shape := rp.room(p), placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
+	members := rp.room(p)
+	shape := placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
 	rest := Without(e.Location.Peers, e.Holders())
 	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
 		policy := rp.o.Pick(shape, slices.Concat(rest, avoid))

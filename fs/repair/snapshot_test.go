@@ -36,7 +36,8 @@ func (y *yesterday) set(name string, w placement.Layout, block int, data []byte)
 	if y.files[name] == 0 {
 		y.files[name] = y.file(name, w)
 	}
-	ino, off := y.files[name], block*blockstore.Size
+	ino := y.files[name]
+	off := block * blockstore.Size
 	y.mustWrite(ino, int64(off), data)
 	all := append(slices.Clone(y.want[ino]), make([]byte, max(0, off+len(data)-len(y.want[ino])))...)
 	copy(all[off:], data)
@@ -108,7 +109,8 @@ func (y *yesterday) take(name string) (inos []meta.Ino) {
 		if err == nil {
 			old, err = v.Lookup(top.Ino, file)
 		}
-		inos, y.want[old.Ino] = append(inos, old.Ino), y.want[ino]
+		inos = append(inos, old.Ino)
+		y.want[old.Ino] = y.want[ino]
 	}
 	if err != nil {
 		y.t.Fatal(err)
@@ -125,7 +127,8 @@ func (y *yesterday) drop(name string, inos []meta.Ino) {
 
 // clone replaces the first blocks of a file by those of a file in a snapshot, if both have the same layout.
 func (y *yesterday) clone(src meta.Ino, name string) {
-	dst, part := y.files[name], y.want[src][:min(len(y.want[src]), 5*blockstore.Size)]
+	dst := y.files[name]
+	part := y.want[src][:min(len(y.want[src]), 5*blockstore.Size)]
 	if dst != 0 && len(part) > 0 && meta.SameLayout(y.stat(src), y.stat(dst)) {
 		y.do(meta.Clone{Src: src, Dst: dst, N: int64(len(part))})
 		y.want[dst] = slices.Concat(part, y.want[dst][min(len(part), len(y.want[dst])):])
@@ -170,7 +173,8 @@ func (y *yesterday) check() {
 
 // Random histories with real stores: each kind of background work meets data that only snapshots or the trash hold.
 func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
-	y, rng := newYesterday(newRig(t, 5)), testenv.Rand(t)
+	y := newYesterday(newRig(t, 5))
+	rng := testenv.Rand(t)
 	y.startTrash()
 	snapshots := map[string][]meta.Ino{}
 	for step := range testenv.ByTier(150, 300, 300) {
@@ -245,7 +249,8 @@ func TestDefragmentationAddsNoSpaceToASnapshot(t *testing.T) {
 		y.set("f", two, 700+3*i, blocks(1, 9))
 	}
 	y.check()
-	before, pieces := y.total(), len(y.extents(ino))
+	before := y.total()
+	pieces := len(y.extents(ino))
 	y.defragment(0)
 	y.check()
 	if y.total() != before || len(y.extents(ino)) > pieces/2 {

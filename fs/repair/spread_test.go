@@ -89,7 +89,8 @@ func TestCopiesReachAZoneThatWasAway(t *testing.T) {
 func TestExistingFilesFollowTheNumberOfZones(t *testing.T) {
 	r := newZones(t, "house", "house", "garage")
 	r.setAway(true, r.ids[2])
-	ino, data := r.file("f", placement.Layout{Copies: 2, Zones: 1}), blocks(30, 1)
+	ino := r.file("f", placement.Layout{Copies: 2, Zones: 1})
+	data := blocks(30, 1)
 	r.mustWrite(ino, 0, data)
 	r.setAway(false, r.ids[2])
 	if raised, left := r.raise(); raised+left != 0 || r.below() != 0 {
@@ -109,7 +110,8 @@ func TestExistingFilesFollowTheNumberOfZones(t *testing.T) {
 func TestShardsMoveUntilAStripeSurvivesAZone(t *testing.T) {
 	r := newZones(t, "a", "a", "a", "a", "a", "a", "a", "a", "a", "a")
 	r.setAway(true, r.ids[6:]...)
-	ino, data := r.file("f", placement.Layout{Data: 4, Parity: 2}), blocks(64, 1)
+	ino := r.file("f", placement.Layout{Data: 4, Parity: 2})
+	data := blocks(64, 1)
 	r.mustWrite(ino, 0, data)
 	r.convert(ino)
 	r.setAway(false, r.ids...)

@@ -44,7 +44,8 @@ func TestDrainedPeersKeepTheDataThatTheOthersCannot(t *testing.T) {
 			return ino, r.scatter(ino, 1024, 200)
 		},
 		"stripe": func(r *rig) (meta.Ino, []byte) {
-			ino, data := r.file("f", twoAndOne), blocks(1024, 1)
+			ino := r.file("f", twoAndOne)
+			data := blocks(1024, 1)
 			r.mustWrite(ino, 0, data)
 			r.convert(ino)
 			return ino, data

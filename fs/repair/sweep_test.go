@@ -217,7 +217,8 @@ func TestSweepContinuesAfterARestart(t *testing.T) {
 	for run, want := range []int{0, 0, 0, 1024, 476} { // the third run finds the end of the first pass
 		short, stop := context.WithCancel(ctx)
 		s := r.sweeper(0)
-		s.State, s.Rest = saved, func(context.Context, time.Duration) error { stop(); return short.Err() }
+		s.State = saved
+		s.Rest = func(context.Context, time.Duration) error { stop(); return short.Err() }
 		if n, err := s.Pass(short); n != want {
 			t.Errorf("run %d: %d swept, %v", run, n, err)
 		}

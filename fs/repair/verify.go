@@ -153,7 +153,8 @@ func withdraw(
 	for _, k := range pieces {
 		next := k.Extent
 		next.Location.Peers = Without(next.Location.Peers, []cluster.PeerID{self})
-		op.Old, op.New = append(op.Old, k.Extent), append(op.New, next)
+		op.Old = append(op.Old, k.Extent)
+		op.New = append(op.New, next)
 	}
 	_, err := propose(ctx, op)
 	if errors.Is(err, fault.Stale) {

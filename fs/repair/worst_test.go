@@ -25,10 +25,12 @@ var fourAndTwo = placement.Layout{Data: 4, Parity: 2}
 // stripes returns a rig with so many peers and files in stripes of 4+2.
 func stripes(t *testing.T, peers int) (r *rig, inos []meta.Ino, want map[meta.Ino][]byte) {
 	t.Helper()
-	r, want = newRig(t, peers), map[meta.Ino][]byte{}
+	r = newRig(t, peers)
+	want = map[meta.Ino][]byte{}
 	for i := range 12 {
 		ino := r.file(fmt.Sprint("f", i), fourAndTwo)
-		inos, want[ino] = append(inos, ino), blocks(3+i*i, byte(i))
+		inos = append(inos, ino)
+		want[ino] = blocks(3+i*i, byte(i))
 		r.mustWrite(ino, 0, want[ino])
 	}
 	r.convert(inos...)

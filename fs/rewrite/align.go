@@ -56,7 +56,9 @@ func (rw *Rewriter) alignSome(ctx context.Context, may func() error, models map[
 			}
 			n := repair.BatchOf(plans)
 			ok := rw.switchHolders(ctx, plans[:n], "files name different replicas of an extent")
-			aligned, left, plans = aligned+ok, left+n-ok, plans[n:]
+			aligned = aligned + ok
+			left = left + n - ok
+			plans = plans[n:]
 			err = ctx.Err()
 		}
 		return err
@@ -158,7 +160,8 @@ func (rw *Rewriter) alignments(
 	for _, kept := range list {
 		e := kept.Extent
 		m, found := models[e.Span.Extent]
-		have, next := e.Location.Peers, m.peers
+		have := e.Location.Peers
+		next := m.peers
 		if !found || len(have) > len(next) || len(repair.Without(have, next)) == 0 {
 			continue
 		}

@@ -25,7 +25,10 @@ type aligner struct {
 }
 
 // reset makes the next pass walk again.
-func (a *aligner) reset() { a.done, a.next = false, time.Time{} }
+func (a *aligner) reset() {
+	a.done = false
+	a.next = time.Time{}
+}
 
 // pass walks if there may be such replicas. It does nothing while balancing runs, because its moves are incomplete.
 func (a *aligner) pass(ctx context.Context, now time.Time) {
@@ -40,7 +43,9 @@ func (a *aligner) pass(ctx context.Context, now time.Time) {
 		}
 		return err
 	})
-	a.done, a.ended, a.next = err == nil && n+left == 0, run.Ended, time.Time{}
+	a.done = err == nil && n+left == 0
+	a.ended = run.Ended
+	a.next = time.Time{}
 	if !a.done {
 		a.next = now.Add(a.calm)
 	}

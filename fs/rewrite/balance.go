@@ -79,7 +79,9 @@ func (s *Shared) follows(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) 
 		return from, to, false
 	}
 	// The move has copied the blocks that are shared. The rest of the extent may belong to one file alone.
-	copied, span, have := m.Extent.Span, kept.Extent.Span, kept.Extent.Location.Peers
+	copied := m.Extent.Span
+	span := kept.Extent.Span
+	have := kept.Extent.Location.Peers
 	if span.First < copied.First || span.First+span.Count > copied.First+copied.Count {
 		return from, to, false
 	}
@@ -109,7 +111,8 @@ func (m *move) peers() []cluster.PeerID {
 // So the number of copies never drops during a move.
 func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 	var at meta.Place
-	o.Shared.more, o.Shared.emptied = false, false
+	o.Shared.more = false
+	o.Shared.emptied = false
 	for done := false; !done; {
 		began := time.Now()
 		moves, next, last, err := rw.chooseMoves(o, at)
@@ -200,7 +203,8 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 			p.Undo(m.item, m.from, m.to)
 			continue
 		}
-		moves, taken = append(moves, m), append(taken, m.to)
+		moves = append(moves, m)
+		taken = append(taken, m.to)
 	}
 	if err := rw.noteDropping(v, moves); err != nil {
 		return nil, at, false, err

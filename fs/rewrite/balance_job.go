@@ -187,7 +187,9 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 	case b.walks >= balanceWalks:
 		return b.end(ctx, run, apart, "programs write faster than data can move")
 	}
-	b.moved, b.before, b.gained = false, b.Peers(), map[cluster.PeerID]int64{}
+	b.moved = false
+	b.before = b.Peers()
+	b.gained = map[cluster.PeerID]int64{}
 	left := plan.Left() + run.Moved
 	note := func() error {
 		run.Left = max(0, left-run.Moved)
@@ -202,9 +204,11 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 		report()
 	}
 	err = b.rw.Balance(ctx, walk)
-	b.walks, b.walked = b.walks+1, time.Now()
+	b.walks = b.walks + 1
+	b.walked = time.Now()
 	if b.shared.emptied { // the table has limited these walks, so they do not count
-		b.walks, b.moved = 1, true
+		b.walks = 1
+		b.moved = true
 	}
 	if err != nil && fault.KindOf(err) != fault.Canceled {
 		return err
@@ -216,7 +220,8 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 func (b *balancer) reported() bool {
 	now := b.Peers()
 	for id, gained := range b.gained {
-		was, is := b.before.Find(id), now.Find(id)
+		was := b.before.Find(id)
+		is := now.Find(id)
 		if was == nil || is == nil {
 			continue
 		}
@@ -246,7 +251,10 @@ func (b *balancer) mayGoOn(ctx context.Context) error {
 }
 
 func (b *balancer) end(ctx context.Context, run state.Balancing, apart float64, why string) error {
-	run.Ended, run.Left, run.Rest, run.Note = time.Now().UnixNano(), 0, int64(1000*apart), why
+	run.Ended = time.Now().UnixNano()
+	run.Left = 0
+	run.Rest = int64(1000 * apart)
+	run.Note = why
 	if err := b.note(ctx, run); err != nil {
 		return err
 	}

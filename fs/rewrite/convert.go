@@ -271,7 +271,8 @@ func (c *converting) replicate(ctx context.Context, list []meta.Convertible) err
 	for i, u := range list {
 		want := placement.Target(u.Layout, members)
 		plans[i].Short = meta.Short{Ino: u.Ino, Extent: u.Extent}
-		plans[i].Want, plans[i].Have = want, min(want, members)-1
+		plans[i].Want = want
+		plans[i].Have = min(want, members) - 1
 	}
 	for len(plans) > 0 && ctx.Err() == nil {
 		n := repair.BatchOf(plans)
@@ -308,7 +309,8 @@ func (c *converting) rest(ctx context.Context) error {
 func (rw *Rewriter) makeStripe(
 	ctx context.Context, load striping.Load[meta.Convertible], relieved []cluster.PeerID,
 ) (int64, error) {
-	w, pieces := load.Layout, load.Pieces
+	w := load.Layout
+	pieces := load.Pieces
 	far, err := rw.repairer.StripeHolders(w, pieces)
 	if err != nil {
 		return 0, err
@@ -373,7 +375,8 @@ func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Convertible, d
 	at := uint32(0)
 	for i, u := range pieces {
 		if i == 0 || u.Extent.Span != pieces[i-1].Extent.Span {
-			distinct, places = append(distinct, i), append(places, at)
+			distinct = append(distinct, i)
+			places = append(places, at)
 			at += u.Extent.Span.Count
 		}
 	}

@@ -49,7 +49,8 @@ func (c *converting) beginStripe(ctx context.Context, load striping.Load[meta.Co
 		return err
 	}
 	began := time.Now()
-	c.flights, c.flying = append(c.flights, f), c.flying+f.bytes
+	c.flights = append(c.flights, f)
+	c.flying = c.flying + f.bytes
 	go func() {
 		var err error
 		f.packed, err = c.makeStripe(ctx, load, relieved)
@@ -68,7 +69,8 @@ func (c *converting) beginStripe(ctx context.Context, load striping.Load[meta.Co
 func (c *converting) awaitStripes(ctx context.Context, bytes int64) (err error) {
 	for len(c.flights) == flightStripes || c.flying > max(0, bytes) {
 		f := c.flights[0]
-		c.flights, c.flying = c.flights[1:], c.flying-f.bytes
+		c.flights = c.flights[1:]
+		c.flying = c.flying - f.bytes
 		err = cmp.Or(err, c.count(f, <-f.done))
 	}
 	return cmp.Or(ctx.Err(), err)

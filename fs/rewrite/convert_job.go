@@ -53,7 +53,9 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 		done, err = j.rw.Convert(ctx,
 			Conversion{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs(), Changes: &j.Changes, From: *from})
 		again = room.again(ctx, done, errors.Join(err, done.Err))
-		done.Bytes, done.Stripes, done.Packed = done.Bytes+sum.Bytes, done.Stripes+sum.Stripes, done.Packed+sum.Packed
+		done.Bytes = done.Bytes + sum.Bytes
+		done.Stripes = done.Stripes + sum.Stripes
+		done.Packed = done.Packed + sum.Packed
 	}
 	*from = done.Next
 	if done.Plain {

@@ -23,8 +23,10 @@ func FreesRoom(n blockstore.Note) bool { return meta.Ino(n.Ino) == meta.Striped 
 // findRoom checks that there are peers for the shards of a stripe. It returns those that may take one although they are
 // full, because they then lose replicas of at least that size.
 func (rw *Rewriter) findRoom(load striping.Load[meta.Convertible]) (relieved []cluster.PeerID, err error) {
-	w, members := load.Layout, rw.o.Members()
-	shard, freed := striping.Shard(load.Blocks, w), map[cluster.PeerID]uint32{}
+	w := load.Layout
+	members := rw.o.Members()
+	shard := striping.Shard(load.Blocks, w)
+	freed := map[cluster.PeerID]uint32{}
 	for i, u := range load.Pieces {
 		if e := u.Extent; !e.Location.Striped() && (i == 0 || e.Span != load.Pieces[i-1].Extent.Span) {
 			for _, id := range e.Location.Peers {

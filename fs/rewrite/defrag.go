@@ -184,7 +184,8 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w window, todo []stretch, 
 		return w, nil, err
 	}
 	layout := w.file.Layout
-	policy, members := rw.o.Pick(layout, nil), placement.SpareMaintenance(rw.o.Members())
+	policy := rw.o.Pick(layout, nil)
+	members := placement.SpareMaintenance(rw.o.Members())
 	for _, run := range w.stretchesBetween(cuts) {
 		s := stretch{old: run}
 		s.price, err = w.priceOf(v, run)
@@ -215,7 +216,8 @@ func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
 
 // gather rewrites one stretch.
 func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) error {
-	old, before := s.old, rw.o.Members()
+	old := s.old
+	before := rw.o.Members()
 	data := make([]byte, old.Bytes())
 	if err := rw.readAll(ctx, old, data); err != nil {
 		return err

@@ -75,7 +75,8 @@ func (w *window) stretchesBetween(cuts []int64) (list []extent.Map) {
 	m := w.pieces
 	for _, cut := range cuts {
 		k, _ := slices.BinarySearchFunc(m, cut, func(e extent.Extent, at int64) int { return cmp.Compare(e.Off, at) })
-		list, m = append(list, w.stretches(m[:k])...), m[k:]
+		list = append(list, w.stretches(m[:k])...)
+		m = m[k:]
 	}
 	return append(list, w.stretches(m)...)
 }
@@ -123,7 +124,8 @@ type stretch struct {
 // fits reports whether all the given peers have enough free space for s.
 func (s stretch) fits(members cluster.View, peers []cluster.PeerID) bool {
 	return s.price == unlimited || !slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
-		p, bytes := members.Find(id), s.old.Bytes()
+		p := members.Find(id)
+		bytes := s.old.Bytes()
 		if p == nil {
 			return true
 		}

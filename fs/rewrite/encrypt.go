@@ -137,10 +137,13 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (la
 	var all []*renewal
 	begun := map[blockstore.Span]bool{}
 	for _, u := range list {
-		r, span := &renewal{shared: u.Names != 1}, u.Extent.Span
-		r.Ino, r.Extent = u.Ino, u.Extent
+		r := &renewal{shared: u.Names != 1}
+		span := u.Extent.Span
+		r.Ino = u.Ino
+		r.Extent = u.Extent
 		if next, known := e.shared[span]; known {
-			r.again, r.Next = true, placeAt(next, u.Extent)
+			r.again = true
+			r.Next = placeAt(next, u.Extent)
 		} else if r.shared && begun[span] {
 			later = append(later, u)
 			continue

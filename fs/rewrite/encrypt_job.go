@@ -78,10 +78,12 @@ func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
 	}
 	report := job.Reporter(encryptReport, note)
 	done, err := j.rw.Encrypt(ctx, Encrypting{May: ctx.Err, Done: func(bytes int64) {
-		run.Done, run.Left = run.Done+bytes, max(0, run.Left-bytes)
+		run.Done = run.Done + bytes
+		run.Left = max(0, run.Left-bytes)
 		report()
 	}})
-	run.Note, err = "", errors.Join(err, done.Err)
+	run.Note = ""
+	err = errors.Join(err, done.Err)
 	if err != nil {
 		run.Note = fault.Text(err)
 	}

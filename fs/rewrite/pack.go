@@ -53,7 +53,8 @@ func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) erro
 		if len(peers) != judge.Target(s.Layout)+len(judge.FarFor(s.Layout.Goal())) {
 			continue // repair is about to add or drop a replica
 		}
-		list, key := []meta.Convertible{s.Convertible}, peersKey(peers)
+		list := []meta.Convertible{s.Convertible}
+		key := peersKey(peers)
 		if s.Names > 1 {
 			list = c.sharing(s.Convertible)
 		}
@@ -65,8 +66,11 @@ func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) erro
 		if err != nil {
 			return err
 		}
-		l.peers, l.pieces, l.sparse = peers, append(l.pieces, list...), l.sparse || s.Sparse
-		l.places, l.blocks = l.places+1, l.blocks+s.Extent.Span.Count
+		l.peers = peers
+		l.pieces = append(l.pieces, list...)
+		l.sparse = l.sparse || s.Sparse
+		l.places = l.places + 1
+		l.blocks = l.blocks + s.Extent.Span.Count
 	}
 	return nil
 }
@@ -222,6 +226,7 @@ func (rw *Rewriter) unpack(ctx context.Context, m *move) error {
 	if err != nil {
 		return err
 	}
-	m.Session, m.Next = note.Session, []extent.Extent{{Off: e.Off, Span: x.Span, Location: x.Location, Tail: e.Tail}}
+	m.Session = note.Session
+	m.Next = []extent.Extent{{Off: e.Off, Span: x.Span, Location: x.Location, Tail: e.Tail}}
 	return nil
 }

@@ -131,7 +131,8 @@ func (b *blocks) read(
 	if e.Location.Sealed() {
 		unit = blockstore.RunBlocks
 	}
-	first, last := e.Span.First/unit, (e.Span.First+e.Span.Count-1)/unit
+	first := e.Span.First / unit
+	last := (e.Span.First + e.Span.Count - 1) / unit
 	switch kind := fault.KindOf(err); {
 	case err == nil:
 		return good(e.Off, p)

@@ -113,7 +113,8 @@ func (c *copier) file(ctx context.Context, a attributes, from string, at place) 
 	}
 	loss := s.loss
 	to := ""
-	loss.Path, loss.Size = c.shown(from), a.Size
+	loss.Path = c.shown(from)
+	loss.Size = a.Size
 	delete(c.links, a.Ino)
 	at.partial = loss.Cause != ""
 	if s.path != "" {
@@ -212,7 +213,8 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 		}
 		for _, e := range list {
 			c.drive.mapped(st.Ino, e)
-			off, end = e.End(), min(e.Shown(), st.Size)
+			off = e.End()
+			end = min(e.Shown(), st.Size)
 			if err == nil {
 				err = c.blocks.read(ctx, e, good, lost)
 			}

@@ -47,7 +47,8 @@ func (r *run) furtherStores() (dirs []string) {
 		dir := filepath.Join(path, disks.Folder)
 		info, err := os.Stat(dir)
 		if err == nil && !slices.ContainsFunc(seen, func(o fs.FileInfo) bool { return os.SameFile(o, info) }) {
-			seen, dirs = append(seen, info), append(dirs, dir)
+			seen = append(seen, info)
+			dirs = append(dirs, dir)
 			found[disks.IDAt(path)] = true
 		}
 	}

@@ -37,7 +37,8 @@ const page = 256
 // directory returns the directory at a path of the drive.
 func (d *drive) directory(path string) (meta.Inode, error) {
 	start, rest := d.startOf(path)
-	st, err := d.stat(start, meta.Dir), error(nil)
+	st := d.stat(start, meta.Dir)
+	err := error(nil)
 	for name := range strings.SplitSeq(rest, "/") {
 		if err == nil && name != "" && name != "." {
 			st, err = d.view.Lookup(st.Ino, name)

@@ -39,7 +39,8 @@ func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*sou
 			if two, err := r.differ(ctx, a, b); err != nil {
 				return nil, err
 			} else if two {
-				a.differs, b.differs = append(a.differs, b), append(b.differs, a)
+				a.differs = append(a.differs, b)
+				b.differs = append(b.differs, a)
 			}
 		}
 		sides = append(sides, b)
@@ -48,10 +49,12 @@ func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*sou
 		if slices.Contains(slices.Concat(groups...), first.source) {
 			continue
 		}
-		group, excluded := []*source{first.source}, slices.Clone(first.differs)
+		group := []*source{first.source}
+		excluded := slices.Clone(first.differs)
 		for _, s := range sides {
 			if s != first && !slices.Contains(excluded, s) {
-				group, excluded = append(group, s.source), append(excluded, s.differs...)
+				group = append(group, s.source)
+				excluded = append(excluded, s.differs...)
 			}
 		}
 		groups = append(groups, group)
@@ -122,7 +125,8 @@ func (r *run) oneHistory(ctx context.Context, sources []*source) (*metadata, err
 		if m == nil {
 			continue
 		}
-		m.sources, m.foreign = group, without(sources, group)
+		m.sources = group
+		m.foreign = without(sources, group)
 		for _, s := range m.foreign {
 			r.report.OtherHistories = append(r.report.OtherHistories, s.path)
 			r.report.doubt("%s has another history of the drive, as after a restore from a backup. Its files are "+

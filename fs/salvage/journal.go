@@ -26,7 +26,8 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 	d := &drive{unflushed: map[meta.Ino][]writeback.Replay{}, doubtful: map[meta.Ino]string{},
 		unread: map[uint64]bool{}, gaps: m.gaps, unsure: m.unsure, later: map[meta.Ino]written{}}
 	if !r.report.Checkpoint.IsZero() {
-		d.taken, d.unnamed = r.report.Checkpoint.UnixNano(), map[meta.Ino]bool{}
+		d.taken = r.report.Checkpoint.UnixNano()
+		d.unnamed = map[meta.Ino]bool{}
 	}
 	all, err := meta.NewView(layer, index).Journals() // the replay deletes these records
 	if err != nil {

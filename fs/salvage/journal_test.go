@@ -62,7 +62,8 @@ func (c *crashed) journaled(op meta.Op) {
 }
 
 func (c *crashed) closed(ino meta.Ino, off int64, text string) {
-	f, at := writeback.File{Ino: ino}, writeback.EventContext{Now: c.now, Session: c.log.Session(), Record: 1}
+	f := writeback.File{Ino: ino}
+	at := writeback.EventContext{Now: c.now, Session: c.log.Session(), Record: 1}
 	f.Write(at, off, []byte(text))
 	f.Delay(at)
 	for _, r := range f.Journal() {

@@ -136,7 +136,8 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 			continue
 		}
 		own := r.openLogs(s)
-		logs, sound = append(logs, own...), sound && !own[0].Ragged
+		logs = append(logs, own...)
+		sound = sound && !own[0].Ragged
 	}
 	for _, l := range logs {
 		defer l.Close()
@@ -330,14 +331,16 @@ func (r *run) restore(m *metadata, s *source, path string) error {
 // openState opens the state in the scratch directory. It is always encrypted, because a kill leaves it behind.
 func (r *run) openState(m *metadata, key [32]byte) error {
 	o := r.to.storeOptions()
-	o.Key, o.Encrypt = &key, func() bool { return true }
+	o.Key = &key
+	o.Encrypt = func() bool { return true }
 	store, err := r.to.openStore(m.dir, o)
 	if err != nil {
 		return err
 	}
 	m.store = writebuffer.New(store, writebuffer.Options{})
 	if m.gaps != nil {
-		m.gaps.Store, m.store = m.store, m.gaps
+		m.gaps.Store = m.store
+		m.store = m.gaps
 	}
 	m.machine, err = state.New(m.store, state.Options{Parts: r.o.Parts})
 	return err

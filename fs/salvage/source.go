@@ -206,7 +206,8 @@ func (r *run) loadKeys() error {
 	}
 	for _, s := range r.peers {
 		if i := slices.IndexFunc(all, func(id *identity.Identity) bool { return id.ID() == s.peer }); i >= 0 {
-			s.keys, s.locked = all[i], false
+			s.keys = all[i]
+			s.locked = false
 		}
 		switch {
 		case s.locked:
@@ -271,7 +272,9 @@ func (r *run) chosenSource() (*source, error) {
 	}
 	for _, owner := range r.peers {
 		if inside(s.path, owner.info) {
-			s.keys, s.locked, s.peer = owner.keys, owner.locked, owner.peer
+			s.keys = owner.keys
+			s.locked = owner.locked
+			s.peer = owner.peer
 			return s, nil
 		}
 	}

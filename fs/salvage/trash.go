@@ -17,7 +17,8 @@ const trashName = "dfs-salvage.trash"
 // eachInTrash calls fn for everything but directories that was removed below Options.Only, and is not in the tree under
 // another name. The path is relative to that directory.
 func (c *copier) eachInTrash(ctx context.Context, fn func(it trash.Item, path string, st meta.Inode) error) error {
-	v, top := c.drive.view, path.Join("/", c.o.Only)
+	v := c.drive.view
+	top := path.Join("/", c.o.Only)
 	var err error
 	if c.drive.gaps.during(func() {
 		var b *trash.Bin
@@ -42,7 +43,8 @@ func (c *copier) measureTrash(ctx context.Context) error {
 	files := 0
 	bytes := int64(0)
 	err := c.eachInTrash(ctx, func(_ trash.Item, _ string, st meta.Inode) error {
-		files, bytes = files+1, bytes+min(int64(st.Blocks)*blockstore.Size, st.Size)
+		files = files + 1
+		bytes = bytes + min(int64(st.Blocks)*blockstore.Size, st.Size)
 		return nil
 	})
 	switch {

@@ -12,7 +12,8 @@ import (
 
 // withHistory returns a drive with a snapshot of so many files, and a function that overwrites one of them.
 func withHistory(t *testing.T, files int) (_ *rig, _ *meta.HistoryChanges, overwrite func()) {
-	r, h := newRig(t), &meta.HistoryChanges{}
+	r := newRig(t)
+	h := &meta.HistoryChanges{}
 	r.log.Machine().Subscribe(h)
 	r.do(meta.AddBacklinks{})
 	var inos []meta.Ino

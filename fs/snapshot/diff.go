@@ -132,10 +132,12 @@ func (c *Comparison) pairs(dirs ...meta.Ino) (all []pair, err error) {
 			for _, e := range list {
 				i, known := at[e.Name]
 				if !known {
-					i, at[e.Name] = len(all), len(all)
+					i = len(all)
+					at[e.Name] = len(all)
 					all = append(all, pair{name: e.Name})
 				}
-				all[i].inos[side], after = e.Inode.Ino, e.Cursor
+				all[i].inos[side] = e.Inode.Ino
+				after = e.Cursor
 			}
 			more = len(list) == page
 		}

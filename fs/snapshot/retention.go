@@ -60,7 +60,8 @@ func expired(keep meta.Retention, taken []meta.Snapshot) (drop []meta.Snapshot) 
 	kept := make([]bool, len(taken))
 	for p, n := range keep {
 		of := func(i int) int64 { return periodOf(meta.Period(p), taken[i].Time) }
-		visits, firsts := 0, map[int64]int{}
+		visits := 0
+		firsts := map[int64]int{}
 		for i := range slices.Backward(taken) {
 			if i > 0 && of(i-1) == of(i) {
 				continue

@@ -97,7 +97,8 @@ func (r *rig) schedule(dir meta.Ino, text string) {
 	r.Helper()
 	op, err := meta.ParseSchedule(text)
 	r.must(err)
-	op.Dir, op.Time = dir, meta.Time(r.now.UnixNano())
+	op.Dir = dir
+	op.Time = meta.Time(r.now.UnixNano())
 	r.do(op)
 }
 

@@ -140,7 +140,8 @@ func (s *Scheduler) follow(ctx context.Context, p plan) error {
 	if err := s.drop(ctx, expired(p.Keep, p.taken)); err != nil {
 		return err
 	}
-	now, f := s.Now(), s.failed[p.Dir]
+	now := s.Now()
+	f := s.failed[p.Dir]
 	if !p.due(now) || now.Sub(f.at).Abs() < failedRest {
 		return nil
 	}

@@ -71,7 +71,8 @@ func (t *Taker) take(
 				return err
 			}
 			now := wall()
-			op.Time, unnamed = meta.Time(now.UnixNano()), op.Name == ""
+			op.Time = meta.Time(now.UnixNano())
+			unnamed = op.Name == ""
 			if unnamed {
 				op.Name = now.UTC().Format(NameFormat)
 				op.Replace = false

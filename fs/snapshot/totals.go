@@ -50,7 +50,8 @@ func (c *Counter) Job() job.Job {
 }
 
 func (c *Counter) count(ctx context.Context) (job.Result, error) {
-	began, changes := time.Now(), c.Changes.Count()
+	began := time.Now()
+	changes := c.Changes.Count()
 	if changes == c.counted {
 		return job.Done, nil
 	}
@@ -87,7 +88,8 @@ func (c *Counter) recount(v *meta.Image, changed []meta.Ino, everything bool) er
 		c.sum += bytes
 	}
 	if everything {
-		c.groups, c.sum = map[meta.Ino]int64{}, 0
+		c.groups = map[meta.Ino]int64{}
+		c.sum = 0
 		return v.EachShadow(0, math.MaxUint64, add)
 	}
 	for _, ino := range slices.CompactFunc(changed, func(a, b meta.Ino) bool { return a/groupSize == b/groupSize }) {
@@ -112,7 +114,8 @@ func (c *Counter) Totals(now time.Time) (t Totals, err error) {
 	if err != nil {
 		return t, err
 	}
-	t.Count, t.Held = len(all), c.held.Load()
+	t.Count = len(all)
+	t.Held = c.held.Load()
 	if t.Count == 0 {
 		t.Held = new(int64)
 	}

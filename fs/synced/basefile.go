@@ -56,7 +56,8 @@ func (r *record) fields(f *wire.Fields) {
 		}
 		wire.Fixed(f, c.hash[:])
 		for s := range c.info {
-			i, perm := &c.info[s], uint32(c.info[s].Perm)
+			i := &c.info[s]
+			perm := uint32(c.info[s].Perm)
 			wire.Byte(f, &i.Kind)
 			wire.Uints(f, &i.Ino)
 			wire.Ints(f, &i.Size, &i.Mtime, &i.Ctime)
@@ -102,7 +103,8 @@ func beginsWithRecord(b []byte) bool {
 }
 
 func (b *base) applyRecord(r record) {
-	b.serial, b.era = r.serial, r.era
+	b.serial = r.serial
+	b.era = r.era
 	b.file.changes += len(r.changes) + 1
 	for _, c := range r.changes {
 		b.apply(c)
@@ -111,7 +113,8 @@ func (b *base) applyRecord(r record) {
 
 // readBase returns errDamaged only for bytes that it could read.
 func readBase(file io.Reader) (*base, error) {
-	b, in := newBase([2]Info{}, ""), bufio.NewReader(file)
+	b := newBase([2]Info{}, "")
+	in := bufio.NewReader(file)
 	var next bytes.Buffer
 	for {
 		_, err := io.CopyN(&next, in, headBytes)

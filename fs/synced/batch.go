@@ -56,7 +56,8 @@ func (r *round) newBatch(st stage, steps []step) *batch {
 		if len(b.jobs) > 0 && b.bytes+s.amount().Bytes > r.batchBytes {
 			break
 		}
-		b.jobs, b.bytes = append(b.jobs, newJob(r, s)), b.bytes+s.amount().Bytes
+		b.jobs = append(b.jobs, newJob(r, s))
+		b.bytes = b.bytes + s.amount().Bytes
 	}
 	if !st.ordered() {
 		b.interleave()
@@ -67,7 +68,8 @@ func (r *round) newBatch(st stage, steps []step) *batch {
 // interleave lets the workers be in different directories, because the kernel changes one name of a directory at a
 // time. Git directories come first, so that their references change close together.
 func (b *batch) interleave() {
-	turns, inDir := map[*job]int{}, map[*item]int{}
+	turns := map[*job]int{}
+	inDir := map[*item]int{}
 	for _, j := range b.jobs {
 		if !j.it.inGit {
 			inDir[j.it.parent]++
@@ -109,7 +111,8 @@ func (b *batch) live(yield func(*job) bool) {
 
 func (b *batch) each(work func(*job) error) {
 	b.noteFailures()
-	workers, ordered := b.o.Workers, b.stage.ordered()
+	workers := b.o.Workers
+	ordered := b.stage.ordered()
 	if ordered {
 		workers = 1
 	}
@@ -152,7 +155,8 @@ func (b *batch) record(changeOf func(*job) (c *change, newSerial bool)) error {
 			continue
 		}
 		if c, needs := changeOf(j); c != nil {
-			changes, newSerial = append(changes, *c), newSerial || needs
+			changes = append(changes, *c)
+			newSerial = newSerial || needs
 		}
 	}
 	return b.save(changes, newSerial)
@@ -207,7 +211,8 @@ func (b *batch) finish(err error) error {
 			b.unmovable[j.change.from] = true
 			j.followUp()
 		case j.op == move:
-			b.stuck[j.path], b.stuck[j.change.from] = j.err, j.err
+			b.stuck[j.path] = j.err
+			b.stuck[j.change.from] = j.err
 		case !j.it.parent.within((*item).isHeld): // or else the directory is listed, and tried again as a whole
 			b.stuck[j.path] = j.err
 		}

@@ -100,7 +100,8 @@ func (s *scanner) carryInto(it *item, dir string) {
 		return
 	}
 	for _, side := range sides {
-		now, was := it.now[side], it.base.info[side]
+		now := it.now[side]
+		was := it.base.info[side]
 		if (now.Kind != Dir && was.Kind != Dir) || !s.r.roots[side].same(s.base.top.info[side]) {
 			continue
 		}

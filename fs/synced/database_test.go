@@ -68,7 +68,8 @@ func afterRace(t *testing.T, name string, prepare func(*world), reach, check fun
 				w.before(func(*call) bool { calls++; return calls > n }, func(c *call) { fault.strike(w, c) })
 			})
 			w.a.round()
-			struck, w.hook = w.hook == nil, nil
+			struck = w.hook == nil
+			w.hook = nil
 			w.settle()
 			check(w, file)
 		}

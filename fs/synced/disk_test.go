@@ -115,7 +115,10 @@ func (d *disk) change(links nameChange, to ...*inode) {
 }
 
 func (d *disk) fill(n *inode, data string) {
-	n.data, n.Size, n.Mtime, n.Ctime = data, int64(len(data)), d.now(), d.now()
+	n.data = data
+	n.Size = int64(len(data))
+	n.Mtime = d.now()
+	n.Ctime = d.now()
 	n.version = uint64(d.tick)
 }
 
@@ -206,7 +209,8 @@ func (d *disk) Stat(p string) (Info, error) {
 }
 
 func (d *disk) List(p string) (map[string]Info, error) {
-	dir, entries := d.find(p), map[string]Info{}
+	dir := d.find(p)
+	entries := map[string]Info{}
 	if dir == nil || dir.Kind != Dir {
 		return nil, fs.ErrNotExist
 	}
@@ -293,7 +297,9 @@ func (d *disk) SetAttrs(p string, perm uint16, mtime int64) error {
 			return fs.ErrPermission
 		}
 		if n.Kind == File {
-			n.Perm, n.Mtime, n.Ctime = perm&(n.Perm|0o311), mtime, d.now()
+			n.Perm = perm & (n.Perm | 0o311)
+			n.Mtime = mtime
+			n.Ctime = d.now()
 		} else if n.Kind == Dir {
 			n.Perm &= perm | 0o700
 		}

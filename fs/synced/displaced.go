@@ -78,7 +78,8 @@ func (r *round) compare(l *leftover) error {
 	if !slices.Contains(tags, hash.tag()) {
 		return errChanged
 	}
-	l.known, l.tag = now, hash.tag()
+	l.known = now
+	l.tag = hash.tag()
 	return nil
 }
 

@@ -25,7 +25,8 @@ func (r *round) admitDocuments(top *item) {
 		if !is || !errors.Is(where, ErrWriter) || it.inGit || !documentName.MatchString(it.name) {
 			continue
 		}
-		it.held, it.open[where.side] = nil, true
+		it.held = nil
+		it.open[where.side] = true
 		if other := where.side.other(); it.now[other].Kind == File {
 			q.add(other, it.path(), &it.held)
 		}

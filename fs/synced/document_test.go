@@ -36,7 +36,8 @@ func TestOpenDocumentTravelsInOneRound(t *testing.T) {
 }
 
 func TestOtherOpenFilesWait(t *testing.T) {
-	w, whole := worldWith(t), zipped("text")
+	w := worldWith(t)
+	whole := zipped("text")
 	w.hook = func(c *call) { w.require(c.op != "create" || c.side != drive, "%s is sent in vain", c.path) }
 	for name, data := range map[string]string{"a.zip": whole, "cut.odt": whole[:len(whole)-1], "empty.odt": "",
 		"mixed.odt": strings.Replace(whole, "text", "next", 1)} {

@@ -41,7 +41,8 @@ func (it *item) hasOnlyFetched(s side) bool {
 		if !it.isOwnFile(s) {
 			return false
 		}
-		path, added := it.pathInGit(), it.base == nothing && it.now[s.other()].Kind == Absent
+		path := it.pathInGit()
+		added := it.base == nothing && it.now[s.other()].Kind == Absent
 		fetched := it.recordsRemote() || (added && (gitObject.MatchString(path) || gitTag.MatchString(path)))
 		return !fetched || (pruned && it.name != fetchHead) // the fetched commits may need the removed objects
 	})

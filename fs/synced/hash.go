@@ -82,7 +82,8 @@ func hashIndex(b []byte) (d digest, ok bool) {
 	if end := len(b) - sha256.Size; end >= headBytes && sha256.Sum256(b[:end]) == digest(b[end:]) {
 		idBytes = sha256.Size
 	}
-	version, entries := binary.BigEndian.Uint32(b[4:]), binary.BigEndian.Uint32(b[8:])
+	version := binary.BigEndian.Uint32(b[4:])
+	entries := binary.BigEndian.Uint32(b[8:])
 	if version < 2 || version > 4 {
 		return d, false
 	}

@@ -220,7 +220,8 @@ func (h *history) end() {
 	for name := range files {
 		h.require(!strings.Contains(name, StateDir), "%s is left", name)
 		for _, l := range h.laptops() {
-			here, there := l.find(name), h.drive.find(name)
+			here := l.find(name)
+			there := h.drive.find(name)
 			h.require(here.Kind == there.Kind && (here.Kind != File || (here.executable() == there.executable() &&
 				here.Mtime == there.Mtime)), "%s differs on %s: %+v, %+v", name, l.name, here.Info, there.Info)
 		}

@@ -28,7 +28,8 @@ func (p *Pair) DropPatterns(ctx context.Context, next []string) error {
 // dropCarried ends the carried rules whose pattern has left the list.
 func (p *Pair) dropCarried() {
 	kept, dropped := p.notes.Carried.split(p.o.Ignore)
-	p.notes.Carried, p.notes.Dropped = kept, append(p.notes.Dropped, dropped...)
+	p.notes.Carried = kept
+	p.notes.Dropped = append(p.notes.Dropped, dropped...)
 }
 
 // spareUnignored returns the changes of the base by which a removal of an ignored file never travels. The other

@@ -35,13 +35,15 @@ func newJob(r *round, s step) *job {
 	case copyFile:
 		c.entry = entry{info: s.it.now, hash: s.it.hash(s.source())}
 	case makeDir:
-		c.info[s.source()], c.info[s.target] = s.it.now[s.source()], Info{Kind: Dir}
+		c.info[s.source()] = s.it.now[s.source()]
+		c.info[s.target] = Info{Kind: Dir}
 	case setAttrs:
 		c.entry = s.it.entry(s.source())
 		c.info[s.target] = s.it.wantedAttrs(s.target)
 		c.info[s.target].Ctime = 0 // a write at the same moment would leave no other trace
 	case move:
-		c.from, c.entry = s.from.path(), s.from.base.entry
+		c.from = s.from.path()
+		c.entry = s.from.base.entry
 	}
 	j.change = c
 	if s.op == remove {
@@ -101,7 +103,8 @@ func (j *job) prepare() error {
 		h.progress = func(n int) { j.r.count(&j.r.counts.Done, Amount{Bytes: int64(n)}) }
 		j.draft = j.r.draftPath(j.path)
 		written = j.tree().Create(j.draft, as, replaces, h)
-		j.change.hash, j.database = h.digest(), strings.HasPrefix(string(h.head), sqliteMagic)
+		j.change.hash = h.digest()
+		j.database = strings.HasPrefix(string(h.head), sqliteMagic)
 		return h.err
 	})
 	if err := cmp.Or(on(j.source(), read), on(j.target, written)); err != nil {
@@ -191,7 +194,8 @@ func (j *job) apply() (err error) {
 	if err := j.check(); err != nil {
 		return err
 	}
-	t, want := j.tree(), &j.change.info[j.target]
+	t := j.tree()
+	want := &j.change.info[j.target]
 	switch j.op {
 	case agree, forget:
 		return nil
@@ -251,7 +255,8 @@ func (j *job) stageName() string {
 	j.staged = &leftover{side: j.target, inGit: j.it.inGit}
 	var old digest
 	if !j.conflict { // or else the displaced file counts as unknown, and so gets a name
-		old, j.staged.known = j.it.hash(j.target), j.it.now[j.target]
+		old = j.it.hash(j.target)
+		j.staged.known = j.it.now[j.target]
 	}
 	j.staged.path = j.r.stagedPath(j.path, old, j.change.hash)
 	return j.staged.path

@@ -74,7 +74,8 @@ func (r *round) sweepOld() {
 
 // sweepDir sweeps a day's versions of the directory "of".
 func (s *oldSweep) sweepDir(day, of string, expired bool) error {
-	t, dir := s.trees[local], path.Join(oldDir, day, of)
+	t := s.trees[local]
+	dir := path.Join(oldDir, day, of)
 	entries, err := t.List(dir)
 	for _, name := range sortedKeys(entries) {
 		switch info, m := entries[name], oldName.FindStringSubmatch(name); {

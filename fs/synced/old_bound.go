@@ -44,14 +44,16 @@ func (s *oldSweep) trim() (err error) {
 			break
 		}
 		gone, failed := s.drop(v)
-		dropped, err = dropped || gone, cmp.Or(err, failed)
+		dropped = dropped || gone
+		err = cmp.Or(err, failed)
 		s.oldBytes.Add(-v.info.Size) // one that must stay costs no other version its place
 	}
 	if !dropped {
 		return err
 	}
 	s.TrimmedOn = s.today()
-	dir, mark := path.Join(oldDir, s.TrimmedOn), Info{Kind: File, Perm: 0o600, Mtime: s.o.Now().UnixNano()}
+	dir := path.Join(oldDir, s.TrimmedOn)
+	mark := Info{Kind: File, Perm: 0o600, Mtime: s.o.Now().UnixNano()}
 	return cmp.Or(err, s.makeOldDir(dir), ensure(s.trees[local], join(dir, trimmedName), mark))
 }
 
@@ -63,7 +65,8 @@ func byExpendability(all []oldVersion) []oldVersion {
 	slices.SortStableFunc(all, func(a, b oldVersion) int {
 		return cmp.Or(cmp.Compare(a.day, b.day), cmp.Compare(a.info.Ctime, b.info.Ctime))
 	})
-	last, seen := map[string]int{}, map[string]bool{}
+	last := map[string]int{}
+	seen := map[string]bool{}
 	for i, v := range all {
 		last[v.of] = i
 	}

@@ -26,7 +26,8 @@ func (s *scanner) abridge(dir *item) {
 	sampled := false
 	for _, it := range dir.kids {
 		if matters(it) || !sampled {
-			kept, sampled = append(kept, it), sampled || !matters(it)
+			kept = append(kept, it)
+			sampled = sampled || !matters(it)
 		}
 	}
 	dir.kids, s.abridged = kept, s.abridged || len(kept) < len(dir.kids)

@@ -114,7 +114,9 @@ func (p *planner) decide(it *item, repo *repository) {
 	s := step{it: it, repo: repo}
 	s.op, s.target = p.choose(it)
 	if s.op == setAside && it.now[local].hasBytes() && it.now[drive].hasBytes() {
-		s.op, s.conflict = copyFile, !it.recordsRemote() // so the name is never missing
+		// so the name is never missing
+		s.op = copyFile
+		s.conflict = !it.recordsRemote()
 	}
 	if s.op != removeDir && !it.untouched() {
 		p.add(s)
@@ -188,7 +190,8 @@ func chooseAttrs(it *item) (op, side) {
 
 // wantedAttrs returns the target's file with the attributes of the other side.
 func (it *item) wantedAttrs(target side) Info {
-	want, source := it.now[target], it.now[target.other()]
+	want := it.now[target]
+	source := it.now[target.other()]
 	if it.base.kind() != File && want.executable() != source.executable() {
 		want.Perm = WithExecutable(want.Perm, source)
 	}

@@ -88,7 +88,8 @@ func (p *planner) considerMove(s step) {
 		}
 	case s.it.has((*item).blocked), s.from.has(func(it *item) bool { return it.held != nil || it.changed(s.target) }):
 	default:
-		p.decided[s.it], p.leaving[s.from] = s, true
+		p.decided[s.it] = s
+		p.leaving[s.from] = true
 	}
 }
 

@@ -42,7 +42,8 @@ func TestPowerCutAfterAFaultAndARound(t *testing.T) {
 }
 
 func TestPowerCutBeforeADatabaseJoinsItsCopiedJournal(t *testing.T) {
-	w, journal := worldWith(t, "db", sqliteMagic+"1"), sidecarMagic["-wal"][0]
+	w := worldWith(t, "db", sqliteMagic+"1")
+	journal := sidecarMagic["-wal"][0]
 	w.a.write("db", sqliteMagic+"2")
 	w.before(renames("db"), func(*call) {
 		w.drive.write("db-wal", journal)

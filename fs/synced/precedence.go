@@ -56,7 +56,8 @@ func (r *round) findPrecedence(top *item, serial uint64) (*precedence, error) {
 
 // noteRestore takes the row of ctimes that follows the marker's for the time of the restore.
 func (b *relapse) noteRestore(marker Info, files []*item) {
-	b.began, b.end = marker.Ctime, marker.Ctime
+	b.began = marker.Ctime
+	b.end = marker.Ctime
 	b.keptMtimes = marker.Mtime <= b.synced
 	slices.SortFunc(files, func(x, y *item) int { return cmp.Compare(x.now[drive].Ctime, y.now[drive].Ctime) })
 	for _, it := range files {

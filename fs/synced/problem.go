@@ -152,7 +152,8 @@ func (p problem) repeated(err error, now time.Time, patience time.Duration) prob
 	if p.due(now) {
 		p.delay *= 2
 	}
-	p.err, p.delay = err, min(max(p.delay, firstRetry), patience)
+	p.err = err
+	p.delay = min(max(p.delay, firstRetry), patience)
 	p.retry = now.Add(p.delay)
 	return p
 }

@@ -114,7 +114,8 @@ func (r *round) copyJournals(s side, of, conflict string) error {
 		return cmp.Or(err, fs.ErrExist)
 	}
 	for _, to := range journalsOf(conflict) {
-		from, draft := of+to[len(conflict):], r.draftPath(of)
+		from := of + to[len(conflict):]
+		draft := r.draftPath(of)
 		info, err := r.stat(s, from)
 		if info.Kind == File {
 			r.revisit(draft) // clears it after an error

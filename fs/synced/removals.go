@@ -33,15 +33,18 @@ func (s step) takes() bool {
 
 // guardRemovals takes the removals out of a plan while more keep coming, and during a pause.
 func (r *round) guardRemovals(p *plan) {
-	k, now := &r.streak, r.o.Now()
+	k := &r.streak
+	now := r.o.Now()
 	if r.mayRemove {
-		*k, r.notes.Paused = streak{}, false
+		*k = streak{}
+		r.notes.Paused = false
 		return
 	}
 	if !k.growing && now.Sub(k.last) > streakGap {
 		*k = streak{files: r.base.files, gone: map[string]bool{}}
 	}
-	lost, before := 0, len(k.gone)-k.added
+	lost := 0
+	before := len(k.gone) - k.added
 	for _, steps := range p {
 		for _, s := range steps {
 			if s.op == copyFile && s.it.base == nothing {
@@ -135,6 +138,8 @@ func (r *round) endPause() {
 			return
 		}
 	}
-	r.notes.Paused, r.kept, r.streak = false, false, streak{}
+	r.notes.Paused = false
+	r.kept = false
+	r.streak = streak{}
 	r.revisit(".") // for the directories that have waited
 }

@@ -46,7 +46,10 @@ type Amount struct {
 	Bytes int64 `json:"bytes"`
 }
 
-func (a *Amount) add(o Amount) { a.Files, a.Bytes = a.Files+o.Files, a.Bytes+o.Bytes }
+func (a *Amount) add(o Amount) {
+	a.Files = a.Files + o.Files
+	a.Bytes = a.Bytes + o.Bytes
+}
 
 // Stuck is a path that is left as it is, with all below it.
 type Stuck struct {
@@ -113,13 +116,19 @@ func (p *Pair) Report() Report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.counts
-	r.Stuck, r.Conflicts = slices.Clone(r.Stuck), slices.Clone(r.Conflicts)
+	r.Stuck = slices.Clone(r.Stuck)
+	r.Conflicts = slices.Clone(r.Conflicts)
 	r.PrivateFiles = slices.Clone(r.PrivateFiles)
 	switch pause, paused := errors.AsType[*Pause](cmp.Or(p.failure.err, p.pause)); {
 	case paused:
-		r.State, r.Cause, r.Reason, r.Cure = Paused, pause.Cause, pause.Reason, pause.Cure
+		r.State = Paused
+		r.Cause = pause.Cause
+		r.Reason = pause.Reason
+		r.Cure = pause.Cure
 	case p.failure.err != nil:
-		r.State, r.Reason, r.Cure = Offline, p.failure.err.Error(), cureOf(p.failure.err)
+		r.State = Offline
+		r.Reason = p.failure.err.Error()
+		r.Cure = cureOf(p.failure.err)
 	case p.running || !p.hints.empty():
 		r.State = Copying
 	case r.StuckCount > 0:
@@ -143,7 +152,8 @@ func (p *Pair) listStuck() {
 	slices.SortFunc(unsent, func(a, b string) int {
 		return cmp.Or(p.problems[a].since.Compare(p.problems[b].since), cmp.Compare(a, b))
 	})
-	p.counts.Stuck, p.counts.StuckCount = nil, len(unsent)
+	p.counts.Stuck = nil
+	p.counts.StuckCount = len(unsent)
 	for _, path := range append(unsent, others...)[:min(len(p.problems), stuckListed)] {
 		p.counts.Stuck = append(p.counts.Stuck, p.problems[path].describe(path))
 	}

@@ -23,7 +23,8 @@ func (p *Pair) AllowRemovals() error {
 func (p *Pair) Keep(ctx context.Context) error {
 	err := p.withTrees(ctx, (*round).keep)
 	if err == nil {
-		p.kept, p.streak = p.notes.Paused, streak{}
+		p.kept = p.notes.Paused
+		p.streak = streak{}
 		p.decided()
 	}
 	return err
@@ -77,7 +78,8 @@ func spare(it *item, chosen func(path string) bool, refill bool) (changes []chan
 		return nil
 	}
 	for _, s := range sides {
-		now, other := it.now[s], it.now[s.other()]
+		now := it.now[s]
+		other := it.now[s.other()]
 		switch {
 		case !chosen(it.path()):
 		case refill && now.Kind == Absent && it.needsModesOn(s):
@@ -90,7 +92,8 @@ func spare(it *item, chosen func(path string) bool, refill bool) (changes []chan
 			return []change{{path: it.path()}}
 		case refill && now.Kind == File && now.Size == 0 && it.base.info[s].Size > 0 && other.Size > 0:
 			empty := entry{info: it.base.info, hash: sha256.Sum256(nil)}
-			empty.info[local].Size, empty.info[drive].Size = 0, 0
+			empty.info[local].Size = 0
+			empty.info[drive].Size = 0
 			return []change{{path: it.path(), entry: empty}}
 		}
 	}

@@ -9,7 +9,8 @@ import (
 
 // chmodded reports whether a side has another mode than in the base. The top folders keep their own rights.
 func (it *item) chmodded(s side) bool {
-	now, was := it.now[s], it.base.info[s]
+	now := it.now[s]
+	was := it.base.info[s]
 	return it.parent != nil && now.Kind == was.Kind && now.Kind != Symlink && now.Perm != was.Perm
 }
 
@@ -24,13 +25,15 @@ func (it *item) removedRights(s side) uint16 {
 
 // madeWritable reports whether a side has given a file's owner the right to write since the base.
 func (it *item) madeWritable(s side) bool {
-	now, was := it.now[s], it.base.info[s]
+	now := it.now[s]
+	was := it.base.info[s]
 	return now.Kind == File && now.Perm&^was.Perm&0o200 != 0
 }
 
 // followingExecutable returns the target's mode after it has followed a change of the other side's executable bit.
 func (it *item) followingExecutable(target side) uint16 {
-	now, was := it.now[target.other()], it.base.info[target.other()]
+	now := it.now[target.other()]
+	was := it.base.info[target.other()]
 	if now.Kind == File && now.executable() != was.executable() {
 		return WithExecutable(it.now[target].Perm, now)
 	}
@@ -59,7 +62,8 @@ func (r *round) passOnModes(top *item) {
 }
 
 func (r *round) passOnMode(it *item, target side) error {
-	name, want := it.path(), it.now[target]
+	name := it.path()
+	want := it.now[target]
 	want.Perm = it.followingExecutable(target)
 	if it.madeWritable(target.other()) {
 		want.Perm |= 0o200
@@ -194,7 +198,8 @@ func (j *job) closeOldVersion() error {
 
 // closedOnlyHere reports whether a file, or a directory of the user, is private on this machine but not on the drive.
 func closedOnlyHere(info [2]Info) bool {
-	here, there := info[local], info[drive]
+	here := info[local]
+	there := info[drive]
 	if here.Kind == File {
 		return here.private() && there.Perm&0o044 != 0
 	}
@@ -229,7 +234,9 @@ func (r *round) noteTopMode() error {
 
 // closeNewTop closes an empty folder on the drive that has taken the place of a private one.
 func (r *round) closeNewTop() error {
-	t, now, was := r.trees[drive], r.roots[drive], r.base.top.info[drive]
+	t := r.trees[drive]
+	now := r.roots[drive]
+	was := r.base.top.info[drive]
 	if now.same(was) || !was.private() || now.private() || now.Foreign {
 		return nil
 	}

@@ -8,7 +8,8 @@ import (
 
 func (p *place) chmod(name string, perm uint16) {
 	n := p.find(name)
-	n.Perm, n.Ctime = perm, p.disk.now()
+	n.Perm = perm
+	n.Ctime = p.disk.now()
 	p.sync(name)
 	p.did("changes the mode of", name)
 }

@@ -91,7 +91,8 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 		r.sweepOld()
 	}
 	s := r.scanner(r.base)
-	s.unsettled, s.mayAbridge = unsettled, !r.outlined && r.base.files >= r.outlineFrom && len(r.notes.Dropped) == 0
+	s.unsettled = unsettled
+	s.mayAbridge = !r.outlined && r.base.files >= r.outlineFrom && len(r.notes.Dropped) == 0
 	top := s.scan(h)
 	if err := r.saveNotes(r.trees[local]); err != nil {
 		return err
@@ -220,7 +221,8 @@ func (r *round) hashAndPlan(top *item) (*plan, error) {
 
 func (r *round) hashItem(it *item) error {
 	it.hashes = new([2]digest)
-	path, err := it.path(), context.Cause(r.ctx)
+	path := it.path()
+	err := context.Cause(r.ctx)
 	for _, s := range sides {
 		if err == nil && it.needsHash(s) {
 			it.hashes[s] = it.base.hash

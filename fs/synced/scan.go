@@ -116,7 +116,8 @@ func (s *scanner) list(dir *item, path string, h *hints) (list listing, names []
 // travels completes the listing for a name, and reports whether the name is one that is synced. It enters the names
 // that must be left alone for now in held.
 func (s *scanner) travels(dir *item, dirPath, name string, list listing, held map[string]error) bool {
-	path, inGit := join(dirPath, name), dir.git || dir.inGit
+	path := join(dirPath, name)
+	inGit := dir.git || dir.inGit
 	if strings.HasPrefix(name, StateDir) {
 		for _, side := range sides {
 			if list[side][name].Kind != Absent && s.r.owns(name) {
@@ -138,7 +139,8 @@ func (s *scanner) travels(dir *item, dirPath, name string, list listing, held ma
 	}
 	travels := !ignored
 	for _, side := range sides {
-		info, err := list[side][name], error(nil)
+		info := list[side][name]
+		err := error(nil)
 		if info.Kind == Unknown {
 			info, err = s.r.stat(side, path)
 			list[side][name] = info

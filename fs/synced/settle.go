@@ -6,7 +6,8 @@ import "path"
 // look like the work of a second writer. It returns the paths for which it could not tell.
 func (r *round) settle() (unsettled map[string]error, err error) {
 	paths := sortedKeys(r.base.intents) // parents first
-	changes, errs := make([]change, len(paths)), make([]error, len(paths))
+	changes := make([]change, len(paths))
+	errs := make([]error, len(paths))
 	var q questions
 	for i, name := range paths {
 		c := r.base.intents[name]
@@ -16,7 +17,8 @@ func (r *round) settle() (unsettled map[string]error, err error) {
 			c.phase = agreed
 			err = r.syncChange(c, &q, &errs[i])
 		}
-		changes[i], errs[i] = c, r.noticed(err)
+		changes[i] = c
+		errs[i] = r.noticed(err)
 	}
 	q.ask(r, Tree.Sync)
 	unsettled = map[string]error{}
@@ -27,7 +29,8 @@ func (r *round) settle() (unsettled map[string]error, err error) {
 			errs[i] = unsettled[path.Dir(c.path)]
 		}
 		if errs[i] == nil {
-			settled, anyAgreed = append(settled, c), anyAgreed || c.phase == agreed
+			settled = append(settled, c)
+			anyAgreed = anyAgreed || c.phase == agreed
 		}
 		for _, name := range c.paths() {
 			unsettled[name] = errs[i]

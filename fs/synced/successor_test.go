@@ -11,7 +11,8 @@ func TestOldNameStaysUntilTheNewOneTravels(t *testing.T) {
 				func(w *world, name string) { w.a.write(name+"-wal", sidecarMagic["-wal"][0]) },
 				func(w *world, name string) { w.onSleep = func() { w.a.write(name, after) } },
 			} {
-				w, name := worldWith(t, append(others, "d/db", before)...), rename[2]
+				w := worldWith(t, append(others, "d/db", before)...)
+				name := rename[2]
 				w.a.move(rename[0], rename[1])
 				w.a.write(name, after)
 				use(w, name)

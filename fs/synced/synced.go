@@ -165,7 +165,8 @@ func (p *Pair) beginRound() bool {
 	}
 	p.running = !p.hints.empty() || p.failure.err != nil
 	if p.running {
-		p.counts.Done, p.counts.Total = Amount{}, Amount{}
+		p.counts.Done = Amount{}
+		p.counts.Total = Amount{}
 	}
 	return p.running
 }
@@ -182,7 +183,8 @@ func (p *Pair) endRound(err error) {
 		p.failure = p.failure.repeated(err, p.o.Now(), patienceOfRound(err))
 	}
 	if p.base != nil {
-		p.counts.Files, p.counts.Conflicts = p.base.files, sortedKeys(p.base.conflicts)
+		p.counts.Files = p.base.files
+		p.counts.Conflicts = sortedKeys(p.base.conflicts)
 		p.counts.ClosedHere, p.counts.PrivateFiles = p.base.listClosed()
 	}
 	p.pause = p.pauseForRemovals()

@@ -28,7 +28,8 @@ func (r *round) findVersions(items []*item) {
 
 // hasBaseVersion reports whether the drive's file still has the bytes of the base.
 func (it *item) hasBaseVersion() bool {
-	now, was := it.now[drive], it.base.info[drive]
+	now := it.now[drive]
+	was := it.base.info[drive]
 	return it.version != 0 && it.version == it.base.version && now.Ino == was.Ino && now.Size == was.Size
 }
 

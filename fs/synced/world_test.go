@@ -107,7 +107,8 @@ func (l *laptop) start() {
 			return t, t.do("open", ".", "", func() error { return nil })
 		}
 	}
-	w.now, l.failure = w.now.Add(time.Second), [2]error{}
+	w.now = w.now.Add(time.Second)
+	l.failure = [2]error{}
 	var err error
 	l.pair, err = New(Options{ID: strings.Repeat(l.name, 8), Local: open(local, l.place), Drive: open(drive, w.drive),
 		Ignore: l.ignore, Workers: 1, Now: func() time.Time { return w.now },
@@ -256,7 +257,8 @@ func (p *place) write(name, data string) { p.writeTo(p.make(name, File), name, d
 func (p *place) writeTo(n *inode, name, data string) {
 	delete(p.w.saved, n.data)
 	p.fill(n, data)
-	n.durable, p.w.saved[data] = n.contents, true
+	n.durable = n.contents
+	p.w.saved[data] = true
 	p.did("writes "+data, name)
 }
 
@@ -413,7 +415,8 @@ func atCalls(t *testing.T, seed uint64, stride int, accidents []accident, prepar
 				}
 			}
 			w.a.round()
-			struck, w.hook = w.hook == nil, nil
+			struck = w.hook == nil
+			w.hook = nil
 			check(w)
 		}
 	}

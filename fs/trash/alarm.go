@@ -48,7 +48,8 @@ type Alarm struct {
 
 // Job returns the work of a for the runner.
 func (a *Alarm) Job() job.Job {
-	a.seen, a.told = map[shortage]time.Time{}, map[shortage]time.Time{}
+	a.seen = map[shortage]time.Time{}
+	a.told = map[shortage]time.Time{}
 	return job.Job{Name: "alerts about room", Level: level.Safety, Every: time.Second, PauseMax: time.Minute,
 		Step: a.step, Failure: "the room of the drive is not known"}
 }
@@ -60,7 +61,8 @@ func (a *Alarm) step(ctx context.Context) (job.Result, error) {
 		return job.Done, nil // the state is being fetched
 	}
 	defer v.Close()
-	members, now := a.Members(), time.Now()
+	members := a.Members()
+	now := time.Now()
 	found := a.Size.shortages(v, members, a.Cramped())
 	lacks, err := a.Size.lacksRoomForCopies(v, members)
 	if lacks {

@@ -48,7 +48,8 @@ func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) 
 	if t.Blocks == 0 || pg.running < c.next {
 		return false, nil
 	}
-	began, earlier := pg.Running(), c.exceeded
+	began := pg.Running()
+	earlier := c.exceeded
 	due, limit, err := pg.beyondCeiling(ctx, t, now)
 	c.next = began + max(ceilingAfter, restShare*(pg.Running()-began))
 	c.exceeded = 0
@@ -68,7 +69,8 @@ func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) 
 func (pg *Purger) beyondCeiling(
 	ctx context.Context, t meta.Trash, now time.Time,
 ) (due []meta.Trashed, limit int64, err error) {
-	members, c := pg.Members(), &pg.ceiling
+	members := pg.Members()
+	c := &pg.ceiling
 	if !settled(members) {
 		return nil, 0, nil
 	}

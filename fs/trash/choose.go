@@ -62,7 +62,8 @@ func (c *chooser) countFreed(p cluster.PeerID) error {
 		freed, err := c.v.FreedFor(p, after, freedStep.Max())
 		spans := 0
 		for _, f := range freed {
-			after, spans = f.Index, spans+len(f.Spans)
+			after = f.Index
+			spans = spans + len(f.Spans)
 			for _, s := range f.Spans {
 				c.besides[p] += s.Bytes()
 			}
@@ -75,7 +76,8 @@ func (c *chooser) countFreed(p cluster.PeerID) error {
 
 // begin counts the room that is being freed, and returns it. At least the room in earlier is assumed.
 func (c *chooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.PeerID]int64, err error) {
-	c.besides, c.utmost = map[cluster.PeerID]int64{}, map[means]outcome{}
+	c.besides = map[cluster.PeerID]int64{}
+	c.utmost = map[means]outcome{}
 	c.silent = map[cluster.PeerID]bool{}
 	for _, p := range c.members.Peers {
 		if !placement.Known(&p) {
@@ -154,7 +156,8 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 func expendable(v *meta.Image) ([]meta.Snapshot, error) {
 	all, err := v.Snapshots()
 	schedules, schedulesErr := v.Schedules()
-	yields, newest := map[meta.Ino]bool{}, map[meta.Ino]uint64{}
+	yields := map[meta.Ino]bool{}
+	newest := map[meta.Ino]uint64{}
 	for _, s := range schedules {
 		yields[s.Dir] = s.Yields
 	}
@@ -302,7 +305,8 @@ func (c *chooser) helpful(t *trial) (due []meta.Trashed, err error) {
 	for _, p := range c.members.Peers {
 		o.freed[p.ID] = c.anyway.freed[p.ID]
 		if !t.goal(o) {
-			o.freed[p.ID], needy = t.Bytes[p.ID], append(needy, p.ID)
+			o.freed[p.ID] = t.Bytes[p.ID]
+			needy = append(needy, p.ID)
 		}
 	}
 	helps := false

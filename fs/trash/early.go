@@ -27,7 +27,8 @@ const (
 func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dropped bool, err error) {
 	most := cmp.Or(pg.entriesMax, EntriesMax)
 	members := pg.Members()
-	needs, barren := pg.needs(members), pg.checkYields(members)
+	needs := pg.needs(members)
+	barren := pg.checkYields(members)
 	if len(needs) == 0 && t.Entries <= most {
 		pg.coming = nil
 		return false, nil
@@ -148,7 +149,8 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 			}
 		}
 		if len(pg.wanted) > 0 {
-			pg.streak, pg.batchAt = min(pg.streak+1, streakMax), pg.running
+			pg.streak = min(pg.streak+1, streakMax)
+			pg.batchAt = pg.running
 		}
 		if n.metadata {
 			all, err := c.v.Snapshots()

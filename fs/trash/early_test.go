@@ -119,7 +119,8 @@ func TestNothingMoreGoesIfDeletionsBringNoRoom(t *testing.T) {
 			if r.events != c.events {
 				t.Errorf("%d events", r.events)
 			}
-			r.peer(0).Capacity, r.peer(0).Reserve = 400*mib, 0
+			r.peer(0).Capacity = 400 * mib
+			r.peer(0).Reserve = 0
 			r.lack(4)
 			r.leaves("/3")
 		})
@@ -284,7 +285,9 @@ func TestTrashGivesWayToMetadata(t *testing.T) {
 	}{{15 * mib, 0, "/3 /4 /5"}, {60 * mib, 0, five}, {15 * mib, 100, five}, {100, 100, "/2 /3 /4 /5"}} {
 		t.Run(fmt.Sprint(c.lack, c.room), func(t *testing.T) {
 			r := withFive(t)
-			r.cramped, r.peer(0).Voter, r.peer(0).StateFree = true, true, datadir.GrowReserve+crampedSlack-c.lack
+			r.cramped = true
+			r.peer(0).Voter = true
+			r.peer(0).StateFree = datadir.GrowReserve + crampedSlack - c.lack
 			r.leaveRoom(c.room)
 			r.leaves(five)
 			r.peer(2).Waits = cluster.MetadataWaits
@@ -297,9 +300,11 @@ func TestTrashGivesWayToMetadata(t *testing.T) {
 
 func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, refusal := withFive(t), &Refusal{}
+		r := withFive(t)
+		refusal := &Refusal{}
 		waits := func(bytes int) bool {
-			began, w := time.Now(), Waiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
+			began := time.Now()
+			w := Waiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
 			for w.Await(t.Context()) {
 			}
 			return time.Since(began) >= awaitIdle

@@ -154,7 +154,11 @@ func (f *Forecast) holdings(members cluster.View, v *meta.Image) (_ *holdings, e
 	for _, p := range members.Peers {
 		if p.Seen != cluster.Alive {
 			within = reapedWithinAway
-		} else if h.dropping[p.ID], err = unconfirmed(v, p.ID); err != nil {
+			continue
+		}
+
+		h.dropping[p.ID], err = unconfirmed(v, p.ID)
+		if err != nil {
 			return nil, err
 		}
 	}

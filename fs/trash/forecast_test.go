@@ -45,7 +45,8 @@ func TestForecastCountsADeletionOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runForecast(t, func(r *foreseen) {
 				prepare(r)
-				before, film := r.peer(0).Stored/mib, r.stat("/film").Ino
+				before := r.peer(0).Stored / mib
+				film := r.stat("/film").Ino
 				r.expects("nothing", before)
 				r.remove("/film")
 				r.expects("the removal", before-10)

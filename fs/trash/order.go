@@ -217,7 +217,9 @@ func (o *order) addBeyondQuotas(ctx context.Context) error {
 		files = append(files, file{entry{e.Key, e.Ino}, st.Tree, bytesOf(st) / int64(st.TrashEntries())})
 		return true, err
 	})
-	bytes, count := map[meta.Ino]int64{}, map[meta.Ino]int64{} // of the files that fit, by the quota
+	// of the files that fit, by the quota
+	bytes := map[meta.Ino]int64{}
+	count := map[meta.Ino]int64{}
 	for _, f := range slices.Backward(files) {
 		if slices.ContainsFunc(above[f.tree], func(q meta.Quota) bool {
 			return !fits(q, bytes[q.Dir]+f.bytes, count[q.Dir]+1)

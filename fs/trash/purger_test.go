@@ -70,7 +70,8 @@ func (r *kept) leaveRoom(rooms ...int64) {
 
 // lack lets a write wait, for which the two peers with the files lack so many MiB. It is no part of a streak.
 func (r *kept) lack(mibs int64) {
-	r.pg.streak, r.now = 0, r.now.Add(1)
+	r.pg.streak = 0
+	r.now = r.now.Add(1)
 	r.leaveRoom(4-mibs, 4-mibs, 0)
 	r.waits(2, 4)
 }
@@ -82,7 +83,8 @@ func (r *kept) peer(i int) *cluster.Peer { return r.members.Find(r.Peers()[i]) }
 func (r *kept) leaves(want string) {
 	r.t.Helper()
 	for range 4 {
-		r.now, r.running = r.now.Add(reportedAfter), r.running+reportedAfter
+		r.now = r.now.Add(reportedAfter)
+		r.running = r.running + reportedAfter
 		_, err := r.pg.Step(r.t.Context())
 		r.must(err)
 	}
@@ -163,7 +165,8 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 	for i := range int64(5) {
 		add(1)
 		r.lack(1 + i)
-		r.reads, r.running = 0, r.running+reportedAfter
+		r.reads = 0
+		r.running = r.running + reportedAfter
 		dropped, err := r.pg.Step(t.Context())
 		if err != nil || !dropped || r.reads > 2*page {
 			t.Errorf("step %d has read %d keys, dropped: %v, %v", i, r.reads, dropped, err)
@@ -173,7 +176,8 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 
 // After random changes of files and names, a Purger knows the same intruders as a new one.
 func TestSearchesFindAllIntruders(t *testing.T) {
-	r, rng := newKept(t), testenv.Rand(t)
+	r := newKept(t)
+	rng := testenv.Rand(t)
 	r.make(0, 0o755, "/short/")
 	r.do(meta.SetTrash{Dir: r.stat("/short").Ino, Keep: 60})
 	for range 100 { // so that the trash has more entries than changes
@@ -186,7 +190,8 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 		name := fmt.Sprint([]string{"/", "/short/"}[rng.IntN(2)], i)
 		if i%20 == 0 {
 			r.make(0, 0o644, name)
-			files, names[r.stat(name).Ino] = append(files, r.stat(name).Ino), []string{name}
+			files = append(files, r.stat(name).Ino)
+			names[r.stat(name).Ino] = []string{name}
 			continue
 		}
 		ino := files[max(0, len(files)-1-rng.IntN(6))]

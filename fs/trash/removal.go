@@ -107,7 +107,8 @@ func (b *Bin) taken(it Item) (bool, error) {
 
 // choose adds the removal of an entry, and all that were under way during it or came after it.
 func (h *history) choose(e meta.Trashed) {
-	h.chosen[e.Origin.Removal], h.first = true, e
+	h.chosen[e.Origin.Removal] = true
+	h.first = e
 	began := map[uint32]*meta.Trashed{}
 	for i, it := range slices.Backward(h.items) {
 		if deliberate(it) || (it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile) {

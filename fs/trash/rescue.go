@@ -40,7 +40,8 @@ func (s *stagedNames) writtenSince(v *meta.Image, e meta.Trashed) (meta.Inode, b
 }
 
 func (l *lateWrites) readAll(ctx context.Context, v *meta.Image, staged *stagedNames) error {
-	l.files, l.ordinary = map[meta.Ino]meta.Trashed{}, map[meta.Ino]bool{}
+	l.files = map[meta.Ino]meta.Trashed{}
+	l.ordinary = map[meta.Ino]bool{}
 	l.refused = map[meta.Ino]time.Duration{}
 	return oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
 		delete(l.files, e.Ino) // the last name of a file decides

@@ -224,7 +224,8 @@ func (p *planner) mayStandIn(created, removed meta.Ino) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	now, was := a.access, b.access
+	now := a.access
+	was := b.access
 	wider := now.Mode&^was.Mode&0o077 != 0 || (was.Mode&^now.Mode&acl.Sticky != 0 && now.Mode&0o022 != 0)
 	sameGroups := now.GID == was.GID && slices.Equal(now.List, was.List)
 	return now.UID == was.UID && !wider && (sameGroups || now.Mode&0o077 == 0), nil
@@ -311,7 +312,8 @@ func (p *planner) checkBorder(it Item, dir meta.Ino, at string) error {
 	}
 	want := uint32(acl.MayRead)
 	if st.Type == meta.Dir {
-		want, p.shared[st.Ino] = want|acl.MaySearch, folder
+		want = want | acl.MaySearch
+		p.shared[st.Ino] = folder
 		if folder == 0 && st.Shared == st.Ino {
 			p.shared[st.Ino] = st.Ino
 		}

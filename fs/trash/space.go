@@ -68,7 +68,8 @@ func (s *Size) Job(view func() (*meta.Image, error), safety func() meta.Safety) 
 			}
 			defer v.Close()
 			if v.Index() != index {
-				index, err = v.Index(), s.recount(ctx, v, safety().Below)
+				index = v.Index()
+				err = s.recount(ctx, v, safety().Below)
 			}
 			return job.Done, err
 		}}
@@ -85,7 +86,8 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 	if err = errors.Join(err, snapshotsErr); err != nil {
 		return err
 	}
-	now, last := totals{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}, s.last.Load()
+	now := totals{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}
+	last := s.last.Load()
 	if n := len(snapshots); n > 0 {
 		now.snapshots = [2]uint64{uint64(n), snapshots[n-1].Number}
 	}
@@ -107,7 +109,8 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 
 // recounted returns a Size with the count that the job would make of v.
 func (s *Size) recounted(ctx context.Context, v *meta.Image) (*Size, error) {
-	now, last := &Size{}, s.last.Load()
+	now := &Size{}
+	last := s.last.Load()
 	now.last.Store(last)
 	return now, now.recount(ctx, v, cmp.Or(last, &count{}).of.below)
 }
@@ -133,7 +136,8 @@ func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *c
 		}
 		return errors.Join(err, f.File(st))
 	})
-	c.shares, c.took = len(shared) > 0, time.Since(c.began)
+	c.shares = len(shared) > 0
+	c.took = time.Since(c.began)
 	return c, bytes, err
 }
 
@@ -164,7 +168,8 @@ func (c *count) extended(ctx context.Context, v *meta.Image, of totals) (*count,
 	if err != nil {
 		return nil, err
 	}
-	was, left := inBytes(c.of.trash), inBytes(of.trash)-added
+	was := inBytes(c.of.trash)
+	left := inBytes(of.trash) - added
 	part := min(1, float64(left)/float64(was))
 	var room int64
 	for id, bytes := range c.freed {
@@ -176,7 +181,8 @@ func (c *count) extended(ctx context.Context, v *meta.Image, of totals) (*count,
 		unknown = min(unknown, room) * (was / room)
 	}
 	next.again += int64(part * float64(c.again))
-	next.whole, next.shares = c.whole, next.shares || c.shares
+	next.whole = c.whole
+	next.shares = next.shares || c.shares
 	repaired := max(0, c.of.below.Bytes()-of.below.Bytes())
 	next.drift += c.drift + unknown + repaired
 	if c.shares { // other files may have given up their part
@@ -210,7 +216,8 @@ func (s *Size) Now(ctx context.Context, v *meta.Image) *Size {
 		return s
 	}
 	of := c.of
-	of.entries, of.trash = t.Entries, t.Blocks
+	of.entries = t.Entries
+	of.trash = t.Blocks
 	if c.of.trash == 0 {
 		c, _, err = countFrom(ctx, v, of, 0)
 	} else if of != c.of && v.Index() > c.index {

@@ -197,7 +197,8 @@ func (b *Bin) directory(ino meta.Ino) (_ *directory, err error) {
 		s.Trashed, s.removed = b.removed[at]
 		s.Entry, err = b.read(at, s.directory)
 		if err == nil && s.Name != "" {
-			way, at = append(way, s), s.Dir
+			way = append(way, s)
+			at = s.Dir
 		}
 	}
 	for _, s := range slices.Backward(way) {
@@ -209,7 +210,8 @@ func (b *Bin) directory(ino meta.Ino) (_ *directory, err error) {
 		if len(up.path)+len(s.Name) >= pathMax {
 			continue
 		}
-		s.path, s.reached = up.path+"/"+s.Name, up.reached && b.allowed(up.access, acl.MaySearch)
+		s.path = up.path + "/" + s.Name
+		s.reached = up.reached && b.allowed(up.access, acl.MaySearch)
 		if s.removed {
 			s.reached = s.reached && b.allowed(accessAtRemoval(s.Trashed, up), acl.MaySearch)
 		}

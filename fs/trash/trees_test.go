@@ -42,7 +42,8 @@ func TestALargeTreeComesBackWithItsYoungFiles(t *testing.T) {
 		r.make(0, 0o755, fmt.Sprintf("/p/%d/", i), fmt.Sprintf("/p/%d/f", i))
 	}
 	r.remove("/p") // without an origin
-	r.now, r.running = r.now.Add(time.Hour), r.running+time.Hour
+	r.now = r.now.Add(time.Hour)
+	r.running = r.running + time.Hour
 	_, err := r.pg.Step(t.Context())
 	r.must(err)
 	r.restores("/p", 1+2*meta.ProlongMax, 0, 0)

@@ -106,7 +106,8 @@ func (w *Waiter) Await(ctx context.Context) bool {
 // awaitSupply is Await for the trash and for snapshots.
 func (w *Waiter) awaitSupply(ctx context.Context) bool {
 	t, s, err := w.read()
-	now, some := time.Now(), s.blocks > 0 || s.snapshots > 0
+	now := time.Now()
+	some := s.blocks > 0 || s.snapshots > 0
 	at := meta.Time(now.UnixNano())
 	switch age := time.Duration(at - s.droppedAt); {
 	case err != nil || w.Refusal.covers(w, s, now):
@@ -120,7 +121,8 @@ func (w *Waiter) awaitSupply(ctx context.Context) bool {
 		w.began = now
 		w.moved = now
 	case age.Abs() < awaitIdle:
-		w.began, w.moved = now, now.Add(-max(age, 0))
+		w.began = now
+		w.moved = now.Add(-max(age, 0))
 	default:
 		return false
 	}

@@ -74,7 +74,8 @@ func (pg *Purger) expectYield(p *cluster.Peer, bytes int64) {
 		y = &yield{before: *p, capacity: pg.lows.of(p)}
 		pg.yields[p.ID] = y
 	}
-	y.freed, y.at = y.freed+bytes, pg.running
+	y.freed = y.freed + bytes
+	y.at = pg.running
 }
 
 // checkYields returns the peers on which deletions bring no room, and reports each of them once.

@@ -48,7 +48,8 @@ func (u *Upkeep) followOlderCuts(ctx context.Context) error {
 			return err
 		}
 		c.mu.Lock()
-		c.inos, c.entered = inos, false
+		c.inos = inos
+		c.entered = false
 		c.mu.Unlock()
 	}
 	c.heard = news.Next

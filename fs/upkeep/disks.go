@@ -100,7 +100,8 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		if len(u.Blocks.Disks()) == 1 {
 			continue
 		}
-		members, now := u.Roster.View(), situation{changes: u.changes.Load()}
+		members := u.Roster.View()
+		now := situation{changes: u.changes.Load()}
 		v, err := u.Store.NewestImage()
 		if err != nil {
 			continue // the state is being fetched
@@ -138,7 +139,8 @@ func (u *Upkeep) takeBack(ctx context.Context) {
 		if end == nil {
 			return
 		}
-		began, surveyed := time.Now(), !u.Claims.Walking()
+		began := time.Now()
+		surveyed := !u.Claims.Walking()
 		n, later, err := u.reclaimUnread(ctx)
 		total += n
 		if n > 0 || (err != nil && u.Blocks.Failed() == nil) {

@@ -28,7 +28,8 @@ func (s *soundExtents) add(id blockstore.ID, changes uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ids == nil || changes > s.changes {
-		s.ids, s.changes = map[blockstore.ID]struct{}{}, changes
+		s.ids = map[blockstore.ID]struct{}{}
+		s.changes = changes
 	}
 	if changes == s.changes && len(s.ids) < soundMax {
 		s.ids[id] = struct{}{}

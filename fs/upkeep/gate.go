@@ -104,7 +104,8 @@ func (u *Upkeep) standingHere() member.Standing {
 		Leaving: u.Verification(u.ID.ID().String())}
 	s.Unverified = u.Unverified()
 	h := u.Healer.Health() // includes the findings of a survey that had ended
-	s.Bad, s.Damaged = uint64(h.Waiting), uint64(h.Damaged)
+	s.Bad = uint64(h.Waiting)
+	s.Damaged = uint64(h.Damaged)
 	if s.Unverified { // versions up to 0.5.0 know only this reason to keep an absent member
 		s.Bad = max(s.Bad, s.Damaged+1)
 	}
@@ -128,7 +129,8 @@ func (m *adopt) Append(b []byte) []byte {
 }
 
 func (m *adopt) Decode(b []byte) error {
-	r, e := wire.NewReader(b), &m.Extent
+	r := wire.NewReader(b)
+	e := &m.Extent
 	copy(e.Span.Extent[:], r.Fixed(len(e.Span.Extent)))
 	m.Ino, e.Off, e.Span.First, e.Span.Count = meta.Ino(r.Uint()), r.Int(), r.Uint32(), r.Uint32()
 	e.Location = placement.ReadLocation(r)

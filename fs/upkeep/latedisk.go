@@ -35,7 +35,8 @@ func (u *Upkeep) releaseFindings(ctx context.Context) error {
 	}
 	u.held.mu.Lock()
 	list := u.held.list
-	u.held.holding, u.held.list = false, nil
+	u.held.holding = false
+	u.held.list = nil
 	u.held.mu.Unlock()
 	for _, f := range list {
 		if u.Healer.Suspects(f.Extent) {

@@ -68,7 +68,8 @@ func (u *Upkeep) auditLeaver(ctx context.Context, id cluster.PeerID) (stop func(
 
 // releases returns the releases of a peer's copies, for which the other holders that are present must answer.
 func (u *Upkeep) releases(id cluster.PeerID, held []meta.MapEntry) (list []*repair.Release) {
-	members, going := u.Roster.View(), []cluster.PeerID{id}
+	members := u.Roster.View()
+	going := []cluster.PeerID{id}
 	for _, k := range held {
 		stay := repair.Present(members, repair.Without(k.Extent.Location.Peers, going))
 		list = append(list, &repair.Release{Extent: k.Extent, Going: going, Stay: stay})
@@ -91,7 +92,8 @@ func (u *Upkeep) Verification(id string) *cluster.Verification {
 	p := a.(*repair.Audit).Progress()
 	v := &cluster.Verification{DoneBytes: p.Bytes, TotalBytes: p.Total, Done: p.Done}
 	if p.Waits != nil {
-		v.Problem, v.Healing = strings.TrimPrefix(fault.Text(p.Waits), "verify: "), errors.Is(p.Waits, fault.Busy)
+		v.Problem = strings.TrimPrefix(fault.Text(p.Waits), "verify: ")
+		v.Healing = errors.Is(p.Waits, fault.Busy)
 	}
 	return v
 }

@@ -23,7 +23,8 @@ import (
 
 // Once the holders report a commit as synced, the leader frees the bytes that the commit has replaced.
 func TestCommitReportedAsSyncedOutlastsAPowerCut(t *testing.T) {
-	ctx, m := t.Context(), disktest.Attach(t, t.TempDir())
+	ctx := t.Context()
+	m := disktest.Attach(t, t.TempDir())
 	o := disks.Options{Data: m.Root(), First: segment.Options{Capacity: 256 << 20},
 		Free: func(string) (int64, error) { return 1 << 40, nil }}
 	store, err := disks.Open(o)

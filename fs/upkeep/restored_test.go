@@ -26,7 +26,8 @@ func TestSweepSparesOtherHistories(t *testing.T) {
 		store.Put(t.Context(), storetest.Extent(1, 1))); err != nil {
 		t.Fatal(err)
 	}
-	confirmed, goesOn := false, errors.New("the sweep looks for orphans")
+	confirmed := false
+	goesOn := errors.New("the sweep looks for orphans")
 	u := &Upkeep{Parts: Parts{Confirmed: func() bool { return confirmed }}, Blocks: store}
 	u.sweeper.Store = store
 	u.sweeper.Latest = u.sparingOtherHistories(

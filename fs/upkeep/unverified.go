@@ -35,7 +35,8 @@ func (u *Upkeep) ScrubLeft() cluster.ScrubLeft {
 	if !u.Unverified() {
 		return 0
 	}
-	st, passes := u.Scrubber.State(), u.scrubPace.passes.Load()
+	st := u.Scrubber.State()
+	passes := u.scrubPace.passes.Load()
 	if u.Blocks.MayHaveChanged() {
 		passes = afterWholePass(st)
 	}
@@ -69,7 +70,8 @@ type scrubPace struct {
 
 func (p *scrubPace) measure(st repair.ScrubState) {
 	if !st.Fast || st.Paused || !p.first.Fast || st.Passes != p.first.Passes {
-		p.since, p.first = time.Now(), st
+		p.since = time.Now()
+		p.first = st
 	} else if spent := time.Since(p.since); spent >= time.Second {
 		p.rate.Store(int64(float64(st.Looked-p.first.Looked) / spent.Seconds()))
 	}

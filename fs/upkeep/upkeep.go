@@ -117,7 +117,10 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	u.Burst = u.newBurst()
 	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
 	u.Claims.Survey()
-	o.Outdated, o.Lost, o.Expendable, o.OnChange = u.outdated, u.lost, u.expendable, u.disksChanged
+	o.Outdated = u.outdated
+	o.Lost = u.lost
+	o.Expendable = u.expendable
+	o.OnChange = u.disksChanged
 	o.Reclaims = true
 	o.First.OnBad = func(id blockstore.ID) { u.Healer.Suspect(id, 0) } // only while the store runs
 	o.First.OnIndex = func(err error) { u.distrust("the block index", err) }
@@ -130,8 +133,10 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	u.Gate = &repair.Gate{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexed, Confirm: confirmLoss}
 	u.Healer = u.newHealer()
 	u.Scrubber = u.newScrubber() // uses the healer
-	u.storer.Self, u.storer.View = u.ID.ID(), u.Store.NewestImage
-	u.storer.Store, u.storer.Propose = u.Blocks, u.confirmLogged
+	u.storer.Self = u.ID.ID()
+	u.storer.View = u.Store.NewestImage
+	u.storer.Store = u.Blocks
+	u.storer.Propose = u.confirmLogged
 	u.dropper = repair.Dropper{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks}
 	u.sweeper = repair.Sweeper{Store: u.Blocks, Latest: u.sparingOtherHistories(u.latest),
 		Released: u.Store.ReleasedUpTo, Rest: u.rest}
@@ -261,7 +266,8 @@ func (u *Upkeep) lookAtClaims(ctx context.Context) (done bool) {
 		return false
 	}
 	defer u.looking.Store(false)
-	lost, err := 0, error(nil)
+	lost := 0
+	err := error(nil)
 	for end := time.Now().Add(surveySlice); ; {
 		var n int
 		n, done, err = u.Claims.Look(ctx)

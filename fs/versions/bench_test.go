@@ -145,7 +145,8 @@ func BenchmarkStatusFile(b *testing.B) {
 }
 
 func (r *bench) rewrite(every time.Duration) {
-	file, began := r.create("status", meta.File), r.now
+	file := r.create("status", meta.File)
+	began := r.now
 	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.Changes{}, Size: &trash.Size{},
 		View:    func() (*meta.Image, error) { return r.view(), nil },
 		Members: func() cluster.View { return cluster.View{} },

@@ -126,7 +126,8 @@ func movedBetween(file meta.Inode, from, to meta.Time) bool {
 
 // nearest returns of each series of snapshots the last one up to a time, and the first one after it.
 func nearest(all []Snapshot, at meta.Time, seriesOf func(Snapshot) string) []Snapshot {
-	before, after := map[string]uint64{}, map[string]uint64{}
+	before := map[string]uint64{}
+	after := map[string]uint64{}
 	for _, s := range all {
 		if series := seriesOf(s); s.Time <= at {
 			before[series] = s.Number

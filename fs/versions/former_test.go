@@ -40,7 +40,8 @@ func (s *studio) pause(d time.Duration) {
 }
 
 func (s *studio) write(at, text string) {
-	file, now := s.stat(at), s.instant()
+	file := s.stat(at)
+	now := s.instant()
 	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
 		Extents: []extent.Extent{extent.InInode(1, text)}})
 }

@@ -33,7 +33,8 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 	newestFirst := func(a, b Version) int { return cmp.Compare(b.lastSeen(), a.lastSeen()) }
 	slices.SortStableFunc(all, newestFirst)
 	var list []Version
-	bySave, byBlocks := map[save]int{}, map[blocks]int{}
+	bySave := map[save]int{}
+	byBlocks := map[blocks]int{}
 	for _, v := range all {
 		readable, err := h.mayRead(ctx, p, v)
 		if err != nil {
@@ -49,7 +50,8 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 				return now, nil, err
 			}
 			if i, known = byBlocks[sum]; !known {
-				i, list = len(list), append(list, v)
+				i = len(list)
+				list = append(list, v)
 			}
 			byBlocks[sum] = i
 		}
@@ -63,7 +65,8 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 		list[i].Snapshot = snapshot
 	}
 	if p.now.Type == meta.File {
-		now, list = p.now, list[1:]
+		now = p.now
+		list = list[1:]
 	}
 	slices.SortStableFunc(list, newestFirst)
 	return now, list, nil
@@ -187,7 +190,8 @@ func (h *History) blocksOf(v Version) (blocks, error) {
 				e.Tail = 0
 			}
 			if continues(run, e) {
-				run.Span.Count, run.Tail = run.Span.Count+e.Span.Count, e.Tail
+				run.Span.Count = run.Span.Count + e.Span.Count
+				run.Tail = e.Tail
 				continue
 			}
 			endRun()

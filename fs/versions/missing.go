@@ -30,7 +30,9 @@ func (pl *planner) newest(ctx context.Context) error {
 	}
 	pl.At = v.Snapshot.Time
 	if v.Type == meta.Dir {
-		pl.Snapshots, p.snapshots, p.seconds = nil, []Version{v}, nil
+		pl.Snapshots = nil
+		p.snapshots = []Version{v}
+		p.seconds = nil
 		return pl.top(ctx, p)
 	}
 	if err := pl.checkInNoUnit(p); err != nil {

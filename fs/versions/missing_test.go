@@ -29,7 +29,8 @@ func (s *school) tree(paths string) {
 func (s *school) removeTree(paths string) {
 	origin := meta.Origin{Removal: 1, Kind: meta.Deliberate}
 	for _, at := range slices.Backward(strings.Fields(paths)) {
-		dir, name := s.stat(path.Dir(path.Clean(at))).Ino, path.Base(at)
+		dir := s.stat(path.Dir(path.Clean(at))).Ino
+		name := path.Base(at)
 		if strings.HasSuffix(at, "/") {
 			s.do(meta.Rmdir{Dir: dir, Name: name, Time: s.tick(), Origin: origin})
 		} else {
@@ -57,7 +58,8 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 	} {
 		fromTrash := strings.ReplaceAll(unit.tree, "/ ", " ")
 		fromSnapshot := "/p " + strings.Join(strings.Fields(fromTrash)[1:], "@1 ") + "@1"
-		otherTime, skipped := " "+unit.top+":other-time", "/p "+unit.top+":"+unit.cause
+		otherTime := " " + unit.top + ":other-time"
+		skipped := "/p " + unit.top + ":" + unit.cause
 		lacking := map[string]string{"git": skipped, "database": skipped + " /p:dropped"}[unit.cause]
 		for story, want := range map[string]string{
 			"then rm":                       fromTrash,
@@ -72,7 +74,8 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 			"then write-during-the-removal": skipped,
 		} {
 			t.Run(unit.cause+" "+story, func(t *testing.T) {
-				s, ask := newSchool(t), Ask{Path: "/p"}
+				s := newSchool(t)
+				ask := Ask{Path: "/p"}
 				s.tree(unit.tree)
 				for event := range strings.FieldsSeq(story) {
 					switch event {

@@ -183,7 +183,8 @@ func (pl *planner) noteMove(ctx context.Context, p place) (away bool, _ error) {
 	if err != nil || n.Ino == 0 {
 		return false, err
 	}
-	vacant, late := p.lastDirectory() == 0, n.Ctime > pl.At
+	vacant := p.lastDirectory() == 0
+	late := n.Ctime > pl.At
 	away = vacant && (n.Nlink > 0 || !late)
 	withParent := pl.moved[n.Parent]
 	pl.moved[n.Ino] = true

@@ -341,7 +341,8 @@ func (h *History) listNames(dir Version, at string) (names []string, _ error) {
 		var list []meta.Dentry
 		list, err = h.View.ListBare(dir.Ino, after, page)
 		for _, e := range list {
-			names, after = append(names, e.Name), e.Cursor
+			names = append(names, e.Name)
+			after = e.Cursor
 		}
 		more = len(list) == page
 	}
@@ -450,9 +451,11 @@ func (pl *planner) checkNotTaken(ctx context.Context, p place) error {
 
 // step plans to restore a version of p, or returns the cause against it.
 func (pl *planner) step(ctx context.Context, p place, v Version) error {
-	s, isCopy := &Step{Path: p.path, From: v, Over: p.now.Inode}, pl.To != ""
+	s := &Step{Path: p.path, From: v, Over: p.now.Inode}
+	isCopy := pl.To != ""
 	if isCopy {
-		s.Path, s.Over = pl.copyOf(p.path), meta.Inode{}
+		s.Path = pl.copyOf(p.path)
+		s.Over = meta.Inode{}
 	}
 	readable, err := pl.mayRead(ctx, p, v)
 	switch {

@@ -10,7 +10,8 @@ import (
 
 // edit writes in place, which leaves no version.
 func (s *school) edit(at, text string) {
-	file, now := s.stat(at), s.tick()
+	file := s.stat(at)
+	now := s.tick()
 	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
 		Extents: []extent.Extent{extent.InInode(1, text)}})
 }
@@ -48,7 +49,8 @@ func TestAStateFromBeforeTheTimeIsNamed(t *testing.T) {
 		"snapshot edit then edit snapshot chmod rm": named,
 	} {
 		t.Run(story, func(t *testing.T) {
-			s, ask := newSchool(t), Ask{Path: "/f"}
+			s := newSchool(t)
+			ask := Ask{Path: "/f"}
 			s.tree("/f")
 			for i, event := range strings.Fields(story) {
 				switch event {

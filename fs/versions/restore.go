@@ -232,7 +232,8 @@ func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a attributes
 	set := meta.SetAttr{Ino: n.Ino, Mask: meta.SetMode | meta.SetGID | meta.SetFlags, Mode: a.Mode, GID: a.GID,
 		Flags: a.flags, Time: r.Now()}
 	if n.Layout != a.layout {
-		set.Mask, set.Layout = set.Mask|meta.SetLayout, a.layout
+		set.Mask = set.Mask | meta.SetLayout
+		set.Layout = a.layout
 	}
 	if n.Mode != a.Mode || n.GID != a.GID || n.Flags != a.flags || n.Layout != a.layout {
 		ops = append(ops, set)
@@ -242,7 +243,8 @@ func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a attributes
 		ops = append(ops, meta.SetXattr{Ino: n.Ino, Name: meta.AccessACL, Value: list.Append(nil), Time: r.Now()})
 	}
 	for _, x := range a.xattrs {
-		x.Ino, x.Time = n.Ino, r.Now()
+		x.Ino = n.Ino
+		x.Time = r.Now()
 		ops = append(ops, x)
 	}
 	for _, op := range ops {
@@ -274,7 +276,8 @@ func (r *Restorer) restore(ctx context.Context, s *Step) error {
 		s.made = s.in.ino
 		return nil
 	case meta.Symlink:
-		e, a := s.entry(), s.attributes
+		e := s.entry()
+		a := s.attributes
 		link, err := r.apply(ctx, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.Symlink, Target: s.From.Target,
 			Mode: s.From.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}, e.Dir)
 		if err == nil {
@@ -320,7 +323,8 @@ func (r *Restorer) name(ctx context.Context, s *Step, draft meta.Ino) (err error
 
 // replace puts the draft in the place of the present file, unless that has changed since the plan.
 func (r *Restorer) replace(ctx context.Context, s *Step, draft meta.Ino) error {
-	dir, name := s.in.ino, path.Base(s.Path)
+	dir := s.in.ino
+	name := path.Base(s.Path)
 	via := cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
 	if s.Aside == "" && r.Level.Level() >= level.WayBack {
 		return r.displace(ctx, s, func(now meta.Time) meta.Op {

@@ -138,7 +138,8 @@ func (h *History) forNew(was, dir meta.Inode, isCopy bool) (attributes, error) {
 	switch {
 	case dir.Shared != 0:
 		was.Mode = a.Mode
-		a.GID, a.Mode = dir.GID, was.SharedMode()
+		a.GID = dir.GID
+		a.Mode = was.SharedMode()
 	case isCopy && h.Who.UID != 0 && !h.Who.In(a.GID):
 		a.GID = h.GID
 	}

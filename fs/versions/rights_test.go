@@ -89,7 +89,8 @@ func (s *school) save(at, text string) {
 		s.create(at, meta.File, 0o644)
 	}
 	s.do(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
-	file, size := s.stat(at), int64(len(text))
+	file := s.stat(at)
+	size := int64(len(text))
 	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: size, Mtime: s.now, Time: s.now,
 		Extents: []extent.Extent{extent.InInode(1, text)}})
 }

@@ -51,7 +51,8 @@ func (h *History) Sources(ctx context.Context, at string) (s Sources, _ error) {
 	if err != nil {
 		return s, err
 	}
-	s.Present, s.InSnapshot = p.now.Inode, p.newestInSnapshot()
+	s.Present = p.now.Inode
+	s.InSnapshot = p.newestInSnapshot()
 	if v := s.InSnapshot; v.Type == meta.Dir {
 		below, there, err := h.View.PathIn(v.Snapshot.Snapshot, meta.Live(v.Ino))
 		if err != nil {
@@ -158,7 +159,8 @@ func (h *History) changesBelow(ctx context.Context, dir string) ([]Change, error
 		}
 
 		c := &all[i]
-		c.Began, c.ended = min(c.Began, began), it.Time
+		c.Began = min(c.Began, began)
+		c.ended = it.Time
 		c.Example = it.Path
 		c.Count++
 		return nil

@@ -51,13 +51,16 @@ func (pl *planner) whole(ctx context.Context, cause Cause, tops ...place) error 
 		case err == nil || endsPlan(err):
 			return err
 		}
-		pl.plan, refused = before, cmp.Or(refused, err)
+		pl.plan = before
+		refused = cmp.Or(refused, err)
 	}
 	return cmp.Or(refused, fmt.Errorf("%w, and no whole state of it is kept that you may read", cause))
 }
 
 func (pl *planner) planState(ctx context.Context, state unitState) error {
-	top, first, madeUp := state.members[0], len(pl.plan.Steps), 0
+	top := state.members[0]
+	first := len(pl.plan.Steps)
+	madeUp := 0
 	for _, m := range state.members {
 		if m.Type != meta.File && m.Type != meta.Dir && m.Type != meta.Symlink { // a server's socket has no data
 			continue
@@ -215,7 +218,8 @@ func (r *remains) add(m member) error {
 	if err != nil {
 		return err
 	}
-	r.dirs, r.unknown = append(r.dirs, m.Ino), r.unknown || !listable || keep == 0
+	r.dirs = append(r.dirs, m.Ino)
+	r.unknown = r.unknown || !listable || keep == 0
 	for _, name := range slices.Sorted(maps.Keys(r.entries[m.path])) {
 		p, err := r.child(m.place, name)
 		if err != nil {
@@ -229,7 +233,8 @@ func (r *remains) add(m member) error {
 }
 
 func (r *remains) noteChanges(times ...meta.Time) {
-	r.changes, r.quiet = append(r.changes, times...), max(r.quiet, slices.Max(times))
+	r.changes = append(r.changes, times...)
+	r.quiet = max(r.quiet, slices.Max(times))
 }
 
 // lastWritten returns the last time at which an entry is known to have got contents.

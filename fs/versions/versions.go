@@ -138,7 +138,8 @@ func within(dir, at string) bool {
 func (h *History) add(p *place, it trash.Item, since meta.Time) error {
 	tenures, err := h.tenuresOf(p, it)
 	for _, t := range tenures {
-		dir, name := path.Dir(t.path), path.Base(t.path)
+		dir := path.Dir(t.path)
+		name := path.Base(t.path)
 		if h.entries == nil {
 			h.entries = map[string]map[string][]tenure{}
 		}

@@ -143,7 +143,8 @@ func (a *accessed) send() {
 	}
 	a.some.Store(len(a.times) > 0)
 	close(a.sent)
-	a.sending, a.sent = nil, nil
+	a.sending = nil
+	a.sent = nil
 }
 
 // takeOps returns these ops, or nil if there are no times or others are being sent.
@@ -161,7 +162,8 @@ func (a *accessed) takeOps() []meta.Accessed {
 		if a.fs.delegations != nil && a.fs.delegations.Delegated(ino) {
 			op = &ops[1]
 		}
-		op.Inos, op.Times = append(op.Inos, ino), append(op.Times, t)
+		op.Inos = append(op.Inos, ino)
+		op.Times = append(op.Times, t)
 	}
 	if taken == nil {
 		return nil
@@ -186,12 +188,14 @@ func (a *accessed) take() map[meta.Ino]meta.Time {
 		return nil
 	}
 	taken := map[meta.Ino]meta.Time{}
-	a.sending, a.sent = map[meta.Ino]bool{}, make(chan struct{})
+	a.sending = map[meta.Ino]bool{}
+	a.sent = make(chan struct{})
 	for ino, t := range a.times {
 		if len(taken) == meta.ListMax {
 			break
 		}
-		taken[ino], a.sending[ino] = t, true
+		taken[ino] = t
+		a.sending[ino] = true
 	}
 	return taken
 }

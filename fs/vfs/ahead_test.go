@@ -49,7 +49,8 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	l.f.o.Self[0] = 9
 	l.f.ahead = newAhead(&l.peers, aheadBytes, &l.f.tasks)
 	l.f.siblings.cache = newAhead(&l.peers, siblingsBytes, &l.f.tasks)
-	l.f.files, l.f.pushing.fs = newOpenFiles(l.f), l.f
+	l.f.files = newOpenFiles(l.f)
+	l.f.pushing.fs = l.f
 	l.h = &handle{n: l.f.files.pin(7)}
 	for i := range extents {
 		l.m = append(l.m, extent.Extent{Off: int64(i) * labExtent,

@@ -47,7 +47,8 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 		//  2. If the read would have to wait, remove the inode from refs, wait, and go back to 1.
 		//  3. After two tries, change the order, so that the loop ends: wait and read first, and add the inode to refs
 		//     afterwards. The kernel must not cache that reply.
-		reading, addAfterRead := ctx, waits > 1
+		reading := ctx
+		addAfterRead := waits > 1
 		if refs != nil && !addAfterRead {
 			reading = noWait
 			add(refs, ino)

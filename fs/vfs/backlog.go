@@ -52,8 +52,10 @@ func (b *backlog) add(n *node, bytes int64, now time.Time) *debt {
 		b.limit = backlogFloor
 	}
 	d := &debt{bytes: bytes, closed: now, stored: b.stored}
-	b.debts, b.newest[n] = append(b.debts, d), d
-	d.oldestClosed, d.oldestStored = b.debts[0].closed, b.debts[0].stored
+	b.debts = append(b.debts, d)
+	b.newest[n] = d
+	d.oldestClosed = b.debts[0].closed
+	d.oldestStored = b.debts[0].stored
 	b.bytes += bytes
 	return d
 }

@@ -64,7 +64,8 @@ func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.An
 	stopped, _ := answer.(writeback.Stopped)
 	proposed, is := answer.(writeback.Proposed)
 	asked, _ := answer.(writeback.Asked)
-	gone, committed := stopped.Gone || proposed.Gone, (is && proposed.Err == nil) || asked.Happened
+	gone := stopped.Gone || proposed.Gone
+	committed := (is && proposed.Err == nil) || asked.Happened
 	if !gone && !committed {
 		return answer
 	}
@@ -118,7 +119,8 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 		size = 0
 	}
 	t.n.mu.Lock()
-	r, promised := t.n.file.Changes(t.flush, size), t.flush.Promised() && !t.flush.Lost()
+	r := t.n.file.Changes(t.flush, size)
+	promised := t.flush.Promised() && !t.flush.Lost()
 	t.n.mu.Unlock()
 	if promised {
 		c := f.conflictOf(r)
@@ -265,7 +267,9 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	}
 	l := c.label
 	if l.Name == "" && len(names) > 0 {
-		l.Name, l.UID, l.GID = names[0].Name, st.UID, st.GID
+		l.Name = names[0].Name
+		l.UID = st.UID
+		l.GID = st.GID
 	}
 	l.Set(c.attrs)
 	if len(c.pieces) == 0 || l.Name == "" {
@@ -277,7 +281,8 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 // beginCopyBeside is beginCopy for an original st that still has a name in dir.
 func (f *FS) beginCopyBeside(ctx context.Context, c *conflict, st, dir meta.Inode, e meta.Entry) error {
 	rights := c.attrs
-	rights.Ino, rights.Mask = c.of, rights.Mask&meta.SetRights
+	rights.Ino = c.of
+	rights.Mask = rights.Mask & meta.SetRights
 	if f.store.Level() >= level.Homes && rights.Mask != 0 && !c.rightsSet {
 		// In a numbered commit, they yield to rights that another peer has set.
 		op := meta.Commit{Ino: c.of, TruncGen: st.TruncGen, Attrs: rights, Time: f.now(), Partial: true}

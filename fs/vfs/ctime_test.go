@@ -11,7 +11,8 @@ import (
 
 // ETags and backup programs rely on this. The first rounds change a delegated file, and the others a closed one.
 func TestCtimeRevealsAWriteByAClockThatIsBehind(t *testing.T) {
-	d, now := fstest.NewDrive(t, vfs.Options{}), time.Now()
+	d := fstest.NewDrive(t, vfs.Options{})
+	now := time.Now()
 	fs := d.Bare(vfs.Options{Now: func() time.Time { return now }})
 	ino, h := create(t, fs, "f")
 	back := meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: meta.Time(now.Add(time.Second).UnixNano())}

@@ -185,7 +185,8 @@ func (d *delayedFlushes) take() (files []closedFile) {
 			break
 		}
 		bytes += cost
-		files, d.nodes = append(files, c), d.nodes[1:]
+		files = append(files, c)
+		d.nodes = d.nodes[1:]
 		// Also take files that have waited for half of the delay, to make the batch larger.
 		more = !alone && len(d.nodes) > 0 && d.due(d.nodes[0], delayAfter/2)
 	}

@@ -154,7 +154,8 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 	for {
 		n.mu.Lock()
-		delegated, uncommitted := n.file.Delegated(), n.file.Unflushed()
+		delegated := n.file.Delegated()
+		uncommitted := n.file.Unflushed()
 		n.mu.Unlock()
 		if delegated || uncommitted {
 			if err := f.flushNode(ctx, n, flushOptions{endDelegation: true}); err != nil {

@@ -111,10 +111,12 @@ func (f *FS) Readdir(
 // the one under which the names were read.
 func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, lease uint64, refs Refs) {
 	clean := func(l *Listed) bool { return f.coh.Clean(coherence.Attr(l.Inode.Ino)) }
-	before, mergeCount := make([]bool, len(ls)), make([]uint64, len(ls))
+	before := make([]bool, len(ls))
+	mergeCount := make([]uint64, len(ls))
 	for i := range ls {
 		add(refs, ls[i].Inode.Ino)
-		before[i], mergeCount[i] = clean(&ls[i]), f.merged.of(ls[i].Inode.Ino)
+		before[i] = clean(&ls[i])
+		mergeCount[i] = f.merged.of(ls[i].Inode.Ino)
 	}
 	names := coherence.List(dir.Ino)
 	ok := f.coh.Clean(names)
@@ -144,7 +146,8 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, le
 	ok = ok && f.coh.Lease() == lease
 	for i := range ls {
 		l := &ls[i]
-		l.EntryUntil, l.AttrUntil = until, min(l.AttrUntil, until)
+		l.EntryUntil = until
+		l.AttrUntil = min(l.AttrUntil, until)
 		l.Full = l.Full && ok
 		if !l.Full {
 			drop(refs, l.Inode.Ino)
@@ -176,7 +179,8 @@ func statListed(v meta.View, dir *meta.Inode, ls []Listed, fn func(*Listed, meta
 
 // statAll calls fn with the inode of each entry, in the order of their numbers, in which they are stored.
 func statAll(v meta.View, ls []Listed, fn func(*Listed, meta.Inode) error) (failed error) {
-	sorted, inos := make([]*Listed, len(ls)), make([]meta.Ino, len(ls))
+	sorted := make([]*Listed, len(ls))
+	inos := make([]meta.Ino, len(ls))
 	for i := range ls {
 		sorted[i] = &ls[i]
 	}

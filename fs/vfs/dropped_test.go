@@ -76,7 +76,8 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
 	for _, runs := range []time.Duration{time.Second, 10 * time.Minute} {
 		clocktest.Run(t, func(t *testing.T) {
-			d, dir := fstest.NewDrive(t, vfs.Options{}), t.TempDir()
+			d := fstest.NewDrive(t, vfs.Options{})
+			dir := t.TempDir()
 			start := func() *vfs.FS {
 				j, _, err := journal.Open(dir, d.Meta.Session(), journal.Options{})
 				must(t, err)

@@ -77,7 +77,8 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 		if !ok {
 			continue
 		}
-		r, bytes := filling[p.Layout], p.Size
+		r := filling[p.Layout]
+		bytes := p.Size
 		if len(p.Payloads) > 1 {
 			bytes = requestBytes // it goes alone
 		}
@@ -86,7 +87,8 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 			filling[p.Layout] = r
 			puts = append(puts, func() error { f.placeAll(ctx, r.flushes, p.Layout); return nil })
 		}
-		r.flushes, r.bytes = append(r.flushes, t), r.bytes+bytes
+		r.flushes = append(r.flushes, t)
+		r.bytes = r.bytes + bytes
 	}
 	_ = inParallel(puts)
 }
@@ -99,10 +101,12 @@ func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.La
 		return
 	}
 	since := f.blocks.Moment()
-	data, notes := make([][]byte, len(some)), make([]blockstore.Note, len(some))
+	data := make([][]byte, len(some))
+	notes := make([]blockstore.Note, len(some))
 	for i, t := range some {
 		p := t.next.(writeback.Place)
-		data[i], notes[i] = p.Payloads[0].Bytes(), f.note(t.n.ino, p.Payloads[0], p.Session)
+		data[i] = p.Payloads[0].Bytes()
+		notes[i] = f.note(t.n.ino, p.Payloads[0], p.Session)
 	}
 	placed, err := f.blocks.WriteAll(ctx, data, notes, layout)
 	if err != nil {
@@ -119,7 +123,8 @@ func (f *FS) syncTogether(ctx context.Context, all []*flushRun) {
 	var sum writeback.Sync
 	for _, t := range all {
 		if a, ok := t.next.(writeback.Sync); ok {
-			waiting, sum = append(waiting, t), sum.With(a)
+			waiting = append(waiting, t)
+			sum = sum.With(a)
 		}
 	}
 	if len(waiting) == 0 {

@@ -67,7 +67,8 @@ func (b *downPeers) Sync(
 // An fsync reads the file's map only for unsynced bytes of older mounts. Their holders must sync.
 func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	store, blocks := mapReads{d.Meta, new(atomic.Int64)}, &downPeers{Blocks: d.Blocks}
+	store := mapReads{d.Meta, new(atomic.Int64)}
+	blocks := &downPeers{Blocks: d.Blocks}
 	fs := d.BareOn(store, blocks, coherencetest.SingleMount{Store: store}, vfs.Options{})
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "bytes")

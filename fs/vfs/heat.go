@@ -30,7 +30,8 @@ type readCount[S comparable] struct {
 // read counts a read of s, and reports whether that makes it hot.
 func (h *heat[S]) read(s S, hot int) bool {
 	if h.reads == nil {
-		h.reads, h.order = map[S]*list.Element{}, list.New()
+		h.reads = map[S]*list.Element{}
+		h.order = list.New()
 	}
 	el := h.reads[s]
 	if el == nil {

@@ -57,7 +57,8 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 			must(t, err)
 		}
 		if c.large > 0 {
-			c.small, c.large = c.small-16, c.large-1
+			c.small = c.small - 16
+			c.large = c.large - 1
 		}
 		small.Store(0)
 		large.Store(0)

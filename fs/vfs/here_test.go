@@ -62,10 +62,12 @@ func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 		fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
 		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
 		must(t, err)
-		ino, want := e.Inode.Ino, bytes.Repeat([]byte("written "), 100)
+		ino := e.Inode.Ino
+		want := bytes.Repeat([]byte("written "), 100)
 		_, err = fs.Write(bg, o.Handle, 0, want, false)
 		must(t, err)
-		c.obj, c.meanwhile = obj(ino), func() { must(t, fs.Flush(bg, o.Handle)) }
+		c.obj = obj(ino)
+		c.meanwhile = func() { must(t, fs.Flush(bg, o.Handle)) }
 		if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != int64(len(want)) {
 			t.Errorf("%v: the file has %d bytes, %v", c.obj, a.Inode.Size, err)
 		}
@@ -128,7 +130,8 @@ func (p *past) Read(_ context.Context, _ coherence.Object, fn func(meta.View) er
 func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
-	store, c := newSlow(d.Meta), &past{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	store := newSlow(d.Meta)
+	c := &past{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(store, d.Blocks, c, vfs.Options{Proposer: store})
 	ino, h := create(t, other, "log")
 	put(t, other, h, 0, "first ")

@@ -82,7 +82,8 @@ func (f *FS) inherit() {
 	f.inherited.lost, f.inherited.late = lostFiles(l)
 	if l.Inherited() {
 		f.files.last = Handle(l.FirstNumber())
-		f.inherited.fresh, f.inherited.allFresh = make(chan struct{}), make(chan struct{})
+		f.inherited.fresh = make(chan struct{})
+		f.inherited.allFresh = make(chan struct{})
 	}
 	for r, e := range l.All(ledger.Handle) {
 		f.inheritHandle(r, e)
@@ -113,7 +114,8 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 	}
 	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), Mode{Read: e.Has(reads), Write: e.Has(writes),
 		Append: e.Has(appends), Sync: e.Has(syncs), NoAtime: e.Has(noAtime), Uncached: e.Has(uncached), PID: e.PID})
-	f.files.handles[Handle(e.ID)], h.record = h, r
+	f.files.handles[Handle(e.ID)] = h
+	h.record = r
 	h.n.addHandle(h.mode)
 	f.losses.Open(&h.loss, r, e)
 	h.locks.Overwrites.Store(h.mode.Write)

@@ -110,7 +110,8 @@ func (f *FS) takeRestAlong(c *conflict, end int64) {
 		return
 	}
 	defer f.files.unpin(n)
-	copied, done := make(chan struct{}), c.done
+	copied := make(chan struct{})
+	done := c.done
 	to := &writeback.Copy{After: copied}
 	c.done = func() {
 		to.Ino = c.copy
@@ -133,7 +134,9 @@ func (f *FS) divert(ctx context.Context, n *node, a writeback.Divert) writeback.
 	if known := n.known.Load(); known != nil && c.label.Name == "" {
 		c.label = known.Label
 	}
-	c.copy, c.more, c.grows = a.To.Ino, a.More, a.More
+	c.copy = a.To.Ino
+	c.more = a.More
+	c.grows = a.More
 	err := f.copyConflict(ctx, c)
 	a.To.Ino = c.copy
 	if err != nil {

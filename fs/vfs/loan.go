@@ -28,7 +28,8 @@ func (l *Loan) add(a *ahead, x *fetched, off int64, data []byte) {
 	a.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ahead, l.parts = a, append(l.parts, lent{off, data, x})
+	l.ahead = a
+	l.parts = append(l.parts, lent{off, data, x})
 }
 
 // Empty reports whether the read has put all bytes into its buffer.
@@ -40,7 +41,8 @@ func (l *Loan) Parts(off int64, p []byte) (parts [][]byte) {
 	at := 0
 	for _, part := range l.parts {
 		begin := int(part.off - off)
-		parts, at = append(parts, p[at:begin], part.data), begin+len(part.data)
+		parts = append(parts, p[at:begin], part.data)
+		at = begin + len(part.data)
 	}
 	return append(parts, p[at:])
 }

@@ -31,7 +31,8 @@ func createUnsynced(t *testing.T, d *fstest.Drive, name, text string) (meta.Ino,
 
 func TestClosedBytesSurviveAPowerCut(t *testing.T) {
 	for _, size := range []int{1000, writeback.WindowBytes, 2*writeback.WindowBytes + 1} {
-		d, text := fstest.NewDrive(t, vfs.Options{}), strings.Repeat("x", size)
+		d := fstest.NewDrive(t, vfs.Options{})
+		text := strings.Repeat("x", size)
 		ino, h := create(t, d.FS, "f")
 		put(t, d.FS, h, 0, text)
 		must(t, d.FS.Flush(bg, h))

@@ -348,7 +348,8 @@ func (f *FS) RenameAs(
 ) error {
 	op := meta.Rename{OldDir: oldDir, OldName: oldName, NewDir: newDir, NewName: newName, Flags: flags}
 	if flags&meta.RenameWhiteout != 0 || f.hasIdentities() {
-		op.UID, op.GID = c.UID, c.GID
+		op.UID = c.UID
+		op.GID = c.GID
 	}
 	return f.rename(ctx, op)
 }

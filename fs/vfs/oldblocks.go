@@ -48,7 +48,9 @@ func neighbours(blocks []writeback.Old) (groups [][]writeback.Old) {
 		if i == 0 {
 			continue
 		}
-		first, last, b := blocks[begin].Span, blocks[i-1].Span, blocks[i].Span
+		first := blocks[begin].Span
+		last := blocks[i-1].Span
+		b := blocks[i].Span
 		near := b.Extent == last.Extent && b.First > last.First && b.First-last.First <= nearBlocks
 		if !near || (b.First-first.First)*blockstore.Size >= togetherMost {
 			groups = append(groups, blocks[begin:i])

@@ -141,7 +141,8 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	if m.Write {
 		f.origins.Writes(threadOf(ctx), uint64(o.Handle), ino, a.Inode.FirstDir(), false)
 	}
-	o.Direct, o.Distant = o.Direct || bypass, m.Read && f.distant(&a.Inode)
+	o.Direct = o.Direct || bypass
+	o.Distant = m.Read && f.distant(&a.Inode)
 	// The kernel may keep its cached pages of the file if it may cache the attributes. These pages are current, because
 	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
@@ -323,7 +324,8 @@ func (f *FS) Release(id Handle) {
 			return
 		}
 	}
-	newDir, oldDir := f.inNewDir(n), f.inOldDir(n)
+	newDir := f.inNewDir(n)
+	oldDir := f.inOldDir(n)
 	n.mu.Lock()
 	uncommitted := n.file.Pending() && !n.file.Failing()
 	n.mu.Unlock()

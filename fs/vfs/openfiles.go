@@ -109,7 +109,8 @@ func (of *openFiles) newHandle(h *handle) Handle {
 	defer of.mu.Unlock()
 	of.last++
 	e := h.entry(of.last)
-	of.handles[of.last], h.record = h, of.fs.o.Ledger.Add(e)
+	of.handles[of.last] = h
+	h.record = of.fs.o.Ledger.Add(e)
 	if h.n != nil {
 		of.fs.losses.Open(&h.loss, h.record, e)
 	}

@@ -11,7 +11,8 @@ import (
 func (f *FS) publish(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	_, unreleased := n.file.Unreleased()
-	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated() && !n.file.Failing()
+	uncommitted := n.file.Unflushed() || unreleased != 0
+	delegated := n.file.Delegated() && !n.file.Failing()
 	n.mu.Unlock()
 	if !uncommitted || (delegated && (f.delegations == nil || f.delegations.Delegated(n.ino))) {
 		return nil

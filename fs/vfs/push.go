@@ -204,7 +204,9 @@ func (n *node) blockPushes(ctx context.Context) (end func(), err error) {
 	}
 	n.mu.Lock()
 	n.pushed.blocked++
-	on, done, stop := n.pushed.active, n.pushed.done, n.pushed.stop
+	on := n.pushed.active
+	done := n.pushed.done
+	stop := n.pushed.stop
 	n.mu.Unlock()
 	if on == 0 {
 		return end, nil

@@ -173,7 +173,8 @@ func (c *charges) checkQuotas(ctx context.Context, n *node, off, size int64, wri
 			if err != nil && (ctx.Err() != nil || c.fs.o.CutOff() != nil) { // else a flush failed, and stays charged
 				return 0, err
 			}
-			full, exact = full+1, off == AtEnd
+			full = full + 1
+			exact = off == AtEnd
 		}
 	}
 }
@@ -351,7 +352,9 @@ func (s *Space) limit(quotas []meta.Quota) {
 	for _, q := range quotas {
 		if room := q.MaxBytes - q.Bytes; q.MaxBytes != meta.NoLimit && room < bytes {
 			bytes = room
-			s.Total, s.Free, s.Writable = q.MaxBytes, max(room, 0), min(s.Writable, max(room, 0))
+			s.Total = q.MaxBytes
+			s.Free = max(room, 0)
+			s.Writable = min(s.Writable, max(room, 0))
 		}
 		if room := q.MaxFiles - q.Files; q.MaxFiles != meta.NoLimit && room < files {
 			files = room

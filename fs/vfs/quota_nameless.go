@@ -90,7 +90,8 @@ func (c *charges) countNameless(ctx context.Context, news meta.CountNameless) er
 	for len(news.Open)+len(news.Closed) > 0 {
 		op := meta.CountNameless{Open: news.Open[:min(len(news.Open), meta.NamelessMax)],
 			Closed: news.Closed[:min(len(news.Closed), meta.NamelessMax)]}
-		news.Open, news.Closed = news.Open[len(op.Open):], news.Closed[len(op.Closed):]
+		news.Open = news.Open[len(op.Open):]
+		news.Closed = news.Closed[len(op.Closed):]
 		_, err := c.fs.store.Apply(ctx, op)
 		refused := errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission)
 		if err != nil && !refused {

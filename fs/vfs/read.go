@@ -152,7 +152,8 @@ const logReadEvery = time.Second
 
 // logReadError logs why bytes cannot be read. The program only gets an I/O error.
 func (f *FS) logReadError(ctx context.Context, n *node, err error) {
-	now, last := int64(f.o.Boot()), f.loggedRead.Load()
+	now := int64(f.o.Boot())
+	last := f.loggedRead.Load()
 	if ctx.Err() != nil || (last != 0 && time.Duration(now-last) < logReadEvery) ||
 		!f.loggedRead.CompareAndSwap(last, now) {
 		return
@@ -277,7 +278,8 @@ func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 	if err != nil || got == len(p) {
 		return err
 	}
-	off, p = off+int64(got), p[got:]
+	off = off + int64(got)
+	p = p[got:]
 	f.missed(ino, e, off, len(p))
 	from, to := extent.Floor(off), extent.Ceil(off+int64(len(p)))
 	s := blockstore.Span{

@@ -85,10 +85,12 @@ func (f *FS) draftAndName(ctx context.Context, r *rescue, file meta.Create) erro
 	if err := f.storeVersion(ctx, draft.Inode.Ino, &r.version); err != nil {
 		return err
 	}
-	link.Ino, link.Time = draft.Inode.Ino, f.now()
+	link.Ino = draft.Inode.Ino
+	link.Time = f.now()
 	linked, err := f.proposer.ApplyUnder(ctx, session, link)
 	if err == nil {
-		r.copy, r.named = link.Ino, linked.Index
+		r.copy = link.Ino
+		r.named = linked.Index
 	}
 	return err
 }

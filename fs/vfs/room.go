@@ -55,7 +55,8 @@ func (f *FS) needRoom(ctx context.Context, h *handle, off, size int64) (claimed 
 	if !refused && !f.shortage.some.Load() {
 		return 0, nil
 	}
-	w, need := f.layoutOf(n.ino), roomFor(size)
+	w := f.layoutOf(n.ino)
+	need := roomFor(size)
 	ample := func(ctx context.Context) bool { return !f.o.Room.Scarce(ctx, w, f.claimed()) }
 	if !refused && f.claims.grantIf(need, func() bool { return ample(ctx) }) {
 		return need, nil
@@ -71,7 +72,8 @@ func (f *FS) needRoom(ctx context.Context, h *handle, off, size int64) (claimed 
 	if !refused && f.inlines(end, w) {
 		return 0, nil
 	}
-	asking, s := ctx, h.save.Load()
+	asking := ctx
+	s := h.save.Load()
 	if s != nil {
 		// Stores lend only after their other room, on which accepted bytes may count.
 		f.flushOthers(ctx, func(o *node) bool { return f.saves.of(o.ino) == nil })
@@ -110,7 +112,8 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, w placement.Layout, need in
 	defer c.waiting.Add(-need)
 	flushing := blockstore.WithLoan(ctx, 0) // each flush finds its own loan
 	for {
-		turn, unbuffered := c.turns.Load(), c.granted.Load()
+		turn := c.turns.Load()
+		unbuffered := c.granted.Load()
 		if n.unflushed() {
 			if err := f.flushNode(flushing, n, flushOptions{skipRelease: true}); err != nil {
 				return err
@@ -165,7 +168,8 @@ func (f *FS) trashMakesRoom(ctx context.Context, w placement.Layout, bytes int64
 // stillNoRoom reports whether n waits for room, and even the trash seems too small for its bytes.
 func (f *FS) stillNoRoom(n *node) bool {
 	n.mu.Lock()
-	bytes, refused := n.file.Cost(), n.file.WaitsForRoom()
+	bytes := n.file.Cost()
+	refused := n.file.WaitsForRoom()
 	n.mu.Unlock()
 	return refused && f.o.WithoutTrash(f.layoutOf(n.ino)).Writable < bytes
 }

@@ -71,7 +71,8 @@ func (r *row) list(v meta.View) error {
 		more = len(entries) == page
 	}
 	slices.SortFunc(files, func(a, b rowFile) int { return cmp.Compare(a.ino, b.ino) })
-	r.inos, r.marks = make([]meta.Ino, len(files)), make([]fileMark, len(files))
+	r.inos = make([]meta.Ino, len(files))
+	r.marks = make([]fileMark, len(files))
 	for i := range files {
 		r.inos[i] = files[i].ino
 	}

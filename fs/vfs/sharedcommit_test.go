@@ -48,7 +48,8 @@ func TestStreamSharesCommits(t *testing.T) {
 			}
 			return commits.Load()
 		}
-		first, began := committed(), time.Now()
+		first := committed()
+		began := time.Now()
 		write(36)
 		if string(whole(t, d.FS, ino, want.Len())) != want.String() {
 			t.Error("the writer reads other bytes")

@@ -143,7 +143,8 @@ func (s *siblings) takeRow(dir meta.Ino) (r *row, proven bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.idle == nil {
-		s.credit, s.idle = creditFirst, time.AfterFunc(siblingsIdle, s.forget)
+		s.credit = creditFirst
+		s.idle = time.AfterFunc(siblingsIdle, s.forget)
 	}
 	s.idle.Reset(siblingsIdle)
 	if i := slices.IndexFunc(s.rows, func(r *row) bool { return r.dir == dir }); i < 0 {
@@ -154,20 +155,23 @@ func (s *siblings) takeRow(dir meta.Ino) (r *row, proven bool) {
 	} else {
 		s.rows = slices.Delete(s.rows, i, i+1)
 	}
-	r.busy, s.rows = true, append(s.rows, r)
+	r.busy = true
+	s.rows = append(s.rows, r)
 	return r, s.credit > creditFirst
 }
 
 func (s *siblings) returnRow(r *row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r.busy, s.order = false, r.order
+	r.busy = false
+	s.order = r.order
 }
 
 // forget frees all memory.
 func (s *siblings) forget() {
 	s.mu.Lock()
-	s.rows, s.idle = nil, nil
+	s.rows = nil
+	s.idle = nil
 	s.mu.Unlock()
 	s.cache.empty()
 }

@@ -84,7 +84,8 @@ func (a *archive) folder(files, size int) (dir meta.Ino, inos []meta.Ino) {
 
 // read checks the bytes of files. It returns the round trips for each, and the fetches that began meanwhile.
 func (a *archive) read(inos ...meta.Ino) (trips float64, fetches int) {
-	began, before := time.Now(), a.fetches.Load()
+	began := time.Now()
+	before := a.fetches.Load()
 	for _, ino := range inos {
 		a.check(ino)
 		synctest.Wait()

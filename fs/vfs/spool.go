@@ -51,7 +51,9 @@ func (f *FS) copyWrite(n *node, applied uint64, off int64, p []byte) {
 }
 
 func (f *FS) addToSpool(n *node, off int64, p []byte) {
-	s, l, native := &n.spool, f.o.Ledger, binary.NativeEndian
+	s := &n.spool
+	l := f.o.Ledger
+	native := binary.NativeEndian
 	head := make([]byte, 0, 2*pairBytes)
 	if s.Len() == 0 {
 		head = native.AppendUint64(native.AppendUint64(head, f.session.Load()), s.since)
@@ -79,7 +81,8 @@ func (f *FS) renewSpool(n *node) {
 func (f *FS) fillSpool(n *node, limit int64) {
 	f.clearSpool(n)
 	if !n.file.Unflushed() || (f.spooling.Load() && n.file.Cost() <= limit && n.file.Repeatable()) {
-		n.spool.lacking, n.spool.edits = false, n.file.Edits()
+		n.spool.lacking = false
+		n.spool.edits = n.file.Edits()
 		n.file.Writes(func(off int64, p []byte) { f.addToSpool(n, off, p) })
 	}
 }

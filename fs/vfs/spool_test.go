@@ -45,8 +45,11 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 	crashes := 0
 	losses := 0
 	round := func(t *testing.T) {
-		d, memory, never := fstest.NewDrive(t, vfs.Options{}), make([]byte, 2<<20), func() bool { return false }
-		store, l := &mortal{d.Meta, never}, ledger.New(memory, ledger.Terms{})
+		d := fstest.NewDrive(t, vfs.Options{})
+		memory := make([]byte, 2<<20)
+		never := func() bool { return false }
+		store := &mortal{d.Meta, never}
+		l := ledger.New(memory, ledger.Terms{})
 		start := func() {
 			d.FS = d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Ledger: l})
 			must(t, d.FS.Resume(bg))
@@ -56,7 +59,8 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 		var want []byte
 		resize := func(size int) { want = append(want, make([]byte, size)...)[:size] }
 		for step := 0; step < 40 && l.Valid(); step++ {
-			off, text := rng.IntN(30000), strings.Repeat(string(rune('A'+step)), 1+rng.IntN(1<<rng.IntN(18)))
+			off := rng.IntN(30000)
+			text := strings.Repeat(string(rune('A'+step)), 1+rng.IntN(1<<rng.IntN(18)))
 			switch rng.IntN(8) {
 			case 0, 1, 2:
 				put(t, d.FS, h, int64(off), text)
@@ -80,12 +84,16 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 				store.dies = never
 				fallthrough
 			default:
-				crashes, memory = crashes+1, slices.Clone(memory)
+				crashes = crashes + 1
+				memory = slices.Clone(memory)
 				if l = ledger.Open(memory); vfs.LostWrites(l) {
 					losses++
 					l.Void()
-				} else if start(); !l.Valid() || !bytes.Equal(whole(t, d.FS, ino, len(want)+1), want) {
-					t.Fatalf("step %d: the file differs after a crash", step)
+				} else {
+					start()
+					if !l.Valid() || !bytes.Equal(whole(t, d.FS, ino, len(want)+1), want) {
+						t.Fatalf("step %d: the file differs after a crash", step)
+					}
 				}
 			}
 		}
@@ -109,7 +117,9 @@ func TestRepeatedWriteSparesAnAppendOfAnotherMount(t *testing.T) {
 }
 
 func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
-	m, memory, theirs := vfstest.NewMates(t), make([]byte, 2<<20), strings.Repeat("t", size)
+	m := vfstest.NewMates(t)
+	memory := make([]byte, 2<<20)
+	theirs := strings.Repeat("t", size)
 	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: format}))
 	must(t, err)
 	ino, h := create(t, m.A, "log")
@@ -143,7 +153,9 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 // Another mount overwrites the same blocks, after the next daemon has looked for other writers.
 func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 	const size = 4096
-	m, memory, theirs := vfstest.NewMates(t), make([]byte, 2<<20), strings.Repeat("t", size)
+	m := vfstest.NewMates(t)
+	memory := make([]byte, 2<<20)
+	theirs := strings.Repeat("t", size)
 	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
 	must(t, err)
 	ino, h := create(t, m.A, "f")

@@ -23,7 +23,8 @@ func strandedOf(st meta.Inode, label meta.Label, changes []writeback.Journaled) 
 	for _, c := range changes {
 		switch op := c.Op.(type) {
 		case meta.Commit:
-			s.size, s.mtime = max(s.size, op.End), max(s.mtime, op.Time)
+			s.size = max(s.size, op.End)
+			s.mtime = max(s.mtime, op.Time)
 			for _, e := range op.Extents {
 				s.pieces = append(s.pieces, versionPiece{off: e.Off, end: min(e.End(), s.size), extent: e})
 			}

@@ -110,7 +110,9 @@ func (f *FS) discard(n *node) bool {
 		return false
 	}
 	n.mu.Lock()
-	failing, stuck, confirmed := n.file.Failing(), n.file.Stuck(), n.file.Recorded()
+	failing := n.file.Failing()
+	stuck := n.file.Stuck()
+	confirmed := n.file.Recorded()
 	n.mu.Unlock()
 	mayBeOwn := f.removals.Load() > 0          // must be read before n.known
 	unseen := failing && n.known.Load() != nil // another mount has removed the file, or a call that is still running

@@ -142,7 +142,8 @@ func TestMappedPagesWaitForRoom(t *testing.T) {
 
 func TestStuckBytesWaitWithoutLimit(t *testing.T) {
 	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino, other := d.strand(t, dir, "f", essay), d.Join(vfs.Options{})
+		ino := d.strand(t, dir, "f", essay)
+		other := d.Join(vfs.Options{})
 		o, err := d.FS.Open(bg, ino, appending)
 		must(t, err)
 		_, err = d.FS.Write(bg, o.Handle, 0, []byte("although the peer reports room"), false)

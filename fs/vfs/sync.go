@@ -156,8 +156,10 @@ func (f *FS) findExtents(ctx context.Context, st meta.Inode, failed []cluster.Pe
 }
 
 func (f *FS) findExtent(ctx context.Context, ino meta.Ino, e extent.Extent, failed []cluster.PeerID) error {
-	one, at := e.Span, e.Location
-	one.Count, at.Peers = 1, slices.Clone(at.Peers)
+	one := e.Span
+	at := e.Location
+	one.Count = 1
+	at.Peers = slices.Clone(at.Peers)
 	at.Peers = slices.DeleteFunc(at.Peers, func(p cluster.PeerID) bool { return slices.Contains(failed, p) })
 	if len(at.Peers) == 0 {
 		return fault.New("vfs sync", fault.Unreachable, "no holder of inode %d at %d has synced", ino, e.Off)

@@ -217,7 +217,8 @@ func TestInodeWithAnotherNameIsNotCached(t *testing.T) {
 			return meta.Rename{OldDir: meta.Root, OldName: "renamed", NewDir: meta.Root, NewName: "r", Time: 1}
 		},
 	} {
-		c, refs := &leased{until: time.Minute}, counted{}
+		c := &leased{until: time.Minute}
+		refs := counted{}
 		c.before = func(o coherence.Object) {
 			if o != coherence.Entry(meta.Root, what) || other == nil {
 				return
@@ -265,7 +266,8 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 		"renamed directory": {directory, awayAndBack},
 	} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		c, refs := &leased{until: time.Minute}, counted{}
+		c := &leased{until: time.Minute}
+		refs := counted{}
 		c.before = func(o coherence.Object) {
 			if o != coherence.Entry(meta.Root, "new") {
 				return

@@ -47,7 +47,8 @@ func (f *FS) WriteMaybeMapped(ctx context.Context, id Handle, off int64, p []byt
 // error the kernel drops the pages. It sends them through any handle that has mapped the file, so they may be another
 // program's.
 func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
-	n, err := 0, f.locks.CheckMappedWrite(ctx, id)
+	n := 0
+	err := f.locks.CheckMappedWrite(ctx, id)
 	if err == nil {
 		n, err = f.writeHandle(ctx, id, off, p, killPriv, true)
 	}

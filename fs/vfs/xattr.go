@@ -110,7 +110,8 @@ func (f *FS) Setxattr(ctx context.Context, c Caller, ino meta.Ino, op meta.SetXa
 		f.o.LayoutSet(c, ino, text, err)
 		return err
 	}
-	op.Ino, op.Time = ino, f.now()
+	op.Ino = ino
+	op.Time = f.now()
 	op.Value = bytes.Clone(op.Value) // the caller may reuse its buffer before the op is sent
 	return f.changeXattr(ctx, ino, op.Name, op.Time, op)
 }

@@ -60,7 +60,9 @@ func (r *Ring) Applied(a state.Applied) {
 func (r *Ring) Reset(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.events, r.oldest, r.lost = nil, 0, index
+	r.events = nil
+	r.oldest = 0
+	r.lost = index
 	r.added.Send()
 }
 

@@ -78,6 +78,7 @@ func (t *Touched) Take() (inos map[meta.Ino]struct{}, all bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	inos, all = t.inos, t.whole
-	t.inos, t.whole = nil, false
+	t.inos = nil
+	t.whole = false
 	return inos, all
 }

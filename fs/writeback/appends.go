@@ -66,7 +66,8 @@ func (c *change) divide() (first change) {
 	var tail []byte
 	first.bytes, tail = c.bytes.divide(c.appends)
 	c.tail = append(c.tail, tail...)
-	c.bytes, c.appends = buffer{}, nil
+	c.bytes = buffer{}
+	c.appends = nil
 	if first.bytes.empty() {
 		return change{}
 	}
@@ -87,7 +88,9 @@ func (fl *Flush) move() {
 	fl.bytes = fl.bytes.after(fl.from)
 	fl.bytes, fl.moved = fl.bytes.divide(fl.appends)
 	fl.try = try{n: fl.try.n}
-	fl.appends, fl.from, fl.end = nil, 0, max(fl.extend, fl.bytes.end())
+	fl.appends = nil
+	fl.from = 0
+	fl.end = max(fl.extend, fl.bytes.end())
 	fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cut(fl.bytes.all()))...)
 	if fl.end == 0 {
 		fl.continueWithMoved()

@@ -12,7 +12,8 @@ import (
 func (l *lab) set(s meta.SetAttr) {
 	l.Helper()
 	at := l.now()
-	s.Ino, s.Time = l.f.Ino, at.time()
+	s.Ino = l.f.Ino
+	s.Time = at.time()
 	if !l.f.SetAttrs(at, s) {
 		l.Fatal("the file is not delegated")
 	}
@@ -25,7 +26,9 @@ func (l *lab) refuse(err error) {
 		if _, ok := a.(Proposed); !ok {
 			return a
 		}
-		l.answer, l.ops, l.size = nil, nil, size
+		l.answer = nil
+		l.ops = nil
+		l.size = size
 		return Proposed{Err: err}
 	}
 }
@@ -151,7 +154,8 @@ func TestATruncationOvertakesPendingAttributes(t *testing.T) {
 	l.f.Truncated(at, op, 0)
 	l.size = 10
 	l.flushAll()
-	st, set := meta.Inode{Mode: 0o644, Mtime: at.time()}, l.ops[0].Attrs
+	st := meta.Inode{Mode: 0o644, Mtime: at.time()}
+	set := l.ops[0].Attrs
 	set.On(&st)
 	if st.Mode != 0o755 || st.Mtime != at.time() || set.Mask&meta.SetSize != 0 {
 		t.Errorf("mode %o and mtime %d after %+v", st.Mode, st.Mtime, set)

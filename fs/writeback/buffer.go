@@ -72,7 +72,8 @@ func (b *buffer) writeWindow(w, off int64, p []byte) {
 		b.cost += int64(len(p)) + RunCost
 	}
 	// Drop the later runs that p has overwritten completely, and cut the overwritten start off the next one.
-	end, next := runs[i].end(), i+1
+	end := runs[i].end()
+	next := i + 1
 	for next < len(runs) && runs[next].end() <= end {
 		b.cost -= int64(len(runs[next].data)) + RunCost
 		next++

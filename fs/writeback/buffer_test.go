@@ -37,7 +37,8 @@ func TestBufferModel(t *testing.T) {
 				}
 				d.write(off, p)
 				for i := range min(int64(len(p)), size-off) {
-					model[off+i], is[off+i] = p[i], true
+					model[off+i] = p[i]
+					is[off+i] = true
 				}
 				d.truncate(size)
 			}

@@ -44,7 +44,8 @@ func (f *File) propose(at EventContext, fl *Flush) Action {
 // flush's last op. The two differ if appended bytes need a new offset (fl.moved), because these bytes get an op of
 // their own.
 func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op *meta.Commit, from int64) {
-	t, ino := &fl.try, f.Ino
+	t := &fl.try
+	ino := f.Ino
 	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
 	if op.Time == 0 { // The program has set the mtime after its last write. Use the time of that call.
 		op.Time = fl.attrs.Time
@@ -73,7 +74,9 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 	switch {
 	case len(fl.tail) > 0:
 		size := t.base.inode.Size
-		op.Append, op.AppendAt, op.End = true, size, size+int64(len(fl.tail))
+		op.Append = true
+		op.AppendAt = size
+		op.End = size + int64(len(fl.tail))
 	case len(fl.appends) > 0:
 		op.AppendAt = fl.size
 		// fs/meta refuses the op if the file no longer has the size AppendAt. But AppendAt 0 normally means "no check".
@@ -83,7 +86,9 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 	f.yield(fl, op)
 	fl.describe(op, from)
 	if last {
-		op.Mtime, op.Attrs, op.EndDelegation = fl.mtime, fl.attrs, fl.endDelegation
+		op.Mtime = fl.mtime
+		op.Attrs = fl.attrs
+		op.EndDelegation = fl.endDelegation
 	} else {
 		op.Attrs = fl.leading
 		if f.Recorded() && !at.Numbered { // the replay would take a commit with other attributes for the last one
@@ -98,7 +103,8 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		}
 	}
 	if op.Attrs.Mask != 0 {
-		op.Attrs.Ino, op.Attrs.Time = ino, max(op.Attrs.Time, fl.mtime)
+		op.Attrs.Ino = ino
+		op.Attrs.Time = max(op.Attrs.Time, fl.mtime)
 	}
 	return op, from
 }
@@ -106,8 +112,10 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 // answered handles the answer to the action Propose, and returns the next action.
 func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 	t := &fl.try
-	p, err := t.proposal, a.Err
-	t.proposal, t.maybeApplied = nil, p.op
+	p := t.proposal
+	err := a.Err
+	t.proposal = nil
+	t.maybeApplied = p.op
 	var unknown *meta.UnknownOutcome
 	switch {
 	case err == nil:
@@ -138,7 +146,8 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 		return f.next(at, fl)
 	case errors.Is(err, fault.TooBig) && len(p.op.Extents) == 1 && p.op.Extents[0].Span.Count > 1 && len(fl.tail) == 0:
 		// The extent replaces thousands of pieces, and each of them may have to be kept for a snapshot.
-		t.most, t.chunks = 1, split(halve(t.chunks), 1)
+		t.most = 1
+		t.chunks = split(halve(t.chunks), 1)
 		return f.next(at, fl)
 	case errors.Is(err, fault.Stale) && !a.Gone: // all peers that stored an extent have left the cluster
 		unplaceAll(fl.parts)

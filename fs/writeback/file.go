@@ -239,7 +239,8 @@ func (f *File) KillPriv(at EventContext) {
 func (f *File) touch(at EventContext) {
 	f.buffered.mtime = max(at.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
-	f.buffered.leading, f.buffered.follows = f.buffered.attrs, f.lastRecord()
+	f.buffered.leading = f.buffered.attrs
+	f.buffered.follows = f.lastRecord()
 	f.rewritten = true
 	f.changed(at)
 }
@@ -282,9 +283,11 @@ func then(a, b meta.SetAttr) meta.SetAttr {
 // AttrsCommitted records that an op has set the attributes s, which an earlier call of File.Attrs returned.
 func (f *File) AttrsCommitted(at EventContext, s meta.SetAttr) {
 	if f.Attrs() == s {
-		f.buffered.attrs, f.buffered.leading = meta.SetAttr{}, meta.SetAttr{}
+		f.buffered.attrs = meta.SetAttr{}
+		f.buffered.leading = meta.SetAttr{}
 		for i := range f.retries {
-			f.retries[i].attrs, f.retries[i].leading = meta.SetAttr{}, meta.SetAttr{}
+			f.retries[i].attrs = meta.SetAttr{}
+			f.retries[i].leading = meta.SetAttr{}
 		}
 	}
 	f.renewRecord(at)
@@ -411,7 +414,8 @@ func (f *File) cut(size int64) {
 // the given size.
 func (f *File) Cloned(size int64) {
 	if f.delegated {
-		f.committedSize, f.maxLogSize = max(f.committedSize, size), max(f.maxLogSize, size)
+		f.committedSize = max(f.committedSize, size)
+		f.maxLogSize = max(f.maxLogSize, size)
 	}
 }
 
@@ -427,7 +431,9 @@ func (f *File) Appending() bool {
 // drop drops all changes that are not in a flush yet.
 func (f *File) drop() {
 	f.revoke(infinity)
-	f.buffered, f.retries, f.first = change{}, nil, time.Time{}
+	f.buffered = change{}
+	f.retries = nil
+	f.first = time.Time{}
 }
 
 // Discard drops all changes. It is for a file that has been removed and closed. While a flush is in progress, it does

@@ -124,7 +124,8 @@ func (f *File) ending() bool {
 // other is a truncation in progress, which needs the offsets to know which bytes it removes. The commit of the bytes
 // then checks that the file still has the expected size, and moves them to the new end otherwise (appends.go).
 func (f *File) EndDelegation() {
-	f.delegated, f.endQueued = false, false
+	f.delegated = false
+	f.endQueued = false
 	if f.resizing || len(f.flushes) > 0 || !f.buffered.endsAppended() {
 		return
 	}
@@ -169,7 +170,8 @@ func (f *File) Take(h How) *Flush {
 			tail: c.tail, unknown: c.unknown, mtime: c.mtime, age: c.age, promised: c.promised,
 		}
 		fl.takeLeadingAttrs(c)
-		c.tail, c.unknown = nil, nil
+		c.tail = nil
+		c.unknown = nil
 		return f.start(fl)
 	}
 	fl.change = *c
@@ -181,8 +183,10 @@ func (f *File) Take(h How) *Flush {
 		}
 		return f.start(fl)
 	}
-	f.buffered, f.first = change{}, time.Time{}
-	fl.endDelegation, fl.record = h.EndDelegation && f.delegated, f.lastRecord()
+	f.buffered = change{}
+	f.first = time.Time{}
+	fl.endDelegation = h.EndDelegation && f.delegated
+	fl.record = f.lastRecord()
 	return f.start(fl)
 }
 
@@ -217,10 +221,13 @@ func (f *File) takeWindow(w int64) *Flush {
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
-	fl.promised, fl.age = c.promised, c.age
+	fl.promised = c.promised
+	fl.age = c.age
 	fl.takeLeadingAttrs(c)
 	if c.bytes.empty() {
-		c.mtime, c.promised, f.first = 0, false, time.Time{}
+		c.mtime = 0
+		c.promised = false
+		f.first = time.Time{}
 	}
 	return f.start(fl)
 }
@@ -229,7 +236,9 @@ func (f *File) takeWindow(w int64) *Flush {
 // were set before the last write to c. So the first commit sets the new mode and owner, and clears setuid; File.op has
 // one exception. If attributes were also set after that write, "rest" keeps all, and sets them again.
 func (c *change) takeLeadingAttrs(rest *change) {
-	c.attrs, c.leading, c.follows = rest.leading, rest.leading, rest.follows
+	c.attrs = rest.leading
+	c.leading = rest.leading
+	c.follows = rest.follows
 	if rest.attrs == rest.leading {
 		rest.attrs = meta.SetAttr{}
 	}
@@ -291,7 +300,9 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 	if gone {
 		err = nil // no retry can succeed; the caller has copied the bytes that are still wanted
 	}
-	fl.ended, fl.err, fl.after = true, err, nil
+	fl.ended = true
+	fl.err = err
+	fl.after = nil
 	end.Err = err
 	switch {
 	case err == nil:
@@ -385,7 +396,8 @@ func (f *File) add(c change, from int64) {
 	if o.unknown == nil { // keep the oldest unanswered commit
 		o.unknown = c.unknown
 	}
-	o.extend, o.covers = max(o.extend, c.extend), max(o.covers, c.covers)
+	o.extend = max(o.extend, c.extend)
+	o.covers = max(o.covers, c.covers)
 	o.promised = o.promised || c.promised
 	o.addAttrs(&c)
 }
@@ -393,7 +405,8 @@ func (f *File) add(c change, from int64) {
 // addAttrs merges the attributes and the mtime of a newer change into c.
 func (c *change) addAttrs(newer *change) {
 	if newer.mtime != 0 || newer.cost() > 0 {
-		c.leading, c.follows = then(c.attrs, newer.leading), cmp.Or(newer.follows, c.follows)
+		c.leading = then(c.attrs, newer.leading)
+		c.follows = cmp.Or(newer.follows, c.follows)
 		c.leading.Mask &^= meta.SetMtime
 	}
 	switch {

@@ -84,7 +84,9 @@ func (f *File) join(fl, next *Flush) {
 	c := fl.change
 	maps.Copy(c.bytes.windows, next.bytes.windows)
 	c.bytes.cost += next.bytes.cost
-	c.extend, c.covers, c.promised = next.extend, next.covers, c.promised || next.promised
+	c.extend = next.extend
+	c.covers = next.covers
+	c.promised = c.promised || next.promised
 	if next.hasData() {
 		c.age = c.with(next.age)
 	}
@@ -92,9 +94,13 @@ func (f *File) join(fl, next *Flush) {
 	next.try.contended = next.try.contended && fl.try.contended
 	next.try.base.inode.DataGen = min(next.try.base.inode.DataGen, fl.try.base.inode.DataGen)
 	c.addAttrs(&next.change)
-	next.change, next.size, next.end = c, fl.size, max(fl.end, next.end)
-	next.parts, next.stored = append(fl.parts, next.parts...), append(fl.stored, next.stored...)
-	next.shared, next.gatherUntil = next.shared || fl.shared, fl.gatherUntil
+	next.change = c
+	next.size = fl.size
+	next.end = max(fl.end, next.end)
+	next.parts = append(fl.parts, next.parts...)
+	next.stored = append(fl.stored, next.stored...)
+	next.shared = next.shared || fl.shared
+	next.gatherUntil = fl.gatherUntil
 	for _, later := range f.flushes {
 		if later.after == fl {
 			later.after = next

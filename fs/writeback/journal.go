@@ -68,7 +68,9 @@ func (f *File) MayDelay() bool {
 // changes.
 func (f *File) Queue() bool {
 	add := f.Pending() && !f.delayed
-	f.delayed, f.closed, f.buffered.promised = f.delayed || add, true, f.Pending()
+	f.delayed = f.delayed || add
+	f.closed = true
+	f.buffered.promised = f.Pending()
 	f.rewritten = false
 	return add
 }
@@ -97,7 +99,8 @@ func (f *File) record(at EventContext) bool {
 	}
 	parts[0] = head
 	f.journal = append(f.journal, Record{Kind: KindChanges, Parts: parts, Number: at.Record})
-	f.records, f.recorded = append(f.records, at.Record), true
+	f.records = append(f.records, at.Record)
+	f.recorded = true
 	f.buffered.covers = at.Record
 	return true
 }
@@ -190,8 +193,11 @@ type Replay struct {
 // ReadReplay reads a KindChanges record.
 func ReadReplay(body []byte) (r Replay, err error) {
 	d := wire.NewReader(body)
-	r.Ino, r.number, r.Writer = meta.Ino(d.Uint()), d.Uint(), d.Uint()
-	r.change.extend, r.change.mtime = d.Int(), meta.Time(d.Int())
+	r.Ino = meta.Ino(d.Uint())
+	r.number = d.Uint()
+	r.Writer = d.Uint()
+	r.change.extend = d.Int()
+	r.change.mtime = meta.Time(d.Int())
 	op, err := meta.Decode(d.Bytes(1 << 16))
 	if err != nil {
 		return r, err
@@ -204,7 +210,8 @@ func ReadReplay(body []byte) (r Replay, err error) {
 	var runs []run
 	var sizes []int
 	for range d.Count(recordRuns) {
-		runs, sizes = append(runs, run{off: d.Int()}), append(sizes, int(d.Uint32()))
+		runs = append(runs, run{off: d.Int()})
+		sizes = append(sizes, int(d.Uint32()))
 	}
 	for i, size := range sizes {
 		if data := d.Fixed(size); runs[i].off >= 0 && runs[i].off <= meta.SizeMax-int64(size) {
@@ -246,7 +253,8 @@ func (f *File) Adopt(at EventContext, r Replay) {
 	rewritten := f.rewritten
 	f.touch(at)
 	f.rewritten = rewritten // the record stands for a close
-	r.change.promised, r.change.age = true, age{index: at.Applied, truncGen: f.truncGen}
+	r.change.promised = true
+	r.change.age = age{index: at.Applied, truncGen: f.truncGen}
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
 	f.add(r.change, 0)
 	f.buffered.mtime = r.change.mtime
@@ -257,7 +265,8 @@ func (f *File) Adopt(at EventContext, r Replay) {
 // number there. The other kinds have the number of the last KindChanges record that they refer to.
 func ReadNumbers(body []byte) (ino meta.Ino, number uint64, err error) {
 	d := wire.NewReader(body)
-	ino, number = meta.Ino(d.Uint()), d.Uint()
+	ino = meta.Ino(d.Uint())
+	number = d.Uint()
 	return ino, number, d.Err()
 }
 
@@ -272,7 +281,9 @@ type Intent struct {
 // ReadIntent reads a KindIntent record.
 func ReadIntent(body []byte) (p Intent, err error) {
 	d := wire.NewReader(body)
-	p.Ino, _, p.Off = meta.Ino(d.Uint()), d.Uint(), d.Int()
+	p.Ino = meta.Ino(d.Uint())
+	_ = d.Uint()
+	p.Off = d.Int()
 	p.Span.First = d.Uint32()
 	p.Span.Count = 1
 	copy(p.Span.Extent[:], d.Fixed(len(p.Span.Extent)))

@@ -87,7 +87,8 @@ func (f *File) MarkOvertaken() {
 
 // OtherWrote reports a write of another mount, when this peer applies it.
 func (f *File) OtherWrote(index uint64, w meta.Write) {
-	f.otherWrote, f.truncGen = index, max(f.truncGen, w.TruncGen)
+	f.otherWrote = index
+	f.truncGen = max(f.truncGen, w.TruncGen)
 	for c := range f.uncommitted() {
 		c.overtaken = c.overtaken || w.TruncGen != 0 || c.overlaps(w.Ranges...)
 	}
@@ -174,7 +175,8 @@ func (f *File) condemn(to *Copy) {
 func (f *File) setAside() {
 	if f.buffered.copy != nil {
 		f.retries = append(f.retries, f.buffered)
-		f.buffered, f.first = change{}, time.Time{}
+		f.buffered = change{}
+		f.first = time.Time{}
 	}
 }
 
@@ -200,7 +202,8 @@ func (l Look) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
 	}
 	read := func(off, n int64) {
 		m, failed := v.Extents(st.Ino, off, n)
-		under, err = append(under, m.Slice(off, n)...), cmp.Or(err, failed)
+		under = append(under, m.Slice(off, n)...)
+		err = cmp.Or(err, failed)
 	}
 	if len(l.flush.tail) > 0 {
 		read(extent.Floor(st.Size), extent.Ceil(st.Size)-extent.Floor(st.Size))
@@ -247,7 +250,8 @@ func (f *File) yieldAtOldLevel(fl *Flush, op *meta.Commit) {
 	switch st := fl.try.base.inode; {
 	case !fl.isLate() || !fl.try.first || op.Appends() || fl.from > 0 || fl.end <= st.Size:
 	case st.DelegatedTo == 0:
-		op.Append, op.AppendAt = st.Size == 0, st.Size
+		op.Append = st.Size == 0
+		op.AppendAt = st.Size
 	case f.closed && st.Size == 0 && op.Extents[0].Off == 0 && !slices.Contains(op.Edges, meta.Edge{}):
 		op.Edges = append(op.Edges, meta.Edge{}) // the first block must still be a hole
 	}

@@ -20,7 +20,9 @@ func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
 			l.answer = func(a Answer) Answer {
 				switch a := a.(type) {
 				case Looked:
-					a.Level, a.Inode.Ctime, a.Inode.DataGen = at, 5, a.Index
+					a.Level = at
+					a.Inode.Ctime = 5
+					a.Inode.DataGen = a.Index
 					return a
 				case Proposed:
 					if len(l.ops) < 2*yieldTries {

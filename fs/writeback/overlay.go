@@ -166,7 +166,8 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok
 	for _, o := range f.overlays {
 		if o.index > at && o.follows(has) {
 			l.Committed = append(l.Committed, o.pieces(off, off+size)...)
-			l.End, has = max(l.End, o.end), max(has, o.end)
+			l.End = max(l.End, o.end)
+			has = max(has, o.end)
 		}
 	}
 	for _, fl := range f.flushes {
@@ -284,7 +285,8 @@ func setAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 		a.On(st)
 	}
 	if written != 0 {
-		st.Mtime, st.Ctime = meta.Newer(st.Mtime, written), meta.Newer(st.Ctime, written)
+		st.Mtime = meta.Newer(st.Mtime, written)
+		st.Ctime = meta.Newer(st.Ctime, written)
 	}
 }
 

@@ -148,10 +148,14 @@ func (u oldBlock) same(v oldBlock) bool { return u.span == v.span && u.shown == 
 
 // build prepares the partial blocks for a file of size bytes. It returns the blocks whose old bytes must still be read.
 func (x *part) build(size int64) (read []Old) {
-	was, had := x.oldBlocks, x.old
-	x.oldBlocks, x.edges, x.old = make([]oldBlock, len(x.now)), nil, map[int64][]byte{}
+	was := x.oldBlocks
+	had := x.old
+	x.oldBlocks = make([]oldBlock, len(x.now))
+	x.edges = nil
+	x.old = map[int64][]byte{}
 	for i, e := range x.now {
-		off, u := x.blocks[i], oldBlockAt(e, x.blocks[i], size)
+		off := x.blocks[i]
+		u := oldBlockAt(e, x.blocks[i], size)
 		x.edges = append(x.edges, meta.Edge{Off: off, Span: e.Span})
 		x.oldBlocks[i] = u
 		if e.Span.Count == 0 || x.covers(off, u.shown) {
@@ -255,7 +259,8 @@ func split(cs []chunk, maxExtents int) []chunk {
 		for len(c.extents) > maxExtents {
 			at := c.extents[maxExtents].Off
 			out = append(out, chunk{part: c.part, extents: c.extents[:maxExtents], edges: within(c.edges, 0, at)})
-			c.extents, c.edges = c.extents[maxExtents:], within(c.edges, at, infinity)
+			c.extents = c.extents[maxExtents:]
+			c.edges = within(c.edges, at, infinity)
 		}
 		out = append(out, c)
 	}

@@ -14,7 +14,8 @@ func (r Replay) Commit(st meta.Inode) meta.Commit {
 	c := r.Over(st).change
 	op := meta.Commit{Ino: r.Ino, TruncGen: st.TruncGen, End: c.extend, Mtime: c.mtime, Attrs: c.attrs,
 		Time: max(c.mtime, c.attrs.Time)}
-	op.Attrs.Ino, op.Attrs.Time = r.Ino, op.Time
+	op.Attrs.Ino = r.Ino
+	op.Attrs.Time = op.Time
 	r.Each(func(off int64, data []byte) { op.End = max(op.End, off+int64(len(data))) })
 	return op
 }

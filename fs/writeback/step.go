@@ -244,7 +244,8 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		case fl.unknown != nil:
 			return Ask{fl.unknown.UnknownOutcome}
 		}
-		t.first, t.contended = before == nil, f.otherWrote != 0
+		t.first = before == nil
+		t.contended = f.otherWrote != 0
 		return Look{fl}
 	}
 	if len(t.old) > 0 {
@@ -273,7 +274,8 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		if at := fl.locations(); len(at) > 0 {
 			return Sync{at, fl.since()}
 		}
-		t.syncDone, fl.synced = true, fl.syncAsked
+		t.syncDone = true
+		fl.synced = fl.syncAsked
 	}
 	if before != nil {
 		return Await{}
@@ -322,12 +324,14 @@ func (l Look) Partial(size int64) (blocks []int64) {
 // and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit this state, it marks
 // them to be stored again.
 func (fl *Flush) look(at EventContext, l Looked) {
-	t, size := &fl.try, l.Inode.Size
+	t := &fl.try
+	size := l.Inode.Size
 	if fl.moves(size) {
 		fl.move() // fl.try.built stays false, so the next action is another Look
 		return
 	}
-	t.built, t.base = true, base{l.Index, l.Inode, at.Session, l.Level, l.Under}
+	t.built = true
+	t.base = base{l.Index, l.Inode, at.Session, l.Level, l.Under}
 	unplaceExpired(fl.parts, at.Session, fl.from)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutAt(size, fl.tail))...)
@@ -401,7 +405,8 @@ func (fl *Flush) place(p Placed) error {
 // If no other peer has synced that extent, syncEnded returns fault.Conflict, and the next try stores all uncommitted
 // bytes again.
 func (fl *Flush) syncEnded(o Outcome) error {
-	fl.try.syncDone, fl.synced = true, o.AllSynced()
+	fl.try.syncDone = true
+	fl.synced = o.AllSynced()
 	for _, x := range fl.parts {
 		for _, e := range x.extents {
 			if !x.committed && e.Inline == "" && !o.covers(e.Location) {

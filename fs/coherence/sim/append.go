@@ -43,7 +43,8 @@ type tail struct {
 
 // appended puts records at the end that the proposer saw, if that is still the end.
 func (w *world) appended(a *applied) {
-	c, index := a.change, a.did.Index
+	c := a.change
+	index := a.did.Index
 	old := w.at(logAttr, index).text
 	if len(old) != c.at && !c.blind {
 		a.failed = true
@@ -70,7 +71,8 @@ func (w *world) appended(a *applied) {
 func (m *machine) appendOp(c *change, now meta.Time) meta.Op {
 	var id blockstore.ID
 	binary.BigEndian.PutUint64(id[:], m.index+1)
-	off, n := int64(c.at)*blockstore.Size, len(c.records)
+	off := int64(c.at) * blockstore.Size
+	n := len(c.records)
 	e := extent.Extent{Off: off, Span: blockstore.Span{Extent: id, Count: uint32(n)}}
 	e.Location = placement.Location{Data: 1, Peers: []cluster.PeerID{m.peer}}
 	return meta.Commit{
@@ -112,7 +114,8 @@ func (p *peer) flushTail() (a *applied) {
 // append writes through a descriptor with O_APPEND and FOPEN_DIRECT_IO, and closes it.
 func (c *client) append() {
 	l := c.begin("append")
-	k, n := c.k, c.k.inodes[logIno]
+	k := c.k
+	n := c.k.inodes[logIno]
 	c.orders++
 	r := &record{number: c.orders}
 	k.travel()
@@ -140,7 +143,8 @@ func (c *client) readLog() {
 	l := c.begin("read all records")
 	v, _ := c.k.attr(logIno)
 	got, _ := c.k.read(logIno)
-	text, order := got[0].text, c.world.order
+	text := got[0].text
+	order := c.world.order
 	size := len(c.world.at(logAttr, v).text)
 	if size > len(text) {
 		c.floors.fail("%v: %d records and then zeros up to %d", l, len(text), size)

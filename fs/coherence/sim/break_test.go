@@ -54,7 +54,8 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 			t.Parallel()
 			for i := range b.seeds {
 				o := b.o
-				o.Break, o.Seed = b.rule, max(b.first, 1)+uint64(i)
+				o.Break = b.rule
+				o.Seed = max(b.first, 1) + uint64(i)
 				if r := Run(o); len(r.Faults) > 0 {
 					t.Logf("seed %d: %s", o.Seed, r.Faults[0])
 					return

@@ -100,7 +100,8 @@ func (c *client) one() {
 	for _, w := range c.habits {
 		sum += w
 	}
-	what, n := 0, c.rng.IntN(sum)
+	what := 0
+	n := c.rng.IntN(sum)
 	for n >= c.habits[what] {
 		n -= c.habits[what]
 		what++
@@ -188,7 +189,8 @@ func (c *client) list(dir meta.Ino) {
 }
 
 func (c *client) create(at place) {
-	k, l := c.k, c.begin("create %d/%s", at.dir, at.name)
+	k := c.k
+	l := c.begin("create %d/%s", at.dir, at.name)
 	k.permit(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *applied
@@ -220,7 +222,8 @@ func (c *client) named(ch *change, at place) *applied {
 }
 
 func (c *client) link(from, at place) {
-	k, l := c.k, c.begin("link %d/%s %d/%s", from.dir, from.name, at.dir, at.name)
+	k := c.k
+	l := c.begin("link %d/%s %d/%s", from.dir, from.name, at.dir, at.name)
 	ino := c.open(l, from)
 	if ino == 0 {
 		c.end(l, nil)
@@ -239,7 +242,8 @@ func (c *client) link(from, at place) {
 }
 
 func (c *client) unlink(at place) {
-	k, l := c.k, c.begin("unlink %d/%s", at.dir, at.name)
+	k := c.k
+	l := c.begin("unlink %d/%s", at.dir, at.name)
 	k.permit(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *applied
@@ -328,7 +332,8 @@ func (k *kernel) move(from, to place, d *dentry, did *applied) {
 }
 
 func (c *client) chmod(at place) {
-	k, l := c.k, c.begin("chmod %d/%s", at.dir, at.name)
+	k := c.k
+	l := c.begin("chmod %d/%s", at.dir, at.name)
 	ino := c.open(l, at)
 	n := k.inodes[ino]
 	if ino == 0 || n == nil {
@@ -342,7 +347,8 @@ func (c *client) chmod(at place) {
 }
 
 func (c *client) chmodDir(dir meta.Ino) {
-	k, l := c.k, c.begin("chmod %d", dir)
+	k := c.k
+	l := c.begin("chmod %d", dir)
 	k.lock(k.dirs[dir], true)
 	did := c.setattr(dir, k.inodes[dir])
 	k.unlock(k.dirs[dir], true)

@@ -161,7 +161,8 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 	p.mount.BeginLookup(dir)
 	defer p.mount.EndLookup(dir, p.clock)
 	var v version
-	lease, changes := p.leases, p.mount.NameChanges()
+	lease := p.leases
+	changes := p.mount.NameChanges()
 	until := p.see(coherence.Entry(dir, name), func(at uint64) { v = p.s.world.at(coherence.Entry(dir, name), at) })
 	r.ino, r.version = v.ino, v.index
 	r.valid = p.left(until)
@@ -315,7 +316,9 @@ func (p *peer) flush(ino meta.Ino) *applied {
 	if f.dirty == [blocks]*write{} {
 		return nil
 	}
-	f.busy, f.flushing, f.dirty = true, f.dirty, [blocks]*write{}
+	f.busy = true
+	f.flushing = f.dirty
+	f.dirty = [blocks]*write{}
 	c := &change{kind: opCommit, ino: ino}
 	for _, w := range f.flushing {
 		if w != nil {
@@ -326,7 +329,8 @@ func (p *peer) flush(ino meta.Ino) *applied {
 	if p.s.o.Break == OverlayLong {
 		p.rest(20 * time.Millisecond)
 	}
-	f.busy, f.flushing = false, [blocks]*write{}
+	f.busy = false
+	f.flushing = [blocks]*write{}
 	if f.dirty == [blocks]*write{} {
 		delete(p.files, ino)
 	}

@@ -129,7 +129,8 @@ func (k *kernel) walk(dir meta.Ino, name string, w purpose) *dentry {
 	}
 	g := &gate{}
 	k.looking[at] = g
-	epoch, asked := k.epoch, k.stamp()
+	epoch := k.epoch
+	asked := k.stamp()
 	k.travel()
 	r := k.p.lookup(dir, name, w)
 	k.travel()
@@ -210,7 +211,10 @@ func (k *kernel) take(n *inode, a attrReply, asked stamp) {
 		return
 	}
 	changed := n.mtime != a.mtime
-	n.version, n.mtime, n.until, n.invalid = a.version, a.mtime, k.p.clock()+a.valid, false
+	n.version = a.version
+	n.mtime = a.mtime
+	n.until = k.p.clock() + a.valid
+	n.invalid = false
 	if asked.version != 0 && asked.evicted != k.evicted && k.o.Break != NoEvictions {
 		n.invalid = true // the inode may have been evicted and cached again since
 	}
@@ -324,7 +328,8 @@ func (k *kernel) write(w *write) bool {
 	k.travel()
 	k.unlock(&n.folio, true)
 	k.version++
-	n.taken, n.invalid = k.version, true
+	n.taken = k.version
+	n.invalid = true
 	return true
 }
 
@@ -352,7 +357,9 @@ func (k *kernel) enter(dir meta.Ino, r listReply, asked stamp) {
 			d = &dentry{ino: e.ino}
 			k.names[at] = d
 		}
-		d.version, d.until, d.epoch = e.version, k.p.clock()+e.valid, epoch
+		d.version = e.version
+		d.until = k.p.clock() + e.valid
+		d.epoch = epoch
 		k.get(e.ino, e.attr, asked)
 	}
 }

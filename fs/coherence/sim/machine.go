@@ -157,6 +157,7 @@ func (m *machine) play(a *applied) error {
 	}
 	index := a.did.Index
 	a.did = meta.ChangeOf(m.did)
-	a.did.Index, a.did.Session = index, c.session
+	a.did.Index = index
+	a.did.Session = c.session
 	return nil
 }

@@ -132,7 +132,8 @@ func (p *peer) hear(term uint64, leader int) {
 		return
 	}
 	if term > p.term {
-		p.term, p.leader = term, -1
+		p.term = term
+		p.leader = -1
 		if p.leads != nil && p.leads.term < term {
 			p.leads = nil
 		}
@@ -193,7 +194,9 @@ func (p *peer) prepare(l *leader, a *applied) {
 	if p.mount == nil || p.term != l.term || p.behind || a.did.Index != p.applied+1 || p.known > p.applied {
 		return
 	}
-	p.prepared, p.preparedBy, p.preparedTold = a, l, false
+	p.prepared = a
+	p.preparedBy = l
+	p.preparedTold = false
 	p.s.note("mount %d prepares %d", p.n, a.did.Index)
 	p.mount.Prepare(a.did)
 	p.s.open(&p.look)
@@ -272,7 +275,9 @@ func (p *peer) leased() {
 	switch p.holder.State(p.clock()) {
 	case lease.Held:
 		if !p.drop {
-			p.held, p.until, p.watched = true, p.holder.Until(), p.holder.Until()
+			p.held = true
+			p.until = p.holder.Until()
+			p.watched = p.holder.Until()
 			p.mount.Leased()
 			p.s.open(&p.look)
 		}
@@ -293,7 +298,9 @@ func (p *peer) leased() {
 
 // lose stops the answers. Replies in flight must land before the caches are dropped, or they would survive that.
 func (p *peer) lose() {
-	p.held, p.until, p.drop = false, 0, true
+	p.held = false
+	p.until = 0
+	p.drop = true
 	p.leases++
 	p.dropAt = p.clock() + coherence.DeliverySlack
 	if p.s.o.OldKernel {

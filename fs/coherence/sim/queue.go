@@ -73,7 +73,8 @@ func (q *queue) start(body func()) {
 	}
 	last := len(q.idle) - 1
 	p := q.idle[last]
-	p.body, q.idle = body, q.idle[:last]
+	p.body = body
+	q.idle = q.idle[:last]
 	q.after(0, func() { q.resume(p) })
 }
 

@@ -98,7 +98,8 @@ func (p *peer) watchUse() {
 	if !p.s.o.Rests {
 		return
 	}
-	r, now := &p.rests, p.clock()
+	r := &p.rests
+	now := p.clock()
 	if p.leader < 0 {
 		p.holder.Disturb()
 	}
@@ -120,7 +121,8 @@ func (p *peer) watchUse() {
 
 // beginRest empties the kernel's cache, and then gives up the lease unless the mount was used meanwhile.
 func (p *peer) beginRest() {
-	r, broken := &p.rests, p.s.o.Break
+	r := &p.rests
+	broken := p.s.o.Break
 	defer func() { r.emptying = false }()
 	inos := slices.Concat(directories, slices.Collect(maps.Keys(p.count)))
 	slices.Sort(inos)
@@ -138,7 +140,9 @@ func (p *peer) beginRest() {
 	p.s.note("mount %d rests", p.n)
 	r.count++
 	p.leases++
-	p.held, p.until, p.watched = false, 0, 0
+	p.held = false
+	p.until = 0
+	p.watched = 0
 	p.mount.Dropped()
 	p.holder.State(p.clock())
 	p.holder.Rest()

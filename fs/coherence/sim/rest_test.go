@@ -24,7 +24,8 @@ func TestSimWithRests(t *testing.T) {
 			t.Parallel()
 			rests := 0
 			for i := range n {
-				o.Rests, o.Seed = true, *seed+uint64(i)
+				o.Rests = true
+				o.Seed = *seed + uint64(i)
 				if *runs == 1 {
 					o.Trace = func(line string) { t.Log(line) }
 				}

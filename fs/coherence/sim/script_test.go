@@ -36,7 +36,9 @@ func TestScriptedRaces(t *testing.T) {
 	for _, script := range scripts {
 		t.Run(string(script.rule), func(t *testing.T) {
 			o := script.o
-			o.Rough, o.Length, o.script = true, time.Second, func(s *sim) { stage(s, script.play) }
+			o.Rough = true
+			o.Length = time.Second
+			o.script = func(s *sim) { stage(s, script.play) }
 			for o.Seed = range 20 {
 				o.Break = Nothing
 				if r := Run(o); len(r.Faults) > 0 {
@@ -62,7 +64,8 @@ type scene struct {
 
 func stage(s *sim, play func(scene)) {
 	s.busy++
-	k, dir := s.peers[0].kernel, directories[1]
+	k := s.peers[0].kernel
+	dir := directories[1]
 	c := scene{k, &client{sim: s, k: k}, &client{sim: s, k: s.peers[1].kernel}, place{dir, "a"}, place{dir, "b"}}
 	c.other.create(c.first)
 	c.other.create(c.second)
@@ -101,7 +104,8 @@ func (c scene) lateListing() {
 	dir := c.first.dir
 	c.permit(dir)
 	c.lock(c.dirs[dir], false)
-	asked, reply := c.stamp(), c.p.readdirplus(dir)
+	asked := c.stamp()
+	reply := c.p.readdirplus(dir)
 	c.p.freeze()
 	c.removeUnheard()
 	c.start(func() { c.here.stat(c.first) })
@@ -172,7 +176,8 @@ func (c scene) statAfterSnapshot() {
 
 // slowLookup looks up the first file, and calls meanwhile before the kernel gets the reply.
 func (c scene) slowLookup(meanwhile func(nameReply)) {
-	asked, r := c.stamp(), c.p.lookup(c.first.dir, c.first.name, along)
+	asked := c.stamp()
+	r := c.p.lookup(c.first.dir, c.first.name, along)
 	meanwhile(r)
 	c.get(r.ino, r.attr, asked)
 	c.names[c.first] = &dentry{ino: r.ino, version: r.version, until: c.p.clock() + r.valid, epoch: c.epoch}
@@ -206,7 +211,8 @@ func (c scene) knownBeforeCreated() {
 	c.other.unlink(former)
 	c.await(func() bool { return c.p.mount.Clean(coherence.Attr(did.ino)) })
 	c.p.count[did.ino]++
-	attr, until := c.p.fresh(did), c.p.keep(coherence.Entry(at.dir, at.name))
+	attr := c.p.fresh(did)
+	until := c.p.keep(coherence.Entry(at.dir, at.name))
 	free()
 	c.other.chmod(at)
 	c.get(did.ino, attr, stamp{})

@@ -7,7 +7,8 @@ type shortcut struct{ index, lease uint64 }
 
 // offerShortcut tells a proposer that the release of its change waits for no other mount.
 func (l *leader) offerShortcut() {
-	s, a := l.p.s, l.offer
+	s := l.p.s
+	a := l.offer
 	if !s.o.Shortcuts || a == nil {
 		return
 	}

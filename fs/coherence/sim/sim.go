@@ -173,7 +173,8 @@ func Run(o Options) Report {
 	if o.Appends {
 		s.world.nextIno++
 	}
-	s.world.dull, s.world.kept = o.Break == TrustMtime, o.Break == KeepOwn
+	s.world.dull = o.Break == TrustMtime
+	s.world.kept = o.Break == KeepOwn
 	s.floors.author = func(index uint64) int { return int(s.world.log[index-1].session) - 1 }
 	s.network = network{queue: newQueue(o.Seed), cut: map[way]bool{}, last: map[way]time.Duration{}}
 	s.trace = o.Trace

@@ -64,7 +64,9 @@ func TestSim(t *testing.T) {
 					o.Trace = func(line string) { t.Log(line) }
 				}
 				r := Run(o)
-				calls, shown, losses = calls+r.Calls, shown+r.Shown, losses+r.Losses
+				calls = calls + r.Calls
+				shown = shown + r.Shown
+				losses = losses + r.Losses
 				cached += r.Cached
 				long += r.Long
 				if len(r.Faults) > 0 {

@@ -168,7 +168,8 @@ func (w *world) apply(c *change) *applied {
 
 // change applies a change to the world.
 func (w *world) change(a *applied) {
-	c, index := a.change, a.did.Index
+	c := a.change
+	index := a.did.Index
 	here := coherence.Entry(c.dir, c.name)
 	old := w.at(here, index)
 	switch c.kind {

@@ -153,7 +153,8 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		if (!ok && len(bytes.TrimRight(b, "\x00")) > headLen) || (valid && endsInDamage(b, rs)) {
 			j.damaged = append(j.damaged, filepath.Base(path))
 		} else {
-			j.old, j.sessions[path] = append(j.old, path), s
+			j.old = append(j.old, path)
+			j.sessions[path] = s
 		}
 		if !ok {
 			continue
@@ -171,7 +172,8 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 			return nil, nil, err
 		}
 		if k := len(left); k > 0 && left[k-1].Session == s {
-			left[k-1].Records, left[k-1].Ended = append(left[k-1].Records, rs...), info.ModTime()
+			left[k-1].Records = append(left[k-1].Records, rs...)
+			left[k-1].Ended = info.ModTime()
 			left[k-1].Gaps = left[k-1].Gaps || gaps
 		} else {
 			left = append(left, Leftover{s, rs, info.ModTime(), gaps})
@@ -212,7 +214,8 @@ func parse(b []byte) (session, boot uint64, rs []Record, ok bool) {
 		binary.LittleEndian.Uint32(b[sum:]) != crc32.Checksum(b[:sum], castagnoli) {
 		return 0, 0, nil, false
 	}
-	session, boot = binary.LittleEndian.Uint64(b[5:]), binary.LittleEndian.Uint64(b[13:])
+	session = binary.LittleEndian.Uint64(b[5:])
+	boot = binary.LittleEndian.Uint64(b[13:])
 	for b = b[headLen:]; len(b) >= recordLen; {
 		n := int(binary.LittleEndian.Uint32(b))
 		if n > bodyMax+crypt.LocalExtra || len(b) < recordLen+n ||
@@ -297,7 +300,9 @@ func (j *Journal) Forget() error {
 			errs = append(errs, err)
 		}
 	}
-	j.old, j.valid, j.damaged = nil, nil, nil
+	j.old = nil
+	j.valid = nil
+	j.damaged = nil
 	return errors.Join(append(errs, j.moveUnsealed())...)
 }
 
@@ -464,7 +469,8 @@ func (j *Journal) Disable() {
 		f.f.Close()
 		disk.Remove(f.path)
 	}
-	j.files, j.size = nil, 0
+	j.files = nil
+	j.size = 0
 }
 
 // Live returns the number of live records.
@@ -497,7 +503,8 @@ func (j *Journal) Close() error {
 		errs = append(errs, disk.Remove(j.files[0].path), j.syncIfSealed(disk.Dir(j.dir)))
 	}
 	errs = append(errs, j.seal())
-	j.files, j.valid = nil, nil
+	j.files = nil
+	j.valid = nil
 	return errors.Join(errs...)
 }
 

@@ -46,7 +46,8 @@ func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, er
 				left = append(left, Leftover{Session: session})
 			}
 			l := &left[len(left)-1]
-			l.Records, l.Ended = append(l.Records, rs...), info.ModTime()
+			l.Records = append(l.Records, rs...)
+			l.Ended = info.ModTime()
 			l.Gaps = l.Gaps || damaged || (boot != closed && (j.boot == disk.UnknownBoot || boot != bootSum(j.boot)))
 		}
 		if damaged {

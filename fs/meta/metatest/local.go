@@ -35,7 +35,8 @@ func NewLocal(kvs kv.Store, o LocalOptions) (*Local, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, root := &Local{log}, meta.Format{Mode: 0o755, UID: o.UID, GID: o.GID, Time: meta.Time(o.Now().UnixNano())}
+	l := &Local{log}
+	root := meta.Format{Mode: 0o755, UID: o.UID, GID: o.GID, Time: meta.Time(o.Now().UnixNano())}
 	_, err = l.Apply(context.Background(), root)
 	return l, err
 }

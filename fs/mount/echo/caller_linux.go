@@ -142,7 +142,10 @@ func (c *Caller) launch(ctx context.Context) error {
 	_ = unix.SetNonblock(pair[0], true) // for deadlines; it cannot fail on a new socket
 	ours, theirs := os.NewFile(uintptr(pair[0]), "line"), os.NewFile(uintptr(pair[1]), "line")
 	cmd := exec.Command(c.Program[0], c.Program[1:]...)
-	cmd.Args[0], cmd.Dir, cmd.Stdin, cmd.Stdout = processName, "/", theirs, theirs
+	cmd.Args[0] = processName
+	cmd.Dir = "/"
+	cmd.Stdin = theirs
+	cmd.Stdout = theirs
 	cmd.Env = []string{"GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"} // each signal would cause an INTERRUPT
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	err = cmd.Start()

@@ -18,7 +18,8 @@ import (
 func Search(device string) (map[meta.Ino]bool, time.Duration) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	began, marks := threadTime(), map[meta.Ino]bool{}
+	began := threadTime()
+	marks := map[meta.Ino]bool{}
 	var major, minor uint64
 	if _, err := fmt.Sscanf(device, "%d:%d", &major, &minor); err != nil {
 		return nil, 0

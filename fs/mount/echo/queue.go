@@ -113,7 +113,8 @@ func (q *Queue) changeLocked(ino meta.Ino, typ meta.Type, index uint64, now time
 		e = &event{ino: ino, typ: typ}
 		q.appendLocked(e)
 	}
-	e.latest.index, e.latest.at = max(e.latest.index, index), now
+	e.latest.index = max(e.latest.index, index)
+	e.latest.at = now
 	clock.Wake(q.wake)
 	return &e.latest
 }
@@ -202,7 +203,8 @@ func (q *Queue) See(entry meta.Entry) (waits bool) {
 func (q *Queue) begin(lost bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.open, q.lost = true, lost
+	q.open = true
+	q.lost = lost
 }
 
 // waiting returns the events, and whether some were lost since its last call.

@@ -39,7 +39,8 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 }
 
 func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
-	q, entry := NewQueue(), meta.Entry{Dir: meta.Root, Name: "f"}
+	q := NewQueue()
+	entry := meta.Entry{Dir: meta.Root, Name: "f"}
 	expect := func(wantWaits, wantSeen bool) {
 		t.Helper()
 		if waits, seen := q.Has(entry); waits != wantWaits || seen != wantSeen {

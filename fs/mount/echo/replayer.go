@@ -103,7 +103,8 @@ func (r *Replayer) Run(ctx context.Context) error {
 // pass looks at each waiting event once.
 func (r *Replayer) pass(ctx context.Context) {
 	events, lost := r.Queue.waiting()
-	r.next, r.undecided = time.Time{}, map[meta.Ino]bool{}
+	r.next = time.Time{}
+	r.undecided = map[meta.Ino]bool{}
 	if lost {
 		r.gap = time.Now()
 	}
@@ -111,7 +112,8 @@ func (r *Replayer) pass(ctx context.Context) {
 		r.watches.search()
 	}
 	for chunk := range slices.Chunk(events, chunkSize) {
-		began, repeated := time.Now(), r.Counts.Repeated.Load()
+		began := time.Now()
+		repeated := r.Counts.Repeated.Load()
 		r.replayNames(ctx, r.due(chunk, true))
 		r.replayChanges(ctx, r.due(chunk, false))
 		if r.Counts.Repeated.Load() > repeated {

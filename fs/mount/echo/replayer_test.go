@@ -174,7 +174,8 @@ func TestSearchesKeepToTheirShare(t *testing.T) {
 			}
 			r.wait(100 * time.Millisecond)
 		}
-		used, share := time.Duration(r.searches-1)*r.searchCost, time.Since(began)/searchShare
+		used := time.Duration(r.searches-1) * r.searchCost
+		share := time.Since(began) / searchShare
 		if used < share || used > share+searchBurst {
 			t.Errorf("searches took %v, and their share is %v", used, share)
 		}

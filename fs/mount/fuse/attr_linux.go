@@ -42,7 +42,8 @@ func (r *raw) fillAttr(a *fuse.Attr, st *meta.Inode) {
 	a.Ctime, a.Ctimensec = split(st.Ctime)
 	a.Mode = formats[st.Type] | st.Mode&07777
 	a.Nlink = st.Nlink
-	a.Uid, a.Gid = r.ids.Users.Here(st.UID), r.ids.Groups.Here(st.GID)
+	a.Uid = r.ids.Users.Here(st.UID)
+	a.Gid = r.ids.Groups.Here(st.GID)
 	a.Rdev = st.Rdev
 	a.Blksize = ioSize
 	switch st.Type {
@@ -61,7 +62,8 @@ func (r *raw) fillAttr(a *fuse.Attr, st *meta.Inode) {
 func split(t meta.Time) (sec uint64, nsec uint32) {
 	s, ns := int64(t)/1e9, int64(t)%1e9
 	if ns < 0 {
-		s, ns = s-1, ns+1e9
+		s = s - 1
+		ns = ns + 1e9
 	}
 	return uint64(s), uint32(ns)
 }
@@ -160,11 +162,18 @@ func (r *raw) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 		return x
 	}
 	out.Mask = unix.STATX_BASIC_STATS | unix.STATX_BTIME
-	out.Blksize, out.Nlink, out.Uid, out.Gid, out.Mode = a.Blksize, a.Nlink, a.Uid, a.Gid, uint16(a.Mode)
-	out.Ino, out.Size, out.Blocks = a.Ino, a.Size, a.Blocks
+	out.Blksize = a.Blksize
+	out.Nlink = a.Nlink
+	out.Uid = a.Uid
+	out.Gid = a.Gid
+	out.Mode = uint16(a.Mode)
+	out.Ino = a.Ino
+	out.Size = a.Size
+	out.Blocks = a.Blocks
 	out.Statx.Atime, out.Statx.Btime, out.Statx.Ctime, out.Statx.Mtime =
 		stamp(st.Atime), stamp(st.Btime), stamp(st.Ctime), stamp(st.Mtime)
-	out.RdevMajor, out.RdevMinor = unix.Major(uint64(a.Rdev)), unix.Minor(uint64(a.Rdev))
+	out.RdevMajor = unix.Major(uint64(a.Rdev))
+	out.RdevMinor = unix.Minor(uint64(a.Rdev))
 }
 
 // modeOf converts the flags of open(2) to a vfs.Mode. It leaves out O_APPEND: each write carries that flag, because

@@ -95,7 +95,8 @@ func (r *raw) fill(
 	ctx *call, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.Listed) bool,
 ) fuse.Status {
-	dir, at := meta.Ino(in.NodeId), in.Offset
+	dir := meta.Ino(in.NodeId)
+	at := in.Offset
 	addDot := func(name string, ino meta.Ino, off uint64) bool {
 		return dot(fuse.DirEntry{Name: name, Ino: r.fs.Shown(ctx, ino), Mode: formats[meta.Dir], Off: off})
 	}

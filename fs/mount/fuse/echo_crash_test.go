@@ -73,7 +73,8 @@ func TestEchoChangesNothingWhenItsDaemonEnds(t *testing.T) {
 }
 
 func endAtEachRequest(t *testing.T, call int) {
-	h, life := holder.New(time.Hour, slog.Default()), echoLife{Point: t.TempDir(), Call: call}
+	h := holder.New(time.Hour, slog.Default())
+	life := echoLife{Point: t.TempDir(), Call: call}
 	defer mount.Detach(life.Point, true)
 	defer h.Drop()
 	for _, round := range []echoLife{{End: killedBefore, At: 1}, {End: killedAfter}, {End: killedAfter, On: true},
@@ -113,7 +114,8 @@ func (l *echoLife) run(t *testing.T, h *holder.Holder) string {
 // live is the daemon. All daemons build the same drive.
 func (l echoLife) live(r *echoRig) {
 	c := echoCalls[l.Call]
-	step, redo := r.step(c.call, c.from, c.to), r.undo()
+	step := r.step(c.call, c.from, c.to)
+	redo := r.undo()
 	check := r.unchanged()
 	r.mount(l.Point, Options{Holder: holder.Dial()})
 	if r.Ledger().Inherited() != (l.Orphan != 0) {
@@ -148,7 +150,9 @@ func (l echoLife) live(r *echoRig) {
 }
 
 func (l echoLife) endWithin(r *echoRig, step echo.Step) {
-	check, reached, reply := r.unchanged(), make(chan struct{}), make(chan struct{})
+	check := r.unchanged()
+	reached := make(chan struct{})
+	reply := make(chan struct{})
 	var requests, held atomic.Int32
 	r.setHook(func(x *exchange) []byte {
 		if as[fuse.InHeader](x).Pid == r.thread.Load() && !closes(x.request) && requests.Add(1) == l.At {

@@ -40,7 +40,8 @@ func (s *Server) intercept(x *exchange) (reply []byte) {
 	if !s.caller.Threads.Has(h.Pid) || harmless(x) {
 		return nil
 	}
-	body, err := []byte(nil), error(unix.EAGAIN)
+	body := []byte(nil)
+	err := error(unix.EAGAIN)
 	if t := s.caller.TurnOf(h.Pid); t != nil {
 		ctx := &call{raw: s.raw, requester: requester{h.Pid, time.Now()}}
 		defer ctx.release()
@@ -52,7 +53,8 @@ func (s *Server) intercept(x *exchange) (reply []byte) {
 	}
 	out := fuse.OutHeader{Unique: h.Unique}
 	if err != nil {
-		body, out.Status = nil, -int32(keepingNames(h.Opcode))
+		body = nil
+		out.Status = -int32(keepingNames(h.Opcode))
 	}
 	out.Length = uint32(outHeaderBytes + len(body))
 	return append(bytesOf(&out), body...)
@@ -95,7 +97,8 @@ type replay struct {
 // answer returns the body of the reply. It fails for each request that is not the next one of the step.
 func (r replay) answer(x *exchange) ([]byte, error) {
 	h := as[fuse.InHeader](x)
-	node, op := meta.Ino(h.NodeId), h.Opcode
+	node := meta.Ino(h.NodeId)
+	op := h.Opcode
 	switch {
 	case op == opLookup && !r.Agreed:
 		return r.walk(h, entryOf(x))
@@ -248,7 +251,8 @@ func (r replay) ghost() []byte {
 	if r.Dir {
 		out.Mode = unix.S_IFDIR | 0o700
 	}
-	out.Uid, out.Gid = uint32(os.Geteuid()), uint32(os.Getegid())
+	out.Uid = uint32(os.Geteuid())
+	out.Gid = uint32(os.Getegid())
 	out.SetAttrTimeout(time.Hour)
 	return bytesOf(&out)
 }

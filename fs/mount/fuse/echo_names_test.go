@@ -52,7 +52,8 @@ func (r *echoRig) hide(f *os.File) func() *os.File {
 func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	r := echoing(t, Options{})
 	r.queue("d/dir")
-	expect, place := r.watch(r.path("d"), r.path("d/dir")), r.hide(r.open("d/dir", unix.O_PATH))
+	expect := r.watch(r.path("d"), r.path("d/dir"))
+	place := r.hide(r.open("d/dir", unix.O_PATH))
 	shell := exec.CommandContext(t.Context(), "sh", "-c", `cd "$0"; echo; exec sleep 600`, r.path("d/dir"))
 	entered, err := shell.StdoutPipe()
 	r.must(err, shell.Start())
@@ -116,7 +117,8 @@ func TestEchoTakesNoPathFromAProgramThatEnters(t *testing.T) {
 
 // Rule 7.
 func TestEchoClosesExecutableFilesThatAreNoPrograms(t *testing.T) {
-	r, zip := echoing(t, Options{}), "PK\x03\x04"+string(make([]byte, 26))
+	r := echoing(t, Options{})
+	zip := "PK\x03\x04" + string(make([]byte, 26))
 	r.must(r.remote.Chmod("d/file", 0o755))
 	for head, want := range map[string]error{
 		"ID3\x04": nil, "%PDF-1.7": nil, "\x00\x00\x00\x20ftypM4A ": nil, zip + "mimetype": nil,
@@ -146,7 +148,8 @@ func (c cutOff) Read(ctx context.Context, o coherence.Object, fn func(meta.View)
 // Rule 8.
 func TestEchoThatWaitsBlocksNoReload(t *testing.T) {
 	mounttest.NeedFUSE(t)
-	r, cut := newEchoRig(t), new(atomic.Bool)
+	r := newEchoRig(t)
+	cut := new(atomic.Bool)
 	d := r.drive
 	d.FS = d.BareOn(d.Meta, d.Blocks, cutOff{coherencetest.SingleMount{Store: d.Meta}, cut}, vfs.Options{})
 	r.mount(t.TempDir(), Options{})

@@ -148,7 +148,9 @@ func (r *echoRig) step(call echo.Call, from, to string) echo.Step {
 	}
 	if to != "" {
 		n := r.inode(to)
-		s.To, s.Ino, s.DataGen = place(to), n.Ino, n.DataGen
+		s.To = place(to)
+		s.Ino = n.Ino
+		s.DataGen = n.DataGen
 	}
 	return s
 }
@@ -221,7 +223,8 @@ func (r *echoRig) watch(paths ...string) (expect func(events string)) {
 		b := make([]byte, 64<<10)
 		n, _ := unix.Read(fd, b)
 		for b = b[:max(n, 0)]; len(b) > 0; {
-			mask, end := binary.NativeEndian.Uint32(b[4:]), unix.SizeofInotifyEvent+binary.NativeEndian.Uint32(b[12:])
+			mask := binary.NativeEndian.Uint32(b[4:])
+			end := unix.SizeofInotifyEvent + binary.NativeEndian.Uint32(b[12:])
 			name := string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00"))
 			b = b[end:]
 			if mask&unix.IN_ISDIR != 0 {

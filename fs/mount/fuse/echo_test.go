@@ -67,7 +67,8 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 	fd := int(r.open("d/own", os.O_RDWR).Fd())
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	self, failure := uint32(unix.Gettid()), func(_ int, err error) error { return err }
+	self := uint32(unix.Gettid())
+	failure := func(_ int, err error) error { return err }
 	try := func() {
 		defer r.unchanged()()
 		defer r.hook.Store(nil)
@@ -261,7 +262,8 @@ func TestEchoNeverBlocksTheStartOfAProgram(t *testing.T) {
 
 func TestEchoLeavesCachedPagesAlone(t *testing.T) {
 	r := echoing(t, Options{})
-	f, got := r.open("d/file", os.O_RDONLY), make([]byte, 5)
+	f := r.open("d/file", os.O_RDONLY)
+	got := make([]byte, 5)
 	_, err := f.ReadAt(got, 0)
 	r.setHook(func(x *exchange) []byte {
 		if as[fuse.InHeader](x).Opcode == opRead {
@@ -342,7 +344,8 @@ func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
 
 func TestEchoProcessLastsAndIsReplaced(t *testing.T) {
 	r := echoing(t, Options{})
-	first, long := r.thread.Load(), echo.Step{Call: echo.Touch, To: echo.Place{Path: strings.Repeat("n", 1<<20)}}
+	first := r.thread.Load()
+	long := echo.Step{Call: echo.Touch, To: echo.Place{Path: strings.Repeat("n", 1<<20)}}
 	for range 8 { // enough garbage for several collections
 		r.refused(r.Repeat(t.Context(), long), unix.ENAMETOOLONG)
 	}

@@ -87,12 +87,14 @@ func (x *exchange) read(device int, l *ledger.Ledger) error {
 		n, err = readThrough(device, inbox, b[:])
 	}
 	if err == nil && (closes(b[:]) || writesPages(b[:]) || unlocks(b[:])) {
-		x.ledger, x.loan = l, loan
+		x.ledger = l
+		x.loan = loan
 	} else {
 		l.Return(loan)
 	}
 	if err == nil && n > smallBytes {
-		x.request, x.large = b[:n], b
+		x.request = b[:n]
+		x.large = b
 		return nil
 	}
 	if err == nil {
@@ -126,9 +128,11 @@ func (x *exchange) origin() origin {
 	case opCreate, opMknod, opMkdir, opSymlink, opLink, opUnlink, opRmdir, opRename, opRename2:
 		locks = h.NodeId
 	case opRead:
-		size, flags = as[fuse.ReadIn](x).Size, as[fuse.ReadIn](x).Flags
+		size = as[fuse.ReadIn](x).Size
+		flags = as[fuse.ReadIn](x).Flags
 	case opWrite:
-		size, flags = as[fuse.WriteIn](x).Size, as[fuse.WriteIn](x).Flags
+		size = as[fuse.WriteIn](x).Size
+		flags = as[fuse.WriteIn](x).Flags
 	}
 	// The kernel may send several large or direct transfers of one thread at once. All programs outside the daemon's
 	// process namespace have the number 0.

@@ -52,7 +52,8 @@ func (r *raw) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.S
 	m.PID = in.Pid
 	if r.mapsDirect {
 		ago := r.refs.changedAgo(meta.Ino(in.NodeId))
-		m.RecentlyChanged, m.Changing = ago < busyFor, ago < changingFor
+		m.RecentlyChanged = ago < busyFor
+		m.Changing = ago < changingFor
 	}
 	o, err := r.fs.Open(ctx, meta.Ino(in.NodeId), m)
 	if err != nil {
@@ -116,7 +117,8 @@ func (r *raw) pastEnd(in *fuse.ReadIn) bool {
 func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint32, _ fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	off, write := int64(in.Offset), r.fs.Write
+	off := int64(in.Offset)
+	write := r.fs.Write
 	appends := in.Flags&syscall.O_APPEND != 0
 	direct := in.WriteFlags&fuse.WRITE_LOCKOWNER != 0 // the kernel names no owner for a transfer of cached pages
 	switch {
@@ -143,7 +145,8 @@ func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint
 
 // dropRange is a refill.Drop for the request's file.
 func (c *call) dropRange(off, bytes int64) <-chan struct{} {
-	begun, done := make(chan struct{}), make(chan struct{})
+	begun := make(chan struct{})
+	done := make(chan struct{})
 	c.raw.forgetting.Go(func() {
 		defer close(done)
 		close(begun)

@@ -56,7 +56,9 @@ func (s *Server) entrust(t ledger.Terms, ended *ledger.Ledger) error {
 }
 
 func (s *Server) useLedger(l *ledger.Ledger) {
-	s.raw.ledger, s.raw.refs.ledger, s.loop.ledger = l, l, l
+	s.raw.ledger = l
+	s.raw.refs.ledger = l
+	s.loop.ledger = l
 	s.caller.Threads.Use(l)
 	s.raw.moves.last.Store(l.FirstNumber())
 }
@@ -182,7 +184,8 @@ func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 	if r.gates != nil {
 		defer r.gates.InheritListings(vfs.OpenDirs(r.ledger))
 	}
-	dropped, all := make(chan struct{}), s.Remembered()
+	dropped := make(chan struct{})
+	all := s.Remembered()
 	background.Go(func() {
 		s.dropPages(ctx, open, dropWorkers)
 		close(dropped)

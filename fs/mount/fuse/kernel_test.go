@@ -451,7 +451,8 @@ func TestRenameThatAnotherMountHasDone(t *testing.T) {
 // A file that others have renamed can be renamed again at once, repeatedly. It keeps its inode number.
 func TestRenameAfterRenamesByOthers(t *testing.T) {
 	s, other := cached(t, Options{})
-	tree, at := fstest.Paths(other), func(name string) string { return filepath.Join(s.Point(), name) }
+	tree := fstest.Paths(other)
+	at := func(name string) string { return filepath.Join(s.Point(), name) }
 	if err := tree.Mkdir("dir"); err != nil {
 		t.Fatal(err)
 	}
@@ -524,7 +525,8 @@ func TestReadAfterAppendsByOthers(t *testing.T) {
 // A rename finds its path through directories that others have just renamed.
 func TestRenameBelowRenamedDirectories(t *testing.T) {
 	s, other := cached(t, Options{})
-	tree, at := fstest.Paths(other), func(name string) string { return filepath.Join(s.Point(), name) }
+	tree := fstest.Paths(other)
+	at := func(name string) string { return filepath.Join(s.Point(), name) }
 	if err := tree.Mkdir("d"); err != nil {
 		t.Fatal(err)
 	}
@@ -547,7 +549,8 @@ func TestRenameBelowRenamedDirectories(t *testing.T) {
 // A rename between two names of one file does nothing, even if others have just created one of the names.
 func TestRenameBetweenLinksDoesNothing(t *testing.T) {
 	s, other := cached(t, Options{})
-	tree, at := fstest.Paths(other), func(name string) string { return filepath.Join(s.Point(), name) }
+	tree := fstest.Paths(other)
+	at := func(name string) string { return filepath.Join(s.Point(), name) }
 	ino := writeFile(t, other, "a", "x")
 	if err := errors.Join(tree.Link("a", "b"), tree.Rename("b", "c")); err != nil {
 		t.Fatal(err)

@@ -119,7 +119,8 @@ func (l *listing) sent(e fuse.DirEntry) {
 	if l.bytes < 0 {
 		return
 	}
-	page, size := os.Getpagesize(), (direntBytes+len(e.Name)+7)&^7
+	page := os.Getpagesize()
+	size := (direntBytes + len(e.Name) + 7) &^ 7
 	if left := page - l.bytes%page; size > left {
 		l.bytes += left
 	}

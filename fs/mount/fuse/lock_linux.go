@@ -74,7 +74,8 @@ func (r *raw) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
 func (r *raw) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	interrupt, ended := make(chan struct{}), ctx.Done()
+	interrupt := make(chan struct{})
+	ended := ctx.Done()
 	go func() {
 		defer close(interrupt)
 		select {

@@ -176,7 +176,9 @@ func (p *program) queue(d *fstest.Drive, name, line string) {
 func TestLocksOfPrograms(t *testing.T) {
 	s, d := mountedWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(hears{d}) })
 	three := func(t *testing.T, name string) (a, b, c *program) {
-		a, b, c = start(t, s.Point()), start(t, s.Point()), start(t, s.Point())
+		a = start(t, s.Point())
+		b = start(t, s.Point())
+		c = start(t, s.Point())
 		for _, p := range []*program{a, b, c} {
 			p.do("ok", "open f %s rw", name)
 		}

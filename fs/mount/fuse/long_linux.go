@@ -27,7 +27,8 @@ var _ coherence.Pruner = (*Server)(nil)
 func (s *Server) UseLongNames(names coherence.LongNames) *coherence.Marks {
 	r := s.raw
 	if s.Guard() != nil && r.events == nil && mount.Device(s.dup).CanPrune() {
-		r.long, r.refs.marks.Record = names, s.recordMark
+		r.long = names
+		r.refs.marks.Record = s.recordMark
 	}
 	return &r.refs.marks
 }
@@ -151,7 +152,8 @@ func (s *Server) endLongNames() error {
 // awaitLongNames returns when the kernel has no long name of the last daemon. If the names could not be expired, it
 // prunes their files. The ledger has no names, so for a file in use it can only wait.
 func (s *Server) awaitLongNames(ctx context.Context) {
-	l, end := s.raw.ledger, time.Now().Add(coherence.MarkLasts)
+	l := s.raw.ledger
+	end := time.Now().Add(coherence.MarkLasts)
 	for record, e := range l.All(ledger.Mark) {
 		for !s.namesExpired && !s.forgets(meta.Ino(e.Ino)) && time.Now().Before(end) {
 			if !clock.Sleep(ctx, dropWait) {

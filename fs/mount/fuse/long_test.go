@@ -181,7 +181,8 @@ func (m *longMount) list() {
 }
 
 func TestOnlyQuietFilesGetLongNames(t *testing.T) {
-	m, ctx := mountLong(t, Options{}), t.Context()
+	m := mountLong(t, Options{})
+	ctx := t.Context()
 	writeFile(t, m.other, "young", "x")
 	linked, err := m.other.Link(ctx, writeFile(t, m.other, "first", "x"), meta.Root, "linked", nil)
 	m.must(err)

@@ -90,7 +90,8 @@ func (l *loop) work() {
 			_ = x.refuse(l.device) // it fails if the connection has ended, and then so does the next read
 			continue
 		}
-		from, opcode := x.origin(), as[fuse.InHeader](x).Opcode
+		from := x.origin()
+		opcode := as[fuse.InHeader](x).Opcode
 		l.start(l.readers.received(from))
 		began := time.Now()
 		if err := l.answer(x); err != nil {

@@ -57,7 +57,8 @@ func (s *Server) Moved(ino meta.Ino) {
 	}
 	switch {
 	case ino == 0 || len(m.of) >= movesMax:
-		m.all, m.of = m.until, nil
+		m.all = m.until
+		m.of = nil
 	case m.of == nil:
 		m.of = map[meta.Ino]time.Time{ino: m.until}
 	default:

@@ -49,7 +49,10 @@ func (m *parentModel) step(thread uint32, change bool, pause func()) {
 	if !change {
 		if !m.times {
 			m.getattr(thread, pause)
-		} else if m.checks++; m.shown < m.answered {
+			return
+		}
+		m.checks++
+		if m.shown < m.answered {
 			m.stale = true
 		}
 		return
@@ -73,7 +76,9 @@ func (m *parentModel) step(thread uint32, change bool, pause func()) {
 		m.skips++
 	}
 	pause()
-	m.times, m.answered, m.locked = false, m.state, false
+	m.times = false
+	m.answered = m.state
+	m.locked = false
 }
 
 // play runs the threads in a random order.
@@ -115,7 +120,8 @@ func TestParentWithoutNotifyShowsNoOldTimes(t *testing.T) {
 			if threads == 1 && m.skips != m.state {
 				t.Fatalf("seed %d: a single thread needed %d notifies", seed, m.state-m.skips)
 			}
-			skips, checks = skips+m.skips, checks+m.checks
+			skips = skips + m.skips
+			checks = checks + m.checks
 		}
 		if skips == 0 || checks == 0 {
 			t.Errorf("%d threads: %d changes without a notify, %d answers from the cache", threads, skips, checks)

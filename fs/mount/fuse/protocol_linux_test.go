@@ -19,7 +19,8 @@ func TestOnlyTheProtocolMustStayForAMount(t *testing.T) {
 		in.Opcode, in.Length = opInit, uint32(len(bytesOf(&in)))
 		var s Server
 		s.o.setDefaults()
-		o, reply := s.options(), make([]byte, smallBytes)
+		o := s.options()
+		reply := make([]byte, smallBytes)
 		change(o)
 		server := fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), o)
 		n, _ := server.HandleRequest([][]byte{bytesOf(&in)}, [][]byte{reply})

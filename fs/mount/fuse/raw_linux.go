@@ -124,7 +124,8 @@ func (r *raw) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *re
 	if name == "." || name == ".." {
 		return r.lookupDot(ctx, dir, name, out)
 	}
-	at, changes := meta.Entry{Dir: dir, Name: name}, r.nameChanges()
+	at := meta.Entry{Dir: dir, Name: name}
+	changes := r.nameChanges()
 	e, err := r.lookupName(ctx, at)
 	if err != nil {
 		return r.lookupStatus(name, err)
@@ -146,7 +147,8 @@ func (r *raw) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *re
 
 // lookupDot serves NFS export, which looks up "." and ".." by inode number.
 func (r *raw) lookupDot(ctx *call, dir meta.Ino, name string, out *fuse.EntryOut) fuse.Status {
-	ino, err := dir, error(nil)
+	ino := dir
+	err := error(nil)
 	if name == ".." {
 		if ino, err = r.fs.Parent(ctx, dir); err != nil {
 			return r.status(err)
@@ -282,7 +284,8 @@ func (r *raw) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Statu
 func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	from, to := meta.Entry{Dir: ctx.node, Name: oldName}, meta.Entry{Dir: meta.Ino(in.Newdir), Name: newName}
+	from := meta.Entry{Dir: ctx.node, Name: oldName}
+	to := meta.Entry{Dir: meta.Ino(in.Newdir), Name: newName}
 	defer r.changing(from, to)()
 	var err error
 	switch {

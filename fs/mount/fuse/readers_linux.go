@@ -203,7 +203,8 @@ func (r *readers) polled(found bool) {
 	if found {
 		r.nextPause = r.nextPause * 7 / 8
 	} else {
-		r.pause, r.nextPause = r.nextPause, min(2*r.nextPause+1, pauseMax)
+		r.pause = r.nextPause
+		r.nextPause = min(2*r.nextPause+1, pauseMax)
 	}
 }
 

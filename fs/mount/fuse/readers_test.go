@@ -28,7 +28,8 @@ func (c *crew) start(another, check bool) {
 }
 
 func (c *crew) request(from origin) {
-	c.idle, c.busy = c.idle-1, c.busy+1
+	c.idle = c.idle - 1
+	c.busy = c.busy + 1
 	c.start(c.received(from))
 }
 
@@ -188,7 +189,8 @@ func TestVainPollsBecomeRare(t *testing.T) {
 func TestSomebodyAlwaysReads(t *testing.T) {
 	for seed := range testenv.Seeds(t, 500) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		w, rare := newCrew(1+rng.IntN(20)), 2+rng.IntN(60)
+		w := newCrew(1 + rng.IntN(20))
+		rare := 2 + rng.IntN(60)
 		for range rng.IntN(300) {
 			switch odd := rng.IntN(rare) == 0; {
 			case rng.IntN(10) == 0:

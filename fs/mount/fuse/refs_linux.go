@@ -151,7 +151,8 @@ func (r *refs) changed(ino meta.Ino) {
 		c.change = &change{}
 		s.counts[ino] = c
 	}
-	c.change.at, c.change.refused = time.Now(), 0
+	c.change.at = time.Now()
+	c.change.refused = 0
 	c.change.notifyBegins()
 	r.oldSizes.add(ino)
 }

@@ -51,7 +51,9 @@ func (z *resize) notifyBegins() { z.phase = notifying }
 
 func (z *resize) notifyEnded(now time.Time) {
 	if z.phase != settled {
-		z.phase, z.last, z.since = notified, requester{}, now
+		z.phase = notified
+		z.last = requester{}
+		z.since = now
 	}
 }
 

@@ -31,7 +31,8 @@ func TestSizeSettles(t *testing.T) {
 		}
 		z.notifyEnded(zero)
 		for i, r := range requests {
-			now, last := zero.Add(r.at), i == len(requests)-1
+			now := zero.Add(r.at)
+			last := i == len(requests)-1
 			if cached := z.reply(requester{r.thread, now}, now); cached != last {
 				t.Errorf("%s: reply %d is cached: %v", name, i, cached)
 			}

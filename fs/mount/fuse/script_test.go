@@ -270,7 +270,8 @@ func readACL(text string) (a acl.ACL) {
 		f := strings.Split(part, ":")
 		e := acl.Entry{Tag: tags[f[0]][0], ID: acl.NoID}
 		if f[1] != "" {
-			e.Tag, e.ID = tags[f[0]][1], uint32(number(f[1]))
+			e.Tag = tags[f[0]][1]
+			e.ID = uint32(number(f[1]))
 		}
 		for i, c := range f[2] {
 			if c != '-' {
@@ -289,7 +290,8 @@ func textOf(a acl.ACL) string {
 			if e.Tag != t[0] && e.Tag != t[1] {
 				continue
 			}
-			id, perm := "", []byte("rwx")
+			id := ""
+			perm := []byte("rwx")
 			if e.ID != acl.NoID {
 				id = fmt.Sprint(e.ID)
 			}

@@ -65,7 +65,8 @@ var (
 func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server, err error) {
 	o.setDefaults()
 	last := findPredecessor(point, o)
-	s, waited := last.takeOver(point, fs, o), last.waited
+	s := last.takeOver(point, fs, o)
+	waited := last.waited
 	if s == nil {
 		defer last.close()
 		waited = 0
@@ -122,9 +123,14 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
 	s := &Server{point: point, o: o, raw: newRaw(fs), dup: device, file: os.NewFile(uintptr(device), "/dev/fuse")}
 	s.notifier.device, _ = s.file.SyscallConn() // fails only for a nil file
-	s.raw.ids, s.raw.oldFiles, s.raw.squashes = o.IDs, o.OldFiles, o.Squash
-	s.caller.Point, s.caller.Program, s.caller.Threads.Disconnected = point, o.Echo, s.ended
-	s.raw.notifier, s.raw.forgetName = &s.notifier, s.InvalEntry
+	s.raw.ids = o.IDs
+	s.raw.oldFiles = o.OldFiles
+	s.raw.squashes = o.Squash
+	s.caller.Point = point
+	s.caller.Program = o.Echo
+	s.caller.Threads.Disconnected = s.ended
+	s.raw.notifier = &s.notifier
+	s.raw.forgetName = s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
 	s.kernel = mount.Device(device)
 	if o.link != nil {
@@ -235,7 +241,8 @@ func (s *Server) beginGuard(ctx context.Context) {
 	if err := g.Begin(ctx); err != nil {
 		s.o.Log.Warn("the mount has no guard yet; trying again", "mount", s.point, "err", err)
 	}
-	s.guard, s.raw.listed = g, g.Listed()
+	s.guard = g
+	s.raw.listed = g.Listed()
 }
 
 // Use sets the file system that answers requests.

@@ -26,7 +26,8 @@ func (r *raw) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	case in.Offset > 1<<63-1 || in.Length > 1<<63-1:
 		return fuse.Status(unix.EFBIG)
 	}
-	off, bytes := int64(in.Offset), int64(in.Length)
+	off := int64(in.Offset)
+	bytes := int64(in.Length)
 	if what != vfs.Allocate {
 		ctx.dropSplitPages(off, off+bytes)
 	}

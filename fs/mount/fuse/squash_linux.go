@@ -55,7 +55,10 @@ func (s *squash) check(h *fuse.InHeader) *request {
 	}
 	r := &request{fs: s.fs, ctx: &call{raw: s.raw, requester: requester{thread: h.Pid}}}
 	if h.Uid == 0 {
-		h.Uid, h.Gid, r.read = nobody, nobody, true // root could have chosen any group
+		// root could have chosen any group
+		h.Uid = nobody
+		h.Gid = nobody
+		r.read = true
 	}
 	if h.Gid == 0 {
 		h.Gid = nobody
@@ -351,7 +354,8 @@ func (r *request) set(in *fuse.SetAttrIn) fuse.Status {
 	if _, open := in.GetFh(); in.Valid&fuse.FATTR_SIZE != 0 && !open && !f.May(r.who, mayWrite) {
 		return fuse.EACCES
 	}
-	uid, gid := r.ctx.raw.ids.Users.Drive(in.Uid), r.ctx.raw.ids.Groups.Drive(in.Gid)
+	uid := r.ctx.raw.ids.Users.Drive(in.Uid)
+	gid := r.ctx.raw.ids.Groups.Drive(in.Gid)
 	const now = fuse.FATTR_ATIME_NOW | fuse.FATTR_MTIME_NOW
 	switch {
 	case in.Valid&fuse.FATTR_UID != 0 && (!owner || uid != i.UID),

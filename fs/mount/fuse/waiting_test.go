@@ -30,7 +30,8 @@ func lockers(t *testing.T, s *Server, n int) (holder int, ended chan error) {
 		t.Cleanup(func() { unix.Close(fd) })
 		return fd
 	}
-	holder, ended = open(), make(chan error, n)
+	holder = open()
+	ended = make(chan error, n)
 	if err := unix.Flock(holder, unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}

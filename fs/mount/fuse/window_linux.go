@@ -24,7 +24,8 @@ func (w *window) begin(device string, usual int) error {
 	defer w.mu.Unlock()
 	err := mount.Readahead(device, usual)
 	if err == nil {
-		w.device, w.usual = device, usual
+		w.device = device
+		w.usual = usual
 	}
 	return err
 }

@@ -46,7 +46,8 @@ func fakeDevice(t *testing.T) (guards int, read func(within time.Duration) bool)
 	t.Cleanup(func() { unix.Close(pair[1]) })
 	return pair[0], func(within time.Duration) bool {
 		end := time.Now().Add(within)
-		n, err := 0, error(unix.EINTR)
+		n := 0
+		err := error(unix.EINTR)
 		for err == unix.EINTR { // by a signal of Go's scheduler
 			ts := unix.NsecToTimespec(int64(max(0, time.Until(end))))
 			n, err = unix.Ppoll([]unix.PollFd{{Fd: int32(pair[1]), Events: unix.POLLIN}}, &ts, nil)

@@ -146,7 +146,8 @@ func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
 			t.Fatalf("the guard wrote %v, %v", msg[:n], err)
 		}
 	}
-	ino, off := binary.NativeEndian.Uint64(msg[16:]), int64(binary.NativeEndian.Uint64(msg[24:]))
+	ino := binary.NativeEndian.Uint64(msg[16:])
+	off := int64(binary.NativeEndian.Uint64(msg[24:]))
 	if ino != open || off >= 0 {
 		t.Errorf("inode %d from offset %d", ino, off)
 	}

@@ -57,7 +57,8 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 		if h.daemon == nil && cmd.ProcessState != nil && cmd.ProcessState.Exited() { // an older version
 			h.dropLocked()
 		}
-		h.daemon, h.taken = nil, false
+		h.daemon = nil
+		h.taken = false
 		h.awaitDaemonLocked()
 	}
 }
@@ -82,7 +83,9 @@ func (h *Holder) answer(l *line, m message) {
 	case askHello:
 		h.daemon = l
 	case askTake:
-		reply.mount, reply.Waited, h.taken = h.mount, time.Since(h.unserved), true
+		reply.mount = h.mount
+		reply.Waited = time.Since(h.unserved)
+		h.taken = true
 	case askEnded:
 		reply.mount = h.ended
 	case askDrop:
@@ -90,7 +93,8 @@ func (h *Holder) answer(l *line, m message) {
 	case askHold:
 		h.dropLocked()
 		h.ended.Close()
-		h.mount, h.ended = m.mount, nil
+		h.mount = m.mount
+		h.ended = nil
 	case askServing:
 		h.unserved = time.Time{}
 	default:
@@ -133,7 +137,8 @@ func (h *Holder) dropLocked() {
 		h.ended = &Mount{Ledger: m.Ledger, Below: m.Below}
 		h.dropped = true
 	}
-	h.mount, h.unserved = nil, time.Time{}
+	h.mount = nil
+	h.unserved = time.Time{}
 }
 
 // Dropped reports whether any mount has ended in the hands of this Holder.

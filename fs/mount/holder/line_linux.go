@@ -74,7 +74,8 @@ func newLine(socket int) (*line, error) {
 // run passes the requests of the other side to answer, until that side ends. answer must see to a reply.
 func (l *line) run(answer func(message)) {
 	defer close(l.replies)
-	text, rights := make([]byte, 16<<10), make([]byte, unix.CmsgSpace(3*4))
+	text := make([]byte, 16<<10)
+	rights := make([]byte, unix.CmsgSpace(3*4))
 	for {
 		var m message
 		n, k, _, _, err := l.conn.ReadMsgUnix(text, rights)
@@ -116,7 +117,8 @@ func mountIn(rights []byte, ended bool) *Mount {
 func (l *line) send(m message) {
 	var rights []byte
 	if m.mount != nil {
-		rights, m.Ended = unix.UnixRights(m.mount.Descriptors()...), m.mount.Device == 0
+		rights = unix.UnixRights(m.mount.Descriptors()...)
+		m.Ended = m.mount.Device == 0
 	}
 	text, err := json.Marshal(m)
 	if err == nil {

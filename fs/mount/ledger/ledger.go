@@ -247,7 +247,9 @@ func (l *Ledger) Add(e Entry) *Record {
 		l.Void()
 		return nil
 	}
-	r.ino, r.id, r.end = e.Ino, e.ID, e.End
+	r.ino = e.Ino
+	r.id = e.ID
+	r.end = e.End
 	r.count.Store(e.Count)
 	r.head.Store(uint64(e.PID)<<32 | uint64(e.Kind)<<16 | uint64(e.Flags))
 	return r

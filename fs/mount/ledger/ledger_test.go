@@ -10,8 +10,10 @@ import (
 // Each daemon finds exactly the records that the last one has left, and uses the free ones again.
 func TestRecordsOutliveTheirDaemon(t *testing.T) {
 	const room = 50
-	rng, memory := testenv.PCG(t, 1, 1), make([]byte, Bytes(room))
-	l, want := New(memory, Terms{Sum: [32]byte{7}}), map[*Record]Entry{}
+	rng := testenv.PCG(t, 1, 1)
+	memory := make([]byte, Bytes(room))
+	l := New(memory, Terms{Sum: [32]byte{7}})
+	want := map[*Record]Entry{}
 	for range 100 {
 		for r, e := range l.All(Lock) {
 			e.Count = rng.Uint64()
@@ -43,7 +45,8 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 }
 
 func TestInboxesAreLentOnce(t *testing.T) {
-	l, loans := New(make([]byte, Bytes(1)), Terms{}), map[*Inbox]uint64{}
+	l := New(make([]byte, Bytes(1)), Terms{})
+	loans := map[*Inbox]uint64{}
 	for inbox, loan := l.Borrow(); inbox != nil; inbox, loan = l.Borrow() {
 		loans[inbox] = loan
 	}

@@ -61,7 +61,8 @@ func (l *Ledger) Append(s *Spool, ino uint64, p []byte) bool {
 		r := s.parts[len(s.parts)-1]
 		n := copy(l.chunkOf(r)[at:], p)
 		r.SetCount(uint64(at + n))
-		s.bytes, p = s.bytes+n, p[n:]
+		s.bytes = s.bytes + n
+		p = p[n:]
 	}
 	return true
 }
@@ -87,7 +88,8 @@ func (l *Ledger) Clear(s *Spool) {
 	defer l.mu.Unlock()
 	for _, r := range slices.Backward(s.parts) {
 		r.head.Store(0)
-		l.free, l.freeChunks = append(l.free, r), append(l.freeChunks, r.end)
+		l.free = append(l.free, r)
+		l.freeChunks = append(l.freeChunks, r.end)
 	}
 	*s = Spool{parts: s.parts[:0]}
 }

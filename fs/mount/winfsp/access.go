@@ -158,7 +158,8 @@ func (t *tree) setFlags(path string, flags meta.Flags) error {
 	s := meta.SetAttr{Mask: meta.SetFlags, Flags: flags, Time: now()}
 	if st := &a.Inode; t.windows && protected(st) {
 		if flags&meta.ReadOnly == 0 {
-			s.Mask, s.Mode = s.Mask|meta.SetMode, st.Mode|ownerWrites
+			s.Mask = s.Mask | meta.SetMode
+			s.Mode = st.Mode | ownerWrites
 		} else if st.Flags&meta.ReadOnly == 0 {
 			s.Flags &^= meta.ReadOnly // the mode says so already, and a chmod elsewhere must end it
 		}

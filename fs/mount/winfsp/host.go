@@ -233,7 +233,9 @@ func (h *host) Create(path string, flags int, mode uint32) (int, uint64) {
 
 func (h *host) CreateEx(path string, mode uint32, fi *fuse.FileInfo_t) int {
 	fh, o, err := h.create(caller(), path, mode, h.modeOf(fi.Flags))
-	fi.Fh, fi.DirectIo, fi.KeepCache = fh, o.Direct, o.KeepCache
+	fi.Fh = fh
+	fi.DirectIo = o.Direct
+	fi.KeepCache = o.KeepCache
 	return errc(err)
 }
 
@@ -244,7 +246,9 @@ func (h *host) Open(path string, flags int) (int, uint64) {
 
 func (h *host) OpenEx(path string, fi *fuse.FileInfo_t) int {
 	fh, o, err := h.open(path, h.modeOf(fi.Flags))
-	fi.Fh, fi.DirectIo, fi.KeepCache = fh, o.Direct, o.KeepCache
+	fi.Fh = fh
+	fi.DirectIo = o.Direct
+	fi.KeepCache = o.KeepCache
 	return errc(err)
 }
 

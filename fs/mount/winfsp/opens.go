@@ -72,7 +72,8 @@ func (t *tree) renamed(path string, ino meta.Ino, p place) {
 	defer t.mu.Unlock()
 	for _, f := range t.byPath[path] {
 		if f.ino == ino {
-			f.dir, f.name = p.dir.Ino, p.name
+			f.dir = p.dir.Ino
+			f.name = p.name
 		}
 	}
 }
@@ -140,6 +141,7 @@ func (t *tree) named(path string) (place, error) {
 		return p, err
 	}
 	dir, err := t.fs.Getattr(t.ctx, p.dir.Ino)
-	p.dir, p.node = dir.Inode, e.Inode
+	p.dir = dir.Inode
+	p.node = e.Inode
 	return p, err
 }

@@ -68,7 +68,8 @@ func TestPathsOfWatchedDirectoriesAreKept(t *testing.T) {
 func TestChangesOfKnownPathsAreQueued(t *testing.T) {
 	f := newForest(t, true)
 	f.write("/f", "")
-	ino, n := f.attrs("/f").Ino, newNotifier(f.tree, nil)
+	ino := f.attrs("/f").Ino
+	n := newNotifier(f.tree, nil)
 	n.changed(&meta.Change{Attrs: []meta.Ino{1 << 40, ino},
 		Names: []meta.Name{{Dir: 1 << 40}, {Dir: meta.Root, Name: "g"}}})
 	if len(n.events) != 2 || <-n.events != (event{meta.Root, "g"}) || <-n.events != (event{ino: ino}) {
@@ -144,7 +145,8 @@ func TestPathOfARequest(t *testing.T) {
 	}
 	name := utf16.Encode([]rune(`\Büro\a.txt` + "\x00"))
 	copy(sent.behind[2:], name)
-	sent.nameAt, sent.nameBytes = 4, uint16(2*len(name))
+	sent.nameAt = 4
+	sent.nameBytes = uint16(2 * len(name))
 	for kind, want := range map[uint32]string{cleanupRequest: "/Büro/a.txt", setInfoRequest: "/Büro/a.txt",
 		openRequest: ""} {
 		sent.kind = kind

@@ -21,7 +21,8 @@ import (
 
 // mountedForLinux mounts a new drive as a Linux peer does.
 func mountedForLinux(t *testing.T) (string, *fstest.Drive) {
-	point, d := t.TempDir(), fstest.NewDrive(t, vfs.Options{})
+	point := t.TempDir()
+	d := fstest.NewDrive(t, vfs.Options{})
 	s, err := fuse.Mount(context.Background(), point, d.FS, fuse.Options{AllowOther: true})
 	if err != nil {
 		t.Fatal(err)

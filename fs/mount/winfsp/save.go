@@ -116,7 +116,8 @@ func (t *tree) hadTwin(p place) bool {
 // spareTwin makes p vacant if it has found a file in another spelling, and may mean one that has left.
 func (t *tree) spareTwin(p *place) {
 	if p.name != p.asked && p.node.Type != meta.Dir && t.hadTwin(*p) {
-		p.name, p.node = p.asked, meta.Inode{}
+		p.name = p.asked
+		p.node = meta.Inode{}
 	}
 }
 
@@ -143,7 +144,8 @@ func (t *tree) noteCreated(p place, born time.Time) error {
 	if err != nil {
 		return err
 	}
-	file, v := &newFile{first, p.dir.Ino, born}, t.vacancyAt(p, born)
+	file := &newFile{first, p.dir.Ino, born}
+	v := t.vacancyAt(p, born)
 	follows := v.renamed && v.rights != nil
 	if follows && !sameRights(first, *v.rights) {
 		if err := t.setRights(p.node.Ino, first, *v.rights); err != nil {
@@ -171,7 +173,8 @@ func (t *tree) save(from, to place, rename func() error) error {
 	}
 	present, err := t.rightsOf(&from.node)
 	v := t.vacancyAt(to, first.born)
-	document, wanted := v.ino, v.rights
+	document := v.ino
+	wanted := v.rights
 	if err == nil && to.node.Ino != 0 {
 		document = to.node.Ino
 		wanted, err = t.documentAt(to)
@@ -183,7 +186,8 @@ func (t *tree) save(from, to place, rename func() error) error {
 		(first.usualIn != to.dir.Ino && !sameRights(present, *wanted) && mayAddReaders(present, *wanted)) {
 		return rename()
 	}
-	xattrs, differ := t.userXattrs(document), !sameRights(present, *wanted)
+	xattrs := t.userXattrs(document)
+	differ := !sameRights(present, *wanted)
 	if differ {
 		err = t.setRights(from.node.Ino, present, *wanted)
 	}

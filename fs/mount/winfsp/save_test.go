@@ -47,7 +47,8 @@ var saves = map[string]func(forest){
 }
 
 func TestSaveKeepsRights(t *testing.T) {
-	private, listed := owned(ann, ann, 0o600), naming(owned(bob, bob, 0o660), acl.User, ann, 6)
+	private := owned(ann, ann, 0o600)
+	listed := naming(owned(bob, bob, 0o660), acl.User, ann, 6)
 	for name, c := range map[string]struct {
 		person        *mount.Person
 		noAdmin       bool
@@ -73,7 +74,8 @@ func TestSaveKeepsRights(t *testing.T) {
 				if c.defaults != nil {
 					f.setList("/", meta.DefaultACL, c.defaults)
 				}
-				f.person, f.squash = c.person, func() bool { return c.noAdmin }
+				f.person = c.person
+				f.squash = func() bool { return c.noAdmin }
 				for range 2 {
 					save(f)
 					f.wantRights("/doc", c.after)

@@ -63,7 +63,8 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options) (*Server, error) {
 	requests, giveUp := context.WithCancel(context.Background())
 	s := &Server{point: point, o: o, tree: newTree(requests, fs, o.Windows), giveUp: giveUp, ended: make(chan struct{})}
-	s.tree.squash, s.tree.person = o.Squash, o.Person
+	s.tree.squash = o.Squash
+	s.tree.person = o.Person
 	s.tree.driverReads = func(typ meta.Type) bool { return currentRequest().reads(typ) }
 	s.tree.driverPath = func() string { return currentRequest().path() }
 	s.notifier = newNotifier(s.tree, s.tell)

@@ -55,7 +55,8 @@ func (r *rig) sh(script string) string {
 	r.Helper()
 	cmd := exec.Command("sh", "-ec", `git() { command git -c user.name=A -c user.email=a@b -c maintenance.auto=0 "$@"; }
 		umask 022; `+script)
-	cmd.Dir, cmd.Env = r.dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.dir, "GIT_CONFIG_NOSYSTEM=1"}
+	cmd.Dir = r.dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.dir, "GIT_CONFIG_NOSYSTEM=1"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		r.Fatalf("%s: %v\n%s", script, err, out)

@@ -21,7 +21,8 @@ func (t *tree) grantIn(dir int, as synced.Info) (grant, error) {
 	err := again(func() error {
 		return unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID|unix.STATX_MODE, &st)
 	})
-	g, given := grant{perm: uint32(as.Perm | 0o400), group: -1}, uint32(os.Getegid())
+	g := grant{perm: uint32(as.Perm | 0o400), group: -1}
+	given := uint32(os.Getegid())
 	if st.Mode&unix.S_ISGID != 0 {
 		given = st.Gid
 	}
@@ -35,7 +36,9 @@ func (t *tree) grantIn(dir int, as synced.Info) (grant, error) {
 	}
 	switch {
 	case special != 0 && given != as.Group:
-		g.perm, g.group, g.later = g.perm&^special, int(as.Group), special
+		g.perm = g.perm &^ special
+		g.group = int(as.Group)
+		g.later = special
 	case special == 0 && t.joinsGroup && given != st.Gid:
 		g.group = int(st.Gid)
 	}

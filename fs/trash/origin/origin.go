@@ -70,9 +70,11 @@ func New(now func() time.Time, describe func(thread uint32) Process) *Tracker {
 }
 
 func (t *Tracker) open(id uint64, h handle, now time.Time) {
-	h.before, h.use.last = h.use.last, now
+	h.before = h.use.last
+	h.use.last = now
 	h.use.open++
-	h.by.open[h.use], t.handles[id] = true, h
+	h.by.open[h.use] = true
+	t.handles[id] = h
 }
 
 // Writes reports that a thread has opened a file of dir for writing.
@@ -193,7 +195,10 @@ func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error
 	var way []meta.Ino
 	var line []Process
 	if r := p.removal; r == nil {
-		unlocked(func() { way, line = n.Way(), t.lineage(p.id) })
+		unlocked(func() {
+			way = n.Way()
+			line = t.lineage(p.id)
+		})
 	} else if !r.has(n.Dir) || !r.busy(now) {
 		unlocked(func() { way = n.Way() })
 	}
@@ -205,7 +210,8 @@ func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error
 	return o, func(err error) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		p.last, t.processes[p.id] = t.now(), p
+		p.last = t.now()
+		t.processes[p.id] = p
 		if err == nil {
 			r.add(n.Dir, way, p.last)
 			delete(r.dirs, ino) // a directory may be restored while r lasts
@@ -218,7 +224,8 @@ func (t *Tracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time
 	r := &removal{id: max(rand.Uint32(), 1), began: now, last: now, dirs: map[meta.Ino]*reached{}}
 	for i, other := range slices.Backward(t.recent) {
 		if t.continues(other, line, way, rmdir, now) {
-			r, t.recent = other, slices.Delete(t.recent, i, i+1)
+			r = other
+			t.recent = slices.Delete(t.recent, i, i+1)
 			break
 		}
 	}
@@ -302,6 +309,7 @@ func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
 	}
 	own := r.dirs[dir]
 	for d := own; d != nil; d = d.up {
-		d.names, d.direct = d.names+1, d.direct || d == own
+		d.names = d.names + 1
+		d.direct = d.direct || d == own
 	}
 }

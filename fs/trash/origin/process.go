@@ -91,7 +91,8 @@ func (t *Tracker) lock(id uint32) (*process, time.Time) {
 		p = &process{id: th.ID, first: now, open: map[*use]bool{}}
 		t.processes[th.ID] = p
 	}
-	p.last, p.parent = now, th.Parent
+	p.last = now
+	p.parent = th.Parent
 	return p, now
 }
 
@@ -112,7 +113,8 @@ func (t *Tracker) lineage(id uint32) (line []Process) {
 		if p.ID == 0 {
 			break
 		}
-		line, id = append(line, p), p.Parent
+		line = append(line, p)
+		id = p.Parent
 	}
 	return line
 }
@@ -130,7 +132,8 @@ func common(a, b []Process) int {
 // kindOf says whether p removes a file as its own housekeeping. A process that lists the directory after writing may
 // have found the file there like any other, as a file server does for its client.
 func (p *process) kindOf(ino, dir meta.Ino, now time.Time) meta.OriginKind {
-	file, list := p.written.of[ino], p.listed.of[dir]
+	file := p.written.of[ino]
+	list := p.listed.of[dir]
 	if file == nil || !file.within(remembered, now) ||
 		(list != nil && list.last.After(file.last) && list.within(longPause, now)) {
 		return meta.Deliberate

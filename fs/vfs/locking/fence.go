@@ -103,7 +103,8 @@ func (fc *fences) prepare(id Handle, h *OpenFile) {
 	s, known := fc.stakes[id]
 	fc.mu.Unlock()
 	if !known {
-		s.dir, s.opener = fc.manager.dirOf(h.Ino), processOf(h.Opener)
+		s.dir = fc.manager.dirOf(h.Ino)
+		s.opener = processOf(h.Opener)
 	}
 	s.asked = fc.mount.Boot()
 	fc.mu.Lock()
@@ -135,7 +136,8 @@ func (fc *fences) raise(ino meta.Ino, owner *lockOwner, index uint64) (raised []
 		x := &fence{stake: s, handle: id, ino: ino, locker: owner.table.Held[i].PID,
 			since: moment{max(index, fc.confirmed.index), fc.confirmed.time}}
 		x.enter(fc.mount.Ledger)
-		fc.all, raised = append(slices.Clone(fc.all), x), append(raised, x)
+		fc.all = append(slices.Clone(fc.all), x)
+		raised = append(raised, x)
 	}
 	return raised
 }
@@ -195,7 +197,8 @@ func (m *Manager) Unfence(id Handle) {
 		for _, n := range x.notes {
 			fc.mount.Ledger.Remove(n.record)
 		}
-		x.notes, fc.all = nil, slices.Delete(slices.Clone(fc.all), i, i+1)
+		x.notes = nil
+		fc.all = slices.Delete(slices.Clone(fc.all), i, i+1)
 	}
 	fc.armed.Store(len(fc.stakes)+len(fc.all) > 0)
 }

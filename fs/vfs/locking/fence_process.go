@@ -79,7 +79,8 @@ func (fc *fences) verdict(x *fence, thread uint32) (keeper uint32, there bool) {
 	fc.mu.Lock()
 	defer fc.mu.Unlock()
 	if time.Since(x.judged) > verdictsFor {
-		x.verdicts, x.judged = map[uint32]uint32{}, time.Now()
+		x.verdicts = map[uint32]uint32{}
+		x.judged = time.Now()
 	}
 	keeper, there = x.verdicts[thread]
 	return keeper, there
@@ -118,7 +119,8 @@ func (fc *fences) keepsOpen(x *fence, thread, process uint32) bool {
 	if _, err := fc.mount.OpenFile(x.handle); err != nil {
 		return false
 	}
-	holder, system := fc.held(x, process), fc.manager.o.Processes
+	holder := fc.held(x, process)
+	system := fc.manager.o.Processes
 	if system == nil {
 		return holder
 	}

@@ -71,7 +71,8 @@ func (e edit) inodes(v meta.View) (subjects, dirs []meta.Inode, failed error) {
 		subjects = found(v.Stat(e.ino))
 	}
 	for _, n := range e.names {
-		subjects, dirs = append(subjects, found(v.Lookup(n.Dir, n.Name))...), append(dirs, found(v.Stat(n.Dir))...)
+		subjects = append(subjects, found(v.Lookup(n.Dir, n.Name))...)
+		dirs = append(dirs, found(v.Stat(n.Dir))...)
 	}
 	return subjects, dirs, failed
 }
@@ -122,7 +123,8 @@ func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err e
 		for ; err == nil && dir != top && dir != meta.Root && dir != 0 && !dir.InSnapshot(); dir = st.Parent {
 			st, err = v.Stat(dir)
 		}
-		inside, below = inside || n.Dir == top, below || dir == top
+		inside = inside || n.Dir == top
+		below = below || dir == top
 	}
 	return inside, below, err
 }

@@ -171,7 +171,8 @@ func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
 	must(t, m.save(m.A, sleeper, meta.Root, "outside", false))
 	m.A.Locks().RevokeAll()
 	m.reload()
-	f, c := m.A, vfs.Caller{}
+	f := m.A
+	c := vfs.Caller{}
 	for i, err := range []error{
 		m.save(f, sleeper, m.db, "new", false),
 		errorOf(f.Open(sleeper, ino, update)),

@@ -47,11 +47,13 @@ func (p partition) join(a, b member) {
 // groups divides the files of c. The result others has those that no lock may protect. If the mount cannot tell who
 // uses a file, or where it is, all files are one group.
 func (m *Manager) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
-	uses, p := m.uses(c), partition{}
+	uses := m.uses(c)
+	p := partition{}
 	if !p.joinByProcess(uses) || !m.joinByDirectory(p, uses) {
 		return [][]meta.FileLocks{c.Files}, nil
 	}
-	sets, locked := map[member][]meta.FileLocks{}, map[member]bool{}
+	sets := map[member][]meta.FileLocks{}
+	locked := map[member]bool{}
 	for _, u := range uses {
 		if u.locks {
 			locked[p.find(member{ino: u.ino})] = true
@@ -71,7 +73,8 @@ func (m *Manager) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.F
 func (m *Manager) uses(c *attempt) (all []fileUse) {
 	for id, h := range c.writers {
 		_, err := m.mount.OpenFile(id)
-		opener, writer := h.Opener, h.writer.Load()
+		opener := h.Opener
+		writer := h.writer.Load()
 		left := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
 		all = append(all, fileUse{ino: h.Ino, threads: []uint32{opener, writer}, over: err != nil || left})
 	}
@@ -93,7 +96,8 @@ func (m *Manager) uses(c *attempt) (all []fileUse) {
 // joinByProcess joins each file with the holders of locks among its users and their ancestors. It returns false if
 // all users of an open file may be hidden.
 func (p partition) joinByProcess(uses []fileUse) bool {
-	lines, holders := map[uint32][]uint32{}, map[uint32]bool{}
+	lines := map[uint32][]uint32{}
+	holders := map[uint32]bool{}
 	for _, u := range uses {
 		seen := false
 		for _, thread := range u.threads {

@@ -110,7 +110,8 @@ func TestLocksReturnInGroups(t *testing.T) {
 func TestOvertakenFileOfNoGroupCostsNoLock(t *testing.T) {
 	m := newFenced(t, false)
 	m.A.Release(m.lock)
-	locked, letter := m.lockAs(m.child(), m.db, "lock"), m.openAs(m.child(), m.sub, "letter")
+	locked := m.lockAs(m.child(), m.db, "lock")
+	letter := m.openAs(m.child(), m.sub, "letter")
 	must(t, m.write(letter))
 	m.overtake(m.sub, "letter")
 	must(t, m.A.Locks().Reclaim(bg).Why)
@@ -129,7 +130,8 @@ func TestGroupsReturnInSeveralAttempts(t *testing.T) {
 			kept = append(kept, m.lockAs(m.child(), m.mkdir(m.db, fmt.Sprint(i)), "lock"))
 		}
 		m.overtake(m.db, "lock")
-		m.spared, m.during = answered, func() {}
+		m.spared = answered
+		m.during = func() {}
 		named := slices.Concat(m.A.Locks().Reclaim(bg).Files, m.A.Locks().Reclaim(bg).Files)
 		if !slices.Equal(named, []meta.Ino{lost.ino}) || m.during != nil {
 			t.Errorf("after %d answers, the locks of %v are lost", answered, named)

@@ -244,7 +244,8 @@ func (m *Manager) request(ctx context.Context, a *lockRequest, wait bool, interr
 
 // decide grants, refuses or queues a request, here or in the log.
 func (m *Manager) decide(ctx context.Context, a *lockRequest, wait bool) (res meta.Result, here bool, err error) {
-	rs, k := &m.reserved, lockKind{a.ino, a.lock.Whole}
+	rs := &m.reserved
+	k := lockKind{a.ino, a.lock.Whole}
 	for {
 		if here, err = rs.lock(ctx, a, wait); !here && wait {
 			err = rs.beforeQueue(ctx, a)

@@ -188,7 +188,8 @@ func (m *Manager) breakMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle 
 // mappedDatabases returns the files of each mapped database that has locks here, the map file first.
 func (m *Manager) mappedDatabases() (all [][]meta.Ino) {
 	m.mu.Lock()
-	locked, remembered := slices.Collect(maps.Keys(m.files)), maps.Clone(m.dataFiles)
+	locked := slices.Collect(maps.Keys(m.files))
+	remembered := maps.Clone(m.dataFiles)
 	m.mu.Unlock()
 	for _, ino := range locked {
 		data, err := m.mappedData(ino)

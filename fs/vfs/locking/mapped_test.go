@@ -109,7 +109,8 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 		m, _, _ := withMappedDatabase(t)
 		_, shared := create(t, m.A, "keys-lock")
 		_, data := create(t, m.A, "keys")
-		first, then := excl(1), shar(1)
+		first := excl(1)
+		then := shar(1)
 		first.End = 1
 		then.End = 1
 		must(t, m.A.Locks().Lock(bg, shared, first, false, nil))

@@ -22,7 +22,8 @@ const firstOrphan = 1 << 63
 // AdoptOrphans enters into the ledger of a new mount the exclusive locks and fences that outlive an ended one.
 func AdoptOrphans(ended, next *ledger.Ledger) {
 	adoptFences(ended, next)
-	openers, adopted := lockOpeners(ended), map[holder]bool{}
+	openers := lockOpeners(ended)
+	adopted := map[holder]bool{}
 	for _, e := range ended.All(ledger.Lock) {
 		opener, open := openers[holderOf(e)]
 		if !open || !e.Has(exclusive) {
@@ -32,7 +33,8 @@ func AdoptOrphans(ended, next *ledger.Ledger) {
 		if adopted[holderOf(e)] {
 			continue
 		}
-		id, kind := firstOrphan+uint64(len(adopted)), e.Flags&wholeFile
+		id := firstOrphan + uint64(len(adopted))
+		kind := e.Flags & wholeFile
 		adopted[holderOf(e)] = true
 		next.Add(ledger.Entry{Kind: ledger.Locker, Flags: kind, Ino: e.Ino, ID: e.ID, Count: id})
 		orphan := next.Add(ledger.Entry{Kind: ledger.Orphan, Flags: kind, Ino: e.Ino, ID: id, PID: e.PID})
@@ -44,7 +46,8 @@ func AdoptOrphans(ended, next *ledger.Ledger) {
 
 // lockOpeners returns the holders of locks whose file is still open, each with the thread that has opened it.
 func lockOpeners(l *ledger.Ledger) map[holder]uint32 {
-	threads, openers := map[uint64]uint32{}, map[holder]uint32{}
+	threads := map[uint64]uint32{}
+	openers := map[holder]uint32{}
 	for _, e := range l.All(ledger.Handle) {
 		threads[e.ID] = e.PID
 	}

@@ -154,7 +154,9 @@ func (k *locks) attempt() (c attempt, ok bool) {
 		k.decideLocked()
 		return c, false
 	}
-	c.Since, c.ended, c.changes = math.MaxUint64, slices.Clone(u.ended), u.changes
+	c.Since = math.MaxUint64
+	c.ended = slices.Clone(u.ended)
+	c.changes = u.changes
 	c.writers = u.writers
 	for _, index := range u.shown {
 		c.Since = min(c.Since, index)
@@ -214,7 +216,8 @@ func (m *Manager) reclaim(ctx context.Context, c *attempt) error {
 			continue // it was never opened
 		}
 		// A waiting request gets its lock in the very entry that ends the session.
-		c.Since, evicted = min(c.Since, max(index, 1)-1), evicted || !silent
+		c.Since = min(c.Since, max(index, 1)-1)
+		evicted = evicted || !silent
 	}
 	if evicted {
 		why := fault.New("regain locks", fault.Locked, "the session was evicted, or ended long ago or before an update")

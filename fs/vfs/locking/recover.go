@@ -65,7 +65,8 @@ func (k *locks) record(ino meta.Ino, x *lockOwner) {
 	if k.ledger == nil {
 		return
 	}
-	held, old := x.table.Held, x.records
+	held := x.table.Held
+	old := x.records
 	if x.converting {
 		held = nil
 	}

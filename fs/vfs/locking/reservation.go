@@ -112,7 +112,8 @@ func (rs *reservations) unlessReserved(k lockKind, send func()) (called bool) {
 func (rs *reservations) awaitSent(ctx context.Context, k lockKind) bool {
 	for {
 		rs.mu.Lock()
-		n, sent := rs.sending[k], rs.sent.C()
+		n := rs.sending[k]
+		sent := rs.sent.C()
 		rs.mu.Unlock()
 		if n == 0 {
 			return true
@@ -350,7 +351,8 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation)
 	if err := rs.manager.flushReserved(ctx, k.ino, x); err != nil {
 		return err
 	}
-	session, held := x.session, x.Held
+	session := x.session
+	held := x.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
 	if len(held) > 0 && (x.tied || (!shared && rs.manager.o.History != nil && rs.manager.o.History.CanReclaim())) {
 		op := meta.Regain{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
@@ -422,7 +424,8 @@ func (rs *reservations) unlock(ctx context.Context, op meta.Unlock) (done bool, 
 	}
 	done = rs.change(k, func(x *reservation) {
 		x.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
-		x.used, x.leaving = rs.mount.Now(), x.loose() || (x.tied && x.Len() > tiedMax)
+		x.used = rs.mount.Now()
+		x.leaving = x.loose() || (x.tied && x.Len() > tiedMax)
 		stays = !x.leaving
 	})
 	if stays {

@@ -184,7 +184,9 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 				content(t, m.A, alone)
 			}
 			q := part(1+r.Uint64N(4), r.Uint64N(20), 0)
-			q.End, q.Write, q.Whole = q.From+1+r.Uint64N(20), r.IntN(2) == 0, r.IntN(4) == 0
+			q.End = q.From + 1 + r.Uint64N(20)
+			q.Write = r.IntN(2) == 0
+			q.Whole = r.IntN(4) == 0
 			if q.Whole {
 				q.From = 0
 				q.End = lock.EndOfAll

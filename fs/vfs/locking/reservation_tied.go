@@ -40,7 +40,8 @@ func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *
 		}
 		return err
 	})
-	op, l := meta.ReserveLocks{Ino: k.ino, PID: a.lock.PID, Held: t.Ranges()}, a.lock
+	op := meta.ReserveLocks{Ino: k.ino, PID: a.lock.PID, Held: t.Ranges()}
+	l := a.lock
 	if presence.Valid() {
 		op.PID = presence.PID
 	}
@@ -66,7 +67,8 @@ func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *
 	}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	x.presence, x.index = presence, res.Index
+	x.presence = presence
+	x.index = res.Index
 	x.leaving = x.leaving || err != nil // meta.Regain undoes either outcome
 	return true
 }

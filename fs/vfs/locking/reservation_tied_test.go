@@ -70,7 +70,9 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 			m.Tying.Store(r.IntN(30) > 0)
 			fs, h := []*vfs.FS{m.A, m.B}[side], []vfs.Handle{a, b}[side]
 			l := part(1+r.Uint64N(2), r.Uint64N(20), 0)
-			l.End, l.Write, l.Owner.Session = l.From+1+r.Uint64N(6), r.IntN(3) > 0, uint64(side)
+			l.End = l.From + 1 + r.Uint64N(6)
+			l.Write = r.IntN(3) > 0
+			l.Owner.Session = uint64(side)
 			switch r.IntN(6) {
 			case 0, 1:
 				if r.IntN(4) > 0 {

@@ -131,7 +131,8 @@ func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, x *reservatio
 		return nil
 	}
 	if !x.unflushed.none() {
-		x.flushed, x.unflushed = m.flushSection(ino, x.unflushed), section{}
+		x.flushed = m.flushSection(ino, x.unflushed)
+		x.unflushed = section{}
 	}
 	if x.flushed == nil {
 		return nil

@@ -80,7 +80,9 @@ func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
 
 func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
 	m := newFenced(t, false)
-	first, second, hidden := m.child(), m.child(), callOf{bg, 0}
+	first := m.child()
+	second := m.child()
+	hidden := callOf{bg, 0}
 	for _, tc := range []struct {
 		name           string
 		holder, writer callOf
@@ -94,7 +96,8 @@ func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
 		{"a hidden writer", first, hidden, 1 << 20, true},
 		{"a hidden holder", hidden, second, 1 << 20, true},
 	} {
-		data, locked := m.openAs(tc.writer, m.db, tc.name), m.lockAs(tc.holder, m.db, "lock")
+		data := m.openAs(tc.writer, m.db, tc.name)
+		locked := m.lockAs(tc.holder, m.db, "lock")
 		must(t, errorOf(m.A.Write(tc.writer, data.h, 0, make([]byte, tc.bytes), false)))
 		m.A.Release(locked.h)
 		if flushed := !m.A.Unflushed(data.ino); flushed != tc.flushed {

@@ -12,7 +12,8 @@ const ino = 7
 
 // start returns the book of a new daemon, and its handle of the file.
 func start(memory []byte) (*Book, *Handle) {
-	l, h := ledger.Open(memory), &Handle{}
+	l := ledger.Open(memory)
+	h := &Handle{}
 	b := New(l, nil, func(meta.Ino, bool) {})
 	for r, e := range l.All(ledger.Handle) {
 		b.Open(h, r, e)

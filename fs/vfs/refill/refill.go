@@ -146,7 +146,8 @@ func (f *File) finish(ctx context.Context, w *Write, written int, drop Drop) {
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.reads, f.write = nil, nil
+	f.reads = nil
+	f.write = nil
 	f.late = slices.DeleteFunc(append(f.late, drops...), closed)
 }
 
@@ -196,7 +197,8 @@ type part struct {
 func (f *File) toDrop(w *Write) (parts []part) {
 	all := w.span()
 	lastPage := (all.end - 1) / pageBytes * pageBytes
-	front, last := span{all.from, lastPage}, span{max(all.from, lastPage), all.end}
+	front := span{all.from, lastPage}
+	last := span{max(all.from, lastPage), all.end}
 	if f.refilled(w, front) {
 		parts = append(parts, part{front, longWait})
 	}
@@ -220,7 +222,8 @@ func (f *File) WritingMapped(off int64, p []byte) (end func()) {
 	if f == nil {
 		return func() {}
 	}
-	s, ended := spanOf(off, len(p)), make(chan struct{})
+	s := spanOf(off, len(p))
+	ended := make(chan struct{})
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if w := f.write; w != nil && !w.Direct && f.refilled(w, s) {

@@ -22,7 +22,8 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 	readElsewhere := func(f *File) { f.Reading(other, pageBytes, page)() }
 	slowRead := func(f *File) { f.Reading(other, 0, page) }
 	type steps []func(*File)
-	small, itsBytes := Write{Thread: writer, Off: 16, Data: make([]byte, 8)}, []span{{16, 24}}
+	small := Write{Thread: writer, Off: 16, Data: make([]byte, 8)}
+	itsBytes := []span{{16, 24}}
 	for name, c := range map[string]struct {
 		before, during steps
 		write          Write
@@ -106,7 +107,8 @@ func TestFsyncAwaitsALateDrop(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var f File
 		f.Reading(other, 0, 8)()
-		began, done := time.Now(), make(chan struct{})
+		began := time.Now()
+		done := make(chan struct{})
 		time.AfterFunc(time.Second, func() { close(done) })
 		drop := func(_, _ int64) <-chan struct{} { return done }
 		f.Writing(t.Context(), Write{Thread: writer, Data: []byte("new")}, drop)(3)

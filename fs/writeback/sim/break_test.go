@@ -39,7 +39,8 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 			}
 			for seed := range uint64(300) {
 				o := c.o
-				o.Seed, o.Break = seed, c.rule
+				o.Seed = seed
+				o.Break = c.rule
 				if r := run(t, o); r.Fault != "" {
 					t.Logf("seed %d: %.200s", seed, r.Fault)
 					return

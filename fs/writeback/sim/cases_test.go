@@ -20,7 +20,9 @@ func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		m := s.mounts[0]
-		old, appended, both := bytes.Repeat([]byte("o"), 500), make([]byte, 100), bytes.Repeat([]byte("n"), 100)
+		old := bytes.Repeat([]byte("o"), 500)
+		appended := make([]byte, 100)
+		both := bytes.Repeat([]byte("n"), 100)
 		m.file.Write(s.moment(m), 0, old)
 		m.finish()
 		s.model.restart(s.model.newest().write(0, old))

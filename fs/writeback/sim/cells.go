@@ -205,7 +205,8 @@ func (m *mount) writeCell(i int) call {
 
 // closeShared flushes, and returns when the other mount sees the bytes.
 func (m *mount) closeShared() call {
-	state, fences := slices.Clone(m.cells), m.fences
+	state := slices.Clone(m.cells)
+	fences := m.fences
 	x := m.flushAll()
 	return func() bool {
 		switch {

@@ -66,7 +66,10 @@ func (d *daemon) Open() raft.Machine {
 func (d *daemon) Flush() { d.kept = d.store.Clone() }
 
 // Wipe implements rafttest.Storage.
-func (d *daemon) Wipe() { d.store, d.kept = mem.New(), mem.New() }
+func (d *daemon) Wipe() {
+	d.store = mem.New()
+	d.kept = mem.New()
+}
 
 // Crashed implements rafttest.Storage.
 func (d *daemon) Crashed(power bool) {
@@ -89,7 +92,11 @@ func (d *daemon) Started() {
 	m := d.m
 	m.file = &writeback.File{Ino: m.ino}
 	m.coherent = &coherent{core: coherence.NewCore(d.Session, d.machine.Applied()), begun: map[uint64]bool{}}
-	d.entry, d.ended, d.reported, d.pages, d.leaseUntil = nil, nil, lease.Seen{}, nil, 0
+	d.entry = nil
+	d.ended = nil
+	d.reported = lease.Seen{}
+	d.pages = nil
+	d.leaseUntil = 0
 	d.proposals = map[uint64]*proposal{}
 	d.opening = nil
 	d.program = nil
@@ -156,7 +163,8 @@ func (d *daemon) Prepared(p *raft.Prepare) {
 	}
 	d.m.report.Prepared++
 	d.m.core.Prepare(d.entry...)
-	d.entry, d.prepared = nil, p.ID
+	d.entry = nil
+	d.prepared = p.ID
 	d.acknowledge()
 }
 
@@ -199,7 +207,8 @@ func (d *daemon) Reset(index uint64) {
 
 // DropCaches implements rafttest.Mount.
 func (d *daemon) DropCaches() {
-	d.pages, d.m.sent = nil, nil
+	d.pages = nil
+	d.m.sent = nil
 	d.m.core.Dropped()
 	d.m.loseLease()
 	d.acknowledge()
@@ -229,7 +238,8 @@ func (d *daemon) Worked(e raft.Effects) {
 	for _, out := range e.Applied {
 		p := d.proposals[out.Seq]
 		delete(d.proposals, out.Seq)
-		p.done, p.result = true, out.Result
+		p.done = true
+		p.result = out.Result
 		if out.Ended {
 			p.result = state.EncodeResult(nil, fault.New("propose", fault.Ended, ""))
 		}

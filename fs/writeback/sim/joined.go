@@ -68,7 +68,8 @@ func (s *sim) programOf(m *mount) func() {
 
 // beginJoined starts the cluster and creates the file.
 func (s *sim) beginJoined() {
-	s.cluster, s.commits = rafttest.New(s.r, s.fail), map[[2]uint64]meta.Commit{}
+	s.cluster = rafttest.New(s.r, s.fail)
+	s.commits = map[[2]uint64]meta.Commit{}
 	var ids []cluster.PeerID
 	peers := raftPeers
 	if s.o.Late {
@@ -113,11 +114,13 @@ func (s *sim) beginJoined() {
 	}
 	apply(meta.Encode(meta.Format{Mode: 0o755, Time: 1}))
 	res, _ := meta.ResultOf(apply(meta.Encode(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1})))
-	s.ino, s.region.End = res.Inode.Ino, 2<<10
+	s.ino = res.Inode.Ino
+	s.region.End = 2 << 10
 	if s.o.Tiny {
 		s.region.End = 600
 	}
-	s.turn, s.model = first, newModel(s.size(), res.Inode.Mode)
+	s.turn = first
+	s.model = newModel(s.size(), res.Inode.Mode)
 	for _, m := range s.mounts {
 		m.file.Ino = s.ino
 	}

@@ -31,7 +31,8 @@ func (c content) String() string {
 func (c content) write(off int64, p []byte) content {
 	b := []byte(c.data)
 	copy(b[off:], p)
-	c.data, c.size = string(b), max(c.size, off+int64(len(p)))
+	c.data = string(b)
+	c.size = max(c.size, off+int64(len(p)))
 	return c
 }
 

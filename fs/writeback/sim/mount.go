@@ -132,7 +132,8 @@ func (m *mount) carry(x *flight) {
 	if !ok {
 		return
 	}
-	x.ended, x.err = true, end.Err
+	x.ended = true
+	x.err = end.Err
 	if end.Err != nil {
 		m.delayStakes()
 	} else {
@@ -226,14 +227,16 @@ func (m *mount) place(a writeback.Place) writeback.Answer {
 	p := writeback.Placed{Since: m.disk.restarts + 1}
 	if m.o.Tiny && a.Size <= extent.InlineMax {
 		e := extent.InInode(m.r.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
-		p.Payloads, p.Notes = [][]extent.Extent{{e}}, make([]blockstore.Note, 1)
+		p.Payloads = [][]extent.Extent{{e}}
+		p.Notes = make([]blockstore.Note, 1)
 		m.report.Inline++
 		return p
 	}
 	if m.o.Logs && a.MayLog && !m.chance(4) {
 		var e extent.Extent
 		p.Logged, e = m.disk.seal(a.Payloads[0].Bytes())
-		p.Payloads, p.Notes = [][]extent.Extent{{e}}, make([]blockstore.Note, 1)
+		p.Payloads = [][]extent.Extent{{e}}
+		p.Notes = make([]blockstore.Note, 1)
 		return p
 	}
 	for _, l := range a.Payloads {

@@ -254,7 +254,8 @@ func (m *mount) chmod(mode uint32) call {
 // close flushes, or leaves that to a delayed flush. If it succeeds, the end of the daemon loses nothing that was
 // written before.
 func (m *mount) close(delayed bool) call {
-	state, fences := m.model.number(), m.fences
+	state := m.model.number()
+	fences := m.fences
 	if delayed && m.file.Delay(m.moment(m)) {
 		if m.o.Break == ForgetRecords {
 			m.file.Journal()

@@ -84,7 +84,8 @@ func (m *mount) foreign(session uint64) bool {
 
 // describeWriters completes the answer to a Look.
 func (m *mount) describeWriters(a writeback.Look, v meta.View, l *writeback.Looked) {
-	l.Level, l.Writers = level.Newest, writeback.Writers{Foreign: m.foreign(l.Inode.Writer), HeardFrom: m.heardFrom}
+	l.Level = level.Newest
+	l.Writers = writeback.Writers{Foreign: m.foreign(l.Inode.Writer), HeardFrom: m.heardFrom}
 	l.Under, _ = a.Under(v, l.Inode)
 }
 
@@ -104,7 +105,8 @@ func (m *mount) hasConflict() bool {
 	var late, crossed bool
 	for _, w := range m.stakes {
 		if w.by == m && !w.flushed {
-			late, crossed = late || w.late, crossed || w.crossed
+			late = late || w.late
+			crossed = crossed || w.crossed
 		}
 	}
 	return late && crossed

@@ -157,7 +157,8 @@ func Run(o Options) Report {
 	} else {
 		s.run()
 	}
-	s.report.Fault, s.report.Hash = s.fault, h.Sum64()
+	s.report.Fault = s.fault
+	s.report.Hash = h.Sum64()
 	return s.report
 }
 

@@ -88,11 +88,17 @@ func TestSim(t *testing.T) {
 					o.Trace = func(line string) { t.Log(line) }
 				}
 				r := run(t, o)
-				sum.Commits, sum.Reads, sum.Crashes = sum.Commits+r.Commits, sum.Reads+r.Reads, sum.Crashes+r.Crashes
-				sum.Inline, sum.Cached = sum.Inline+r.Inline, sum.Cached+r.Cached
-				sum.Prepared, sum.Unknown = sum.Prepared+r.Prepared, sum.Unknown+r.Unknown
-				sum.Logged, sum.Shortened = sum.Logged+r.Logged, sum.Shortened+r.Shortened
-				sum.Conflicts, sum.Truncations = sum.Conflicts+r.Conflicts, sum.Truncations+r.Truncations
+				sum.Commits = sum.Commits + r.Commits
+				sum.Reads = sum.Reads + r.Reads
+				sum.Crashes = sum.Crashes + r.Crashes
+				sum.Inline = sum.Inline + r.Inline
+				sum.Cached = sum.Cached + r.Cached
+				sum.Prepared = sum.Prepared + r.Prepared
+				sum.Unknown = sum.Unknown + r.Unknown
+				sum.Logged = sum.Logged + r.Logged
+				sum.Shortened = sum.Shortened + r.Shortened
+				sum.Conflicts = sum.Conflicts + r.Conflicts
+				sum.Truncations = sum.Truncations + r.Truncations
 				sum.Raft.Add(r.Raft)
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",

@@ -94,7 +94,8 @@ func (m *mount) passOn() call {
 // setattr changes attributes through the log, and returns the previous ones when the change is released. Meanwhile
 // everything goes on but the programs.
 func (d *daemon) setattr(op meta.SetAttr) (was meta.Inode, err error) {
-	m, core := d.m, d.Core
+	m := d.m
+	core := d.Core
 	v := m.newest()
 	was, err = v.Stat(m.ino)
 	v.Close()
