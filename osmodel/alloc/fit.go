@@ -149,7 +149,9 @@ type Move struct{ From, To, Size int64 }
 func (f *Fit) Compact() []Move {
 	var moves []Move
 	blocks := f.Blocks()
-	f.holes, f.freed, f.rover = nil, map[int64]bool{}, 0
+	f.holes = nil
+	f.freed = map[int64]bool{}
+	f.rover = 0
 	for _, r := range f.regions {
 		at := r.Start
 		for _, b := range blocks {

@@ -121,7 +121,8 @@ func readOps(text string) ([]Op, error) {
 }
 
 func opsOf(t trace.Table) (_ []Op, err error) {
-	lines, headed := t.Lines, t.Header.Words != nil
+	lines := t.Lines
+	headed := t.Header.Words != nil
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no request in it: a line is allocate NAME SIZE or free NAME")
 	}
@@ -218,9 +219,11 @@ func (r *Replay) Do(op Op) Step {
 		case !known:
 			s.Err = ErrUnknownName
 		case h.freed:
-			s.Size, s.Err = h.size, ErrDoubleFree
+			s.Size = h.size
+			s.Err = ErrDoubleFree
 		default:
-			s.Size, s.Address = h.size, h.address
+			s.Size = h.size
+			s.Address = h.address
 			if _, s.Err = r.a.Free(h.address); s.Err == nil {
 				h.freed = true
 				r.names[op.Name] = h
@@ -312,7 +315,8 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 		p.Text(left-8, y+20, "end", 12, colour, words)
 		last := -1e9
 		for _, b := range r.Blocks() {
-			x, w := left+float64(b.Start)/end*chart, max(0.5, float64(b.Size)/end*chart)
+			x := left + float64(b.Start)/end*chart
+			w := max(0.5, float64(b.Size)/end*chart)
 			if !b.Used {
 				p.Box(x, y+4, w, row-14, draw.Empty, "")
 			} else {

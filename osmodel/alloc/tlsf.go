@@ -52,7 +52,9 @@ func roundUp(size int64) int64 {
 
 func (t *twoLevel) insert(p *piece) {
 	f, s := class(p.Size)
-	p.Used, p.prev, p.next = false, nil, t.lists[f][s]
+	p.Used = false
+	p.prev = nil
+	p.next = t.lists[f][s]
 	if p.next != nil {
 		p.next.prev = p
 	}
@@ -68,10 +70,13 @@ func (t *twoLevel) remove(p *piece) {
 	}
 	if p.prev != nil {
 		p.prev.next = p.next
-	} else if t.lists[f][s] = p.next; p.next == nil {
-		t.second[f] &^= 1 << s
-		if t.second[f] == 0 {
-			t.first &^= 1 << f
+	} else {
+		t.lists[f][s] = p.next
+		if p.next == nil {
+			t.second[f] &^= 1 << s
+			if t.second[f] == 0 {
+				t.first &^= 1 << f
+			}
 		}
 	}
 	p.prev = nil

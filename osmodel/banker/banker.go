@@ -174,7 +174,8 @@ func (b *Bank) overtook(i int, want []int64, n int) {
 func (b *Bank) try(i int, want []int64) bool {
 	p := &b.processes[i]
 	available, allocated := b.available, p.Allocated
-	b.available, p.Allocated = minus(available, want), plus(allocated, want)
+	b.available = minus(available, want)
+	p.Allocated = plus(allocated, want)
 	if _, safe := b.Safe(); safe {
 		return true
 	}
@@ -277,7 +278,8 @@ func (b *Bank) Pretend(id string, want []int64) *Bank {
 		return nil
 	}
 	c := b.Clone()
-	c.available, c.processes[i].Allocated = minus(c.available, want), plus(c.processes[i].Allocated, want)
+	c.available = minus(c.available, want)
+	c.processes[i].Allocated = plus(c.processes[i].Allocated, want)
 	return c
 }
 

@@ -137,7 +137,8 @@ func TestG20_TenUnits_MOS(t *testing.T) { // Tanenbaum, Modern Operating Systems
 
 // detection is the snapshot of OSC 8.7.2 with the request of P2.
 func detection(p2 string) []Holder {
-	held, want := each("010", "200", "303", "211", "002"), each("000", "202", p2, "100", "002")
+	held := each("010", "200", "303", "211", "002")
+	want := each("000", "202", p2, "100", "002")
 	var hs []Holder
 	for i, id := range names("P", 0, 5) {
 		hs = append(hs, Holder{ID: id, Allocated: held[i], Request: want[i]})

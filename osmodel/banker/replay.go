@@ -60,7 +60,8 @@ func ReadTrace(r io.Reader) (Problem, error) {
 
 func problemOf(lines []trace.Line) (p Problem, err error) {
 	for _, l := range lines {
-		verb, rest := strings.ToLower(l.Words[0]), lists(l.Words[1:])
+		verb := strings.ToLower(l.Words[0])
+		rest := lists(l.Words[1:])
 		if (verb == "total") != (p.Total == nil) {
 			return Problem{}, l.Errorf("the total of each type comes first, and once")
 		}

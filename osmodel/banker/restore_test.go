@@ -17,7 +17,8 @@ func TestRestoredBankAnswersTheSame(t *testing.T) {
 	}
 	apart := whole
 	for range 3000 {
-		id, v := fmt.Sprint(rng.IntN(5)), []int64{rng.Int64N(4), rng.Int64N(3)}
+		id := fmt.Sprint(rng.IntN(5))
+		v := []int64{rng.Int64N(4), rng.Int64N(3)}
 		if apart, err = Restore(whole.Total(), whole.Processes(), whole.Waiting()); err != nil {
 			t.Fatal(err)
 		}

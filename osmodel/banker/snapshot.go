@@ -73,7 +73,8 @@ func (s *Snapshot) resource(l trace.Line) error {
 			return l.Errorf("more than %d resources", MaxTypes)
 		}
 		k = len(s.Resources)
-		s.Resources, s.Total = append(s.Resources, name), append(s.Total, 1)
+		s.Resources = append(s.Resources, name)
+		s.Total = append(s.Total, 1)
 	}
 	if !has {
 		return nil

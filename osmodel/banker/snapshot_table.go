@@ -41,18 +41,23 @@ func (t table) facts(lines []trace.Line) (facts []trace.Line, err error) {
 	if err != nil {
 		return nil, err
 	}
-	names, known := t.resourceNames(len(p.Total)), map[string]bool{}
+	names := t.resourceNames(len(p.Total))
+	known := map[string]bool{}
 	say := func(l trace.Line, words ...string) { facts = append(facts, trace.Line{Number: l.Number, Words: words}) }
 	for k, n := range p.Total {
 		say(lines[0], names[k], "has", fmt.Sprint(n))
 	}
 	for i, op := range p.Ops {
-		l, verb, units := lines[i+1], "wants", op.Amount
+		l := lines[i+1]
+		verb := "wants"
+		units := op.Amount
 		switch {
 		case op.Verb == "process" && known[op.ID]:
 			return nil, l.Errorf("process %s is there already", op.ID)
 		case op.Verb == "process":
-			known[op.ID], verb, units = true, "holds", op.Allocated
+			known[op.ID] = true
+			verb = "holds"
+			units = op.Allocated
 			if zero(units) { // it still belongs to the answer
 				say(l, op.ID, verb, names[0], "0")
 			}

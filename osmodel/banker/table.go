@@ -141,7 +141,8 @@ func separate(text string) (rest string, taken []trace.Line, err error) {
 		// A header may begin with such a word too, but it ends with a name.
 		last := l.Words[len(l.Words)-1]
 		if verbOf(l.Words[0]) == "exit" || (isVerb(l.Words[0]) && !strings.ContainsFunc(last, unicode.IsLetter)) {
-			taken, texts[l.Number-1] = append(taken, l), ""
+			taken = append(taken, l)
+			texts[l.Number-1] = ""
 		}
 	}
 	return strings.Join(texts, "\n"), taken, err
@@ -179,7 +180,8 @@ func (s *sheet) add(l trace.Line, verb, rest string) {
 func (s *sheet) row(l trace.Line) error {
 	s.add(l, "total", l.Word(totalColumn))
 	s.add(l, "available", l.Word(availableColumn))
-	id, amount := l.Word(idColumn), elements(l.Word(amountColumn))
+	id := l.Word(idColumn)
+	amount := elements(l.Word(amountColumn))
 	switch verb := verbOf(l.Word(verbColumn)); verb {
 	case "total", "available":
 		s.add(l, verb, cmp.Or(l.Word(amountColumn), l.Word(maxColumn), l.Word(allocatedColumn)))

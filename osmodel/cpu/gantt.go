@@ -54,7 +54,8 @@ func (r Result) SVG(title string) *draw.Picture {
 	if len(r.Gantt) == 0 {
 		return p
 	}
-	start, span := r.Gantt[0].Start, float64(max(r.Makespan, 1))
+	start := r.Gantt[0].Start
+	span := float64(max(r.Makespan, 1))
 	x := func(t int64) float64 { return left + float64(t-start)/span*chart }
 	axis(p, r.Gantt, r.Decimals, x, bottom)
 	p.Text(left-8, top+18, "end", 12, draw.Faint, "CPU")

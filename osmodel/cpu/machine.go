@@ -137,7 +137,8 @@ func (m *machine) giveUp(c *core) {
 		c.running = -1
 		m.q.Leave(m.now, t.ID, false)
 		p := &m.r.Processes[i]
-		p.Completion, p.Turnaround = m.now, m.now-t.Arrival
+		p.Completion = m.now
+		p.Turnaround = m.now - t.Arrival
 		p.Waiting = p.Turnaround
 		for _, b := range t.Bursts {
 			p.Waiting -= b
@@ -308,7 +309,8 @@ func (m *machine) result() Result {
 		r.Mean.Turnaround += float64(p.Turnaround)
 		r.Mean.Response += float64(p.Response)
 	}
-	n, unit := float64(len(r.Processes)), r.Decimals.Unit()
+	n := float64(len(r.Processes))
+	unit := r.Decimals.Unit()
 	r.Mean.Waiting /= n * unit
 	r.Mean.Turnaround /= n * unit
 	r.Mean.Response /= n * unit

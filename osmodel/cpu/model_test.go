@@ -135,7 +135,8 @@ func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
 			running = ready[k]
 			ready = append(ready[:k:k], ready[k+1:]...)
 			s := &st[running]
-			s.ran, s.slice = 0, min(quantum, allotment-s.used)
+			s.ran = 0
+			s.slice = min(quantum, allotment-s.used)
 			s.raised = 0
 			if o.Aging > 0 {
 				s.raised = (now - s.since) / o.Aging
@@ -198,7 +199,8 @@ func randomOptions(r *rand.Rand) d.Options {
 func TestAgainstATickByTickScheduler(t *testing.T) {
 	for s := *seed; s < *seed+4000; s++ {
 		r := rand.New(rand.NewPCG(s, 1))
-		ps, o := random(r), randomOptions(r)
+		ps := random(r)
+		o := randomOptions(r)
 		waits, chart := byTicks(ps, o)
 		got := simulate(t, ps, o)
 		if !reflect.DeepEqual(got.waits(), waits) || !reflect.DeepEqual(got.ticks(ps), chart) {
@@ -210,7 +212,8 @@ func TestAgainstATickByTickScheduler(t *testing.T) {
 func TestEverySchedule(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 2))
-		ps, o := random(r), randomOptions(r)
+		ps := random(r)
+		o := randomOptions(r)
 		o.Name = d.Names[r.IntN(len(d.Names))]
 		cost := max(0, r.Int64N(4)-2)
 		got, err := Simulate(ps, Options{Options: o, SwitchCost: cost, Predict: r.IntN(4) == 0})

@@ -50,14 +50,16 @@ func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) er
 
 // row draws bars up to width columns into b and returns their number. Without b it returns the columns of all bars.
 func row(bars []Bar, scale float64, width int, place func(int64) string, b *strings.Builder) int {
-	line, places := "|", place(bars[0].Start)
+	line := "|"
+	places := place(bars[0].Start)
 	n := 0
 	for i, s := range bars {
 		if i > 0 && s.Start != bars[i-1].End { // there is a gap between the bars
 			line, places = line+" |", places+strings.Repeat(" ",
 				max(1, utf8.RuneCountInString(line)+1-len(places)))+place(s.Start)
 		}
-		label, end := s.Label, place(s.End)
+		label := s.Label
+		end := place(s.End)
 		at := utf8.RuneCountInString(line)
 		cells := max(int(float64(s.End-s.Start)*scale)-1, utf8.RuneCountInString(label)+2, len(places)+1-at)
 		if b != nil && n > 0 && at+cells+1 > width {

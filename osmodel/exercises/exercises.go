@@ -169,7 +169,8 @@ func words(v []int) string { return strings.Trim(fmt.Sprint(v), "[]") }
 
 // monitor makes the calls of a few processes that enter a monitor and wait for conditions or signal them.
 func monitor(b *strings.Builder, r *rand.Rand) {
-	inside, left := "", []string{"A", "B", "C", "D"}
+	inside := ""
+	left := []string{"A", "B", "C", "D"}
 	for range 12 {
 		switch {
 		case inside == "" || (len(left) > 0 && r.IntN(3) == 0):

@@ -32,7 +32,9 @@ func Philosophers(n, rounds int, ordered bool) *Stage {
 // places, and one consumer takes them all. With wrong, the makers take the lock before they wait for a free place. When
 // all places are taken, a maker then holds the lock that the consumer needs to free one.
 func Buffer(makers, goods, places int, wrong bool) *Stage {
-	free, full, lock := &Semaphore{value: places, limit: places}, &Semaphore{limit: MaxSemaphore}, &Semaphore{value: 1,
+	free := &Semaphore{value: places, limit: places}
+	full := &Semaphore{limit: MaxSemaphore}
+	lock := &Semaphore{value: 1,
 		limit: 1}
 	s := &Stage{}
 	var shelf []string
@@ -108,7 +110,9 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 // the barber holds the lock on the chairs while he waits for a customer: the first customer cannot sit down, and both
 // wait for ever.
 func Barber(customers, chairs int, wrong bool) *Stage {
-	waiting, ready, lock := &Semaphore{limit: MaxSemaphore}, &Semaphore{limit: MaxSemaphore}, &Semaphore{value: 1,
+	waiting := &Semaphore{limit: MaxSemaphore}
+	ready := &Semaphore{limit: MaxSemaphore}
+	lock := &Semaphore{value: 1,
 		limit: 1}
 	seated := 0
 	s := &Stage{}

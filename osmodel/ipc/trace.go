@@ -106,7 +106,8 @@ func (c *Call) receive(l trace.Line, rest []string, object string) (err error) {
 		if err != nil {
 			return err
 		}
-		c.Buffer, rest = int(n), rest[1:]
+		c.Buffer = int(n)
+		rest = rest[1:]
 	}
 	c.Truncate = object == SystemVObject && len(rest) == 1 && strings.EqualFold(rest[0], "truncate")
 	if c.Truncate {

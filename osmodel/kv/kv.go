@@ -124,7 +124,8 @@ func Run(m Memory, t Txn, revision uint64) (o Outcome) {
 		case s.Do == Set:
 			e := Entry{Key: s.Key, Value: s.Value, Created: revision, Modified: revision, Version: 1, Lease: s.Lease}
 			if ok {
-				e.Created, e.Version = old.Created, old.Version+1
+				e.Created = old.Created
+				e.Version = old.Version + 1
 			}
 			m.Store(e)
 			o.Events = append(o.Events, Event{Entry: e})

@@ -128,7 +128,9 @@ func TestLeases(t *testing.T) {
 func TestAgainstAMap(t *testing.T) {
 	t.Log("seed", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
-	s, model, played := NewStore(Options{History: 100_000}), map[string]string{}, map[string]string{}
+	s := NewStore(Options{History: 100_000})
+	model := map[string]string{}
+	played := map[string]string{}
 	for range 2000 {
 		k, v := fmt.Sprint(rng.IntN(8)), fmt.Sprint(rng.IntN(4))
 		old, there := model[k]

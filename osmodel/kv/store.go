@@ -84,7 +84,8 @@ func (s *Store) Commit(t Txn) (Outcome, error) {
 			return Outcome{}, err
 		}
 	}
-	before, size := maps.Clone(s.entries), s.bytes
+	before := maps.Clone(s.entries)
+	size := s.bytes
 	o := Run(s, t, s.revision+1)
 	if len(s.entries) > max(s.o.Keys, len(before)) || s.bytes > max(s.o.Bytes, size) {
 		s.entries = before

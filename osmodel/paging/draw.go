@@ -18,7 +18,8 @@ func (r Result) WriteTable(w io.Writer, width int) error {
 	label := len(fmt.Sprintf("frame %d", r.Frames-1))
 	perRow := max(1, (width-label)/cell)
 	rows := min(r.Frames, shownMax)
-	pages, ok := make([]int64, r.Frames), make([]bool, r.Frames)
+	pages := make([]int64, r.Frames)
+	ok := make([]bool, r.Frames)
 	var b strings.Builder
 	for from := 0; from < len(r.Steps); from += perRow {
 		steps := r.Steps[from:min(from+perRow, len(r.Steps))]
@@ -29,7 +30,8 @@ func (r Result) WriteTable(w io.Writer, width int) error {
 		}
 		fmt.Fprintf(&lines[rows+1], "%-*s", label, "fault")
 		for _, s := range steps {
-			pages[s.Frame], ok[s.Frame] = s.Page, true
+			pages[s.Frame] = s.Page
+			ok[s.Frame] = true
 			fmt.Fprintf(&lines[0], "%*s", cell, r.Labels.Text(s.Page))
 			for f := range rows {
 				if ok[f] {
@@ -68,14 +70,16 @@ func (r Result) SVG(title string) *draw.Picture {
 		cell = max(cell, float64(8*len(r.Labels.Text(s.Page))+8))
 	}
 	const left, top, height = 80, 60, 24
-	columns, rows := min(len(r.Steps), columnsMax), min(r.Frames, shownMax)
+	columns := min(len(r.Steps), columnsMax)
+	rows := min(r.Frames, shownMax)
 	p := &draw.Picture{Width: max(left+cell*float64(columns)+40, 460), Height: float64(top + height*rows + 50)}
 	p.Width = max(p.Width, 420)
 	p.Text(left, 28, "start", 15, draw.Ink, title)
 	for f := range rows {
 		p.Text(left-8, float64(top+height*f+16), "end", 12, draw.Ink, fmt.Sprintf("frame %d", f))
 	}
-	pages, ok := make([]int64, r.Frames), make([]bool, r.Frames)
+	pages := make([]int64, r.Frames)
+	ok := make([]bool, r.Frames)
 	for i, s := range r.Steps[:columns] {
 		x := left + cell*float64(i)
 		page := r.Labels.Text(s.Page)
@@ -83,12 +87,14 @@ func (r Result) SVG(title string) *draw.Picture {
 			page += "w"
 		}
 		p.Text(x+cell/2, top-8, "middle", 12, draw.Ink, page)
-		pages[s.Frame], ok[s.Frame] = s.Page, true
+		pages[s.Frame] = s.Page
+		ok[s.Frame] = true
 		for f := range rows {
 			fill := draw.Empty
 			words := ""
 			if ok[f] {
-				fill, words = "#ffffff", r.Labels.Text(pages[f])
+				fill = "#ffffff"
+				words = r.Labels.Text(pages[f])
 			}
 			if f == s.Frame {
 				fill = draw.Good

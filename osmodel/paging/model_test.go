@@ -36,7 +36,9 @@ func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 		}
 		count++
 		if len(mem) < frames {
-			mem, came, uses = append(mem, r.Page), append(came, i), append(uses, 1)
+			mem = append(mem, r.Page)
+			came = append(came, i)
+			uses = append(uses, 1)
 			continue
 		}
 		lastUse := func(page int64) int {
@@ -73,7 +75,9 @@ func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 			}
 		}
 		evicted = append(evicted, mem[f])
-		mem[f], came[f], uses[f] = r.Page, i, 1
+		mem[f] = r.Page
+		came[f] = i
+		uses[f] = 1
 	}
 	return count, evicted
 }
@@ -81,7 +85,8 @@ func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 func TestAgainstTheDefinitions(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 1))
-		rs, frames := random(r, 60), 1+r.IntN(6)
+		rs := random(r, 60)
+		frames := 1 + r.IntN(6)
 		for _, n := range []Name{FIFO, LRU, OPT, LFU} {
 			want, evicted := slow(rs, frames, n)
 			got, err := Simulate(rs, frames, n)
@@ -128,7 +133,8 @@ func exhaustive(rs []Ref, mem []int64, frames int) int {
 func TestOPTIsOptimal(t *testing.T) {
 	for s := *seed; s < *seed+300; s++ {
 		r := rand.New(rand.NewPCG(s, 2))
-		rs, frames := random(r, 13), 1+r.IntN(3)
+		rs := random(r, 13)
+		frames := 1 + r.IntN(3)
 		if got, want := faults(t, rs, frames, OPT), exhaustive(rs, nil, frames); got != want {
 			t.Fatalf("seed %d: %v with %d frames: %d faults, %d are possible", s, rs, frames, got, want)
 		}
@@ -189,7 +195,8 @@ func TestDirtyPagesAreWrittenBack(t *testing.T) {
 func TestWorkingSet(t *testing.T) {
 	for s := *seed; s < *seed+300; s++ {
 		r := rand.New(rand.NewPCG(s, 4))
-		rs, window := random(r, 40), 1+r.IntN(6)
+		rs := random(r, 40)
+		window := 1 + r.IntN(6)
 		got, err := WorkingSet(rs, window)
 		if err != nil {
 			t.Fatal(err)

@@ -120,17 +120,22 @@ func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result,
 			r.Faults++
 			s.Fault = true
 			f = len(inFrame)
-			inFrame, dirty = append(inFrame, ref.Page), append(dirty, false)
+			inFrame = append(inFrame, ref.Page)
+			dirty = append(dirty, false)
 			p.fill(i, f, ref.Page)
 		default:
 			r.Faults++
 			f = p.victim(i)
-			s.Fault, s.Replaced, s.Evicted, s.WriteBack = true, true, inFrame[f], dirty[f]
+			s.Fault = true
+			s.Replaced = true
+			s.Evicted = inFrame[f]
+			s.WriteBack = dirty[f]
 			if dirty[f] {
 				r.WriteBacks++
 			}
 			delete(where, inFrame[f])
-			inFrame[f], dirty[f] = ref.Page, false
+			inFrame[f] = ref.Page
+			dirty[f] = false
 			p.fill(i, f, ref.Page)
 		}
 		where[ref.Page] = f
@@ -146,9 +151,11 @@ func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result,
 
 // Contents returns the pages in the frames after the first n steps. ok[f] is false if frame f is still free.
 func (r Result) Contents(n int) (pages []int64, ok []bool) {
-	pages, ok = make([]int64, r.Frames), make([]bool, r.Frames)
+	pages = make([]int64, r.Frames)
+	ok = make([]bool, r.Frames)
 	for _, s := range r.Steps[:n] {
-		pages[s.Frame], ok[s.Frame] = s.Page, true
+		pages[s.Frame] = s.Page
+		ok[s.Frame] = true
 	}
 	return pages, ok
 }

@@ -93,7 +93,8 @@ func ReadProblem(r io.Reader) (p Problem, err error) {
 				p.Labels[0], name)
 		}
 		if _, known := numbers[name]; !known {
-			numbers[name], p.Labels = int64(len(p.Labels)), append(p.Labels, name)
+			numbers[name] = int64(len(p.Labels))
+			p.Labels = append(p.Labels, name)
 		}
 		return numbers[name], nil
 	})

@@ -136,7 +136,9 @@ func (s *Space) Translate(logical int64) (Walk, error) {
 	for i, e := range s.tlb {
 		if e.page == w.Page {
 			s.tlb = append(append(s.tlb[:i], s.tlb[i+1:]...), e)
-			w.TLBHit, w.Accesses, w.Address = true, 1, e.frame<<s.offsetBits|w.Offset
+			w.TLBHit = true
+			w.Accesses = 1
+			w.Address = e.frame<<s.offsetBits | w.Offset
 			return w, nil
 		}
 	}

@@ -150,7 +150,8 @@ func (t *Table) add(parent *Process, node, name string) (*Process, error) {
 	}
 	p := &Process{PID: t.next, Group: t.next, Node: node, Name: name, State: New}
 	if parent != nil {
-		p.Parent, p.Group = parent.PID, parent.Group
+		p.Parent = parent.PID
+		p.Group = parent.Group
 		parent.Children = append(parent.Children, p.PID)
 	}
 	t.next++
@@ -187,7 +188,8 @@ func (t *Table) Find(pid PID) (Process, error) {
 		return Process{}, ErrNoProcess
 	}
 	c := *p
-	c.Children, c.Pending = slices.Clone(p.Children), slices.Clone(p.Pending)
+	c.Children = slices.Clone(p.Children)
+	c.Pending = slices.Clone(p.Pending)
 	return c, nil
 }
 

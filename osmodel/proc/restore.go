@@ -21,7 +21,8 @@ func Restore(o Options, next PID, processes []Process) (*Table, error) {
 			return nil, ErrTable
 		}
 		c := p
-		c.Children, c.Pending = slices.Clone(p.Children), slices.Clone(p.Pending)
+		c.Children = slices.Clone(p.Children)
+		c.Pending = slices.Clone(p.Pending)
 		t.procs[p.PID] = &c
 		switch {
 		case p.State == Terminated:

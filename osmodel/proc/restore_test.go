@@ -25,7 +25,8 @@ func TestRestoredTableIsEqual(t *testing.T) {
 	}
 	parts, _ = Restore(Options{}, whole.Next(), whole.List())
 	for range 500 {
-		pid, signal := PID(1+r.IntN(int(whole.Next()))), []Signal{Stop, Cont, Term, Kill}[r.IntN(4)]
+		pid := PID(1 + r.IntN(int(whole.Next())))
+		signal := []Signal{Stop, Cont, Term, Kill}[r.IntN(4)]
 		verb := r.IntN(6)
 		both(func(w *Table) any {
 			switch verb {

@@ -25,7 +25,8 @@ func unwrapCells(text string) string {
 	for text != "" {
 		if m := quotedCell.FindStringSubmatch(text); m != nil && !comment && !dittoMarks.MatchString(m[1]) {
 			b.WriteString(strings.ReplaceAll(m[1], "\n", " "))
-			breaks, text = breaks+strings.Count(m[1], "\n"), text[len(m[1]):]
+			breaks = breaks + strings.Count(m[1], "\n")
+			text = text[len(m[1]):]
 		}
 		end := strings.IndexAny(text, ",;\t\n")
 		if end < 0 {

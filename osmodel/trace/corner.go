@@ -13,7 +13,8 @@ func (n names) fillCorner(cells []string, indent int, below []row, sep rune) ([]
 	if k < 0 || len(below) == 0 {
 		return cells, indent
 	}
-	h, name := n.locate(cells), n.columns[k].Names[:1]
+	h := n.locate(cells)
+	name := n.columns[k].Names[:1]
 	if h.at[k] != nil || h.columns() == 0 {
 		return cells, indent
 	}

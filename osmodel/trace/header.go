@@ -127,7 +127,9 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 				h.width = width
 			}
 			h = n.widen(h, s)
-			h.sep, h.indent, h.literal = s, indent, h.literal && !strings.ContainsFunc(text, unicode.IsDigit)
+			h.sep = s
+			h.indent = indent
+			h.literal = h.literal && !strings.ContainsFunc(text, unicode.IsDigit)
 			if !ok || cmp.Or(min(h.grade(), 1)-min(best.grade(), 1), h.columns()-best.columns(),
 				fit(h)-fit(best)) > 0 {
 				best = h
@@ -158,7 +160,8 @@ func (h header) columns() (n int) {
 // locate finds the columns among the cells of a header.
 func (n names) locate(cells []string) header {
 	h := header{cells: cells, at: make([][]int, len(n.columns)), missing: -1, literal: true}
-	ranks, elements := make([]int, len(n.columns)), make([]string, len(cells))
+	ranks := make([]int, len(n.columns))
+	elements := make([]string, len(cells))
 	vector := -1 // the Vector column of the cell before
 	for i, cell := range cells {
 		m, ok := n.find(cell)
@@ -176,9 +179,12 @@ func (n names) locate(cells []string) header {
 		h.named++
 		switch k := m.column; {
 		case n.columns[k].Vector:
-			h.at[k], elements[i], vector = append(h.at[k], i), m.element, k
+			h.at[k] = append(h.at[k], i)
+			elements[i] = m.element
+			vector = k
 		case h.at[k] == nil || m.rank < ranks[k]:
-			h.at[k], ranks[k] = []int{i}, m.rank
+			h.at[k] = []int{i}
+			ranks[k] = m.rank
 		}
 	}
 	for k, c := range n.columns {
@@ -244,7 +250,8 @@ func (f Form) isTitleOrData(h header) bool {
 	prose := h.sep == space && slices.ContainsFunc(nameWords(strings.Join(h.cells, " ")), func(w string) bool {
 		return slices.Contains(titleWords, w)
 	})
-	narrow, onlyColumns := len(h.cells) < h.width, h.named == len(h.cells)
+	narrow := len(h.cells) < h.width
+	onlyColumns := h.named == len(h.cells)
 	unknown := h.named+h.ignored < len(h.cells)
 	switch {
 	case h.literal:

@@ -123,7 +123,8 @@ func join(words []string, isName func(string) bool) (joined []string) {
 		if n < len(words) && strings.ContainsAny(words[n][:min(1, len(words[n]))], "([") {
 			n += 1 + max(0, slices.IndexFunc(words[n:], func(w string) bool { return strings.ContainsAny(w, ")]") }))
 		}
-		joined, words = append(joined, strings.Join(words[:n], " ")), words[n:]
+		joined = append(joined, strings.Join(words[:n], " "))
+		words = words[n:]
 	}
 	return joined
 }

@@ -22,7 +22,8 @@ var (
 // WithoutFullStops removes the full stops that end the lines of text. It keeps those of messages, and of names that
 // have one in the middle of a line too.
 func WithoutFullStops(text string) string {
-	lines, inner := strings.Split(text, "\n"), map[string]bool{}
+	lines := strings.Split(text, "\n")
+	inner := map[string]bool{}
 	for _, line := range lines {
 		data, _, _ := strings.Cut(line, "#")
 		words := strings.FieldsFunc(data, func(r rune) bool { return strings.ContainsRune(" \t,;\"", r) })
@@ -60,7 +61,8 @@ func (f List) Read(text string) []Line {
 		}
 		if at := strings.IndexAny(data, ":="); at >= 0 && labelled == 0 {
 			if f.Label.MatchString(strings.TrimSpace(data[:at])) {
-				data, labelled = data[at+1:], i+1
+				data = data[at+1:]
+				labelled = i + 1
 			}
 		}
 		data = strings.Trim(data, " \t()[]{}") // not those within, as in "(a) 7 0 1"

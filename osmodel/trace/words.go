@@ -24,7 +24,8 @@ func split(line string, sep rune) []string {
 	case sep == 0 && commas(bySpace):
 		sep = ','
 	}
-	words, all := bySpace, !slices.ContainsFunc(bySpace, func(w string) bool { return !quoted(w) })
+	words := bySpace
+	all := !slices.ContainsFunc(bySpace, func(w string) bool { return !quoted(w) })
 	if sep != 0 && sep != space {
 		words = cut(line, sep)
 		all = true

@@ -89,7 +89,8 @@ func newDigraph(processes []string, edges []Edge) digraph {
 func (g digraph) groups() (group []int, size []int) {
 	const white, grey, black = 0, 1, 2
 	n := len(g.out)
-	colour, next := make([]byte, n), make([]int, n)
+	colour := make([]byte, n)
+	next := make([]int, n)
 	finished := make([]int, 0, n)
 	for root := range n {
 		stack := []int{root}

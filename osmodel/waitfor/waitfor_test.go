@@ -52,7 +52,9 @@ func tarjan(n int, out [][]int) (group []int) {
 	groups := 0
 	var visit func(int)
 	visit = func(v int) {
-		index[v], low[v], on[v] = next, next, true
+		index[v] = next
+		low[v] = next
+		on[v] = true
 		next++
 		stack = append(stack, v)
 		for _, w := range out[v] {
@@ -67,7 +69,8 @@ func tarjan(n int, out [][]int) (group []int) {
 			for {
 				w := stack[len(stack)-1]
 				stack = stack[:len(stack)-1]
-				on[w], group[w] = false, groups
+				on[w] = false
+				group[w] = groups
 				if w == v {
 					break
 				}
@@ -109,7 +112,8 @@ func TestCyclesAgainstTarjan(t *testing.T) {
 		stuck := make([]bool, len(processes))
 		for i := range processes {
 			if size[group[i]] > 1 || slices.Contains(out[i], i) {
-				want, stuck[i] = append(want, processes[i]), true
+				want = append(want, processes[i])
+				stuck[i] = true
 			}
 		}
 		var behind []string
@@ -183,7 +187,9 @@ func TestPreventionClosesNoCycle(t *testing.T) {
 		r := rand.New(rand.NewPCG(s, 3))
 		for _, rule := range []func(a, b Stamp) Verdict{WaitDie, WoundWait} {
 			const n = 6
-			stamps, holder, waits := make([]Stamp, n), map[int]int{}, map[int]int{}
+			stamps := make([]Stamp, n)
+			holder := map[int]int{}
+			waits := map[int]int{}
 			for i := range stamps {
 				stamps[i] = Stamp{r.Uint64N(4), fmt.Sprint(i)}
 			}
