@@ -38,7 +38,8 @@ const terminalsMax = 32
 // Peers returns the peers that may run tasks, each with its capacity and its number of running tasks. r is the daemon's
 // answer to the question plane.AskWork, which lists the peers' gossiped reports and all running attempts.
 func Peers(r plane.Reply) (peers []Peer) {
-	running, terminals := map[string]uint64{}, map[string]uint64{}
+	running := map[string]uint64{}
+	terminals := map[string]uint64{}
 	for _, a := range r.Attempts {
 		if a.Terminal {
 			terminals[a.Peer]++
@@ -162,7 +163,8 @@ const loadStep = 250
 // hash of the peer's name and the task's id decides. The hash spreads tasks over equal peers, and is the same on every
 // machine.
 func better(a, b *Peer, t *plane.Ready) bool {
-	la, lb := a.load(), b.load()
+	la := a.load()
+	lb := b.load()
 	if la/loadStep == lb/loadStep {
 		if sa, sb := t.Share(a.Peer), t.Share(b.Peer); sa != sb {
 			return sa > sb

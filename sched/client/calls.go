@@ -60,7 +60,8 @@ func (c *Client) Run(ctx context.Context, t Task) (r Result, err error) {
 
 // Start submits a program. Result and Cancel take its id.
 func (c *Client) Start(ctx context.Context, t Task) (id string, err error) {
-	f, r := t.fields(), Result{}
+	f := t.fields()
+	r := Result{}
 	f["wait"] = false
 	err = c.Ask(ctx, "CPU_TASK", f, &r)
 	return r.ID, err

@@ -113,7 +113,8 @@ func (c *Client) message(kind string, f Fields) ([]byte, error) {
 	if m == nil {
 		m = Fields{}
 	}
-	m["type"], m["token"] = kind, c.token
+	m["type"] = kind
+	m["token"] = c.token
 	return json.Marshal(m)
 }
 

@@ -110,7 +110,8 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 	}
 	in := bufio.NewReader(conn)
 	box := &inbox{conn: conn, in: in, large: g.large}
-	own, from := map[string]string{}, g.callers.enter(raw.RemoteAddr().String(), raw.LocalAddr().String())
+	own := map[string]string{}
+	from := g.callers.enter(raw.RemoteAddr().String(), raw.LocalAddr().String())
 	defer from.leave()
 	for {
 		x, err := box.read(who.known || !who.peer.IsZero(), from.holds())

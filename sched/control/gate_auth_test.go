@@ -55,7 +55,8 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, lock := &door{t: t}, keylock.NewKey()
+	d := &door{t: t}
+	lock := keylock.NewKey()
 	d.self, d.ca, err = identity.Create(key, nil)
 	if err == nil {
 		err = identity.Dir{Path: filepath.Join(data, "identity"), Lock: lock}.Save(d.self)

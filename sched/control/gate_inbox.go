@@ -60,7 +60,8 @@ func (b *inbox) read(known, holds bool) (inMessage, error) {
 	}
 	if !b.begun {
 		const noText = 0xF5 // no UTF-8 text has this byte, or one above it
-		b.begun, b.plain = true, first[0] > frameMax>>24 && first[0] < noText
+		b.begun = true
+		b.plain = first[0] > frameMax>>24 && first[0] < noText
 	}
 	most := int64(frameMax)
 	if !known {

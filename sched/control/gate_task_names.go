@@ -67,7 +67,9 @@ func (n *names) find(ctx context.Context, name string) (uint64, error) {
 	n.mu.Lock() // held during the question: other calls would ask the same
 	defer n.mu.Unlock()
 	if len(n.ids) > plane.TasksMax+plane.TasksRemembered {
-		n.next, n.ids = 0, nil // the cluster has forgotten most of them
+		// the cluster has forgotten most of them
+		n.next = 0
+		n.ids = nil
 	}
 	ids := map[string]uint64{}
 	next := n.next

@@ -137,6 +137,7 @@ func (k *keys) watch(ctx context.Context, q KVAsk) (doc Entries, err error) {
 		doc = Entries{Schema: Schema, Entries: []Entry{}}
 		err = nil
 	}
-	doc.AgeNS, doc.Next = 0, next
+	doc.AgeNS = 0
+	doc.Next = next
 	return doc, err
 }

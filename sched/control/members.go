@@ -32,7 +32,8 @@ var memberVerbs = []string{"submit", "batch", "info", "list", "history", "wait",
 // Members returns the handler for MemberSocket, whose server must have Caller as its ConnContext. group is a name or a
 // number of this machine.
 func (s *Service) Members(group string) http.Handler {
-	all, allowed := http.NewServeMux(), http.NewServeMux()
+	all := http.NewServeMux()
+	allowed := http.NewServeMux()
 	s.Register(all)
 	for _, verb := range memberVerbs {
 		handleRaw(allowed, "task/"+verb, all.ServeHTTP)
@@ -119,7 +120,9 @@ func (s *submitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error) {
 	}
 	if spawned := a.Owner == memberOf(ctx); !spawned { // no client can send such an owner
 		// A drive at a place of the member's choice could cover the system's files in the sandbox.
-		a.Owner, a.Mount, a.Parent = memberOf(ctx), s.mount(), 0
+		a.Owner = memberOf(ctx)
+		a.Mount = s.mount()
+		a.Parent = 0
 	}
 	if a.Key != "" {
 		a.Key = hex.EncodeToString(scoped(a.Owner, a.Key))

@@ -148,12 +148,17 @@ func arenaInfo(a plane.Arena) (ArenaInfo, error) {
 	for _, b := range blocks {
 		x := ArenaBlock{Address: b.Start, Size: b.Size}
 		if b.Used {
-			x.Name, x.Requested = names[b.Start], b.Requested
+			x.Name = names[b.Start]
+			x.Requested = b.Requested
 		}
 		doc.Blocks = append(doc.Blocks, x)
 	}
 	st := alloc.Measure(blocks)
 	f := &doc.Fragmentation
-	f.External, f.Internal, f.LargestHole, f.Holes, f.Free = st.External, st.Internal, st.LargestHole, st.Holes, st.Free
+	f.External = st.External
+	f.Internal = st.Internal
+	f.LargestHole = st.LargestHole
+	f.Holes = st.Holes
+	f.Free = st.Free
 	return doc, nil
 }

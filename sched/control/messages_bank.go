@@ -25,7 +25,9 @@ func (b bankMessages) messages() map[string]message {
 // request requests units of a resource. An unknown process is registered first, with max or the requested amount as its
 // claim. If it is the connection, the claim ends with that.
 func (b bankMessages) request(ctx context.Context, f *fields) (map[string]any, error) {
-	process, resource, amount := f.caller(), f.text("resource"), int64(f.whole("amount", 1))
+	process := f.caller()
+	resource := f.text("resource")
+	amount := int64(f.whole("amount", 1))
 	a := BankAsk{
 		Process: process, Amounts: map[string]int64{resource: amount}, Try: !f.yes("wait", false),
 		Timeout: f.seconds("timeout"),
@@ -55,7 +57,8 @@ func (b bankMessages) request(ctx context.Context, f *fields) (map[string]any, e
 		"outcome": doc.Outcome,
 	}
 	if fault.KindOf(err) == fault.Refused {
-		answer["outcome"], answer["reason"] = "denied", fault.Text(err)
+		answer["outcome"] = "denied"
+		answer["reason"] = fault.Text(err)
 		err = nil
 	}
 	return answer, err

@@ -86,7 +86,9 @@ func (t *taskMessages) history(ctx context.Context, f *fields) (map[string]any, 
 	all := []map[string]any{}
 	for _, x := range doc.Tasks {
 		one := summary(x)
-		one["name"], one["owner"], one["submitted"] = x.Name, x.Owner, x.Submitted
+		one["name"] = x.Name
+		one["owner"] = x.Owner
+		one["submitted"] = x.Submitted
 		all = append(all, one)
 	}
 	return map[string]any{"type": "HISTORY", "tasks": all}, err

@@ -16,7 +16,8 @@ func (k keyMessages) messages() map[string]message {
 }
 
 func (k keyMessages) set(ctx context.Context, f *fields) (map[string]any, error) {
-	name, v := f.text("key"), f.value("value")
+	name := f.text("key")
+	v := f.value("value")
 	if f.err != nil {
 		return nil, f.err
 	}

@@ -106,7 +106,8 @@ func (p presenceMessages) requestCPU(ctx context.Context, f *fields) (map[string
 	}
 	answer := map[string]any{"type": "CPU_RESPONSE", "peer": nil, "address": f.from.addr}
 	if plan := assign.Plan([]plane.Ready{{Runtime: "auto"}}, assign.Peers(r), nil); len(plan) > 0 {
-		answer["peer"], answer["reason"] = plan[0].Peer, plan[0].Why
+		answer["peer"] = plan[0].Peer
+		answer["reason"] = plan[0].Why
 	}
 	doc, err := p.keys.list(ctx, KVAsk{Prefix: registered})
 	others := []any{}

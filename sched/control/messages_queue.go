@@ -23,7 +23,8 @@ func (q queueMessages) messages() map[string]message {
 }
 
 func (q queueMessages) create(ctx context.Context, f *fields) (map[string]any, error) {
-	name, most := f.text("name"), f.whole("max", 0)
+	name := f.text("name")
+	most := f.whole("max", 0)
 	if f.err != nil {
 		return nil, f.err
 	}
@@ -33,7 +34,8 @@ func (q queueMessages) create(ctx context.Context, f *fields) (map[string]any, e
 
 // queueOf returns the queue that a message names. A receiver has a queue of its own name; the second result says so.
 func queueOf(f *fields) (name string, own bool) {
-	name, to := field[string](f, "queue", false), field[string](f, "receiver", false)
+	name = field[string](f, "queue", false)
+	to := field[string](f, "receiver", false)
 	switch {
 	case name == "" && to == "":
 		return f.text("queue"), false
@@ -102,7 +104,8 @@ func (q queueMessages) broadcast(ctx context.Context, name string, all bool, bod
 // then on the caller gets a copy of each broadcast.
 func (q queueMessages) receive(ctx context.Context, f *fields) (map[string]any, error) {
 	name, own := queueOf(f)
-	timeout, caller := f.seconds("timeout"), f.caller()
+	timeout := f.seconds("timeout")
+	caller := f.caller()
 	if own && name == everybody {
 		f.fail("the field receiver is %q: only a sender can say that; receive with your own name", everybody)
 	}

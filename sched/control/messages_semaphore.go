@@ -62,7 +62,9 @@ func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any,
 
 // signal gives back a grant, or else the newest grant of the caller. A caller that has none adds a permit.
 func (s semaphoreMessages) signal(ctx context.Context, f *fields) (map[string]any, error) {
-	name, grant, caller := f.text("name"), f.whole("grant", 0), f.caller()
+	name := f.text("name")
+	grant := f.whole("grant", 0)
+	caller := f.caller()
 	if f.err != nil {
 		return nil, f.err
 	}

@@ -49,7 +49,9 @@ func (t *taskMessages) askOf(f *fields) TaskAsk {
 
 // submit runs a program. It answers when the program has ended, or at once if the client does not wait.
 func (t *taskMessages) submit(ctx context.Context, f *fields) (map[string]any, error) {
-	a, wait, peer := t.askOf(f), f.yes("wait", true), field[string](f, "peer", false)
+	a := t.askOf(f)
+	wait := f.yes("wait", true)
+	peer := field[string](f, "peer", false)
 	if f.err != nil {
 		return nil, f.err
 	}
@@ -175,7 +177,8 @@ func (t *taskMessages) printed(ctx context.Context, id string) (output any, erro
 		if len(doc.Pieces) == 0 {
 			break
 		}
-		ask.Attempt, ask.From = doc.Attempt, doc.Next
+		ask.Attempt = doc.Attempt
+		ask.From = doc.Next
 	}
 	text := func(b []byte) string { return strings.ToValidUTF8(string(b[:min(len(b), printedMax)]), "\uFFFD") }
 	return text(out), text(errs)

@@ -118,7 +118,8 @@ func withoutDead(all []plane.Process, dead []string) []plane.Process {
 		x := &all[i]
 		left := func(o plane.Process) bool { return o.Node == x.Node && o.Parent != 0 && o.Alive() }
 		if x.Parent == 0 && slices.Contains(dead, x.Node) && !slices.ContainsFunc(all, left) {
-			x.State, x.Status = proc.Terminated, proc.StatusKill
+			x.State = proc.Terminated
+			x.Status = proc.StatusKill
 		}
 	}
 	return all

@@ -254,7 +254,8 @@ func (q *queues) peek(ctx context.Context, a QueueAsk) (QueueInfo, error) {
 		return QueueInfo{}, err
 	}
 	doc := queueInfo(r.Queues[0])
-	doc.Schema, doc.Messages = Schema, []Message{}
+	doc.Schema = Schema
+	doc.Messages = []Message{}
 	for _, m := range r.Messages {
 		doc.Messages = append(doc.Messages, messageOf(m))
 	}

@@ -153,7 +153,8 @@ func (l accounted) Propose(ctx context.Context, op plane.Op) (plane.Result, erro
 	if e, ok := errors.AsType[*fault.Error](err); ok && strings.HasPrefix(e.Op, plane.QuotaOp) {
 		whose := strings.TrimPrefix(e.Op, plane.QuotaOp)
 		i := strings.LastIndexByte(whose, ' ')
-		account, limit := whose[:i], whose[i+1:]+"=NUMBER"
+		account := whose[:i]
+		limit := whose[i+1:] + "=NUMBER"
 		if strings.Contains(account, " ") {
 			account = strconv.Quote(account)
 		}

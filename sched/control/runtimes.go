@@ -75,6 +75,7 @@ func (o *peerRuntimes) reports(ctx context.Context) []plane.Report {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.at, o.workers = time.Now(), r.Reports
+	o.at = time.Now()
+	o.workers = r.Reports
 	return r.Reports
 }

@@ -69,11 +69,17 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 // Work connects the Service with this peer's worker. The worker stores the secrets of confidential tasks, and the input
 // and output of all tasks that run here. Call Work before Run and Register. Without it, this peer runs no tasks.
 func (s *Service) Work(w *worker.Worker) {
-	s.submitter.secrets, s.tasks.secrets, s.submitter.mount = w, w, w.Mount
-	s.submitter.ids, s.submitter.readable = w.IDs(), w.Readable
+	s.submitter.secrets = w
+	s.tasks.secrets = w
+	s.submitter.mount = w.Mount
+	s.submitter.ids = w.IDs()
+	s.submitter.readable = w.Readable
 	s.submitter.abilities = w.Abilities
-	s.trust, s.feeder.trust = w.Trust(), w.Trust()
-	s.outputs.attempts, s.feeder.attempts, s.signals.attempts = w, w, w
+	s.trust = w.Trust()
+	s.feeder.trust = w.Trust()
+	s.outputs.attempts = w
+	s.feeder.attempts = w
+	s.signals.attempts = w
 }
 
 // UseStarlark lets the Service recognise Starlark programs. ownName returns a name in a program that only Starlark has,
@@ -84,7 +90,10 @@ func (s *Service) UseStarlark(ownName func(program []byte) string) {
 
 // UseDaemon gives the Service a client of the daemon's admin socket. The Service uses it to learn which peers are dead,
 // and to record administrative acts. Call UseDaemon before Register.
-func (s *Service) UseDaemon(daemon *admin.Client) { s.processes.peers, s.audit.acts = daemon, daemon }
+func (s *Service) UseDaemon(daemon *admin.Client) {
+	s.processes.peers = daemon
+	s.audit.acts = daemon
+}
 
 // Run follows changes of the state, renews sessions and removes old secrets until ctx ends.
 func (s *Service) Run(ctx context.Context) error {

@@ -126,7 +126,8 @@ func (s *sessions) session(ctx context.Context, h Hold) (id uint64, renewed bool
 		res, err := s.log.Propose(ctx, &plane.Open{TTL: int64(ttl), Owner: h.Owner})
 		return res.ID, false, err
 	}
-	peer, owner := s.log.Self(), h.Owner
+	peer := s.log.Self()
+	owner := h.Owner
 	if owner == "" {
 		owner = processName(peer, h.PID)
 	}
@@ -158,7 +159,8 @@ func (s *sessions) run(ctx context.Context) {
 }
 
 func (s *sessions) runUntilNone(ctx context.Context, adopted bool) {
-	look, renew := clock.NewTicker(ctx, lookEvery), time.NewTicker(renewEvery)
+	look := clock.NewTicker(ctx, lookEvery)
+	renew := time.NewTicker(renewEvery)
 	defer look.Stop()
 	defer renew.Stop()
 	for {

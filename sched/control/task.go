@@ -158,10 +158,12 @@ func describe(t plane.Task) TaskInfo {
 	switch {
 	case t.State.Ended():
 		doc.ExitCode = &t.ExitCode
-		doc.Execution, doc.Turnaround = time.Duration(t.Ran).Seconds(), between(t.Submitted, t.Ended)
+		doc.Execution = time.Duration(t.Ran).Seconds()
+		doc.Turnaround = between(t.Submitted, t.Ended)
 		doc.Waiting = max(0, doc.Turnaround-doc.Execution)
 	case t.State == plane.TaskRunning:
-		doc.Waiting, doc.Execution = between(t.Submitted, t.Started), between(t.Started, now)
+		doc.Waiting = between(t.Submitted, t.Started)
+		doc.Execution = between(t.Started, now)
 	default:
 		doc.Waiting = between(t.Submitted, now)
 	}

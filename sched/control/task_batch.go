@@ -62,7 +62,8 @@ func (s *submitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 
 // submissions returns the ops for a batch. Neighbours with the same program and owner share an op.
 func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission, err error) {
-	count, languages := 0, s.chooser()
+	count := 0
+	languages := s.chooser()
 	for i, t := range b.Tasks {
 		if t.File != "" && len(t.Program) == 0 {
 			t.Program = b.Programs[t.File]

@@ -123,7 +123,8 @@ func (h *Host) call(ctx context.Context, name string, a hostAsk) (any, error) {
 	case "sem.signal":
 		op := &plane.Signal{Name: a.Name}
 		if ts := h.tokens[a.Name]; len(ts) > 0 {
-			op.Token, h.tokens[a.Name] = ts[len(ts)-1], ts[:len(ts)-1]
+			op.Token = ts[len(ts)-1]
+			h.tokens[a.Name] = ts[:len(ts)-1]
 		} else {
 			op.Permits = max(a.Count, 1)
 		}
@@ -197,16 +198,20 @@ func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 		Mount: t.Mount, Priority: t.Priority, Owner: t.Owner, Parent: t.PID, Confidential: t.Private != "",
 	}
 	if most := time.Duration(t.Timeout); most > time.Minute { // a child inherits time limits that exceed the default
-		ask.Timeout, ask.CPU = most, time.Duration(t.CPU)
+		ask.Timeout = most
+		ask.CPU = time.Duration(t.CPU)
 	}
 	orders, _ := t.RunOptions()
 	languages := h.s.submitter.chooser()
 	if a.Program == "" {
 		languages.inherited = &language{t.PlainRuntime(), orders.WhyStarlark}
 	} else {
-		ask.Program, ask.Name, orders.Script = []byte(a.Program), fmt.Sprintf("child of %d", t.ID), ""
+		ask.Program = []byte(a.Program)
+		ask.Name = fmt.Sprintf("child of %d", t.ID)
+		orders.Script = ""
 	}
-	ask.Grace, ask.Env = orders.Grace, plane.RunOptions{Umask: orders.Umask, Script: orders.Script}.Variables(nil)
+	ask.Grace = orders.Grace
+	ask.Env = plane.RunOptions{Umask: orders.Umask, Script: orders.Script}.Variables(nil)
 	ctx = h.s.withTrust(ctx, h.job.Trusted)
 	doc, err := h.s.submitter.submitWith(as(ctx, orders.As), ask, languages)
 	if err != nil {

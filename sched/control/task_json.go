@@ -33,8 +33,13 @@ func (a TaskAsk) json() askJSON {
 
 func (j askJSON) ask() TaskAsk {
 	a := TaskAsk(j.askFields)
-	a.Name, a.Dir, a.Mount, a.Out = string(j.Name), string(j.Dir), string(j.Mount), string(j.Out)
-	a.Command, a.Inputs, a.Env = j.Command, j.Inputs, j.Env
+	a.Name = string(j.Name)
+	a.Dir = string(j.Dir)
+	a.Mount = string(j.Mount)
+	a.Out = string(j.Out)
+	a.Command = j.Command
+	a.Inputs = j.Inputs
+	a.Env = j.Env
 	return a
 }
 
@@ -70,7 +75,8 @@ func (t BatchTask) MarshalJSON() ([]byte, error) {
 func (t *BatchTask) UnmarshalJSON(b []byte) error {
 	j := batchJSON{t.json(), bytetext.Text(t.File)}
 	err := strictly(b, &j)
-	t.TaskAsk, t.File = j.ask(), string(j.File)
+	t.TaskAsk = j.ask()
+	t.File = string(j.File)
 	return err
 }
 

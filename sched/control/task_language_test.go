@@ -26,7 +26,9 @@ func besidePython(t *testing.T) *Service {
 
 func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 	s := besidePython(t)
-	python, standIn, refused := language{runtime: plane.Python}, language{"starlark", plane.NoPython}, language{}
+	python := language{runtime: plane.Python}
+	standIn := language{"starlark", plane.NoPython}
+	refused := language{}
 	for _, x := range []struct {
 		ask  TaskAsk
 		peer string
@@ -46,7 +48,8 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 		{TaskAsk{Runtime: "python3"}, "server", refused},
 	} {
 		languages := s.submitter.chooser()
-		languages.onlyPeer, x.ask.Program = x.peer, []byte("x = 1")
+		languages.onlyPeer = x.peer
+		x.ask.Program = []byte("x = 1")
 		if got, err := languages.choose(t.Context(), x.ask); got != x.want || (err != nil) != (x.want == refused) {
 			t.Errorf("%+v for %q: %v %v, want %v", x.ask, x.peer, got, err, x.want)
 		}

@@ -127,7 +127,8 @@ func (t *tasks) siblings(ctx context.Context, a TaskName) (Siblings, error) {
 	if err != nil {
 		return doc, err
 	}
-	wanted, done := batchOf(one.Owner, t.specOf(one)), map[uint64]bool{}
+	wanted := batchOf(one.Owner, t.specOf(one))
+	done := map[uint64]bool{}
 	err = t.each(ctx, 0, func(x plane.Task) {
 		done[x.ID] = x.State == plane.TaskDone
 		spec := t.specOf(x)

@@ -56,7 +56,8 @@ func TestCancelAll(t *testing.T) {
 }
 
 func TestClosedBatchGetsNoMoreTasks(t *testing.T) {
-	s, ctx := New(newLog(t), nil), t.Context()
+	s := New(newLog(t), nil)
+	ctx := t.Context()
 	part := func(name uint64) Batch {
 		env := plane.RunOptions{Batch: plane.BatchName{Random: name, Size: 9}}.Variables(nil)
 		return Batch{Tasks: []BatchTask{{TaskAsk: TaskAsk{Command: []string{"true"}, Env: env}}}}

@@ -52,7 +52,10 @@ func (p *PeerStats) add(t plane.Task, x TaskInfo) {
 // mean turns sums into averages.
 func (p *PeerStats) mean() {
 	if n := float64(p.Tasks); n > 0 {
-		p.Succeeded, p.Waiting, p.Execution, p.Turnaround = p.Succeeded/n, p.Waiting/n, p.Execution/n, p.Turnaround/n
+		p.Succeeded = p.Succeeded / n
+		p.Waiting = p.Waiting / n
+		p.Execution = p.Execution / n
+		p.Turnaround = p.Turnaround / n
 		if took := time.Duration(p.to - p.from).Seconds(); took > 0 {
 			p.Throughput = n / took
 		}

@@ -105,8 +105,10 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (pl
 	}
 	var options plane.RunOptions
 	options, a.Env = plane.SplitOptions(a.Env) // the client may set options, but never the user
-	options.As, options.Grace = identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive), a.Grace
-	a.Runtime, options.WhyStarlark = chosen.runtime, chosen.whyStarlark
+	options.As = identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive)
+	options.Grace = a.Grace
+	a.Runtime = chosen.runtime
+	options.WhyStarlark = chosen.whyStarlark
 	options.Peer = a.Peer
 	x := plane.Spec{
 		Name: a.Name, Runtime: s.runtimeFor(ctx, a.Runtime), Function: a.Function, Args: a.Args, Command: a.Command,

@@ -14,13 +14,16 @@ import (
 )
 
 func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
-	registry, data := trust.NewRegistry(), t.TempDir()
+	registry := trust.NewRegistry()
+	data := t.TempDir()
 	defer registry.Close()
 	if err := registry.Admit(data); err != nil {
 		t.Fatal(err)
 	}
-	cluster, others := linktest.New(t), t.Context()
-	s, stranger := serve(t, cluster.Peer("dev")), cluster.Peer("stranger")
+	cluster := linktest.New(t)
+	others := t.Context()
+	s := serve(t, cluster.Peer("dev"))
+	stranger := cluster.Peer("stranger")
 	s.trust = trust.Find(t.Context(), data)
 	s.feeder.trust = s.trust
 	s.submitter.abilities = func() uint64 { return plane.RuntimesOf("native" + plane.ForTrusting) }
@@ -51,7 +54,8 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 		t.Errorf("a client names the runtime %s: %v", own.Runtime, err)
 	}
 
-	typed, other := worker.StdinChunk{Data: []byte("ls")}, worker.StdinChunk{Data: []byte("id")}
+	typed := worker.StdinChunk{Data: []byte("ls")}
+	other := worker.StdinChunk{Data: []byte("id")}
 	defer must[func()](t)(s.trust.Lend(t.Context(), remoteFeed{own.ID, typed}.mark()))()
 	for part, want := range map[*remoteFeed]error{
 		{own.ID, typed}: nil, {own.ID, other}: fault.Permission, {foreign.ID, other}: nil,

@@ -99,8 +99,11 @@ func (t *tasks) each(ctx context.Context, from uint64, fn func(plane.Task)) erro
 func (t *tasks) describe(x plane.Task) TaskInfo {
 	if x.Private != "" && t.secrets != nil && x.Home == t.log.Self() {
 		if secret, err := t.secrets.Secret(x.Private); err == nil {
-			x.Name, x.Function, x.Command = secret.Spec.Name, secret.Spec.Function, secret.Spec.Command
-			x.Runtime, x.Env = secret.Spec.Runtime, secret.Spec.Env
+			x.Name = secret.Spec.Name
+			x.Function = secret.Spec.Function
+			x.Command = secret.Spec.Command
+			x.Runtime = secret.Spec.Runtime
+			x.Env = secret.Spec.Env
 			// The secret has the ending of the last attempt that ended by itself.
 			if secret.Ending != nil && x.State.Ended() && x.Cause == plane.Exited {
 				x.Ending = *secret.Ending

@@ -109,7 +109,8 @@ func (k *keys) lease(ctx context.Context, q KVTxn) (uint64, error) {
 
 // with returns c with the result of the op filled in.
 func (c Committed) with(res plane.Result) Committed {
-	c.Revision, c.Found = res.Revision, []*Entry{}
+	c.Revision = res.Revision
+	c.Found = []*Entry{}
 	if res.KV == nil {
 		return c
 	}

@@ -95,7 +95,8 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 			Output: t.Output},
 		Stdout: j.Output.Writer(worker.Stdout), Stderr: j.Output.Writer(worker.Stderr),
 	}
-	job.Umask, job.Notes = options.Umask, options.Notes
+	job.Umask = options.Umask
+	job.Notes = options.Notes
 	job.Path = scriptPath(job.View, options.Script)
 	job.Reusable = len(t.Same) > 0
 	if job.Limits.CPU >= control.Unlimited {
@@ -193,7 +194,8 @@ var notInHostnames = regexp.MustCompile(`[^A-Za-z0-9-]+`)
 // they would take each other's lock files for stale.
 func hostname(peer string, token uint64) string {
 	const lengthMax = 63
-	name, suffix := notInHostnames.ReplaceAllString(peer, "-"), fmt.Sprint("-task-", token)
+	name := notInHostnames.ReplaceAllString(peer, "-")
+	suffix := fmt.Sprint("-task-", token)
 	return strings.TrimLeft(name[:min(len(name), lengthMax-len(suffix))]+suffix, "-")
 }
 

@@ -41,7 +41,8 @@ func (o *Take) apply(m *machine) (Result, error) {
 	if _, err := m.session(o.Session); err != nil {
 		return Result{}, err
 	}
-	s, ps := m.schedule(), m.processes()
+	s := m.schedule()
+	ps := m.processes()
 	res := Result{Tokens: make([]uint64, len(o.IDs))}
 	for i, id := range o.IDs {
 		var t Task
@@ -55,9 +56,16 @@ func (o *Take) apply(m *machine) (Result, error) {
 		m.removeReady(&t)
 		s.Pending--
 		s.Running++
-		t.State, t.Token, t.Session, t.Peer, t.Why = TaskRunning, m.token(), o.Session, o.Peer, o.Why[i]
+		t.State = TaskRunning
+		t.Token = m.token()
+		t.Session = o.Session
+		t.Peer = o.Peer
+		t.Why = o.Why[i]
 		t.Attempt++
-		t.Started, t.Ended, t.Ending, t.Stopped = m.c.Time, 0, Ending{}, false
+		t.Started = m.c.Time
+		t.Ended = 0
+		t.Ending = Ending{}
+		t.Stopped = false
 		ps.addProcessOf(&t)
 		m.noteTurn(&t)
 		m.saveTask(&t)
@@ -174,7 +182,9 @@ func (m *machine) endAttempt(s *Schedule, t *Task) {
 	m.endProcessOf(t)
 	m.unclaim(t)
 	s.Running--
-	t.Token, t.Session, t.Ended = 0, 0, m.c.Time
+	t.Token = 0
+	t.Session = 0
+	t.Ended = m.c.Time
 	m.topic(TopicTasks)
 }
 

@@ -135,10 +135,12 @@ func (o *SetResource) apply(m *machine) (Result, error) {
 
 // grow adds a resource without claims.
 func (b *Bank) grow(name string) {
-	b.Types, b.Total = append(b.Types, name), append(b.Total, 0)
+	b.Types = append(b.Types, name)
+	b.Total = append(b.Total, 0)
 	for i := range b.Processes {
 		p := &b.Processes[i]
-		p.Claim, p.Allocated = append(p.Claim, 0), append(p.Allocated, 0)
+		p.Claim = append(p.Claim, 0)
+		p.Allocated = append(p.Allocated, 0)
 	}
 	for i := range b.Waiting {
 		b.Waiting[i].Want = append(b.Waiting[i].Want, 0)

@@ -42,7 +42,8 @@ func (g *Graph) Resource(name string, n int64) int {
 	if !known {
 		i = len(g.resources)
 		g.resource[name] = i
-		g.resources, g.free = append(g.resources, name), append(g.free, 0)
+		g.resources = append(g.resources, name)
+		g.free = append(g.free, 0)
 	}
 	g.free[i] += n
 	return i

@@ -117,7 +117,9 @@ func (c *peers) start(r *replica, first bool) {
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.group, r.machine, r.applied = g, m, make(chan struct{})
+	r.group = g
+	r.machine = m
+	r.applied = make(chan struct{})
 	r.stop = sync.OnceFunc(func() {
 		cancel()
 		<-ended

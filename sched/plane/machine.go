@@ -175,7 +175,8 @@ func (m *machine) keys(prefix, from []byte, limit int) (ks, vs [][]byte) {
 		if len(ks) == limit {
 			return false
 		}
-		ks, vs = append(ks, bytes.Clone(k)), append(vs, bytes.Clone(v))
+		ks = append(ks, bytes.Clone(k))
+		vs = append(vs, bytes.Clone(v))
 		return true
 	})
 	if err != nil {

@@ -133,7 +133,8 @@ func TestTheHistoryIsBounded(t *testing.T) {
 func TestTheSharedMemoryIsTheModel(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	w, model := newWorld(t), kv.NewStore(kv.Options{History: 1 << 20})
+	w := newWorld(t)
+	model := kv.NewStore(kv.Options{History: 1 << 20})
 	key := func() string { return fmt.Sprint("k", rng.IntN(6)) }
 	value := func() []byte { return fmt.Append(nil, rng.IntN(3)) }
 	for range 1500 {

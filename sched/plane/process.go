@@ -68,7 +68,8 @@ func (m *machine) processes() *processes {
 	all := make([]proc.Process, 0, usual)
 	if err := each(m.tx, key(keyProcess), nil, unbounded, func(p *Process) bool {
 		all = append(all, p.Process)
-		ps.tasks[p.PID], ps.stored[p.PID] = p.Task, p
+		ps.tasks[p.PID] = p.Task
+		ps.stored[p.PID] = p
 		return true
 	}); err != nil {
 		m.fail(err)
@@ -129,7 +130,8 @@ func (ps *processes) addProcessOf(t *Task) {
 		t.PID = 0
 		return
 	}
-	t.PID, ps.tasks[pid] = uint64(pid), t.ID
+	t.PID = uint64(pid)
+	ps.tasks[pid] = t.ID
 	_ = ps.Move(pid, proc.Ready) // a new process can become ready
 	_ = ps.Move(pid, proc.Running)
 	ps.added = true
@@ -215,7 +217,8 @@ func (o *Processes) apply(m *machine) (Result, error) {
 }
 
 func (o *Processes) do(m *machine, ps *processes) (res Result, err error) {
-	pid, signal := proc.PID(o.PID), proc.Signal(o.Signal)
+	pid := proc.PID(o.PID)
+	signal := proc.Signal(o.Signal)
 	var hit []proc.PID
 	switch o.Do {
 	case ProcessCreate:

@@ -132,7 +132,9 @@ func (o *CreateQueue) apply(m *machine) (Result, error) {
 			return Result{}, err
 		}
 	}
-	q.Name, q.TriesMax, q.Dead = o.Name, o.TriesMax, o.Dead
+	q.Name = o.Name
+	q.TriesMax = o.TriesMax
+	q.Dead = o.Dead
 	q.MessagesMax = o.MessagesMax
 	if q.MessagesMax == 0 {
 		q.MessagesMax = MessagesDefault

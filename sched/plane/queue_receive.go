@@ -45,7 +45,8 @@ func (o *Receive) apply(m *machine) (Result, error) {
 		return Result{Outcome: Empty}, nil
 	}
 	m.delete(k)
-	msg.Receipt, msg.Holder = m.token(), o.Session
+	msg.Receipt = m.token()
+	msg.Holder = o.Session
 	msg.Tries++
 	if o.Session != 0 {
 		m.endListen(o.Name, o.Session)

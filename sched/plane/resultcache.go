@@ -83,10 +83,13 @@ func (m *machine) reuseResult(s *Schedule, t *Task) bool {
 		return false
 	}
 	s.Hits++
-	t.ResultFrom, t.Peer, t.Attempt = was.ID, was.Peer, was.Attempt
+	t.ResultFrom = was.ID
+	t.Peer = was.Peer
+	t.Attempt = was.Attempt
 	t.Why = fmt.Sprintf("it had this result as task %d", was.ID)
 	t.Ending = Ending{Cause: was.Cause, Result: was.Result}
-	t.Started, t.Ended = m.c.Time, m.c.Time
+	t.Started = m.c.Time
+	t.Ended = m.c.Time
 	t.Waits = ForArray // it does not count as an active task of its array
 	return true
 }
@@ -119,7 +122,8 @@ func (o *SetResults) check() error {
 
 func (o *SetResults) apply(m *machine) (Result, error) {
 	s := m.schedule()
-	s.Results, s.Fresh = o.Most, o.Fresh
+	s.Results = o.Most
+	s.Fresh = o.Fresh
 	m.pruneResults(s)
 	m.saveSchedule(s)
 	return Result{}, nil

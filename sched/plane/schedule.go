@@ -109,8 +109,10 @@ func (t *Task) readyKey(list string) []byte { return key(keyReady, t.order, list
 
 // makeReady makes t ready to be taken.
 func (m *machine) makeReady(s *Schedule, t *Task) {
-	t.Waits, t.Expected = ForPeer, m.expectedRunTime(t)
-	t.order, t.rank = s.order, s.rankOf(t)
+	t.Waits = ForPeer
+	t.Expected = m.expectedRunTime(t)
+	t.order = s.order
+	t.rank = s.rankOf(t)
 	r := t.Ready()
 	list, earlier := t.readyLists()
 	if list != earlier && !m.reached(level.Everyday) {
@@ -177,7 +179,9 @@ func (o *SetDiscipline) apply(m *machine) (Result, error) {
 	}
 	changed := next.Discipline != s.Discipline || next.Quantum != s.Quantum || next.Aging != s.Aging
 	if changed && s.oldest == s.order {
-		s.Discipline, s.Quantum, s.Aging = next.Discipline, next.Quantum, next.Aging
+		s.Discipline = next.Discipline
+		s.Quantum = next.Quantum
+		s.Aging = next.Aging
 		s.order++
 		changed = false
 	}

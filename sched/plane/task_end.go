@@ -9,7 +9,9 @@ import (
 // cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
 func (m *machine) end(s *Schedule, t *Task, how TaskState) {
 	active := t.Waits == ForPeer || t.Waits == ForBackoff
-	t.State, t.Waits, t.end = how, ForPeer, m.token()
+	t.State = how
+	t.Waits = ForPeer
+	t.end = m.token()
 	switch how {
 	case TaskDone:
 		s.Done++

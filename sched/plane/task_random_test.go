@@ -40,7 +40,9 @@ func playTasks(t *testing.T, r *rand.Rand) {
 			op := &Submit{Program: []byte("x"), AtOnce: uint64(r.IntN(3)), Tasks: make([]Spec, 1+r.IntN(4))}
 			for i := range op.Tasks {
 				s := program("x")
-				s.Retries, s.Once, s.Priority = uint64(r.IntN(3)), r.IntN(8) == 0, int64(r.IntN(3))
+				s.Retries = uint64(r.IntN(3))
+				s.Once = r.IntN(8) == 0
+				s.Priority = int64(r.IntN(3))
 				if len(ids) > 0 && r.IntN(3) == 0 {
 					s.After = []uint64{any(ids), any(ids)}
 				} else if r.IntN(4) == 0 {

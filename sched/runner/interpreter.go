@@ -35,8 +35,11 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	}
 	w.begin(p)
 	order := j.runMessage()
-	order.Runtime, order.Env, order.Dir = runtime, j.Env, j.Dir
-	order.Binds, order.Steps = j.Binds, j.Limits.Steps
+	order.Runtime = runtime
+	order.Env = j.Env
+	order.Dir = j.Dir
+	order.Binds = j.Binds
+	order.Steps = j.Limits.Steps
 	err = w.conn.Write(protocol.Message{Run: order})
 	var done protocol.Done
 	if !errors.Is(err, fault.Invalid) {
@@ -61,7 +64,8 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 		// again with another worker.
 		return r.inWorker(p, runtime)
 	}
-	out.Runtime, out.Repeatable = runtime, done.Same && out.Cause == Exited
+	out.Runtime = runtime
+	out.Repeatable = done.Same && out.Cause == Exited
 	out.MemoryPeak = max(done.Peak, w.peak())
 	return workerOutcome{out, done.End == protocol.Syntax || done.Pure}
 }
@@ -99,7 +103,9 @@ func startInterpreter(binary string) (*interpreter, error) {
 	w.cmd = exec.Command(binary)
 	w.cmd.Args = []string{os.Args[0], workerEntry}
 	w.cmd.Env = []string{"GOMAXPROCS=2", "GOTRACEBACK=none"}
-	w.cmd.Stdin, w.cmd.Stdout, w.cmd.Stderr = inside, outside, w.stderr
+	w.cmd.Stdin = inside
+	w.cmd.Stdout = outside
+	w.cmd.Stderr = w.stderr
 	w.limits, err = jail.StartWorker(w.cmd)
 	inside.Close()
 	outside.Close()
@@ -183,7 +189,8 @@ func (w *interpreter) whyDied(err error) Outcome {
 	if broken, ok := protocolError(err); ok {
 		return broken
 	}
-	text, code := w.stderr.String(), w.cmd.ProcessState.ExitCode()
+	text := w.stderr.String()
+	code := w.cmd.ProcessState.ExitCode()
 	if slices.ContainsFunc(outOfMemoryTexts, func(word string) bool { return strings.Contains(text, word) }) {
 		return outOfMemory(w.key.memory)
 	}

@@ -75,7 +75,10 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 		"echo x >ann/new"
 	for _, j := range []Job{{View: View{Binds: []Bind{bind}}}, {View: View{Drive: &bind}}} {
 		var text, errs buffer
-		j.Command, j.As, j.Stdout, j.Stderr = []string{"sh", "-c", "cd /root/dfs; " + script}, ann, &text, &errs
+		j.Command = []string{"sh", "-c", "cd /root/dfs; " + script}
+		j.As = ann
+		j.Stdout = &text
+		j.Stderr = &errs
 		out := run(t, r, j)
 		if text.String() != "1234\n1234 77\noursrefused\n" || (!strings.HasSuffix(errs.String(), "refused\n") &&
 			!strings.Contains(errs.String(), "refused\n")) || out.ExitCode != 0 {

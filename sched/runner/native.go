@@ -60,15 +60,18 @@ func (r *Runner) native(p *Process) Outcome {
 	if r.o.Further != nil {
 		spec.Further = r.o.Further()
 	}
-	spec.Name, spec.Program = fileName(j.Name), j.Program
-	home, copied := "/tmp", jail.ProgramPath(spec.Name)
+	spec.Name = fileName(j.Name)
+	spec.Program = j.Program
+	home := "/tmp"
+	copied := jail.ProgramPath(spec.Name)
 	if j.Trusted && r.bare && j.As == nil {
 		own, err := newOwnDir(&spec)
 		if err != nil {
 			return refused(fault.Text(err))
 		}
 		defer own.remove()
-		home, copied = own.home(), own.program(spec.Name)
+		home = own.home()
+		copied = own.program(spec.Name)
 	}
 	if j.Trusted && r.trusted != "" {
 		j.note("this task runs " + r.trusted)
@@ -79,7 +82,8 @@ func (r *Runner) native(p *Process) Outcome {
 	case j.Program == nil:
 	case j.Runtime != Python && isExecutable(j.Program):
 		argv, env := executableCommand(j.Program, copied, j.Path)
-		spec.Argv, spec.Env = append(argv, j.Command...), append(spec.Env, env...)
+		spec.Argv = append(argv, j.Command...)
+		spec.Env = append(spec.Env, env...)
 	case r.python == "":
 		return refused(r.missing(Python))
 	default:
@@ -126,7 +130,8 @@ func (r *Runner) native(p *Process) Outcome {
 	if broken, ok := protocolError(err); ok {
 		out = broken
 	}
-	out.Runtime, out.MemoryPeak = Native, end.Peak
+	out.Runtime = Native
+	out.MemoryPeak = end.Peak
 	out.Repeatable = j.Reusable && done != nil && done.Same && out.Cause == Exited
 	return out
 }
@@ -161,7 +166,9 @@ func sandboxOutcome(p *Process, end jail.End, done *protocol.Done) Outcome {
 // by os._exit.
 func (p *Process) python(conn *protocol.Conn) (*protocol.Done, error) {
 	order := p.job.runMessage()
-	order.Program, order.Calls = nil, protocol.Calls // the program is a file of the sandbox
+	// the program is a file of the sandbox
+	order.Program = nil
+	order.Calls = protocol.Calls
 	if p.job.Reusable && p.job.Function != "" {
 		order.Checker = checker
 	}

@@ -137,7 +137,8 @@ func (p *pool) give(w *interpreter) {
 	}
 	switch used := slices.IndexFunc(p.idle, func(w *interpreter) bool { return w.tasks > 0 }); {
 	case p.closed:
-		surplus, p.idle = w, nil
+		surplus = w
+		p.idle = nil
 	case len(p.idle) > idleMax+max(0, p.o.Warm) && used >= 0:
 		surplus = p.idle[used]
 		p.idle = slices.Delete(p.idle, used, used+1)

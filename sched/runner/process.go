@@ -85,9 +85,13 @@ func (p *Process) run(begin engine) Outcome {
 		if p.asked == nil || p.cause != p.asked.cause || out.Cause != Exited {
 			out.ExitCode = 128 + 9
 		}
-		out.Cause, out.Err, out.Result = p.cause, p.why, nil
+		out.Cause = p.cause
+		out.Err = p.why
+		out.Result = nil
 	case p.asked != nil && out.Cause != Refused: // the program ended after TERM, and keeps its exit code
-		out.Cause, out.Err, out.Result = p.asked.cause, p.asked.why, nil
+		out.Cause = p.asked.cause
+		out.Err = p.asked.why
+		out.Result = nil
 	}
 	if p.asked != nil {
 		p.asked.kill.Stop()
@@ -227,7 +231,8 @@ func (p *Process) cpuLocked() time.Duration {
 func (p *Process) end(cause Cause, why string) {
 	p.mu.Lock()
 	if p.cause == Exited {
-		p.cause, p.why = cause, why
+		p.cause = cause
+		p.why = why
 	}
 	if p.body != nil {
 		p.body.Kill()

@@ -73,7 +73,8 @@ func New(o Options) (*Runner, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Warm = cmp.Or(o.Warm, 2)
 	r := &Runner{o: o, pool: newPool(o), running: map[string]*Process{}}
-	worker, sandbox := jail.WorkerMissing(), jail.SandboxMissing(o.Binary, o.Weaker)
+	worker := jail.WorkerMissing()
+	sandbox := jail.SandboxMissing(o.Binary, o.Weaker)
 	if sandbox.Problem != "" || o.Weaker {
 		r.trusted = r.judgeTrusted()
 	}
@@ -81,9 +82,12 @@ func New(o Options) (*Runner, error) {
 	if runtime.GOOS != "linux" {
 		python.Missing = "python3 programs need Linux"
 		python.Fix = "run it on a peer with Linux"
-	} else if r.python = findPython(); r.python == "" {
-		python.Missing = "there is no python3 in /usr/bin"
-		python.Fix = "install the package python3"
+	} else {
+		r.python = findPython()
+		if r.python == "" {
+			python.Missing = "there is no python3 in /usr/bin"
+			python.Fix = "install the package python3"
+		}
 	}
 	r.abilities = []Ability{
 		{Runtime: Starlark, Missing: worker}, {Runtime: Wasm, Missing: worker},
@@ -172,21 +176,25 @@ type engine func(p *Process) Outcome
 // begin chooses the runtime for j, and returns the function that will run the program. It starts nothing. It returns an
 // error if this machine lacks that runtime.
 func (r *Runner) begin(j Job) (engine, error) {
-	name, run := j.Runtime, r.auto
+	name := j.Runtime
+	run := r.auto
 	switch j.Runtime {
 	case Auto:
 		switch {
 		case j.Program == nil || j.Terminal != nil || isExecutable(j.Program):
-			name, run = Native, r.native
+			name = Native
+			run = r.native
 		case wasm.Is(j.Program):
-			name, run = Wasm, r.inWorkerAs(Wasm)
+			name = Wasm
+			run = r.inWorkerAs(Wasm)
 		default:
 			name = Starlark
 		}
 	case Starlark, Wasm:
 		run = r.inWorkerAs(j.Runtime)
 	case Native, Python:
-		name, run = Native, r.native
+		name = Native
+		run = r.native
 	default:
 		return nil, fault.New("runner", fault.Invalid, "runtime %q: auto, python3, starlark, native or wasm",
 			j.Runtime)

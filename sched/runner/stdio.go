@@ -26,13 +26,17 @@ func (s *stdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 		if err != nil {
 			return p, nil, err
 		}
-		s.theirs, s.ours = append(s.theirs, in), append(s.ours, to)
+		s.theirs = append(s.theirs, in)
+		s.ours = append(s.ours, to)
 		from, out, err := os.Pipe()
 		if err != nil {
 			return p, nil, err
 		}
-		s.theirs, s.ours = append(s.theirs, out), append(s.ours, from)
-		p.TalkIn, p.TalkOut, conn = in, out, protocol.New(from, to, protocol.ToRunnerMax)
+		s.theirs = append(s.theirs, out)
+		s.ours = append(s.ours, from)
+		p.TalkIn = in
+		p.TalkOut = out
+		conn = protocol.New(from, to, protocol.ToRunnerMax)
 	}
 	j := &s.p.job
 	if j.Terminal != nil {
@@ -64,7 +68,8 @@ func (s *stdio) terminal(size Size) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.theirs, s.ours = append(s.theirs, theirs), append(s.ours, ours)
+	s.theirs = append(s.theirs, theirs)
+	s.ours = append(s.ours, ours)
 	s.p.setTerminal(ours)
 	if in := s.p.job.Stdin; in != nil {
 		go io.Copy(ours, in) // a blocked read outlives the attempt

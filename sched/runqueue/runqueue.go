@@ -189,7 +189,8 @@ func (q *Queue) Switch(o discipline.Options) error {
 	for _, it := range q.q.Waiting() {
 		next.Push(now, it)
 	}
-	q.q, q.o.Discipline = next, o
+	q.q = next
+	q.o.Discipline = o
 	return nil
 }
 

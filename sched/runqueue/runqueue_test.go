@@ -76,8 +76,11 @@ func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 func drive(t *testing.T, o discipline.Options, ps []cpu.Process) (chart []string) {
 	t.Helper()
 	q, c := newQueue(t, Options{Discipline: o})
-	start, left, done := c.now, map[string]int64{}, 0
-	running, end := "", time.Time{}
+	start := c.now
+	left := map[string]int64{}
+	done := 0
+	running := ""
+	end := time.Time{}
 	for now := int64(0); ; now++ {
 		c.now = start.Add(time.Duration(now) * time.Millisecond)
 		if running != "" {
@@ -106,7 +109,8 @@ func drive(t *testing.T, o discipline.Options, ps []cpu.Process) (chart []string
 		}
 		if running == "" {
 			id, slice, ok := q.Pop()
-			running, end = id, (time.Time{})
+			running = id
+			end = (time.Time{})
 			if ok && slice > 0 {
 				end = c.now.Add(slice)
 			}

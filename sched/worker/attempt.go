@@ -202,7 +202,9 @@ func (w *Worker) launch(a *attempt, t *plane.Task) bool {
 	if a.giveBack {
 		return false
 	}
-	a.launched, a.once = true, t.Once && !t.Fed && !t.HasTerminal() // a task that reads input may never end
+	// a task that reads input may never end
+	a.launched = true
+	a.once = t.Once && !t.Fed && !t.HasTerminal()
 	a.repeatable = !t.Once
 	w.setDeadlineLocked()
 	return true

@@ -61,7 +61,8 @@ func (t *turns) setDiscipline(s plane.Schedule) error {
 	ms := int64(time.Millisecond) // a tick of the queue
 	o := discipline.Options{Name: discipline.Name(s.Discipline), Aging: s.Aging / ms}
 	if s.TimeSliced() { // other disciplines get no quantum, or tasks of equal priority would take turns
-		o.Quantum, o.Boost = max(1, s.Quantum/ms), boostTurns*s.Quantum/ms
+		o.Quantum = max(1, s.Quantum/ms)
+		o.Boost = boostTurns * s.Quantum / ms
 	}
 	if err := t.q.Switch(o); err != nil {
 		return err
@@ -161,7 +162,8 @@ func (t *turns) letFinish(id string) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.ending, e.stopped = true, false
+	e.ending = true
+	e.stopped = false
 	if e.proc != nil && !e.halted {
 		_ = e.proc.Thaw() // fails only if the program has ended
 	}

@@ -28,7 +28,8 @@ type emptyOutputs struct {
 }
 
 func (s *emptyOutputs) open(path string) error {
-	s.path, s.names = path, map[string]bool{}
+	s.path = path
+	s.names = map[string]bool{}
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fault.Because("task output", fault.Other, err)
@@ -86,7 +87,8 @@ func (s *emptyOutputs) rewriteLocked() error {
 	if s.file != nil {
 		s.file.Close()
 	}
-	s.file, s.lines = f, len(s.order)
+	s.file = f
+	s.lines = len(s.order)
 	return nil
 }
 

@@ -87,7 +87,8 @@ func (o *outputs) encrypt(name string, cipher *crypt.Local) (running bool, err e
 	o.mu.Lock()
 	running = o.live[name] != nil
 	o.mu.Unlock()
-	path, fresh := filepath.Join(o.dir, name), o.dir+".new"
+	path := filepath.Join(o.dir, name)
+	fresh := o.dir + ".new"
 	old, err := os.Open(path)
 	if err != nil {
 		return false, err
@@ -127,7 +128,8 @@ func firstByte(f io.ReaderAt) (byte, error) {
 }
 
 func convert(to io.Writer, from io.ReaderAt, name string, cipher *crypt.Local) error {
-	plain, sealed := make([]byte, chunkBytes), []byte{convertedMark}
+	plain := make([]byte, chunkBytes)
+	sealed := []byte{convertedMark}
 	for chunk := int64(0); ; chunk++ {
 		n, err := from.ReadAt(plain, chunk*chunkBytes)
 		if err != nil && !errors.Is(err, io.EOF) {

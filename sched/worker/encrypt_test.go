@@ -25,7 +25,9 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir, cipher, text := t.TempDir(), crypt.NewLocal(crypt.Key{1}), []byte("an old text")
+	dir := t.TempDir()
+	cipher := crypt.NewLocal(crypt.Key{1})
+	text := []byte("an old text")
 	w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.Local, error) { return cipher, nil }})
 	must(w.outputs.open())
 	t.Cleanup(w.outputs.empty.close)

@@ -195,7 +195,8 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	}
 	take := &plane.Take{Peer: self}
 	for _, c := range mine {
-		take.IDs, take.Why = append(take.IDs, c.Task), append(take.Why, c.Why)
+		take.IDs = append(take.IDs, c.Task)
+		take.Why = append(take.Why, c.Why)
 	}
 	if len(take.IDs) == 0 {
 		return nil

@@ -99,7 +99,8 @@ func moveInto(from, to string) error {
 	}
 	entries, err := os.ReadDir(from)
 	for _, e := range entries {
-		source, target := filepath.Join(from, e.Name()), filepath.Join(to, e.Name())
+		source := filepath.Join(from, e.Name())
+		target := filepath.Join(to, e.Name())
 		if e.IsDir() {
 			err = errors.Join(err, moveInto(source, target))
 		} else {

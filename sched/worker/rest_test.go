@@ -41,7 +41,8 @@ func TestAnUnusedWorkerSleeps(t *testing.T) {
 		var gate atomic.Value
 		gate.Store("")
 		h.options = func(o *Options) {
-			o.Daemon, o.Gate = counted{o.Daemon, &calls}, func() string { return gate.Load().(string) }
+			o.Daemon = counted{o.Daemon, &calls}
+			o.Gate = func() string { return gate.Load().(string) }
 		}
 		h.start()
 		for _, address := range []string{"host-a:1", "host-a:2"} {

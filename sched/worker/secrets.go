@@ -41,8 +41,13 @@ type secretFields Secret // without methods
 func (s Secret) MarshalJSON() ([]byte, error) {
 	j := secretJSON{secretFields: secretFields(s)}
 	x := &j.Spec
-	x.Spec, x.Command, x.Env, x.Reads = s.Spec, s.Spec.Command, s.Spec.Env, s.Spec.Reads
-	x.Dir, x.Mount, x.Out = bytetext.Text(s.Spec.Dir), bytetext.Text(s.Spec.Mount), bytetext.Text(s.Spec.Out)
+	x.Spec = s.Spec
+	x.Command = s.Spec.Command
+	x.Env = s.Spec.Env
+	x.Reads = s.Spec.Reads
+	x.Dir = bytetext.Text(s.Spec.Dir)
+	x.Mount = bytetext.Text(s.Spec.Mount)
+	x.Out = bytetext.Text(s.Spec.Out)
 	return json.Marshal(j)
 }
 
@@ -51,8 +56,12 @@ func (s *Secret) UnmarshalJSON(b []byte) error {
 	var j secretJSON
 	err := json.Unmarshal(b, &j)
 	x := &j.Spec
-	x.Spec.Command, x.Spec.Env, x.Spec.Reads = x.Command, x.Env, x.Reads
-	x.Spec.Dir, x.Spec.Mount, x.Spec.Out = string(x.Dir), string(x.Mount), string(x.Out)
+	x.Spec.Command = x.Command
+	x.Spec.Env = x.Env
+	x.Spec.Reads = x.Reads
+	x.Spec.Dir = string(x.Dir)
+	x.Spec.Mount = string(x.Mount)
+	x.Spec.Out = string(x.Out)
 	*s = Secret(j.secretFields)
 	s.Spec = x.Spec
 	return err
@@ -142,8 +151,11 @@ func (w *Worker) loadSecret(j *Job) error {
 	if err != nil {
 		return err
 	}
-	private, home := j.Task.Private, j.Task.Home
-	j.Task.Spec, j.Program, j.Restored = s.Spec, s.Program, s.Checkpoint
+	private := j.Task.Private
+	home := j.Task.Home
+	j.Task.Spec = s.Spec
+	j.Program = s.Program
+	j.Restored = s.Checkpoint
 	j.Task.Private = private
 	j.Task.Home = home
 	return nil

@@ -40,7 +40,8 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	if !w.closeOldSessions(ctx) { // also closes a session that this worker has given up
 		return 0, fault.New("task take", fault.Unreachable, "the cluster does not answer")
 	}
-	began, home := w.clock(), plane.WorkerHome(self)
+	began := w.clock()
+	home := plane.WorkerHome(self)
 	res, err := w.o.Daemon.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: home, Home: home})
 	if err != nil {
 		return 0, err
@@ -52,7 +53,9 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.session, w.renewed, w.extra = res.ID, began, ttl-sessionTTL
+	w.session = res.ID
+	w.renewed = began
+	w.extra = ttl - sessionTTL
 	clock.Wake(w.opened)
 	return res.ID, nil
 }
@@ -67,7 +70,8 @@ func (w *Worker) keepSession(ctx context.Context) {
 func (w *Worker) keepUntilClosed(ctx context.Context) {
 	for range clock.Ticks(ctx, renewEvery) {
 		w.mu.Lock()
-		id, idle := w.session, len(w.attempts) == 0 && w.clock()-w.lastActive > idleFor
+		id := w.session
+		idle := len(w.attempts) == 0 && w.clock()-w.lastActive > idleFor
 		w.mu.Unlock()
 		switch {
 		case id == 0:
@@ -137,7 +141,8 @@ func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Resul
 // restrain returns the time of its next call, or false if the session must be given up.
 func (w *Worker) restrain(id uint64) (next time.Duration, held bool) {
 	w.mu.Lock()
-	end, closed := w.renewed+sessionTTL+w.extra, w.session != id
+	end := w.renewed + sessionTTL + w.extra
+	closed := w.session != id
 	w.mu.Unlock()
 	if closed || w.clock() < end-freezeMargin {
 		return end - freezeMargin, !closed
@@ -181,7 +186,8 @@ func (w *Worker) noteRenewal(id uint64, began, ttl time.Duration) (safe bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.session == id {
-		w.renewed, w.extra = began, max(w.extra, ttl-sessionTTL)
+		w.renewed = began
+		w.extra = max(w.extra, ttl-sessionTTL)
 	}
 	if safe = w.safeLocked(id); safe { // otherwise the programs stay frozen, and need no deadline
 		w.setDeadlineLocked()
@@ -254,7 +260,8 @@ func (w *Worker) abandonAll() {
 // excuseSession tells the log that this worker ends on purpose.
 func (w *Worker) excuseSession(ctx context.Context) {
 	w.mu.Lock()
-	id, idle := w.session, len(w.attempts) == 0
+	id := w.session
+	idle := len(w.attempts) == 0
 	w.mu.Unlock()
 	if id == 0 || idle {
 		return

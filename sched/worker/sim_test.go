@@ -264,7 +264,8 @@ func TestAPeerThatEndsWaitsForItsPrograms(t *testing.T) {
 func TestOnlyCrashesCountAsLostAttempts(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		h, once := l.hosts[0], sleep(time.Hour)
+		h := l.hosts[0]
+		once := sleep(time.Hour)
 		once.Once = true
 		id := l.submit(sleep(time.Hour), once)
 		interrupt := func(end func()) plane.Task {

@@ -73,7 +73,9 @@ func (f *Feed) Lost() string {
 func (f *Feed) Read(b []byte) (int, error) {
 	for {
 		f.mu.Lock()
-		n, over, changed := copy(b, f.data), f.ended || f.closed, f.changed.C()
+		n := copy(b, f.data)
+		over := f.ended || f.closed
+		changed := f.changed.C()
 		if n > 0 {
 			f.data = f.data[n:]
 			f.changed.Send()
@@ -97,7 +99,8 @@ func (f *Feed) take(ctx context.Context, x StdinChunk) (next int64, err error) {
 		if !f.closed {
 			f.timeout.Reset(feedWithin)
 		}
-		room, changed := len(f.data) < feedRoom || f.closed, f.changed.C()
+		room := len(f.data) < feedRoom || f.closed
+		changed := f.changed.C()
 		if room {
 			next, err = f.takeLocked(x)
 		} else {
@@ -147,7 +150,8 @@ func (f *Feed) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.timeout.Stop()
-	f.closed, f.data = true, nil
+	f.closed = true
+	f.data = nil
 	f.changed.Send()
 }
 

@@ -40,7 +40,9 @@ var Memory = Kind{
 		},
 		Init: func() any { return "-" },
 		Step: func(st, in, out any) (bool, any) {
-			s, op, got := st.(string), in.(keyOp), out.(keyGot)
+			s := st.(string)
+			op := in.(keyOp)
+			got := out.(keyGot)
 			switch {
 			case op.do == "get":
 				return got.value == s, s
@@ -94,7 +96,8 @@ var Semaphores = Kind{
 	model: porcupine.Model{
 		Init: func() any { return permits },
 		Step: func(st, in, out any) (bool, any) {
-			free, granted := st.(int), out.(bool)
+			free := st.(int)
+			granted := out.(bool)
 			switch {
 			case !in.(bool):
 				return free < permits, free + 1
@@ -159,7 +162,8 @@ var Queues = Kind{
 	model: porcupine.Model{
 		Init: func() any { return "" },
 		Step: func(st, in, out any) (bool, any) {
-			s, got := st.(string), out.(string)
+			s := st.(string)
+			got := out.(string)
 			if in.(string) != "" {
 				return true, s + in.(string) + ","
 			}

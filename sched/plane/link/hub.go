@@ -59,8 +59,10 @@ func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
 	}()
 	for clock.Await(ctx, f.ready) {
 		h.mu.Lock()
-		topics, all := f.topics, f.all
-		f.topics, f.all = nil, false
+		topics := f.topics
+		all := f.all
+		f.topics = nil
+		f.all = false
 		h.mu.Unlock()
 		if all {
 			fn(nil)

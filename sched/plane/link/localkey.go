@@ -86,7 +86,8 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.Local, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.local, c.asked = local, clock.Boot()
+	c.local = local
+	c.asked = clock.Boot()
 	return local, nil
 }
 

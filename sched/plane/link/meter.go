@@ -19,7 +19,11 @@ const (
 )
 
 // Restart begins a new interval. No task may be running.
-func (m *Meter) Restart() { m.at, m.busy, m.own = clock.Boot(), machine.BusyTime(), 0 }
+func (m *Meter) Restart() {
+	m.at = clock.Boot()
+	m.busy = machine.BusyTime()
+	m.own = 0
+}
 
 func (m *Meter) due() bool { return m.at == 0 || clock.Boot()-m.at >= meterMin }
 

@@ -40,19 +40,22 @@ type LastReport struct {
 func (l *LastReport) Set(w plane.Report) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.report, l.at = w, clock.Boot()
+	l.report = w
+	l.at = clock.Boot()
 }
 
 // Rest implements Rester.Rest for a daemon whose changes come from hub.
 func (l *LastReport) Rest(ctx context.Context, w plane.Report, hub *Hub) error {
 	l.mu.Lock()
-	l.report, l.resting = w, l.resting+1
+	l.report = w
+	l.resting = l.resting + 1
 	l.meter.Restart()
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.at, l.resting = clock.Boot(), l.resting-1
+		l.at = clock.Boot()
+		l.resting = l.resting - 1
 	}()
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -71,7 +74,8 @@ func (l *LastReport) Get() plane.Report {
 	defer l.mu.Unlock()
 	switch {
 	case l.resting > 0 && l.meter.due():
-		l.report.OtherLoad, l.report.Memory = l.meter.OtherLoad(0), machine.MemoryFree()
+		l.report.OtherLoad = l.meter.OtherLoad(0)
+		l.report.Memory = machine.MemoryFree()
 	case l.resting == 0 && clock.Boot()-l.at > ReportTTL:
 		return plane.Report{}
 	}

@@ -16,7 +16,8 @@ func TestAReportLastsUntilTasksChange(t *testing.T) {
 		var hub Hub
 		age := func() {
 			synctest.Wait()
-			l.at, l.meter.at = l.at-2*ReportTTL, l.meter.at-2*ReportTTL
+			l.at = l.at - 2*ReportTTL
+			l.meter.at = l.meter.at - 2*ReportTTL
 		}
 		const impossible = 1 << 60
 		go l.Rest(t.Context(), plane.Report{Slots: 2, OtherLoad: impossible, Memory: impossible}, &hub)

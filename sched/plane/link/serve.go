@@ -125,7 +125,8 @@ func news(w http.ResponseWriter, r *http.Request, l Daemon) {
 		defer tick.Stop()
 		beats = tick.C
 	}
-	out, flush := json.NewEncoder(w), http.NewResponseController(w)
+	out := json.NewEncoder(w)
+	flush := http.NewResponseController(w)
 	for {
 		var i item
 		select {

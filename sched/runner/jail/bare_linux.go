@@ -16,7 +16,9 @@ import (
 // bareScript is script for a bare sandbox.
 func (s *Spec) bareScript(abi int) *script {
 	t := newScript()
-	t.program, t.connector, t.listener = t.cell(-1), t.cell(-1), -1
+	t.program = t.cell(-1)
+	t.connector = t.cell(-1)
+	t.listener = -1
 	t.doing("prepare the first process")
 	t.call(unix.SYS_SETSID)
 	t.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, t.put(bytesOf(^uint64(0))), 0, 8)

@@ -36,7 +36,8 @@ func findHierarchy(self, table []byte) hierarchy {
 	var h hierarchy
 	mounts, _ := mountinfo.Parse(string(table))
 	for _, m := range mounts {
-		root, mount := m.Root, m.Point
+		root := m.Root
+		mount := m.Point
 		switch options := strings.Split(m.FSOptions, ","); {
 		case m.Type == "cgroup2":
 			own := cgroup.Path(self, "", root, mount)
@@ -155,7 +156,8 @@ func (h hierarchy) make(memory int64, processes int) (*group, error) {
 		writeSetting(filepath.Join(g.unified, "memory.swap.max"), "0") // missing on machines without swap
 		writeSetting(filepath.Join(g.unified, "memory.oom.group"), "1")
 	} else if g.bounded {
-		g.memory, g.pids = dir(h.memory), dir(h.pids)
+		g.memory = dir(h.memory)
+		g.pids = dir(h.pids)
 		set(g.memory, "memory.limit_in_bytes", memory)
 		set(g.pids, "pids.max", int64(processes))
 		writeSetting(filepath.Join(g.memory, "memory.memsw.limit_in_bytes"), strconv.FormatInt(memory, 10))

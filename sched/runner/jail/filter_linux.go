@@ -88,7 +88,8 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 				bpf.RetConstant{Val: unix.SECCOMP_RET_USER_NOTIF})
 			continue
 		}
-		match, other := bpf.Instruction(allow), answer(unix.EPERM)
+		match := bpf.Instruction(allow)
+		other := answer(unix.EPERM)
 		if c.not {
 			match, other = other, match
 		}

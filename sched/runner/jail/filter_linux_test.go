@@ -79,7 +79,8 @@ func TestFilterOfEveryNumber(t *testing.T) {
 				forbidden[c.arg] = uint64(c.values[0])
 				fallthrough
 			default:
-				want[nr], args[nr] = refused, forbidden
+				want[nr] = refused
+				args[nr] = forbidden
 			}
 		}
 		for nr := range 2 * unknownCall {

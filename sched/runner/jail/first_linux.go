@@ -98,7 +98,9 @@ func exit(code uintptr) {
 //go:norace
 func expect(to, bytes uintptr) (message uintptr) {
 	m := &first.message
-	first.iov[0], first.iov[1], first.rights.Len = to, bytes, unix.SizeofCmsghdr
+	first.iov[0] = to
+	first.iov[1] = bytes
+	first.rights.Len = unix.SizeofCmsghdr
 	m.iov = uintptr(unsafe.Pointer(&first.iov))
 	m.iovLen = 1
 	m.control = uintptr(unsafe.Pointer(&first.rights))
@@ -127,7 +129,8 @@ func spawn(r *request, fds []int32) {
 	errno := unix.ENOSYS
 	fds = fds[1:]
 	if r.unified {
-		first.clone[0], first.clone[10] = r.namespaces|unix.CLONE_PARENT|unix.CLONE_INTO_CGROUP, uint64(fds[0])
+		first.clone[0] = r.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
+		first.clone[10] = uint64(fds[0])
 		pid, errno = raw(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&first.clone)), unsafe.Sizeof(first.clone), 0, 0)
 		fds = fds[1:]
 	}
@@ -252,7 +255,8 @@ func run(i uint32) {
 				a[n] = uintptr(*valueOf(cell(a[n])))
 			}
 		}
-		result, errno := uintptr(0), unix.Errno(a[0])
+		result := uintptr(0)
+		errno := unix.Errno(a[0])
 		if s.nr != failStep {
 			result, _, errno = syscall.RawSyscall6(uintptr(s.nr), a[0], a[1], a[2], a[3], a[4], a[5])
 		}
@@ -273,7 +277,8 @@ func run(i uint32) {
 				start := &first.report.start
 				raw(unix.SYS_READ, file, uintptr(unsafe.Pointer(start)), unsafe.Sizeof(*start), 0)
 			}
-			first.report.step, first.report.errno = i, int32(errno)
+			first.report.step = i
+			first.report.errno = int32(errno)
 			tell()
 			exit(1)
 		}
@@ -294,9 +299,13 @@ func tell() {
 //go:nosplit
 //go:norace
 func supervise() {
-	group, connector := uintptr(-*valueOf(first.program)), valueOf(first.connector)
-	orders, children, connects := &first.polled[0], &first.polled[1], &first.polled[2]
-	orders.Fd, children.Fd = runnerFD, *valueOf(first.signals)
+	group := uintptr(-*valueOf(first.program))
+	connector := valueOf(first.connector)
+	orders := &first.polled[0]
+	children := &first.polled[1]
+	connects := &first.polled[2]
+	orders.Fd = runnerFD
+	children.Fd = *valueOf(first.signals)
 	orders.Events = unix.POLLIN
 	children.Events = unix.POLLIN
 	connects.Events = unix.POLLIN

@@ -55,7 +55,8 @@ func (s *Spec) hidesMountPoint(inside string) bool {
 func (s *script) showFurther(f furtherPath) {
 	s.doing("show", f.inside)
 	steps := []added{s.call(unix.SYS_FCNTL, f.fd, unix.F_GETFD)}
-	place, held := any(cwd), []cell{f.fd}
+	place := any(cwd)
+	held := []cell{f.fd}
 	names := strings.Split(path.Clean(f.inside)[1:], "/")
 	for i, name := range names {
 		how := noLinks
@@ -67,7 +68,9 @@ func (s *script) showFurther(f furtherPath) {
 		}
 		open := s.call(unix.SYS_OPENAT2, place, name, s.put(bytesOf(how)), unix.SizeofOpenHow)
 		fd := open.result()
-		place, steps, held = fd, append(steps, open), append(held, fd)
+		place = fd
+		steps = append(steps, open)
+		held = append(held, fd)
 	}
 	s.call(unix.SYS_MOVE_MOUNT, f.fd, "", place, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	for _, step := range steps {

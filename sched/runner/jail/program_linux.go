@@ -20,7 +20,9 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 		return s.bareScript(abi)
 	}
 	t := newScript()
-	t.program, t.connector, t.listener = t.cell(-1), t.cell(-1), -1
+	t.program = t.cell(-1)
+	t.connector = t.cell(-1)
+	t.listener = -1
 	t.become(s.user())
 	t.doing("prepare process 1")
 	t.call(unix.SYS_SETPGID, 0, 0)
@@ -62,7 +64,8 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 	}
 	t.call(stopStep)
 	t.measure = uint32(len(t.list))
-	t.sizeAfter, t.room = t.measureScratch(s), t.measureRoom()
+	t.sizeAfter = t.measureScratch(s)
+	t.room = t.measureRoom()
 	t.call(stopStep)
 	return t
 }
@@ -128,7 +131,8 @@ func environment(env []string) (all []string) {
 			continue
 		}
 		if _, known := places[name]; !known {
-			places[name], all = len(all), append(all, "")
+			places[name] = len(all)
+			all = append(all, "")
 		}
 		all[places[name]] = name + "=" + value
 	}
@@ -137,7 +141,9 @@ func environment(env []string) (all []string) {
 
 // execute finds the program as exec.LookPath does, and executes it.
 func (s *script) execute(argv, env []string) {
-	name, args, vars := argv[0], s.texts(argv...), s.texts(env...)
+	name := argv[0]
+	args := s.texts(argv...)
+	vars := s.texts(env...)
 	because := func(cause error) {
 		s.explain = func(unix.Errno) error { return &startError{program: name, cause: cause} }
 	}

@@ -57,7 +57,8 @@ func (s *script) buildRoot(p *Spec, trees []int, rules ruleset) {
 	s.doing("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
-	binds, further := s.openBinds(p, trees), s.openFurther(p)
+	binds := s.openBinds(p, trees)
+	further := s.openFurther(p)
 	hosts := hostsFile(p.Hostname) // a list that blocks advertisements has megabytes
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
 	s.doing("mount a scratch file system")
@@ -280,14 +281,17 @@ func (s *script) bind(t tree, rules ruleset) {
 	unopened := s.setAttributes(t.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{Attr_set: attributes})
 	s.showing(t.Bind, "no place for a directory at")
 	var opens []added
-	dir, held := any(cwd), []cell{t.fd}
+	dir := any(cwd)
+	held := []cell{t.fd}
 	for name := range strings.SplitSeq(path.Clean("/" + t.Inside)[1:], "/") {
 		if mkdir := s.call(unix.SYS_MKDIRAT, dir, name, 0o755).tolerate(unix.EEXIST); t.optional {
 			mkdir.tolerate(append(unavailable, unix.EEXIST)...)
 		}
 		open := s.openDir(dir, name)
 		fd := open.result()
-		dir, opens, held = fd, append(opens, open), append(held, fd)
+		dir = fd
+		opens = append(opens, open)
+		held = append(held, fd)
 	}
 	s.showing(t.Bind, "show")
 	move := s.call(unix.SYS_MOVE_MOUNT, t.fd, "", dir, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)

@@ -59,7 +59,8 @@ func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
 	if !h.bounds() && !s.Weaker {
 		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(here{}))
 	}
-	s.RlimitOnly, s.Processes = !h.bounds(), min(s.Processes, processShare())
+	s.RlimitOnly = !h.bounds()
+	s.Processes = min(s.Processes, processShare())
 	b, err := begin(h, binary, s, p)
 	if passing(err) {
 		b, err = begin(h, binary, s, p)
@@ -166,7 +167,8 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 	if err != nil {
 		return h, err
 	}
-	answer, control := []hello{{}}, make([]byte, unix.CmsgSpace(unix.SizeofUcred))
+	answer := []hello{{}}
+	control := make([]byte, unix.CmsgSpace(unix.SizeofUcred))
 	n := 0
 	size := 0
 	for err = unix.EINTR; err == unix.EINTR; {
@@ -196,7 +198,8 @@ func (b *Sandbox) instruct(s *Spec, p Pipes, trees []int, early bool) ([]func(un
 	in := int(p.Stdin.Fd())
 	fds := []int{in, int(p.Stdout.Fd()), int(p.Stderr.Fd()), in, in, in} // the copies reserve numbers up to listenerFD
 	if s.Talk {
-		fds[talkInFD], fds[talkOutFD] = int(p.TalkIn.Fd()), int(p.TalkOut.Fd())
+		fds[talkInFD] = int(p.TalkIn.Fd())
+		fds[talkOutFD] = int(p.TalkOut.Fd())
 	}
 	pass := func(fd int) (inside int) {
 		fds = append(fds, fd)
@@ -216,7 +219,8 @@ func (b *Sandbox) instruct(s *Spec, p Pipes, trees []int, early bool) ([]func(un
 		c = connectorStart{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
 	}
 	t := s.script(inside, c, landlockABI())
-	parts, control := t.encode(), unix.UnixRights(fds...)
+	parts := t.encode()
+	control := unix.UnixRights(fds...)
 	for len(parts) > 0 {
 		n, err := unix.SendmsgBuffers(int(b.socket.Fd()), parts, control, nil, unix.MSG_NOSIGNAL)
 		if err == unix.EINTR {
@@ -265,8 +269,11 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	if b.group.unified == "" && err == nil {
 		b.recordCPU(state.UserTime() + state.SystemTime())
 	}
-	b.end.Peak, b.end.OutOfMemory = b.group.memoryPeak(), b.group.outOfMemory()
-	b.end.Processes, b.end.OutOfProcesses, b.end.RlimitOnly = s.Processes, b.group.outOfProcesses(), s.RlimitOnly
+	b.end.Peak = b.group.memoryPeak()
+	b.end.OutOfMemory = b.group.outOfMemory()
+	b.end.Processes = s.Processes
+	b.end.OutOfProcesses = b.group.outOfProcesses()
+	b.end.RlimitOnly = s.RlimitOnly
 	if b.bare {
 		b.end.HadScratch = false
 		b.end.ScratchFull = false

@@ -85,7 +85,10 @@ func (b *Sandbox) start(s Spec, p Pipes) error {
 		dir = b.dir
 	}
 	b.cmd = exec.Command(argv[0], argv[1:]...)
-	b.cmd.Dir, b.cmd.Stdin, b.cmd.Stdout, b.cmd.Stderr = dir, p.Stdin, p.Stdout, p.Stderr
+	b.cmd.Dir = dir
+	b.cmd.Stdin = p.Stdin
+	b.cmd.Stdout = p.Stdout
+	b.cmd.Stderr = p.Stderr
 	b.cmd.Env = []string{"TEMP=" + b.dir, "TMP=" + b.dir, "SystemRoot=" + os.Getenv("SystemRoot"),
 		"PATH=" + os.Getenv("PATH")}
 	for _, e := range s.Env {

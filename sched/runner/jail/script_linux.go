@@ -134,16 +134,20 @@ func (s *script) call(nr uint16, args ...any) added {
 		case int:
 			c.args[n] = uintptr(arg)
 		case string:
-			c.args[n], c.addresses = s.text(arg), c.addresses|1<<n
+			c.args[n] = s.text(arg)
+			c.addresses = c.addresses | 1<<n
 		case address:
-			c.args[n], c.addresses = uintptr(arg), c.addresses|1<<n
+			c.args[n] = uintptr(arg)
+			c.addresses = c.addresses | 1<<n
 		case cell:
-			c.args[n], c.cells = uintptr(arg), c.cells|1<<n
+			c.args[n] = uintptr(arg)
+			c.cells = c.cells | 1<<n
 		default:
 			panic("jail: a system call cannot take this type")
 		}
 	}
-	s.list, s.reasons = append(s.list, c), append(s.reasons, s.explain)
+	s.list = append(s.list, c)
+	s.reasons = append(s.reasons, s.explain)
 	return added{s, i}
 }
 
@@ -182,6 +186,8 @@ func (s *script) encode() [][]byte {
 	if len(s.pointers)%2 != 0 { // keeps the data aligned
 		s.point(s.put(make([]byte, 8)), 0)
 	}
-	s.head.steps, s.head.pointers, s.head.bytes = uint32(len(s.list)), uint32(len(s.pointers)), uint32(len(s.data))
+	s.head.steps = uint32(len(s.list))
+	s.head.pointers = uint32(len(s.pointers))
+	s.head.bytes = uint32(len(s.data))
 	return [][]byte{bytesOf(s.head), bytesOf(s.list...), bytesOf(s.pointers...), s.data}
 }

@@ -118,12 +118,16 @@ func (s *spawner) startLocked() error {
 	theirs := os.NewFile(uintptr(pair[1]), "requests")
 	defer theirs.Close()
 	c := exec.Command(s.binary)
-	c.Args, c.Env, c.ExtraFiles = []string{os.Args[0], Entry}, []string{"GOMAXPROCS=1"}, []*os.File{theirs}
+	c.Args = []string{os.Args[0], Entry}
+	c.Env = []string{"GOMAXPROCS=1"}
+	c.ExtraFiles = []*os.File{theirs}
 	if err := startChild(c); err != nil {
 		unix.Close(pair[0])
 		return err
 	}
-	s.cmd, s.socket, s.idle = c, pair[0], time.AfterFunc(spawnerIdle, func() { s.discard(c) })
+	s.cmd = c
+	s.socket = pair[0]
+	s.idle = time.AfterFunc(spawnerIdle, func() { s.discard(c) })
 	return nil
 }
 

@@ -87,7 +87,8 @@ func switchUser(i *Identity) error {
 	for _, g := range i.Groups {
 		groups = append(groups, int(g))
 	}
-	uid, gid := int(i.UID), int(i.GID)
+	uid := int(i.UID)
+	gid := int(i.GID)
 	for _, err := range []error{syscall.Setgroups(groups), syscall.Setresgid(gid, gid, gid),
 		syscall.Setresuid(uid, uid, uid)} {
 		if err != nil {

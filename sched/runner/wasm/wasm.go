@@ -55,7 +55,8 @@ func (m *Machine) Run(j *protocol.Run, tree *files.Tree, io Stdio) protocol.Done
 		if m.cache != nil {
 			m.cache.Close(context.Background())
 		}
-		m.cache, m.seen = wazero.NewCompilationCache(), map[string]bool{}
+		m.cache = wazero.NewCompilationCache()
+		m.seen = map[string]bool{}
 	}
 	m.seen[string(j.Program)] = true
 	result, err := m.run(withMemory(context.Background()), j, tree, io)

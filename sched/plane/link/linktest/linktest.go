@@ -256,7 +256,8 @@ func (c *Cluster) workers() (all []plane.Report) {
 	for _, name := range slices.Sorted(maps.Keys(c.peers)) {
 		p := c.peers[name]
 		w := p.worker
-		w.Peer, w.Available = name, !p.cut && (p.rests || (!p.told.IsZero() && time.Since(p.told) < link.ReportTTL))
+		w.Peer = name
+		w.Available = !p.cut && (p.rests || (!p.told.IsZero() && time.Since(p.told) < link.ReportTTL))
 		if p.drains {
 			w.Available = false
 			w.Capacity = 0
@@ -270,7 +271,8 @@ func (c *Cluster) workers() (all []plane.Report) {
 func (p *Peer) ReportCapacity(_ context.Context, w plane.Report) error {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	p.worker, p.told = w, time.Now()
+	p.worker = w
+	p.told = time.Now()
 	return nil
 }
 
@@ -279,7 +281,9 @@ func (p *Peer) Rest(ctx context.Context, w plane.Report) error {
 	set := func(rests bool) {
 		p.c.mu.Lock()
 		defer p.c.mu.Unlock()
-		p.worker, p.told, p.rests = w, time.Now(), rests
+		p.worker = w
+		p.told = time.Now()
+		p.rests = rests
 	}
 	set(true)
 	<-ctx.Done()
