@@ -60,7 +60,8 @@ func backupsText(w io.Writer, all []admin.Backup) {
 		every := "-"
 		next := "-"
 		if b.AgeSeconds != nil {
-			age, size = backups.Span(*b.AgeSeconds), cluster.Bytes(b.Bytes)
+			age = backups.Span(*b.AgeSeconds)
+			size = cluster.Bytes(b.Bytes)
 		}
 		if b.Next != nil {
 			every = backups.Span(b.EverySeconds)

@@ -94,7 +94,8 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		view := newProgressLine(c.ErrOrStderr())
 		job.Progress = func(p admin.BackupProgress) { view.show(backupProgressText(p)) }
 		job.Restoring = func(written int64) { view.show(cluster.Bytes(written) + " written") }
-		job.Note, job.Ask = view.note, restoreQuestions(c)
+		job.Note = view.note
+		job.Ask = restoreQuestions(c)
 		doc, err := backup.Run(c.Context(), job)
 		view.clear()
 		if err != nil && fault.NextStep(err) == "" {

@@ -67,7 +67,8 @@ func TestBundle(t *testing.T) {
 // Help is needed most when the daemon does not start.
 func TestBundleWithoutADaemon(t *testing.T) {
 	b := serve(t)
-	data, name := t.TempDir(), filepath.Join(t.TempDir(), "help.tar.gz")
+	data := t.TempDir()
+	name := filepath.Join(t.TempDir(), "help.tar.gz")
 	if code, _, errs := b.ctl(t, "bundle", name, "--data", data); code == 0 || !strings.Contains(errs, "dfsd join") {
 		t.Errorf("a directory without a peer: %d %q", code, errs)
 	}

@@ -120,7 +120,8 @@ func (x *ctl) servePage(c *cobra.Command, address string, browse bool, o dashboa
 	defer l.Close()
 	at := l.Addr().(*net.TCPAddr)
 	out := c.OutOrStdout()
-	scheme, host := "http", at.String()
+	scheme := "http"
+	host := at.String()
 	if !at.IP.IsLoopback() {
 		scheme = "https"
 		o.Host, _, _ = net.SplitHostPort(address)

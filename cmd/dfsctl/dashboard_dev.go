@@ -24,7 +24,8 @@ func devPeers(data string) map[string]dashboard.DevPeer {
 	if err != nil || pidlock.Holder(filepath.Join(dir, peerconf.DevLock)) == 0 {
 		return nil
 	}
-	peers, dfsd := map[string]dashboard.DevPeer{}, typedDaemon()
+	peers := map[string]dashboard.DevPeer{}
+	dfsd := typedDaemon()
 	noEnv := func(string) (string, bool) { return "", false }
 	entries, _ := os.ReadDir(dir) // the page then shows no commands
 	for _, e := range entries {

@@ -50,7 +50,8 @@ func disksText(w io.Writer, doc admin.Disks, now time.Time) {
 			notes = append(notes, p.Name+": "+p.Unknown)
 		}
 		for _, d := range p.Disks {
-			stored, capacity := human.Used(d.StoredBytes, d.CapacityBytes), human.Limit(d.CapacityBytes)
+			stored := human.Used(d.StoredBytes, d.CapacityBytes)
+			capacity := human.Limit(d.CapacityBytes)
 			if d.Out() {
 				stored = "-"
 				capacity = "-"
@@ -213,7 +214,9 @@ func beginDiskRemoval(
 // followDiskRemoval waits until a disk is removed, and prints the progress.
 func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, w io.Writer) (admin.Disk, error) {
 	const op = "disk remove"
-	began, told, first := time.Now(), time.Now(), d.MovedBytes
+	began := time.Now()
+	told := time.Now()
+	first := d.MovedBytes
 	for d.State == admin.DiskRemoving {
 		clock.Sleep(ctx, diskPoll)
 		doc, err := client.Disks(ctx, true)

@@ -70,7 +70,9 @@ While the other peers are too few for the copies, the data stays, new files lack
 func followDrain(
 	ctx context.Context, client *admin.Client, d admin.Drain, patience time.Duration, w io.Writer,
 ) (admin.Drain, error) {
-	began, told, moved := time.Now(), time.Now(), time.Now()
+	began := time.Now()
+	told := time.Now()
+	moved := time.Now()
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
 	for d.HeldExtents > 0 && d.State == "draining" {

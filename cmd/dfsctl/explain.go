@@ -11,7 +11,9 @@ import (
 
 // explain runs task why, where or peer info, depending on its argument.
 func (x *ctl) explain() *cobra.Command {
-	task, where, peer := planecmd.TaskWhy(), x.where(), x.peerInfo()
+	task := planecmd.TaskWhy()
+	where := x.where()
+	peer := x.peerInfo()
 	c := &cobra.Command{
 		Use:   "explain PATH|TASK|PEER",
 		Short: "explain where a task runs or why it waits, where a file is stored, or the state of a peer",

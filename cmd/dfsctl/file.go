@@ -78,7 +78,8 @@ the standard input. A default ACL of the directory limits the mode.`,
 			}
 			at.path = path.Join(at.path, filepath.Base(local))
 		}
-		ask.Path, ask.Replace = admin.Path(at.path), *force
+		ask.Path = admin.Path(at.path)
+		ask.Replace = *force
 		size, err := withProgress(c, local, src, ask.Size, func(r io.Reader) error {
 			return at.files.PutFile(c.Context(), ask, r)
 		})
@@ -108,7 +109,8 @@ func openSource(local string) (f *os.File, ask admin.FileAsk, err error) {
 	}
 	ask = admin.FileAsk{Mode: 0o666 &^ umask, Umask: umask}
 	if info.Mode().IsRegular() {
-		ask.Mode, ask.Size = info.Mode().Perm(), info.Size()
+		ask.Mode = info.Mode().Perm()
+		ask.Size = info.Size()
 	}
 	if runtime.GOOS == "windows" { // all its files seem writable for everybody
 		ask.Mode &^= umask

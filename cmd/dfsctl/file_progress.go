@@ -45,7 +45,8 @@ func withProgress(
 		w.CloseWithError(fileError(name, err))
 	}()
 	showing.Go(func() {
-		line, began := newProgressLine(c.ErrOrStderr()), time.Now()
+		line := newProgressLine(c.ErrOrStderr())
+		began := time.Now()
 		defer line.clear()
 		for clock.Sleep(ctx, copyProgressEvery) {
 			line.show(copyProgress(counted.n.Load(), total, time.Since(began)))

@@ -26,7 +26,9 @@ file is damaged. The progress and the time left go to standard error.`,
 	quick := c.Flags().Bool("quick", false, "only check that the blocks exist, without reading them")
 	all := c.Flags().Bool("all", false, "list all damaged files, not only the first 10,000")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := (*admin.Client)(nil), "/", error(nil)
+		client := (*admin.Client)(nil)
+		path := "/"
+		err := error(nil)
 		if len(args) == 1 {
 			client, path, err = x.forPath(c, args[0])
 		} else {
@@ -63,7 +65,8 @@ func runFsck(c *cobra.Command, client *admin.Client, path string, quick, all boo
 	if all {
 		most = math.MaxInt
 	}
-	line, began := newProgressLine(c.ErrOrStderr()), time.Now()
+	line := newProgressLine(c.ErrOrStderr())
+	began := time.Now()
 	defer line.clear()
 	err = client.FsckParts(c.Context(), path, quick, func(p admin.FsckPart) error {
 		doc.Add(p, most)

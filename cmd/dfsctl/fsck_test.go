@@ -29,7 +29,8 @@ func (r ruined) FsckParts(_ context.Context, _ string, _ bool, send func(admin.F
 		if err := send(p); err != nil {
 			return err
 		}
-		p.Continues, p.Damaged = true, p.Damaged[:1]
+		p.Continues = true
+		p.Damaged = p.Damaged[:1]
 	}
 	return r.end
 }

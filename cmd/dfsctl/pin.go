@@ -155,7 +155,9 @@ func (x *ctl) awaitPins(
 	ctx, cancel := within(c.Context(), patience)
 	defer cancel()
 	line := newProgressLine(c.ErrOrStderr())
-	began, moved, first := time.Now(), time.Now(), sumOfPins(doc)
+	began := time.Now()
+	moved := time.Now()
+	first := sumOfPins(doc)
 	for pause := pinPollFirst; ; pause = min(2*pause, pinPollMost) {
 		if slices.ContainsFunc(doc.Pins, pinBusy) {
 			moved = time.Now()
@@ -215,10 +217,13 @@ func pinPath(p admin.Pin) string { return cli.Printable(string(p.Path)) }
 // sumOfPins adds the figures up. The state and the problem are those of the first pin that is not whole.
 func sumOfPins(doc admin.Pins) (sum admin.Pin) {
 	for _, p := range doc.Pins {
-		sum.Files, sum.FilesHere = sum.Files+p.Files, sum.FilesHere+p.FilesHere
-		sum.Bytes, sum.BytesHere = sum.Bytes+p.Bytes, sum.BytesHere+p.BytesHere
+		sum.Files = sum.Files + p.Files
+		sum.FilesHere = sum.FilesHere + p.FilesHere
+		sum.Bytes = sum.Bytes + p.Bytes
+		sum.BytesHere = sum.BytesHere + p.BytesHere
 		if sum.State == "" && !pinWhole(p) {
-			sum.State, sum.Problem = p.State, p.Problem
+			sum.State = p.State
+			sum.Problem = p.Problem
 		}
 	}
 	return sum
@@ -251,9 +256,11 @@ func pinsText(w io.Writer, doc admin.Pins) {
 		fmt.Fprintln(w, "PATH\tSTATE\tFILES\tBYTES\tUSER")
 	}
 	for _, p := range doc.Pins {
-		files, bytes := fmt.Sprint(p.Files), cluster.Bytes(p.Bytes)
+		files := fmt.Sprint(p.Files)
+		bytes := cluster.Bytes(p.Bytes)
 		if p.FilesHere < p.Files {
-			files, bytes = fmt.Sprintf("%d of %s", p.FilesHere, files), cluster.Bytes(p.BytesHere)+" of "+bytes
+			files = fmt.Sprintf("%d of %s", p.FilesHere, files)
+			bytes = cluster.Bytes(p.BytesHere) + " of " + bytes
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\n", pinPath(p), p.State, files, bytes, p.UID)
 	}

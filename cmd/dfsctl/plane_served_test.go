@@ -79,7 +79,8 @@ func TestDeadlocksOfCommands(t *testing.T) {
 		inner := fmt.Sprintf(`: >%s; until [ -e %s ]; do sleep 0.05; done; "$DFSCTL" sem wait %s`, names[0],
 			names[1], names[1])
 		c := exec.Command(self, "sem", "wait", names[0], "--", "sh", "-c", inner)
-		c.Dir, c.Env = dir, append(os.Environ(), asDfsctl+"=1", "DFSCTL="+self, "DFS_DATA="+s.data)
+		c.Dir = dir
+		c.Env = append(os.Environ(), asDfsctl+"=1", "DFSCTL="+self, "DFS_DATA="+s.data)
 		if err := c.Start(); err != nil {
 			t.Fatal(err)
 		}

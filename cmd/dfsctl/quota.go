@@ -91,11 +91,13 @@ func completeQuota(c *cobra.Command, args []string, word string) ([]string, cobr
 func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 	for _, part := range human.SplitSettings(text) {
 		name, value, _ := strings.Cut(strings.ToLower(part), "=")
-		limit, parse := &l.Bytes, human.ParseSize
+		limit := &l.Bytes
+		parse := human.ParseSize
 		switch strings.TrimSpace(name) {
 		case "bytes":
 		case "files":
-			limit, parse = &l.Files, parseCount
+			limit = &l.Files
+			parse = parseCount
 		default:
 			limit = nil
 		}
@@ -233,7 +235,8 @@ func quotasOfText(w io.Writer, path string, doc admin.DirQuotas) {
 func dirQuotasText(w io.Writer, doc admin.DirQuotas) {
 	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES")
 	for _, q := range doc.Directories {
-		bytes, files := cluster.Bytes(q.Bytes), fmt.Sprint(q.Files)
+		bytes := cluster.Bytes(q.Bytes)
+		files := fmt.Sprint(q.Files)
 		if q.MaxBytes != nil {
 			bytes = human.UsedOf(q.Bytes, *q.MaxBytes)
 		}

@@ -42,7 +42,8 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 
 // shortenedText prints the lines of the status about shortened files, if there are any.
 func shortenedText(w io.Writer, st admin.Status) {
-	s, p := st.Shortened, drivePath{point: st.Self.Mount}
+	s := st.Shortened
+	p := drivePath{point: st.Self.Mount}
 	if s.Count == 0 {
 		return
 	}

@@ -25,7 +25,8 @@ func (s sidecar) start(args ...string) *attached {
 		s.t.Fatal(err)
 	}
 	a := &attached{Cmd: exec.Command(self, append([]string{"--data", s.data}, args...)...)}
-	a.Env, a.Stderr = append(os.Environ(), asDfsctl+"=1"), &a.errs
+	a.Env = append(os.Environ(), asDfsctl+"=1")
+	a.Stderr = &a.errs
 	a.out, err = a.StdoutPipe()
 	if err == nil {
 		err = a.Start()

@@ -55,7 +55,8 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 	ask := f.Bool("ask-password", false, "ask for a password that visitors must give")
 	peerconf.Path(f, "password-file", "", "file with a password that visitors must give")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		row, now := access.Row{Account: cmp.Or(*account, linkMaker())}, time.Now()
+		row := access.Row{Account: cmp.Or(*account, linkMaker())}
+		now := time.Now()
 		switch {
 		case f.Changed("for") && *until != "":
 			return fault.New("link", fault.Invalid, "--for and --until exclude each other")
@@ -203,7 +204,8 @@ func listLinks(c *cobra.Command, _ []string) error {
 		}
 		fmt.Fprintln(w, "ID\tKIND\tUNTIL\tLOGIN\tACCOUNT\tPATH")
 		for _, r := range rows {
-			kind, until := string(r.Kind), r.Until.Local().Format(linkEndLayout)
+			kind := string(r.Kind)
+			until := r.Until.Local().Format(linkEndLayout)
 			if r.Kind == access.Upload {
 				kind += ", " + human.UsedOf(r.Used, r.Limit)
 			}

@@ -40,7 +40,8 @@ func TestListenAddresses(t *testing.T) {
 }
 
 func TestServeRefusesBadInput(t *testing.T) {
-	b, home := serve(t), t.TempDir()
+	b := serve(t)
+	home := t.TempDir()
 	t.Setenv("XDG_CONFIG_HOME", home)
 	in := func(name string) string { return filepath.Join(b.mnt, name) }
 	short := filepath.Join(home, "short")
@@ -91,7 +92,8 @@ func TestSharesStayText(t *testing.T) {
 }
 
 func TestShareNamesOnlyInstalledModules(t *testing.T) {
-	b, samba := serve(t), t.TempDir()
+	b := serve(t)
+	samba := t.TempDir()
 	t.Setenv("PATH", samba+":"+os.Getenv("PATH"))
 	succeed(t, os.Mkdir(filepath.Join(samba, "vfs"), 0o755),
 		os.WriteFile(filepath.Join(samba, "smbd"), []byte("#!/bin/sh\necho '   MODULESDIR: "+samba+"'\n"), 0o755))
@@ -102,8 +104,10 @@ func TestShareNamesOnlyInstalledModules(t *testing.T) {
 }
 
 func TestWebDAVService(t *testing.T) {
-	b, tools := serve(t), t.TempDir()
-	units, machine := filepath.Join(tools, "systemd", "user"), systemd.MachineUnits
+	b := serve(t)
+	tools := t.TempDir()
+	units := filepath.Join(tools, "systemd", "user")
+	machine := systemd.MachineUnits
 	systemd.MachineUnits = units
 	t.Cleanup(func() { systemd.MachineUnits = machine })
 	t.Setenv("XDG_CONFIG_HOME", tools)

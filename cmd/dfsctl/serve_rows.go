@@ -45,7 +45,8 @@ func (s *webdavSetup) note(port string) serverNote {
 	n := serverNote{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
 		ReadOnly: s.readOnly, LinkPasswords: true}
 	if s.certificate != nil {
-		n.Certificate, n.OwnCertificate = admin.Path(s.certificate.File), s.cert == ""
+		n.Certificate = admin.Path(s.certificate.File)
+		n.OwnCertificate = s.cert == ""
 	}
 	return n
 }
@@ -96,7 +97,8 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 	}
 	var all []knownServer
 	for _, state := range states {
-		s, file := knownServer{table: &access.Table{Dir: state}}, filepath.Join(state, serverNoteFile)
+		s := knownServer{table: &access.Table{Dir: state}}
+		file := filepath.Join(state, serverNoteFile)
 		info, err := os.Stat(file)
 		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
 			continue

@@ -76,7 +76,8 @@ func (s *webdavSetup) unit(program string, user bool) string {
 
 // install starts the service. If that fails, the earlier service comes back, or none stays.
 func (s *webdavSetup) install(c *cobra.Command) error {
-	ctx, service := c.Context(), s.service()
+	ctx := c.Context()
+	service := s.service()
 	_, port, _ := net.SplitHostPort(s.listen)
 	if port == "0" {
 		return fault.New("serve", fault.Invalid, "a service needs a fixed port")

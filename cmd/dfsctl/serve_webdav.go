@@ -192,7 +192,8 @@ func (s *webdavSetup) loadSecrets() (err error) {
 	s.certificate = &webdav.Certificate{File: s.cert, KeyFile: s.key, Now: time.Now, Log: s.log}
 	next := "check the files of --cert and --key"
 	if s.cert == "" {
-		s.certificate.File, s.certificate.Hosts = filepath.Join(s.state, "private.pem"), s.hosts
+		s.certificate.File = filepath.Join(s.state, "private.pem")
+		s.certificate.Hosts = s.hosts
 		next = "remove " + cli.Printable(s.certificate.File) + " to get a new one"
 	}
 	if s.key == "" {
@@ -270,7 +271,8 @@ func (s *webdavSetup) run(c *cobra.Command) error {
 	}
 	port := strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
 	if runtime.GOOS == "linux" {
-		o.Path, o.Table = s.dir.path, &access.Table{Dir: s.state}
+		o.Path = s.dir.path
+		o.Table = &access.Table{Dir: s.state}
 		if err := s.leaveNote(port); err != nil { // a full disk must not stop the server
 			s.log.Warn("dfsctl serve user and link may not find this server", "error", err)
 		}

@@ -47,7 +47,8 @@ func snapshotListText(w io.Writer, p drivePath, doc admin.Snapshots) {
 		fmt.Fprintln(w, "NAME\tID\tTAKEN\tKIND\tDIRECTORY")
 	}
 	for _, s := range doc.Snapshots {
-		kind, dir := "named", p.shown(s.Dir)
+		kind := "named"
+		dir := p.shown(s.Dir)
 		if s.Scheduled {
 			kind = "scheduled"
 		} else if s.Owner != 0 {

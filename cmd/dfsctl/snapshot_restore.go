@@ -132,7 +132,8 @@ func restoreVersion(
 	r, err := restore.Run(c.Context(), p.local(v.At), to, o)
 	doc = snapshotRestored{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to), Aside: admin.Path(r.Aside),
 		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
-	doc.Unchanged, doc.left = r.Unchanged, r.Left
+	doc.Unchanged = r.Unchanged
+	doc.left = r.Left
 	doc.Narrowed = r.Narrowed
 	for _, path := range r.AsideToo {
 		doc.AsideToo = append(doc.AsideToo, admin.Path(path))
@@ -184,7 +185,8 @@ func restoreError(err error, from string, left restore.Leftovers) error {
 		kind = fault.NoSpace
 		next = "free some space, or give --to a place on another disk"
 	case errors.Is(err, fs.ErrNotExist), oserr.Is(err, syscall.ENOTDIR):
-		kind, next = fault.NotExist, "ls -d "+cli.Printable(from)+", and check the directory of the target"
+		kind = fault.NotExist
+		next = "ls -d " + cli.Printable(from) + ", and check the directory of the target"
 	}
 	text := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n", "; "), "restore ")
 	text = strings.TrimSuffix(text, ": "+fs.ErrExist.Error()) // the kind says that

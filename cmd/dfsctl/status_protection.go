@@ -46,7 +46,9 @@ func unprotectedText(w io.Writer, st admin.Status) {
 	if !st.Self.Ready { // it may lack the state
 		return
 	}
-	top, storing, ctl := cli.Quoted(cmp.Or(st.Self.Mount, "DIR")), 0, adminCommand(st)
+	top := cli.Quoted(cmp.Or(st.Self.Mount, "DIR"))
+	storing := 0
+	ctl := adminCommand(st)
 	for _, p := range st.Peers {
 		if p.ID == st.Self.ID && p.Role != "" && p.Role != "admin" {
 			top = "DIR"

@@ -141,7 +141,8 @@ func topText(w io.Writer, doc topDoc) {
 		if i >= 0 && p.State != cluster.Dead.String() {
 			at := doc.Work.Peers[i]
 			tasks = fmt.Sprintf("%d of %d", len(at.Running), at.Slots)
-			busy, memory = fmt.Sprintf("%.1f CPUs", at.Busy), cluster.Bytes(int64(at.Memory))
+			busy = fmt.Sprintf("%.1f CPUs", at.Busy)
+			memory = cluster.Bytes(int64(at.Memory))
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d %%\t%-10s\t%s\t%s\t%s\n", p.Name, p.StateText(), cluster.Bytes(p.StoredBytes),
 			full, strings.Repeat("|", min(full, 100)/10), tasks, busy, memory)

@@ -112,9 +112,12 @@ they may be somebody's work.`,
 		all, err := client.ListTrash(c.Context(), ask)
 		for err == nil && all.More && len(all.Entries) != int(*limit) {
 			var next admin.TrashList
-			ask.Before, ask.Limit = all.Entries[len(all.Entries)-1].ID, max(0, int(*limit)-len(all.Entries))
+			ask.Before = all.Entries[len(all.Entries)-1].ID
+			ask.Limit = max(0, int(*limit)-len(all.Entries))
 			next, err = client.ListTrash(c.Context(), ask)
-			all.Entries, all.Bytes, all.More = append(all.Entries, next.Entries...), all.Bytes+next.Bytes, next.More
+			all.Entries = append(all.Entries, next.Entries...)
+			all.Bytes = all.Bytes + next.Bytes
+			all.More = next.More
 		}
 		if err != nil {
 			return trashHint(client, err)

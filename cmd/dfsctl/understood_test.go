@@ -98,7 +98,8 @@ func TestSnapshotByTime(t *testing.T) {
 
 		"2026-12-31": "2026-12-31", "2026-12-30": "2026-12-30", "2026-02-30": "2026-02-30", "monday": "monday",
 	} {
-		s, err := snapshotChoice{typed: typed}, error(nil)
+		s := snapshotChoice{typed: typed}
+		err := error(nil)
 		if end, ok := endOf(typed, at(29, 20)); ok {
 			s.byTime, err = newestBefore(end, typed, listed, all)
 		}

@@ -42,8 +42,11 @@ func (r restoring) askForVersion() error {
 		r.ask.ID = all[0].ID
 	} else if versionID.MatchString(answer) {
 		r.ask.ID = answer
-	} else if r.ask.At, err = parseRestoreTime(answer); err != nil {
-		return err
+	} else {
+		r.ask.At, err = parseRestoreTime(answer)
+		if err != nil {
+			return err
+		}
 	}
 	return r.run()
 }

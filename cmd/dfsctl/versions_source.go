@@ -140,7 +140,10 @@ func (r restoring) fromTrash(s admin.Sources) error {
 }
 
 func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
-	doc.Trash, doc.Restored, doc.Directories, doc.Bytes = &done, done.Files, done.Directories, done.Bytes
+	doc.Trash = &done
+	doc.Restored = done.Files
+	doc.Directories = done.Directories
+	doc.Bytes = done.Bytes
 	doc.Skipped += done.Skipped
 	for _, left := range done.Examples {
 		skip := admin.SkippedFile{Path: admin.Path(left.Path), Cause: causeChanged, Reason: left.Cause}
@@ -157,7 +160,8 @@ func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
 }
 
 func (r restoring) fromSnapshot(s admin.Sources) error {
-	r.ask.Newest, r.ask.DryRun = true, r.dryRun
+	r.ask.Newest = true
+	r.ask.DryRun = r.dryRun
 	doc, err := r.client.RestoreVersions(r.c.Context(), r.ask)
 	if err != nil {
 		return err

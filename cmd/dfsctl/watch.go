@@ -53,7 +53,8 @@ With --from it begins at an earlier index. If events were missed, it says so and
 				return err
 			}
 		}
-		w.client, w.ask.Path = client, admin.Path(path)
+		w.client = client
+		w.ask.Path = admin.Path(path)
 		err = w.run(c)
 		switch {
 		case err == nil || c.Context().Err() != nil:

@@ -115,7 +115,8 @@ func printSettings(w io.Writer, doc upsocket.Settings) {
 		if peerconf.OnlyAtCreation(name) {
 			remark = "; only for a new cluster"
 		} else if s.Pending != nil {
-			pending, remark = true, "; not yet in effect: "+valueAndSource(*s.Pending)
+			pending = true
+			remark = "; not yet in effect: " + valueAndSource(*s.Pending)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s%s\n", name, valueText(s.Value), sourceText(s.Value), remark)
 	}

@@ -22,7 +22,9 @@ func becomeOwner(data string) error {
 	if !found || os.Geteuid() != 0 || st.Uid == 0 {
 		return nil
 	}
-	home, group, groups := "", int(st.Gid), []int{}
+	home := ""
+	group := int(st.Gid)
+	groups := []int{}
 	if u, err := nss.LookupID(strconv.Itoa(int(st.Uid))); err == nil {
 		home = u.HomeDir
 		ids, _ := nss.GroupIDs(u) // without them the process has fewer rights

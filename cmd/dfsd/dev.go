@@ -314,7 +314,8 @@ func (d *dev) up(ctx context.Context, i int, token string) error {
 	}
 	defer logFile.Close()
 	cmd := exec.CommandContext(ctx, d.self, args...)
-	cmd.Stdout, cmd.Stderr = logFile, logFile
+	cmd.Stdout = logFile
+	cmd.Stderr = logFile
 	cmd.Stdin = strings.NewReader(token + "\n")
 	cmd.SysProcAttr = child.EndWithParent()
 	cmd.Cancel = func() error { return child.TellToEnd(cmd.Process) }
@@ -331,7 +332,8 @@ func (d *dev) up(ctx context.Context, i int, token string) error {
 
 // startChild starts cmd, and returns a channel that is closed when it has ended.
 func startChild(cmd *exec.Cmd) (<-chan struct{}, error) {
-	started, ended := make(chan error, 1), make(chan struct{})
+	started := make(chan error, 1)
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		// The kernel ends the child when the thread that started it ends. So this thread stays until then.

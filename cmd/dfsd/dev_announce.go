@@ -109,7 +109,8 @@ func (d *dev) mountText(i int, self admin.SelfStatus) string {
 // With --force the commands also work after the next start.
 func (d *dev) announceFileCommands(i int) {
 	log := filepath.Join(d.shown, strconv.Itoa(i), "log")
-	ctl, data := d.typed("dfsctl"), d.shownData(i)
+	ctl := d.typed("dfsctl")
+	data := d.shownData(i)
 	fmt.Fprintf(d.out, "Store a file: %s file put --force %s /example.log --data %s\n", ctl, cli.Quoted(log), data)
 	fmt.Fprintf(d.out, "List the files: %s file list / --data %s\n", ctl, data)
 	fmt.Fprintf(d.out, "Read it back: %s file get --force /example.log %s --data %s\n", ctl,

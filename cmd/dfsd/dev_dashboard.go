@@ -35,7 +35,8 @@ func (d *dev) serveDashboard(ctx context.Context, i int, atTerminal bool) bool {
 		return false
 	}
 	cmd := exec.CommandContext(ctx, d.beside("dfsctl"), "dashboard", "--data", d.data(i), "--listen", "127.0.0.1:0")
-	cmd.Stdout, cmd.Stderr = w, os.Stderr
+	cmd.Stdout = w
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = child.AtTerminal()
 	if atTerminal {
 		cmd.Stdin = os.Stdin

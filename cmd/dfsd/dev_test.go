@@ -38,7 +38,8 @@ func kill(t *testing.T, pid int) {
 }
 
 func TestDev(t *testing.T) {
-	programs, dir := programs(t), filepath.Join(t.TempDir(), "run")
+	programs := programs(t)
+	dir := filepath.Join(t.TempDir(), "run")
 	devArgs := []string{"dev", "--peers", "3", "--dir", dir, "--no-mount"}
 	data := func(i int) string { return filepath.Join(dir, itoa(i), "data") }
 	holder := func(i int, lock string) int { return pidlock.Holder(filepath.Join(data(i), lock)) }
@@ -95,7 +96,8 @@ func TestDev(t *testing.T) {
 }
 
 func TestDevReportsWhyAPeerDoesNotStart(t *testing.T) {
-	programs, dir := programs(t), t.TempDir()
+	programs := programs(t)
+	dir := t.TempDir()
 	if err := os.Remove(filepath.Join(programs, "dfsplane")); err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +135,8 @@ func TestDevLeavesAHungStepBehind(t *testing.T) {
 }
 
 func TestLeave(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
 	l := start(t, dir, "", "leave", "--data", data)
@@ -202,7 +205,8 @@ func TestTheRelayMayNotLeave(t *testing.T) {
 }
 
 func TestDoctor(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("doctor", data)...)
 	if code := r.end(t); code != 0 || !strings.HasPrefix(r.stdout(), "no problem found\n") {
 		t.Errorf("exit code %d: %s", code, r.stdout())

@@ -3,7 +3,8 @@ package main
 import "testing"
 
 func TestJudgePrograms(t *testing.T) {
-	works, python := ability{Runtime: "native"}, ability{Runtime: "python3", Missing: "there is no python3"}
+	works := ability{Runtime: "native"}
+	python := ability{Runtime: "python3", Missing: "there is no python3"}
 	for _, c := range []struct {
 		all []ability
 		ok  bool

@@ -40,7 +40,8 @@ func TestDoctorKnowsWhatTimeshiftRollsBack(t *testing.T) {
 }
 
 func TestSpareNeedsTheScriptForNetworkManager(t *testing.T) {
-	root, spare := fstest.MapFS{"run/NetworkManager": {}}, peerconf.Config{Vote: cluster.VoteSpare}
+	root := fstest.MapFS{"run/NetworkManager": {}}
+	spare := peerconf.Config{Vote: cluster.VoteSpare}
 	without := checkNetworkManager(root, spare)[0]
 	root["usr/lib/"+suspend.NetworkScriptPath] = &fstest.MapFile{}
 	if with := checkNetworkManager(root, spare)[0]; without.OK || !with.OK {

@@ -42,7 +42,8 @@ func terminal(t *testing.T) (person, program *os.File) {
 
 // Closing the terminal ends the peer like SIGTERM. The daemon ends by itself, without being killed.
 func TestClosingTheTerminalEndsUp(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	person, program := terminal(t)
 	up := exec.Command(filepath.Join(dir, "dfsd"), args("up", data)...)
 	up.Stdin = program
@@ -54,7 +55,8 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 	}
 	defer up.Process.Kill()
 	program.Close()
-	shown, line := "", make([]byte, 4096)
+	shown := ""
+	line := make([]byte, 4096)
 	for !strings.Contains(shown, "join from another machine") {
 		n, err := person.Read(line)
 		if err != nil {
@@ -73,7 +75,8 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 
 // With nohup the peer continues after the terminal is closed, because both processes leave SIGHUP ignored.
 func TestNohup(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	up := exec.Command("sh", append([]string{"-c", `trap "" HUP; exec "$0" "$@"`, filepath.Join(dir, "dfsd")},
 		args("up", data)...)...)
 	if err := up.Start(); err != nil {
@@ -115,7 +118,8 @@ func remembersPort(data string) bool {
 
 // If nobody reads a peer's output any more, the peer continues, and ends as usual.
 func TestTheReaderOfTheLogLeaves(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	up := exec.Command(filepath.Join(dir, "dfsd"), args("up", data)...)
 	reader, writer, err := os.Pipe()
 	if err != nil {
@@ -148,7 +152,9 @@ func converse(t *testing.T, dir string, args ...string) *conversation {
 	t.Helper()
 	person, program := terminal(t)
 	c := &conversation{t: t, cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), person: person}
-	c.cmd.Stdin, c.cmd.Stdout, c.cmd.Stderr = program, program, program
+	c.cmd.Stdin = program
+	c.cmd.Stdout = program
+	c.cmd.Stderr = program
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -172,7 +178,8 @@ func (c *conversation) until(text string) {
 
 // On a terminal, a passphrase is asked for and not shown.
 func TestPassphraseIsNotShown(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	up := converse(t, dir, append(args("up", data), "--unlock")...)
 	up.until("new passphrase: ")
 	fmt.Fprintln(up.person, "horse")

@@ -125,7 +125,8 @@ func mayLeave(ctx context.Context, client *admin.Client, st admin.Status) error 
 			continue
 		}
 		if i, err := client.PeerInfo(ctx, p.ID); err == nil && i.RelayedNow > 0 {
-			through, found = append(through, p.Name), found || closed(p)
+			through = append(through, p.Name)
+			found = found || closed(p)
 		}
 	}
 	if !found || len(through) < 2 {

@@ -26,7 +26,8 @@ func putAside(c *cobra.Command, data string, yes bool) error {
 	if err := mayPutAside(c, data, yes); err != nil {
 		return err
 	}
-	point, ran := peerdir.UsualPoint(data), peerdir.Runs(data)
+	point := peerdir.UsualPoint(data)
+	ran := peerdir.Runs(data)
 	if err := stopPeer(data); err != nil {
 		return err
 	}

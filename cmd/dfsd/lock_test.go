@@ -19,11 +19,14 @@ import (
 // A passphrase is set, asked for, changed, joined by a key file and taken away. Each mistake is named with a way out,
 // and changes nothing.
 func TestLock(t *testing.T) {
-	dir, data, key := programs(t), filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "key")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
+	key := filepath.Join(t.TempDir(), "key")
 	run := func(stdin string, want int, say string, args ...string) {
 		t.Helper()
 		r := start(t, dir, stdin, args...)
-		code, said := r.end(t), r.stdout()+r.err.String()
+		code := r.end(t)
+		said := r.stdout() + r.err.String()
 		if code != want || !strings.Contains(said, say) || (want != 0 && !strings.Contains(said, "next: ")) {
 			t.Errorf("dfsd %s: exit code %d, want %d and %q: %s", strings.Join(args, " "), code, want, say, said)
 		}

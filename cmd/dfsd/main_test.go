@@ -205,7 +205,8 @@ func start(t *testing.T, dir, stdin string, args ...string) *running {
 	t.Helper()
 	r := &running{cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), ended: make(chan error, 1)}
 	r.cmd.Stdin = strings.NewReader(stdin)
-	r.cmd.Stdout, r.cmd.Stderr = r, &r.err
+	r.cmd.Stdout = r
+	r.cmd.Stderr = &r.err
 	if err := r.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -269,7 +269,10 @@ func startDetached(data string, args []string) (<-chan error, error) {
 	}
 	defer log.Close()
 	cmd := exec.Command(self, args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, child.Detached()
+	cmd.Dir = "/"
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.SysProcAttr = child.Detached()
 	if err := cmd.Start(); err != nil {
 		return nil, fault.Because("mount", fault.Other, err)
 	}

@@ -52,7 +52,9 @@ func serveCommand() *cobra.Command {
 		}
 		disk.Trust(cfg.Pin)
 		boundHeap(ctx, os.LookupEnv)
-		cfg.Version, cfg.KeepMount, cfg.Holder = cli.Version, *supervised, link
+		cfg.Version = cli.Version
+		cfg.KeepMount = *supervised
+		cfg.Holder = link
 		cfg.OldKernel = os.Getenv("DFS_FORCE_OLD_KERNEL") == "1"
 		cfg.OldFiles = os.Getenv("DFS_FORCE_OLD_FILES") == "1"
 		if err := readTuning(&cfg, os.LookupEnv); err != nil {

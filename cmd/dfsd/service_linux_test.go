@@ -48,7 +48,9 @@ esac
 `
 
 func TestService(t *testing.T) {
-	dir, tools, data := programs(t), t.TempDir(), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	tools := t.TempDir()
+	data := filepath.Join(t.TempDir(), "data")
 	if err := os.WriteFile(filepath.Join(tools, "systemctl"), []byte(systemctl), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +134,9 @@ func listenAsManager(t *testing.T) (hear func(want ...string)) {
 
 // The service manager learns when the peer serves and when it begins to end.
 func TestReadiness(t *testing.T) {
-	dir, data, hear := programs(t), filepath.Join(t.TempDir(), "data"), listenAsManager(t)
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
+	hear := listenAsManager(t)
 	r := start(t, dir, "", args("up", data, "--cut-off-after", "1h")...)
 	hear("READY=1", "STATUS=serving")
 	if st, err := admin.NewClient(data).Status(t.Context()); err != nil || !st.Self.Ready {
@@ -147,7 +151,9 @@ func TestReadiness(t *testing.T) {
 
 // A peer that waits for the others does not hold up the machine's boot, and says that it does not serve.
 func TestStartCompletesWithoutMajority(t *testing.T) {
-	dir, data, hear := programs(t), filepath.Join(t.TempDir(), "data"), listenAsManager(t)
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
+	hear := listenAsManager(t)
 	r := start(t, dir, "", args("join", data, "waits", "--cut-off-after", "10ms")...)
 	hear("READY=1", "STATUS=not serving: ")
 	r.cmd.Process.Signal(syscall.SIGTERM)

@@ -252,7 +252,8 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 	if err != nil {
 		return err
 	}
-	installed, active := known["LoadState"] == "loaded", known["ActiveState"]
+	installed := known["LoadState"] == "loaded"
+	active := known["ActiveState"]
 	boot := enabled(known)
 	if asJSON {
 		err = json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": installed,

@@ -61,7 +61,9 @@ func (s *service) Execute(_ []string, asked <-chan svc.ChangeRequest, tell chan<
 	go func() {
 		log := openServiceLog(os.Args)
 		defer log.Close()
-		os.Stdout, os.Stderr = log, log // also for the processes that it starts
+		// also for the processes that it starts
+		os.Stdout = log
+		os.Stderr = log
 		c := root()
 		c.SetOut(log)
 		c.SetErr(log)
@@ -227,7 +229,8 @@ func serviceData(c *cobra.Command) (string, error) {
 func awaitService(c *cobra.Command, s *mgr.Service, data string, offset int64) (refused bool, err error) {
 	ctx, cancel := context.WithTimeout(c.Context(), serviceStarts)
 	defer cancel()
-	client, log := admin.NewClient(data), filepath.Join(data, serviceLog)
+	client := admin.NewClient(data)
+	log := filepath.Join(data, serviceLog)
 	for {
 		st, err := client.Status(ctx)
 		if err == nil {
@@ -300,7 +303,8 @@ func removeService(c *cobra.Command) error {
 
 func serviceStatus(c *cobra.Command, asJSON bool) error {
 	return withService(c, func(_ *mgr.Mgr, s *mgr.Service) error {
-		state, boot := "not installed", false
+		state := "not installed"
+		boot := false
 		if s != nil {
 			st, err := s.Query()
 			if err != nil {

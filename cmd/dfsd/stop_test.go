@@ -43,7 +43,8 @@ func TestStopTellsItsOutcome(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		err, refusal := tellOutcome(&out, data), refuseUnsent(data)
+		err := tellOutcome(&out, data)
+		refusal := refuseUnsent(data)
 		if (err != nil) != c.fails || (refusal != nil) != c.refuses || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%+v: stop says %q and %v; leave says %v", c.report, &out, err, refusal)
 		}

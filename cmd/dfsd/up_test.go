@@ -23,7 +23,8 @@ func args(verb, data string, more ...string) []string {
 }
 
 func TestUpCreatesAndStartsAgain(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data, "--name", "host-a")...)
 	eventually(t, "the join line", func() bool { return strings.Contains(r.stdout(), "--mount ~/dfs\n\n") })
 	lines := strings.Split(r.stdout(), "\n")
@@ -61,7 +62,9 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 
 // The flags of a start that failed do not make the next one fail, too.
 func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
-	dir, data, file := programs(t), filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "file")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
+	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +118,8 @@ func TestAdviceAfterUnmounting(t *testing.T) {
 }
 
 func TestOnePeerADirectory(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
 	second := start(t, dir, "", "up", "--data", data)
@@ -142,7 +146,8 @@ func TestOnePeerADirectory(t *testing.T) {
 }
 
 func TestJoin(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "wrong\n", args("join", data, "-")...)
 	if code := r.end(t); code != cli.Refused || !strings.Contains(r.err.String(), "no such token") {
 		t.Errorf("wrong token: exit code %d: %s", code, &r.err)
@@ -159,7 +164,8 @@ func TestJoin(t *testing.T) {
 }
 
 func TestCrashedDaemonIsStartedAgain(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
 	first := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
@@ -180,7 +186,8 @@ func TestCrashedDaemonIsStartedAgain(t *testing.T) {
 }
 
 func TestCrashedSidecarIsStartedAgain(t *testing.T) {
-	dir, crashes := programs(t), t.TempDir()
+	dir := programs(t)
+	crashes := t.TempDir()
 	t.Setenv(planeCrash, crashes)
 	r := start(t, dir, "", args("up", filepath.Join(t.TempDir(), "data"))...)
 	eventually(t, "another sidecar", func() bool {
@@ -217,7 +224,8 @@ func TestADaemonKilledWhileItWaits(t *testing.T) {
 }
 
 func TestKilledSupervisorLeavesNoProcess(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+	dir := programs(t)
+	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
 	daemon := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))

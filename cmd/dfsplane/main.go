@@ -171,7 +171,8 @@ func run(ctx context.Context, c settings) error {
 	if err != nil {
 		logger.Warn("programs would go on if this process hung", "err", err)
 	}
-	launcher, whole := launch.New(tasks, service), tasks.WholeSandbox()
+	launcher := launch.New(tasks, service)
+	whole := tasks.WholeSandbox()
 	ctx, stop := context.WithCancel(ctx)
 	var parts sync.WaitGroup
 	defer parts.Wait()

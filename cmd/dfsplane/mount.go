@@ -64,7 +64,8 @@ func (p *mountCache) mount() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.point == "" || time.Now().After(p.until) {
-		p.point, p.until = mountOf(p.data), time.Now().Add(mountCachedFor)
+		p.point = mountOf(p.data)
+		p.until = time.Now().Add(mountCachedFor)
 	}
 	return p.point
 }

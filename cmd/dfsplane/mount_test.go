@@ -25,7 +25,8 @@ func TestDaemonTellsWhereTheDriveIs(t *testing.T) {
 		{admin.SelfStatus{Mount: "X:", Ready: true}, nil, root},
 		{admin.SelfStatus{Mount: "X:"}, nil, root}, // without a lease the drive is still there
 	} {
-		self, failure = c.self, c.err
+		self = c.self
+		failure = c.err
 		if mount() != c.want {
 			t.Errorf("step %d: the drive is at %q, want %q", i, mount(), c.want)
 		}

@@ -98,7 +98,8 @@ func (x *Commands) setScripts(c *cobra.Command, tasks []control.BatchTask) {
 			x.setScript(c, &placed, t.File)
 			known[key] = placed
 		}
-		tasks[i].Mount, tasks[i].Env = cmp.Or(t.Mount, placed.Mount), append(t.Env, placed.Env...)
+		tasks[i].Mount = cmp.Or(t.Mount, placed.Mount)
+		tasks[i].Env = append(t.Env, placed.Env...)
 	}
 }
 
@@ -122,7 +123,8 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 			}
 		}
 		if t.File != "" {
-			t.Program, t.Name = b.Programs[t.File], t.File[strings.LastIndex(t.File, "/")+1:]
+			t.Program = b.Programs[t.File]
+			t.Name = t.File[strings.LastIndex(t.File, "/")+1:]
 		}
 		if t.Owner == "" {
 			t.Owner = owner()

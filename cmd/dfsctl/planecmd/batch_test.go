@@ -119,7 +119,8 @@ func TestNoTimeLimitUnlessAskedFor(t *testing.T) {
 		want time.Duration
 	}{{nil, control.Unlimited}, {[]string{"--timeout", "5s"}, 5 * time.Second},
 		{[]string{"--timeout", "0s"}, control.Unlimited}} {
-		f, cmd := &taskFlags{}, &cobra.Command{}
+		f := &taskFlags{}
+		cmd := &cobra.Command{}
 		f.add(cmd)
 		cmd.Flags().String("data", "", "")
 		if err := cmd.ParseFlags(c.args); err != nil {

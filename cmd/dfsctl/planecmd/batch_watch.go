@@ -65,7 +65,8 @@ func (b *batchWatch) add(submit func() (ids []string, err error)) error {
 	ids, err := submit()
 	for _, id := range ids {
 		next := len(b.results) - b.counts[notSubmitted]
-		b.open[id], b.results[next].ID = next, id
+		b.open[id] = next
+		b.results[next].ID = id
 		b.setState(&b.results[next], unknown)
 	}
 	return err

@@ -38,7 +38,9 @@ func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...stri
 	if stdin == nil {
 		stdin = c.InOrStdin()
 	}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, c.OutOrStdout(), c.ErrOrStderr()
+	cmd.Stdin = stdin
+	cmd.Stdout = c.OutOrStdout()
+	cmd.Stderr = c.ErrOrStderr()
 	cmd.Env = append(os.Environ(), env...)
 	dieWith(cmd)
 	err := cmd.Run()

@@ -115,7 +115,8 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 	if input, number := placeholders(paths...); input || number {
 		e.paths = taskFlags{out: f.out, inputs: f.inputs}
 		defer func() { f.out, f.inputs = e.paths.out, e.paths.inputs }()
-		f.out, f.inputs = "", nil
+		f.out = ""
+		f.inputs = nil
 	}
 	e.ask, err = f.request(e.Commands, e.c, e.typed, e.c.ArgsLenAtDash() == 0)
 	if err != nil {
@@ -140,9 +141,11 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 func (e *eachRun) request(from, to int) (control.Batch, error) {
 	b := control.Batch{Programs: map[string][]byte{"program": e.ask.Program}}
 	for i := from; i < to; i++ {
-		input, number := e.inputs[i], e.numbers[i]
+		input := e.inputs[i]
+		number := e.numbers[i]
 		t := control.BatchTask{TaskAsk: e.ask, File: "program"}
-		t.Program, t.Command = nil, expand(t.Command, input, number)
+		t.Program = nil
+		t.Command = expand(t.Command, input, number)
 		t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
 		if e.paths.out != "" || len(e.paths.inputs) > 0 {
 			paths := taskFlags{out: expand([]string{e.paths.out}, input, number)[0],

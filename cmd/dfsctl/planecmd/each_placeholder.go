@@ -39,7 +39,8 @@ func replacePlaceholders(word string, value func(kind string) string) string {
 func placeholders(words ...string) (input, number bool) {
 	for _, word := range words {
 		replacePlaceholders(word, func(kind string) string {
-			input, number = input || kind != "#", number || kind == "#"
+			input = input || kind != "#"
+			number = number || kind == "#"
 			return ""
 		})
 	}

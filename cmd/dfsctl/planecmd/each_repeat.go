@@ -21,7 +21,8 @@ func (e *eachRun) adviseRepeat(results []batchResult) {
 	var numbers []int
 	for i, r := range results {
 		if r.State != "done" {
-			inputs, numbers = append(inputs, e.inputs[i]), append(numbers, e.numbers[i])
+			inputs = append(inputs, e.inputs[i])
+			numbers = append(numbers, e.numbers[i])
 		}
 	}
 	if len(inputs) == 0 {
@@ -105,7 +106,8 @@ func formatNumbers(numbers []int) string {
 		if n > 1 {
 			span += "-" + strconv.Itoa(numbers[n-1])
 		}
-		spans, numbers = append(spans, span), numbers[n:]
+		spans = append(spans, span)
+		numbers = numbers[n:]
 	}
 	return strings.Join(spans, ",")
 }

@@ -108,7 +108,9 @@ func addBindings(c *cobra.Command) bindings {
 
 // txn starts a transaction with these flags.
 func (b bindings) txn(peer *string) (t control.KVTxn, err error) {
-	t.Owner, t.Peer, t.Lease = owner(), peer, *b.lease
+	t.Owner = owner()
+	t.Peer = peer
+	t.Lease = *b.lease
 	t.TTL, err = duration(*b.ttl)
 	if err != nil {
 		return t, err
@@ -131,7 +133,8 @@ func (b bindings) txn(peer *string) (t control.KVTxn, err error) {
 func (x *Commands) kvSet() *cobra.Command {
 	c := &cobra.Command{Use: "set KEY VALUE|-", Short: "set a value; - reads it from standard input",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: kvKeys}
-	b, peer := addBindings(c), x.peerFlag(c)
+	b := addBindings(c)
+	peer := x.peerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		v, err := input(c, args[1], plane.ValueMax)
 		if err != nil {
@@ -188,7 +191,8 @@ func (x *Commands) kvCas() *cobra.Command {
 	}
 	absent := c.Flags().Bool("absent", false, "only if the key does not exist")
 	revision := c.Flags().Uint64("revision", 0, "only if it was last changed in this revision")
-	b, peer := addBindings(c), x.peerFlag(c)
+	b := addBindings(c)
+	peer := x.peerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		byRevision := c.Flags().Changed("revision")
 		if (len(args) == 2) != (*absent || byRevision) || (*absent && byRevision) {

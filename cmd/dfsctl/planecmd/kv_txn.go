@@ -28,7 +28,8 @@ The steps are atomic: nobody sees only some of them.
 	ifs := c.Flags().StringArray("if", nil, "a condition")
 	then := c.Flags().StringArray("then", nil, "a step if all conditions hold")
 	otherwise := c.Flags().StringArray("else", nil, "a step otherwise")
-	b, peer := addBindings(c), x.peerFlag(c)
+	b := addBindings(c)
+	peer := x.peerFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		t, err := b.txn(peer())
 		if err != nil {
@@ -100,7 +101,8 @@ func parseStep(s string) (x control.KVStep, err error) {
 	switch do {
 	case "set":
 		key, value, ok := strings.Cut(rest, "=")
-		x.Key, x.Value = key, []byte(value)
+		x.Key = key
+		x.Value = []byte(value)
 		if ok {
 			return x, nil
 		}

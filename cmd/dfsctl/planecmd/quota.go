@@ -67,7 +67,8 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 	limits := map[string]*control.QuotaLimit{}
 	for _, part := range human.SplitSettings(text) {
 		of, value, _ := strings.Cut(part, "=")
-		of, value = strings.ToLower(strings.TrimSpace(of)), strings.TrimSpace(value)
+		of = strings.ToLower(strings.TrimSpace(of))
+		value = strings.TrimSpace(value)
 		if of == "files" {
 			return nil, cli.Hint(fault.New("quota", fault.Invalid, "an account has no limit on files"),
 				"dfsctl quota set DIR %s", cli.Printable(part))

@@ -33,7 +33,8 @@ type taskFlags struct {
 }
 
 func (f *taskFlags) add(c *cobra.Command) {
-	s, a := c.Flags(), &f.ask
+	s := c.Flags()
+	a := &f.ask
 	s.StringVar(&a.Function, "function", "",
 		"call this function of PROGRAM; its result is the last line on standard output, as JSON")
 	f.text(s, "args", "[]", "arguments of the function: a JSON array", func(text string) error {
@@ -125,7 +126,8 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 		if err != nil {
 			return f.ask, asCommand(c, err, args)
 		}
-		f.ask.Name, args = filepath.Base(file), args[1:]
+		f.ask.Name = filepath.Base(file)
+		args = args[1:]
 	}
 	for _, parse := range f.parse {
 		if err := parse(); err != nil {
@@ -137,7 +139,9 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 	if text := ignoredCall(&ask, c.Flags().Changed("args")); text != "" {
 		fmt.Fprintln(c.ErrOrStderr(), text)
 	}
-	ask.Command, ask.Owner, ask.Env = args, owner(), inherit(ask.Env)
+	ask.Command = args
+	ask.Owner = owner()
+	ask.Env = inherit(ask.Env)
 	if ask.Array != nil {
 		ask.Env = append(ask.Env, newBatch(int(ask.Array.Last-ask.Array.First)+1)...)
 	}
@@ -169,7 +173,8 @@ func asCommand(c *cobra.Command, err error, args []string) error {
 // liftDefaultLimits makes wall time and CPU time unlimited, unless the user has set a limit. Without this, the task
 // would get the runner's default limits, such as one minute of wall time.
 func liftDefaultLimits(a *control.TaskAsk) {
-	a.Timeout, a.CPU = cmp.Or(a.Timeout, control.Unlimited), cmp.Or(a.CPU, control.Unlimited)
+	a.Timeout = cmp.Or(a.Timeout, control.Unlimited)
+	a.CPU = cmp.Or(a.CPU, control.Unlimited)
 }
 
 // setPaths sets the task's working directory, inputs and output directory.

@@ -160,7 +160,8 @@ func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
 			a.savedState, _ = term.MakeRaw(a.screen) // if this fails, whole lines are sent
 		}
 		arrived := min(max(0, doc.Next-ask.From), int64(len(ask.Data)))
-		ask.Data, ask.From = ask.Data[arrived:], ask.From+arrived
+		ask.Data = ask.Data[arrived:]
+		ask.From = ask.From + arrived
 		return true
 	}
 	return false

@@ -95,7 +95,8 @@ func takenFlag(c *cobra.Command, words []string, script string, ask *control.Tas
 		}
 		flag := c.Flags().Lookup(name[2:])
 		if name[1] != '-' {
-			flag, hasValue = c.Flags().ShorthandLookup(name[1:2]), len(words[i]) > 2
+			flag = c.Flags().ShorthandLookup(name[1:2])
+			hasValue = len(words[i]) > 2
 		}
 		if flag == nil {
 			continue

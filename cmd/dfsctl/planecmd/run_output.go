@@ -27,7 +27,8 @@ import (
 // ended tasks.
 func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAsk, v *viewer,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
-	out, printResults := c.OutOrStdout(), ask.Function != ""
+	out := c.OutOrStdout()
+	printResults := ask.Function != ""
 	if cli.JSON(c) {
 		printResults = false // the JSON document contains the results
 		c.SetOut(c.ErrOrStderr())
@@ -133,7 +134,8 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 	}
 	var last []byte
 	for {
-		ctx, cancel := c.Context(), func() {}
+		ctx := c.Context()
+		cancel := func() {}
 		if v.explainAfter > 0 {
 			ctx, cancel = context.WithTimeout(ctx, v.explainAfter)
 			v.explainAfter = 0
@@ -173,7 +175,8 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 			v.ended(*doc.Task, last)
 			return *doc.Task, nil
 		}
-		ask.Attempt, ask.From = doc.Attempt, doc.Next
+		ask.Attempt = doc.Attempt
+		ask.From = doc.Next
 	}
 }
 

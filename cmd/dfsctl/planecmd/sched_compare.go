@@ -88,7 +88,8 @@ func prioritized(ps []cpu.Process, n discipline.Name) []cpu.Process {
 	const ticketsMax, niceMax = 10_000, 19
 	var least, most int64
 	for _, p := range ps {
-		least, most = min(least, int64(p.Priority)), max(most, int64(p.Priority))
+		least = min(least, int64(p.Priority))
+		most = max(most, int64(p.Priority))
 	}
 	ps = slices.Clone(ps)
 	for i := range ps {
@@ -133,7 +134,8 @@ func turns(o cpu.Options, quantum int64, ps []cpu.Process) cpu.Options {
 		work += p.Bursts[0]
 	}
 	o.Quantum = max(quantum, work/slicesMax)
-	o.Latency, o.Granularity = 8*o.Quantum, o.Quantum
+	o.Latency = 8 * o.Quantum
+	o.Granularity = o.Quantum
 	return o
 }
 
@@ -151,7 +153,8 @@ func asScheduled(c *cobra.Command, peer string) (o cpu.Options, err error) {
 		}
 	}
 	o.CPUs = min(max(o.CPUs, 1), cpu.MaxCPUs)
-	o.Quantum, o.Aging = d.Quantum.Milliseconds(), d.Aging.Milliseconds()
+	o.Quantum = d.Quantum.Milliseconds()
+	o.Aging = d.Aging.Milliseconds()
 	return o, err
 }
 

@@ -132,7 +132,9 @@ func writeGantt(w io.Writer, all []lane, width int) {
 
 // writeLanes draws a row for each lane. Each task has its character.
 func writeLanes(w io.Writer, all []lane, chart, width int) {
-	end, n, wide := span(all), 0, int64(chart)
+	end := span(all)
+	n := 0
+	wide := int64(chart)
 	var legend []string
 	for _, l := range all {
 		row := []byte(strings.Repeat(".", chart))

@@ -198,7 +198,8 @@ does.`,
 	c.Flags().StringVar(&ask.Hold.Owner, "as", "", "the process's name")
 	c.Flags().IntVar(&ask.Hold.PID, "pid", 0, "the process (default: the one that called dfsctl)")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ask.Name, ask.Hold.Owner = args[0], processNamed(ask.Hold.Owner)
+		ask.Name = args[0]
+		ask.Hold.Owner = processNamed(ask.Hold.Owner)
 		if ask.Hold.PID == 0 {
 			ask.Hold.PID = os.Getppid()
 		}

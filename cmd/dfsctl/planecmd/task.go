@@ -233,7 +233,8 @@ func taskLogs() *cobra.Command {
 			if len(doc.Pieces) == 0 {
 				return nil
 			}
-			ask.Attempt, ask.From = doc.Attempt, doc.Next
+			ask.Attempt = doc.Attempt
+			ask.From = doc.Next
 		}
 	}
 	return c

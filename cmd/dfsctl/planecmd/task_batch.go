@@ -40,7 +40,8 @@ func missing(all control.Siblings) int { return all.Size - len(all.Tasks) }
 
 func idsAndInputs(all control.Siblings) (ids, inputs []string) {
 	for _, t := range all.Tasks {
-		ids, inputs = append(ids, t.ID), append(inputs, string(t.Input))
+		ids = append(ids, t.ID)
+		inputs = append(inputs, string(t.Input))
 	}
 	return ids, inputs
 }

@@ -128,8 +128,14 @@ func attributesOf(e entry) (a attributes, err error) {
 		return a, err
 	}
 	st := a.Sys().(*syscall.Stat_t)
-	a.ino, a.links, a.mode, a.device = st.Ino, uint64(st.Nlink), st.Mode, uint64(st.Rdev)
-	a.uid, a.gid, a.atime, a.mtime = int(st.Uid), int(st.Gid), time.Unix(st.Atim.Unix()), a.ModTime()
+	a.ino = st.Ino
+	a.links = uint64(st.Nlink)
+	a.mode = st.Mode
+	a.device = uint64(st.Rdev)
+	a.uid = int(st.Uid)
+	a.gid = int(st.Gid)
+	a.atime = time.Unix(st.Atim.Unix())
+	a.mtime = a.ModTime()
 	list, err := sized(func(b []byte) (int, error) { return unix.Llistxattr(e.at(), b) })
 	if errors.Is(err, errors.ErrUnsupported) {
 		return a, nil

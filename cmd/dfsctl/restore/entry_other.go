@@ -51,7 +51,8 @@ func exchange(a, b entry) error {
 func attributesOf(e entry) (a attributes, err error) {
 	a.FileInfo, err = os.Lstat(e.at())
 	if err == nil {
-		a.atime, a.mtime = a.ModTime(), a.ModTime()
+		a.atime = a.ModTime()
+		a.mtime = a.ModTime()
 	}
 	return a, err
 }

@@ -22,7 +22,8 @@ func (c *copier) aboveExcluded(below string) bool {
 // earlier version of the site, lacks it. Otherwise it becomes a site itself.
 func (c *copier) leaveExcluded(s *site, src *dir) error {
 	for _, name := range s.present {
-		below, present := path.Join(s.below, name), entry{s.dir, name}
+		below := path.Join(s.below, name)
+		present := entry{s.dir, name}
 		excluded := slices.Contains(c.Excluded, admin.Path(below))
 		if !excluded && !c.aboveExcluded(below) {
 			continue

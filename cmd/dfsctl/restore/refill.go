@@ -158,7 +158,8 @@ func (c *copier) prepareEntry(s *site, from entry) (err error) {
 		}
 		return err
 	} else if ok && c.spare(from, to, then, now) {
-		s.stay[to.name], s.linked = true, s.linked || then.links > 1
+		s.stay[to.name] = true
+		s.linked = s.linked || then.links > 1
 		return nil
 	}
 	if s.stage == nil {
@@ -245,7 +246,8 @@ func (c *copier) moveIn(s *site) (first error) {
 		return s.self().failed(err)
 	}
 	for _, name := range names {
-		made, place := entry{s.stage, name}, entry{s.dir, name}
+		made := entry{s.stage, name}
+		place := entry{s.dir, name}
 		err := move(made, place)
 		if errors.Is(err, fs.ErrExist) { // a running program has created the name again
 			var aside string

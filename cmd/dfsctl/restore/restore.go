@@ -118,7 +118,8 @@ func (c *copier) run(from, to string) error {
 		return err
 	}
 	defer dst.Close()
-	a, b := entry{src, filepath.Base(from)}, entry{dst, filepath.Base(to)}
+	a := entry{src, filepath.Base(from)}
+	b := entry{dst, filepath.Base(to)}
 	if at, err := attributesOf(entry{src, filepath.Join(a.name, filepath.Join(only...))}); err == nil && at.ino != 0 &&
 		o.Ino != 0 && at.ino != o.Ino {
 		return a.failed(ErrHidden)

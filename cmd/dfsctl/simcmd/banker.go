@@ -60,7 +60,8 @@ func newBankerStep(s banker.Step) bankerStep {
 		Woken: s.Woken, safe: s.Safe != nil}
 	switch {
 	case s.Err != nil:
-		b.Outcome, b.Reason = "error", strings.TrimPrefix(s.Err.Error(), "banker: ")
+		b.Outcome = "error"
+		b.Reason = strings.TrimPrefix(s.Err.Error(), "banker: ")
 	case s.Outcome == banker.Denied:
 		b.Reason = "the state would be unsafe"
 	case s.Outcome == banker.Waits:
@@ -103,7 +104,10 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		outcomes = append(outcomes, newBankerStep(s).Outcome)
 	}
 	order, safe := b.Safe()
-	doc.Safe, doc.Sequence, doc.Available, doc.Waiting = &safe, present(order), b.Available(), []string{}
+	doc.Safe = &safe
+	doc.Sequence = present(order)
+	doc.Available = b.Available()
+	doc.Waiting = []string{}
 	for _, r := range b.Waiting() {
 		doc.Waiting = append(doc.Waiting, r.ID)
 	}

@@ -42,7 +42,8 @@ func bankerScenes(f *film, p banker.Problem) {
 	verdict := safetyScenes(f, b, "the state at the start: is it safe?", 0)
 	f.add(verdict)
 	for i := first; i < len(p.Ops) && !f.full && !f.tooMany(len(b.Processes()), "processes"); i++ {
-		op, row := p.Ops[i], i+2
+		op := p.Ops[i]
+		row := i + 2
 		tried := b.Pretend(op.ID, op.Amount)
 		step := b.Do(op)
 		if op.Verb == "request" && (step.Outcome == banker.Granted || step.Outcome == banker.Denied) {
@@ -71,7 +72,8 @@ func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
 	turns := []turn{}
 	now := func(text string) scene {
 		s := bankScene(f, b, turns)
-		s.Text, s.Row = text, row
+		s.Text = text
+		s.Row = row
 		if row > 0 {
 			s.Figures = "This is the state as if the request were granted."
 		}
@@ -79,11 +81,13 @@ func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
 	}
 	add := func(text string) { f.add(now(text)) }
 	add(text)
-	processes, work := b.Processes(), b.Available()
+	processes := b.Processes()
+	work := b.Available()
 	var order []string
 	safe := b.Check(func(id string, after []int64) {
 		p := processes[slices.IndexFunc(processes, func(p banker.Process) bool { return p.ID == id })]
-		turns, order = append(turns, turn{id, slices.Clone(after)}), append(order, id)
+		turns = append(turns, turn{id, slices.Clone(after)})
+		order = append(order, id)
 		add(fmt.Sprintf("%s can finish: its need %s fits into work %s, and it gives back %s", id, vector(p.Need()),
 			vector(work), vector(p.Allocated)))
 		work = slices.Clone(after)
@@ -109,7 +113,8 @@ func bankScene(f *film, b *banker.Bank, turns []turn) scene {
 	var ids []string
 	var held [][]int64
 	for _, p := range b.Processes() {
-		ids, held = append(ids, p.ID), append(held, p.Allocated)
+		ids = append(ids, p.ID)
+		held = append(held, p.Allocated)
 		s.Grid.Rows = append(s.Grid.Rows, []mark{f.named(p.ID), {Text: vector(p.Allocated)}, {Text: vector(p.Max)},
 			{Text: vector(p.Need())}, turnMark(turns, p.ID)})
 	}
@@ -142,7 +147,8 @@ func turnMark(turns []turn, id string) mark {
 
 // workQueues shows what is available, and the processes that have had their turn.
 func workQueues(f *film, available []int64, turns []turn) []queue {
-	work, finished := f.queue("work"), f.queue("can finish")
+	work := f.queue("work")
+	finished := f.queue("can finish")
 	if turns != nil {
 		work.Items = []mark{{Text: vector(available)}}
 	}
@@ -161,8 +167,10 @@ func unitLanes(f *film, types []string, total []int64, ids []string, held [][]in
 		for i, id := range ids {
 			if n := held[i][k]; n > 0 {
 				m := f.named(id)
-				m.Note, m.Tone = fmt.Sprint(n), toneIf(turnMark(turns, id).Text != "", faint)
-				l.Pieces, at = append(l.Pieces, piece{m, at, at + n}), at+n
+				m.Note = fmt.Sprint(n)
+				m.Tone = toneIf(turnMark(turns, id).Text != "", faint)
+				l.Pieces = append(l.Pieces, piece{m, at, at + n})
+				at = at + n
 			}
 		}
 		if at < total[k] {

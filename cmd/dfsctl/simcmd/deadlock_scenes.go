@@ -40,7 +40,8 @@ func layoutOf(lines []trace.Line) (order layout) {
 	next := map[vertex][]vertex{}
 	var all []vertex
 	for _, l := range lines {
-		from, to := vertex{l.Words[0], false}, vertex{l.Words[2], true}
+		from := vertex{l.Words[0], false}
+		to := vertex{l.Words[2], true}
 		switch l.Words[1] {
 		case "has":
 			all = append(all, vertex{l.Words[0], true})
@@ -48,7 +49,8 @@ func layoutOf(lines []trace.Line) (order layout) {
 		case "holds":
 			from, to = to, from
 		}
-		next[from], all = append(next[from], to), append(all, from, to)
+		next[from] = append(next[from], to)
+		all = append(all, from, to)
 	}
 	var visit func(v vertex)
 	visit = func(v vertex) {
@@ -86,7 +88,8 @@ func (l layout) graph(name string, known func(vertex) bool, d deadlockDoc) graph
 
 // fact returns the edge of the allocation graph for "process verb resource".
 func (l layout) fact(process, verb, resource string, m mark) edge {
-	p, r := slices.Index(l, vertex{process, false}), slices.Index(l, vertex{resource, true})
+	p := slices.Index(l, vertex{process, false})
+	r := slices.Index(l, vertex{resource, true})
 	if verb == "holds" {
 		return edge{m, r, p, false}
 	}
@@ -112,7 +115,8 @@ func deadlockScenes(f *film, lines []trace.Line, last *waitfor.Graph, d deadlock
 			_ = g.Holds(l.Words[0], l.Words[2]) // it had no error for last
 		}
 		s := graphScene(places, g, l.Words[0], l.Words[2])
-		s.Text, s.Row = strings.Join(l.Words, " "), i+1
+		s.Text = strings.Join(l.Words, " ")
+		s.Row = i + 1
 		if !f.add(s) {
 			return
 		}
@@ -190,7 +194,8 @@ func chaseScenes(f *film, places layout, g *waitfor.Graph, c *deadlockChase) {
 	}
 	s := graphScene(places, g, "", "")
 	s.Text = sentence(func(w io.Writer) { chaseText(w, &deadlockChase{Initiator: c.Initiator, Declared: c.Declared}) })
-	s.Tone, s.Queues = toneIf(c.Declared, bad), []queue{sent}
+	s.Tone = toneIf(c.Declared, bad)
+	s.Queues = []queue{sent}
 	f.add(s)
 }
 
@@ -201,12 +206,14 @@ func preventionScenes(f *film, places layout, lines []trace.Line, last *waitfor.
 			_ = start.Holds(p, r) // it had no error for last
 		}
 	}
-	age, rolledBack := f.queue("oldest first"), f.queue("rolled back")
+	age := f.queue("oldest first")
+	rolledBack := f.queue("rolled back")
 	for _, p := range last.Processes() {
 		age.Items = append(age.Items, mark{Text: p})
 	}
 	s := graphScene(places, start, "", "")
-	s.Text, s.Queues = d.Rule+": nobody has made a request yet", []queue{age, rolledBack}
+	s.Text = d.Rule + ": nobody has made a request yet"
+	s.Queues = []queue{age, rolledBack}
 	f.add(s)
 	i := 0
 	last.WatchPrevention(rules[d.Rule], func(m waitfor.Meeting, g *waitfor.Graph) bool {
@@ -216,7 +223,8 @@ func preventionScenes(f *film, places layout, lines []trace.Line, last *waitfor.
 			rolledBack.Items = append(rolledBack.Items, mark{Text: victim, Tone: warn})
 			s.Tone = warn
 		}
-		s.Text, s.Queues = d.Meetings[i].String(), []queue{age, rolledBack}
+		s.Text = d.Meetings[i].String()
+		s.Queues = []queue{age, rolledBack}
 		s.Row = 1 + slices.IndexFunc(lines, func(l trace.Line) bool {
 			return slices.Equal(l.Words, []string{m.Process, "wants", m.Resource})
 		})

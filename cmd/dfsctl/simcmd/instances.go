@@ -133,6 +133,7 @@ func instancesPicture(s banker.Snapshot, d deadlockDoc, finish []string) *draw.P
 	words := fmt.Sprintf("%d deadlocked (red), %d wait behind them (orange), %d can finish (green)", len(d.Deadlocked),
 		len(d.BlockedBehind), len(finish))
 	p.Text(40, y, "start", 12, draw.Ink, words)
-	p.Width, p.Height = max(p.Width, 520), y+24
+	p.Width = max(p.Width, 520)
+	p.Height = y + 24
 	return p
 }

@@ -23,13 +23,15 @@ func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
 			continue
 		}
 		s := snapshotScene(f, places, now, deadlockDoc{}, nil, l)
-		s.Text, s.Row = strings.Join(l.Words, " "), i+1
+		s.Text = strings.Join(l.Words, " ")
+		s.Row = i + 1
 		if !f.add(s) {
 			return
 		}
 	}
 	d, finish := newInstancesDoc(last)
-	turns, work := []turn{}, last.Available
+	turns := []turn{}
+	work := last.Available
 	for _, id := range finish {
 		h := last.Holders[slices.IndexFunc(last.Holders, func(h banker.Holder) bool { return h.ID == id })]
 		after := slices.Clone(work)

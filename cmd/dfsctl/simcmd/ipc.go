@@ -131,7 +131,9 @@ func newIPCStep(object string, s ipc.Step) ipcStep {
 	}
 	if s.Err != nil {
 		text := strings.TrimPrefix(s.Err.Error(), "ipc: ")
-		doc.Outcome, doc.Error, doc.Errno = "error", &text, ipc.Errno(object, s.Err)
+		doc.Outcome = "error"
+		doc.Error = &text
+		doc.Errno = ipc.Errno(object, s.Err)
 	}
 	if s.Message != nil {
 		doc.Message = newIPCMessage(object, *s.Message)

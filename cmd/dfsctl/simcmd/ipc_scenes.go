@@ -8,7 +8,8 @@ import (
 )
 
 func ipcSheet(object string, calls []ipc.Call) *sheet {
-	sends, receives := []string{"send", "try-send"}, []string{"receive", "try-receive"}
+	sends := []string{"send", "try-send"}
+	receives := []string{"receive", "try-receive"}
 	both := slices.Concat(sends, receives)
 	s := &sheet{Columns: []sheetColumn{{Name: "process"}}}
 	switch object {

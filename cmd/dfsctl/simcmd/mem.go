@@ -189,7 +189,8 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 			addresses = append(addresses, strconv.FormatInt(s.Address, 10))
 			inUnits = append(inUnits, r.AddressText(s.Address))
 		} else if op.Verb == "allocate" {
-			addresses, inUnits = append(addresses, "-"), append(inUnits, "-")
+			addresses = append(addresses, "-")
+			inUnits = append(inUnits, "-")
 		}
 	}
 	st := r.Stats()
@@ -254,7 +255,9 @@ func newMemStep(s alloc.Step) memStep {
 	}
 	switch s.Verb {
 	case "allocate":
-		m.Hole, m.Address, m.Block = &s.Grant.Hole, &s.Address, &s.Grant.Block
+		m.Hole = &s.Grant.Hole
+		m.Address = &s.Address
+		m.Block = &s.Grant.Block
 	case "free":
 		m.Address = &s.Address
 	}

@@ -34,7 +34,8 @@ func memScenes(f *film, r *alloc.Replay, ops []alloc.Op, title string) {
 			m := mark{Text: size(b.Size), Tone: faint}
 			if b.Used {
 				m = f.named(b.Name)
-				m.Note, m.Tone = size(b.Size), toneIf(b.Name == touched, changed)
+				m.Note = size(b.Size)
+				m.Tone = toneIf(b.Name == touched, changed)
 				if b.Requested != b.Size {
 					m.Note = size(b.Requested) + " of " + size(b.Size)
 				}
@@ -59,12 +60,15 @@ func memScenes(f *film, r *alloc.Replay, ops []alloc.Op, title string) {
 		if len(step.Grant.Splits) > 0 {
 			s.Text += "; split into halves of " + commas(texts(step.Grant.Splits, size))
 		}
-		name, touched := op.Verb+" "+op.Name, op.Name
+		name := op.Verb + " " + op.Name
+		touched := op.Name
 		if op.Verb == "allocate" {
 			name += " " + size(op.Size)
 		}
 		if step.Err != nil {
-			s.Tone, name, touched = bad, name+": fails", ""
+			s.Tone = bad
+			name = name + ": fails"
+			touched = ""
 		}
 		if !add(s, name, touched) {
 			return

@@ -16,7 +16,8 @@ const lookalikesMax = 10
 // lookalikes returns notes about names that differ only in case, encoding or a final full stop. The simulators keep
 // such names apart, since textbooks do use both "a" and "A".
 func lookalikes[T any](kinds string, all []T, nameOf func(T) string) (notes []string) {
-	seen, first := map[string]bool{}, map[string]string{}
+	seen := map[string]bool{}
+	first := map[string]string{}
 	for _, item := range all {
 		name := nameOf(item)
 		if seen[name] || len(notes) == lookalikesMax {
@@ -47,7 +48,8 @@ func factNotes(lines []trace.Line) []string {
 		if l.Word(1) == "has" {
 			resources = append(resources, l.Word(0))
 		} else {
-			processes, resources = append(processes, l.Word(0)), append(resources, l.Word(2))
+			processes = append(processes, l.Word(0))
+			resources = append(resources, l.Word(2))
 		}
 	}
 	itself := func(name string) string { return name }

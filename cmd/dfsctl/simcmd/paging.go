@@ -202,10 +202,13 @@ func translate(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *p
 	if err != nil {
 		return nil, err
 	}
-	doc.TLBHits, doc.Tables = new(int), space.Tables()
+	doc.TLBHits = new(int)
+	doc.Tables = space.Tables()
 	for i := range all {
 		t := &all[i]
-		doc.Steps[i].Logical, doc.Steps[i].Physical, doc.Steps[i].TLBHit = &t.Logical, &t.Physical, &t.TLBHit
+		doc.Steps[i].Logical = &t.Logical
+		doc.Steps[i].Physical = &t.Physical
+		doc.Steps[i].TLBHit = &t.TLBHit
 		doc.Accesses += t.Accesses
 		if t.TLBHit {
 			*doc.TLBHits++

@@ -37,7 +37,8 @@ func referenceScene(d pagingDoc, i int, cells []mark, faults *int) scene {
 	foot := mark{}
 	if step.Fault {
 		*faults++
-		s.Tone, foot = bad, mark{Text: "F"}
+		s.Tone = bad
+		foot = mark{Text: "F"}
 	}
 	s.Column = slices.Concat([]mark{{Text: referenceText(d.Labels.Text(step.Page), step.Write)}}, cells, []mark{foot})
 	s.Figures = fmt.Sprintf("so far %s, %s", cli.Count(*faults, "fault"), cli.Count(i+1-*faults, "hit"))

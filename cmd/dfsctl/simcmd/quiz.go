@@ -29,7 +29,9 @@ func showQuiz(c *cobra.Command, text string, s *solution) error {
 	if c.Flags().Changed("answer") {
 		answer, _ := c.Flags().GetString("answer")
 		right := s.check(answer)
-		doc.Answer, doc.Correct, doc.Expected = &answer, &right, &s.expected
+		doc.Answer = &answer
+		doc.Correct = &right
+		doc.Expected = &s.expected
 	}
 	if cli.JSON(c) {
 		more := map[string]any{}

@@ -124,8 +124,10 @@ func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyDoc, err 
 	doc = redundancyDoc{Schema: 1, Layout: o.Layout.String(), Years: o.Years, Seed: o.Seed, Peers: r.Peers,
 		Deaths: r.Deaths, Lost: r.Lost, Fill: spread{100 * r.Least, 100 * r.Mean, 100 * r.Most},
 		Events: []redundancyEvent{}}
-	doc.Traffic.Written, doc.Traffic.Converted = r.Traffic.Written, r.Traffic.Converted
-	doc.Traffic.Repaired, doc.Traffic.Rebalanced = r.Traffic.Repaired, r.Traffic.Balanced
+	doc.Traffic.Written = r.Traffic.Written
+	doc.Traffic.Converted = r.Traffic.Converted
+	doc.Traffic.Repaired = r.Traffic.Repaired
+	doc.Traffic.Rebalanced = r.Traffic.Balanced
 	if n := len(r.Repairs); n > 0 {
 		doc.Repair = &spread{Least: slices.Min(r.Repairs).Seconds(), Most: slices.Max(r.Repairs).Seconds()}
 		for _, d := range r.Repairs {

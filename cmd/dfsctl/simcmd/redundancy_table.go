@@ -44,7 +44,8 @@ func eventLines(text string) ([]trace.Line, error) {
 		return trace.Lines(strings.NewReader(text))
 	}
 	for i, l := range t.Lines {
-		column, event := peer, strings.ToLower(l.Word(verb))
+		column := peer
+		event := strings.ToLower(l.Word(verb))
 		if slices.Contains([]string{"join", "write", "delete"}, event) {
 			column = size
 		}
@@ -76,7 +77,8 @@ func eventLines(text string) ([]trace.Line, error) {
 
 // withUnit returns a cell. A plain number gets the unit of its column, as in "Size (GB)".
 func withUnit(header, l trace.Line, column int) (string, error) {
-	cell, unit := l.Word(column), unitInName.FindStringSubmatch(header.Word(column))
+	cell := l.Word(column)
+	unit := unitInName.FindStringSubmatch(header.Word(column))
 	number := human.Ungrouped(cell)
 	switch {
 	case unit == nil || !plainNumber.MatchString(number):

@@ -131,7 +131,8 @@ func (f *film) add(s scene) bool {
 // label names the ends of the pieces of l.
 func (f *film) label(l lane, text func(int64) string) {
 	for _, p := range l.Pieces {
-		f.Places[p.Start], f.Places[p.End] = text(p.Start), text(p.End)
+		f.Places[p.Start] = text(p.Start)
+		f.Places[p.End] = text(p.End)
 	}
 }
 

@@ -77,7 +77,8 @@ func standingText(s discipline.Standing, d cpu.Decimals) string {
 // schedQueues returns the CPU, the ready queue or one for each level, and the processes that wait for I/O.
 func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.Options, m cpu.Moment) []queue {
 	item := func(id string) mark {
-		it, p := f.named(id), m.Processes[index[id]]
+		it := f.named(id)
+		p := m.Processes[index[id]]
 		it.Note = o.Decimals.Text(p.Left) + " left"
 		if p.Measure != "" && p.Measure != "level" && schedMeasure(o) {
 			it.Note = p.Measure + " " + standingText(p.Standing, o.Decimals)

@@ -84,8 +84,11 @@ func (a *addition) run(local, drive string) error {
 		if a.doc.Folder.State == keeper.Stopped && a.store.Kept(f) { // its keeper is starting
 			a.doc.Folder.Report = synced.Report{State: synced.Copying}
 		}
-	} else if a.doc.Folder, err = a.settle(f, keeper.NoDecision); err != nil {
-		return err
+	} else {
+		a.doc.Folder, err = a.settle(f, keeper.NoDecision)
+		if err != nil {
+			return err
+		}
 	}
 	a.doc.Folder = a.withExposed(f, a.doc.Folder)
 	err = cli.Answer(a.Command, a.doc, func(w io.Writer) {
@@ -107,7 +110,8 @@ func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
 	if f, err = locate(local, drive, mounts, a.store); err != nil {
 		return f, err
 	}
-	f.ID, f.Ignore = synced.NewID(), patternsFor(f, a.ignore)
+	f.ID = synced.NewID()
+	f.Ignore = patternsFor(f, a.ignore)
 	f.Open = a.Flags().Changed("private") && !a.private
 	if _, err := synced.New(f.Options()); err != nil {
 		return f, cli.Coded(err, cli.Usage)

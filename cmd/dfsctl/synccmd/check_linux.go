@@ -81,9 +81,11 @@ func checkFolders(f keeper.Folder) (missing string, mode fs.FileMode, err error)
 		info, err := os.Stat(dir + "/")
 		switch {
 		case err == nil:
-			mode, err = info.Mode().Perm()|0o700, unix.Access(dir, unix.R_OK|unix.W_OK|unix.X_OK)
+			mode = info.Mode().Perm() | 0o700
+			err = unix.Access(dir, unix.R_OK|unix.W_OK|unix.X_OK)
 		case errors.Is(err, fs.ErrNotExist) && missing == "":
-			missing, dir = dir, filepath.Dir(dir)
+			missing = dir
+			dir = filepath.Dir(dir)
 			err = unix.Access(dir, unix.W_OK|unix.X_OK)
 		}
 		if err != nil {

@@ -76,7 +76,8 @@ func (c call) showProgress(ctx context.Context, f keeper.Folder) {
 	for clock.Sleep(ctx, cli.ProgressEvery) {
 		r := c.store.Report(ctx, f)
 		if began.IsZero() || r.Total.Files == 0 || r.Done.Bytes < before {
-			began, before = time.Now(), r.Done.Bytes
+			began = time.Now()
+			before = r.Done.Bytes
 		}
 		line := progressText(r)
 		if left := r.Total.Bytes - r.Done.Bytes; left > 0 {

@@ -144,7 +144,9 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 		return nil, cli.Hint(fault.New(addOp, fault.Refused, "%s is not yours alone", shown(f.Drive)),
 			"leave out --private, or choose a folder of your own apart from shared folders")
 	}
-	plan, here, there := &access{privacy: p}, p.here("."), p.there(".")
+	plan := &access{privacy: p}
+	here := p.here(".")
+	there := p.there(".")
 	switch gid := groupIn(filepath.Dir(missing), missing == f.Drive && p.isShared(".")); {
 	case missing == f.Local:
 		plan.mode = there.Narrow(mode, gid)
@@ -167,7 +169,8 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 	} else {
 		plan.Exposed = p.exposed(inner)
 	}
-	plan.Local, plan.Drive = here.String(), there.String()
+	plan.Local = here.String()
+	plan.Drive = there.String()
 	return plan, nil
 }
 

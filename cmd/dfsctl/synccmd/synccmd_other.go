@@ -12,7 +12,8 @@ import (
 )
 
 func withVerbs(c *cobra.Command, _ Progress) *cobra.Command {
-	c.Args, c.DisableFlagParsing = cobra.ArbitraryArgs, true
+	c.Args = cobra.ArbitraryArgs
+	c.DisableFlagParsing = true
 	c.RunE = func(*cobra.Command, []string) error {
 		return cli.Hint(fault.New("sync", fault.Unsupported, "synced folders need Linux"),
 			"rclone bisync, with dfsctl serve webdav on a Linux peer")

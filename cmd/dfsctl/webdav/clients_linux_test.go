@@ -84,7 +84,9 @@ func (l pipeListener) Accept() (net.Conn, error) {
 
 func TestFirstRequestsOnThePortForTLS(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		f, l, file := newFixture(t), make(pipeListener), filepath.Join(t.TempDir(), "private.pem")
+		f := newFixture(t)
+		l := make(pipeListener)
+		file := filepath.Join(t.TempDir(), "private.pem")
 		own := &Certificate{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string { return []string{"nas"} }}
 		_, err := own.Load()
 		f.must(err)

@@ -145,7 +145,8 @@ func (q *request) charge(bytes int64) error {
 
 // publishFree gives a draft the name of the request, or else one like "photo (2).jpg".
 func (q *request) publishFree(d *draft) error {
-	name, extension := q.name, path.Ext(q.name)
+	name := q.name
+	extension := path.Ext(q.name)
 	for n := 2; ; n++ {
 		if err := q.publishNew(d, name); !errors.Is(err, fs.ErrExist) || n > 2*numberedMax {
 			return err

@@ -48,17 +48,24 @@ func parseIf(text string) (lists []ifList, err error) {
 			list.resource, ok = enclosed(">")
 			ok = ok && strings.HasPrefix(strings.TrimSpace(text), "(")
 		case !open && text[0] == '(':
-			open, text, list.conditions = true, text[1:], nil
+			open = true
+			text = text[1:]
+			list.conditions = nil
 		case open && text[0] == ')' && !not && len(list.conditions) > 0:
-			open, text, lists = false, text[1:], append(lists, list)
+			open = false
+			text = text[1:]
+			lists = append(lists, list)
 		case open && !not && len(text) >= 3 && strings.EqualFold(text[:3], "not"):
-			not, text = true, text[3:]
+			not = true
+			text = text[3:]
 		case open && text[0] == '<':
 			c.token, ok = enclosed(">")
-			not, list.conditions = false, append(list.conditions, c)
+			not = false
+			list.conditions = append(list.conditions, c)
 		case open && text[0] == '[':
 			c.etag, ok = enclosed("]")
-			not, list.conditions = false, append(list.conditions, c)
+			not = false
+			list.conditions = append(list.conditions, c)
 		default:
 			ok = false
 		}

@@ -114,7 +114,8 @@ func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time
 		return false, false, 0
 	default:
 		copy(s.last[1:], s.last[:])
-		s.last[0], s.forgiven = sum, ofOne.charge(s.forgiven, now)
+		s.last[0] = sum
+		s.forgiven = ofOne.charge(s.forgiven, now)
 		if !s.known {
 			g.strangers = ofStrangers.charge(g.strangers, now)
 		}

@@ -50,7 +50,9 @@ func TestPhonesOfRemovedLoginsLockNobodyOut(t *testing.T) {
 }
 
 func TestManyAddressesGuessNoFaster(t *testing.T) {
-	g, now, phone := newGate(password), time.Unix(1e9, 0), sourceOf("192.0.2.1:1")
+	g := newGate(password)
+	now := time.Unix(1e9, 0)
+	phone := sourceOf("192.0.2.1:1")
 	g.try(phone, password, false, now)
 	count := func(format string) (tried int) {
 		for i := range 2 * sourcesMax {
@@ -69,7 +71,8 @@ func TestManyAddressesGuessNoFaster(t *testing.T) {
 func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	f := newFixture(t)
 	load := func(c *Certificate) *Certificate {
-		c.Now, c.Log = f.o.Now, f.o.Log
+		c.Now = f.o.Now
+		c.Log = f.o.Log
 		_, err := c.Load()
 		f.must(err)
 		return c

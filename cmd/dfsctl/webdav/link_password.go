@@ -87,7 +87,8 @@ func (q *request) tryPassword(g *linkGate, link access.Row, secret, password str
 		return errWrongPassword
 	}
 	g.turn <- struct{}{}
-	from, now := sourceOf(q.r.RemoteAddr), q.o.Now()
+	from := sourceOf(q.r.RemoteAddr)
+	now := q.o.Now()
 	if g.undecided(from, password, now) && link.OpensWith(secret, password) {
 		g.learn(password)
 	}

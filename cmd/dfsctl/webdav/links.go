@@ -71,7 +71,8 @@ func linkKind(f *os.File, upload bool) (access.Kind, error) {
 }
 
 func (l ownLinks) Add(name string, until time.Time, upload bool, password string) (filepage.Link, error) {
-	q, link := l.q, filepage.Link{Name: name, Until: until, Upload: upload, Protected: password != ""}
+	q := l.q
+	link := filepage.Link{Name: name, Until: until, Upload: upload, Protected: password != ""}
 	if err := access.CheckPassword(password); link.Protected && err != nil {
 		return link, filepage.Refusal(fmt.Sprintf("a password has %d to %d characters", access.PasswordMin,
 			access.PasswordMax))
@@ -94,7 +95,8 @@ func (l ownLinks) Add(name string, until time.Time, upload bool, password string
 	}
 	err = l.use(func(t *access.Table) error {
 		id, secret, err := t.AddLink(row, q.row, password, q.o.Now())
-		link.ID, link.URL = id, access.LinkPath(secret)
+		link.ID = id
+		link.URL = access.LinkPath(secret)
 		return err
 	})
 	return link, err

@@ -52,7 +52,8 @@ func TestLocksBindAllLogins(t *testing.T) {
 	f := newFixture(t)
 	f.write("home/ann/a", "old")
 	f.write("home/a", "other")
-	ann, bob := f.login(access.Writer, "ann", "home/ann", ""), f.login(access.Writer, "bob", "home", "")
+	ann := f.login(access.Writer, "ann", "home/ann", "")
+	bob := f.login(access.Writer, "bob", "home", "")
 	token := f.ask(200, "LOCK /a", writeLock, ann).Header().Get("Lock-Token")
 	with := "If: (" + token + ")"
 	f.ask(423, "PUT /home/ann/a", "x")
@@ -77,7 +78,8 @@ func TestAnUploadLinkKeepsToItsLimit(t *testing.T) {
 	f := newFixture(t)
 	f.write("a.txt", "kept")
 	f.must(os.Symlink("nowhere", f.path("a (2).txt")))
-	put, unit := "PUT "+f.link(access.Upload, ".", 5*access.FileCostMin), strings.Repeat("x", access.FileCostMin)
+	put := "PUT " + f.link(access.Upload, ".", 5*access.FileCostMin)
+	unit := strings.Repeat("x", access.FileCostMin)
 	f.ask(201, put+"a.txt", "new", "If-None-Match: *") // counts as one unit
 	f.has("a.txt", "kept")
 	f.has("a (3).txt", "new")
@@ -106,7 +108,8 @@ func TestRowsFollowNoSymbolicLinks(t *testing.T) {
 	for _, name := range []string{"a/dir/f", "private/dir/f", "file", "sibling"} {
 		f.write(name, name)
 	}
-	ann, folder := f.login(access.Writer, "ann", "a/dir", ""), f.link(access.Folder, "a/dir", 0)
+	ann := f.login(access.Writer, "ann", "a/dir", "")
+	folder := f.link(access.Folder, "a/dir", 0)
 	file := f.link(access.File, "file", 0)
 	f.says(f.ask(207, "PROPFIND "+folder, "", noPassword, "Depth: 1"), ">"+folder+"f<")
 	f.says(f.ask(200, "GET "+file, "", noPassword), "file")
@@ -129,7 +132,8 @@ func TestRowsFollowNoSymbolicLinks(t *testing.T) {
 func TestRowsOpenNothingElse(t *testing.T) {
 	f := newFixture(t)
 	f.write(".link/real", "x")
-	ann, link := f.login(access.Writer, "ann", ".", ""), f.link(access.Folder, ".", 0)
+	ann := f.login(access.Writer, "ann", ".", "")
+	link := f.link(access.Folder, ".", 0)
 	f.ask(200, "GET "+link, "", noPassword)
 	if len(f.gate.sources) > 0 {
 		t.Error("a link has made its address known")
@@ -177,7 +181,9 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 	for i := range 9 {
 		all.Go(func() {
 			for j := range 90 {
-				who, file, want := (i+j/3)%3, j%3, 403
+				who := (i + j/3) % 3
+				file := j % 3
+				want := 403
 				if who == 0 || who == file {
 					want = 200
 				}

@@ -24,7 +24,8 @@ func TestThePageLinksToEveryNameOnce(t *testing.T) {
 		want = append(want, href(name, false))
 	}
 	var got []string
-	pages, links := []string{""}, regexp.MustCompile(`(?:href|src)="([^"]*)"`)
+	pages := []string{""}
+	links := regexp.MustCompile(`(?:href|src)="([^"]*)"`)
 	for i := 0; i < min(len(pages), 3); i++ {
 		for _, m := range links.FindAllStringSubmatch(f.ask(200, "GET /"+pages[i], "").Body.String(), -1) {
 			if strings.HasPrefix(m[1], "?") {

@@ -53,7 +53,8 @@ func redirect(r *http.Request) *http.Response {
 	text := "use https:// in the address\n"
 	h := http.Header{"Content-Type": {"text/plain"}}
 	if r.Header.Get("Authorization") != "" {
-		status, text = http.StatusBadRequest, "the password was sent without encryption: "+text
+		status = http.StatusBadRequest
+		text = "the password was sent without encryption: " + text
 	} else {
 		h.Set("Location", to.String())
 	}

@@ -92,7 +92,8 @@ func (p *part) Write(b []byte) (int, error) {
 		}
 		fresh := b[min(p.received-p.at, int64(len(b))):]
 		_, err := p.draft.Write(fresh)
-		p.received, p.sum = p.received+int64(len(fresh)), crc32.Update(p.sum, crc32.IEEETable, fresh)
+		p.received = p.received + int64(len(fresh))
+		p.sum = crc32.Update(p.sum, crc32.IEEETable, fresh)
 		return err
 	})
 	if err != nil {

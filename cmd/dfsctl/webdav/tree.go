@@ -255,7 +255,8 @@ func (q *request) moveByCopy(t transfer) error {
 }
 
 func (q *request) moveByRename(t transfer) error {
-	from, to := q.name, t.to
+	from := q.name
+	to := t.to
 	if t.removesTarget() { // only a rename tells whether the source can move, and a refusal must not cost the target
 		from = path.Join(path.Dir(to), movingPrefix+rand.Text())
 		if err := q.rename(q.name, from, false); err != nil {

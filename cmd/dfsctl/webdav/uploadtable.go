@@ -35,7 +35,8 @@ func (t *uploadTable) enter(visitor string, key [sha256.Size]byte, now func() ti
 	if t.byVisitor == nil {
 		t.byVisitor = map[string][]*keptUpload{}
 	}
-	all, u := t.byVisitor[visitor], &keptUpload{key: key}
+	all := t.byVisitor[visitor]
+	u := &keptUpload{key: key}
 	same := func(other *keptUpload) bool { return other.key == key }
 	if i := slices.IndexFunc(all, same); i >= 0 {
 		u = all[i]
@@ -46,7 +47,8 @@ func (t *uploadTable) enter(visitor string, key [sha256.Size]byte, now func() ti
 	return &u.upload, func() {
 		at := now()
 		t.mu.Lock()
-		u.requests, u.used = u.requests-1, at
+		u.requests = u.requests - 1
+		u.used = at
 		t.byVisitor[visitor] = append(slices.DeleteFunc(t.byVisitor[visitor], same), u)
 		dropped := t.trim(visitor, at)
 		t.mu.Unlock()
@@ -84,7 +86,8 @@ func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*keptUpload
 		}
 		*count++
 		if *count > most || now.Sub(u.used) > lasts {
-			dropped, all = append(dropped, u), slices.Delete(all, i, i+1)
+			dropped = append(dropped, u)
+			all = slices.Delete(all, i, i+1)
 		}
 	}
 	t.byVisitor[visitor] = all

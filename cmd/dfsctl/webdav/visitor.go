@@ -74,7 +74,8 @@ func (q *request) admit(row access.Row) (err error) {
 	q.row = row
 	q.dir = dir
 	if row.Kind == access.File {
-		q.dir, q.file = path.Dir(dir), path.Base(dir)
+		q.dir = path.Dir(dir)
+		q.file = path.Base(dir)
 	}
 	q.account, err = access.Lookup(row.Account)
 	if err != nil {

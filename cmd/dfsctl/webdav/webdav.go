@@ -78,7 +78,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	localrpc.BoundTo(server, connsMax)
 	server.ReadHeaderTimeout = askWithin
 	if s.o.TLS != nil {
-		l, server.ConnContext = tls.NewListener(batchListener{l}, s.o.TLS), withBatchConn
+		l = tls.NewListener(batchListener{l}, s.o.TLS)
+		server.ConnContext = withBatchConn
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var ending sync.WaitGroup

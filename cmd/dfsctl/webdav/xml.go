@@ -80,7 +80,8 @@ func parseXML(text []byte) (*element, error) {
 			if !ok || count > elementsMax {
 				return nil, bad
 			}
-			parent.children, open = append(parent.children, e), append(open, e)
+			parent.children = append(parent.children, e)
+			open = append(open, e)
 		case xml.EndElement:
 			open = open[:len(open)-1]
 		case xml.CharData:
@@ -181,7 +182,8 @@ func tag(name xml.Name, attrs, content string) string {
 	case dav:
 		full = "D:" + full
 	default:
-		full, attrs = "x:"+full, ` xmlns:x="`+escape(name.Space)+`"`+attrs
+		full = "x:" + full
+		attrs = ` xmlns:x="` + escape(name.Space) + `"` + attrs
 	}
 	if content == "" {
 		return "<" + full + attrs + "/>"

@@ -13,5 +13,6 @@ import (
 // would kill the daemon with its unflushed bytes. Without a console, the daemon ends in order when its input ends.
 func leaveConsole(cmd *exec.Cmd) {
 	cmd.SysProcAttr.CreationFlags |= windows.DETACHED_PROCESS
-	cmd.Stdout, cmd.Stderr = struct{ io.Writer }{cmd.Stdout}, struct{ io.Writer }{cmd.Stderr}
+	cmd.Stdout = struct{ io.Writer }{cmd.Stdout}
+	cmd.Stderr = struct{ io.Writer }{cmd.Stderr}
 }

@@ -38,7 +38,8 @@ func watchCrashes(cmd *exec.Cmd, checkRoom func() error) (ended func() (diskFull
 	if err != nil {
 		return func() bool { return false }
 	}
-	cmd.ExtraFiles, cmd.Env = []*os.File{w}, append(cmd.Environ(), crashVariable+"=1")
+	cmd.ExtraFiles = []*os.File{w}
+	cmd.Env = append(cmd.Environ(), crashVariable+"=1")
 	relayed := make(chan error, 1)
 	go func() { relayed <- relayCrash(r, cmd.Stderr, checkRoom) }()
 	return func() bool {

@@ -94,7 +94,8 @@ func (p Process) Once(ctx context.Context) (code int, err error) {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		cmd := exec.CommandContext(ctx, p.Path, p.Args...)
-		cmd.Stdout, cmd.Stderr = p.Out, p.Out
+		cmd.Stdout = p.Out
+		cmd.Stderr = p.Out
 		var in io.WriteCloser
 		if in, err = cmd.StdinPipe(); err != nil {
 			return

@@ -201,7 +201,8 @@ func readMark(data string) (m hookMark, known bool) {
 }
 
 func (h *Hook) write(m hookMark) error {
-	m.Schema, m.Waiting = 1, h.waiting.toSave()
+	m.Schema = 1
+	m.Waiting = h.waiting.toSave()
 	h.mark.Store(&m)
 	text, err := json.Marshal(m)
 	if err != nil {

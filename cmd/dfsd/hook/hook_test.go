@@ -82,7 +82,8 @@ func listening(t *testing.T, events *[]admin.Event) (h *Hook, kinds func() []str
 func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	var all []admin.Event
 	h, kinds := listening(t, &all)
-	h.began, h.settle = time.Now(), time.Hour
+	h.began = time.Now()
+	h.settle = time.Hour
 	look := func(more ...admin.Event) {
 		all = append(all, more...)
 		if err := h.look(t.Context()); err != nil {

@@ -40,8 +40,10 @@ type alerts struct {
 func (q *alerts) add(a alert) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a.pause, a.due = retryFirst, time.Now().Add(retryFirst)
-	q.list, q.unsaved = append(q.list, &a), true
+	a.pause = retryFirst
+	a.due = time.Now().Add(retryFirst)
+	q.list = append(q.list, &a)
+	q.unsaved = true
 	if len(q.list) > alertsMax {
 		i := slices.IndexFunc(q.list, func(b *alert) bool { return b.Event.Severity != admin.SeverityError || b == &a })
 		q.list = slices.Delete(q.list, i, i+1)
@@ -58,7 +60,9 @@ func (q *alerts) due() []*alert {
 func (q *alerts) tried(a *alert, arrived bool) (last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a.Retries, a.pause, q.unsaved = a.Retries+1, min(2*a.pause, retryMost), true
+	a.Retries = a.Retries + 1
+	a.pause = min(2*a.pause, retryMost)
+	q.unsaved = true
 	a.due = time.Now().Add(a.pause)
 	if last = arrived || a.Retries >= retriesMax; last {
 		q.list = slices.DeleteFunc(q.list, func(b *alert) bool { return b == a })

@@ -44,7 +44,8 @@ func (h *Hook) Crashed() {
 	if time.Since(h.lastCrash) > loopCalm {
 		h.crashes = 0
 	}
-	h.crashes, h.lastCrash = h.crashes+1, time.Now()
+	h.crashes = h.crashes + 1
+	h.lastCrash = time.Now()
 	if h.crashes == loopCrashes {
 		h.looping.Store(true)
 	}
@@ -97,7 +98,8 @@ func (h *Hook) poll(ctx context.Context, answers chan<- []admin.Event) {
 func (h *Hook) tellStuck(
 	ctx context.Context, events []admin.Event, before map[int64]time.Duration,
 ) map[int64]time.Duration {
-	waiting, mark := map[int64]time.Duration{}, h.mark.Load()
+	waiting := map[int64]time.Duration{}
+	mark := h.mark.Load()
 	for _, e := range events {
 		if e.Kind != "disk" || (e.Number != 0 && (mark == nil || e.Number <= mark.Told)) {
 			continue

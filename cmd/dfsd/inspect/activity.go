@@ -43,7 +43,8 @@ func (o *Observer) counters() counters {
 		c.operations += k.Count()
 	}
 	for _, link := range o.Net.Figures() {
-		c.sent, c.received = c.sent+link.Sent, c.received+link.Received
+		c.sent = c.sent + link.Sent
+		c.received = c.received + link.Received
 	}
 	return c
 }
@@ -84,8 +85,10 @@ func (a *activity) add(now time.Time, c counters, space admin.SpaceStatus) {
 	now = now.Round(0) // the monotonic clock stands still while a machine sleeps
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	began, was := a.sampled, a.was
-	a.sampled, a.was = now, c
+	began := a.sampled
+	was := a.was
+	a.sampled = now
+	a.was = c
 	passed := now.Sub(began)
 	if passed <= 0 || passed > hourStep {
 		return
@@ -96,16 +99,19 @@ func (a *activity) add(now time.Time, c counters, space admin.SpaceStatus) {
 		if !s.start.Equal(start) {
 			*s = step{start: start}
 		}
-		s.covered, s.space = s.covered+passed, space
+		s.covered = s.covered + passed
+		s.space = space
 		s.sums.grow(was, c)
 	}
 }
 
 // until returns the hour or the day that ends with the step of now.
 func (a *activity) until(now time.Time, day bool) admin.Activity {
-	length, ring := hourStep, a.hour[:]
+	length := hourStep
+	ring := a.hour[:]
 	if day {
-		length, ring = dayStep, a.day[:]
+		length = dayStep
+		ring = a.day[:]
 	}
 	to := now.Truncate(length).Add(length).UTC()
 	doc := admin.Activity{From: to.Add(-length * time.Duration(len(ring))), To: to,

@@ -47,7 +47,8 @@ func newCaller(c admin.Caller, role cluster.Role) caller {
 	groups := slices.Clone(c.Groups)
 	if role != cluster.Admin {
 		if c.UID == 0 {
-			c.UID, groups = nobody, []uint32{nobody}
+			c.UID = nobody
+			groups = []uint32{nobody}
 		}
 		groups = slices.DeleteFunc(groups, func(g uint32) bool { return g == 0 })
 	}

@@ -32,7 +32,8 @@ func zoneAdvice(v cluster.View, l placement.Layout) string {
 	var names []string
 	for i := range desktops {
 		if m := &desktops[i]; m.Zone != zone {
-			m.Zone, names = zone, append(names, m.Name)
+			m.Zone = zone
+			names = append(names, m.Name)
 		}
 	}
 	if canHoldAll(desktops, servers, l) {

@@ -25,7 +25,8 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 		if err != nil {
 			return err
 		}
-		d, above := descent.Walk{List: v.Entries}, []placement.Layout{}
+		d := descent.Walk{List: v.Entries}
+		above := []placement.Layout{}
 		_, err = d.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
 			if e.Inode.Type != meta.Dir {
 				return true, nil
@@ -34,7 +35,8 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 			if err != nil {
 				return false, err
 			}
-			s, depth := own[dir.Ino], d.Depth()
+			s := own[dir.Ino]
+			depth := d.Depth()
 			if above = append(above[:depth], dir.Layout); depth == 0 || above[depth-1] != dir.Layout {
 				s.Layout = dir.Layout.String()
 			}

@@ -68,8 +68,13 @@ func (e *Encrypter) Progress() admin.Encryption {
 	if err != nil {
 		return s
 	}
-	s.DataKey, s.Running, s.DoneBytes, s.LeftBytes = uint32(keys), known.Runs(), known.Done, max(0, known.Left)
-	s.Began, s.Ended, s.Note = moment(known.Began), moment(known.Ended), known.Note
+	s.DataKey = uint32(keys)
+	s.Running = known.Runs()
+	s.DoneBytes = known.Done
+	s.LeftBytes = max(0, known.Left)
+	s.Began = moment(known.Began)
+	s.Ended = moment(known.Ended)
+	s.Note = known.Note
 	if took := time.Since(time.Unix(0, known.Began)); known.Runs() && known.Done > 0 && took > 0 {
 		seconds := took.Seconds() / float64(known.Done) * float64(known.Left)
 		s.SecondsLeft = &seconds

@@ -12,7 +12,8 @@ import (
 func TestMayHavePlain(t *testing.T) {
 	const ended, hour = int64(100 * time.Hour), int64(time.Hour)
 	const clean, plain = cluster.SecrecyReported, cluster.SecrecyReported | cluster.PlainLeft
-	files, none := state.Encryption{Began: 1, Ended: ended, Done: 1}, state.Encryption{Began: 1, Ended: ended}
+	files := state.Encryption{Began: 1, Ended: ended, Done: 1}
+	none := state.Encryption{Began: 1, Ended: ended}
 	for name, c := range map[string]struct {
 		run       state.Encryption
 		report    cluster.Secrecy

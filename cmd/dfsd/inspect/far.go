@@ -40,7 +40,8 @@ func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
 	case held != nil && (h.Bad > 0 || (h.Surveying && h.DiskTrouble != "")):
 		s.NoState = "its last one may have gaps, because some of its copies are rotten or missing"
 	case held != nil && held.WholeOn(p.ID):
-		s.State, s.StateCurrent = new(held.Taken()), f.Current && held == f.Newest()
+		s.State = new(held.Taken())
+		s.StateCurrent = f.Current && held == f.Newest()
 	case held != nil:
 		s.NoState = "its last one may have gaps, after lost copies or a change of a layout"
 	case o.Store.Machine.Level() < level.Programs:

@@ -60,7 +60,8 @@ func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc ad
 	for _, s := range f.List {
 		switch {
 		case slices.Contains(s.Holders, id):
-			doc.State, ops = s.Taken(), append(ops, meta.SettleFarState{Number: s.Number, Step: meta.FarObsolete})
+			doc.State = s.Taken()
+			ops = append(ops, meta.SettleFarState{Number: s.Number, Step: meta.FarObsolete})
 		case len(s.Reached()) == 0:
 			ops = append(ops, meta.SettleFarState{Number: s.Number, Step: meta.FarYields})
 		default:

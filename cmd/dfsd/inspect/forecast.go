@@ -38,7 +38,9 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 			continue
 		}
 		if h := hints[p.ID]; h.Surveying && h.DiskTrouble != "" {
-			e.bounds, lacking, missed = true, p.Name, missed+h.Unreadable
+			e.bounds = true
+			lacking = p.Name
+			missed = missed + h.Unreadable
 			continue
 		}
 		maybe = append(maybe, p.ID)
@@ -64,7 +66,9 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 	if err != nil {
 		return e, err
 	}
-	e.damaged, e.stranded, e.sole = e.unreadable+missed > 0, x.Stranded.Blocks > 0, x.Sole
+	e.damaged = e.unreadable+missed > 0
+	e.stranded = x.Stranded.Blocks > 0
+	e.sole = x.Sole
 	e.unreadable += max(missed, x.Gone.Bytes())
 	return e, nil
 }
@@ -188,13 +192,16 @@ func (e exposure) nextFailure(v cluster.View) string {
 		}
 	}
 	critical := there-1 < voters/2+1 // each present voter
-	worst, worstStops, lost := "", false, meta.Amount{}
+	worst := ""
+	worstStops := false
+	lost := meta.Amount{}
 	for i := range v.Peers {
 		p := &v.Peers[i]
 		if !serves(p) {
 			continue
 		}
-		stops, only := critical && p.Voter, e.sole[p.ID]
+		stops := critical && p.Voter
+		only := e.sole[p.ID]
 		if (stops && !worstStops) || (stops == worstStops && only.Blocks > lost.Blocks) {
 			worst = p.Name
 			worstStops = stops
@@ -205,7 +212,8 @@ func (e exposure) nextFailure(v cluster.View) string {
 	if voters == 1 {
 		until = "it is back"
 	}
-	bytes, caveat := e.amount(lost.Bytes()), e.caveat(v, lost)
+	bytes := e.amount(lost.Bytes())
+	caveat := e.caveat(v, lost)
 	switch {
 	case worstStops && lost.Blocks > 0:
 		return fmt.Sprintf("if %s fails%s, the drive stops until %s, and %s has no other copy that is there",

@@ -82,9 +82,11 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	judge := placement.JudgeOf(in.Roster.View())
 	p := planOf(w, judge.Members())
 	if far := len(judge.Far()); !in.keepsNear(judge, w) {
-		p.Space, p.Failures = p.Space+float64(far), p.Failures+far
+		p.Space = p.Space + float64(far)
+		p.Failures = p.Failures + far
 	}
-	p.Path, p.Layout = path, in.layoutOf(w)
+	p.Path = path
+	p.Layout = in.layoutOf(w)
 	var files []meta.Ino
 	shut, err := in.below(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File {
@@ -145,7 +147,8 @@ func planOf(w placement.Layout, members int) admin.LayoutPlan {
 	if !w.Striped() || int(w.Data)+int(w.Parity) > members { // too few peers for a stripe, so the data stays replicated
 		return admin.LayoutPlan{Space: float64(copies), Failures: copies - 1, Repair: 1}
 	}
-	k, m := float64(w.Data), float64(w.Parity)
+	k := float64(w.Data)
+	m := float64(w.Parity)
 	return admin.LayoutPlan{Space: (k + m) / k, Failures: int(w.Parity), Repair: k}
 }
 

@@ -123,7 +123,8 @@ func (l *Logins) ServeLogins(_ context.Context, from cluster.PeerID, _ wire.Kind
 	}
 	own := l.own()
 	theirs, err := l.learn(from, m)
-	own.Register, own.Person = l.Register.Get(), l.personHere(theirs.Who, own.Logins)
+	own.Register = l.Register.Get()
+	own.Person = l.personHere(theirs.Who, own.Logins)
 	return own.message(), err
 }
 

@@ -14,7 +14,9 @@ import (
 
 // Metrics implements admin.Node.
 func (o *Observer) Metrics() []admin.Metric {
-	st, u, b := o.Store.Group.Status(), o.Store.Usage(), o.Upkeep.Blocks.Usage()
+	st := o.Store.Group.Status()
+	u := o.Store.Usage()
+	b := o.Upkeep.Blocks.Usage()
 	out := []admin.Metric{
 		{Name: "dfs_raft_term", Help: "Term of the log.", Value: float64(st.Term)},
 		{Name: "dfs_raft_applied_index", Help: "Newest log index applied here.", Value: float64(st.Applied)},

@@ -42,7 +42,8 @@ func slowMount(v cluster.View, g raft.Status, leader roster.Hints) string {
 // them for two places.
 func similarZones(v cluster.View) string {
 	var notes []string
-	first, separators := map[string]cluster.Peer{}, strings.NewReplacer("-", " ", "_", " ")
+	first := map[string]cluster.Peer{}
+	separators := strings.NewReplacer("-", " ", "_", " ")
 	for _, p := range v.Peers {
 		key := strings.Join(strings.Fields(separators.Replace(strings.ToLower(norm.NFC.String(p.Zone)))), "")
 		if other, ok := first[key]; !ok {

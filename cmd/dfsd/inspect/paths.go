@@ -221,7 +221,8 @@ func (in *Inspector) layoutOf(w placement.Layout) admin.Layout {
 // layout is accepted anyway, because more members may join.
 func (in *Inspector) unfulfilled(w placement.Layout) string {
 	judge := placement.JudgeOf(in.Roster.View())
-	all, far := judge.Members(), len(judge.Far())
+	all := judge.Members()
+	far := len(judge.Far())
 	var notes []string
 	if in.keepsNear(judge, w) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
@@ -265,7 +266,8 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	var set meta.SetAttr
 	var rule *meta.SetTrash
 	var was placement.Redundancy
-	rest, who := text, actorOf(ctx, in.IDs, in.Roster.Role())
+	rest := text
+	who := actorOf(ctx, in.IDs, in.Roster.Role())
 	err := in.atFor(ctx, who, path, func(_ *meta.Image, i meta.Inode) (err error) {
 		if err := who.owns("layout set", path, i.UID); err != nil {
 			return err
@@ -279,7 +281,8 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 				"a layout is a directory's, for the files in it")
 		}
 		set = meta.SetAttr{Ino: i.Ino, Mask: meta.SetLayout, Time: meta.Time(time.Now().UnixNano())}
-		was, set.Layout = i.Layout.Redundancy(), i.Layout
+		was = i.Layout.Redundancy()
+		set.Layout = i.Layout
 		if rule, rest, err = trash.CutRule(i.Ino, text); err == nil && (rule == nil || rest != "") {
 			set.Layout, err = i.Layout.With(rest)
 		}

@@ -48,7 +48,8 @@ func (a *alarm) due(conflicts []people.Conflict, peer string, now time.Time) (te
 	}
 	for _, c := range slices.Backward(conflicts) {
 		if !slices.Contains(a.told, c.Text) && (c.Former != "" || now.Sub(a.since) >= mapWithin) {
-			a.told, text = append(a.told, c.Text), sharedNumberText(c)
+			a.told = append(a.told, c.Text)
+			text = sharedNumberText(c)
 		}
 	}
 	return text

@@ -25,7 +25,8 @@ const personFile = "person" // the last result of FindPerson
 func (l *Logins) FindPerson(ctx context.Context, name string) (*mount.Person, error) {
 	answers := l.askAdmins(ctx, name)
 	r, err := l.userNamed(name)
-	p, f := mount.Person{UID: r.Number}, l.Register
+	p := mount.Person{UID: r.Number}
+	f := l.Register
 	for _, a := range answers {
 		if err == nil && a != nil && a.Person != nil && a.Person.UID == p.UID {
 			p.Groups = append(p.Groups, a.Person.Groups...)
@@ -58,7 +59,8 @@ func (l *Logins) askAdmins(ctx context.Context, name string) []*loginsDoc {
 	admins := slices.DeleteFunc(byRank(l.Roster.View()), func(p cluster.Peer) bool {
 		return p.Role != cluster.Admin || p.ID == l.Roster.Self
 	})
-	question, answers := l.own(), make([]*loginsDoc, len(admins))
+	question := l.own()
+	answers := make([]*loginsDoc, len(admins))
 	question.Who = name
 	var calls sync.WaitGroup
 	for i, p := range admins {

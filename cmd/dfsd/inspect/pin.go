@@ -46,7 +46,8 @@ func (r pinRights) MayRead(v *meta.Image, n meta.Inode) (bool, error) {
 
 // Pin implements admin.Node.
 func (p *Pinner) Pin(ctx context.Context, ask admin.PinAsk) (admin.Pins, error) {
-	who, at := admin.CallerOf(ctx), path.Join("/", string(ask.Path))
+	who := admin.CallerOf(ctx)
+	at := path.Join("/", string(ask.Path))
 	owner := !who.Ordinary()
 	match := func(q pin.Pin) bool {
 		return (ask.Path == "" || q.Path == at) && (q.UID == who.UID || (owner && ask.Do != admin.PinAdd))

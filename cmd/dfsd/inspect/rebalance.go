@@ -38,7 +38,8 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 	if err != nil {
 		return r, err
 	}
-	r.Balancing, r.ApartPercent = b.Progress(), 100*plan.Spread()
+	r.Balancing = b.Progress()
+	r.ApartPercent = 100 * plan.Spread()
 	members := b.Jobs.Peers()
 	if verb == admin.RebalancePlan {
 		r.LeftBytes = 0
@@ -57,7 +58,8 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 		}
 		row := admin.RebalancePeer{Peer: p.ID.String(), Name: p.Name, CapacityBytes: p.Capacity,
 			StoredBytes: p.Stored, ThenBytes: plan.Stored(p.ID)}
-		row.FillPercent, row.ThenPercent = percent(row.StoredBytes, p.Capacity), percent(row.ThenBytes, p.Capacity)
+		row.FillPercent = percent(row.StoredBytes, p.Capacity)
+		row.ThenPercent = percent(row.ThenBytes, p.Capacity)
 		r.Peers = append(r.Peers, row)
 	}
 	slices.SortFunc(r.Peers, func(x, y admin.RebalancePeer) int { return cmp.Compare(x.Name, y.Name) })
@@ -103,8 +105,11 @@ func (b *Balancer) Progress() (s admin.Balancing) {
 	if err != nil {
 		return s
 	}
-	s.MovedBytes, s.LeftBytes, s.Note = known.Moved, known.Left, known.Note
-	s.Began, s.Ended = moment(known.Began), moment(known.Ended)
+	s.MovedBytes = known.Moved
+	s.LeftBytes = known.Left
+	s.Note = known.Note
+	s.Began = moment(known.Began)
+	s.Ended = moment(known.Ended)
 	switch {
 	case known.Held:
 		s.State = admin.BalancingStopped

@@ -19,7 +19,8 @@ func (o *Observer) unfinishedRestores(ctx context.Context) (all []admin.Unfinish
 		}
 		var r admin.UnfinishedRestore
 		if !admin.CallerOf(ctx).Ordinary() {
-			r.Path, r.Command = admin.Path(path.Dir(string(note.Mark))), note.Command
+			r.Path = admin.Path(path.Dir(string(note.Mark)))
+			r.Command = note.Command
 		}
 		all = append(all, r)
 	}

@@ -90,7 +90,8 @@ func (u scrubs) scrubThere(ctx context.Context, p cluster.Peer, verb string) adm
 	if err != nil {
 		doc = admin.ScrubPeer{State: "unreachable"}
 	}
-	doc.Peer, doc.Name = p.ID.String(), p.Name
+	doc.Peer = p.ID.String()
+	doc.Name = p.Name
 	return doc
 }
 
@@ -120,7 +121,9 @@ func (u scrubs) scrubHere(verb string) (admin.ScrubPeer, error) {
 	case st.Running:
 		doc.State = "running"
 		rate, left, resumes := u.Scrubber.Outlook(st)
-		doc.Rate, doc.ETA, doc.Resumes = rate, int64(left/time.Second), resumes
+		doc.Rate = rate
+		doc.ETA = int64(left / time.Second)
+		doc.Resumes = resumes
 	}
 	return doc, nil
 }
@@ -133,7 +136,8 @@ func (u scrubs) healthOfReplicas() admin.Health {
 
 // replicaMetrics returns the numbers of replicas as metrics.
 func (u scrubs) replicaMetrics() []admin.Metric {
-	h, st := u.Healer.Health(), u.Scrubber.State()
+	h := u.Healer.Health()
+	st := u.Scrubber.State()
 	kind := func(k string) []admin.Label { return []admin.Label{{Name: "kind", Value: k}} }
 	const found = "Replicas in this peer's store found bad."
 	return []admin.Metric{

@@ -92,8 +92,11 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 			return err
 		}
 		f, err := s.Survey(ctx, v, admin.SharingPaths)
-		s.doc.Changed, s.doc.Private, s.doc.Linked = f.Changed, f.Private.Count, f.Linked.Count
-		s.doc.PrivatePaths, s.doc.LinkedPaths = pathsOf(f.Private), pathsOf(f.Linked)
+		s.doc.Changed = f.Changed
+		s.doc.Private = f.Private.Count
+		s.doc.Linked = f.Linked.Count
+		s.doc.PrivatePaths = pathsOf(f.Private)
+		s.doc.LinkedPaths = pathsOf(f.Linked)
 		return err
 	})
 	if err != nil || ask.DryRun || (s.doc.Private > 0 && !ask.Yes) {
@@ -103,7 +106,8 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 	if err != nil {
 		return s.doc, fault.Advise(err, "the same command again")
 	}
-	s.doc.Done, s.doc.State = true, stageText[end]
+	s.doc.Done = true
+	s.doc.State = stageText[end]
 	return s.doc, nil
 }
 
@@ -126,7 +130,8 @@ func (s *share) choose(v *meta.Image, dir meta.Inode, path string, ask admin.Sha
 	}
 	s.Top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.in.IDs.Groups.Drive(ask.GID)}
 	if ask.Remove {
-		s.Top.Shared, s.Top.GID = 0, dir.GID
+		s.Top.Shared = 0
+		s.Top.GID = dir.GID
 	}
 	all, err := s.in.sharedFolders(v)
 	if err == nil {

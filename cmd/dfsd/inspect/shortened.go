@@ -59,10 +59,12 @@ func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (d
 		for _, n := range files {
 			at := pathOrNumber(c.v, n.Ino)
 			if _, below := relative(path.Clean(top), at); below || n.Ino == named.Ino {
-				inos, doc.Files = append(inos, n.Ino), append(doc.Files, admin.Path(at))
+				inos = append(inos, n.Ino)
+				doc.Files = append(doc.Files, admin.Path(at))
 			}
 		}
-		doc.Count, seen = len(inos), c.v.Index()
+		doc.Count = len(inos)
+		seen = c.v.Index()
 		return cmp.Or(err, listErr)
 	})
 	for part := range slices.Chunk(inos, meta.ReportMax) {

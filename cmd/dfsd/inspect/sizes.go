@@ -95,8 +95,11 @@ func sizesOf(ctx context.Context, v *meta.Image, who caller, at string, top int)
 	}
 	doc.Directories = 1
 	for _, e := range s.entries {
-		doc.Bytes, doc.Used, doc.Files = plus(doc.Bytes, e.Bytes), plus(doc.Used, e.Used), doc.Files+e.Files
-		doc.Directories, doc.Unlisted = doc.Directories+e.Directories, doc.Unlisted+e.Unlisted
+		doc.Bytes = plus(doc.Bytes, e.Bytes)
+		doc.Used = plus(doc.Used, e.Used)
+		doc.Files = doc.Files + e.Files
+		doc.Directories = doc.Directories + e.Directories
+		doc.Unlisted = doc.Unlisted + e.Unlisted
 	}
 	slices.SortFunc(s.entries, func(a, b admin.SizedEntry) int {
 		if c := cmp.Or(cmp.Compare(b.Used, a.Used), cmp.Compare(b.Bytes, a.Bytes)); c != 0 {
@@ -187,7 +190,8 @@ func (s *sum) count(to *admin.Size, n meta.Inode) error {
 	}
 	blocks, err := s.v.Blocks(n)
 	to.Files++
-	to.Bytes, to.Used = plus(to.Bytes, n.Size), plus(to.Used, int64(blocks)*blockstore.Size)
+	to.Bytes = plus(to.Bytes, n.Size)
+	to.Used = plus(to.Used, int64(blocks)*blockstore.Size)
 	return err
 }
 

@@ -61,7 +61,9 @@ func (d tree) file(in meta.Ino, name string, size int64) meta.Ino {
 func TestSizes(t *testing.T) {
 	d := newTree(t, mem.New())
 	top := d.dir(meta.Root, "top", 0o755, 0)
-	many, group, listed := d.dir(top, "many", 0o755, 0), d.dir(top, "group", 0o750, 50), d.dir(top, "acl", 0o700, 0)
+	many := d.dir(top, "many", 0o755, 0)
+	group := d.dir(top, "group", 0o750, 50)
+	listed := d.dir(top, "acl", 0o700, 0)
 	blind := d.dir(many, "blind", 0o711, 0)
 	for i := range 40 { // the numbers of their inodes alternate
 		d.file(many, fmt.Sprint(i), 10)

@@ -185,7 +185,8 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 				err = c.who.owns(c.op, name, one.Owner)
 			}
 			if err == nil && !slices.Contains(doomed, one.Snapshot) {
-				doomed, doc.Snapshots = append(doomed, one.Snapshot), append(doc.Snapshots, one.doc)
+				doomed = append(doomed, one.Snapshot)
+				doc.Snapshots = append(doc.Snapshots, one.doc)
 			}
 		}
 		if err != nil || !dryRun {
@@ -218,7 +219,9 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
 		top, at, topErr := snapshotTop(op, c.v, c.who, dir)
 		if topErr == nil {
-			plan.Dir, plan.Path, plan.Time = top, at, meta.Time(time.Now().UnixNano())
+			plan.Dir = top
+			plan.Path = at
+			plan.Time = meta.Time(time.Now().UnixNano())
 			ops = append(ops, plan)
 		}
 		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: plan.Text()}

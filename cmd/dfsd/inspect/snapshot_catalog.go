@@ -105,7 +105,8 @@ func (c *catalog) locate(dir meta.Ino) (p place, err error) {
 		if err != nil {
 			return p, err
 		}
-		p.path, way = paths[0], paths[0]
+		p.path = paths[0]
+		way = paths[0]
 	}
 	p.seen = c.who.UID == 0
 	if p.seen || way == "" {

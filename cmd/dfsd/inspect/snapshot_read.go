@@ -70,7 +70,8 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 	seen := []meta.Inode{now}
 	for _, f := range slices.Backward(having) {
 		if !slices.ContainsFunc(seen, func(n meta.Inode) bool { return snapshot.SameBytes(n, f.inode) }) {
-			seen, doc.Versions = append(seen, f.inode), append(doc.Versions, f.version())
+			seen = append(seen, f.inode)
+			doc.Versions = append(doc.Versions, f.version())
 		}
 	}
 	slices.Reverse(doc.Versions)

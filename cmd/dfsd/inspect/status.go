@@ -126,10 +126,12 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Cluster.DataKey = number.Generation()
 	}
 	bad, damaged := o.Roster.Replicas()
-	s.Repair.BadReplicas, s.Repair.DamagedReplicas = int(bad), int(damaged)
+	s.Repair.BadReplicas = int(bad)
+	s.Repair.DamagedReplicas = int(damaged)
 	if o.Mounted.FS != nil {
 		f := o.Mounted.Figures()
-		s.Self.ReadBytes, s.Self.WrittenBytes = f.Read, f.Wrote
+		s.Self.ReadBytes = f.Read
+		s.Self.WrittenBytes = f.Wrote
 		s.PendingBytes = o.Mounted.FS.Dirty()
 	}
 	if m := o.Mounted; m.Echoes() {
@@ -152,7 +154,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	}
 	o.Absences.Describe(s.Peers)
 	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
-	s.Space, s.Trash = o.spaceStatus(), o.trashStatus(v)
+	s.Space = o.spaceStatus()
+	s.Trash = o.trashStatus(v)
 	s.Rebalance = o.Balancer.Progress()
 	s.Backups = o.Registry.BackupStatus()
 	s.Restores = o.unfinishedRestores(ctx)
@@ -172,14 +175,17 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if err != nil && s.Self.Ready {
 		return s, err
 	}
-	s.Self.Unmounted, s.Self.Resting = o.Mounted.Unmounted.Load(), o.Mounted.Driver.Resting()
+	s.Self.Unmounted = o.Mounted.Unmounted.Load()
+	s.Self.Resting = o.Mounted.Driver.Resting()
 	if !s.Self.Ready {
 		s.Self.Reason = cmp.Or(o.Epochs.Removal(), o.Epochs.RecoveredWithout(), s.Self.Reason)
-		s.Self.Next, s.Self.Advice = o.Epochs.Advice(), o.Members.AddressAdvice()
+		s.Self.Next = o.Epochs.Advice()
+		s.Self.Advice = o.Members.AddressAdvice()
 		s.Self.Meanwhile = o.meanwhile(v)
 		s.Self.Removed = o.Epochs.CannotRejoin()
 		if o.Mounted.ReadsLastState() && o.Epochs.HeldBack() == "" {
-			s.Self.ReadsLastState, s.Self.LastChange = true, o.Store.Group.Tail().Written
+			s.Self.ReadsLastState = true
+			s.Self.LastChange = o.Store.Group.Tail().Written
 		}
 	}
 	if s.Self.Removed { // the return of other machines would not help
@@ -191,14 +197,17 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	switch names, unready := Surveying(v, hints), o.Absences.Unready(); {
 	case s.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
-		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, names[0]+" is checking its copies after a start"
+		s.Cluster.Health = admin.Degraded
+		s.Cluster.Reason = names[0] + " is checking its copies after a start"
 	case o.Upkeep.Checkpoints.Problem() != nil && members == 1:
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = "the metadata has no second copy: " + datadir.Cause(o.Upkeep.Checkpoints.Problem())
 	case uncopied != nil && members == 1:
-		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, uncopied.Error()
+		s.Cluster.Health = admin.Degraded
+		s.Cluster.Reason = uncopied.Error()
 	case unready != "":
-		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, unready+" is starting or stopping"
+		s.Cluster.Health = admin.Degraded
+		s.Cluster.Reason = unready + " is starting or stopping"
 	case safety.Moving:
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = "moved files are getting the layouts of their directories"
@@ -210,7 +219,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		return s, nil
 	}
 	degrade := func(problem string) {
-		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, strings.TrimPrefix(s.Cluster.Reason+"; "+problem, "; ")
+		s.Cluster.Health = admin.Degraded
+		s.Cluster.Reason = strings.TrimPrefix(s.Cluster.Reason+"; "+problem, "; ")
 	}
 	s.Cluster.Unverified = check.UnverifiedDisk(v, hints)
 	if s.Cluster.Unverified != "" {
@@ -265,12 +275,14 @@ func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.P
 	if err != nil {
 		return err
 	}
-	s.Repair.UnreadableBytes, s.Cluster.Unreadable = e.unreadable, e.headline()
+	s.Repair.UnreadableBytes = e.unreadable
+	s.Cluster.Unreadable = e.headline()
 	if e.unreadable > 0 {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
 	}
-	s.Cluster.NextFailure, s.Repair.Uncounted = e.nextFailure(v), e.bounds
+	s.Cluster.NextFailure = e.nextFailure(v)
+	s.Repair.Uncounted = e.bounds
 	s.Self.IfStopped = o.ifStopped(v, e)
 	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.Relay) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, relays); relay != "" {
@@ -332,7 +344,9 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, 
 	}
 	i.Relayed, i.RelayedNow = relayedFor(o.Net, p.ID)
 	if m, ok := g.Match[p.ID]; ok {
-		i.Log, i.Behind, i.Batched = m.Match, max(g.Last, m.Match)-m.Match, m.Batched
+		i.Log = m.Match
+		i.Behind = max(g.Last, m.Match) - m.Match
+		i.Batched = m.Batched
 	}
 	return i, nil
 }
@@ -342,7 +356,8 @@ func (o *Observer) Ready() (bool, string) {
 	if why := o.Epochs.Removal(); why != "" {
 		return false, why
 	}
-	v, g := o.Roster.View(), o.Store.Group.Status()
+	v := o.Roster.View()
+	g := o.Store.Group.Status()
 	if !o.Started.Load() {
 		if why := o.Epochs.HeldBack(); why != "" {
 			return false, why

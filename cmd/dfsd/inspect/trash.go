@@ -70,7 +70,10 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 		if err != nil {
 			return err
 		}
-		l.Total, l.Temporary, l.Older, l.More = found.Total, found.Temporary, found.Older, found.More
+		l.Total = found.Total
+		l.Temporary = found.Temporary
+		l.Older = found.Older
+		l.More = found.More
 		if err := in.describeDirectory(ctx, v, &l); err != nil {
 			return err
 		}
@@ -88,7 +91,8 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 				Replaced: it.Replaced(), Older: it.Older}
 			l.Entries = append(l.Entries, e)
 			if !counted[it.Ino] {
-				counted[it.Ino], l.Bytes = true, l.Bytes+trashBytes(st)
+				counted[it.Ino] = true
+				l.Bytes = l.Bytes + trashBytes(st)
 			}
 		}
 		return nil
@@ -111,7 +115,8 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.Image, l *ad
 	}
 	keep, _, err := v.TrashRule(dir)
 	least, lerr := v.LeastKeepBelow(dir)
-	l.Keep, l.KeepLeast = trash.KeepText(keep), trash.KeepText(least)
+	l.Keep = trash.KeepText(keep)
+	l.KeepLeast = trash.KeepText(least)
 	return errors.Join(err, lerr)
 }
 
@@ -188,7 +193,8 @@ func (in *Inspector) restore(ctx context.Context, steps []trash.Step) (names int
 		r, err := in.Store.Apply(ctx, op)
 		if !errors.Is(err, fault.Delegated) {
 			n, bytes := r.Restored()
-			names, size = names+n, size+bytes
+			names = names + n
+			size = size + bytes
 			if err != nil || !r.More {
 				return names, size, err
 			}
@@ -210,7 +216,8 @@ func (in *Inspector) undelegate(ctx context.Context, inos ...meta.Ino) error {
 		v.Close()
 		switch {
 		case err != nil || st.DelegatedTo == 0:
-			inos, err = inos[1:], ignoreNotExist(err)
+			inos = inos[1:]
+			err = ignoreNotExist(err)
 		case in.ours(st):
 			err = in.FS.AnswerRecall(ctx, st.Ino)
 		default:
@@ -252,7 +259,8 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.Step) error 
 		case st.Type == meta.Dir:
 			r.Directories++
 		default:
-			r.Files, r.Bytes = r.Files+1, r.Bytes+st.Size
+			r.Files = r.Files + 1
+			r.Bytes = r.Bytes + st.Size
 		}
 	}
 	return nil
@@ -270,11 +278,13 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 		drop = plan.Drop
 		e.Left = plan.Left
 		e.Held, err = in.describeHeld(ctx, v, plan.Held)
-		counted, afar := map[meta.Ino]bool{}, v.InFarStates()
+		counted := map[meta.Ino]bool{}
+		afar := v.InFarStates()
 		for i := 0; i < len(drop) && err == nil; i++ {
 			var st meta.Inode
 			if st, err = v.Stat(drop[i].Ino); !counted[st.Ino] {
-				counted[st.Ino], e.Bytes = true, e.Bytes+trashBytes(st)
+				counted[st.Ino] = true
+				e.Bytes = e.Bytes + trashBytes(st)
 				if afar(st) {
 					e.FarBytes += trashBytes(st)
 				}

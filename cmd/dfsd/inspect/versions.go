@@ -66,7 +66,8 @@ var errNoMount = fault.Advise(fault.New("versions", fault.Unsupported, "the driv
 func describeVersion(v versions.Version) admin.FileVersion {
 	doc := admin.FileVersion{ID: v.ID(), Saved: timeOf(v.Saved()), Size: v.Size}
 	if v.Entry != nil {
-		doc.Replaced, doc.Expires = timeOf(v.Replaced), timeOf(v.Entry.Expires())
+		doc.Replaced = timeOf(v.Replaced)
+		doc.Expires = timeOf(v.Entry.Expires())
 	}
 	if v.Snapshot != nil {
 		doc.Snapshot = v.Snapshot.Name
@@ -112,7 +113,8 @@ func (in *Inspector) Sources(ctx context.Context, ask admin.VersionAsk) (doc adm
 		doc.Trash.Replaced = timeOf(cmp.Or(s.RemovalBegan, last.Replaced))
 	}
 	if v := s.InSnapshot; v.Ino != 0 {
-		doc.Snapshot, doc.Taken = new(describeVersion(v)), timeOf(v.Snapshot.Time)
+		doc.Snapshot = new(describeVersion(v))
+		doc.Taken = timeOf(v.Snapshot.Time)
 		doc.PathThen = admin.Path(s.PathThen)
 	}
 	for _, c := range s.Changes {
@@ -270,11 +272,16 @@ func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino
 
 // describePlan counts all files, and names as many as fit into an answer.
 func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
-	doc.Directory, doc.Unchanged, doc.Newer = plan.Folder, plan.Unchanged, plan.Newer
+	doc.Directory = plan.Folder
+	doc.Unchanged = plan.Unchanged
+	doc.Newer = plan.Newer
 	files := slices.DeleteFunc(slices.Clone(plan.Steps), func(s *versions.Step) bool { return s.From.Type == meta.Dir })
 	skips := plan.Shortfalls()
-	doc.Restored, doc.Directories, doc.Skipped = len(files), len(plan.Steps)-len(files), len(skips)
-	doc.Files, doc.Skips = []admin.RestoredFile{}, []admin.SkippedFile{}
+	doc.Restored = len(files)
+	doc.Directories = len(plan.Steps) - len(files)
+	doc.Skipped = len(skips)
+	doc.Files = []admin.RestoredFile{}
+	doc.Skips = []admin.SkippedFile{}
 	room := listBytes
 	fits := func(i int, path string) bool {
 		if i < admin.VersionsMax {

@@ -148,7 +148,8 @@ func (in *Inspector) nextEvents(ctx context.Context, f watch.Filter, doc *admin.
 	}
 	events, whole := in.Store.Recent.Between(doc.Next, v.Index())
 	if !whole {
-		doc.Missed, doc.Next = true, v.Index()+1
+		doc.Missed = true
+		doc.Next = v.Index() + 1
 		return nil
 	}
 	page, next, err := f.Page(ctx, v, events)

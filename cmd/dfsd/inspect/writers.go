@@ -74,13 +74,16 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 	if err := in.Store.Barrier(ctx); err != nil { // a name may just have got another file
 		return nil, err
 	}
-	who, answers, places := in.callerOf(ctx), make([]admin.Writing, len(paths)), map[meta.Ino][]int{}
+	who := in.callerOf(ctx)
+	answers := make([]admin.Writing, len(paths))
+	places := map[meta.Ino][]int{}
 	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
 		answers[i] = afterLookup(in.atFor(ctx, who, path, func(v *meta.Image, n meta.Inode) error {
 			err := who.need(v, n, acl.MayRead, path)
 			if err == nil {
-				places[n.Ino], versions[n.Ino] = append(places[n.Ino], i), n.DataGen
+				places[n.Ino] = append(places[n.Ino], i)
+				versions[n.Ino] = n.DataGen
 			}
 			return err
 		}))
@@ -106,7 +109,8 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 			} else if len(silent) > 0 {
 				answers[i] = admin.Writing{State: admin.WriterUnknown, Reason: strings.Join(silent, ", ")}
 			} else {
-				answers[i].Written, answers[i].Lost = versions[ino], lost[ino]
+				answers[i].Written = versions[ino]
+				answers[i].Lost = lost[ino]
 			}
 		}
 	}

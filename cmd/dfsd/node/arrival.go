@@ -175,9 +175,13 @@ func (a *arrival) create(ctx context.Context) error {
 		WrappedKey: identity.WrapKey(a.id.Secret, a.id.Cluster, a.ca.Key()),
 		Time:       time.Now().UnixNano(),
 	}
-	genesis.First.ID, genesis.First.Key = a.id.ID(), a.id.PublicKey()
-	genesis.First.Name, genesis.First.Addr = a.cfg.name(), a.location.First()
-	genesis.First.Zone, genesis.First.Host, genesis.First.Capacity = a.cfg.Zone, a.cfg.Machine.ID, a.cfg.Capacity
+	genesis.First.ID = a.id.ID()
+	genesis.First.Key = a.id.PublicKey()
+	genesis.First.Name = a.cfg.name()
+	genesis.First.Addr = a.location.First()
+	genesis.First.Zone = a.cfg.Zone
+	genesis.First.Host = a.cfg.Machine.ID
+	genesis.First.Capacity = a.cfg.Capacity
 	if err := a.proposeUntilLogged(ctx, genesis); err != nil {
 		return err
 	}

@@ -36,7 +36,8 @@ func watchDisk(t *testing.T, dir string) func() string {
 			return string(regexp.MustCompile(names).Find(events[:max(0, n)]))
 		}
 	}
-	cached, old := []string{dir, filepath.Join(dir, "stamp")}, time.Unix(1, 0)
+	cached := []string{dir, filepath.Join(dir, "stamp")}
+	old := time.Unix(1, 0)
 	for _, path := range cached {
 		must(t, os.Chtimes(path, old, time.Time{}))
 	}
@@ -59,16 +60,22 @@ func watchDisk(t *testing.T, dir string) func() string {
 func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	onFakeClockFor(t, 20*clock.Day, func(t *testing.T) {
-		hour, awake := testenv.ByTier(time.Minute, time.Minute, time.Hour), testenv.ByTier(9, 9, 24)
-		dir, disk, hours := t.TempDir(), t.TempDir(), upkeep.DefaultHours
+		hour := testenv.ByTier(time.Minute, time.Minute, time.Hour)
+		awake := testenv.ByTier(9, 9, 24)
+		dir := t.TempDir()
+		disk := t.TempDir()
+		hours := upkeep.DefaultHours
 		hours.Length /= time.Hour / hour
 		_, first := hours.Around(time.Now())
 		time.Sleep(time.Until(first))
 		var skipped atomic.Int64
 		now := func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
 		server := func(c *Config) {
-			c.Capacity, c.Disks = 1, []disks.Setting{{Path: disk, Limit: 1 << 30}}
-			c.Machine.Now, c.UpkeepHours, c.SweepEvery = now, hours, hour
+			c.Capacity = 1
+			c.Disks = []disks.Setting{{Path: disk, Limit: 1 << 30}}
+			c.Machine.Now = now
+			c.UpkeepHours = hours
+			c.SweepEvery = hour
 		}
 		a := up(t, filepath.Join(dir, "server"), server)
 		noStore := func(c *Config) { c.NoStore = true }
@@ -135,7 +142,8 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 		})
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token(), func(c *Config) {
-			c.Capacity, c.Disks = 1, []disks.Setting{{Path: further.Root(), Limit: 16 << 20}}
+			c.Capacity = 1
+			c.Disks = []disks.Setting{{Path: further.Root(), Limit: 16 << 20}}
 			c.Machine.Disks = further
 		})
 		a.write("early", content(4))

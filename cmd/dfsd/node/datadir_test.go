@@ -24,7 +24,9 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 		stranger := up(t, filepath.Join(dir, "stranger"))
 		b.stop()
 		stranger.stop()
-		ida, idb, ids := a.id.ID().Short(), b.id.ID().Short(), stranger.id.ID().Short()
+		ida := a.id.ID().Short()
+		idb := b.id.ID().Short()
+		ids := stranger.id.ID().Short()
 		a.stop()
 
 		away := filepath.Join(dir, "away")

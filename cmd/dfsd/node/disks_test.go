@@ -20,7 +20,9 @@ import (
 func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
-		dir, disk, ctx := t.TempDir(), t.TempDir(), t.Context()
+		dir := t.TempDir()
+		disk := t.TempDir()
+		ctx := t.Context()
 		withDisk := func(c *Config) {
 			c.Disks = []disks.Setting{{Path: disk, Limit: 1 << 29}}
 			c.Grace.Vanished = time.Hour

@@ -91,7 +91,9 @@ func (l later) flush(ctx context.Context) error { return l.n.mounted.FlushToLeav
 
 func (l later) unsent(r *admin.Rejoin) {
 	u := l.n.mounted.Unsent()
-	r.UnsentChanges, r.UnsentFiles, r.UnsentUnknown = u.Ops, u.Files, u.Unknown
+	r.UnsentChanges = u.Ops
+	r.UnsentFiles = u.Files
+	r.UnsentUnknown = u.Unknown
 	r.Open = l.n.mounted.AtRisk()
 	if !r.HasUnsent() {
 		r.UnsentUnknown = l.n.mounted.UnsentInMemory()

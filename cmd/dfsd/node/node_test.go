@@ -141,7 +141,8 @@ func (l *live) readHere(e extent.Extent, b []byte) error {
 	if !e.Location.Sealed() {
 		return l.upkeep.Blocks.Get(l.t.Context(), e.Span, b)
 	}
-	whole, number := e.Location.Stored(e.Span), crypt.Number(e.Location.Key)
+	whole := e.Location.Stored(e.Span)
+	number := crypt.Number(e.Location.Key)
 	sealed := make([]byte, blockstore.SealedBytes(whole.Count))
 	if err := l.upkeep.Blocks.Get(l.t.Context(), whole, sealed); err != nil {
 		return err

@@ -17,7 +17,8 @@ import (
 
 // openMembers creates the parts that make this peer a member. known has the members that identify has returned.
 func (n *Node) openMembers(known []cluster.Member) (err error) {
-	self, facts := n.id.ID(), n.store.Client
+	self := n.id.ID()
+	facts := n.store.Client
 	n.levels = &roster.Levels{Roster: n.roster, Now: facts.Machine}
 	n.keys = member.NewRing(n.id, facts)
 	n.keys.AvoidAES = n.roster.AnyLacksAES

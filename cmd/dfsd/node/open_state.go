@@ -116,7 +116,8 @@ func (n *Node) logOptions() raft.Options {
 
 // openGroup opens the log.
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
-	files, links := n.logOptions(), delays{n.net, m}
+	files := n.logOptions()
+	links := delays{n.net, m}
 	rests := drive.Rests{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter), May: later{n}.mayStandBy}
 	group, err := raft.Open(later{n}.followLog(raft.Options{
 		Self:      files.Self,

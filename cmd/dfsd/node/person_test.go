@@ -35,8 +35,10 @@ func (*briefMount) Guard() coherence.Guard      { return nil }
 
 // findAtStart runs a peer until it mounts, and looks for a person at that moment.
 func findAtStart(t *testing.T, name, data string, change ...func(*Config)) (p *mount.Person, err error) {
-	cfg, m := config(t, data, change...), &briefMount{}
-	cfg.Mount, cfg.Machine.Kernel = t.TempDir(), m
+	cfg := config(t, data, change...)
+	m := &briefMount{}
+	cfg.Mount = t.TempDir()
+	cfg.Machine.Kernel = m
 	n, err := Open(t.Context(), cfg)
 	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -54,7 +56,8 @@ func TestUnclearPersonGetsNoMount(t *testing.T) {
 		a := up(t, filepath.Join(t.TempDir(), "a"))
 		must(t, a.RememberPeople(t.Context(), []admin.Person{{Kind: people.User, Name: "former", Number: 41000},
 			{Kind: people.User, Name: "twice", Number: 41001}, {Kind: people.User, Name: "twice", Number: 41002}}))
-		data, token := t.TempDir(), a.token()
+		data := t.TempDir()
+		token := a.token()
 		for name, want := range map[string]fault.Kind{
 			"unknown": fault.NotExist, "former": fault.NotExist, "twice": fault.Conflict,
 		} {
@@ -75,7 +78,10 @@ func TestPersonIsFoundAndRemembered(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		ids, err := people.ParseIDs(account.Uid+"=41000", account.Gid+"=42000")
 		must(t, err)
-		a := up(t, filepath.Join(t.TempDir(), "a"), func(c *Config) { c.AllowOther, c.IDs = true, ids })
+		a := up(t, filepath.Join(t.TempDir(), "a"), func(c *Config) {
+			c.AllowOther = true
+			c.IDs = ids
+		})
 		data := t.TempDir()
 		first, err := findAtStart(t, account.Username, data, a.token())
 		if err != nil || first.UID != 41000 || first.Groups[0] != 42000 {

@@ -46,7 +46,8 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 		dir := t.TempDir()
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token())
-		toA, toB := a.plane(), b.plane()
+		toA := a.plane()
+		toB := b.plane()
 		ctx := t.Context()
 		for i := range 20 {
 			from := a

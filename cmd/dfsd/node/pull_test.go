@@ -11,7 +11,8 @@ import (
 func TestAPeerPullsACopyFromAnother(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a, b, c := three(t)
-		data, note := content(1024), blockstore.Note{Ino: 7, Off: 512, Session: a.session.ID.Load(), Time: 9}
+		data := content(1024)
+		note := blockstore.Note{Ino: 7, Off: 512, Session: a.session.ID.Load(), Time: 9}
 		pieces, err := b.pool.Write(t.Context(), data, note, placement.Layout{Copies: 1, Policy: placement.LocalFirst})
 		must(t, err)
 		x := pieces[0]

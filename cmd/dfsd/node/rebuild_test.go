@@ -131,7 +131,8 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 // After a crash the state is behind the log. Damage to an entry that the state has does not cost the later ones.
 func TestEntriesBehindDamageAreApplied(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
-		data, old := t.TempDir(), filepath.Join(t.TempDir(), "state")
+		data := t.TempDir()
+		old := filepath.Join(t.TempDir(), "state")
 		up(t, data).stop()
 		must(t, os.CopyFS(old, os.DirFS(filepath.Join(data, "state"))))
 		a := up(t, data)

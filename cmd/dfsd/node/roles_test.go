@@ -38,7 +38,8 @@ func TestRolesOfPeers(t *testing.T) {
 			t.Errorf("%d voters, and one admin", a.voters())
 		}
 		mine := meta.Create{Dir: meta.Root, Type: meta.File, Mode: 0o644, UID: 7, GID: 7}
-		roots, token := meta.Create{Dir: meta.Root, Name: "root's", Type: meta.File}, state.TokenCreate{}
+		roots := meta.Create{Dir: meta.Root, Name: "root's", Type: meta.File}
+		token := state.TokenCreate{}
 		deletes := func(l *live) error {
 			if l == a {
 				return nil // a peer does not call itself
@@ -55,7 +56,8 @@ func TestRolesOfPeers(t *testing.T) {
 			{b, ok, fault.Permission, fault.Permission, fault.Permission},
 			{c, fault.ReadOnly, fault.ReadOnly, fault.Permission, fault.Permission},
 		} {
-			mine.Name, roots.Name = x.who.cfg.Name, "root's"+x.who.cfg.Name
+			mine.Name = x.who.cfg.Name
+			roots.Name = "root's" + x.who.cfg.Name
 			_, created := x.who.store.Propose(t.Context(), token)
 			for what, got := range map[string]struct {
 				err  error

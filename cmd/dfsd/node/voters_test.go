@@ -28,7 +28,8 @@ func TestVotersSpreadOverZones(t *testing.T) {
 		join("office")
 		for _, l := range all[2:] {
 			l.until("each zone has one voter", func() bool {
-				st, zones := l.store.Group.Status(), map[string]bool{}
+				st := l.store.Group.Status()
+				zones := map[string]bool{}
 				for _, id := range st.Voters {
 					m, _ := l.roster.Member(id)
 					zones[m.Zone] = true

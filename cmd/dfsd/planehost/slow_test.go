@@ -34,7 +34,8 @@ func hostWithSession(t *testing.T, format uint32, delay time.Duration, home stri
 		t.Fatalf("%d alarms (%v)", len(p.alarms), err)
 	}
 	for id, a := range p.alarms {
-		session, p.alarms[id] = id, alarm{Alarm: a.Alarm}
+		session = id
+		p.alarms[id] = alarm{Alarm: a.Alarm}
 	}
 	return p, session
 }

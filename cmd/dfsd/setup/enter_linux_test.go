@@ -41,7 +41,10 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 	away := func(vote, backup string) func(*state) {
 		return func(s *state) {
 			x := &s.status.Peers[0]
-			x.Role, x.Vote, x.State, s.backups[0].State = "admin", vote, cluster.Dead.String(), backup
+			x.Role = "admin"
+			x.Vote = vote
+			x.State = cluster.Dead.String()
+			s.backups[0].State = backup
 		}
 	}
 	noRuns := func(string) (bool, error) { return false, nil }
@@ -81,7 +84,10 @@ func TestEnterGoesOnWithKeptData(t *testing.T) {
 		{"/media/ann/disk/a", "", "nothing"},
 	} {
 		s := settled()
-		s.member, s.running, s.data, s.kept = false, false, "nothing", strings.Fields(c.kept)
+		s.member = false
+		s.running = false
+		s.data = "nothing"
+		s.kept = strings.Fields(c.kept)
 		p, screen := play(t, s, nil, strings.Fields(c.typed)...)
 		got := p.data
 		if p.creates {
@@ -132,7 +138,10 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 		}
 	}
 	s := settled()
-	s.member, s.running, s.data, s.kept = false, false, "", []string{"/media/ann/stick"}
+	s.member = false
+	s.running = false
+	s.data = ""
+	s.kept = []string{"/media/ann/stick"}
 	s.untrusted = s.kept
 	for _, typed := range []string{"", s.kept[0]} {
 		if p, screen := play(t, s, nil, strings.Fields(typed)...); p.data != typed || p.creates {

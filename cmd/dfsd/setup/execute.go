@@ -23,8 +23,10 @@ func execute(ctx context.Context, d *dialogue, steps []step) error {
 		}
 		d.say("$ %s", s)
 		cmd := exec.CommandContext(ctx, findProgram(s.args[0]), s.args[1:]...)
-		cmd.Stdout, cmd.Stderr = d.out, d.errOut
-		cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, endWithin
+		cmd.Stdout = d.out
+		cmd.Stderr = d.errOut
+		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+		cmd.WaitDelay = endWithin
 		if s.secret != "" {
 			cmd.Stdin = strings.NewReader(s.secret + "\n")
 		} else if s.asks && d.present() {

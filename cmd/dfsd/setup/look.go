@@ -89,8 +89,10 @@ func (s *state) readEnvironment() {
 func (m machine) lookAtService(ctx context.Context, s *state) error {
 	unit, err := m.service.Properties(ctx)
 	start := peerconf.StartCommand(m.data)
-	enabled, own := strings.HasPrefix(unit["UnitFileState"], "enabled"), strings.Contains(start, "systemctl")
-	s.enabled, s.lingers = enabled && own, m.service.Lingers()
+	enabled := strings.HasPrefix(unit["UnitFileState"], "enabled")
+	own := strings.Contains(start, "systemctl")
+	s.enabled = enabled && own
+	s.lingers = m.service.Lingers()
 	switch {
 	case s.running:
 		return nil

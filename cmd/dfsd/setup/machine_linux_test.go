@@ -76,8 +76,11 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		"the removal is last":  {away, "server", "dfsctl token create --uses 1; dfsctl peer remove server", "phone"},
 	} {
 		s := settled()
-		s.host, s.settings["vote"], s.status.Peers[1].Vote = "desktop", "auto", "auto"
-		s.status.Peers[0].Role, s.status.Peers[0].Vote = "admin", yes
+		s.host = "desktop"
+		s.settings["vote"] = "auto"
+		s.status.Peers[1].Vote = "auto"
+		s.status.Peers[0].Role = "admin"
+		s.status.Peers[0].Vote = yes
 		if c.change != nil {
 			c.change(&s)
 		}

@@ -39,7 +39,8 @@ func furtherDisks(mounts []mountinfo.Mount, data string) (points []string) {
 	for _, m := range mounts {
 		fit := isLocalDisk(m) && !isPassing(m.Point) && strings.HasPrefix(m.Options, "rw")
 		if fit && !seen[m.Device] && !isBelow(m.Point, "/boot") {
-			points, seen[m.Device] = append(points, m.Point), true
+			points = append(points, m.Point)
+			seen[m.Device] = true
 		}
 	}
 	return points
@@ -69,7 +70,8 @@ func isBelow(path, dir string) bool { return path == dir || mounttab.Within(dir,
 
 // readPlaces lists the usual data directory, and one on each further disk that this user can write.
 func (s *state) readPlaces() {
-	s.places, s.checkData = []place{{s.data, freeBytes(peerconf.Existing(s.data))}}, checkData
+	s.places = []place{{s.data, freeBytes(peerconf.Existing(s.data))}}
+	s.checkData = checkData
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
 	s.kept = keptPeers(mounts, "/srv")
 	s.untrusted = slices.DeleteFunc(slices.Clone(s.kept), func(data string) bool { return !mayBePlanted(mounts, data) })

@@ -94,9 +94,13 @@ func (p *planner) planKind() {
 	if (p.kind == "" && !p.chooseKind(p.presentKind())) || p.kind == keep {
 		return
 	}
-	vote, stores, zone := no, true, self.Zone
+	vote := no
+	stores := true
+	zone := self.Zone
 	if p.kind == alwaysOn {
-		vote, stores = yes, !self.NoStore || self.Vote != yes // a witness stays one
+		// a witness stays one
+		vote = yes
+		stores = !self.NoStore || self.Vote != yes
 	} else if p.kind == laptop {
 		stores = p.laptopStores()
 	} else if p.flag(askSpare) != no && (self.Vote == "spare" || len(p.others(countsAsVoter)) == 0) {

@@ -98,7 +98,8 @@ func TestPlans(t *testing.T) {
 
 func TestPlansNameTheirCosts(t *testing.T) {
 	var out strings.Builder
-	s, d := settled(), &dialogue{out: &out, flags: map[*question]string{askKeep: "3"}, used: map[*question]bool{}}
+	s := settled()
+	d := &dialogue{out: &out, flags: map[*question]string{askKeep: "3"}, used: map[*question]bool{}}
 	s.folders["ann"] = folder{true, 1000, 1000, true}
 	steps, err := newPlanner(d).plan(s)
 	d.show(steps, true)

@@ -38,14 +38,16 @@ func (s *state) awaitDrive(ctx context.Context, client *admin.Client) (err error
 		}
 		rejoin, _ := client.Rejoin(ctx, "", false) // refused unless there is another drive
 		if rejoin.Obstacle != "" {
-			s.recovery, s.rejoin = &admin.Recovery{}, &rejoin
+			s.recovery = &admin.Recovery{}
+			s.rejoin = &rejoin
 			return nil
 		}
 		if unready == nil {
 			return err
 		}
 		follows = follows || rejoin.Recovered
-		next, overdue := s.status.Self.Next, time.Since(began) >= suspectAfter
+		next := s.status.Self.Next
+		overdue := time.Since(began) >= suspectAfter
 		switch r, err := client.Recover(ctx, false); {
 		case err != nil || follows:
 		case r.Rival != "" || len(r.Different) > 0:
@@ -99,7 +101,8 @@ func (p *planner) planRecovery() {
 		p.planRejoin()
 		return
 	}
-	r, missing := p.recovery, p.missingVoters(*p.recovery)
+	r := p.recovery
+	missing := p.missingVoters(*p.recovery)
 	names := strings.Join(missing, " and ")
 	refuse := func(next string) {
 		p.err = cmp.Or(p.err, cli.Hint(fault.New("setup", fault.Refused, "the drive waits for %s", names),

@@ -35,7 +35,8 @@ func (p *planner) planService() {
 		"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
 			"After a reinstall, first mount the disk with the old data; or name it: dfsd setup --data DIR\n"+
 			"Does the drive exist on another machine already?")
-	p.creates, p.lookAgain = !p.joins, p.joins
+	p.creates = !p.joins
+	p.lookAgain = p.joins
 	if p.joins && !p.movesOn {
 		p.askForToken()
 	}

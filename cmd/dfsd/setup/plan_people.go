@@ -40,7 +40,8 @@ func (p *planner) planNumbers() {
 	if p.unmapped {
 		return
 	}
-	args, guess := []string{"dfsd", "config", "set"}, fixes[0].If
+	args := []string{"dfsd", "config", "set"}
+	guess := fixes[0].If
 	same := guess != "" && p.agrees(askSame, no, "Is it true that %s?", guess)
 	for _, f := range fixes {
 		if same && f.If == guess { // an answer about users says nothing of other groups
@@ -105,7 +106,8 @@ func (p *planner) choosePeople(names string) error {
 		}
 		if i < 0 {
 			if a, ok := p.findPerson(name); ok {
-				i, p.accounts = len(p.accounts), append(p.accounts, a)
+				i = len(p.accounts)
+				p.accounts = append(p.accounts, a)
 			}
 		}
 		switch {

@@ -62,7 +62,8 @@ func (p *planner) planPlaceholders() {
 	}
 	for _, x := range p.unguarded {
 		why := "keep the number of the " + string(x.Kind) + " " + x.Name + " from new accounts"
-		number, name := fmt.Sprint(x.Number), people.Placeholder(x.Number)
+		number := fmt.Sprint(x.Number)
+		name := people.Placeholder(x.Number)
 		if x.Kind == people.User {
 			why += "; if " + x.Name + " gets an account here, run setup again"
 			p.add(why, "useradd", "-M", "-N", "-d", "/nonexistent", "-s", "/usr/sbin/nologin", "-c", x.Name,

@@ -47,8 +47,9 @@ func (p *planner) planAlert() {
 		usual = none
 		text = "Give the same address or command as on the other machine, so that each reports the other."
 	} else if present == "" {
-		usual, text = none, "Alerts tell you of failures. For your phone, subscribe in the app ntfy to a secret "+
-			"topic, such as\n"+p.ntfy+", and paste its address on each machine. A command works too."
+		usual = none
+		text = "Alerts tell you of failures. For your phone, subscribe in the app ntfy to a secret " +
+			"topic, such as\n" + p.ntfy + ", and paste its address on each machine. A command works too."
 	}
 	wanted, _ := p.ask(prompt{askAlert, text + "\nWhere should alerts go?", usual, func(command string) error {
 		program, _, _ := strings.Cut(command, " ")
@@ -93,7 +94,8 @@ func (p *planner) planBackup() {
 		}
 		return p.checkRepository(to)
 	}
-	offered, stopped := usual, p.stoppedBackups(p.lost...)
+	offered := usual
+	stopped := p.stoppedBackups(p.lost...)
 	for _, b := range stopped {
 		var continues bool
 		if text, continues = p.describeStopped(b); continues {
@@ -159,7 +161,8 @@ func (p *planner) changeBackup(b admin.Backup) {
 		s.asks = true
 		s.optional = true
 	}
-	presentAt, presentRuns := cmp.Or(b.At, off), keepText(b.Keep)
+	presentAt := cmp.Or(b.At, off)
+	presentRuns := keepText(b.Keep)
 	if at, runs := p.askRules(presentAt, presentRuns); at != presentAt || runs != presentRuns {
 		why := "back up now, and change the schedule"
 		if runs != presentRuns && runs != forever {

@@ -27,7 +27,8 @@ var askKept = &question{parse: func(text string) (string, error) {
 // keptPeers returns the data directories that may have outlived an installation. It searches the top of each local
 // disk, and the further directories.
 func keptPeers(mounts []mountinfo.Mount, further ...string) (kept []string) {
-	tops, foreign := further, map[string]bool{}
+	tops := further
+	foreign := map[string]bool{}
 	for _, m := range mounts {
 		foreign[m.Point] = !isLocalDisk(m) // a look at such a mount may hang
 		if isLocalDisk(m) {
@@ -42,7 +43,8 @@ func keptPeers(mounts []mountinfo.Mount, further ...string) (kept []string) {
 		info, err := os.Lstat(dir)
 		repeated := slices.ContainsFunc(seen, func(other os.FileInfo) bool { return os.SameFile(info, other) })
 		if err == nil && !repeated && isPrivate(info) && hasStoppedMember(dir) {
-			kept, seen = append(kept, dir), append(seen, info)
+			kept = append(kept, dir)
+			seen = append(seen, info)
 		}
 	}
 	for _, top := range slices.DeleteFunc(tops, func(top string) bool { return foreign[top] }) {

@@ -20,7 +20,8 @@ var askRejoin = &question{parse: parseSwitch}
 
 // planRejoin precedes all topics on a survivor that does not rejoin by itself.
 func (p *planner) planRejoin() {
-	r, by := p.rejoin, strings.Join(p.rejoin.By, " and ")
+	r := p.rejoin
+	by := strings.Join(p.rejoin.By, " and ")
 	p.say("\nThe drive was recovered, and goes on with %s.", by)
 	p.say("This machine has not rejoined it, because %s.", r.Obstacle)
 	usual := yes

@@ -29,7 +29,8 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 		{backup.Unfinished, true, nil, no, "[]"},
 	} {
 		s := settled()
-		s.backups, s.restorable = nil, restorable{c.content, func(string) (bool, error) { return c.used, c.err }}
+		s.backups = nil
+		s.restorable = restorable{c.content, func(string) (bool, error) { return c.used, c.err }}
 		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
 			flags: map[*question]string{askBackup: "/old", askRestore: c.answer, askPeople: "bob"}}).plan(s)
 		got := fmt.Sprint(steps)
@@ -46,7 +47,8 @@ func TestScriptsRestoreMissingFilesUnlessTheyDecline(t *testing.T) {
 	for answer, want := range map[string]string{"": "-missing]", yes: "-missing]", no: "-missing=false]"} {
 		s := settled()
 		s.status.Cluster.Epoch = "1-abc"
-		s.backups, s.restorable = nil, restorable{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
+		s.backups = nil
+		s.restorable = restorable{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
 		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
 			flags: map[*question]string{askBackup: "/old", askRestore: answer}}).plan(s)
 		if err != nil || !strings.HasSuffix(fmt.Sprint(steps), want) {

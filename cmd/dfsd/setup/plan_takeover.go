@@ -37,7 +37,8 @@ func (s state) stoppedBackups(lost ...string) []admin.Backup {
 
 // describeStopped returns the text that offers a stopped backup, and whether Enter should continue it here.
 func (p *planner) describeStopped(b admin.Backup) (text string, usual bool) {
-	to, cause := string(b.Repository), b.Peer+" is away"
+	to := string(b.Repository)
+	cause := b.Peer + " is away"
 	if p.isOrphan(b) {
 		cause = "its machine is gone"
 	}

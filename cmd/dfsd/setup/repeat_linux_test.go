@@ -51,7 +51,8 @@ func TestWhichAbsentMachinesMayBeLost(t *testing.T) {
 func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 	var out strings.Builder
 	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, tty: typing(t, nil)})
-	p.data, p.places = "/var/lib/dfs", []place{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
+	p.data = "/var/lib/dfs"
+	p.places = []place{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
 	p.checkData = func(data string, _ bool) error {
 		if data != "/var/lib/dfs" {
 			return invalid("%s has a peer already", data)

@@ -89,7 +89,8 @@ func run(ctx context.Context, d *dialogue, m machine) error {
 				return nil
 			}
 			if err = d.confirm(); err == nil {
-				changed, err = true, execute(ctx, d, steps)
+				changed = true
+				err = execute(ctx, d, steps)
 			}
 		}
 		if err != nil && changed {

@@ -23,7 +23,9 @@ func (d *dialogue) conclude(s state, changed bool) {
 		d.say("The drive is at %s. \"dfsctl status\" says what the next failure would cost.", s.mount)
 	}
 	_, port, _ := net.SplitHostPort(s.status.Self.Listen)
-	tcp, udp, beacons := port+"/tcp", port+"/udp", fmt.Sprint(discover.Port, "/udp")
+	tcp := port + "/tcp"
+	udp := port + "/udp"
+	beacons := fmt.Sprint(discover.Port, "/udp")
 	d.say("A firewall must let in %s, %s and %s, and 7422/tcp if you serve phones.", tcp, udp, beacons)
 	if command := firewall.Command(tcp, udp, beacons); command != "" {
 		d.say("  %s", command)

@@ -74,7 +74,9 @@ func (s *Supervisor) rememberStart(st admin.Status) {
 // decision that the user must make first.
 func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwhile func(answers bool)) (admin.Status,
 	error) {
-	told, answers, catchUp := "", false, catchUpLines{out: out}
+	told := ""
+	answers := false
+	catchUp := catchUpLines{out: out}
 	tick := time.NewTicker(upsocket.ReadyPoll)
 	defer tick.Stop()
 	for {

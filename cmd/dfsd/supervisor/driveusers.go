@@ -29,8 +29,11 @@ func (u *driveUsers) start() {
 		return
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	s, earlier, ended := u.s, u.ended, make(chan struct{})
-	u.stop, u.ended = stop, ended
+	s := u.s
+	earlier := u.ended
+	ended := make(chan struct{})
+	u.stop = stop
+	u.ended = ended
 	go func() {
 		defer close(ended)
 		if earlier != nil {

@@ -15,7 +15,8 @@ func TestCatchUpLines(t *testing.T) {
 		st := admin.Status{}
 		st.Self.Reason = "starting"
 		if percent >= 0 {
-			st.Self.Reason, st.Self.CatchUpPercent = fmt.Sprintf("catching up, %d %%", percent), &percent
+			st.Self.Reason = fmt.Sprintf("catching up, %d %%", percent)
+			st.Self.CatchUpPercent = &percent
 		}
 		lines.see(st)
 	}

@@ -105,7 +105,8 @@ func (r *reloader) routes(ctx context.Context, mux *http.ServeMux) {
 
 // begin takes the first three steps, and stops the supervisor. The caller holds s.turn.
 func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits peerconf.Edits) error {
-	s, users := r.s, r.s.users
+	s := r.s
+	users := r.s.users
 	if err := r.check(ctx); err != nil {
 		return err
 	}
@@ -139,7 +140,9 @@ func (r *reloader) execute() error {
 		Lock: int(s.dataLock.File().Fd()), Pin: s.pin,
 		Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
 	if s.reloaded && !s.ready.Load() && r.retreated.Load() == nil { // no daemon has accepted these settings yet
-		b.Config, b.Values, b.Edits = r.from.Config, r.from.Values, append(r.from.Edits, r.edits...)
+		b.Config = r.from.Config
+		b.Values = r.from.Values
+		b.Edits = append(r.from.Edits, r.edits...)
 	}
 	defer b.Mount.Close()
 	b.Failure = r.pass(b.Program, b).Error()
@@ -217,7 +220,9 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 	}
 	s.dataLock = pidlock.HeldLock(os.NewFile(uintptr(b.Lock), peerconf.UpLock))
 	defer s.dataLock.Release()
-	s.lock, s.reloaded, s.reloader.from = b.Key, true, b
+	s.lock = b.Key
+	s.reloaded = true
+	s.reloader.from = b
 	if b.Failure != "" {
 		s.reloader.useOldSettings(upsocket.StartFailure{Why: b.Failure})
 	}
@@ -248,7 +253,8 @@ func (r *reloader) useOldSettings(f upsocket.StartFailure) {
 	r.retreated.Store(&err)
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
-	r.s.settings, r.s.values = r.from.Config, r.from.Values
+	r.s.settings = r.from.Config
+	r.s.values = r.from.Values
 }
 
 // outcome waits until the daemon serves after a reload, but not for a cluster that is out of reach.

@@ -31,7 +31,8 @@ func must(t *testing.T, errs ...error) {
 // newSupervisor returns a supervisor with stored settings, which has started no process.
 func newSupervisor(t *testing.T) *Supervisor {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	c, data := &cobra.Command{}, t.TempDir()
+	c := &cobra.Command{}
+	data := t.TempDir()
 	peerconf.Flags(c.Flags())
 	must(t, peerconf.Remember(data, map[string]string{"mount": t.TempDir(), "plane": "off", "capacity": "10G"}))
 	cfg, _, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
@@ -53,7 +54,8 @@ func TestTheNewProgramRefusesAPeerThatItCannotContinue(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer taken.Close()
-	s, protocol := newSupervisor(t), drive.Protocol()
+	s := newSupervisor(t)
+	protocol := drive.Protocol()
 	for _, c := range []struct {
 		flag             string
 		ledger           int
@@ -68,7 +70,8 @@ func TestTheNewProgramRefusesAPeerThatItCannotContinue(t *testing.T) {
 		{"--listen=" + taken.Addr().String(), ledger.Format, protocol, true, false},
 	} {
 		question, err := json.Marshal(reloadCheck{s.cfg, c.ledger, c.protocol})
-		check, answer := ReloadCheckCommands()[0], new(bytes.Buffer)
+		check := ReloadCheckCommands()[0]
+		answer := new(bytes.Buffer)
 		check.SetArgs([]string{c.flag})
 		check.SetIn(bytes.NewReader(question))
 		check.SetOut(answer)

@@ -105,7 +105,8 @@ func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.Sources) er
 	values["capacity"] = in.Values()["capacity"]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.settings.Capacity, s.values = cfg.Capacity, values
+	s.settings.Capacity = cfg.Capacity
+	s.values = values
 	return nil
 }
 
@@ -114,7 +115,8 @@ func (s *Supervisor) restore(edits peerconf.Edits, refused error) error {
 	if len(edits) == 0 {
 		return refused
 	}
-	result, next := "nothing was stored", fault.NextStep(refused)
+	result := "nothing was stored"
+	next := fault.NextStep(refused)
 	if err := edits.Undo(); err != nil {
 		s.log.Error("the refused settings are still stored; see dfsd config", "err", err)
 		result = "the old settings could not be restored"

@@ -32,8 +32,13 @@ type Start struct {
 // Run runs the supervisor until the peer has ended. The flags of this start become the defaults of the
 // next start, unless the peer refused them or no peer was created.
 func (s *Supervisor) Run(ctx context.Context, with Start) error {
-	s.dataLock, s.lock, s.fresh, s.keep = with.DataLock, with.Key, with.Fresh, with.Flags
-	s.token, s.addrs, s.joinWarning = with.Token, with.Addrs, with.JoinWarning
+	s.dataLock = with.DataLock
+	s.lock = with.Key
+	s.fresh = with.Fresh
+	s.keep = with.Flags
+	s.token = with.Token
+	s.addrs = with.Addrs
+	s.joinWarning = with.JoinWarning
 	data := s.cfg.Data
 	known := peerconf.KnownPeer(data)
 	before, err := peerconf.Remembered(data)

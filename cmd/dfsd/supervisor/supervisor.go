@@ -80,7 +80,8 @@ type Supervisor struct {
 func New(c *cobra.Command, cfg peerconf.Config, store StoreFunc, log *slog.Logger) (*Supervisor, error) {
 	s := &Supervisor{cfg: cfg, store: store, log: log, manager: serviceManager(), served: make(chan struct{}),
 		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, startWithin), log)}
-	s.reloader, s.flags = newReloader(s, c), c.Flags()
+	s.reloader = newReloader(s, c)
+	s.flags = c.Flags()
 	if in, err := s.sources(); err == nil { // the caller has handled errors when it read cfg
 		s.values = in.Values()
 	}
@@ -120,7 +121,8 @@ func (s *Supervisor) run(wanted context.Context) error {
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
 	users := &driveUsers{s: s}
-	s.users, s.stop = users, stop
+	s.users = users
+	s.stop = stop
 	users.start()
 	late, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
@@ -150,7 +152,8 @@ func (s *Supervisor) run(wanted context.Context) error {
 	defer unpin()
 	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
 	daemon := s.daemon()
-	daemon.Late, daemon.Crashed = late, h.Crashed
+	daemon.Late = late
+	daemon.Crashed = h.Crashed
 	inherited := s.reloaded || (s.cfg.Mount != "" && mounttab.Dead(s.cfg.Mount))
 	peerdir.ForgetStop(s.cfg.Data)
 	code, err := daemon.Run(serving, s.log)
@@ -256,7 +259,8 @@ func (s *Supervisor) sidecar(cfg peerconf.Config) child.Process {
 	}
 	var in func() []byte
 	if !s.lock.IsZero() {
-		args, in = append(args, "--locked"), func() []byte { return s.lock[:] }
+		args = append(args, "--locked")
+		in = func() []byte { return s.lock[:] }
 	}
 	return child.Process{
 		Name: "control plane", Path: SidecarBeside(s.self), Args: args, Stdin: in, Out: os.Stderr,

@@ -31,7 +31,9 @@ func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Tran
 		if err != nil {
 			return err
 		}
-		u.tree, u.dir, u.name = t, dir.Ino, name
+		u.tree = t
+		u.dir = dir.Ino
+		u.name = name
 		if _, err := u.replaced(ctx); err != nil { // before the bytes travel
 			return err
 		}
@@ -47,7 +49,8 @@ func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Tran
 
 // userOf returns the sender of a request, with the numbers of the drive.
 func (k *Keeper) userOf(ctx context.Context) vfs.Caller {
-	c, ids := admin.CallerOf(ctx), k.drive.Config.IDs
+	c := admin.CallerOf(ctx)
+	ids := k.drive.Config.IDs
 	user := vfs.Caller{UID: ids.Users.Drive(c.UID)}
 	if len(c.Groups) > 0 {
 		user.GID = ids.Groups.Drive(c.Groups[0])

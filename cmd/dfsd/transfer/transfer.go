@@ -59,7 +59,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // admit returns the reason why a request is refused, or nil.
 func (k *Keeper) admit(ctx context.Context) error {
-	role, mount := k.drive.Roster.Role(), k.drive.Config.Mount
+	role := k.drive.Roster.Role()
+	mount := k.drive.Config.Mount
 	switch {
 	case admin.CallerOf(ctx).Ordinary():
 		err := fault.New("file", fault.Permission, "the peer of this machine belongs to another user")

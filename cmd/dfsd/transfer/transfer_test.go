@@ -39,7 +39,8 @@ func newTree(t *testing.T) (tree, *fstest.Drive) {
 
 // newKeeper returns the Keeper of a serving peer. It has no cluster to visit.
 func newKeeper(t *testing.T, role cluster.Role) *Keeper {
-	self, started := statetest.Member(0), new(atomic.Bool)
+	self := statetest.Member(0)
+	started := new(atomic.Bool)
 	self.Role = role
 	started.Store(true)
 	return New(&drive.Mount{Parts: drive.Parts{Data: &datadir.Dir{Path: t.TempDir()}, Started: started,
@@ -77,7 +78,8 @@ func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
 	must(t, newKeeper(t, cluster.Admin).admit(admin.WithCaller(t.Context(), admin.Caller{UID: fstest.Me.UID})))
 	refused := map[cluster.Role]uint32{cluster.Admin: fstest.Me.UID + 1, cluster.User: 0, cluster.Reader: 0}
 	for role, uid := range refused {
-		k, ctx := newKeeper(t, role), admin.WithCaller(t.Context(), admin.Caller{UID: uid})
+		k := newKeeper(t, role)
+		ctx := admin.WithCaller(t.Context(), admin.Caller{UID: uid})
 		_, listed := k.ListFiles(ctx, "/")
 		for verb, err := range map[string]error{
 			"list":   listed,

@@ -31,7 +31,8 @@ func (t tree) walk(ctx context.Context, path string, maker *vfs.Caller) (meta.In
 	trail := []meta.Inode{root.Inode}
 	rest := strings.Split(path, "/")
 	for links := 0; len(rest) > 0; {
-		dir, name := trail[len(trail)-1], rest[0]
+		dir := trail[len(trail)-1]
+		name := rest[0]
 		rest = rest[1:]
 		switch {
 		case dir.Type != meta.Dir:

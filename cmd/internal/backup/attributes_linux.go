@@ -16,7 +16,9 @@ import (
 
 func attributesOf(dir *os.File) (*attributes, error) {
 	var st unix.Stat_t
-	at, buf := mounttab.PathOfOpen(dir), make([]byte, 64<<10) // the kernel's limit for a list and for a value
+	// the kernel's limit for a list and for a value
+	at := mounttab.PathOfOpen(dir)
+	buf := make([]byte, 64<<10)
 	n, err := unix.Listxattr(at, buf)
 	if errors.Is(err, errors.ErrUnsupported) {
 		err = nil

@@ -181,7 +181,8 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 		return r.result, err
 	}
 	r.recorded.Store(known)
-	r.result.EverySeconds, r.failedCheck = own.EverySeconds, own.Failures > 0 && own.Cause == causeCheck
+	r.result.EverySeconds = own.EverySeconds
+	r.failedCheck = own.Failures > 0 && own.Cause == causeCheck
 	r.patient = j.IfDue && own.Cause != causeOpen && own.Cause != causeMissing
 	used := slices.ContainsFunc(all.Backups, func(b admin.Backup) bool {
 		return b.Here && Repository(b.Repository) == j.Repository
@@ -338,7 +339,8 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	if unread != nil {
 		return failed(causeSettings, fault.Wrap(causeSettings, unread))
 	}
-	settings.Snapshot, settings.Empty = sum.Snapshot, sum.empty
+	settings.Snapshot = sum.Snapshot
+	settings.Empty = sum.empty
 	r.record = record{Snapshot: sum.Snapshot, Files: sum.Files, Bytes: sum.Bytes, Resumed: r.Resume}
 	r.record.Settings, err = tool.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began)
 	if err != nil {
@@ -347,8 +349,12 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	if err := r.checkIfDue(ctx, tool); err != nil {
 		return err
 	}
-	r.result.Snapshot, r.result.Taken, r.result.AddedBytes = sum.Snapshot, snap.Time, sum.Added
-	r.result.Files, r.result.Bytes, r.result.FilesRead = sum.Files, sum.Bytes, sum.New+sum.Changed
+	r.result.Snapshot = sum.Snapshot
+	r.result.Taken = snap.Time
+	r.result.AddedBytes = sum.Added
+	r.result.Files = sum.Files
+	r.result.Bytes = sum.Bytes
+	r.result.FilesRead = sum.New + sum.Changed
 	return nil
 }
 
@@ -448,7 +454,8 @@ func (r *run) finish(ctx context.Context, err error) error {
 	case err != nil && (!r.recorded.Load() || causeOf(err) == ""):
 		return err
 	case err != nil:
-		report.Cause, report.Detail = causeOf(err), fault.Text(err)
+		report.Cause = causeOf(err)
+		report.Detail = fault.Text(err)
 		if report.Cause == causeCheck {
 			report.Pause = causeCheck
 		}

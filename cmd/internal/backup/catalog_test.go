@@ -51,7 +51,8 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 				return text, nil
 			}}}
 		got, err := r.choose(t.Context(), runs, func(s *saved) {
-			measured, s.Size = measured+1, (&size{Files: 20})
+			measured = measured + 1
+			s.Size = (&size{Files: 20})
 			if s.ID < want {
 				s.Size.Files = 10
 			}

@@ -111,7 +111,8 @@ func (m *mapping) registered(o owner) uint32 {
 // unclaimed returns the number of an owner, or 0 if it has passed to another person. It also returns 0 if nobody has
 // the number any more, and the owner's account has a new one.
 func (m *mapping) unclaimed(o owner) uint32 {
-	then, now := m.saved.names(o), m.here.names(o)
+	then := m.saved.names(o)
+	now := m.here.names(o)
 	if len(then) > 0 && len(now) > 0 && !slices.Contains(then, now[0]) {
 		return 0
 	}
@@ -130,7 +131,8 @@ func (m *mapping) changesNumbers() bool {
 
 func (m *mapping) add(row Mapped) {
 	m.rows = append(m.rows, row)
-	m.to[owner{row.Kind, row.From}], m.given[owner{row.Kind, row.To}] = row.To, true
+	m.to[owner{row.Kind, row.From}] = row.To
+	m.given[owner{row.Kind, row.To}] = true
 }
 
 // number translates an owner. A new one adds a row. A nil mapping translates nothing.
@@ -171,7 +173,9 @@ func (m *mapping) decide(o owner) Mapped {
 
 // find returns the number that a person has here, or 0.
 func (m *mapping) find(p person) (_ uint32, reason string) {
-	there, here, account := m.saved.numbers(p.Kind, p.Name), m.drive.numbers(p.Kind, p.Name), p.Name
+	there := m.saved.numbers(p.Kind, p.Name)
+	here := m.drive.numbers(p.Kind, p.Name)
+	account := p.Name
 	for _, known := range m.here.drive {
 		if known.Kind == p.Kind && known.Name == p.Name {
 			account = cmp.Or(known.Account, account)

@@ -80,7 +80,8 @@ func TestARunKnowsItsDrive(t *testing.T) {
 	for at, dir := range map[string]string{
 		"/dfs/.snapshots/backup-0a": "/", "/mnt/d/a/.snapshots/backup-0a/b c": "/a/b c",
 	} {
-		s, source := saved{Paths: []string{at}}, sourceOf("ours", dir)
+		s := saved{Paths: []string{at}}
+		source := sourceOf("ours", dir)
 		if !s.isOfDrive("ours", source) || s.isOfDrive("theirs", source) || s.isOfDrive("ours", "") {
 			t.Error(at)
 		}

@@ -21,7 +21,8 @@ func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
 	shell := func(script string) {
 		t.Helper()
 		cmd := exec.Command("bash", "-ec", `odd=('*' 'a[1]' 'b\c' '?' $'d\351' $'e,\n"f '); dir=$'caf\351'; `+script)
-		cmd.Dir, cmd.Env = top, append(os.Environ(), tool.env...)
+		cmd.Dir = top
+		cmd.Env = append(os.Environ(), tool.env...)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", script, err, out)
 		}

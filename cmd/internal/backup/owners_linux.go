@@ -35,7 +35,9 @@ func rightsOf(path string) (r rights, err error) {
 		return r, err
 	}
 	st := r.Sys().(*syscall.Stat_t)
-	r.uid, r.gid, r.xattrs = int(st.Uid), int(st.Gid), map[string][]byte{}
+	r.uid = int(st.Uid)
+	r.gid = int(st.Gid)
+	r.xattrs = map[string][]byte{}
 	if n, err := unix.Llistxattr(path, nil); err == nil && n == 0 {
 		return r, nil
 	}
@@ -59,7 +61,8 @@ func noAttribute(err error) bool {
 // addOwners adds the owners and the ACL entries of a file.
 func addOwners(path string, owners map[owner]bool) {
 	if r, err := rightsOf(path); err == nil {
-		owners[userOf(r.uid)], owners[groupOf(r.gid)] = true, true
+		owners[userOf(r.uid)] = true
+		owners[groupOf(r.gid)] = true
 		_, _ = changedACLs(r.xattrs, func(o owner) uint32 { owners[o] = true; return o.Number })
 	}
 }
@@ -111,7 +114,9 @@ func (r *restoration) translateFile(path string, f rights) error {
 	if err != nil {
 		return err
 	}
-	uid, gid, root := f.uid, f.gid, os.Geteuid() == 0
+	uid := f.uid
+	gid := f.gid
+	root := os.Geteuid() == 0
 	if root {
 		uid, gid = int(r.mapping.number(userOf(uid))), int(r.mapping.number(groupOf(gid)))
 	} else if saved, ok := r.groups[asListed(path[len(r.target()):])]; ok && saved != unknownGroup {

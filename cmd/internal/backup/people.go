@@ -98,7 +98,8 @@ func (c census) persons(owners ...owner) persons {
 	for _, p := range c.drive {
 		owners = append(owners, owner{p.Kind, p.Number})
 	}
-	all, seen := persons{}, map[owner]bool{}
+	all := persons{}
+	seen := map[owner]bool{}
 	for _, o := range owners {
 		if !seen[o] {
 			seen[o] = true

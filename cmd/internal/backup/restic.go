@@ -199,9 +199,12 @@ func (t *restic) call(
 	defer cancel()
 	out := &output{progress: progress, note: t.note, hide: withoutSecrets(t.env),
 		full: fullWatch{after: t.fullMax, end: cancel}}
-	stdout, stderr := &lines{each: out.readMessage}, &lines{each: out.readError}
+	stdout := &lines{each: out.readMessage}
+	stderr := &lines{each: out.readError}
 	c := exec.CommandContext(ctx, t.access.Program, append(t.certificateFlags(), args...)...)
-	c.Env, c.Stdout, c.Stderr = slices.Clone(t.env), stdout, stderr
+	c.Env = slices.Clone(t.env)
+	c.Stdout = stdout
+	c.Stderr = stderr
 	if t.input != nil {
 		c.Stdin = bytes.NewReader(t.input)
 	}
@@ -209,9 +212,11 @@ func (t *restic) call(
 		c.Stdout = t.raw
 	}
 	if dir != nil {
-		c.Dir, c.Env = mounttab.PathOfOpen(dir), append(c.Env, "PWD="+dir.Name())
+		c.Dir = mounttab.PathOfOpen(dir)
+		c.Env = append(c.Env, "PWD="+dir.Name())
 	}
-	c.WaitDelay, c.SysProcAttr = endWithin, endWithParent(t.beside != nil)
+	c.WaitDelay = endWithin
+	c.SysProcAttr = endWithParent(t.beside != nil)
 	if runtime.GOOS != "windows" {
 		c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
 	}
@@ -258,7 +263,8 @@ func (t *restic) explain(code int, words string, out *output) error {
 	because := func(cause string, kind fault.Kind, next string) error {
 		return failed(cause, cli.Hint(fault.Because("restic", kind, errors.New(words)), "%s", next))
 	}
-	full, cache := fullText.MatchString(words), valueOf(t.env, "RESTIC_CACHE_DIR")
+	full := fullText.MatchString(words)
+	cache := valueOf(t.env, "RESTIC_CACHE_DIR")
 	unopened := has("unable to open config file", "unable to open repository", "create repository at")
 	switch {
 	case code == exitIncomplete:

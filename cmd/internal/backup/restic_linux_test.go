@@ -18,7 +18,8 @@ import (
 
 func TestAScheduleGetsOnlyItsStoredVariables(t *testing.T) {
 	shell := []string{"PATH=/opt", "https_proxy=p", "NO_PROXY=", "SSH_AUTH_SOCK=/s", "TMPDIR=" + t.TempDir() + "/gone"}
-	stored, daemon := StorageEnv([]string{"NO_PROXY=old"}, shell), []string{"PATH=/bin", "HTTP_PROXY=q"}
+	stored := StorageEnv([]string{"NO_PROXY=old"}, shell)
+	daemon := []string{"PATH=/bin", "HTTP_PROXY=q"}
 	for _, own := range [][]string{shell, daemon} {
 		if got := environment(stored, own, true); !slices.Equal(got, []string{"PATH=/opt", "https_proxy=p"}) {
 			t.Errorf("with %q: %q", own, got)

@@ -70,7 +70,8 @@ func (t *restic) measure(ctx context.Context, s *saved) {
 	var sum size
 	count := func(e entry) {
 		if e.Type == "file" {
-			sum.Files, sum.Bytes = sum.Files+1, sum.Bytes+e.Size
+			sum.Files = sum.Files + 1
+			sum.Bytes = sum.Bytes + e.Size
 		}
 	}
 	if s.Size != nil {

@@ -43,7 +43,8 @@ func markedSnapshot(entries []fs.DirEntry) (id string) {
 	for _, e := range entries {
 		if m := markName.FindStringSubmatch(e.Name()); m != nil && e.Type().IsRegular() {
 			if info, err := e.Info(); err == nil && info.ModTime().After(newest) {
-				id, newest = m[1], info.ModTime()
+				id = m[1]
+				newest = info.ModTime()
 			}
 		}
 	}
@@ -131,7 +132,8 @@ func reopenRemains(dir string) error {
 		info, err := e.Info()
 		needed := fs.FileMode(0o600)
 		if err == nil && e.IsDir() {
-			needed, err = 0o700, dropDefaultACL(path)
+			needed = 0o700
+			err = dropDefaultACL(path)
 		}
 		if err != nil {
 			return err

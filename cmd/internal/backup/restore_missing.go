@@ -60,7 +60,9 @@ func (r *restoration) planMissing(ctx context.Context, tool *restic, files saved
 		return false, err
 	}
 	// The folder is only a place from which people fetch files, so it needs no quotas or schedules.
-	r.Directories, r.Options, r.EverySeconds = nil, Options{}, 0
+	r.Directories = nil
+	r.Options = Options{}
+	r.EverySeconds = 0
 	r.guardTop()
 	taken := files.Time.Local().Format(time.DateTime)
 	if r.missing.Files == 0 {

@@ -60,7 +60,8 @@ func (r *restoration) confirmOwners(ctx context.Context, tool *restic, files sav
 // ownersText has a line for each folder, and for one file of each owner.
 func (r *restoration) ownersText(top []entry) string {
 	var text strings.Builder
-	table, seen := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0), map[[2]int]bool{}
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	seen := map[[2]int]bool{}
 	fmt.Fprint(table, "  PATH\tOWNER\tGROUP\tMODE")
 	for _, e := range top {
 		if ids := [2]int{e.UID, e.GID}; e.Type != "dir" && seen[ids] {

@@ -23,7 +23,8 @@ func (r *restoration) keepChosen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	has, top := tree.Directories[0], &r.Directories[0]
+	has := tree.Directories[0]
+	top := &r.Directories[0]
 	stays := func(name, present, standard, saved string) bool {
 		chosen := present != "" && present != standard
 		if chosen && saved != "" && saved != present {

@@ -49,7 +49,8 @@ func (r *restoration) awaitRound(ctx context.Context) bool {
 		if err != nil || st.Space == nil {
 			continue
 		}
-		written, round := st.Self.WrittenBytes, st.Space.FreeBytes/roundShare
+		written := st.Self.WrittenBytes
+		round := st.Space.FreeBytes / roundShare
 		switch {
 		case end == 0 && round < roundMin:
 			continue
@@ -58,7 +59,8 @@ func (r *restoration) awaitRound(ctx context.Context) bool {
 		case written >= end, written < begin: // a new daemon counts from zero
 			return true
 		}
-		begin, wait = written, max(lookMin, time.Duration(float64(end-written)/fastest*float64(time.Second)))
+		begin = written
+		wait = max(lookMin, time.Duration(float64(end-written)/fastest*float64(time.Second)))
 	}
 	return false
 }

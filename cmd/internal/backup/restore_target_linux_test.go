@@ -17,7 +17,8 @@ func TestOnlyEmptyFoldersAreReplaced(t *testing.T) {
 		"file":   func(path, _ string) error { return os.WriteFile(path, nil, 0o600) },
 		"link":   func(path, outside string) error { return os.Symlink(filepath.Dir(outside), path) },
 	} {
-		top, outside := t.TempDir(), filepath.Join(t.TempDir(), "empty")
+		top := t.TempDir()
+		outside := filepath.Join(t.TempDir(), "empty")
 		path := filepath.Join(top, "ann", name)
 		dir, err := os.Open(top)
 		err = errors.Join(err, os.Mkdir(outside, 0o700), os.Mkdir(filepath.Dir(path), 0o700), add(path, outside))
@@ -25,7 +26,8 @@ func TestOnlyEmptyFoldersAreReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer dir.Close()
-		content, err := ContentOf(top), removeEmptyFolders(dir, emptyDepth)
+		content := ContentOf(top)
+		err = removeEmptyFolders(dir, emptyDepth)
 		_, gone := os.Lstat(path)
 		_, followed := os.Stat(outside)
 		goes := name == "folder"

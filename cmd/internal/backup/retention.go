@@ -67,13 +67,15 @@ func surplus(runs []record, all []saved, backup string, keep int) (old []record,
 		return all[i].ID
 	}
 	for _, r := range slices.Backward(runs) {
-		files, settings := whole(r.Snapshot, "dfs"), whole(r.Settings, settingsTag)
+		files := whole(r.Snapshot, "dfs")
+		settings := whole(r.Settings, settingsTag)
 		if files == "" || settings == "" {
 			continue
 		}
 		keep--
 		if keep < 0 {
-			old, ids = append(old, r), append(ids, files, settings)
+			old = append(old, r)
+			ids = append(ids, files, settings)
 		}
 	}
 	return old, ids

@@ -69,7 +69,8 @@ func (r *run) storeSchedule(ctx context.Context) error {
 	}
 	plan := admin.BackupPlan{Path: r.result.Path, Repository: r.result.Repository, Rules: r.result.BackupRules}
 	if r.Every != nil && *r.Every > 0 {
-		plan.Every, plan.Access = *r.Every, r.tool.access
+		plan.Every = *r.Every
+		plan.Access = r.tool.access
 	}
 	b, err := r.Client.SetBackup(ctx, plan)
 	if err != nil {

@@ -99,7 +99,8 @@ func (t *restic) saveSettings(ctx context.Context, s settings, host, id string, 
 	defer cancel()
 	once := *t
 	if runtime.GOOS != "windows" { // restic reads a local time, which can be ambiguous
-		once.env, began = append(slices.Clone(t.env), "TZ=UTC"), began.UTC()
+		once.env = append(slices.Clone(t.env), "TZ=UTC")
+		began = began.UTC()
 	}
 	once.input, err = json.MarshalIndent(s, "", "  ")
 	if err != nil {

@@ -76,7 +76,8 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 	if err := deleteSnapshots(ctx, r.Client, name, taken.ID); err != nil {
 		r.Note("an older snapshot of this backup is left: " + fault.Text(err))
 	}
-	shelf, below := path.Join(top, meta.SnapshotsName), strings.TrimPrefix(r.Dir, top)
+	shelf := path.Join(top, meta.SnapshotsName)
+	below := strings.TrimPrefix(r.Dir, top)
 	dir, ino, err := mounttab.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name, below), false)
 	if err == nil && (ino == 0 || meta.Ino(ino).InSnapshot()) {
 		return snapshot{taken.Snapshot, dir}, nil

@@ -27,7 +27,8 @@ func (s *sleeper) Attend(context.Context) (end func()) {
 
 func TestOnlyNewSnapshotsEndStandby(t *testing.T) {
 	data := t.TempDir()
-	c, peer := admin.NewClient(data), &sleeper{Node: admintest.New(data, "/mnt/dfs")}
+	c := admin.NewClient(data)
+	peer := &sleeper{Node: admintest.New(data, "/mnt/dfs")}
 	server, err := admin.NewServer(admin.Options{Data: data})
 	lock := filepath.Join(folderOf(c), "0123456789abcdef"+lockSuffix)
 	if err = errors.Join(err, os.Mkdir(folderOf(c), 0o700), os.WriteFile(lock, nil, 0o600)); err != nil {

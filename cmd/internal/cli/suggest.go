@@ -138,7 +138,8 @@ func mistyped(c *cobra.Command, word string) (best *cobra.Command) {
 	least := 0
 	for _, sub := range c.Commands() {
 		name := sub.Name()
-		n, sameFirst := Slips(word, name), word[0] == name[0]
+		n := Slips(word, name)
+		sameFirst := word[0] == name[0]
 		near := (n == 1 && (sameFirst || len(word) > 4)) || (n == 2 && sameFirst && len(word) > 5)
 		if !sub.IsAvailableCommand() || (!near && !strings.HasPrefix(name, word)) {
 			continue

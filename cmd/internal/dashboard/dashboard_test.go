@@ -391,7 +391,8 @@ func TestASlowDaemon(t *testing.T) {
 			{8 * time.Second, "unavailable", answer{Out: "unavailable"}},
 			{0, "degraded", answer{Out: "degraded"}},
 		} {
-			takes, health = c.takes, c.health
+			takes = c.takes
+			health = c.health
 			if got, _ := s.feeds.get(t.Context(), topic{name: "status"}); got != c.want {
 				t.Errorf("%v, want %v", got, c.want)
 			}

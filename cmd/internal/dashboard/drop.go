@@ -31,7 +31,8 @@ const (
 // drop stores a file in a new private folder with the layout of ?policy, ?copies and ?unit. The header Drive-Path of
 // the answer has its path, written as in a link.
 func (s *Server) drop(w http.ResponseWriter, r *http.Request, files Files) error {
-	ctx, name := r.Context(), r.PathValue("name")
+	ctx := r.Context()
+	name := r.PathValue("name")
 	if name == "." || name == ".." || strings.ContainsAny(name, "/\x00"+string(filepath.Separator)) {
 		return filepage.Refusal("that is no name of a file")
 	}

@@ -110,7 +110,8 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 // receive writes a new file and makes it durable. If it is to replace the file old, it gets the mode of that file, and
 // its owner as far as this user may give files away.
 func receive(root *os.Root, name string, from io.Reader, old fs.FileInfo) error {
-	mode, inherits := fs.FileMode(0o666), old != nil && old.Mode().IsRegular()
+	mode := fs.FileMode(0o666)
+	inherits := old != nil && old.Mode().IsRegular()
 	if inherits {
 		mode = 0o600
 	}

@@ -132,7 +132,8 @@ func (s *Server) lab(w http.ResponseWriter, r *http.Request) {
 		more = append(more, "--step")
 	}
 	got := s.do(ctx, append(slices.Clone(args), more...), problem)
-	a.Code, a.Err = got.Code, got.Err
+	a.Code = got.Code
+	a.Err = got.Err
 	if got.Code == 0 && json.Valid([]byte(got.Out)) {
 		a.Result = json.RawMessage(got.Out)
 	}

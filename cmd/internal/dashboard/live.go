@@ -115,7 +115,8 @@ func (f *feeds) get(ctx context.Context, t topic) (answer, uint64) {
 		a = answer{Code: 1, Err: fmt.Sprintf("No answer within %v.", silentAfter)}
 	}
 	took := time.Since(began)
-	d.answer, d.sum = a, maphash.String(f.seed, fmt.Sprint(a.Code, a.Out, a.Err))
+	d.answer = a
+	d.sum = maphash.String(f.seed, fmt.Sprint(a.Code, a.Out, a.Err))
 	d.next = began.Add(max(freshFor, took+min(restFor*took, longestRest)))
 	return d.answer, d.sum
 }
@@ -238,7 +239,8 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	printed, errs := &piped{out: out, stop: cancel}, &limited{most: 64 << 10}
+	printed := &piped{out: out, stop: cancel}
+	errs := &limited{most: 64 << 10}
 	stderr := io.Writer(errs)
 	if q.Get("what") == "logs" { // the output of a task includes its standard error
 		stderr = printed

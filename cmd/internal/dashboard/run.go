@@ -61,7 +61,8 @@ func (s *Server) do(ctx context.Context, args []string, in string) answer {
 	case <-ctx.Done():
 		return answer{Code: 1, Err: "too much to do at once"}
 	}
-	out, errs := &limited{most: mostAnswer}, &limited{most: 64 << 10}
+	out := &limited{most: mostAnswer}
+	errs := &limited{most: 64 << 10}
 	code := s.o.Command(ctx, args, strings.NewReader(in), out, errs)
 	if out.cut {
 		return answer{Code: 1, Err: "the answer is too long for this page; ask on the command line"}

@@ -100,7 +100,8 @@ func (q *request) trash() error {
 	l, err := p.client.ListTrash(q.r.Context(), ask)
 	if err == nil && l.More && !ask.Shallow { // one large removal must not hide those of the directory itself
 		var own admin.TrashList
-		ask.Shallow, ask.Before = true, l.Entries[len(l.Entries)-1].ID
+		ask.Shallow = true
+		ask.Before = l.Entries[len(l.Entries)-1].ID
 		own, err = p.client.ListTrash(q.r.Context(), ask)
 		l.Entries = append(l.Entries, own.Entries...)
 	}
@@ -116,7 +117,8 @@ func (q *request) trash() error {
 
 // removals folds entries into their removed directories. The newest entry is first, so a directory precedes its names.
 func (q *request) removals(dir string, entries []admin.TrashEntry) []*removal {
-	tops, topOf := []*removal{}, map[string]*removal{}
+	tops := []*removal{}
+	topOf := map[string]*removal{}
 	for _, e := range entries {
 		if e.Name != nil {
 			e.Path = string(e.Name)
@@ -254,10 +256,14 @@ func (q *request) earlier() error {
 	if err != nil {
 		return err
 	}
-	dir, then := string(v.At), &request{Handler: q.Handler, Scope: Scope{History: true}, w: q.w, r: q.r, name: "."}
+	dir := string(v.At)
+	then := &request{Handler: q.Handler, Scope: Scope{History: true}, w: q.w, r: q.r, name: "."}
 	send := then.list
 	if v.Type != "directory" {
-		dir, then.name, then.File, send = path.Dir(dir), path.Base(dir), path.Base(dir), then.download
+		then.name = path.Base(dir)
+		then.File = path.Base(dir)
+		dir = path.Dir(dir)
+		send = then.download
 	}
 	f, _, err := mounttab.OpenInDrive(p.point, dir, false)
 	if err != nil {

@@ -50,7 +50,8 @@ func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
 	if err != nil {
 		return e, !errors.Is(err, fs.ErrNotExist)
 	}
-	e.Size, e.Time = info.Size(), info.ModTime()
+	e.Size = info.Size()
+	e.Time = info.ModTime()
 	switch {
 	case info.IsDir():
 		e.Kind = "dir"
@@ -65,9 +66,12 @@ func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
 			e.Target = cli.Printable(target)
 		}
 		if to, err := s.Root.Stat(name); err == nil && s.admit(name) == nil {
-			e.Dir, e.File, info = to.IsDir(), to.Mode().IsRegular(), to
+			e.Dir = to.IsDir()
+			e.File = to.Mode().IsRegular()
+			info = to
 			if !s.Dashboard { // as in WebDAV, a link appears as its target
-				e.Size, e.Time = to.Size(), to.ModTime()
+				e.Size = to.Size()
+				e.Time = to.ModTime()
 			}
 		}
 	}

@@ -111,7 +111,8 @@ func TestALargeDirectoryIsSortedAcrossItsPages(t *testing.T) {
 	var got []string
 	for more := ""; ; {
 		l, paths := p.listed("/list/?" + more)
-		got, more = append(got, paths...), l.More
+		got = append(got, paths...)
+		more = l.More
 		if l.Total != len(want) {
 			t.Errorf("%d names in all", l.Total)
 		}
@@ -237,7 +238,8 @@ func TestADirectoryWithAMillionNames(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	seen, began := make(map[string]bool, n), time.Now()
+	seen := make(map[string]bool, n)
+	began := time.Now()
 	for more := ""; ; {
 		var l listing
 		_, text := p.ask(http.MethodGet, "/list/?"+more)

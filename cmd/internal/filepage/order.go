@@ -29,11 +29,13 @@ func rankOf(name string, dir bool) rank {
 			n++
 		}
 		if n == 0 {
-			b, rest = append(b, rest[0]), rest[1:]
+			b = append(b, rest[0])
+			rest = rest[1:]
 			continue
 		}
 		number := strings.TrimLeft(rest[:n], "0") // of two numbers, the longer one is the larger one
-		b, rest = append(binary.BigEndian.AppendUint16(append(b, '0'), uint16(len(number))), number...), rest[n:]
+		b = append(binary.BigEndian.AppendUint16(append(b, '0'), uint16(len(number))), number...)
+		rest = rest[n:]
 	}
 	return rank(append(append(b, 0), name...))
 }
@@ -73,7 +75,8 @@ func (v view) rank(here *os.Root, name string, dir bool) rank {
 	}
 	e := entry{Name: name, Dir: dir}
 	if info, err := here.Lstat(name); err == nil {
-		e.Size, e.Time = info.Size(), info.ModTime()
+		e.Size = info.Size()
+		e.Time = info.ModTime()
 	}
 	return v.order.rank(e)
 }
@@ -95,11 +98,14 @@ type window struct {
 
 // readWindow reads a whole directory, and keeps the first names of a view that rank behind after.
 func readWindow(ctx context.Context, here *os.Root, v view, after rank, most int) (*window, error) {
-	w, matches, looked := &window{view: v, after: after}, matcher(v.find), 0
+	w := &window{view: v, after: after}
+	matches := matcher(v.find)
+	looked := 0
 	cut := func() {
 		slices.Sort(w.ranks)
 		if len(w.ranks) > most {
-			w.ranks, w.more = w.ranks[:most], true
+			w.ranks = w.ranks[:most]
+			w.more = true
 		}
 	}
 	err := readNames(here, func(name string, dir bool) bool {
@@ -156,7 +162,8 @@ func (ws *windows) at(ctx context.Context, here *os.Root, v view, after rank, mo
 	began := time.Now()
 	w, err := readWindow(ctx, here, v, after, most)
 	if err == nil && w.large {
-		w.dir, w.ends = dir, time.Now().Add(max(windowLasts, 20*time.Since(began)))
+		w.dir = dir
+		w.ends = time.Now().Add(max(windowLasts, 20*time.Since(began)))
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
 		ws.kept = append(ws.kept, w)

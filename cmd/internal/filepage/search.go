@@ -65,7 +65,8 @@ func (f *finder) walk(ctx context.Context, top string) error {
 	}
 	for len(f.pending) > 0 && !f.stops(ctx) {
 		dir := f.pending[0]
-		f.pending, f.bytes = f.pending[1:], f.bytes-len(dir)
+		f.pending = f.pending[1:]
+		f.bytes = f.bytes - len(dir)
 		if err := f.read(ctx, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			f.l.Unread++
 		}
@@ -99,7 +100,8 @@ func (f *finder) read(ctx context.Context, dir string) error {
 		f.left--
 		if isDir {
 			below := path.Join(dir, name)
-			f.pending, f.bytes = append(f.pending, below), f.bytes+len(below)
+			f.pending = append(f.pending, below)
+			f.bytes = f.bytes + len(below)
 		}
 		if f.matches(name) {
 			f.l.Stopped = len(f.l.Entries)+len(found) == onePage

@@ -29,9 +29,11 @@ func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
 			return os.NewSyscallError("getdents", err)
 		}
 		for rest := buffer[:n]; len(rest) > 19; { // struct linux_dirent64: inode, place, length, type, name
-			length, kind := int(binary.NativeEndian.Uint16(rest[16:])), rest[18]
+			length := int(binary.NativeEndian.Uint16(rest[16:]))
+			kind := rest[18]
 			text, _, _ := bytes.Cut(rest[19:length], []byte{0})
-			name, dir := string(text), kind == syscall.DT_DIR
+			name := string(text)
+			dir := kind == syscall.DT_DIR
 			rest = rest[length:]
 			if name == "." || name == ".." {
 				continue

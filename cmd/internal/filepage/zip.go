@@ -124,7 +124,8 @@ func (a *archive) add(name string) error {
 	if base := path.Base(name); a.q.hides(base) || cluster.IsStaged(base) {
 		return nil
 	}
-	a.count, a.paths = a.count+1, a.paths+len(name)
+	a.count = a.count + 1
+	a.paths = a.paths + len(name)
 	if a.count > mostZipped || a.paths > mostPaths {
 		return errors.New("too many names")
 	}

@@ -215,7 +215,8 @@ func JoinUnits(root *cobra.Command, args []string) []string {
 		name, number, assigned := strings.Cut(name, "=")
 		unit := i + 1
 		if !assigned {
-			number, unit = args[i+1], i+2
+			number = args[i+1]
+			unit = i + 2
 		}
 		if isFlag && !assigned && KindOf(c.Flag(name)).name == Moment.name { // it may have any number of words
 			value, rest := Moment.CutValue(args[i+1:])

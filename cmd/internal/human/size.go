@@ -55,7 +55,8 @@ func ParseSize(s string) (int64, error) {
 func cutUnit(s string) (number, unit string) {
 	s = strings.TrimSpace(s)
 	end := strings.LastIndexAny(s, "0123456789.") + 1
-	number, unit = s[:end], strings.ToLower(strings.TrimSpace(s[end:]))
+	number = s[:end]
+	unit = strings.ToLower(strings.TrimSpace(s[end:]))
 	if sizeUnits[unit] == 1 {
 		number = Ungrouped(number)
 	}
@@ -105,7 +106,8 @@ func UsedOf(used, limit int64) string { return Used(used, limit) + " of " + Limi
 
 // Used formats a usage in units of the same kind as its Limit.
 func Used(used, limit int64) string {
-	text, most := cluster.Bytes(used), Limit(limit)
+	text := cluster.Bytes(used)
+	most := Limit(limit)
 	for _, unit := range binaryUnits {
 		if strings.HasSuffix(most, "iB") && float64(used) >= bytesIn(unit) {
 			text = fmt.Sprintf("%.1f %s", float64(used)/bytesIn(unit), unit)

@@ -546,7 +546,8 @@ func Remembered(data string) (map[string]string, error) {
 
 // Remember replaces the settings remembered for data. A power cut leaves the old or the new ones.
 func Remember(data string, values map[string]string) error {
-	path, text := filepath.Join(data, flagsFile), flagsText(values)
+	path := filepath.Join(data, flagsFile)
+	text := flagsText(values)
 	if old, err := os.ReadFile(path); err == nil && string(old) == text {
 		return nil
 	}

@@ -53,7 +53,8 @@ func correctLine(line string) string {
 	if m == nil {
 		return ""
 	}
-	name, value := strings.ReplaceAll(strings.ToLower(m[1]), "_", "-"), m[2]
+	name := strings.ReplaceAll(strings.ToLower(m[1]), "_", "-")
+	value := m[2]
 	i := slices.IndexFunc(settings, func(s setting) bool { return s.name == name })
 	switch {
 	case i < 0 && name != "data", value == "" && strings.Contains(line, "="), strings.HasPrefix(value, "#"):

@@ -40,7 +40,8 @@ func (ch Change) Names() []string { return append(slices.Sorted(maps.Keys(ch.Set
 
 // ParseChange reads pairs of name and value. Relative paths begin in the current directory.
 func ParseChange(args []string) (Change, error) {
-	ch, f := Change{Set: map[string]string{}}, pflag.NewFlagSet("", pflag.ContinueOnError)
+	ch := Change{Set: map[string]string{}}
+	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	Flags(f)
 	for len(args) > 0 {
 		args = append(strings.SplitN(args[0], "=", 2), args[1:]...) // NAME=VALUE, as in layouts and quotas
@@ -211,7 +212,8 @@ func commentsIn(statement string) (all string) {
 	for i := 0; i < len(statement); i++ {
 		if statement[i] == '#' && (isTOML(statement[:i]) || isTOML(statement[:i]+"]")) {
 			comment, _, _ := strings.Cut(statement[i:], "\n")
-			all, i = all+comment+"\n", i+len(comment)
+			all = all + comment + "\n"
+			i = i + len(comment)
 		}
 	}
 	return all

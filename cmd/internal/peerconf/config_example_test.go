@@ -16,7 +16,8 @@ func TestExampleSettings(t *testing.T) {
 	// The name has no fixed default that the file could show.
 	text = strings.Replace(text, `name = ""`, `name = "host"`, 1)
 	text = strings.Replace(text, `capacity = ""`, `capacity = "1G"`, 1)
-	data, f := t.TempDir(), pflag.NewFlagSet("up", pflag.ContinueOnError)
+	data := t.TempDir()
+	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
 	t.Setenv("HOME", t.TempDir())
 	Flags(f)
 	none := func(string) (string, bool) { return "", false }
@@ -28,7 +29,9 @@ func TestExampleSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, _, err := Resolve(data, f, none)
-	want.Name, want.Capacity, want.AllowOther = "host", got.Capacity, false
+	want.Name = "host"
+	want.Capacity = got.Capacity
+	want.AllowOther = false
 	if err != nil || got != want {
 		t.Errorf("%v\n%+v\n%+v\n%s", err, got, want, text)
 	}

@@ -57,12 +57,15 @@ func ReadSources(data string, f *pflag.FlagSet, env Env) (_ *Sources, err error)
 	if err != nil {
 		return nil, err
 	}
-	in.given, in.givenBy = map[string]string{}, map[string]string{}
+	in.given = map[string]string{}
+	in.givenBy = map[string]string{}
 	for _, s := range settings {
 		text, given := env(variable(s.name))
 		by := variable(s.name)
 		if f.Changed(s.name) {
-			text, given, by = f.Lookup(s.name).Value.String(), true, "--"+s.name
+			text = f.Lookup(s.name).Value.String()
+			given = true
+			by = "--" + s.name
 		}
 		if given {
 			in.givenBy[s.name] = by

@@ -248,9 +248,11 @@ func TestHomeInPaths(t *testing.T) {
 // To join again after dfsd leave, people remove the data directory, and with it the link to the settings in /etc.
 func TestSettingsOfTheMachineOutliveItsData(t *testing.T) {
 	place(t)
-	olddata, oldfile := machineData, machineFile
+	olddata := machineData
+	oldfile := machineFile
 	t.Cleanup(func() { machineData, machineFile = olddata, oldfile })
-	machineData, machineFile = t.TempDir(), filepath.Join(t.TempDir(), "dfsd.toml")
+	machineData = t.TempDir()
+	machineFile = filepath.Join(t.TempDir(), "dfsd.toml")
 	write(t, machineFile, `name = "of-etc"`)
 	if c, _, err := Resolve(machineData, flags(t), env()); err != nil || c.Name != "of-etc" {
 		t.Errorf("without the link: %q, %v", c.Name, err)

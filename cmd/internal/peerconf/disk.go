@@ -81,7 +81,8 @@ func resolveDisks(lines, base string) (string, error) {
 		if slices.Contains(paths, d.Path) {
 			return "", fault.New("disk", fault.Invalid, "%s is named twice, with different sizes", d.Path)
 		}
-		paths, all = append(paths, d.Path), append(all, text)
+		paths = append(paths, d.Path)
+		all = append(all, text)
 	}
 	return strings.Join(all, "\n"), nil
 }

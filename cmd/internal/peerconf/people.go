@@ -39,7 +39,10 @@ func ambiguousPair(k people.Kind, text string) error {
 	if m == nil {
 		return nil
 	}
-	pair, here, first, second := m[0], m[1], m[2], m[3]
+	pair := m[0]
+	here := m[1]
+	first := m[2]
+	second := m[3]
 	err := fault.New(k.Setting(), fault.Invalid,
 		"%s looks like user %s with group %s, but means %s %[3]s of the drive, whose name elsewhere is %[2]q",
 		pair, first, second, k)

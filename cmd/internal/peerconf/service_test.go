@@ -88,7 +88,8 @@ func TestServiceNamesThePeerAfterAMove(t *testing.T) {
 		machineData = data
 	}(enabledUnit, machineData)
 	units := filepath.Join(home, ".config/systemd/user")
-	enabledUnit, machineData = filepath.Join(units, "default.target.wants/dfsd.service"), filepath.Join(home, "none")
+	enabledUnit = filepath.Join(units, "default.target.wants/dfsd.service")
+	machineData = filepath.Join(home, "none")
 	old, moved := filepath.Join(home, "dfs"), filepath.Join(home, "moved")
 	check := func(what, want string) {
 		t.Helper()

@@ -52,7 +52,8 @@ func (c *Config) ShownToTasks() (shown map[string]string, refusal error) {
 		if err == nil {
 			real := filepath.Clean(RealMount(path))
 			if err = checkTaskPath(real, own); err == nil {
-				shown[path], shown[real] = real, real
+				shown[path] = real
+				shown[real] = real
 			}
 		}
 		refusal = cmp.Or(refusal, err)

@@ -29,7 +29,8 @@ func (c *cache) keep(key string, picture []byte) {
 	if _, known := c.kept[key]; known {
 		return
 	}
-	c.kept[key], c.order = append([]byte(nil), picture...), append(c.order, key)
+	c.kept[key] = append([]byte(nil), picture...)
+	c.order = append(c.order, key)
 	for c.bytes += len(picture) + keptCost; c.bytes > c.most; c.order = c.order[1:] {
 		c.bytes -= len(c.kept[c.order[0]]) + keptCost
 		delete(c.kept, c.order[0])

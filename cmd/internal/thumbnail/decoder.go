@@ -121,7 +121,8 @@ func shrink(whole image.Image) *image.RGBA {
 	if n > 3*side {
 		sampled := image.NewRGBA(image.Rect(0, 0, 3*side, 3*side))
 		draw.ApproxBiLinear.Scale(sampled, sampled.Rect, whole, middle, draw.Src, nil)
-		whole, middle = sampled, sampled.Rect
+		whole = sampled
+		middle = sampled.Rect
 	}
 	small := image.NewRGBA(image.Rect(0, 0, side, side))
 	draw.Draw(small, small.Rect, image.White, image.Point{}, draw.Src)

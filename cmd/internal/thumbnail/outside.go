@@ -104,7 +104,8 @@ func (f format) needed(file *io.SectionReader) (spans []span, err error) {
 		if _, err := file.ReadAt(head[:], at); err != nil && err != io.EOF {
 			return nil, err
 		}
-		length, kind := int64(binary.BigEndian.Uint32(head[:])), string(head[4:8])
+		length := int64(binary.BigEndian.Uint32(head[:]))
+		kind := string(head[4:8])
 		if length == 1 {
 			length = int64(binary.BigEndian.Uint64(head[8:]))
 		}
@@ -115,8 +116,10 @@ func (f format) needed(file *io.SectionReader) (spans []span, err error) {
 		if kind != "moov" {
 			taken = min(taken, videoStart)
 		}
-		spans, seen[kind] = append(spans, span{at, taken}), true
-		at, room = at+length, room-taken
+		spans = append(spans, span{at, taken})
+		seen[kind] = true
+		at = at + length
+		room = room - taken
 	}
 	return spans, nil
 }

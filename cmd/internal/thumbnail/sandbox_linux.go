@@ -78,7 +78,8 @@ func sealedCopy(file *io.SectionReader, spans []span) (*os.File, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("memfd_create", err)
 	}
-	sealed, buffer := os.NewFile(uintptr(fd), "input"), make([]byte, 256<<10)
+	sealed := os.NewFile(uintptr(fd), "input")
+	buffer := make([]byte, 256<<10)
 	err = sealed.Truncate(file.Size())
 	for _, s := range spans {
 		if err == nil {

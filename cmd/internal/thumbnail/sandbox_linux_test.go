@@ -55,9 +55,11 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 	m := NewMaker()
 	for _, name := range []string{"a.heic", "a.avif", "a.webm", "fragments.mp4", "large.mov", "turned.mov"} {
 		t.Run(name, func(t *testing.T) {
-			want, whole := "abcd", image.Pt(256, 128)
+			want := "abcd"
+			whole := image.Pt(256, 128)
 			if name == "turned.mov" {
-				want, whole = "bdac", image.Pt(128, 256)
+				want = "bdac"
+				whole = image.Pt(128, 256)
 			}
 			for size, pixels := range map[Size]image.Point{Tile: {side, side}, Preview(1): whole} {
 				small, err := ofFile(t, m, name, size)

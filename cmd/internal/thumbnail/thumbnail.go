@@ -56,7 +56,8 @@ func NewMaker() *Maker {
 
 // Of returns the thumbnail of a file as JPEG. The file is open for reading, and info describes it.
 func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (small []byte, err error) {
-	key, kept := fmt.Sprintln(size, versionOf(f, info)), m.previews
+	key := fmt.Sprintln(size, versionOf(f, info))
+	kept := m.previews
 	if size == Tile {
 		kept = m.tiles
 	}

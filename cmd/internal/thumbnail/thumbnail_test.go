@@ -80,7 +80,8 @@ func ofFile(t *testing.T, m *Maker, name string, size Size) ([]byte, error) {
 }
 
 func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
-	m, name := NewMaker(), filepath.Join(t.TempDir(), "photo")
+	m := NewMaker()
+	name := filepath.Join(t.TempDir(), "photo")
 	for turn, want := range []string{"abcd", "abcd", "badc", "dcba", "cdab", "acbd", "cadb", "dbca", "bdac", "abcd"} {
 		for _, photo := range quarters(t, byte(turn)) {
 			small, err := of(t, m, name, append(photo, make([]byte, turn)...)) // whatever the clock's tick
@@ -137,7 +138,8 @@ func TestCutExifIsHarmless(t *testing.T) {
 var someProfile = []byte("\x00\x00\x00\x18............RGB wide")
 
 func photosWithProfile(t testing.TB) [][]byte {
-	photos, packed := quarters(t, 1), bytes.NewBufferString("name\x00\x00")
+	photos := quarters(t, 1)
+	packed := bytes.NewBufferString("name\x00\x00")
 	w := zlib.NewWriter(packed)
 	_, err := w.Write(someProfile)
 	must(t, errors.Join(err, w.Close()))

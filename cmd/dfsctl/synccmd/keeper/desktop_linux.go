@@ -24,7 +24,8 @@ const (
 
 // sessionBus returns the address of the user's bus, or "". The library's own search would start a bus.
 func sessionBus() string {
-	address, dir := os.Getenv("DBUS_SESSION_BUS_ADDRESS"), os.Getenv("XDG_RUNTIME_DIR")
+	address := os.Getenv("DBUS_SESSION_BUS_ADDRESS")
+	dir := os.Getenv("XDG_RUNTIME_DIR")
 	if address == "" && dir != "" {
 		return "unix:path=" + dbus.EscapeBusAddressValue(dir+"/bus")
 	}
@@ -38,7 +39,8 @@ func (k *keeper) announce(ctx context.Context, bus string, told Report) {
 	for delay := firstRetry; bus != "" && clock.Await(ctx, k.reported); {
 		now := *k.saved.Load()
 		if now.State == synced.Offline {
-			now.Cause, now.Exposed = told.Cause, told.Exposed
+			now.Cause = told.Cause
+			now.Exposed = told.Exposed
 		} else {
 			now.Exposed = now.ExposedFiles(now.PrivateFiles)
 		}
@@ -76,7 +78,8 @@ func notice(told, now Report) (title, text string) {
 			first.Readers, cli.Printable(first.Path), text))
 	}
 	if now.State == synced.Paused && now.Cause != told.Cause {
-		title, text = folder+" is paused", strings.TrimSpace(now.Reason+"\n"+now.Cure+"\n"+text)
+		title = folder + " is paused"
+		text = strings.TrimSpace(now.Reason + "\n" + now.Cure + "\n" + text)
 	}
 	return title, text
 }

@@ -13,7 +13,8 @@ import (
 )
 
 func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
-	bus, heard := suspendtest.Bus(t), make(chan string, 8)
+	bus := suspendtest.Bus(t)
+	heard := make(chan string, 8)
 	desktop, err := dbus.Connect(bus)
 	if err != nil {
 		t.Fatal(err)
@@ -47,10 +48,13 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 	r.Cause = synced.TooManyRemovals
 	r.Reason = "30 files"
 	hears("/docs is paused: 30 files")
-	r.Reason, r.Conflicts = "31 files", []string{"old", "<b>"}
+	r.Reason = "31 files"
+	r.Conflicts = []string{"old", "<b>"}
 	hears("/docs has 1 new conflict: Compare &lt;b&gt;")
 
-	r.Drive, r.PrivateFiles = "/etc", []string{"missing", "passwd"} // all users can reach and read it
+	// all users can reach and read it
+	r.Drive = "/etc"
+	r.PrivateFiles = []string{"missing", "passwd"}
 	hears("Others can read 1 private file of /docs: On the drive, all users can read passwd.")
 	r.Conflicts = []string{"another"}
 	hears("/docs has 1 new conflict")

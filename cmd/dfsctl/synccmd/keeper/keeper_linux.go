@@ -214,7 +214,9 @@ func forJSON(name string) string {
 // save logs and stores the problems of a report if they have changed. Ordinary rounds write nothing.
 func (k *keeper) save(r Report) {
 	defer clock.Wake(k.reported)
-	r.Files, r.Done, r.Total = 0, synced.Amount{}, synced.Amount{}
+	r.Files = 0
+	r.Done = synced.Amount{}
+	r.Total = synced.Amount{}
 	if r.State == synced.Copying {
 		r.State = synced.Equal
 		if r.StuckCount > 0 {

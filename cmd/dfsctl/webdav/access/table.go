@@ -49,7 +49,8 @@ func (t *Table) Rows() (Rows, error) {
 	if t == nil {
 		return nil, nil
 	}
-	name, last := filepath.Join(t.Dir, fileName), t.last.Load()
+	name := filepath.Join(t.Dir, fileName)
+	last := t.last.Load()
 	info, err := os.Stat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -139,7 +140,8 @@ func (t *Table) AddLink(r, maker Row, password string, now time.Time) (id, secre
 	if err != nil {
 		return "", "", err
 	}
-	r.Name, r.Maker = randomText(8), maker.Name
+	r.Name = randomText(8)
+	r.Maker = maker.Name
 	return r.Name, secret, t.update(func(rows Rows) (Rows, error) {
 		if r.Maker != "" && !slices.ContainsFunc(rows, func(o Row) bool { return o.Hash == maker.Hash }) {
 			return nil, fault.New("link", fault.Refused, "the login has been removed")
