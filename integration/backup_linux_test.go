@@ -144,7 +144,9 @@ func TestBackupToADisk(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	other, p := c.Peer(1), c.Peer(2)
-	dir, disk, env := p.Path("photos"), t.TempDir(), []string{backupPassword}
+	dir := p.Path("photos")
+	disk := t.TempDir()
+	env := []string{backupPassword}
 	repository := filepath.Join(disk, "backup")
 	backupTree(t, other.Path("photos"))
 
@@ -210,7 +212,9 @@ func TestBackupsThatAreNotGood(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	other, p := c.Peer(1), c.Peer(2)
-	dir, repository, env := p.Path("photos"), t.TempDir(), []string{backupPassword}
+	dir := p.Path("photos")
+	repository := t.TempDir()
+	env := []string{backupPassword}
 	must(t, os.Mkdir(dir, 0o755))
 	backUp(t, env, dir, "--to", repository) // of an empty directory
 	backupTree(t, dir)
@@ -247,7 +251,8 @@ func TestBackupsThatAreNotGood(t *testing.T) {
 	}
 
 	// The only copy of a file is on a peer that is off.
-	third, lonely := c.Peer(3), filepath.Join("photos", "lonely")
+	third := c.Peer(3)
+	lonely := filepath.Join("photos", "lonely")
 	must(t, os.Mkdir(third.Path(lonely), 0o755))
 	must(t, unix.Setxattr(third.Path(lonely), "user.dfs.layout", []byte("copies=1,policy=local-first"), 0))
 	must(t, os.WriteFile(third.Path(lonely, "file"), bytes.Repeat([]byte("x"), 1<<20), 0o644))
@@ -303,7 +308,9 @@ func startS3(t *testing.T) (address string, keys []string) {
 	args = append(args, "-ip="+host, "-ip.bind="+host)
 	var log bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), weed, args...)
-	cmd.Dir, cmd.Env, cmd.Stderr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, &log
+	cmd.Dir = dir
+	cmd.Env = []string{"HOME=" + dir, "TMPDIR=" + dir}
+	cmd.Stderr = &log
 	must(t, cmd.Start())
 	t.Cleanup(func() {
 		cmd.Wait()
@@ -323,7 +330,9 @@ func TestBackupToS3(t *testing.T) {
 	harness.Together(t)
 	address, keys := startS3(t)
 	c := harness.Start(t, 1, harness.Options{})
-	p, repository, env := c.Peer(1), "s3:http://"+address+"/bucket/dfs", append(keys, backupPassword)
+	p := c.Peer(1)
+	repository := "s3:http://" + address + "/bucket/dfs"
+	env := append(keys, backupPassword)
 	backupTree(t, p.Mount)
 	if doc := backUp(t, env, p.Mount, "--to", repository); !doc.Created || doc.FilesRead != 3 {
 		t.Errorf("the first run: %+v", doc)

@@ -16,7 +16,8 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	harness.Need(t, "setfacl", "acl")
 	harness.Together(t)
 	options := harness.Options{Args: []string{"--plane", "off"}}
-	repository, env := filepath.Join(t.TempDir(), "backup"), []string{backupPassword, "TZ=America/Lima"}
+	repository := filepath.Join(t.TempDir(), "backup")
+	env := []string{backupPassword, "TZ=America/Lima"}
 	run := func(dir, script string) string {
 		t.Helper()
 		out, errs, code := withEnv(t, env, "sh", "-ec", `cd "$1"; ctl=$0 repository=$2; `+script,
@@ -45,7 +46,8 @@ func TestBackupIntoANewCluster(t *testing.T) {
 		$ctl quota set photos bytes=1M,files=100; $ctl snapshot schedule photos daily=7
 		$ctl shared add odd* --group $(id -g); $ctl snapshot exclude photos/plain
 		chmod 2750 .; setfacl -m u:$(id -u):rwx,d:o:- .`)
-	files, settings := details(t, old.Mount, false), run(old.Mount, describe)
+	files := details(t, old.Mount, false)
+	settings := run(old.Mount, describe)
 	backUp(t, env, old.Mount, "--to", repository, "--every", "24h")
 	old.Terminate()
 
@@ -110,7 +112,8 @@ func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 	harness.Need(t, "restic", "restic")
 	harness.Together(t)
 	b := bin{harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "120M"}}), t}
-	p, old := b.Peer(1), harness.Start(t, 1, harness.Options{}).Peer(1)
+	p := b.Peer(1)
+	old := harness.Start(t, 1, harness.Options{}).Peer(1)
 	b.WaitHealthy()
 	b.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
 	const files = 6
@@ -119,7 +122,8 @@ func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 		b.save(old.Path(fmt.Sprint(i)), content(uint64(i), size))
 	}
 	harness.Shell(t, old.Mount, `mkdir keys; $0 layout set keys copies=3`, harness.Program("dfsctl"))
-	repository, env := filepath.Join(t.TempDir(), "backup"), []string{backupPassword}
+	repository := filepath.Join(t.TempDir(), "backup")
+	env := []string{backupPassword}
 	backUp(t, env, old.Mount, "--to", repository)
 	old.Terminate()
 

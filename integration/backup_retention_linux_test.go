@@ -16,7 +16,9 @@ func TestRetentionRemovesOnlyOldScheduledRuns(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}})
 	p := c.Peer(1)
-	dir, repository, env := p.Path("photos"), filepath.Join(t.TempDir(), "backup"), []string{backupPassword}
+	dir := p.Path("photos")
+	repository := filepath.Join(t.TempDir(), "backup")
+	env := []string{backupPassword}
 	backupTree(t, dir)
 	// run returns the snapshots afterwards, the oldest first. Each run has two.
 	run := func(flags ...string) (all []struct{ ID string }) {

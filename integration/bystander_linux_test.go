@@ -28,7 +28,8 @@ func TestSavesBesideASlowWorkstation(t *testing.T) {
 		var times []time.Duration
 		var sum time.Duration
 		for i := range saves {
-			name, began := fmt.Sprint(disk, i), time.Now()
+			name := fmt.Sprint(disk, i)
+			began := time.Now()
 			must(t, writeSynced(writer.Path(name+".tmp"), content(uint64(i), 20_000)))
 			must(t, os.Rename(writer.Path(name+".tmp"), writer.Path(name)))
 			times = append(times, time.Since(began))

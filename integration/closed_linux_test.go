@@ -33,7 +33,8 @@ func (c *closedOff) everyoneWrites() {
 	began := time.Now()
 	for i, p := range c.Peers() {
 		c.written++
-		name, data := fmt.Sprintf("file-%d", c.written), content(uint64(c.written), 300_000)
+		name := fmt.Sprintf("file-%d", c.written)
+		data := content(uint64(c.written), 300_000)
 		if err := os.WriteFile(p.Path(name), data, 0o644); err != nil {
 			c.t.Fatalf("write on mount %d: %v", i+1, err)
 		}

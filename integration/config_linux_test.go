@@ -23,7 +23,8 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: patientCalls, Env: []string{"DFS_REPAIR_RATE=7M"}})
 	p := c.Peer(2)
-	y, daemon := pythonIn(t, p.Mount), p.Daemon()
+	y := pythonIn(t, p.Mount)
+	daemon := p.Daemon()
 	y.Must(t, `f = rw("f"); os.write(f, b"a")`)
 	configure(t, p, 0, "name peer-2 flag no-beacon")
 	configure(t, p, 0, `{"repair-rate":{"value":"7M","source":"variable","where":"DFS_REPAIR_RATE"}}`,
@@ -85,7 +86,8 @@ func TestConfigChangesCachedOwnersAndACLs(t *testing.T) {
 	harness.Need(t, "setfacl", "acl")
 	programs := programsForAll(t)
 	p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
-	was, is := person{t: t, programs: programs, at: p, id: 3000}, person{t: t, programs: programs, at: p, id: 3001}
+	was := person{t: t, programs: programs, at: p, id: 3000}
+	is := person{t: t, programs: programs, at: p, id: 3001}
 	harness.Shell(t, p.Mount, "umask 77; echo a >own; echo b >acl; chown 3000 own; setfacl -m u:3000:r acl")
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f, g = rw("own"), rw("acl")`)
@@ -173,7 +175,8 @@ func TestConfigWithoutRootAndWithALockedKey(t *testing.T) {
 	harness.Need(t, "fusermount3", "fuse3")
 	programs := programsForAll(t)
 	cmd := exec.Command("timeout", "3m", "unshare", "--mount", "--propagation", "private", "sh", "-exc", configAsUser)
-	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"))
+	cmd.Dir = t.TempDir()
+	cmd.Env = append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -68,7 +68,8 @@ func TestContainers(t *testing.T) {
 		[]string{filepath.Dir(harness.Program("dfsd"))}, env,
 		[]string{harness.Need(t, "chroot", "coreutils"), "root"}, command, []string{"--mount", "/srv/drive"})...)
 	var errs strings.Builder
-	cmd.Dir, cmd.Stderr = dir, &errs
+	cmd.Dir = dir
+	cmd.Stderr = &errs
 	out, err := cmd.Output()
 	const want = `at first: srv-rslave srv-rprivate drive-rslave drive-rprivate
 after a crash: srv-rslave srv-rprivate drive-rslave drive-rprivate

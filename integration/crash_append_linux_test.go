@@ -12,7 +12,8 @@ import (
 func TestInterruptedAppendIsNotRepeated(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Args: patientCalls})
-	server, p := c.Peer(1), c.AddWithFlags("--no-store")
+	server := c.Peer(1)
+	p := c.AddWithFlags("--no-store")
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `log, idle = rw("log", os.O_APPEND|os.O_SYNC), rw("log", os.O_APPEND)
 os.write(idle, b"a"); os.write(log, b"b")`)

@@ -125,7 +125,8 @@ var crashes = []func(*testing.T, *harness.Peer){
 func TestPostgreSQLOutlivesACrash(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Args: patientCalls})
-	p, d := c.Peer(1), newDatabase(t, c)
+	p := c.Peer(1)
+	d := newDatabase(t, c)
 	d.do("initdb", "-D", p.Path("db"), "-U", "owner", "-A", "trust", "--no-locale", "--no-sync")
 	d.start(p.Path("db"))
 	for i, crash := range crashes {

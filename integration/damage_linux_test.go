@@ -92,7 +92,8 @@ func newPatient(t *testing.T, peers int, from string) *patient {
 
 // cutLogs makes the logs lose their beginning.
 func (x *patient) cutLogs() {
-	t, c := x.t, x.Cluster
+	t := x.t
+	c := x.Cluster
 	for i := range 240 { // the first segment is full before a flush and a checkpoint are due
 		x.must(syscall.Setxattr(c.Peer(1).Mount, "user.fill", content(uint64(i), 3000), 0))
 	}
@@ -177,7 +178,8 @@ func (x *patient) serves(p *harness.Peer) (ready bool) {
 // suffer stops a peer, harms a kind of its files, and starts it. The drive must work, or the peer must refuse with the
 // cause and be whole after the remedy.
 func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injury) {
-	t, alone := x.t, len(x.Peers()) == 1
+	t := x.t
+	alone := len(x.Peers()) == 1
 	x.write(p)
 	// After a kill, the end of a single peer's log is the only copy of the last second.
 	onlyCopy := alone && kind.pattern == "log/*.log" && h.damage != nil
@@ -260,7 +262,8 @@ func TestDamageAndErrorsInEveryFile(t *testing.T) {
 				p.Restart()
 				scrub(t, p)
 				for _, i := range cases {
-					kind, h := fileKinds[i/len(injuries)], injuries[i%len(injuries)]
+					kind := fileKinds[i/len(injuries)]
+					h := injuries[i%len(injuries)]
 					if !strays[kind.pattern+" "+h.name] {
 						t.Logf("%s of %s", h.name, kind.pattern)
 						x.suffer(p, testenv.PCG(t, uint64(size.peers), uint64(i)), kind, h)

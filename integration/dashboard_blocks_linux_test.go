@@ -75,7 +75,8 @@ func (p blocksPage) offersStop(peers string) {
 
 // command returns a command that the page shows.
 func (p blocksPage) command(selector string) *exec.Cmd {
-	line, text := "", fmt.Sprintf("document.querySelector(%q)?.textContent", selector+" code")
+	line := ""
+	text := fmt.Sprintf("document.querySelector(%q)?.textContent", selector+" code")
 	p.Wait(selector, "window.line = "+text)
 	p.Eval("window.line", &line)
 	return exec.Command("sh", "-c", "exec "+line)

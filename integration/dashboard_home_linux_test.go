@@ -21,7 +21,8 @@ func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
 	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
 	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..`, harness.Program("dfsctl"), program)
 	c := exec.Command(program, "dashboard", "--data", p.Data, "--listen", "127.0.0.1:0")
-	c.Dir, c.SysProcAttr = "/", &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	c.Dir = "/"
+	c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	c.Env = []string{"HOME=/nonexistent"}
 	b.Go(startPage(t, c)())
 	for _, text := range []string{"may see its tasks", "sudo dfsctl token create", "snapshot schedule", "backup run"} {

@@ -14,7 +14,9 @@ import (
 func TestStatusGivesBoundsWhileADiskIsAway(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--capacity", "8M"}})
-	a, b, disk := c.Peer(1), c.Peer(2), t.TempDir()
+	a := c.Peer(1)
+	b := c.Peer(2)
+	disk := t.TempDir()
 	ctlOK(t, a, "disk", "add", disk+":64M")
 	ctlOK(t, b, "disk", "add", t.TempDir()+":64M")
 	for i := range 20 {

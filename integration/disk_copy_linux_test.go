@@ -12,7 +12,8 @@ import (
 
 // A new disk is mounted in the place of a failed one, and gets a slow copy while the peer runs.
 func TestCopyOfADiskWaitsToBeAdded(t *testing.T) {
-	s, fresh := newShelf(t, 1), harness.NewLoopDisk(t, "ext4", 1<<30)
+	s := newShelf(t, 1)
+	fresh := harness.NewLoopDisk(t, "ext4", 1<<30)
 	s.write(30)
 	s.b.Cut(t)
 	s.await(s.b, admin.DiskFailed)

@@ -19,7 +19,8 @@ import (
 func TestFailedDisks(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
-	blocks, log := harness.NewLoopDisk(t, "ext4", 1<<30), harness.NewLoopDisk(t, "ext4", 1<<30)
+	blocks := harness.NewLoopDisk(t, "ext4", 1<<30)
+	log := harness.NewLoopDisk(t, "ext4", 1<<30)
 	c := harness.Start(t, 3, harness.Options{})
 	for p, d := range map[int]*harness.LoopDisk{2: blocks, 3: log} {
 		c.Peer(p).Terminate()
@@ -33,7 +34,8 @@ func TestFailedDisks(t *testing.T) {
 		t.Helper()
 		for range 20 {
 			n++
-			name, data := fmt.Sprint("f-", n), content(uint64(n), 1+n*7919%200_000)
+			name := fmt.Sprint("f-", n)
+			data := content(uint64(n), 1+n*7919%200_000)
 			err := put(c.Peer(peer).Path(name), data)
 			if n%3 == 0 {
 				err = writeSynced(c.Peer(peer).Path(name), data)

@@ -202,7 +202,8 @@ func TestDiskFilledByOthers(t *testing.T) {
 	if err := put(c.Peer(1).Path("f"), content(1, mib)); err != nil {
 		t.Fatal(err)
 	}
-	victim, others := leader(t, c.Cluster), []int{1, 2, 3}
+	victim := leader(t, c.Cluster)
+	others := []int{1, 2, 3}
 	others = append(others[:victim-1:victim-1], others[victim:]...)
 	c.leaveFree(victim, 20*mib)
 	stopped := c.Peer(victim).Daemon()

@@ -51,7 +51,8 @@ func (s *shelf) ctl(want int, args ...string) string {
 func (s *shelf) write(files int) {
 	s.t.Helper()
 	for range files {
-		name, data := fmt.Sprint("f", len(s.files)), content(uint64(len(s.files)), 1<<20)
+		name := fmt.Sprint("f", len(s.files))
+		data := content(uint64(len(s.files)), 1<<20)
 		must(s.t, ddSynced(s.nas.Path(name), data))
 		s.files[name] = data
 	}
@@ -108,7 +109,8 @@ func TestOneOfThreeDisksFails(t *testing.T) {
 	s.write(90)
 	s.awaitStored()
 	s.ctl(0, "disk", "list")
-	share, daemon := s.disk(s.b).StoredBytes, s.nas.Daemon()
+	share := s.disk(s.b).StoredBytes
+	daemon := s.nas.Daemon()
 	sent := `dfs_link_sent_bytes_total`
 	before := metricSum(t, s.Peer(2), sent)
 	s.b.Cut(t)
@@ -186,7 +188,8 @@ func TestDisksOfASinglePeer(t *testing.T) {
 		f, err := os.Create(s.nas.Path(fmt.Sprint("unsynced", i)))
 		must(t, err)
 		defer f.Close()
-		open, closers = append(open, f), append(closers, f.Close)
+		open = append(open, f)
+		closers = append(closers, f.Close)
 	}
 	const window = 4 << 20 // is flushed as soon as it is full
 	before := s.disk(s.c).StoredBytes

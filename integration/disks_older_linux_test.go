@@ -15,7 +15,8 @@ func TestDiskReturnsBesideAnOlderLeader(t *testing.T) {
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
 	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
-	s, dir := &shelf{Cluster: c, t: t, nas: c.Peer(2), files: map[string][]byte{}}, filepath.Join(t.TempDir(), "disk")
+	s := &shelf{Cluster: c, t: t, nas: c.Peer(2), files: map[string][]byte{}}
+	dir := filepath.Join(t.TempDir(), "disk")
 	must(t, os.Mkdir(dir, 0o700))
 	s.nas.Terminate()
 	s.nas.From = ""

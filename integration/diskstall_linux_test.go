@@ -31,7 +31,8 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 		if role == "follower" {
 			i = (i + 1) % 3
 		}
-		sick, well := c.Peers()[i], slices.Delete(slices.Clone(c.Peers()), i, i+1)
+		sick := c.Peers()[i]
+		well := slices.Delete(slices.Clone(c.Peers()), i, i+1)
 		id := sick.Status().Self.ID
 		l := newLoad(t)
 		l.tag = role

@@ -78,7 +78,8 @@ func within(d time.Duration, fn func()) bool {
 func TestMountWhileWaitingForPeers(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--cut-off-after", "2s"}})
-	p, others := c.Peer(3), []*harness.Peer{c.Peer(1), c.Peer(2)}
+	p := c.Peer(3)
+	others := []*harness.Peer{c.Peer(1), c.Peer(2)}
 	old := content(1, 100_000)
 	if out, code := p.Ctl("layout", "set", p.Mount, "copies=3"); code != 0 {
 		t.Fatal(out)

@@ -67,7 +67,8 @@ func (im *importer) gets(y *harness.Python, name string) {
 func TestAnImporterNeverGetsHalfAFile(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, withInotify(harness.Options{Net: true, Args: patientCalls}))
-	here, there := c.Peer(1), c.AddWithFlags("--no-store")
+	here := c.Peer(1)
+	there := c.AddWithFlags("--no-store")
 	im := newImporter(t, here, there)
 	im.gets(im.begin("slow"), "slow")
 
@@ -97,7 +98,8 @@ func TestAnImporterGetsNoFileThatHasLostItsEnd(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
 	c := harness.Start(t, 1, withInotify(harness.Options{Args: patientCalls, From: harness.Releases[i].Programs(t),
 		DataOf: func(n int) string { return data[n-1] }}))
-	there, here := c.Peer(1), c.AddWithFlags("--no-store")
+	there := c.Peer(1)
+	here := c.AddWithFlags("--no-store")
 	here.Kill()
 	here.From = ""
 	here.Restart()
@@ -143,11 +145,13 @@ func echoOf(t *testing.T, p *harness.Peer) (pid int) {
 func TestAnOlderDaemonNeverInheritsRepeatedCalls(t *testing.T) {
 	harness.Together(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.4.0" })
-	older, newer := harness.Releases[i].Programs(t), harness.Program("")
+	older := harness.Releases[i].Programs(t)
+	newer := harness.Program("")
 	programs := installedCopy(t, newer)
 	c := harness.Start(t, 1, harness.Options{From: older, Args: patientCalls})
 	p := c.AddFrom(c.Peer(1).Token(), programs)
-	im, y := newImporter(t, p, c.Peer(1)), pythonIn(t, p.Mount)
+	im := newImporter(t, p, c.Peer(1))
+	y := pythonIn(t, p.Mount)
 	y.Must(t, `f = rw("f")`)
 	set := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
 	downgradeWhileEchoing := func() {

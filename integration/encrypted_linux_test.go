@@ -114,7 +114,8 @@ func TestOlderClusterIsEncrypted(t *testing.T) {
 	c.Peer(2).Restart()
 	until(t, "only the absent peer is left", func() bool {
 		st, err := first.Admin.Status(t.Context())
-		e, want := st.Encryption, []string{late.Name()}
+		e := st.Encryption
+		want := []string{late.Name()}
 		return err == nil && !e.Running && slices.Equal(e.Remains, want) && slices.Equal(e.Away, want)
 	})
 	for _, p := range others(c, late) {

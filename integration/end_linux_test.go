@@ -32,7 +32,8 @@ func TestTermWhileBusy(t *testing.T) {
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		for i := 0; ; i++ {
-			name, data := fmt.Sprintf("f%d", i), content(uint64(i), 1+i*997%50_000)
+			name := fmt.Sprintf("f%d", i)
+			data := content(uint64(i), 1+i*997%50_000)
 			if err := writeOn(drive, busy.Path(name), data); err != nil {
 				return // unmounted
 			}

@@ -63,7 +63,8 @@ db = connect(); fill(b"b", 20); db.close()`)
 func TestWaitingCallConfirmsNothingWithoutItsLock(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Net: true, Args: patientCalls})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store")
 	cases := []struct{ dir, locked, call, rival string }{
 		{"closed", "lock", "close", "cp log ../seen"},        // first, because an fsync bypasses an empty queue
 		{"old", "lock", "fsync", "cp log ../seen && rm log"}, // as LevelDB does
@@ -125,7 +126,8 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 	must(t, err)
 	pipe, err := cmd.StdoutPipe()
 	must(t, err)
-	cmd.Dir, cmd.Stderr = dir, cmd.Stdout
+	cmd.Dir = dir
+	cmd.Stderr = cmd.Stdout
 	must(t, cmd.Start())
 	out := bufio.NewReader(pipe)
 	ask := func(command, before string) string {
@@ -159,7 +161,8 @@ func TestProgramsStayUsableWithALostLock(t *testing.T) {
 	server, laptop := serverAndSleeper(t)
 	harness.Shell(t, server.Mount, `umask 0; chmod 777 .; mkdir sub
 for f in doc sheet job sub/smb sub/dav sub/theirs; do printf old > $f; done`)
-	smb, dav := lockThroughSamba(t, laptop, "sheet"), startWebDAV(t, laptop.Mount, t.TempDir())
+	smb := lockThroughSamba(t, laptop, "sheet")
+	dav := startWebDAV(t, laptop.Mount, t.TempDir())
 	editor, script := pythonIn(t, laptop.Mount), pythonIn(t, laptop.Mount)
 	editor.Must(t, `import tempfile; doc = rw("doc"); fcntl.lockf(doc, fcntl.LOCK_EX)
 def save(name): f, draft = tempfile.mkstemp(dir="."); os.write(f, b"mine"); os.close(f); os.rename(draft, name)`)

@@ -36,7 +36,8 @@ func (u fileUser) want(code int, text string, args ...string) {
 
 // source makes a local file with random bytes.
 func (u fileUser) source(size int, mode fs.FileMode) (name string, data []byte) {
-	name, data = filepath.Join(u.t.TempDir(), "source"), make([]byte, size)
+	name = filepath.Join(u.t.TempDir(), "source")
+	data = make([]byte, size)
 	rand.Read(data)
 	must(u.t, os.WriteFile(name, data, 0o600))
 	must(u.t, os.Chmod(name, mode))
@@ -108,7 +109,8 @@ func (u fileUser) ends(cmd *exec.Cmd, code int) {
 func TestFileCommands(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{})
-	mounted, bare := c.Peer(1), c.AddWithFlags("--no-mount")
+	mounted := c.Peer(1)
+	bare := c.AddWithFlags("--no-mount")
 	c.WaitHealthy()
 	for name, p := range map[string]*harness.Peer{"mounted": mounted, "bare": bare} {
 		for what, test := range map[string]func(u fileUser, dir, onMount string){

@@ -139,7 +139,8 @@ func (f filePage) uploads() {
 
 	f.login("")
 	f.Wait("no script of a user", "!localStorage.owned")
-	local, large := filepath.Join(f.t.TempDir(), "Trip"), content(1, 3<<20)
+	local := filepath.Join(f.t.TempDir(), "Trip")
+	large := content(1, 3<<20)
 	must(f.t, os.MkdirAll(local+"/day 1", 0o755))
 	must(f.t, os.WriteFile(local+"/day 1/large", large, 0o644))
 	must(f.t, os.WriteFile(local+"/"+odd, []byte("first"), 0o644))
@@ -274,7 +275,8 @@ func (f filePage) historyIsConfined() {
 
 // photo returns a grainy landscape with a light sky. It lies on its side, as from a phone that is held upright.
 func photo(t *testing.T, n int) string {
-	m, grain := image.NewRGBA(image.Rect(0, 0, 1200, 900)), content(2, 300*225)
+	m := image.NewRGBA(image.Rect(0, 0, 1200, 900))
+	grain := content(2, 300*225)
 	for i := range 1200 * 900 {
 		x, y := i%1200, i/1200
 		c := color.RGBA{uint8(70 + n*13 + x/8), uint8(150 + x/12), 240, 255}

@@ -52,7 +52,8 @@ func TestFilePageOnAPhone(t *testing.T) {
 	server, err := url.Parse(f.s.url)
 	must(t, err)
 	proxy := httputil.NewSingleHostReverseProxy(server)
-	proxy.Transport, proxy.ErrorLog = f.s.client.Transport, log.New(io.Discard, "", 0)
+	proxy.Transport = f.s.client.Transport
+	proxy.ErrorLog = log.New(io.Discard, "", 0)
 	signal := &weakSignal{server: proxy}
 	front := httptest.NewServer(signal)
 	t.Cleanup(front.Close)
@@ -96,7 +97,8 @@ func (f filePage) uploadsOutlastGaps(signal *weakSignal) {
 
 func (f filePage) largeUploadsResume(signal *weakSignal) {
 	for _, name := range []string{"same page", "next page", "changed"} {
-		local, film := filepath.Join(f.t.TempDir(), name), content(1, 16<<20)
+		local := filepath.Join(f.t.TempDir(), name)
+		film := content(1, 16<<20)
 		must(f.t, os.WriteFile(local, film, 0o644))
 		f.login("")
 		f.Eval("addEventListener('beforeunload', e => e.stopImmediatePropagation())", nil)

@@ -92,7 +92,8 @@ func TestDevSaysThatCommandsDoNotRun(t *testing.T) {
 	typed := func(line string) *exec.Cmd {
 		cmd := exec.Command("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups",
 			"sh", "-c", "exec "+line)
-		cmd.Dir, cmd.Env = home, []string{"HOME=" + home, "PATH=" + home + ":/usr/bin:/bin", "DFS_NO_BEACON=true"}
+		cmd.Dir = home
+		cmd.Env = []string{"HOME=" + home, "PATH=" + home + ":/usr/bin:/bin", "DFS_NO_BEACON=true"}
 		return cmd
 	}
 	const run = "dfsctl run --data run/1/data -- echo hello"

@@ -371,7 +371,8 @@ func TestSizes(t *testing.T) {
 	for i, n := range []int{0, 1, 511, 512, 513, 4095, 4096, 4097, 4<<20 - 1, 4 << 20, 4<<20 + 1} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			w, r := c.Peer(i%3+1), c.Peer((i+1)%3+1)
-			name, want := fmt.Sprintf("size-%d", n), content(uint64(n), n)
+			name := fmt.Sprintf("size-%d", n)
+			want := content(uint64(n), n)
 			if err := os.WriteFile(w.Path(name), want, 0o644); err != nil {
 				t.Fatal(err)
 			}

@@ -52,7 +52,8 @@ with open(sys.argv[2], "w", encoding="latin1") as f: f.write(open(sys.argv[1], "
 // trySave saves a new text of the given size.
 func (h *smallHome) trySave(script, name string, size int) error {
 	h.saves++
-	text, draft := content(h.saves, size), filepath.Join(h.local, "draft")
+	text := content(h.saves, size)
+	draft := filepath.Join(h.local, "draft")
 	h.must(os.WriteFile(draft, text, 0o600))
 	out, err := exec.Command("env", "LC_ALL=C", "bash", "-ec", script, draft, h.p.Path(name)).CombinedOutput()
 	if err != nil {

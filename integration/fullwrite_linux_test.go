@@ -164,7 +164,8 @@ func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 func TestAnOpenDatabaseCanBeReadOnAFullDrive(t *testing.T) {
 	harness.Together(t)
 	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}, NoTrash: true}), t}
-	p, sqlite := b.Peer(1), mappedDatabases[0].program
+	p := b.Peer(1)
+	sqlite := mappedDatabases[0].program
 	y := systemPython(t, p.Mount, sqlite)
 	y.Must(t, "db = connect(); add(1)")
 	fillUp(t, p)

@@ -153,7 +153,9 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 func TestRestoreOfTheVoterIsUndone(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})
-	voter, other, tax := c.Peer(1), c.Peer(2), series{"tax", 10}
+	voter := c.Peer(1)
+	other := c.Peer(2)
+	tax := series{"tax", 10}
 	restore := backUpPeers(t, c, voter)
 	tax.write(t, other)
 	restore(func(p *harness.Peer) {
@@ -180,7 +182,9 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			harness.Together(t)
 			c := harness.Start(t, peers, harness.Options{})
-			first, restored, last := c.Peer(1), c.Peers()[:peers-1], c.Peer(peers)
+			first := c.Peer(1)
+			restored := c.Peers()[:peers-1]
+			last := c.Peer(peers)
 			if peers == 2 {
 				if out, code := first.Ctl("peer", "role", last.Name(), "user"); code != 0 {
 					t.Fatal(out)
@@ -219,7 +223,8 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 func TestRestoredFollowerCatchesUp(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})
-	follower, tax := c.Peer(2), series{"tax", 10}
+	follower := c.Peer(2)
+	tax := series{"tax", 10}
 	restore := backUpPeers(t, c, follower)
 	tax.write(t, follower)
 	restore(func(p *harness.Peer) {

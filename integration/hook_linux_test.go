@@ -12,7 +12,8 @@ import (
 func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
-	disk, out := harness.NewLoopDisk(t, "ext4", 1<<30), filepath.Join(t.TempDir(), "calls")
+	disk := harness.NewLoopDisk(t, "ext4", 1<<30)
+	out := filepath.Join(t.TempDir(), "calls")
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir,
 		Args: []string{"--on-event", `echo "$DFS_EVENT_PEER, $DFS_EVENT_KIND: $DFS_EVENT_TEXT" >> ` + out}}).Peer(1)
 	disk.Cut(t)
@@ -28,7 +29,8 @@ func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
 
 func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
 	harness.Together(t)
-	disk, out := harness.NewLoopDisk(t, "ext4", 1<<30), filepath.Join(t.TempDir(), "calls")
+	disk := harness.NewLoopDisk(t, "ext4", 1<<30)
+	out := filepath.Join(t.TempDir(), "calls")
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir, Args: []string{"--plane", "off"}}).Peer(1)
 	if text, code := p.Ctl("events", "test"); code != 3 || !strings.Contains(text, "has no hook") {
 		t.Errorf("a test without a hook: exit code %d\n%s", code, text)

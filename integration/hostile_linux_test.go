@@ -102,7 +102,8 @@ func use(a, b *harness.Peer) *user {
 				return
 			default:
 			}
-			name, data := fmt.Sprintf("used-%d", u.files%50), content(uint64(u.files), 1+u.files*997%100_000)
+			name := fmt.Sprintf("used-%d", u.files%50)
+			data := content(uint64(u.files), 1+u.files*997%100_000)
 			began := time.Now()
 			u.err = os.WriteFile(a.Path(name), data, 0o644)
 			if u.err != nil {

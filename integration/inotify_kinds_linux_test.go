@@ -72,7 +72,8 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 	loop := exec.CommandContext(t.Context(), "sh", "-ec",
 		`until [ -e done ]; do [ "$(./pwd -P)" = "$0" ]; [ "$(readlink /proc/$$/cwd)" = "$0" ]; done`,
 		here.Path("busy"))
-	loop.Dir, loop.Stderr = here.Path("busy"), &complaints
+	loop.Dir = here.Path("busy")
+	loop.Stderr = &complaints
 	must(t, loop.Start())
 	inside := harness.WatchTree(t, here.Path("busy"))
 	for _, step := range [][]string{
@@ -102,7 +103,8 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 // Both peers create, rename and remove the same few names. On each, a listing that is kept from events ends right.
 func TestListingKeptFromEvents(t *testing.T) {
 	harness.Together(t)
-	c, random := harness.Start(t, 2, withInotify(harness.Options{})), testenv.Rand(t)
+	c := harness.Start(t, 2, withInotify(harness.Options{}))
+	random := testenv.Rand(t)
 	watches := []*harness.TreeWatch{harness.WatchTree(t, c.Peer(1).Mount), harness.WatchTree(t, c.Peer(2).Mount)}
 	listings := []map[string]bool{{}, {}}
 	for range harness.Size(5, 100) {

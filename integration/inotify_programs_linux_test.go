@@ -122,8 +122,10 @@ func TestProgramsFollowAnotherMachine(t *testing.T) {
 	} {
 		harness.Need(t, program, pkg)
 	}
-	c, local := harness.Start(t, 2, withInotify(harness.Options{})), t.TempDir()
-	there, a := c.Peer(1), startAudience(t, c.Peer(2))
+	c := harness.Start(t, 2, withInotify(harness.Options{}))
+	local := t.TempDir()
+	there := c.Peer(1)
+	a := startAudience(t, c.Peer(2))
 	harness.Shell(t, local, `ffmpeg -v error -f lavfi -i sine=d=1 -f mp3 song; touch -d yesterday song
 		mkdir -p album/cd; cp song album/1.mp3; cp song album/cd/2.mp3`)
 	for _, step := range []struct{ lines, inotifywait, gio, smbclient string }{

@@ -33,7 +33,8 @@ func TestBuildsAreIdentical(t *testing.T) {
 	commit := strings.TrimSpace(harness.Shell(t, ".", "git rev-parse HEAD"))
 	var made []string
 	for _, archive := range []bool{false, true} {
-		src, to := source(t, commit, archive), t.TempDir()
+		src := source(t, commit, archive)
+		to := t.TempDir()
 		harness.Shell(t, src, `make install PREFIX=/usr/local DESTDIR="$0"`, to)
 		made = append(made, harness.Shell(t, to, sums))
 		if v := harness.Shell(t, to, "usr/local/bin/dfsctl --version"); !strings.Contains(v, "."+commit[:7]+" ") {
@@ -59,7 +60,8 @@ func TestInstallation(t *testing.T) {
 	harness.Together(t)
 	testenv.Need(t, testenv.Mounts)
 	harness.NeedFUSE(t)
-	root, work := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus"), t.TempDir()
+	root := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus")
+	work := t.TempDir()
 	made, dist := filepath.Join(work, "made"), filepath.Join(work, "dist")
 	harness.Shell(t, work, `git clone -q "$0" clone && make -C clone install PREFIX=/usr DESTDIR="$1"`,
 		strings.TrimSpace(harness.Shell(t, ".", "git rev-parse --show-toplevel")), made)

@@ -103,7 +103,8 @@ func TestExtentsOfSingleBlocks(t *testing.T) {
 	p := c.Peer(1)
 	dir := lab(t, p)
 	data := content(512, size(16, 256))
-	state, blocks := onDisk(t, filepath.Join(p.Data, "state")), onDisk(t, filepath.Join(p.Data, "blocks"))
+	state := onDisk(t, filepath.Join(p.Data, "state"))
+	blocks := onDisk(t, filepath.Join(p.Data, "blocks"))
 	began := time.Now()
 	writeIn(t, filepath.Join(dir, "file"), data, 512)
 	t.Logf("%d MiB written in %v", len(data)>>20, time.Since(began))
@@ -383,7 +384,8 @@ func fullSpeed(t *testing.T, c *harness.Cluster, p *harness.Peer, bytes int) {
 	}
 	var straight, file []time.Duration
 	for range 3 {
-		straight, file = append(straight, read("straight")), append(file, read("file"))
+		straight = append(straight, read("straight"))
+		file = append(file, read("file"))
 	}
 	t.Logf("straight %v, defragmented %v", straight, file)
 	if best, got := slices.Min(straight), slices.Min(file); got > best*3/2 {

@@ -25,7 +25,9 @@ func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Net: true, Args: []string{"--listen", ":9001", "--plane", "off"},
 		Behind: map[int]harness.Barrier{2: harness.NAT, 3: harness.NAT}})
-	server, running, stopped := c.Peer(1), c.AddWithFlags("--no-store"), c.AddWithFlags("--no-store")
+	server := c.Peer(1)
+	running := c.AddWithFlags("--no-store")
+	stopped := c.AddWithFlags("--no-store")
 	must(t, os.WriteFile(running.Path("before"), content(1, 100_000), 0o644))
 	if out, code := running.Ctl("wait", "durable", running.Path("before"), "--timeout", "2m"); code != 0 {
 		t.Fatalf("exit code %d: %s", code, out)

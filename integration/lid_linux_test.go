@@ -54,7 +54,8 @@ func (d *sqliteShell) want(t *testing.T, statements, want string) {
 func TestDatabaseOutlastsAClosedLid(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store")
 	must(t, os.Mkdir(laptop.Path("new"), 0o755)) // there the mount grants the locks itself
 	dbs := []*sqliteShell{openDatabase(t, laptop.Path("db")), openDatabase(t, laptop.Path("new", "db"))}
 	for _, db := range dbs {
@@ -82,7 +83,8 @@ func TestDatabaseOutlastsAClosedLid(t *testing.T) {
 func TestDatabaseOnTheTrain(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store", "--cache", "64M", "--when-cut-off", "read")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store", "--cache", "64M", "--when-cut-off", "read")
 	const fill, query = "create table t(n); insert into t values(1), (2);", "select sum(n) from t;"
 	harness.Shell(t, server.Mount, `"$0" db "$1"; "$0" wal "pragma journal_mode=wal; $1"`,
 		harness.Need(t, "sqlite3", "sqlite3"), fill)

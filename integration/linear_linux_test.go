@@ -70,7 +70,8 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 	for _, harm := range r.Perm(3) {
 		after(time.Second)
 		victim := r.IntN(3)
-		p, away := c.Peer(victim+1), time.Duration(500+r.IntN(1500))*time.Millisecond
+		p := c.Peer(victim + 1)
+		away := time.Duration(500+r.IntN(1500)) * time.Millisecond
 		switch harm {
 		case 0:
 			t.Logf("peer %d is killed for %v", victim+1, away)

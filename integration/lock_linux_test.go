@@ -112,7 +112,8 @@ func growUnderLocks(t *testing.T, mounts []string) {
 			return err
 		}
 		defer f.Close()
-		fd, b := int(f.Fd()), make([]byte, 4*rounds)
+		fd := int(f.Fd())
+		b := make([]byte, 4*rounds)
 		for range rounds {
 			if err := setFlock(fd, unix.F_WRLCK); err != nil {
 				return err

@@ -20,13 +20,16 @@ func TestLoggedWritesSurvive(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
 	const page, pages = 4096, 50
 	for round := range harness.Size(2, 4) {
-		p, dir := c.Peer(round%3+1), fmt.Sprint("d", round)
+		p := c.Peer(round%3 + 1)
+		dir := fmt.Sprint("d", round)
 		must(t, os.Mkdir(p.Path(dir), 0o755))
-		name, want := filepath.Join(dir, "db"), make([]byte, page*pages)
+		name := filepath.Join(dir, "db")
+		want := make([]byte, page*pages)
 		f, err := os.Create(p.Path(name))
 		must(t, errors.Join(err, f.Truncate(int64(len(want)))))
 		change := func(i int) {
-			off, data := i*7919*101%(len(want)-2*page), content(uint64(round*1000+i), 300+i*997%(2*page-300))
+			off := i * 7919 * 101 % (len(want) - 2*page)
+			data := content(uint64(round*1000+i), 300+i*997%(2*page-300))
 			copy(want[off:], data)
 			_, err := f.WriteAt(data, int64(off))
 			must(t, errors.Join(err, f.Sync()))

@@ -74,7 +74,8 @@ func TestMappedDatabaseHasOneMachine(t *testing.T) {
 func TestMappedDatabaseOfASleeper(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store")
 	var old, next []*harness.Python
 	for _, db := range mappedDatabases {
 		must(t, os.Mkdir(laptop.Path(db.name), 0o755))

@@ -231,13 +231,15 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 func TestCatchUpBySnapshot(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{NoTrash: true, Env: []string{"DFS_LOG_KEEP=50"}})
-	first, away := c.Leader(t, c.Peer(1)), (*harness.Peer)(nil)
+	first := c.Leader(t, c.Peer(1))
+	away := (*harness.Peer)(nil)
 	for _, p := range c.Peers() {
 		if p != first {
 			away = p
 		}
 	}
-	round, began := 0, time.Now()
+	round := 0
+	began := time.Now()
 	path := func(p *harness.Peer, kind string) string { return p.Path(fmt.Sprintf("%s-%d", kind, round)) }
 	kinds := []string{"stays", "changes", "goes", "moves", "shrinks", "appears"}
 	now, then := content(1, 300_000), content(2, 300_001)

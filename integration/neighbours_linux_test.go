@@ -63,7 +63,8 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 		p := c.Peer(1)
 		must(t, put(p.Path("leased"), nil)) // a lapse is logged when it is over
 		if n := p.Logged("the lease was renewed late") + p.Logged("because its lease had ended"); n > lapses {
-			lapses, lapsed = n, time.Now()
+			lapses = n
+			lapsed = time.Now()
 		}
 	}
 	readLog()

@@ -32,12 +32,14 @@ func (x *coded) extentsOf(peer int) int {
 func (x *coded) change(peer int, r *rand.Rand) {
 	x.t.Helper()
 	name := fmt.Sprint("f", r.IntN(400))
-	path, old := x.c.Peer(peer).Path("tree", name), x.plain[name]
+	path := x.c.Peer(peer).Path("tree", name)
+	old := x.plain[name]
 	switch how := r.IntN(6); {
 	case len(old) == 0 || how == 0:
 		x.put(peer, name, content(r.Uint64(), 300+r.IntN(3800)))
 	case how == 1:
-		at, b := r.IntN(len(old)), content(r.Uint64(), 1+r.IntN(600))
+		at := r.IntN(len(old))
+		b := content(r.Uint64(), 1+r.IntN(600))
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		must(x.t, err)
 		_, err = f.WriteAt(b, int64(at))

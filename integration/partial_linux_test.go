@@ -60,10 +60,14 @@ func TestPartialPartitions(t *testing.T) {
 	for n, c := range s.cuts() {
 		lead := s.leader()
 		rest := s.others(lead)
-		c.a, c.b, c.bridge = rest[0], rest[1], lead
+		c.a = rest[0]
+		c.b = rest[1]
+		c.bridge = lead
 		promise := otherStall
 		if c.led {
-			c.a, c.b, c.bridge = lead, rest[0], rest[1]
+			c.a = lead
+			c.b = rest[0]
+			c.bridge = rest[1]
 			promise = leaderStall
 		}
 		t.Logf("%s: peers %d and %d; %d hears both", c.name, c.a, c.b, c.bridge)

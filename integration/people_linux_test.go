@@ -42,7 +42,8 @@ type person struct {
 func (p person) types(lines string, code int, want string) string {
 	p.t.Helper()
 	cmd := exec.Command("sh", "-ec", `cd "$0"; `+lines, p.at.Mount)
-	cmd.Dir, cmd.Env = "/", []string{"HOME=/nonexistent", "PATH=" + p.programs + ":/usr/bin:/bin"}
+	cmd.Dir = "/"
+	cmd.Env = []string{"HOME=/nonexistent", "PATH=" + p.programs + ":/usr/bin:/bin"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{AmbientCaps: p.caps,
 		Credential: &syscall.Credential{Uid: p.id, Gid: p.id, Groups: p.groups}}
 	out, err := cmd.CombinedOutput()
@@ -121,7 +122,8 @@ func TestUsersOwnSnapshotsAndLayouts(t *testing.T) {
 	harness.Together(t)
 	programs := programsForAll(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
-	ann, bob := person{t: t, programs: programs, at: p, id: 3000}, person{t: t, programs: programs, at: p, id: 3001}
+	ann := person{t: t, programs: programs, at: p, id: 3000}
+	bob := person{t: t, programs: programs, at: p, id: 3001}
 	harness.Shell(t, p.Mount, "install -d -o 3000 -g 3000 ann lent/ann; install -d -o 3001 bob")
 	takeSnapshot(t, p, "ann", "roots")
 	ctlOK(t, p, "snapshot", "schedule", p.Path("ann"), "monthly=2")

@@ -118,7 +118,8 @@ func pinsOfAUser(t *testing.T, p *harness.Peer) {
 		{"remove home", 0, "not pinned"},
 	} {
 		cmd := exec.Command(program, append([]string{"pin"}, strings.Fields(try.args)...)...)
-		cmd.Dir, cmd.Env = p.Mount, []string{"HOME=/nonexistent"}
+		cmd.Dir = p.Mount
+		cmd.Env = []string{"HOME=/nonexistent"}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 		out, _ := cmd.CombinedOutput()
 		if cmd.ProcessState.ExitCode() != try.code || !bytes.Contains(out, []byte(try.want)) {

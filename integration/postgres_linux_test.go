@@ -145,7 +145,8 @@ func (d *database) work(round int) (told func() (rows int)) {
 	}
 	var heard bytes.Buffer
 	one, many := d.command("psql"), d.command("pgbench", "-n", "-c", "4", "-T", "600")
-	one.Stdin, one.Stdout = strings.NewReader(script.String()), &heard
+	one.Stdin = strings.NewReader(script.String())
+	one.Stdout = &heard
 	if err := errors.Join(one.Start(), many.Start()); err != nil {
 		d.t.Fatal(err)
 	}

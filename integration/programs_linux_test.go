@@ -138,7 +138,8 @@ func addOddities(dir string) error {
 // buildAProgram writes a program on one mount, builds it on another and runs it on a third. Long runs also keep the
 // compiler's cache on the drive.
 func buildAProgram(t *testing.T, mounts []string) {
-	text, env := "package main\n\nfunc main() { print(\"hello\") }\n", []string{"GOFLAGS=", "GOWORK=off"}
+	text := "package main\n\nfunc main() { print(\"hello\") }\n"
+	env := []string{"GOFLAGS=", "GOWORK=off"}
 	if harness.Soak() {
 		text = "package main\n\nimport (\n\t\"net/http\"\n\t\"os\"\n)\n\nfunc main() { " +
 			"os.Stderr.WriteString(http.StatusText(200)[:0] + \"hello\") }\n"

@@ -177,9 +177,11 @@ func (s *scribbled) scatter(p *harness.Peer) {
 		s.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM))
 		narrow := s.random.IntN(2) == 0
 		for i := range int64(12) {
-			size, off := int64(512), i%3<<20+s.random.Int64N(1<<20)
+			size := int64(512)
+			off := i%3<<20 + s.random.Int64N(1<<20)
 			if narrow {
-				size, off = 96<<10, i*96<<10
+				size = 96 << 10
+				off = i * 96 << 10
 			}
 			if _, err := f.ReadAt(make([]byte, size), off); err != io.EOF {
 				s.must(err)

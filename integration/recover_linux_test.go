@@ -207,7 +207,8 @@ func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 3, Args: []string{"--cut-off-after", "2s"},
 		Env: []string{"DFS_VOTER_GRACE=5s"}})
-	left, lost := c.Peer(1), []*harness.Peer{c.Peer(2), c.Peer(3)}
+	left := c.Peer(1)
+	lost := []*harness.Peer{c.Peer(2), c.Peer(3)}
 	var all []*writer
 	for _, p := range c.Peers() {
 		all = append(all, writerOf(t, p))

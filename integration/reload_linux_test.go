@@ -37,7 +37,9 @@ func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
 	harness.Together(t)
 	programs := installedCopy(t, harness.Program(""))
 	p := harness.Start(t, 1, harness.Options{From: programs, Args: patientCalls}).Peer(1)
-	y, daemon, sidecar := pythonIn(t, p.Mount), p.Daemon(), 0
+	y := pythonIn(t, p.Mount)
+	daemon := p.Daemon()
+	sidecar := 0
 	until(t, "the sidecar runs", func() bool { sidecar = p.Sidecar(); return sidecar != 0 })
 	set := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
 	y.Must(t, `f = rw("f"); os.write(f, b"a")`)
@@ -91,7 +93,8 @@ func TestWaitsForLocksOutlastAReload(t *testing.T) {
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
 	wait := func(p *harness.Peer) <-chan string {
-		waiter, got := pythonIn(t, p.Mount), make(chan string, 1)
+		waiter := pythonIn(t, p.Mount)
+		got := make(chan string, 1)
 		go func() {
 			got <- fmt.Sprintln(waiter.Run(`f = rw("f"); fcntl.flock(f, fcntl.LOCK_SH); os.read(f, 9)`))
 		}()
@@ -119,7 +122,8 @@ func TestWaitsForLocksOutlastAReload(t *testing.T) {
 func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{})
-	server, p := c.Peer(1), c.AddWithFlags("--no-store", "--when-cut-off", "wait")
+	server := c.Peer(1)
+	p := c.AddWithFlags("--no-store", "--when-cut-off", "wait")
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f = rw("f"); os.write(f, b"a"); os.fsync(f)`)
 	server.Freeze()
@@ -202,7 +206,8 @@ func TestReloadFromAndToReleases(t *testing.T) {
 func TestALaptopSeesNoErrorWhileItsOnlyServerRestarts(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Args: patientCalls})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store")
 	y := pythonIn(t, laptop.Mount)
 	y.Must(t, `import concurrent.futures, time; pool = concurrent.futures.ThreadPoolExecutor(3); go = True`)
 	y.Must(t, `data = os.urandom(70001); f, g = rw("f"), rw("g"); os.write(g, data); os.close(g)`)

@@ -17,7 +17,8 @@ func TestCareOfRemovedFiles(t *testing.T) {
 	harness.Together(t)
 	const files, size = 8, 100_000
 	b := bin{harness.Start(t, 3, harness.Options{Copies: 2}), t}
-	p, dirs := b.Peer(1), []string{"trash", "snapshot"}
+	p := b.Peer(1)
+	dirs := []string{"trash", "snapshot"}
 	bytesOf := func(dir, i int) []byte { return content(uint64(dir*files+i), size) }
 	var extents [files][]string
 	for k, dir := range dirs {

@@ -44,7 +44,8 @@ func awaitRest(t *testing.T, c *harness.Cluster, p *harness.Peer) {
 
 // changeWhileResting lets the kernel of reader cache all that it can, and changes that while reader rests.
 func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harness.Peer, freeze bool) {
-	dir, then := "for-"+reader.Name(), time.Unix(1e9, 0)
+	dir := "for-" + reader.Name()
+	then := time.Unix(1e9, 0)
 	write := func(text string) { // size and time stay the same, so only a drop of the pages shows the change
 		must(t, os.WriteFile(writer.Path(dir, "file"), []byte(strings.Repeat(text, 1000)), 0o644))
 		must(t, os.Chtimes(writer.Path(dir, "file"), then, then))

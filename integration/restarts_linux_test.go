@@ -146,9 +146,11 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 	rng := testenv.PCG(t, 1, 1)
 	kills := 0
 	for round := 0; round < harness.Size(6, 200) && !t.Failed(); round++ {
-		p, kill := c.Peer(1+rng.IntN(3)), rng.IntN(2) == 0
+		p := c.Peer(1 + rng.IntN(3))
+		kill := rng.IntN(2) == 0
 		if round < 4 { // each case once
-			p, kill = c.Peer(1+round%2), round < 2
+			p = c.Peer(1 + round%2)
+			kill = round < 2
 		}
 		if kill {
 			for _, s := range programs {

@@ -124,7 +124,8 @@ func restoreAfterWebDAV(b bin) {
 
 func restoreAfterSamba(b bin) {
 	testenv.Need(b.t, testenv.OtherUsers)
-	share, dir := b.Peer(1).Path("smb"), b.t.TempDir()
+	share := b.Peer(1).Path("smb")
+	dir := b.t.TempDir()
 	b.must(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(b.Peer(1).Path("../../.."), 0o755), os.Mkdir(share, 0o755),
 		os.Chown(share, nobody, nobody), os.WriteFile(filepath.Join(dir, "f"), content(1, 5000), 0o644))
 	smb := startSamba(b.t, dir, fmt.Sprintf("[s]\npath = %s\nread only = no\n", share))

@@ -44,7 +44,8 @@ func TestRoomOfTinyFiles(t *testing.T) {
 	const files = 20_000
 	before, after := measure(1000), measure(files)
 	t.Logf("before: %v; after: %v", before, after)
-	blocks, state := (after["blocks"]-before["blocks"])/files, (after["state"]-before["state"])/files
+	blocks := (after["blocks"] - before["blocks"]) / files
+	state := (after["state"] - before["state"]) / files
 	t.Logf("a file of 100 bytes takes %d bytes in blocks and %d in the state", blocks, state)
 	if blocks+state > 540 {
 		t.Error("that is more than 540 bytes")

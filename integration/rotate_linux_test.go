@@ -69,7 +69,8 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	for _, p := range others(c, joined) {
 		read(p)
 	}
-	before, lost := first.Status().Cluster.DataKey, others(c, joined)
+	before := first.Status().Cluster.DataKey
+	lost := others(c, joined)
 	until(t, "the survivor has all keys", func() bool { return joined.Status().Cluster.DataKey >= before })
 	for _, p := range lost {
 		p.Kill()

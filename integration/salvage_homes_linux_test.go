@@ -26,7 +26,8 @@ func savedCopy(t *testing.T, dir string) string {
 func TestSalvageFromFurtherDisks(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "64M"}})
-	p, further := c.Peer(1), []string{t.TempDir(), t.TempDir()}
+	p := c.Peer(1)
+	further := []string{t.TempDir(), t.TempDir()}
 	identity := savedCopy(t, filepath.Join(p.Data, "identity"))
 	must(t, writeSynced(p.Path("on the system disk"), content(1, 2<<20)))
 	stop(t, p)
@@ -111,7 +112,8 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 		data := w.data
 		for i, want := range []harness.Tree{photos, taxes} {
 			own, other := data[i], data[1-i]
-			w.want, w.data = want, []string{own}
+			w.want = want
+			w.data = []string{own}
 			w.salvage(0)
 			w.data = []string{other, own}
 			w.salvage(0, "--metadata-from", own)
@@ -150,7 +152,8 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 	if _, r := w.salvage(0); !strings.Contains(strings.Join(r.Notes, " "), "--metadata-from "+aside) {
 		t.Errorf("%+v", r)
 	}
-	w.want, w.data = taxes, []string{second.Data}
+	w.want = taxes
+	w.data = []string{second.Data}
 	w.salvage(0, "--metadata-from", aside)
 }
 

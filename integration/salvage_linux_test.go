@@ -48,7 +48,8 @@ func details(t *testing.T, dir string, exact bool) harness.Tree {
 	tree := harness.ReadTree(t, dir)
 	delete(tree, ".")
 	for name := range tree {
-		path, buf := filepath.Join(dir, name), make([]byte, 1<<10)
+		path := filepath.Join(dir, name)
+		buf := make([]byte, 1<<10)
 		var st unix.Stat_t
 		must(t, unix.Lstat(path, &st))
 		tree[name] += fmt.Sprintf(" %d:%d mtime %v", st.Uid, st.Gid, st.Mtim)
@@ -68,7 +69,8 @@ func details(t *testing.T, dir string, exact bool) harness.Tree {
 // try runs fn with a copy of the directories.
 func (w *wreck) try(name string, fn func(w *wreck)) {
 	w.Run(name, func(t *testing.T) {
-		c, dir := &wreck{T: t, want: maps.Clone(w.want)}, t.TempDir()
+		c := &wreck{T: t, want: maps.Clone(w.want)}
+		dir := t.TempDir()
 		for i, from := range w.data {
 			c.data = append(c.data, filepath.Join(dir, fmt.Sprint(i+1)))
 			if out, err := exec.Command("cp", "-a", "--sparse=always", from, c.data[i]).CombinedOutput(); err != nil {
@@ -84,7 +86,9 @@ func (w *wreck) run(code int, args ...string) (stdout, stderr string) {
 	w.Helper()
 	cmd := exec.Command(harness.Program("dfsd"), append([]string{"salvage"}, args...)...)
 	var out, errs bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(w.stdin), &out, &errs
+	cmd.Stdin = strings.NewReader(w.stdin)
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	if err := cmd.Run(); cmd.ProcessState.ExitCode() != code {
 		w.Fatalf("%v, want exit code %d:\n%s%s", err, code, &out, &errs)
 	}

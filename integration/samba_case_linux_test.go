@@ -18,7 +18,8 @@ import (
 func TestSambaIgnoresCase(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.Together(t)
-	c, dir := harness.Start(t, 2, harness.Options{}), t.TempDir()
+	c := harness.Start(t, 2, harness.Options{})
+	dir := t.TempDir()
 	p, other := c.Peer(1), c.Peer(2)
 	must(t, os.Chmod(filepath.Dir(dir), 0o755)) // also above the mounts
 	var share struct{ Config string }

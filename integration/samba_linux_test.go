@@ -56,7 +56,8 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 				continue
 			}
 			cmd := exec.Command(smbd, "--configfile", config, "--log-basename", dir, "--no-process-group")
-			cmd.Stdin, cmd.SysProcAttr = socket, &syscall.SysProcAttr{Setpgid: true}
+			cmd.Stdin = socket
+			cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 			err = cmd.Start()
 			socket.Close()
 			if err != nil {
@@ -80,7 +81,8 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 	return func(share string, args ...string) *exec.Cmd {
 		cmd := exec.Command(smbclient, "//127.0.0.1/"+share, "--configfile", config, "--user", "nobody%secret",
 			"--port", fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
-		cmd.Dir, cmd.Args = dir, append(cmd.Args, args...)
+		cmd.Dir = dir
+		cmd.Args = append(cmd.Args, args...)
 		return cmd
 	}
 }
@@ -88,7 +90,8 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 func TestSambaShare(t *testing.T) {
 	harness.Together(t)
 	testenv.Need(t, testenv.OtherUsers)
-	c, dir := harness.Start(t, 2, harness.Options{}), t.TempDir()
+	c := harness.Start(t, 2, harness.Options{})
+	dir := t.TempDir()
 	p, other := c.Peer(1), c.Peer(2)
 	must(t, os.Chmod(filepath.Dir(dir), 0o755)) // also above the mounts
 	const odd = `Ann's $(x) "photos" #1; a=b [é]`

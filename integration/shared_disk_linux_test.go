@@ -19,7 +19,8 @@ func TestPeersCountASharedDiskOnce(t *testing.T) {
 		until(t, "df and status show room for two copies on one disk", func() bool {
 			var df unix.Statfs_t
 			must(t, unix.Statfs(p.Mount, &df))
-			st, free := p.Status(), d.Free(t)
+			st := p.Status()
+			free := d.Free(t)
 			fits := func(bytes int64) bool { return free/3 < bytes && bytes <= free/2 }
 			return fits(int64(df.Bavail)*df.Bsize) && fits(st.Space.FreeBytes) && st.Peers[0].OverlapBytes > 0
 		})

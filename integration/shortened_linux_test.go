@@ -20,7 +20,8 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 2,
 		harness.Options{Data: filepath.Join(d.Dir, "peers"), From: harness.Releases[old].Programs(t)})
-	b, p := bin{c, t}, c.Peer(1)
+	b := bin{c, t}
+	p := c.Peer(1)
 	var lost []string
 	for cut := 0; len(lost) < 4; cut++ { // by chance the peers may have synced just before a cut
 		if cut == 10 {

@@ -19,7 +19,8 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 	dirs := []string{t.TempDir(), disk.Dir}
 	c := harness.Start(t, 1, harness.Options{Net: true,
 		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") }})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()
 	laptop.Host().Shape(10)
 	for _, cut := range []bool{false, true} {

@@ -16,7 +16,8 @@ func TestSnapshotsOnFullDisks(t *testing.T) {
 	harness.Together(t)
 	const photos = 30
 	c := newCrowd(t, 2)
-	b, p := bin{c.Cluster, t}, c.Peer(1)
+	b := bin{c.Cluster, t}
+	p := c.Peer(1)
 	photo := func(i int) string { return p.Path(fmt.Sprint("photos/", i)) }
 	leaveFree := func(bytes int64) { c.leaveFree(1, bytes); c.leaveFree(2, bytes) }
 	scheduled := func(dir string) string {

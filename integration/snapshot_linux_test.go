@@ -82,7 +82,8 @@ func snapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 	for round := range rounds {
 		had := closed.Load()
 		until(t, "more files are written", func() bool { return closed.Load() > had+10 || t.Failed() })
-		had, began := closed.Load(), time.Now()
+		had = closed.Load()
+		began := time.Now()
 		s, err := c.Peer(round%3+1).Admin.CreateSnapshot(ctx, "/ring", fmt.Sprint(round), false)
 		must(t, err)
 		t.Logf("a snapshot took %v; it missed %q", time.Since(began), s.Missed)

@@ -67,7 +67,8 @@ func detailedTree(t *testing.T, dir string) harness.Tree {
 		if err != nil {
 			return err
 		}
-		rel, st := "."+path[len(dir):], info.Sys().(*syscall.Stat_t)
+		rel := "." + path[len(dir):]
+		st := info.Sys().(*syscall.Stat_t)
 		if firstName[st.Ino] == "" {
 			firstName[st.Ino] = rel
 		}
@@ -171,7 +172,8 @@ func snapshotsOfAnotherUser(t *testing.T, c *harness.Cluster) {
 	must(t, err)
 	as := func(name string, args ...string) (string, int) {
 		cmd := exec.Command(name, args...)
-		cmd.Dir, cmd.Env = p.Mount, []string{"HOME=/nonexistent"}
+		cmd.Dir = p.Mount
+		cmd.Env = []string{"HOME=/nonexistent"}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 		out, _ := cmd.CombinedOutput()
 		return string(out), cmd.ProcessState.ExitCode()

@@ -138,7 +138,8 @@ func (l *load) copyIn(s *stalls, p *harness.Peer) error {
 	n := l.next
 	l.next++
 	l.mu.Unlock()
-	name, data := l.name(n), content(uint64(n), sizeOf(n))
+	name := l.name(n)
+	data := content(uint64(n), sizeOf(n))
 	var f *os.File
 	err := s.measure("create", func() (err error) {
 		f, err = os.OpenFile(p.Path(name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)

@@ -53,7 +53,8 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}})
-	p, data := c.Peer(1), content(1, 1<<20)
+	p := c.Peer(1)
+	data := content(1, 1<<20)
 	must(t, os.Mkdir(p.Path("tree"), 0o755))
 	ctlOK(t, p, "layout", "set", p.Path("tree"), "ec=2+1")
 	must(t, writeSynced(p.Path("tree", "lost"), data))
@@ -81,7 +82,8 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 		f, err := os.Open(path)
 		must(t, err)
 		defer f.Close()
-		lost, b := 0, make([]byte, 64<<10)
+		lost := 0
+		b := make([]byte, 64<<10)
 		for off := 0; off < len(data); off += len(b) {
 			if _, err := f.ReadAt(b, int64(off)); errors.Is(err, syscall.EIO) {
 				lost++
@@ -103,12 +105,14 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{
 		Args: []string{"--plane", "off", "--capacity", "8M", "--repair-after", "1s"}})
-	p, disk := c.Peer(1), t.TempDir()
+	p := c.Peer(1)
+	disk := t.TempDir()
 	ctlOK(t, p, "disk", "add", disk+":64M")
 	ctlOK(t, c.Peer(2), "disk", "add", t.TempDir()+":64M")
 	edited, removed := map[string][]byte{}, map[string][]byte{}
 	for i := range 44 {
-		name, data := fmt.Sprint("f", i), content(uint64(i), 1<<20)
+		name := fmt.Sprint("f", i)
+		data := content(uint64(i), 1<<20)
 		eventually(t, "a write", func() error { return writeSynced(p.Path(name), data) })
 		if i%2 == 0 {
 			removed[name] = data
@@ -161,7 +165,8 @@ func TestFullDriveBecomesStripes(t *testing.T) {
 	must(t, os.Mkdir(p.Path("tree"), 0o755))
 	x := coded{t: t, c: c, plain: map[string][]byte{}}
 	for {
-		name, data := fmt.Sprint("f", len(x.plain)), content(uint64(len(x.plain)), 1<<20)
+		name := fmt.Sprint("f", len(x.plain))
+		data := content(uint64(len(x.plain)), 1<<20)
 		err := writeSynced(p.Path("tree", name), data)
 		if errors.Is(err, syscall.ENOSPC) {
 			must(t, os.Truncate(p.Path("tree", name), 0))

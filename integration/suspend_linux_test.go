@@ -28,7 +28,8 @@ func closeTheLid(t *testing.T, policy string) {
 	env := []string{"DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + t.TempDir() + "/none"}
 	c := harness.Start(t, 1, harness.Options{Env: env})
 	env[0] = "DBUS_SYSTEM_BUS_ADDRESS=" + logind.Address
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store", "--when-cut-off", policy, "--cut-off-after", "10m")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store", "--when-cut-off", policy, "--cut-off-after", "10m")
 	delay := logind.NextLock()
 	sleep := func(round int) {
 		logind.Announce(true)
@@ -65,7 +66,9 @@ func closeTheLid(t *testing.T, policy string) {
 	}
 
 	must(t, os.WriteFile(server.Path("text"), nil, 0o644))
-	file, holder, waiter := open(laptop, "text"), int(open(server, "lock").Fd()), int(open(laptop, "lock").Fd())
+	file := open(laptop, "text")
+	holder := int(open(server, "lock").Fd())
+	waiter := int(open(laptop, "lock").Fd())
 	must(t, unix.Flock(holder, unix.LOCK_EX))
 	_, err := file.WriteString("one")
 	must(t, err)

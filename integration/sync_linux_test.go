@@ -55,7 +55,9 @@ func (p traveller) awaits(command string) {
 func (p traveller) runsSync() (stop func(syscall.Signal)) {
 	var log bytes.Buffer
 	cmd := exec.Command(p.programs+"/dfsctl", "sync", "run")
-	cmd.Dir, cmd.Env, cmd.Stderr = "/", []string{"HOME=" + p.home}, &log
+	cmd.Dir = "/"
+	cmd.Env = []string{"HOME=" + p.home}
+	cmd.Stderr = &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: p.id, Gid: p.id, Groups: p.groups}}
 	must(p.t, cmd.Start())
 	var once sync.Once
@@ -183,7 +185,8 @@ func TestSyncKeepsTheWritesOfAPeerThatWasAway(t *testing.T) {
 	harness.Together(t)
 	programs := programsForAll(t)
 	c := harness.Start(t, 1, harness.Options{Env: []string{"DFS_SESSION_EXPIRY=3s"}})
-	ann, sleeper := newTraveller(t, programs, c.Peer(1), "ann", 3000), c.AddWithFlags("--no-store")
+	ann := newTraveller(t, programs, c.Peer(1), "ann", 3000)
+	sleeper := c.AddWithFlags("--no-store")
 	ann.types("mkdir -p docs/sub; echo old | tee docs/a.txt docs/b docs/sub/c; dfsctl sync add docs $D/ann", 0)
 	program := harness.NewPython(t)
 	program.Must(t, fmt.Sprintf("files = [open(%q + n, 'a') for n in ('/a.txt', '/b', '/sub/c')]", sleeper.Path("ann")))

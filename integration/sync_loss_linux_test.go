@@ -33,7 +33,9 @@ func TestSyncNeverCallsALostFileEqual(t *testing.T) {
 	harness.Together(t)
 	programs := programsForAll(t)
 	c := harness.Start(t, 2, harness.Options{})
-	b, server, desktop := bin{c, t}, c.Peer(1), c.Peer(2)
+	b := bin{c, t}
+	server := c.Peer(1)
+	desktop := c.Peer(2)
 	ann := newTraveller(t, programs, c.AddWithFlags("--no-store", "--cache", "100M"), "ann", 3000)
 	b.ctl(2, 0, "", "layout", "set", desktop.Path("ann"), "copies=1,policy=local-first")
 	harness.Shell(t, desktop.Path("ann"), "seq 99999 | tee a >b; chown 3000 a b; sync a b")

@@ -20,7 +20,8 @@ import (
 func TestFurtherDiskOutlivesTheSystem(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "1M"}})
-	p, further := c.Peer(1), t.TempDir()
+	p := c.Peer(1)
+	further := t.TempDir()
 	folder := filepath.Join(further, disks.Folder)
 	ctlOK(t, p, "disk", "add", further+":256M")
 	until(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(folder + "/state"); return err == nil })

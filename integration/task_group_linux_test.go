@@ -29,7 +29,9 @@ func taskGroup(t *testing.T) (c *harness.Cluster, ann, bob person) {
 func TestMembersRunTasksAsThemselves(t *testing.T) {
 	c, ann, bob := taskGroup(t)
 	outsider, elsewhere, root := ann, ann, ann
-	outsider.groups, elsewhere.at, root.id = nil, c.Peer(1), 0
+	outsider.groups = nil
+	elsewhere.at = c.Peer(1)
+	root.id = 0
 	outsider.types("dfsctl run -- true", 125, "only members of 4000")
 	elsewhere.types("dfsctl run -- true", 125, "config set task-group")
 	root.types("cd ann; dfsctl run -- true", 126, "config set task-group")
@@ -50,7 +52,8 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 	// Keys and cached results belong to one person.
 	for _, flag := range []string{"--key k", "--cached"} {
 		line := "dfsctl run " + flag + " -- cat /proc/sys/kernel/random/uuid 2>/dev/null"
-		roots, anns := root.types(line, 0, "-"), ann.types(line, 0, "-")
+		roots := root.types(line, 0, "-")
+		anns := ann.types(line, 0, "-")
 		ann.types(line, 0, anns)
 		if anns == roots || anns == bob.types(line, 0, "-") {
 			t.Errorf("%s shares a result", flag)
@@ -183,7 +186,8 @@ func TestInputsKeepTheirNumbers(t *testing.T) {
 func TestCancelBetweenTwoPartsOfABatch(t *testing.T) {
 	c, ann, _ := taskGroup(t)
 	root := ann
-	root.id, root.at = 0, c.Peer(1)
+	root.id = 0
+	root.at = c.Peer(1)
 	var batch sync.WaitGroup
 	batch.Go(func() { // the full pipe holds run up
 		ann.types(`cd ann; { dfsctl run --each -j 1 -- head -c {} /dev/zero ::: 2M 1 1 || echo code $? >&2; } |

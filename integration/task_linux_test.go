@@ -136,7 +136,8 @@ func testOutputs(t *testing.T, c *harness.Cluster) {
 		rounds = 1_000
 	}
 	for i := range rounds {
-		by, name := c.Peer(i%3+1), fmt.Sprint("out-", i)
+		by := c.Peer(i%3 + 1)
+		name := fmt.Sprint("out-", i)
 		if out, code := by.Ctl("run", "--out", by.Path(name), "--", "sh", "-c",
 			"echo whole > $DFS_OUT/file"); code != 0 {
 			t.Fatalf("%d %s", code, out)

@@ -16,7 +16,8 @@ func TestFurtherPathsOfTasks(t *testing.T) {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	_, ann, _ := taskGroup(t)
-	p, root := ann.at, ann
+	p := ann.at
+	root := ann
 	root.id = 0
 	harness.Shell(t, dir, `mkdir -p v1 closed/in big/disk; echo shown | tee v1/f rc other closed/in/f big/f
 chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")

@@ -34,7 +34,8 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 	logind := suspendtest.Start(t)
 	env := []string{"DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + t.TempDir() + "/none"}
 	c := harness.Start(t, 1, harness.Options{Env: env})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store")
 	name := laptop.Name()
 	if out, code := server.Ctl("run", "--peer", "nobody", "--", "true"); code != 125 || !strings.Contains(out, name) {
 		t.Errorf("an unknown peer: exit code %d: %s", code, out)
@@ -82,7 +83,8 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 func TestRootsTasksWriteBesideAWorkstation(t *testing.T) {
 	c, root, _ := taskGroup(t)
 	workstation := root.at
-	root.id, root.at = 0, c.Peer(1)
+	root.id = 0
+	root.at = c.Peer(1)
 	ctlOK(t, root.at, "peer", "role", workstation.Name(), "user")
 	root.types(`mkdir roots; cd roots; dfsctl run --array 1-16 -- sh -c 'sleep 0.3; touch $DFS_INDEX'; ls | wc -l`,
 		0, "16\n")

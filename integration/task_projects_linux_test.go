@@ -41,7 +41,9 @@ func (p project) outcome(t *testing.T, dir, run string) string {
 		for _, n := range numbers {
 			cmd := exec.Command("sh", "-c", run+"\n"+p.command, harness.Program("dfsctl"))
 			cmd.Env = []string{"PATH=/usr/bin:/bin", "LANG=C.UTF-8", "HOME=" + t.TempDir(), "N=" + n}
-			cmd.Dir, cmd.Stdout, cmd.Stderr = dir, new(bytes.Buffer), new(bytes.Buffer)
+			cmd.Dir = dir
+			cmd.Stdout = new(bytes.Buffer)
+			cmd.Stderr = new(bytes.Buffer)
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}

@@ -51,8 +51,11 @@ func effectsOf(t *testing.T, dir string, command ...string) effects {
 	}
 	var out, errs bytes.Buffer
 	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Dir, cmd.Env = dir, []string{"LANG=C.UTF-8", "HOME=" + t.TempDir()}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader("Ann\n3\n4\n"), &out, &errs
+	cmd.Dir = dir
+	cmd.Env = []string{"LANG=C.UTF-8", "HOME=" + t.TempDir()}
+	cmd.Stdin = strings.NewReader("Ann\n3\n4\n")
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		t.Fatal(err)
 	}
@@ -105,7 +108,8 @@ print("end")
 func TestLanguagesOfScripts(t *testing.T) {
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane-open"}}).Peer(1)
-	plain, own := scriptFile(t, "plain.py", cafe), scriptFile(t, "own.py", "json.encode(1)\n"+cafe)
+	plain := scriptFile(t, "plain.py", cafe)
+	own := scriptFile(t, "own.py", "json.encode(1)\n"+cafe)
 	const why = "it uses json.encode, which Python lacks"
 	const note = "note: own.py runs as Starlark, not with python3: " + why + "\n"
 	wantRun(t, p, "4\n", plain)
@@ -159,7 +163,8 @@ func withoutPython(t *testing.T) string {
 func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{From: withoutPython(t)})
-	server, file := c.Peer(1), scriptFile(t, "cafe.py", cafe)
+	server := c.Peer(1)
+	file := scriptFile(t, "cafe.py", cafe)
 	const asStarlark = "note: cafe.py runs as Starlark, not with python3: no peer that may run it has python3 and a " +
 		"sandbox (dfsd doctor says what is missing)\n5\n"
 	wantRun(t, server, asStarlark, file)
@@ -200,7 +205,8 @@ func TestScriptsBesideAnOlderPeer(t *testing.T) {
 	old := c.Peer(1)
 	updated := c.AddFrom(old.Token(), "")
 	c.WaitHealthy()
-	file, letters := scriptFile(t, "cafe.py", cafe), scriptFile(t, "letters.py", "print([c for c in 'ab'])")
+	file := scriptFile(t, "cafe.py", cafe)
+	letters := scriptFile(t, "letters.py", "print([c for c in 'ab'])")
 	for _, p := range c.Peers() {
 		for _, here := range []string{"--confidential=false", "--confidential"} {
 			wantRun(t, p, "5\n", here, file)

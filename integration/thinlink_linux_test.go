@@ -60,7 +60,8 @@ func mustHaveBytes(t *testing.T, path string, want []byte) {
 func TestLaptopOnAThinLink(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Net: true})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()
 	up, down := content(1, thinBytes()), content(2, thinBytes())
 	must(t, ddSynced(server.Path("down"), down))
@@ -137,7 +138,8 @@ func TestTasksOverAThinLink(t *testing.T) {
 	prints := func(args ...string) {
 		cmd := exec.Command(harness.Program("dfsctl"), append([]string{"--data", c.Peer(2).Data}, args...)...)
 		var stderr bytes.Buffer
-		cmd.Stdin, cmd.Stderr = bytes.NewReader(in), &stderr
+		cmd.Stdin = bytes.NewReader(in)
+		cmd.Stderr = &stderr
 		if out, err := cmd.Output(); err != nil || !bytes.Equal(out, in) {
 			t.Errorf("%v: %d bytes, %v: %s", args, len(out), err, &stderr)
 		}
@@ -165,7 +167,8 @@ func longLinks(t *testing.T, dir string, bytes int) {
 func TestSmallEntriesOverAThinLink(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Net: true})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store", "--cut-off-after", "8s")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store", "--cut-off-after", "8s")
 	laptop.Shape(2)
 	must(t, os.Mkdir(server.Path("burst"), 0o755))
 	longLinks(t, server.Path("burst", "first"), 64<<10)
@@ -184,7 +187,8 @@ func TestSmallEntriesOverAThinLink(t *testing.T) {
 func TestMetadataOverAThinLink(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Net: true})
-	server, laptop := c.Peer(1), c.AddWithFlags("--no-store", "--cut-off-after", "8s")
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store", "--cut-off-after", "8s")
 	laptop.Shape(2)
 	longLinks(t, server.Path("burst"), 3<<20)
 	harness.Same(t, "after the burst", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))

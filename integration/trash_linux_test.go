@@ -144,7 +144,8 @@ func (b bin) rulesHold() {
 }
 
 func (b bin) salvageReadsTheTrash() {
-	p, to := b.Peer(1), b.t.TempDir()
+	p := b.Peer(1)
+	to := b.t.TempDir()
 	b.must(os.RemoveAll(p.Path("docs")))
 	b.list(p.Mount)
 	b.ctl(1, 0, "", "wait", "durable", p.Mount, "--timeout", "2m")

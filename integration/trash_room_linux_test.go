@@ -115,7 +115,8 @@ func TestTrashGivesWayToADrain(t *testing.T) {
 func TestTrashOutlastsADownload(t *testing.T) {
 	harness.Together(t)
 	c := newCrowd(t, 1)
-	b, p := bin{c.Cluster, t}, c.Peer(1)
+	b := bin{c.Cluster, t}
+	p := c.Peer(1)
 	b.discard(p.Path("a"), 60)
 	c.leaveFree(1, 150*mib)
 	until(t, "the disk is nearly full", func() bool { return p.Logged("nearly full") > 0 })
@@ -133,7 +134,8 @@ func TestTrashOnBtrfs(t *testing.T) {
 	harness.NeedFUSE(t)
 	disk := harness.NewLoopDisk(t, "btrfs", 1<<30)
 	b := bin{harness.Start(t, 1, harness.Options{Data: disk.Dir}), t}
-	p, part := b.Peer(1), content(1, 40*mib)
+	p := b.Peer(1)
+	part := content(1, 40*mib)
 	for i := range 10 {
 		b.must(writeSynced(p.Path(fmt.Sprint(i)), part), os.Remove(p.Path(fmt.Sprint(i))))
 	}
@@ -164,7 +166,8 @@ func TestTrashOnBtrfs(t *testing.T) {
 func TestVersionsLeaveRoomForOtherPrograms(t *testing.T) {
 	harness.Together(t)
 	c := newCrowd(t, 1)
-	b, p := bin{c.Cluster, t}, c.Peer(1)
+	b := bin{c.Cluster, t}
+	p := c.Peer(1)
 	b.discard(p.Path("photos"), 5)
 	for i := range uint64(13) {
 		b.must(os.WriteFile(p.Path("busy"), content(i, 10*mib), 0o644))

@@ -205,7 +205,9 @@ func (u undoing) folder() {
 }
 
 func (u undoing) blocks() {
-	data, p, inDrive := content(1, 5*mib+77), u.Peer(1), "/"+u.dir+"/f"
+	data := content(1, 5*mib+77)
+	p := u.Peer(1)
+	inDrive := "/" + u.dir + "/f"
 	u.save(u.path("f"), data)
 	was, err := p.Admin.Where(u.t.Context(), inDrive)
 	u.must(err)
@@ -349,7 +351,8 @@ func (u undoing) rights() {
 		{"restore . --yes --at " + before, 6, "roots: its owner would change"},
 	} {
 		cmd := exec.Command(program, strings.Fields(try.args)...)
-		cmd.Dir, cmd.Env = u.path(""), []string{"HOME=/nonexistent"}
+		cmd.Dir = u.path("")
+		cmd.Env = []string{"HOME=/nonexistent"}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 		out, _ := cmd.CombinedOutput()
 		if code := cmd.ProcessState.ExitCode(); code != try.code || !strings.Contains(string(out), try.want) {

@@ -146,7 +146,8 @@ func (u undoing) desktop() {
 	u.do(`mkdir 'my letters'; echo 1 > 'my letters/f'; cd ..; mkdir -m 700 ` + bin + `; cd ` + bin + `
 		mkdir files info expunged; mv '../desktop/my letters' files/x
 		printf '[Trash Info]\nPath=desktop/my%%20letters\n' > info/x.trashinfo`)
-	file, there := u.path("my letters/f"), "desktop's trash, as "+u.Peer(1).Path(bin, "files/x/f")
+	file := u.path("my letters/f")
+	there := "desktop's trash, as " + u.Peer(1).Path(bin, "files/x/f")
 	u.ctl(1, 6, there, "restore", file)
 	u.ctl(1, 3, there, "versions", file)
 	u.ctl(1, 3, there, "trash", "restore", file)

@@ -35,7 +35,8 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 	}
 	busy := func(what string, during func(), peers ...*harness.Peer) {
 		t.Helper()
-		end, endTasks := l.start(peers...), tasks(t, peers)
+		end := l.start(peers...)
+		endTasks := tasks(t, peers)
 		during()
 		after(time.Second)
 		t.Logf("%s: %v; %d tasks", what, end(), endTasks())

@@ -18,7 +18,9 @@ import (
 // a peer has all these files.
 func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) (check func(*harness.Peer)) {
 	t.Helper()
-	wrote, stop, count := make(chan struct{}), make(chan struct{}), 0
+	wrote := make(chan struct{})
+	stop := make(chan struct{})
+	count := 0
 	var failure error
 	go func() {
 		defer close(wrote)

@@ -58,8 +58,10 @@ func startWebDAV(t *testing.T, dir, state string, flags ...string) *davServer {
 		must(t, err)
 		trusted.AppendCertsFromPEM(text)
 	}
-	s.url, s.password = doc.URLs[0], strings.TrimSpace(string(password))
-	s.certificate, s.fingerprint = doc.Certificate, doc.SHA256
+	s.url = doc.URLs[0]
+	s.password = strings.TrimSpace(string(password))
+	s.certificate = doc.Certificate
+	s.fingerprint = doc.SHA256
 	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}}
 	return s
 }
@@ -129,8 +131,10 @@ func (s *davServer) halfUpload(name string) (finish func() int) {
 // The server and the daemon die during uploads, and come back.
 func TestWebDAVSurvives(t *testing.T) {
 	harness.Together(t)
-	p, state := harness.Start(t, 1, harness.Options{}).Peer(1), t.TempDir()
-	s, old := startWebDAV(t, p.Mount, state), content(1, 700_000)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	state := t.TempDir()
+	s := startWebDAV(t, p.Mount, state)
+	old := content(1, 700_000)
 	intact := func() {
 		t.Helper()
 		names, err := os.ReadDir(p.Mount)
@@ -145,7 +149,8 @@ func TestWebDAVSurvives(t *testing.T) {
 	}
 	aRefusedMoveKeepsItsTarget(t, s, p)
 
-	finish, first := s.halfUpload("a"), s
+	finish := s.halfUpload("a")
+	first := s
 	s.kill()
 	finish()
 	if s = startWebDAV(t, p.Mount, state); s.password != first.password || s.fingerprint != first.fingerprint {
@@ -194,7 +199,8 @@ func TestWebDAVAnswersAreDurable(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
 	s := startWebDAV(t, c.Peer(2).Mount, t.TempDir())
 	for cut, last := range []string{"new", "replaced", "copied", "moved"} {
-		dir, data := last+"/", content(uint64(cut), 300_000)
+		dir := last + "/"
+		data := content(uint64(cut), 300_000)
 		s.ask(201, "MKCOL", dir, nil) // a new directory is delegated, so its changes do not wait by themselves
 		s.ask(201, "PUT", dir+"old", data)
 		switch last {
@@ -240,7 +246,9 @@ func TestWebDAVClients(t *testing.T) {
 	})
 	t.Run("rclone", func(t *testing.T) { webdavWithRclone(t, serve(t, "rclone"), c.Peer(3).Path("rclone")) })
 	t.Run("tags", func(t *testing.T) {
-		s, file, tag := serve(t, "tags"), c.Peer(3).Path("tags", "a"), "*"
+		s := serve(t, "tags")
+		file := c.Peer(3).Path("tags", "a")
+		tag := "*"
 		s.ask(201, "PUT", "a", nil)
 		for range 2 { // the tag in the answer to an upload is good for the next one
 			status, h, _ := s.send("PUT", "a", strings.NewReader("one"), "If-Match: "+tag, "X-OC-Mtime: 5")

@@ -29,7 +29,8 @@ type household struct {
 func (h household) serve(t *testing.T, line string) *davServer {
 	t.Helper()
 	c := exec.Command(harness.Program("dfsctl"), append(strings.Fields("serve "+line), "--json", "--state", h.state)...)
-	c.Dir, c.Env = h.peer.Mount, append(os.Environ(), "SUDO_USER=nobody")
+	c.Dir = h.peer.Mount
+	c.Env = append(os.Environ(), "SUDO_USER=nobody")
 	out, err := c.CombinedOutput()
 	var doc struct {
 		URLs     [1]string
@@ -60,7 +61,8 @@ func TestWebDAVLoginsAndLinks(t *testing.T) {
 	v, err := p.Admin.FindInSnapshot(t.Context(), "/ann/f", "s")
 	must(t, err)
 	must(t, os.Remove(p.Path("ann/dir/erased")))
-	h.davServer, h.snapshot = startWebDAV(t, p.Mount, h.state), v.Snapshot.ID
+	h.davServer = startWebDAV(t, p.Mount, h.state)
+	h.snapshot = v.Snapshot.ID
 
 	t.Run("guests see no snapshots", h.guestsSeeNoSnapshots)
 	t.Run("rights of the account", h.rightsOfTheAccount)
@@ -159,7 +161,8 @@ func (h household) everyMethodByEveryRow(t *testing.T) {
 		"user add reader ann --account nobody --read-only", "link add ann", "link add ann/f", "link add ann --upload"} {
 		rows = append(rows, h.serve(t, line))
 	}
-	former, revoked := h.serve(t, "user add former ann --account nobody"), h.serve(t, "link add ann --upload")
+	former := h.serve(t, "user add former ann --account nobody")
+	revoked := h.serve(t, "link add ann --upload")
 	ended := h.serve(t, "link add ann --for 1s")
 	h.try(former, 200, "GET .")
 	h.try(revoked, 200, "GET .")
@@ -303,7 +306,8 @@ func (h household) rightsToVersions(t *testing.T) {
 }
 
 func (h household) shareButton(t *testing.T) {
-	maker, other := h.serve(t, "user add maker ann --account nobody"), h.serve(t, "user add other ann --account nobody")
+	maker := h.serve(t, "user add maker ann --account nobody")
+	other := h.serve(t, "user add other ann --account nobody")
 	share := func(what string) (*davServer, string) {
 		var link struct{ ID, URL string }
 		must(t, json.Unmarshal([]byte(h.try(maker, 200, "POST @links/"+what)), &link))

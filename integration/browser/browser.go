@@ -77,7 +77,8 @@ func Open(t *testing.T) *Browser {
 	// Its helper processes inherit standard error. So Wait also waits for them, and none still writes into the
 	// directory when the test deletes it.
 	said := &strings.Builder{}
-	c.Stderr, c.WaitDelay = said, 10*time.Second
+	c.Stderr = said
+	c.WaitDelay = 10 * time.Second
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -54,7 +54,8 @@ func TestCallsOfNew(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			data, mux := t.TempDir(), http.NewServeMux()
+			data := t.TempDir()
+			mux := http.NewServeMux()
 			serve(t, data, link.SocketName, link.Serve(linktest.New(t).Peer("host-a")))
 			call(link.Dial(data)).Register(mux)
 			serve(t, data, control.SocketName, mux)
@@ -83,7 +84,8 @@ func (h heard) ReportCapacity(_ context.Context, r plane.Report) error {
 }
 
 func TestTellReportsCapacity(t *testing.T) {
-	data, daemon := t.TempDir(), heard{reports: make(chan plane.Report, 1)}
+	data := t.TempDir()
+	daemon := heard{reports: make(chan plane.Report, 1)}
 	serve(t, data, link.SocketName, link.Serve(daemon))
 	must(t, link.Dial(data).Tell(t.Context(),
 		plane.Worker{Peer: "a", Here: true, Slots: 1, Room: 2, Busy: 3, Memory: 4, Runtimes: 5, Gate: "a:1"}))

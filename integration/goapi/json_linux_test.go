@@ -116,7 +116,8 @@ func (o offer) lostIn(today offer) (losses []string) {
 }
 
 func offerOf(t *testing.T, files fs.FS) offer {
-	o, all := offer{map[string]bool{}, map[string]document{}}, structs{}
+	o := offer{map[string]bool{}, map[string]document{}}
+	all := structs{}
 	must(t, fs.WalkDir(files, ".", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && slices.Contains(private, name) {
 			return fs.SkipDir
@@ -126,7 +127,8 @@ func offerOf(t *testing.T, files fs.FS) offer {
 		}
 		text, err := fs.ReadFile(files, name)
 		must(t, err)
-		fset, pkg := token.NewFileSet(), cmp.Or(renamed[path.Dir(name)], path.Dir(name))
+		fset := token.NewFileSet()
+		pkg := cmp.Or(renamed[path.Dir(name)], path.Dir(name))
 		f, err := parser.ParseFile(fset, path.Base(name), text, parser.SkipObjectResolution)
 		must(t, err)
 		ast.PreorderStack(f, nil, func(n ast.Node, above []ast.Node) bool {

@@ -47,12 +47,14 @@ func TestMovedTypesHaveAliases(t *testing.T) {
 	r := harness.Releases[2] // the last one before the move
 	old, today := load(t, untar(t, r.Source(t))), load(t, os.DirFS("../.."))
 	for from, to := range moved {
-		was, aliases := old.checked["dfs/"+from].Scope(), today.checked["dfs/"+from].Scope()
+		was := old.checked["dfs/"+from].Scope()
+		aliases := today.checked["dfs/"+from].Scope()
 		for _, name := range was.Names() {
 			if _, named := was.Lookup(name).Type().(*types.Named); !named || !was.Lookup(name).Exported() {
 				continue
 			}
-			alias, target := aliases.Lookup(name), today.checked["dfs/"+to].Scope().Lookup(name)
+			alias := aliases.Lookup(name)
+			target := today.checked["dfs/"+to].Scope().Lookup(name)
 			if alias == nil || target == nil || !types.Identical(alias.Type(), target.Type()) {
 				t.Errorf("%s.%s is no alias of %s.%[2]s", from, name, to)
 			}

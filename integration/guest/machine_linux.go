@@ -75,7 +75,10 @@ func (m *Machine) Boot(t testing.TB) {
 		"-device", "nvme,serial=root,drive=root", "-device", "virtio-blk-pci,drive=given",
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci", "-chardev", "socket,id=agent,fd=3",
 		"-device", "virtserialport,chardev=agent,name="+call.Port, "-serial", "stdio")
-	qemu.Dir, qemu.Stdout, qemu.Stderr, qemu.ExtraFiles = m.dir, console, console, []*os.File{theirs}
+	qemu.Dir = m.dir
+	qemu.Stdout = console
+	qemu.Stderr = console
+	qemu.ExtraFiles = []*os.File{theirs}
 	qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	began := time.Now()
 	err = qemu.Start()

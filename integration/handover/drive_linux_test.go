@@ -54,7 +54,8 @@ func newDrive(t *testing.T, ps programs, tr trouble) *drive {
 func (d *drive) prepare(r row) *play {
 	at := roots{writer: d.voter.Mount, reader: d.reader.Mount, visitor: d.reader.Mount}
 	if r.mount == sameMount {
-		at.writer, at.visitor = d.reader.Mount, d.voter.Mount
+		at.writer = d.reader.Mount
+		at.visitor = d.voter.Mount
 	}
 	return prepare(d.t, d.programs, r, at)
 }

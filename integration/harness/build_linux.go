@@ -68,7 +68,8 @@ func buildAndRun(m *testing.M) (int, error) {
 	// The short tier keeps the settings of go test, so that nothing is compiled twice. Other tests need static
 	// programs, and with -trimpath the build cache serves the builds of releases too.
 	if !quick {
-		build.Args, build.Env = append(build.Args, "-trimpath"), append(os.Environ(), "CGO_ENABLED=0")
+		build.Args = append(build.Args, "-trimpath")
+		build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	}
 	build.Args = append(build.Args, "dfs/cmd/dfsd", "dfs/cmd/dfsplane", "dfs/cmd/dfsctl")
 	if out, err := build.CombinedOutput(); err != nil {

@@ -96,7 +96,8 @@ func Start(t testing.TB, n int, o Options) *Cluster {
 	}
 	if o.Net {
 		c.net = newNet(t)
-		c.net.far, c.net.delays = o.Far, o.Delay
+		c.net.far = o.Far
+		c.net.delays = o.Delay
 	}
 	t.Cleanup(c.cleanup)
 	for range n {

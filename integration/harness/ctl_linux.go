@@ -51,7 +51,9 @@ func (p *Peer) ctl(stdout io.Writer, stderr *bytes.Buffer, args []string) int {
 	ctx, cancel := context.WithTimeout(context.Background(), ctlWithin())
 	defer cancel()
 	cmd := exec.CommandContext(ctx, p.program("dfsctl"), append([]string{"--data", p.Data}, args...)...)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = stdout, stderr, endWithin
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
+	cmd.WaitDelay = endWithin
 	cmd.Cancel = func() error {
 		err := cmd.Process.Signal(syscall.SIGQUIT)
 		for _, q := range p.c.peers {

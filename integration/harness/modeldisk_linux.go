@@ -71,7 +71,10 @@ func (d *ModelDisk) Pace(on bool) {
 func (d *ModelDisk) Reset(trace io.Writer) (work DiskWork) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	work, d.work, d.trace, d.began = d.work, DiskWork{}, trace, time.Now()
+	work = d.work
+	d.work = DiskWork{}
+	d.trace = trace
+	d.began = time.Now()
 	return work
 }
 
@@ -98,7 +101,8 @@ func (d *ModelDisk) serve(kind string, off, size int64) {
 		d.work.Written += size
 	case "flush":
 		d.work.Flushes++
-		cost, off = d.model.Flush, d.head
+		cost = d.model.Flush
+		off = d.head
 	}
 	if off != d.head {
 		d.work.Seeks++

@@ -236,7 +236,8 @@ func (c *Cluster) Renumber(network int) {
 // Move gives a peer another address, in a network of Route, and returns it.
 func (p *Peer) Move(network int) string {
 	p.c.t.Helper()
-	addr, s := fmt.Sprintf("10.7.%d.%d", network, p.n), p.c.net.spaces[p.n-1]
+	addr := fmt.Sprintf("10.7.%d.%d", network, p.n)
+	s := p.c.net.spaces[p.n-1]
 	p.c.net.run(s, "ip", "addr", "flush", "dev", "eth0")
 	p.c.net.run(s, "ip", "addr", "add", addr+"/24", "dev", "eth0")
 	p.c.net.run(s, "ip", "route", "add", "default", "via", fmt.Sprintf("10.7.%d.254", network))

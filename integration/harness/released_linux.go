@@ -89,7 +89,9 @@ func buildArchive(archive []byte, prepare, to string) error {
 	const script = `tar -x && eval "$1" &&
 		GOGC=400 go build -trimpath -ldflags=-w -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`
 	build := exec.Command("sh", "-c", script, to, prepare)
-	build.Dir, build.Env, build.Stdin = src, append(os.Environ(), "CGO_ENABLED=0"), bytes.NewReader(archive)
+	build.Dir = src
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	build.Stdin = bytes.NewReader(archive)
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
 	}

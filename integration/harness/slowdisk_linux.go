@@ -97,7 +97,8 @@ type diskImage struct {
 }
 
 func (i diskImage) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	out.Mode, out.Size = 0o600, uint64(i.size)
+	out.Mode = 0o600
+	out.Size = uint64(i.size)
 	return 0
 }
 

@@ -14,12 +14,15 @@ func TestFileSetAsideReturnsFromTrash(t *testing.T) {
 	Run(t, func(h *Home) {
 		s := storyOf(h, newDice(1), plainServer)
 		s.play(opening[0])
-		f, p, m := s.fullestFolder(), s.guest(), s.anyone()
+		f := s.fullestFolder()
+		p := s.guest()
+		m := s.anyone()
 		s.Must(p.session(m, f, true, func(e editor) error {
 			original := e.files.names()[0]
 			restore := func(id string) error {
 				copied := e.files[original]
-				copied.id, copied.born = id, time.Now()
+				copied.id = id
+				copied.born = time.Now()
 				return cmp.Or(copyWithMode(e.drive, e.at(original), e.at(id)), e.moveIn(e.at(id), "letter", copied))
 			}
 			return cmp.Or(restore("first"), restore("second"))

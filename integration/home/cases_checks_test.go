@@ -117,7 +117,8 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 		}
 		for range testenv.ByTier(30, 60, 300) {
 			dir := c.newName("/d")
-			f, snapshot := dir+"/f", pick(c.dice, true, false)
+			f := dir + "/f"
+			snapshot := pick(c.dice, true, false)
 			use(func(d Mount) error { return d.Mkdir(dir) })
 			c.Must(giveLayout(c.a, dir, pick(c.dice, "copies=1", "copies=2", "copies=3", "copies=3")))
 			use(func(d Mount) error { return d.SaveFile(f, c.dice.bytes(pick(c.dice, 0, 100, kiB, 40*kiB))) })

@@ -32,7 +32,8 @@ const (
 
 // runDiskCase saves whole extents, pieces, clones, and bytes that only a snapshot has.
 func runDiskCase(t *testing.T, nasLeads bool, play func(diskCase)) {
-	dice, nas := newDice(testenv.Seed(t)), Hardware{Capacity: miB, Disk: 1 << 30, Link: server.Link}
+	dice := newDice(testenv.Seed(t))
+	nas := Hardware{Capacity: miB, Disk: 1 << 30, Link: server.Link}
 	Run(t, func(h *Home) {
 		h.Configure = func(c *node.Config) { c.Grace.Vanished = diskGrace }
 		c := diskCase{farCase: &farCase{story: &story{Home: h, dice: dice}, saved: map[string][]byte{}}}
@@ -280,7 +281,9 @@ func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
 				c.Failf("wait durable on the whole drive: %v", err)
 			}
 		}
-		all, first, second := c.readsDuring(waitForAll), c.readsDuring(waitForFilm), c.readsDuring(waitForFilm)
+		all := c.readsDuring(waitForAll)
+		first := c.readsDuring(waitForFilm)
+		second := c.readsDuring(waitForFilm)
 		if all > 0 || first == 0 || second > 0 {
 			c.Failf("%d reads for the drive; %d and then %d for a file", all, first, second)
 		}

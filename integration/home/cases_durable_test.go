@@ -68,7 +68,8 @@ func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runFarCase(t, 2, func(c *farCase) {
 				const files = 30
-				b, asker := c.members[1], c.a
+				b := c.members[1]
+				asker := c.a
 				c.Must(b.Use(func(d Mount) error {
 					c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil), d.SyncDir("/new")))
 					time.Sleep(time.Second) // the mount gets numbers for further files

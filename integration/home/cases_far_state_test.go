@@ -232,7 +232,9 @@ func TestFullFarPeerGoesOnWithoutItsState(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 1, func(c *farCase) {
 		small := farAway
-		small.Capacity, small.CopyLater, small.Link = 20*miB, 8*miB, server.Link
+		small.Capacity = 20 * miB
+		small.CopyLater = 8 * miB
+		small.Link = server.Link
 		far := c.join(small)
 		c.save(c.a, "/old film", 12*miB)
 		c.awaitHealth()

@@ -58,7 +58,8 @@ func (c *farCase) scatter(path string, parts int) {
 	c.Must(c.a.Use(func(d Mount) error {
 		return d.Edit(path, func(f File) (err error) {
 			for i := range parts {
-				off, data := (2*i+1)*4*kiB, c.dice.bytes(4*kiB)
+				off := (2*i + 1) * 4 * kiB
+				data := c.dice.bytes(4 * kiB)
 				copy(c.saved[path][off:], data)
 				err = cmp.Or(err, f.WriteAt(data, off), f.Sync())
 			}
@@ -123,12 +124,14 @@ func TestFarPeerDelaysNobody(t *testing.T) {
 func farPeerDelaysNobody(c *farCase) {
 	c.save(c.a, "/film", 16*miB)
 	laptop := c.join(Hardware{Link: server.Link})
-	began, far := time.Now(), c.join(farAway)
+	began := time.Now()
+	far := c.join(farAway)
 	c.until("the far mount rests", func() bool { s, _ := far.Status(); return s.Self.Resting })
 	time.Sleep(time.Second)
 	work := func(m *Machine, copies int) {
 		for _, size := range []int{100, 8 * kiB, 64 * kiB} {
-			path, began := c.newName("/note"), time.Now()
+			path := c.newName("/note")
+			began := time.Now()
 			c.save(m, path, size)
 			if took := time.Since(began); took >= 2*farAway.Link.Delay {
 				c.Failf("%s took %v to save %d bytes", m, took, size)
@@ -277,7 +280,8 @@ func TestLeaderBecomesFarAndNearAgain(t *testing.T) {
 			})
 		}
 		restart := func(rate int64) {
-			far.Zone, far.CopyLater = farAway.Zone, rate
+			far.Zone = farAway.Zone
+			far.CopyLater = rate
 			for _, m := range c.members {
 				m.Configure = func(c *node.Config) { c.SurplusAfter = time.Second }
 			}
@@ -381,7 +385,8 @@ func TestFullFarPeerStopsNoRepair(t *testing.T) {
 		far.Stop()
 		far.Capacity = miB
 		far.Start()
-		dead, third := c.members[1], c.join(server)
+		dead := c.members[1]
+		third := c.join(server)
 		c.until("the new server votes", func() bool { return peerStatus(c.a, third).Voter })
 		dead.Crash()
 		c.members = c.allBut(dead)

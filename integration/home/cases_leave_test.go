@@ -185,7 +185,8 @@ func (c *farCase) fillWithFilms() {
 func TestUnsealedBytesWaitForRoom(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 1, func(c *farCase) {
-		a, laptop := c.a, c.join(Hardware{Link: server.Link})
+		a := c.a
+		laptop := c.join(Hardware{Link: server.Link})
 		c.runFlat(laptop)
 		c.fillWithFilms()
 		laptop.Start()
@@ -238,7 +239,8 @@ func TestStopSendsManyOpenFiles(t *testing.T) {
 			c.save(c.a, fmt.Sprint("/", i), 0)
 		}
 		c.Must(laptop.Use(func(d Mount) error {
-			files, open := d.call().fs, map[string]vfs.Handle{}
+			files := d.call().fs
+			open := map[string]vfs.Handle{}
 			for path := range c.saved {
 				_, o, err := files.Create(d.ctx, user, meta.Root, path[1:], 0o600, vfs.Mode{Write: true}, nil)
 				c.Must(err)

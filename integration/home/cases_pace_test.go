@@ -28,7 +28,8 @@ func TestRoundTripsOfSavesSoonAfterAMove(t *testing.T) {
 		var took time.Duration
 		for i := range documents {
 			time.Sleep(time.Second)
-			name, began := fmt.Sprint("/", i), time.Now()
+			name := fmt.Sprint("/", i)
+			began := time.Now()
 			c.Must(c.laptop.Use(func(d Mount) error {
 				return cmp.Or(d.Truncate(name, 0), d.Edit(name, func(f File) error { return writeAndSync(f, 8000) }))
 			}))

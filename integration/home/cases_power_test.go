@@ -228,7 +228,8 @@ func TestWriterThatOutlivesAPowerCutGetsErrors(t *testing.T) {
 func TestLostEndOfAFileInUse(t *testing.T) {
 	testenv.NeedAll(t, "waits beyond the grace time")
 	const n, file = 64 * kiB, "/file"
-	old, hole := oldBytes(n), make([]byte, n)
+	old := oldBytes(n)
+	hole := make([]byte, n)
 	appends := func(d Mount) error { return d.Edit(file, writes(2*n, n)) }
 	for name, c := range map[string]struct {
 		use  func(Mount) error

@@ -60,7 +60,8 @@ func (c *farCase) checkUnsentFiles(m *Machine, want ...string) {
 func TestRemovedServerBecomesReadOnly(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runFarCase(t, 2, func(c *farCase) {
-		old, desktop := c.a, c.members[1]
+		old := c.a
+		desktop := c.members[1]
 		c.save(old, "/before", 10*kiB)
 		c.goOnWithout(desktop, old)
 		c.save(old, "/apart", 10*kiB)

@@ -31,7 +31,9 @@ func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		for _, size := range []int{4 * kiB, 7 << 20} {
-			name, draft, newer := fmt.Sprint("/", size), c.dice.bytes(size), c.dice.bytes(size)
+			name := fmt.Sprint("/", size)
+			draft := c.dice.bytes(size)
+			newer := c.dice.bytes(size)
 			c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(name, []byte("old")) }))
 			if laptop.Use(func(d Mount) error {
 				return d.open(name, vfs.Mode{Write: true, Trunc: true}, func(f File) error {

@@ -41,7 +41,8 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 	const promised = 2 * time.Second
 	Run(t, func(h *Home) {
 		first := h.Add(server, nil)
-		all, saved := []*Machine{first, h.Add(server, first), h.Add(server, first)}, new(savedFiles)
+		all := []*Machine{first, h.Add(server, first), h.Add(server, first)}
+		saved := new(savedFiles)
 		h.Await("all vote", func() error {
 			if slices.ContainsFunc(mustStatus(first).Peers, func(p admin.PeerStatus) bool { return !p.Voter }) {
 				return errors.New("a peer has no vote")
@@ -54,7 +55,8 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 				s := mustStatus(m)
 				return leads == (s.Cluster.Leader == s.Self.ID)
 			})
-			sick, well := all[i], slices.Delete(slices.Clone(all), i, i+1)
+			sick := all[i]
+			well := slices.Delete(slices.Clone(all), i, i+1)
 			saved.save(sick, 100*kiB)
 			answer := sick.SystemDisk().Hang()
 			defer answer()
@@ -89,7 +91,8 @@ func TestFurtherDiskHangs(t *testing.T) {
 	testenv.NeedAll(t, "lets minutes pass")
 	Run(t, func(h *Home) {
 		a := h.Add(Hardware{Capacity: roomy, Disk: 1 << 30, Link: server.Link}, nil)
-		b, saved := h.Add(server, a), new(savedFiles)
+		b := h.Add(server, a)
+		saved := new(savedFiles)
 		state := func() string { return mustStatus(a).Self.Disks[1].State }
 		saved.save(a, 100*kiB, 100*kiB, 100*kiB)
 		answer := a.FurtherDisk().Hang()
@@ -144,7 +147,8 @@ func TestFurtherDisksSleepAndWake(t *testing.T) {
 	Run(t, func(h *Home) {
 		a := h.Add(shelf, nil)
 		servers := map[*Machine]*motor{a: {}, h.Add(shelf, a): {}}
-		laptop, saved := h.Add(Hardware{Link: server.Link}, a), new(savedFiles)
+		laptop := h.Add(Hardware{Link: server.Link}, a)
+		saved := new(savedFiles)
 		awaitAllHealthy(h)
 		saved.save(laptop, miB)
 		old := saved.soFar()

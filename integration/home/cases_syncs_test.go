@@ -139,7 +139,8 @@ var eachWay = []int{100, 10 * kiB, 100 * kiB}
 func TestPowerCutWhileFilesAreSaved(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		m, saved := h.Add(server, nil), new(savedFiles)
+		m := h.Add(server, nil)
+		saved := new(savedFiles)
 		cutDuringStory(h, saved, everyMoment, func() {
 			saved.save(m, 100*kiB, 10*kiB)
 			time.Sleep(3 * time.Second)
@@ -150,7 +151,8 @@ func TestPowerCutWhileFilesAreSaved(t *testing.T) {
 func TestPowerCutWhileADiskIsRemoved(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		m, saved := h.Add(Hardware{Capacity: roomy, Disk: 1 << 30}, nil), new(savedFiles)
+		m := h.Add(Hardware{Capacity: roomy, Disk: 1 << 30}, nil)
+		saved := new(savedFiles)
 		for mustStatus(m).Self.Disks[1].StoredBytes == 0 {
 			saved.save(m, 100*kiB)
 		}
@@ -161,7 +163,8 @@ func TestPowerCutWhileADiskIsRemoved(t *testing.T) {
 func TestPowerCutWhileADriveIsCreated(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		m, saved := h.Build(shelf, nil), new(savedFiles)
+		m := h.Build(shelf, nil)
+		saved := new(savedFiles)
 		cutDuringStory(h, saved, someMoments(t), func() {
 			m.Start()
 			h.Await("it serves", m.Ready)
@@ -173,7 +176,8 @@ func TestPowerCutWhileADriveIsCreated(t *testing.T) {
 func TestPowerCutDuringARestart(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		m, saved := h.Add(shelf, nil), new(savedFiles)
+		m := h.Add(shelf, nil)
+		saved := new(savedFiles)
 		saved.save(m, eachWay...)
 		cutDuringStory(h, saved, someMoments(t), func() {
 			m.Stop()
@@ -186,7 +190,8 @@ func TestPowerCutDuringARestart(t *testing.T) {
 func TestPowerCutWhileAMachineJoins(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		a, saved := h.Add(server, nil), new(savedFiles)
+		a := h.Add(server, nil)
+		saved := new(savedFiles)
 		saved.save(a, eachWay...)
 		b := h.Build(server, a)
 		cutDuringStory(h, saved, someMoments(t), func() {
@@ -201,7 +206,8 @@ func TestPowerCutWhileAMachineJoins(t *testing.T) {
 func TestPowerCutAfterALeave(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		a, saved := h.Add(server, nil), new(savedFiles)
+		a := h.Add(server, nil)
+		saved := new(savedFiles)
 		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.SetLayout(ctx, "/", "copies=1")
 			return err
@@ -240,7 +246,8 @@ func TestPowerCutAfterAPromise(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			Run(t, func(h *Home) {
 				a := h.Add(shelf, nil)
-				laptop, f := h.Add(Hardware{Link: server.Link}, a), savedFile{"/closed", newDice(1).bytes(100 * kiB)}
+				laptop := h.Add(Hardware{Link: server.Link}, a)
+				f := savedFile{"/closed", newDice(1).bytes(100 * kiB)}
 				awaitAllHealthy(h)
 				end := a.FurtherDisk().Slow(3 * time.Second) // or a regular sync could come first
 				h.Must(laptop.Use(func(d Mount) error {
@@ -261,7 +268,8 @@ func TestPowerCutAfterAPromise(t *testing.T) {
 func TestPowerCutAfterARecovery(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		a, saved := h.Add(server, nil), new(savedFiles)
+		a := h.Add(server, nil)
+		saved := new(savedFiles)
 		b := h.Add(server, a)
 		saved.save(a, eachWay...)
 		awaitAllHealthy(h)

@@ -93,7 +93,8 @@ func (t texts) pathsWith(word string) []string {
 
 // after returns the folder that a local disk shows after the first n calls.
 func (s save) after(n int) texts {
-	t, kept := maps.Clone(s.before), texts{}
+	t := maps.Clone(s.before)
+	kept := texts{}
 	for _, c := range s.calls[:n] {
 		switch c.verb {
 		case "create", "truncate":

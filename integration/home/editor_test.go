@@ -55,7 +55,8 @@ func (e editor) content() []byte {
 func (e editor) mkdir() error {
 	e.log("mkdir %s", e.path)
 	e.next()
-	e.files, e.newFor = files{}, []*Machine{e.on}
+	e.files = files{}
+	e.newFor = []*Machine{e.on}
 	return e.drive.Mkdir(e.path)
 }
 
@@ -86,7 +87,8 @@ func (e editor) createWith(data []byte) error {
 }
 
 func (e editor) overwrite(name string) error {
-	data, off := e.content(), e.dice.IntN(len(e.files[name].data)+100)
+	data := e.content()
+	off := e.dice.IntN(len(e.files[name].data) + 100)
 	e.log("write %d bytes at %d of %s", len(data), off, e.at(name))
 	e.update(name, func(f *file) {
 		f.data = resized(f.data, max(len(f.data), off+len(data)))
@@ -116,7 +118,8 @@ func (e editor) chmod(name string) error {
 }
 
 func (e editor) link(name string) error {
-	to, f := e.newName("f"), e.files[name]
+	to := e.newName("f")
+	f := e.files[name]
 	e.log("link %s to %s", e.at(name), to)
 	e.next()[to] = f
 	return e.drive.Link(e.at(name), e.at(to))
@@ -124,7 +127,8 @@ func (e editor) link(name string) error {
 
 // rename gives a file a new name, or that of another file.
 func (e editor) rename(name string) error {
-	to, f := pick(e.dice, e.files.names()...), e.files[name]
+	to := pick(e.dice, e.files.names()...)
+	f := e.files[name]
 	if e.files[to].id == f.id {
 		to = e.newName("f")
 	}

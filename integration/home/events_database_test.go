@@ -39,8 +39,10 @@ func transact(f File) error {
 // databaseChangesHands takes a machine away that grants the locks of a database by itself. If another machine gets the
 // database meanwhile, the first must grant no further lock.
 func databaseChangesHands(s *story) {
-	m, dir := s.anyone(), s.newName("/data")
-	other, path := pick(s.dice, s.allBut(m)...), dir+"/db-shm"
+	m := s.anyone()
+	dir := s.newName("/data")
+	other := pick(s.dice, s.allBut(m)...)
+	path := dir + "/db-shm"
 	s.Must(other.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(path, nil)) }))
 	err := useDatabase(m, path, func(f File) error {
 		s.Must(transact(f))

@@ -64,7 +64,8 @@ func oneCopyRots(s *story) {
 
 // allCopiesRot is more than a layout survives. The file is lost, but not silently.
 func allCopiesRot(s *story) {
-	dir, data := s.newName("/doomed"), s.dice.bytes(100*kiB)
+	dir := s.newName("/doomed")
+	data := s.dice.bytes(100 * kiB)
 	path := dir + "/file"
 	s.Must(s.anyone().Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(path, data)) }))
 	s.awaitHealth()
@@ -87,7 +88,8 @@ func allCopiesRot(s *story) {
 
 // fill writes until the drive is full. Only the trash may give way.
 func fill(s *story) {
-	dir, data := s.newName("/films"), s.dice.bytes(4*miB)
+	dir := s.newName("/films")
+	data := s.dice.bytes(4 * miB)
 	s.busy(func() {
 		s.weather.trouble()
 		s.saveUntilFull(dir, data)

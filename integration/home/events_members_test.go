@@ -26,7 +26,8 @@ func leave(s *story) {
 // moveOut lets one of two servers leave with the only good copy of a file that nobody reads. No repair reads it either,
 // because no further copy can be made.
 func moveOut(s *story) {
-	m, data := pick(s.dice, s.servers()...), s.dice.bytes(50*kiB)
+	m := pick(s.dice, s.servers()...)
+	data := s.dice.bytes(50 * kiB)
 	var path string
 	s.Must(s.guest().session(m, s.album, true, func(e editor) error {
 		path = e.newFile(data)
@@ -67,7 +68,8 @@ func (s *story) destroy(m *Machine) {
 func olderCopy(s *story) {
 	m := s.anyone()
 	s.Logf("%s is backed up", m)
-	backup, others := m.Backup(), s.allBut(m)
+	backup := m.Backup()
+	others := s.allBut(m)
 	ordinaryDay(s)
 	s.settle()
 	alone := s.votesAlone(m)

@@ -15,7 +15,8 @@ type mishap func(s *story, among []*Machine) (victim *Machine, end func())
 
 // victim chooses a machine and a moment: often in the middle of its changes, or just after them.
 func (s *story) victim(among []*Machine) *Machine {
-	m, editor := pick(s.dice, among...), s.dice.oneIn(2)
+	m := pick(s.dice, among...)
+	editor := s.dice.oneIn(2)
 	pause := s.dice.upTo(pick(s.dice, 3*time.Millisecond, 30*time.Millisecond, 300*time.Millisecond))
 	select {
 	case on := <-s.editing:
@@ -135,7 +136,8 @@ func allCrash(s *story) {
 func chmodBeforeReplay(s *story) {
 	m := pick(s.dice, s.those(func(m *Machine) bool { return !s.votesAlone(m) })...)
 	other := slices.MinFunc(s.allBut(m), func(a, b *Machine) int { return cmp.Compare(a.Skew, b.Skew) })
-	f, data := s.people[0].newFolder(), s.dice.bytes(kiB)
+	f := s.people[0].newFolder()
+	data := s.dice.bytes(kiB)
 	path := f.at("secret")
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(d.Mkdir(f.path), d.SaveFile(path, data), d.Chmod(path, 0o640)) }))
 	m.Crash()
@@ -148,7 +150,8 @@ func chmodBeforeReplay(s *story) {
 
 // crashAfterClose kills a daemon whose journal alone has some changes.
 func crashAfterClose(s *story) {
-	m, f := s.anyone(), s.people[0].newFolder()
+	m := s.anyone()
+	f := s.people[0].newFolder()
 	s.Must(s.guest().session(m, f, false, func(e editor) error {
 		data := e.dice.bytes(5 * kiB)
 		return cmp.Or(e.create(""), e.change(), e.change(),

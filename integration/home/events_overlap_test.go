@@ -90,7 +90,8 @@ func (p *pile) join() {
 		})
 		if err == nil && len(p.members) < 5 {
 			added := p.Add(p.dice.newcomer(), m)
-			p.members, p.well = append(p.members, added), append(p.well, added)
+			p.members = append(p.members, added)
+			p.well = append(p.well, added)
 			return
 		}
 	}

@@ -31,8 +31,11 @@ func plugIsPulled(s *story) {
 // blackout cuts all power after a sync and a close. The closed file is whole, unless it was closed just then in a
 // new directory.
 func blackout(s *story) {
-	m, dir, data := s.anyone(), s.newName("/unsaved"), s.dice.bytes(50*kiB)
-	maker, path := s.anyone(), dir+"/file"
+	m := s.anyone()
+	dir := s.newName("/unsaved")
+	data := s.dice.bytes(50 * kiB)
+	maker := s.anyone()
+	path := dir + "/file"
 	s.Must(maker.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SyncDir(dir)) }))
 	create := func(e editor) error { return e.createWith(e.dice.bytes(50 * kiB)) }
 	for range 3 {

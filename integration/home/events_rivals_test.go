@@ -22,7 +22,8 @@ import (
 
 // twoWriters lets two machines create files in one new folder, often under the same names, while one has a mishap.
 func twoWriters(s *story) {
-	first, dir := s.anyone(), s.newName("/shared")
+	first := s.anyone()
+	dir := s.newName("/shared")
 	both := []*Machine{first, pick(s.dice, s.allBut(first)...)}
 	s.Must(first.Use(func(d Mount) error { return d.Mkdir(dir) }))
 	s.weather.trouble()
@@ -35,7 +36,8 @@ func twoWriters(s *story) {
 		writers.Go(func() {
 			time.Sleep(time.Duration(i) * dice.upTo(6*time.Second)) // until then the folder stays delegated
 			for n := 1; clock.Sleep(ctx, dice.upTo(time.Duration(n)*100*time.Millisecond)); n++ {
-				path, data := fmt.Sprint(dir, "/scan", n), dice.bytes(pick(dice, 100, 3*kiB, 40*kiB))
+				path := fmt.Sprint(dir, "/scan", n)
+				data := dice.bytes(pick(dice, 100, 3*kiB, 40*kiB))
 				err := m.Use(func(d Mount) error { return closeNew(d, path, data) })
 				s.Logf("    %s: create %s with %v: %v", m, path, file{data: data}, err)
 				if err == nil {
@@ -77,8 +79,11 @@ var rivalries = map[string]func(d Mount, work string) error{
 // lateLetter takes a machine away just after a close, so that only its journal has the bytes. Another machine changes
 // the folder meanwhile.
 func lateLetter(s *story) {
-	m, dir := pick(s.dice, s.those(func(m *Machine) bool { return !s.votesAlone(m) })...), s.newName("/desk")
-	rival, work, data := pick(s.dice, s.allBut(m)...), dir+"/work", s.dice.bytes(pick(s.dice, 100, 3*kiB, 100*kiB))
+	m := pick(s.dice, s.those(func(m *Machine) bool { return !s.votesAlone(m) })...)
+	dir := s.newName("/desk")
+	rival := pick(s.dice, s.allBut(m)...)
+	work := dir + "/work"
+	data := s.dice.bytes(pick(s.dice, 100, 3*kiB, 100*kiB))
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.Mkdir(work), d.SyncDir(work)) }))
 	s.weather.trouble()
 	err := m.Use(func(d Mount) error {

@@ -19,9 +19,12 @@ func (s *story) suspend(m *Machine) (wake func()) {
 // lidCloses suspends a program that holds the counter's lock, has unflushed bytes in a draft, and has a page open that
 // another machine rewrites. Afterwards it must not read the old page, nor count with a lost lock, nor lose the draft.
 func lidCloses(s *story) {
-	m, p := s.anyone(), s.guest()
-	other, dir := pick(s.dice, s.allBut(m)...), s.newName("/desk")
-	alone, text := s.votesAlone(m), s.dice.bytes(5*kiB)
+	m := s.anyone()
+	p := s.guest()
+	other := pick(s.dice, s.allBut(m)...)
+	dir := s.newName("/desk")
+	alone := s.votesAlone(m)
+	text := s.dice.bytes(5 * kiB)
 	s.Must(other.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(dir+"/page", text)) }))
 	checkPage := func(page File) error {
 		seen, err := page.ReadAll()

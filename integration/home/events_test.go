@@ -155,7 +155,8 @@ func (s *story) fullestFolder() *folder {
 
 // mistake removes a folder and restores it. It must come back as it was, without the journal that was removed before.
 func mistake(s *story) {
-	f, m := s.fullestFolder(), s.anyone()
+	f := s.fullestFolder()
+	m := s.anyone()
 	s.Logf("%s: rm -r %s, and trash restore", m, f.path)
 	s.Must(m.Use(func(d Mount) error {
 		err := cmp.Or(d.SaveFile(f.at("journal"), []byte("undo")), d.Unlink(f.at("journal")))

@@ -91,7 +91,8 @@ func (h *Home) watchClock(test string) (stop func()) {
 			case <-time.After(time.Second):
 			}
 			if n := h.length(); n > seen {
-				seen, grew = n, time.Now()
+				seen = n
+				grew = time.Now()
 			}
 		}
 		h.print(os.Stderr)

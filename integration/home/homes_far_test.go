@@ -48,7 +48,9 @@ func TestHomesWithFarPeer(t *testing.T) {
 
 var farPeerJoins = event{"a far peer joins", always, func(s *story) {
 	w := s.dice.hardware(true)
-	w.Zone, w.CopyLater, w.Link = farAway.Zone, pick[int64](s.dice, 256*kiB, miB, 10*miB), farAway.Link
+	w.Zone = farAway.Zone
+	w.CopyLater = pick[int64](s.dice, 256*kiB, miB, 10*miB)
+	w.Link = farAway.Link
 	s.members = append(s.members, s.Add(w, s.members[0]))
 }}
 
@@ -74,7 +76,8 @@ var fire = event{"a fire", allIsFar, func(s *story) {
 // the last durable one. The newest state has lost bytes, so the story ends here.
 func fireWhileBehind(s *story) {
 	s.Logf("======== a fire while the far copy is behind")
-	m, guest := s.fastest(), s.guest()
+	m := s.fastest()
+	guest := s.guest()
 	s.Must(m.Use(func(d Mount) error { return d.SaveFile("/diary", s.dice.bytes(kiB)) }))
 	s.awaitHealth() // takes a far state, so the next one is due in an hour
 	durable := map[*folder]files{}

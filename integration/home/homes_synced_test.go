@@ -95,7 +95,8 @@ func (s *story) workAtDesks(ctx context.Context, programs *sync.WaitGroup) {
 		programs.Go(func() { l.keepSyncing(ctx, syncs) })
 		programs.Go(func() { l.keepEditing(ctx, edits) })
 	}
-	m, d := s.anyone(), s.dice.fork()
+	m := s.anyone()
+	d := s.dice.fork()
 	programs.Go(func() {
 		for began := time.Now(); clock.Sleep(ctx, d.upTo(2*time.Second+time.Since(began)/4)); {
 			s.appendOnDrive(m, d)
@@ -107,7 +108,9 @@ func (s *story) workAtDesks(ctx context.Context, programs *sync.WaitGroup) {
 // appendOnDrive keeps a document open for a while before it writes. During trouble its machine may count as absent, and
 // then the line may reach only a file in the trash.
 func (s *story) appendOnDrive(m *Machine, d dice) {
-	name, line, weather := d.document("both"), s.newLine(d), s.weather.now()
+	name := d.document("both")
+	line := s.newLine(d)
+	weather := s.weather.now()
 	err := m.Use(func(drive Mount) error {
 		return drive.Edit(inSynced(name), func(f File) error {
 			s.Logf("    %s: open %s", m, name)

@@ -142,7 +142,8 @@ func (s *story) giveLayout(dir, layout string) {
 
 // moveAlbumBelow moves the album into a new directory with a layout.
 func (s *story) moveAlbumBelow(layout string) {
-	dir, from := s.newName("/safe"), s.album.path
+	dir := s.newName("/safe")
+	from := s.album.path
 	s.album.path = dir + "/album"
 	s.Must(s.members[0].Use(func(d Mount) error { return d.Mkdir(dir) }))
 	s.giveLayout(dir, layout)

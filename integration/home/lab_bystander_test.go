@@ -34,7 +34,8 @@ func (l *lab) leadingServer() *Machine {
 // fsync and a rename. The times are sorted.
 func (l *lab) timeSaves(n int, pause time.Duration) (times []time.Duration) {
 	for i := range n {
-		name, began := l.newName("/doc"), time.Now()
+		name := l.newName("/doc")
+		began := time.Now()
 		l.Must(l.workstations[i%2].Use(func(d Mount) error {
 			return cmp.Or(d.SaveFile(name+".tmp", newDice(1).bytes(saveBytes)), d.Rename(name+".tmp", name, 0))
 		}))
@@ -88,7 +89,8 @@ func (l *lab) saveBeside(m *Machine) (applied uint64) {
 func TestPowerCutOfABystander(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runLab(t, 3, func(l *lab) {
-		m, ctx := l.workstations[2], context.Background()
+		m := l.workstations[2]
+		ctx := context.Background()
 		for _, c := range []struct {
 			before string
 			keeps  bool // the log has all applied entries afterwards

@@ -257,7 +257,9 @@ func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
 func TestLabGoesOffAndOn(t *testing.T) {
 	testenv.NeedAll(t, "it simulates thirty machines")
 	runLab(t, labWorkstations, func(l *lab) {
-		w, servers, desks := &workday{Home: l.Home}, l.members[:labServers], l.workstations
+		w := &workday{Home: l.Home}
+		servers := l.members[:labServers]
+		desks := l.workstations
 		late, stopped, unplugged := desks[:3], desks[3:15], desks[15:]
 		w.work(desks, func() {})
 		w.reboot(servers, late)

@@ -111,7 +111,8 @@ func (m *Machine) Far() bool { return m.CopyLater > 0 }
 func (m *Machine) Start() {
 	m.home.Logf("%s starts", m)
 	ctx, stop := context.WithCancel(m.loops.Context(context.Background()))
-	m.stop, m.stopped = stop, make(chan struct{})
+	m.stop = stop
+	m.stopped = make(chan struct{})
 	go func() {
 		defer close(m.stopped)
 		err := m.run(ctx)

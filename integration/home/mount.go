@@ -177,7 +177,8 @@ func (m Mount) List(p string) (names []string, err error) {
 				return err
 			}
 			for _, e := range page {
-				names, after = append(names, e.Name), e.Cursor
+				names = append(names, e.Name)
+				after = e.Cursor
 			}
 		}
 	})

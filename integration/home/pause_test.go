@@ -57,7 +57,8 @@ func TestBothVersionsStayAfterAbsence(t *testing.T) {
 		stays := h.Add(server, nil)
 		goes := h.Add(server, stays)
 		h.Await("the drive is healthy", stays.Healthy)
-		older, newer := bytes.Repeat([]byte("older "), 200), []byte("newer")
+		older := bytes.Repeat([]byte("older "), 200)
+		newer := []byte("newer")
 		h.Must(goes.Use(func(d Mount) error {
 			h.Must(d.Mkdir("/d"))
 			h.Must(d.Create("/d/known", func(f File) error {

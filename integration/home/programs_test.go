@@ -34,7 +34,9 @@ var programs = []program{
 func (p *person) work(ctx context.Context) {
 	for began := time.Now(); !p.Failed() && clock.Sleep(ctx, p.dice.upTo(time.Second+time.Since(began)/2)); {
 		weather := p.weather.now()
-		m, f, run := pick(p.dice, p.machines...), p.chooseFolder(), pick(p.dice, programs...)
+		m := pick(p.dice, p.machines...)
+		f := p.chooseFolder()
+		run := pick(p.dice, programs...)
 		if f.files == nil {
 			run = (*person).edit
 		}
@@ -153,7 +155,8 @@ func (p *person) restoreFromTrash(m *Machine, f *folder) error {
 	}
 	t := f.trash[0]
 	p.Logf("    %s: trash restore %s", m, f.at(t.name))
-	f.trash, f.since = f.trash[1:], p.weather.now()
+	f.trash = f.trash[1:]
+	f.since = p.weather.now()
 	f.next()[t.name] = t.file
 	err := m.Ctl(func(ctx context.Context, n *node.Node) error {
 		_, err := n.RestoreTrash(ctx, admin.TrashAsk{Path: admin.Path(f.at(t.name))})

@@ -37,11 +37,13 @@ func (e editor) restore(name string) error {
 	if len(snapshots) == 0 {
 		return e.copy(name)
 	}
-	snapshot, stage := pick(e.dice, snapshots...), e.at(e.newName(cluster.RestorePrefix))
+	snapshot := pick(e.dice, snapshots...)
+	stage := e.at(e.newName(cluster.RestorePrefix))
 	name = pick(e.dice, e.folder.snapshots[snapshot].names()...)
 	e.log("snapshot restore %s %s", e.at(name), snapshot)
 	old := e.folder.snapshots[snapshot][name]
-	old.id, old.born = stage, time.Now()
+	old.id = stage
+	old.born = time.Now()
 	e.forgetRemoved(name)
 	e.newFor = append(e.newFor, e.on)
 	err := e.drive.Mkdir(stage)
@@ -71,7 +73,8 @@ func (e editor) moveIn(made, name string, f file) error {
 		return err
 	}
 	e.next()
-	e.files[name], e.files[aside] = f, present
+	e.files[name] = f
+	e.files[aside] = present
 	return e.drive.Rename(e.at(aside), e.at(name), meta.RenameExchange)
 }
 
@@ -105,7 +108,9 @@ func refill(d Mount, dir, snapshot, stage, aside string) error {
 // folderIsRestored spoils a folder, and restores it from a snapshot after a crash. Then the snapshot and the spoilt
 // files go, which must not free the blocks that the restored files share with them.
 func folderIsRestored(s *story) {
-	f, p, name := s.fullestFolder(), s.guest(), s.newName("s")
+	f := s.fullestFolder()
+	p := s.guest()
+	name := s.newName("s")
 	s.Must(p.takeNamedSnapshot(s.anyone(), f, name))
 	s.Must(p.session(s.anyone(), f, true, func(e editor) error {
 		return cmp.Or(e.overwrite(pick(e.dice, e.files.names()...)), e.change(), e.change())
@@ -117,7 +122,8 @@ func folderIsRestored(s *story) {
 		e.log("snapshot restore %s %s", f.path, name)
 		clear(e.next())
 		for at, old := range f.snapshots[name] {
-			old.id, old.born = name+"/"+old.id, time.Now()
+			old.id = name + "/" + old.id
+			old.born = time.Now()
 			f.files[at] = old
 			f.forgetRemoved(at)
 		}

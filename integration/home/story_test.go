@@ -139,7 +139,8 @@ func (s *story) busy(meanwhile func()) {
 		}
 	}()
 	for _, p := range s.people {
-		p.dice, p.machines = s.dice.fork(), s.members
+		p.dice = s.dice.fork()
+		p.machines = s.members
 		programs.Go(func() { p.work(ctx) })
 	}
 	s.workAtDesks(ctx, &programs)

@@ -53,7 +53,8 @@ func (l *laptop) restart() {
 	l.loseUnsynced()
 	pair, err := synced.New(synced.Options{ID: l.id, Local: l.openLocal, Drive: l.openDrive, Now: l.machine.Now})
 	l.Must(err)
-	l.pair, l.boot = pair, l.machine.boots.Load()
+	l.pair = pair
+	l.boot = l.machine.boots.Load()
 }
 
 // use calls a method of the pair.
@@ -106,9 +107,11 @@ func (d dice) document(dir string) string {
 
 // edit changes a document, and syncs the change.
 func (l *laptop) edit(d dice) {
-	dir, model := l.name, l.own
+	dir := l.name
+	model := l.own
 	if d.oneIn(2) {
-		dir, model = "both", documents{}
+		dir = "both"
+		model = documents{}
 	}
 	name, other := d.document(dir), d.document(dir)
 	old, err := os.ReadFile(l.at(name))
@@ -137,7 +140,8 @@ func (l *laptop) edit(d dice) {
 // save writes to a draft and renames it, or in place if both names are the same.
 func (l *laptop) save(name, draft, line string) {
 	l.Logf("    %s saves %s in %s", l.name, strings.Fields(line), draft)
-	draft, now := l.at(draft), l.machine.Now()
+	draft = l.at(draft)
+	now := l.machine.Now()
 	l.Must(cmp.Or(os.MkdirAll(path.Dir(draft), 0o755), os.WriteFile(draft, []byte(line), 0o644),
 		os.Chtimes(draft, now, now), os.Rename(draft, l.at(name))))
 	l.unsynced.Delete(inodeOf(l.at(name)))

@@ -25,7 +25,8 @@ func costOfSaves(t *testing.T, keep string, size int, newFolder bool) (cost save
 			_, err := n.SetLayout(ctx, "/", "trash="+keep)
 			return err
 		}))
-		dice, creator := newDice(1), c.voter
+		dice := newDice(1)
+		creator := c.voter
 		if newFolder {
 			creator = c.laptop
 		}
@@ -61,7 +62,8 @@ func TestVersionsCostNoRoundTripOrFlush(t *testing.T) {
 	const chance = 0.3 // background work falls differently from run to run
 	for _, size := range testenv.ByTier([]int{100}, []int{100, 8000, 100_000}, []int{100, 8000, 100_000, miB}) {
 		for _, newFolder := range []bool{false, true} {
-			without, with := costOfSaves(t, "off", size, newFolder), costOfSaves(t, "7d", size, newFolder)
+			without := costOfSaves(t, "off", size, newFolder)
+			with := costOfSaves(t, "7d", size, newFolder)
 			t.Logf("%d bytes, new folder %v: round trips and flushes are %.2f, and %.2f with versions",
 				size, newFolder, without, with)
 			if with.trips > without.trips+chance || with.flushes > without.flushes+chance {

@@ -45,7 +45,8 @@ func (s *study) saveBytes(p *paper, how style, size int) {
 // autosave saves every ten seconds, and then pauses. The contents of each full minute must get the full time, and so
 // must those that the last save has replaced.
 func (s *study) autosave() {
-	p, how := s.existing(), s.versioningStyle()
+	p := s.existing()
+	how := s.versioningStyle()
 	s.saveNote(p, how)
 	for left := 8 + s.dice.IntN(6); left > 0; left-- {
 		time.Sleep(10 * time.Second)

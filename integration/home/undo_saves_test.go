@@ -95,7 +95,8 @@ func (s saving) create(p string) error {
 }
 
 func (s saving) patch(off int) error {
-	old, part := s.present().data, s.next.data[:min(len(s.next.data), 5000)]
+	old := s.present().data
+	part := s.next.data[:min(len(s.next.data), 5000)]
 	s.next.data = slices.Concat(old[:off], part, old[min(len(old), off+len(part)):])
 	return s.Edit(s.path, func(f File) error { return f.WriteAt(part, off) })
 }

@@ -57,7 +57,8 @@ func takeMail(conn net.Conn, got chan<- string) {
 func TestAlertsByMailAndNtfy(t *testing.T) {
 	harness.Need(t, "curl", "curl")
 	harness.Together(t)
-	got, dir := make(chan string, 100), t.TempDir()
+	got := make(chan string, 100)
+	dir := t.TempDir()
 	ntfy := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body)
 		got <- r.Header.Get("Priority") + "|" + r.Header.Get("Title") + "|" + string(text)
@@ -73,7 +74,9 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 			takeMail(conn, got)
 		}
 	}()
-	script, login, trusted := filepath.Join(dir, "alert"), filepath.Join(dir, "login"), filepath.Join(dir, "trusted")
+	script := filepath.Join(dir, "alert")
+	login := filepath.Join(dir, "login")
+	trusted := filepath.Join(dir, "trusted")
 	local := strings.NewReplacer("https://ntfy.sh", ntfy.URL, "smtp.example.com", smtp.Addr().String(),
 		"/etc/dfs/mail-login", login)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--on-event",

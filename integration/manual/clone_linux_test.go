@@ -60,7 +60,8 @@ func newClone(t *testing.T, who newcomer) *clone {
 		mount --move dev /dev
 		umount --all --lazy --no-canonicalize --types fuse.dfs || true # the copies would keep other tests' mounts alive
 		echo && exec cat`, who.fuse)
-	holder.Dir, holder.Stderr = home, t.Output()
+	holder.Dir = home
+	holder.Stderr = t.Output()
 	input, err := holder.StdinPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -202,9 +202,11 @@ func wrap(words []string) string {
 			text = text + "\n"
 			column = 0
 		default:
-			text, column = text+" ", column+1
+			text = text + " "
+			column = column + 1
 		}
-		text, column = text+word, column+len(word)
+		text = text + word
+		column = column + len(word)
 	}
 	if text != "" {
 		text += "\n"

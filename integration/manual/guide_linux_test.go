@@ -53,7 +53,8 @@ func uninstall(variables string) string {
 // Then the home loses its server.
 func TestGuide(t *testing.T) {
 	testenv.NeedAll(t, "follows the guide")
-	host, guide := harness.Hosts(t, 1, nil)[0], pageNamed(t, "docs/guide.md")
+	host := harness.Hosts(t, 1, nil)[0]
+	guide := pageNamed(t, "docs/guide.md")
 	machines := boot(t, host, "server", "desktop", "laptop", "new")
 	server, desktop, laptop := machines[0], machines[1], machines[2]
 	address, got := phone(t, host)

@@ -83,7 +83,8 @@ func moveDisk(from, to machine) {
 
 // loseServer follows the manual after a death at night, and returns the token for the new machine.
 func loseServer(server, desktop, laptop machine) (token string) {
-	t, recovery := server.t, pageNamed(server.t, "docs/recovery.md")
+	t := server.t
+	recovery := pageNamed(server.t, "docs/recovery.md")
 	const morning = "systemctl start --no-block dfsd; until dfsctl peer list | grep desktop; do sleep 0.1; done"
 	laptop.run("systemctl stop dfsd")
 	desktop.run("systemctl stop dfsd")

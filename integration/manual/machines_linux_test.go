@@ -70,7 +70,8 @@ func bootWith(t *testing.T, host harness.Host, packages []string, names ...strin
 	if len(packages) > 0 {
 		debian = layerWith(t, debian, packages) + ":" + debian
 	}
-	made, scripts := t.TempDir(), filepath.Join(root(t), "integration", "testdata")
+	made := t.TempDir()
+	scripts := filepath.Join(root(t), "integration", "testdata")
 	harness.Shell(t, root(t), `umask 022; chmod 755 "$0"; ln -s "$2"/dfs* "$1"; ln -s dfsd "$1/mount.dfs"
 		make -o build install BIN="$1" DESTDIR="$0"; mkdir "$0/src"
 		cp -r --parents .package $(.package/pages) "$0/src"`,
@@ -150,7 +151,9 @@ func (m machine) start(line string) *session {
 	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	s.check(err)
 	defer tty.Close()
-	s.cmd.Stdin, s.cmd.Stdout, s.cmd.Stderr = tty, tty, tty
+	s.cmd.Stdin = tty
+	s.cmd.Stdout = tty
+	s.cmd.Stderr = tty
 	s.check(s.cmd.Start())
 	return s
 }

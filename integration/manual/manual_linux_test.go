@@ -111,7 +111,8 @@ func TestNamesOnPagesExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	variable, target := regexp.MustCompile(`\bDFS_[A-Z_]*[A-Z]\b`), regexp.MustCompile(`^(?:\$ )?make ([a-z]+)`)
+	variable := regexp.MustCompile(`\bDFS_[A-Z_]*[A-Z]\b`)
+	target := regexp.MustCompile(`^(?:\$ )?make ([a-z]+)`)
 	for _, p := range pages(t) {
 		for _, line := range p.code() {
 			for _, fault := range n.wrong(line) {
@@ -245,7 +246,8 @@ const earlier = "protocol-0.1.0.md"
 // runPage runs the examples of a page in order, in one directory.
 func runPage(t *testing.T, c *harness.Cluster, p page) {
 	c.WaitHealthy() // copies of files from the last page may still be missing
-	dir, peer := t.TempDir(), c.Peer(1)
+	dir := t.TempDir()
+	peer := c.Peer(1)
 	var gate *client
 	for _, b := range p.blocks {
 		switch {

@@ -95,7 +95,8 @@ func TestOfficeTasks(t *testing.T) {
 		return terminal{t: t, home: programs, env: []string{"DFS_DATA=" + p.Data}, places: strings.NewReplacer(
 			"/dfs", p.Mount, "sudo -u ann ", "env -u DFS_DATA setpriv --reuid 3000 --regid 3000 --groups 4000 ~/")}
 	}
-	server, desk := on(c.Peer(1)), c.AddWithFlags("--no-store", "--task-group", "4000")
+	server := on(c.Peer(1))
+	desk := c.AddWithFlags("--no-store", "--task-group", "4000")
 	server.run("install -d -m 700 -o 3000 /dfs/ann; dfsctl peer role " + desk.Name() + " user")
 	await(t, "the control plane", func() bool {
 		return on(desk).command(t.Context(), "cd /dfs; sudo -u ann dfsctl task list").Run() == nil

@@ -21,7 +21,9 @@ func (x terminal) serve(lines, addr string) {
 	x.t.Helper()
 	var log strings.Builder
 	cmd := x.command(x.t.Context(), lines)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &log, &log, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stdout = &log
+	cmd.Stderr = &log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Start(); err != nil {
 		x.t.Fatal(err)
@@ -58,7 +60,8 @@ func TestRclone(t *testing.T) {
 	}
 	harness.Need(t, "pgrep", "procps")
 	harness.Together(t)
-	howTo, peer := pageNamed(t, "docs/serve.md"), harness.Start(t, 1, harness.Options{}).Peer(1)
+	howTo := pageNamed(t, "docs/serve.md")
+	peer := harness.Start(t, 1, harness.Options{}).Peer(1)
 	block := func(start string) string { return find(t, howTo, "("+start+"[^`]*)```") }
 	webdav, s3 := porttest.Reserve(t), porttest.Reserve(t)
 	x := terminal{t: t, home: t.TempDir(), env: []string{"DFS_DATA=" + peer.Data, "RESTIC_PASSWORD=written down"},

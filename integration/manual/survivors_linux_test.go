@@ -105,7 +105,8 @@ func playLossWith(t *testing.T, order string, enter bool) {
 // checkSurvivingFiles requires the newest form of each file that a survivor had whole.
 func (f *family) checkSurvivingFiles(lastDay map[string]int) {
 	// The laptop stores no copies. But it has the notes, because such small files are part of the metadata.
-	stored, known := max(lastDay["desktop"], lastDay["backup"]), max(lastDay["desktop"], lastDay["laptop"])
+	stored := max(lastDay["desktop"], lastDay["backup"])
+	known := max(lastDay["desktop"], lastDay["laptop"])
 	for day := range len(lastDay) {
 		f.checkFile(f.spare, placeOf(day, known), note(day), day)
 	}

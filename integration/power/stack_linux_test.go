@@ -100,7 +100,8 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	if err != nil {
 		return nil, fmt.Errorf("log: %w", err)
 	}
-	stores, members := map[cluster.PeerID]blockstore.Store{}, []cluster.Peer{}
+	stores := map[cluster.PeerID]blockstore.Store{}
+	members := []cluster.Peer{}
 	for i, h := range s.peers {
 		h.blocks, err = segment.Open(filepath.Join(dir, fmt.Sprint("blocks", i)), segment.Options{
 			Cluster: clusterID, SegmentBytes: 1 << 20, SyncEvery: 30 * time.Millisecond, Log: log,
@@ -110,7 +111,8 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		}
 		h.storer = repair.Storer{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
 		h.dropper = repair.Dropper{Self: h.ID, View: s.view, Store: h.blocks}
-		stores[h.ID], members = h.blocks, append(members, cluster.Peer{Member: h.Member})
+		stores[h.ID] = h.blocks
+		members = append(members, cluster.Peer{Member: h.Member})
 	}
 	p := pool.New(pool.Options{
 		Self:  s.self.ID,

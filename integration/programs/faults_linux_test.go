@@ -153,7 +153,8 @@ func moveVote(h *home, _ *machine, lasts time.Duration) {
 
 func cutPower(h *home, m *machine, lasts time.Duration) {
 	h.note("the %s loses power for %v", m.name, lasts)
-	stopped, move := h.powerOff(m.Kill, m), h.rng.IntN(2) == 0
+	stopped := h.powerOff(m.Kill, m)
+	move := h.rng.IntN(2) == 0
 	for _, w := range stopped {
 		if move && !h.slow() && len(w.files.writers) == 1 {
 			h.note("%s moves to the %s", w.files.name, m.other.name)

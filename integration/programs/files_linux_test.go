@@ -45,7 +45,8 @@ func (h *home) add(p program, near *machine) {
 	if p.locks {
 		f.rival = f.newWriter(near.other, false)
 	}
-	h.files, h.writers = append(h.files, f), append(h.writers, f.writers...)
+	h.files = append(h.files, f)
+	h.writers = append(h.writers, f.writers...)
 }
 
 // all returns the writers and the rival.
@@ -62,7 +63,8 @@ func (f *files) on(m *machine) string { return filepath.Join(m.folder, f.name) }
 func (f *files) command(ctx context.Context, m *machine, verb string) *exec.Cmd {
 	args := []string{filepath.Join(f.home.dir, "scripts", f.script), verb, f.on(m)}
 	cmd := exec.CommandContext(ctx, python, append(args, f.args...)...)
-	cmd.Dir, cmd.Stderr = f.local, f.log
+	cmd.Dir = f.local
+	cmd.Stderr = f.log
 	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:" + os.Getenv("PATH"), "HOME=" + f.local, "TMPDIR=" + f.local,
 		"TZ=UTC", fmt.Sprint("WRITERS=", len(f.all()))}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
@@ -119,7 +121,8 @@ func (f *files) compare(found map[string]bool) error {
 	confirmed := 0
 	starts := 0
 	for _, w := range f.all() {
-		confirmed, starts = confirmed+len(w.confirmed), starts+w.starts
+		confirmed = confirmed + len(w.confirmed)
+		starts = starts + w.starts
 		for n, c := range w.confirmed {
 			if !found[strconv.Itoa(n)] {
 				lost = append(lost, fmt.Sprintf("%s record %d of %v", c.at.UTC().Format(timeOfDay), n, w))

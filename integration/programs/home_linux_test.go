@@ -62,7 +62,8 @@ func emptyHome(t *testing.T, seed uint64, variables string) *home {
 
 func newHome(t *testing.T, k kind, seed uint64, from string) *home {
 	h := emptyHome(t, seed, "FAULTS=%d CUTS=0 WITH="+k.second)
-	h.kind, h.watched = k, (seed%2 == 1 || harness.AllWatched()) && from == ""
+	h.kind = k
+	h.watched = (seed%2 == 1 || harness.AllWatched()) && from == ""
 	h.startMachines(from)
 	for _, p := range programs {
 		near := h.machines[h.rng.IntN(2)]
@@ -118,7 +119,8 @@ func (h *home) startMachines(from string) {
 	}
 	h.cluster = harness.Start(h.t, 1, harness.Options{Net: true, From: from, Args: flags,
 		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") }})
-	server.Peer, second.Peer = h.cluster.Peer(1), h.cluster.AddWithFlags(h.flags...)
+	server.Peer = h.cluster.Peer(1)
+	second.Peer = h.cluster.AddWithFlags(h.flags...)
 	for _, m := range h.machines {
 		m.folder = m.Mount
 		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")))

@@ -56,7 +56,8 @@ func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
 
 func (h *syncedHome) syncCommand(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, filepath.Join(h.dir, "dfsctl"), append([]string{"sync"}, args...)...)
-	cmd.Dir, cmd.Env = h.account, []string{"HOME=" + h.account}
+	cmd.Dir = h.account
+	cmd.Env = []string{"HOME=" + h.account}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	return cmd
 }

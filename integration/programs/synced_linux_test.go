@@ -70,7 +70,8 @@ func (h *syncedHome) travel() {
 		lasts += 10*time.Second + h.upTo(20*time.Second) // outlasts --cut-off-after and the sessions
 	}
 	h.cluster.Cut(1, 2)
-	over, r := time.After(lasts), h.state()
+	over := time.After(lasts)
+	r := h.state()
 	h.note("the link is cut for at least %v: %s, %d of %d files", lasts, r.State, r.Done.Files, r.Total.Files)
 	var closing, staying []*writer
 	for _, w := range h.work(func(*writer) bool { return first || h.rng.IntN(2) == 0 }) {

@@ -56,7 +56,8 @@ func (w *writer) String() string { return fmt.Sprintf("writer %d on the %s", w.i
 
 func (w *writer) start() {
 	ctx, stop := context.WithCancel(context.Background())
-	w.stop, w.ended = stop, make(chan struct{})
+	w.stop = stop
+	w.ended = make(chan struct{})
 	go func() {
 		defer close(w.ended)
 		const pauseMin, pauseMax = 100 * time.Millisecond, 2 * time.Second
@@ -96,7 +97,8 @@ func (w *writer) launch(ctx context.Context) (*exec.Cmd, io.Reader, error) {
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
 		return nil, nil, err
 	}
-	w.process, w.input = cmd.Process, input
+	w.process = cmd.Process
+	w.input = input
 	w.starts++
 	return cmd, output, nil
 }
@@ -112,7 +114,8 @@ func (w *writer) hear(line string) {
 	case err == nil && word == "done":
 		w.newest = n
 	case err == nil && (word == "stored" || word == "durable"):
-		w.confirmed[n], w.newest = confirmation{time.Now(), word == "durable"}, max(w.newest, n)
+		w.confirmed[n] = confirmation{time.Now(), word == "durable"}
+		w.newest = max(w.newest, n)
 	default:
 		w.files.home.t.Errorf("%s prints %q", w.files.script, line)
 	}

@@ -25,7 +25,8 @@ var changesDirectly = map[string]string{
 
 // A change that bypasses package disk survives every power cut in integration/home, so no test would miss its sync.
 func TestStorageChangesFilesThroughDisk(t *testing.T) {
-	comment, used := regexp.MustCompile(`//.*`), map[string]bool{}
+	comment := regexp.MustCompile(`//.*`)
+	used := map[string]bool{}
 files:
 	for _, f := range tree(t) {
 		if f.Test || (!Within(f.Dir, "blockstore") && !Within(f.Dir, "cluster") && !Within(f.Dir, "fs")) {

@@ -35,7 +35,8 @@ func layerOf(dir string) int {
 	for i, parts := range layers {
 		for _, p := range parts {
 			if Within(dir, p) && len(p) > longest {
-				at, longest = i, len(p)
+				at = i
+				longest = len(p)
 			}
 		}
 	}

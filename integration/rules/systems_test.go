@@ -69,7 +69,8 @@ type listed struct {
 func list(t *testing.T, goos string) map[string]listed {
 	cmd := exec.Command("go", "list", "-e", "-deps", "-buildvcs=false",
 		"-json=ImportPath,Dir,GoFiles,Imports,ImportMap,Error", "dfs/cmd/dfsd", "dfs/cmd/dfsplane", "dfs/cmd/dfsctl")
-	cmd.Env, cmd.Stderr = append(os.Environ(), "GOOS="+goos, "GOARCH=amd64", "CGO_ENABLED=0"), t.Output()
+	cmd.Env = append(os.Environ(), "GOOS="+goos, "GOARCH=amd64", "CGO_ENABLED=0")
+	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	all := map[string]listed{}
 	for d := json.NewDecoder(bytes.NewReader(out)); err == nil && d.More(); {

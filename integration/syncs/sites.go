@@ -63,7 +63,8 @@ func findSites(root string) (all []site, files map[string][]byte, err error) {
 		return nil, nil, err
 	}
 	linux := build.Default
-	linux.GOOS, files = "linux", map[string][]byte{}
+	linux.GOOS = "linux"
+	files = map[string][]byte{}
 	for _, f := range tree {
 		if f.Test || !storage.MatchString(f.Dir) || testSupport.MatchString(f.Dir) {
 			continue
@@ -93,7 +94,9 @@ func addSwitches(file string, source []byte) (sites []site, changed []byte, err 
 	if err != nil {
 		return nil, nil, err
 	}
-	function, copied, seen := "", 0, map[string]int{}
+	function := ""
+	copied := 0
+	seen := map[string]int{}
 	for n := range ast.Preorder(syntax) {
 		if f, ok := n.(*ast.FuncDecl); ok {
 			function = f.Name.Name
@@ -110,7 +113,8 @@ func addSwitches(file string, source []byte) (sites []site, changed []byte, err 
 		}
 		changed = append(changed, source[copied:from.Offset]...)
 		changed = fmt.Appendf(changed, "unlessRemoved(%q, %s)", s.name, source[from.Offset:to.Offset])
-		sites, copied = append(sites, s), to.Offset
+		sites = append(sites, s)
+		copied = to.Offset
 	}
 	return sites, append(changed, source[copied:]...), nil
 }

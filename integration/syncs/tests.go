@@ -18,7 +18,8 @@ type tests struct {
 }
 
 func newTests(dir string, files map[string][]byte) (*tests, error) {
-	t, replace := &tests{dir, map[string]bool{}}, map[string]string{}
+	t := &tests{dir, map[string]bool{}}
+	replace := map[string]string{}
 	for name, source := range files {
 		replace[name] = t.at(name)
 		if err := os.WriteFile(t.at(name), source, 0o600); err != nil {
@@ -57,7 +58,8 @@ func (t *tests) without(s site, pkg, pattern string) (string, error) {
 	}
 	run := func(removed, pattern string) ([]byte, error) {
 		cmd := exec.Command(program, "-test.failfast", "-test.timeout=5m", "-test.run="+pattern)
-		cmd.Dir, cmd.Env = pkg, append(os.Environ(), switchName+"="+removed)
+		cmd.Dir = pkg
+		cmd.Env = append(os.Environ(), switchName+"="+removed)
 		return cmd.CombinedOutput()
 	}
 	out, err := run(s.name, pattern)

@@ -86,7 +86,9 @@ func main() {
 func run(ctx context.Context, o options) int {
 	p := newProgress(os.Stdout, isTerminal(os.Stdout) && !o.ci)
 	t := newTotals(p, o.ci)
-	t.slow, t.progress, t.short = o.slow, p, !testenv.All() && o.run == ""
+	t.slow = o.slow
+	t.progress = p
+	t.short = !testenv.All() && o.run == ""
 	var showing sync.WaitGroup
 	during, stop := context.WithCancel(ctx)
 	showing.Go(func() { p.run(during) })
@@ -238,7 +240,8 @@ func (t *totals) took(name string, d time.Duration) {
 func (t *totals) fail(name, output string) {
 	t.failed++
 	t.progress.counted(t.passed+t.failed, t.failed)
-	t.failures, t.causes = append(t.failures, name), append(t.causes, cause(output))
+	t.failures = append(t.failures, name)
+	t.causes = append(t.causes, cause(output))
 	fmt.Fprintf(t.out, "FAIL %s\n%s", name, output)
 }
 

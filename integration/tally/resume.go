@@ -41,9 +41,12 @@ func openRecord(ctx context.Context, t *totals, o options, packages []string) (*
 				return nil, err
 			}
 		}
-	} else if r.tree, err = treeFingerprint(ctx); err != nil {
-		fmt.Fprintf(t.out, "this run cannot be resumed, because that needs a clone and git: %v\n", err)
-		return nil, nil
+	} else {
+		r.tree, err = treeFingerprint(ctx)
+		if err != nil {
+			fmt.Fprintf(t.out, "this run cannot be resumed, because that needs a clone and git: %v\n", err)
+			return nil, nil
+		}
 	}
 	for line := range strings.Lines(string(text)) {
 		line, whole := strings.CutSuffix(line, "\n")

@@ -20,7 +20,8 @@ type module struct {
 func newModule(t *testing.T, o options) module {
 	testenv.NeedAll(t, "builds programs")
 	t.Chdir(t.TempDir())
-	o.timeout, o.packages = time.Hour, []string{"./..."}
+	o.timeout = time.Hour
+	o.packages = []string{"./..."}
 	m := module{t, o}
 	m.write("go.mod", "module m\n")
 	m.write("lib/lib.go", "package lib")

@@ -80,7 +80,9 @@ func beside(ctx, tests context.Context, env []string, args ...string) result {
 	run := func(ctx context.Context, start func(*exec.Cmd) error) result {
 		var out bytes.Buffer
 		cmd := command(ctx, args[0], args[1:]...)
-		cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(toolEnv, os.Environ(), env), &out, &out
+		cmd.Env = slices.Concat(toolEnv, os.Environ(), env)
+		cmd.Stdout = &out
+		cmd.Stderr = &out
 		err := start(cmd)
 		if err == nil {
 			err = cmd.Wait()

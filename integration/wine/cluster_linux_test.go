@@ -105,7 +105,8 @@ func (x *trio) healthy() {
 func (x *trio) joins() {
 	x.windows.Join(x.reader.Token(), "--no-mount", "--weaker-sandbox")
 	x.healthy()
-	x.writerID, x.windowsID = x.writer.Status().Self.ID, x.windows.Status().Self.ID
+	x.writerID = x.writer.Status().Self.ID
+	x.windowsID = x.windows.Status().Self.ID
 	if n := x.writer.Status().Cluster.Voters; n != 3 {
 		x.t.Errorf("the cluster is healthy with %d voters", n)
 	}
@@ -144,7 +145,8 @@ func (x *trio) servesDashboard() {
 func (x *trio) write(prefix string) {
 	x.t.Helper()
 	for _, size := range []int{513, 1 << 20, 9<<20 + 1} {
-		name, data := fmt.Sprint(prefix, size), make([]byte, size)
+		name := fmt.Sprint(prefix, size)
+		data := make([]byte, size)
 		x.random.Read(data)
 		x.check(os.WriteFile(x.writer.Path(name), data, 0o644))
 		x.files[name] = data

@@ -119,7 +119,9 @@ func (p *Peer) start(token string, args []string) {
 	}
 	defer log.Close()
 	cmd := p.Command("dfsd", args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(token+"\n"), log, log
+	cmd.Stdin = strings.NewReader(token + "\n")
+	cmd.Stdout = log
+	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}

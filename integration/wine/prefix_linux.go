@@ -35,8 +35,11 @@ func Open() (*Prefix, error) {
 	p.temporary = p.Dir == ""
 	if p.temporary {
 		p.Dir, err = os.MkdirTemp("", "dfs-wine-")
-	} else if p.Dir, err = filepath.Abs(p.Dir); err == nil {
-		err = os.MkdirAll(p.Dir, 0o700)
+	} else {
+		p.Dir, err = filepath.Abs(p.Dir)
+		if err == nil {
+			err = os.MkdirAll(p.Dir, 0o700)
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -91,7 +91,8 @@ func (c *cluster) add(ctx context.Context, i int) error {
 		if err != nil {
 			return err
 		}
-		verb, token = []string{"join", "-"}, t.Text
+		verb = []string{"join", "-"}
+		token = t.Text
 	}
 	if err := os.MkdirAll(c.path(i, "data"), 0o700); err != nil {
 		return err
@@ -104,7 +105,9 @@ func (c *cluster) add(ctx context.Context, i int) error {
 	cmd := exec.Command(c.dfsd, append(verb, "--data", c.path(i, "data"), "--mount", c.path(i, "mnt"),
 		"--name", fmt.Sprintf("peer-%d", i), "--listen", fmt.Sprintf("%s:%d", address(i), port),
 		"--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(token+"\n"), log, log
+	cmd.Stdin = strings.NewReader(token + "\n")
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	started := make(chan error)
 	c.running.Go(func() {

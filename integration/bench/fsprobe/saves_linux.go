@@ -91,7 +91,8 @@ func (s saver) loop() {
 func (s saver) measure(work func() (saves int)) {
 	die(s.dir.Sync())
 	pids := strings.Fields(os.Getenv("PIDS"))
-	cpu, start := spent.Of(pids), time.Now()
+	cpu := spent.Of(pids)
+	start := time.Now()
 	done := float64(work())
 	die(s.dir.Sync())
 	fmt.Printf("save %.1f op/s\n", done/time.Since(start).Seconds())

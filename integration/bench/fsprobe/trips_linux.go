@@ -130,7 +130,9 @@ func (j journey) sqlite() {
 	}
 	run := func(text string) {
 		cmd := exec.Command(program, "-bail", filepath.Join(j.own, "db"))
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(text), os.Stderr, os.Stderr
+		cmd.Stdin = strings.NewReader(text)
+		cmd.Stdout = os.Stderr
+		cmd.Stderr = os.Stderr
 		die(cmd.Run())
 	}
 	run("create table t(n integer);")

@@ -16,7 +16,8 @@ const (
 
 // startAfar starts a home whose laptop has a delay line. There is no delay until moveTo.
 func (t *trial) startAfar() (d drive, desktop, laptop *machine) {
-	desktop, laptop = &machine{}, &machine{mbit: awayMbit, delay: awayTrip / 2}
+	desktop = &machine{}
+	laptop = &machine{mbit: awayMbit, delay: awayTrip / 2}
 	d = t.startHome(&machine{}, desktop, laptop)
 	laptop.host.Delay(0)
 	return d, desktop, laptop
@@ -113,10 +114,12 @@ func seeksFromAfar(t *trial) {
 	d.storeOld(s)
 	laptop.moveTo(awayTrip)
 	var took []float64
-	got, want := make([]byte, size), bytes.Clone(noise)
+	got := make([]byte, size)
+	want := bytes.Clone(noise)
 	seek := func(f *os.File, name string) error {
 		for _, place := range places {
-			off, began := place*stride+place%4*callSize, time.Now()
+			off := place*stride + place%4*callSize
+			began := time.Now()
 			for done := 0; done < size; done += call {
 				_, err := f.ReadAt(got[done:done+call], int64(off+done))
 				t.check(err)

@@ -15,7 +15,8 @@ import (
 // that the image has then.
 func (d drive) age(m *machine, image files, pause time.Duration) []byte {
 	const page = 4096
-	t, path := d.t, filepath.Join(m.mount, image.names()[0])
+	t := d.t
+	path := filepath.Join(m.mount, image.names()[0])
 	content, err := os.ReadFile(path)
 	t.check(err)
 	random := rand.New(rand.NewPCG(1, 1))
@@ -40,7 +41,8 @@ func (d drive) age(m *machine, image files, pause time.Duration) []byte {
 func agedImage(t *trial) {
 	pause := 4 * t.shorten("DFS_DEFRAG_AFTER", time.Minute, time.Second/2)
 	server, desktop := t.withDisk(harness.HardDisk), t.withDisk(harness.HardDisk)
-	d, image := t.startHome(server, desktop, &machine{}), largeFile("image", 32)
+	d := t.startHome(server, desktop, &machine{})
+	image := largeFile("image", 32)
 	t.ctl(server, "scrub", "pause")
 	t.check(image.store(server.mount))
 	d.durable(server, image)
@@ -52,7 +54,8 @@ func agedImage(t *trial) {
 			t.evict(m.peer.Data)
 		}
 		desktop.disk.Reset(nil)
-		own, other := t.count(server.disk, read), desktop.disk.Work()
+		own := t.count(server.disk, read)
+		other := desktop.disk.Work()
 		if got := own.Read + other.Read; got < int64(image.size)*9/10 {
 			t.Fatalf("only %d bytes came from the disks", got)
 		}
@@ -78,7 +81,8 @@ func agedImage(t *trial) {
 func checks(t *trial) {
 	server, desktop := &machine{}, &machine{}
 	d := t.startHome(server, desktop, &machine{})
-	image, small := largeFile("image", 8), files{"small", 256, 4000}
+	image := largeFile("image", 8)
+	small := files{"small", 256, 4000}
 	t.ctl(server, "scrub", "pause")
 	d.storeOld(small)
 	t.ctl(server, "layout", "convert", "--wait", filepath.Join(server.mount, small.dir))

@@ -55,7 +55,8 @@ func diskTime(t *trial, s files, unit string, unitSize float64, overwrite bool) 
 	var d drive
 	switch t.system {
 	case "ext4":
-		d.machines, writer.mount = []*machine{writer}, writer.disk.Dir
+		d.machines = []*machine{writer}
+		writer.mount = writer.disk.Dir
 	case "moosefs":
 		d = t.start(writer, t.withDisk(harness.HardDisk))
 	default:
@@ -108,8 +109,10 @@ func diskTime(t *trial, s files, unit string, unitSize float64, overwrite bool) 
 // renames measures on the first of two fast machines, while a third writes as much as its disk takes in four seconds.
 func renames(model harness.DiskModel) func(*trial) {
 	return func(t *trial) {
-		fast, slow := &machine{}, t.withDisk(model)
-		d, s := t.start(fast, &machine{}, slow), largeFile("film", int(4*model.Rate>>20))
+		fast := &machine{}
+		slow := t.withDisk(model)
+		d := t.start(fast, &machine{}, slow)
+		s := largeFile("film", int(4*model.Rate>>20))
 		name := func(i int) string { return filepath.Join(fast.mount, fmt.Sprint("letter", i)) }
 		t.check(os.WriteFile(name(0), nil, 0o644))
 		t.syncDisk(slow.disk)
@@ -119,7 +122,8 @@ func renames(model harness.DiskModel) func(*trial) {
 		t.count(slow.disk, func() {
 			ctx, cancel := context.WithCancel(t.ctx)
 			defer cancel()
-			stored, start := make(chan error, 1), time.Now()
+			stored := make(chan error, 1)
+			start := time.Now()
 			go func() { stored <- s.store(slow.mount) }()
 			go func() { // an unused mount gives up its lease, as this one would during the final fsync
 				for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {

@@ -111,7 +111,8 @@ func (s files) readOne(root, name string) error {
 func (s files) read(root string) error { return s.each(root, os.O_RDONLY, s.comparer()) }
 
 func (s files) comparer() func(f *os.File, name string) error {
-	got, want := make([]byte, callSize), bytes.Clone(noise)
+	got := make([]byte, callSize)
+	want := bytes.Clone(noise)
 	return func(f *os.File, name string) error {
 		for off := 0; off <= s.size; off += callSize {
 			n, err := f.ReadAt(got, int64(off))

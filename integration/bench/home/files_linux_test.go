@@ -8,7 +8,8 @@ import (
 )
 
 func TestReadNoticesWrongBytes(t *testing.T) {
-	root, s := t.TempDir(), files{"photos", 2, 2 * callSize}
+	root := t.TempDir()
+	s := files{"photos", 2, 2 * callSize}
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -45,7 +45,8 @@ func idleWithOpenFile(t *trial) {
 
 func idleBesideLog(t *trial) {
 	const line = "the temperature in the cellar is 12.5 degrees\n"
-	server, laptop := &machine{}, t.withDisk(harness.HardDisk)
+	server := &machine{}
+	laptop := t.withDisk(harness.HardDisk)
 	wait := t.startIdle(server, laptop)
 	name := filepath.Join(letters.dir, "log")
 	lines := 0
@@ -83,7 +84,9 @@ func (t *trial) watchIdle(laptop *machine, report func(string, float64), pass fu
 func (t *trial) countIdle(laptop *machine, report func(string, float64), pass func(time.Duration)) {
 	both := func(sent, received int64) float64 { return float64(sent + received) }
 	woken, busy := t.meter(laptop, wakeUps), t.meter(laptop, nanoseconds)
-	bytes, packets, began := both(laptop.host.Traffic()), both(laptop.host.Packets()), time.Now()
+	bytes := both(laptop.host.Traffic())
+	packets := both(laptop.host.Packets())
+	began := time.Now()
 	pass(*window)
 	bytes, packets = both(laptop.host.Traffic())-bytes, both(laptop.host.Packets())-packets
 	took := time.Since(began)

@@ -79,7 +79,8 @@ const shortFigure = "extents without two copies after fsync"
 
 func laptopWrites(t *trial) {
 	server, laptop := &machine{mbit: *mbit}, &machine{mbit: *mbit, laptop: true}
-	d, s := t.start(server, &machine{mbit: *mbit}, laptop), photos("photos", 20)
+	d := t.start(server, &machine{mbit: *mbit}, laptop)
+	s := photos("photos", 20)
 	f, short := d.timeWrite(laptop, laptop, s)
 	t.report("MB/s", f.rate)
 	t.report("bytes sent for each byte", f.sent)
@@ -89,7 +90,8 @@ func laptopWrites(t *trial) {
 
 func laptopReads(t *trial) {
 	a, b, laptop := &machine{}, &machine{}, &machine{mbit: *mbit, laptop: true}
-	d, s := t.start(a, b, laptop), largeFile("film", 96)
+	d := t.start(a, b, laptop)
+	s := largeFile("film", 96)
 	t.check(s.store(a.mount))
 	d.verify(b, 2, s)
 	d.shapeAll()
@@ -137,7 +139,8 @@ func besideSlowPeer(t *trial) {
 	sets := []files{photos("photos", 12), largeFile("stream", 40)}
 	without := t.withoutThird(sets)
 	a, b := &machine{mbit: *mbit}, &machine{mbit: *mbit}
-	d, first := t.start(a, b, &machine{mbit: *mbit / 10}), photos("first", 4)
+	d := t.start(a, b, &machine{mbit: *mbit / 10})
+	first := photos("first", 4)
 	f, _ := d.timeWrite(a, a, first)
 	d.withThird(sets, without)
 	t.report("the cluster's first photos: MB/s", f.rate)
@@ -190,7 +193,8 @@ func conversion(t *trial) {
 		s := largeFile(fmt.Sprint("films/", i), 32)
 		t.check(s.store(m.mount))
 		d.durable(a, s)
-		sets, bytes = append(sets, s), bytes+s.bytes()
+		sets = append(sets, s)
+		bytes = bytes + s.bytes()
 	}
 	d.shapeAll()
 	time.Sleep(settleTime)

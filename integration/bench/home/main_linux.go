@@ -227,7 +227,8 @@ func runRound(ctx context.Context, tables []*table, round int) (failures error) 
 	var running sync.WaitGroup
 	var mu sync.Mutex
 	run := func(results *table, system string) {
-		name, began := fmt.Sprint(results.row.name, ".", system, ".", round), time.Now()
+		name := fmt.Sprint(results.row.name, ".", system, ".", round)
+		began := time.Now()
 		figures, err := spawnTrial(ctx, name)
 		if ctx.Err() != nil {
 			return

@@ -99,9 +99,12 @@ func (g *gauge) sample() load {
 		g.ticks[p] = user + system
 		anonymous, _ := counter{"status", "RssAnon:"}.read(p)
 		resident, _ := counter{"status", "VmRSS:"}.read(p)
-		own, mapped = own+anonymous/1024, mapped+resident/1024
+		own = own + anonymous/1024
+		mapped = mapped + resident/1024
 	}
-	g.load.own, g.load.peak, g.load.mapped = own, max(g.load.peak, own), max(g.load.mapped, mapped)
+	g.load.own = own
+	g.load.peak = max(g.load.peak, own)
+	g.load.mapped = max(g.load.mapped, mapped)
 	return g.load
 }
 

@@ -18,7 +18,8 @@ func pacedSaves(pause time.Duration) func(*trial) {
 	return func(t *trial) {
 		d, desktop, laptop := t.startAfar()
 		at := func(dir string, trip, pause time.Duration) (took []float64) {
-			s, text := files{dir, 5, letters.size}, noise[1:][:letters.size]
+			s := files{dir, 5, letters.size}
+			text := noise[1:][:letters.size]
 			d.storeOld(s)
 			laptop.moveTo(trip)
 			for _, name := range s.names() {

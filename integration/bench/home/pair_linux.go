@@ -42,7 +42,8 @@ func (t *trial) newPair(mbit int) *pair {
 		t.await("rsync", func() bool { return listens(p.server.host, "873") })
 	default:
 		t.start(all...)
-		p.local, p.remote = t.TempDir(), filepath.Join(p.server.mount, "synced")
+		p.local = t.TempDir()
+		p.remote = filepath.Join(p.server.mount, "synced")
 		t.check(os.Mkdir(p.remote, 0o755))
 	}
 	return p
@@ -50,7 +51,8 @@ func (t *trial) newPair(mbit int) *pair {
 
 // begin makes the first copy, and returns its time without the start of Syncthing. The service keeps running.
 func (p *pair) begin() (took time.Duration) {
-	names, began := p.names(), time.Now()
+	names := p.names()
+	began := time.Now()
 	switch p.system {
 	case "syncthing":
 		p.serveSyncthing(p.laptop)

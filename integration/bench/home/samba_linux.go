@@ -19,7 +19,8 @@ func photosBySamba(t *trial) {
 	var share struct{ Config string }
 	if t.system == "ext4" {
 		server = t.withDisk(harness.HardDisk)
-		server.mount, second = server.disk.Dir, server
+		server.mount = server.disk.Dir
+		second = server
 		t.plugAll([]*machine{server})
 		share.Config = fmt.Sprintf(localShare, server.mount)
 	} else {
@@ -32,11 +33,14 @@ func photosBySamba(t *trial) {
 	time.Sleep(settleTime)
 
 	for _, folder := range []string{"large", "empty"} {
-		s, source := photos(folder, 100), t.TempDir()
+		s := photos(folder, 100)
+		source := t.TempDir()
 		t.check(s.write(source))
-		before, onSecond := requests(server), t.meter(second, nanoseconds)
+		before := requests(server)
+		onSecond := t.meter(second, nanoseconds)
 		spent := smb.upload(source, s)
-		name, count := "a photo in the "+folder+" folder, ", float64(s.count)
+		name := "a photo in the " + folder + " folder, "
+		count := float64(s.count)
 		t.headline(name+"processor ms", spent/1e6/count)
 		if server.peer != nil {
 			t.report(name+"processor ms of the second server", onSecond()/1e6/count)
@@ -54,7 +58,8 @@ type samba struct {
 }
 
 func (t *trial) startSamba(m *machine, share string) samba {
-	smbd, dir := harness.Need(t, "smbd", "samba samba-vfs-modules"), t.TempDir()
+	smbd := harness.Need(t, "smbd", "samba samba-vfs-modules")
+	dir := t.TempDir()
 	smb := samba{t, m, harness.ConfigureSamba(t, dir, "root", share)}
 	t.daemon(m, smbd, "--foreground", "--configfile", smb.config, "--log-basename", dir)
 	t.await("Samba", func() bool { return m.host.Do(smb.client("ls").Run) == nil })

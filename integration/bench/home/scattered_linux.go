@@ -23,7 +23,8 @@ func (t *trial) sampleThroughMap(d drive, laptop *machine) float64 {
 	const samples, sample, size = 100, 2 << 10, 200 << 20
 	s := files{"samples", 1, size}
 	d.storeOld(s)
-	random, want := rand.New(rand.NewPCG(1, 1)), bytes.Clone(noise)
+	random := rand.New(rand.NewPCG(1, 1))
+	want := bytes.Clone(noise)
 	read := func(f *os.File, name string) error {
 		mapped, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ, unix.MAP_SHARED)
 		t.check(err)

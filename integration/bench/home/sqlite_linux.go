@@ -75,7 +75,8 @@ func commitsOnServer(commits int, pause time.Duration) func(*trial) {
 }
 
 func (t *trial) countFlushes(commits int, pause time.Duration) {
-	server, desktop := t.withDisk(harness.HardDisk), &machine{}
+	server := t.withDisk(harness.HardDisk)
+	desktop := &machine{}
 	if t.system == "ext4" {
 		server.mount, desktop.mount = server.disk.Dir, server.disk.Dir
 	} else {

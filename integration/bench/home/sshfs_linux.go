@@ -23,8 +23,11 @@ Subsystem sftp internal-sftp
 // machines use it directly.
 func (t *trial) startSSHFS(machines []*machine) {
 	t.plugAll(machines)
-	server, dir := machines[0], t.TempDir()
-	data, key, config := server.dataDir(t), filepath.Join(dir, "key"), filepath.Join(dir, "config")
+	server := machines[0]
+	dir := t.TempDir()
+	data := server.dataDir(t)
+	key := filepath.Join(dir, "key")
+	config := filepath.Join(dir, "config")
 	t.check(os.Mkdir(data, 0o755))
 	t.output(server, "ssh-keygen", "-t", "ed25519", "-N", "", "-f", key)
 	t.check(os.WriteFile(config, fmt.Appendf(nil, sshdConfig, server.host.IP(), key), 0o600))

@@ -50,9 +50,12 @@ func syncedSaves(t *trial) {
 }
 
 func syncedRename(t *trial) {
-	p, s := t.newPair(*mbit), photos("photos", 20)
+	p := t.newPair(*mbit)
+	s := photos("photos", 20)
 	p.beginWith(s)
-	old, carried, began := s.dir, p.traffic(), time.Now()
+	old := s.dir
+	carried := p.traffic()
+	began := time.Now()
 	s.dir = "holiday"
 	t.check(os.Rename(filepath.Join(p.local, old), filepath.Join(p.local, s.dir)))
 	p.rsync(p.local)
@@ -96,7 +99,8 @@ func (p *pair) timeFirstCopy() {
 
 // syncedCrowd measures a change among 20,000 files, and again after the running service has copied 180,000 more.
 func syncedCrowd(t *trial) {
-	p, dirs := t.newPair(0), scaled(200)
+	p := t.newPair(0)
+	dirs := scaled(200)
 	p.begin()
 	p.addNotes("few", dirs)
 	few := p.costOfChange()
@@ -155,7 +159,8 @@ func (p *pair) costOfChange() []figure {
 		}
 		bytes, ns := p.meter(p.laptop, bytesWritten), p.meter(p.laptop, nanoseconds)
 		save()
-		written, busy = append(written, bytes()/1000), append(busy, ns()/1e6)
+		written = append(written, bytes()/1000)
+		busy = append(busy, ns()/1e6)
 	}
 	cost := []figure{{Name: "seconds", Value: median(seconds)}, {Name: "kB on the link", Value: median(link)}}
 	if written == nil {

@@ -32,7 +32,8 @@ func newTable(r row, systems []string) *table {
 func (t *table) add(system string, figures []figure) {
 	for _, f := range figures {
 		if t.values[f.Name] == nil {
-			t.names, t.values[f.Name] = append(t.names, f.Name), map[string][]float64{}
+			t.names = append(t.names, f.Name)
+			t.values[f.Name] = map[string][]float64{}
 			if f.Headline {
 				t.headlines = append(t.headlines, f.Name)
 			}

@@ -134,7 +134,8 @@ func (a *archive) replaceDisk() {
 		written := func() float64 { return float64(a.diskWork().Written) }
 		empty := written()
 		a.until("the first copies", func() bool { return written() > empty+a.share/10 })
-		began, first := time.Now(), written()
+		began := time.Now()
+		first := written()
 		a.until("most copies", func() bool { return written() > a.share*9/10 })
 		rate = (written() - first) / time.Since(began).Seconds()
 		a.awaitHealth()

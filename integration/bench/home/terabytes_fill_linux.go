@@ -77,7 +77,8 @@ func touch(path string) error {
 
 // fill stores the files, and returns the cost without stripes and snapshots.
 func (a *archive) fill(s files, unit int) cost {
-	a.files, a.share = s, s.bytes()
+	a.files = s
+	a.share = s.bytes()
 	dir := filepath.Join(a.server.mount, s.dir)
 	a.ctl(a.server, "layout", "set", a.server.mount, fmt.Sprint("unit=", unit))
 	c := a.measure("written", func() { a.check(s.write(a.server.mount)) })
@@ -96,7 +97,8 @@ func (a *archive) fill(s files, unit int) cost {
 
 // takeSnapshots writes the first block of one file in 500 again after each snapshot, which then shares the others.
 func (a *archive) takeSnapshots() {
-	names, buf := a.files.names(), bytes.Clone(noise[:blockstore.Size])
+	names := a.files.names()
+	buf := bytes.Clone(noise[:blockstore.Size])
 	for n := range *history {
 		a.ctl(a.server, "snapshot", "create", a.server.mount, fmt.Sprint("day", n))
 		for i := n % len(names); i < len(names); i += 500 {

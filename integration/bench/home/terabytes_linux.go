@@ -220,7 +220,9 @@ func (a *archive) measure(what string, work func()) (c cost) {
 			defer d.Pace(false)
 		}
 	}
-	began, received, disk := time.Now(), a.server.peer.Received(), a.diskWork()
+	began := time.Now()
+	received := a.server.peer.Received()
+	disk := a.diskWork()
 	work()
 	c = cost{time.Since(began).Seconds(), a.diskWork(), float64(a.server.peer.Received() - received)}
 	c.disk.Time -= disk.Time
@@ -247,7 +249,9 @@ func (a *archive) measure(what string, work func()) (c cost) {
 func (a *archive) diskWork() (sum harness.DiskWork) {
 	for _, d := range a.disks[a.server] {
 		w := d.Work()
-		sum.Time, sum.Read, sum.Written = sum.Time+w.Time, sum.Read+w.Read, sum.Written+w.Written
+		sum.Time = sum.Time + w.Time
+		sum.Read = sum.Read + w.Read
+		sum.Written = sum.Written + w.Written
 	}
 	return sum
 }
@@ -265,7 +269,8 @@ func (a *archive) flip(path string, share float64) {
 	a.check(err)
 	info, err := f.Stat()
 	a.check(err)
-	b, off := []byte{0}, int64(float64(info.Size())*share)
+	b := []byte{0}
+	off := int64(float64(info.Size()) * share)
 	_, err = f.ReadAt(b, off)
 	a.check(err)
 	_, err = f.WriteAt([]byte{b[0] ^ 1}, off)

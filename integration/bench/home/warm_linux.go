@@ -16,11 +16,13 @@ func secondRuns(t *trial) {
 	if t.system == "ext4" {
 		m = t.withDisk(harness.HardDisk)
 		m.disk.Pace(false)
-		m.mount, other = m.disk.Dir, m
+		m.mount = m.disk.Dir
+		other = m
 	} else {
 		t.start(other, m)
 	}
-	dirs, source := scaled(200), t.TempDir()
+	dirs := scaled(200)
+	source := t.TempDir()
 	for i := range 20 * dirs {
 		dir := filepath.Join(source, fmt.Sprint("d", i/20))
 		t.check(os.MkdirAll(dir, 0o755))
@@ -51,7 +53,8 @@ func secondRuns(t *trial) {
 
 // reportRun reports the cost of a script. Its processor time includes that of the machine's daemons.
 func (t *trial) reportRun(m *machine, name, dir, script string) {
-	before, daemons := requests(m), func() float64 { return 0 }
+	before := requests(m)
+	daemons := func() float64 { return 0 }
 	if t.system != "ext4" {
 		daemons = t.meter(m, nanoseconds)
 	}

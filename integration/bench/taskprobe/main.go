@@ -88,7 +88,8 @@ func rate(ctx context.Context, c *control.Client, name string, task func(int) co
 	for i := range n {
 		b.Tasks = append(b.Tasks, control.BatchTask{TaskAsk: task(i)})
 	}
-	began, before := time.Now(), spent.Of(pids)
+	began := time.Now()
+	before := spent.Of(pids)
 	var s control.Submitted
 	die(c.Ask(ctx, "task/batch", b, &s))
 	var all sync.WaitGroup
@@ -114,7 +115,8 @@ func main() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
-	c, pids := control.NewClient(flag.Arg(0)), flag.Args()[1:]
+	c := control.NewClient(flag.Arg(0))
+	pids := flag.Args()[1:]
 	function := func(x int) control.TaskAsk { return square("starlark", x) }
 	inPython := func(x int) control.TaskAsk { return square("native", x) } // a name that all releases know
 	if *onlyRates {

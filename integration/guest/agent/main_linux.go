@@ -40,7 +40,9 @@ func run(c call.Command) call.Result {
 	defer os.Remove(output.Name())
 	defer output.Close()
 	cmd := exec.Command("sh", "-ec", c.Lines)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = output, output, &syscall.SysProcAttr{Setsid: true}
+	cmd.Stdout = output
+	cmd.Stderr = output
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return call.Result{Output: err.Error(), Code: -1}
 	}

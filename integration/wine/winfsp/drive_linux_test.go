@@ -368,7 +368,8 @@ func (d desk) writesThrough() {
 // writesPages plays the kernel, which writes a program's pages through the handle of a reader that mapped them first.
 func (d desk) writesPages() {
 	d.onLinux("Team/mapped", "old")
-	reader, writer := d.open("/Team/mapped", genericRead), d.open("/Team/mapped", genericRead|genericWrite)
+	reader := d.open("/Team/mapped", genericRead)
+	writer := d.open("/Team/mapped", genericRead|genericWrite)
 	defer reader.close()
 	reader.write(0, "new")
 	writer.close()

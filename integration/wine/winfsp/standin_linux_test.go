@@ -153,7 +153,8 @@ func (s standIn) try(file, how string, access, options, attributes int) (handle,
 	}
 	values, result := s.send("open", h.number, file, how, access, options, attributes)()
 	if result == 0 {
-		s.used[h.number], h.node = true, values[0]
+		s.used[h.number] = true
+		h.node = values[0]
 	}
 	return h, result
 }
