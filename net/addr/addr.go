@@ -51,6 +51,7 @@ func Rank(all []Interface) []netip.Addr {
 		addr  netip.Addr
 		class int
 	}
+
 	var found []ranked
 	for _, i := range all {
 		for _, a := range i.Addrs {
@@ -59,9 +60,11 @@ func Rank(all []Interface) []netip.Addr {
 			}
 		}
 	}
+
 	slices.SortStableFunc(found, func(a, b ranked) int {
 		return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.addr.BitLen(), b.addr.BitLen()))
 	})
+
 	var addrs []netip.Addr
 	for _, f := range found {
 		if !slices.Contains(addrs, f.addr) {

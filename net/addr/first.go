@@ -22,10 +22,12 @@ func First[T any](
 		got T
 		err error
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make(chan result, len(addrs))
 	errs = make([]error, len(addrs))
+
 	begun := 0
 	ended := 0
 	begin := func() {
@@ -38,6 +40,7 @@ func First[T any](
 			}()
 		}
 	}
+
 	tick := time.NewTicker(Stagger)
 	defer tick.Stop()
 	for begin(); ended < begun; {
@@ -59,6 +62,7 @@ func First[T any](
 			begin()
 		}
 	}
+
 	if at != "" {
 		return first, at, nil
 	}

@@ -18,12 +18,14 @@ const (
 func Follow(ctx context.Context, changed func([]netip.Addr)) {
 	own := Own()
 	changed(own)
+
 	events := make(chan struct{}, 1)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		report(ctx, events)
 	}()
+
 	for clock.Await(ctx, events) {
 		clock.Sleep(ctx, calm)
 		if now := Own(); !slices.Equal(now, own) {

@@ -19,6 +19,7 @@ func report(ctx context.Context, events chan<- struct{}) {
 	}
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
 	defer socket.Close()
+
 	clock.Wake(events) // for a change before the socket was open
 	b := make([]byte, 64<<10)
 	for {

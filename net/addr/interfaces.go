@@ -11,6 +11,7 @@ func interfaces() []Interface {
 	if err != nil {
 		return nil
 	}
+
 	more := readDetails()
 	var found []Interface
 	for _, i := range all {
@@ -21,6 +22,7 @@ func interfaces() []Interface {
 		if err != nil {
 			continue
 		}
+
 		one := Interface{Name: i.Name, Default: more.isDefault(i.Name), Bridge: more.isBridge(i.Name),
 			Tunnel: i.Flags&net.FlagPointToPoint != 0}
 		for _, a := range addrs {

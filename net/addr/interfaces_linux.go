@@ -24,11 +24,13 @@ func readDetails() details {
 			k.defaults[f[0]] = true
 		}
 	}
+
 	for _, f := range lines("/proc/net/ipv6_route") {
 		if len(f) > 9 && f[1] == "00" && strings.Trim(f[0], "0") == "" && f[9] != "lo" {
 			k.defaults[f[9]] = true
 		}
 	}
+
 	for _, f := range lines("/proc/net/if_inet6") {
 		if len(f) < 6 {
 			continue
@@ -41,6 +43,7 @@ func readDetails() details {
 			k.unstable[ip] = true
 		}
 	}
+
 	return k
 }
 

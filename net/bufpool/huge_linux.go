@@ -42,16 +42,19 @@ func getHuge(n int) *huge {
 	if h, ok := hugePool.Get().(*huge); ok {
 		return h
 	}
+
 	if hugeMapped.Add(1) > hugeMax {
 		hugeMapped.Add(-1)
 		return nil
 	}
+
 	// The mapping need not be aligned, but one of twice the size contains an aligned part. The rest is never touched.
 	all, err := unix.Mmap(-1, 0, 2*hugeBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		hugeMapped.Add(-1)
 		return nil
 	}
+
 	h := &huge{all[-uintptr(unsafe.Pointer(&all[0]))%hugeBytes:][:hugeBytes:hugeBytes]}
 	_ = unix.Madvise(h.bytes, unix.MADV_HUGEPAGE) // a kernel without huge pages gives small ones
 	runtime.AddCleanup(h, func(all []byte) {

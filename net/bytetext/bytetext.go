@@ -59,6 +59,7 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 		*t = Text(s)
 		return err
 	}
+
 	var out []byte
 	b = b[1 : len(b)-1]
 	from := 0 // start of the current part without special bytes
@@ -68,6 +69,7 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 		out = append(out, s...)
 		return err
 	}
+
 	for i := 0; i < len(b); {
 		r, size := utf8.DecodeRune(b[i:])
 		unit := escaped(b[i:])
@@ -94,6 +96,7 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 			i += size
 		}
 	}
+
 	err := flush(len(b))
 	*t = Text(out)
 	return err

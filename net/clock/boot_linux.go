@@ -44,12 +44,14 @@ func sinceBoot(now time.Time) time.Duration {
 			return boot
 		}
 	}
+
 	var ts unix.Timespec
 	// A raw call, because it never blocks. Any other call would wake the runtime's monitor thread in an idle daemon.
 	_, _, err := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0)
 	if err != 0 {
 		panic("CLOCK_BOOTTIME: " + err.Error()) // Linux has it since 2.6.39
 	}
+
 	boot, after := time.Duration(ts.Nano()), time.Now()
 	if monotonic(now) && after.Sub(now) < apartMax && after.Round(0).Sub(now.Round(0)).Abs() < apartMax {
 		anchored.Store(&anchor{boot, after}) // the thread was not interrupted between the readings

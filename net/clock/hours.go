@@ -44,10 +44,12 @@ func sinceMidnight(text string) (_ time.Duration, ok bool) {
 	case "noon":
 		return Day / 2, true
 	}
+
 	m := timeOfDay.FindStringSubmatch(text)
 	if m == nil {
 		return 0, false
 	}
+
 	hour, _ := strconv.Atoi(m[1])
 	minute, _ := strconv.Atoi(m[2]) // 0 if there is none
 	if half := m[3]; half != "" {
@@ -59,6 +61,7 @@ func sinceMidnight(text string) (_ time.Duration, ok bool) {
 			hour += 12
 		}
 	}
+
 	t := time.Duration(hour)*time.Hour + time.Duration(minute)*time.Minute
 	return t, minute < 60 && t <= Day
 }

@@ -45,6 +45,7 @@ func ParseDuration(s string) (time.Duration, error) {
 	if monthOrMinute.MatchString(s) {
 		return 0, fault.New("duration", fault.Invalid, "%q: write mo for months, or min for minutes", s)
 	}
+
 	rest := abbreviate(s)
 	sum := time.Duration(0)
 	for _, u := range longUnits {
@@ -63,6 +64,7 @@ func ParseDuration(s string) (time.Duration, error) {
 			return sum, nil
 		}
 	}
+
 	d, err := time.ParseDuration(rest)
 	if err != nil || d < 0 || sum+d < 0 {
 		return 0, badDuration(s)
@@ -87,12 +89,14 @@ func InWords(s string) string {
 	if err != nil || d == 0 {
 		return s
 	}
+
 	counted := func(n float64, unit string) string {
 		if n != 1 {
 			unit += "s"
 		}
 		return strconv.FormatFloat(n, 'f', -1, 64) + " " + unit
 	}
+
 	var words []string
 	days := ""
 	for _, m := range amount.FindAllStringSubmatch(abbreviate(s), -1) {

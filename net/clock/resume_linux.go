@@ -44,6 +44,7 @@ func countResumes(device string) bool {
 		return false
 	}
 	defer f.Close()
+
 	page, err := unix.Mmap(int(f.Fd()), 0, os.Getpagesize(), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		return false
@@ -52,6 +53,7 @@ func countResumes(device string) bool {
 		unix.Munmap(page)
 		return false
 	}
+
 	r := &resumes{marker: (*atomic.Uint64)(unsafe.Pointer(&page[vmclockMarker]))}
 	r.seen.Store(r.marker.Load())
 	hypervisor.Store(r)

@@ -71,6 +71,7 @@ func decode(p, key []byte, now time.Time) (b Beacon, proven bool, err error) {
 	if len(p) < len(magic)+proofSize || len(p) > packetMax || string(p[:len(magic)]) != magic {
 		return b, false, fault.New("beacon", fault.Invalid, "not a beacon")
 	}
+
 	text, proof := p[:len(p)-proofSize], p[len(p)-proofSize:]
 	r := wire.NewReader(text[len(magic):])
 	b.kind = r.Byte()
@@ -78,6 +79,7 @@ func decode(p, key []byte, now time.Time) (b Beacon, proven bool, err error) {
 	b.Peer = cluster.PeerID(r.Fixed(20))
 	b.Name = r.String(nameMax)
 	b.PeerName = r.String(nameMax)
+
 	port := r.Uint()
 	for range r.Count(addr.Max) {
 		ip, _ := netip.AddrFromSlice(r.Bytes(16))
@@ -90,6 +92,7 @@ func decode(p, key []byte, now time.Time) (b Beacon, proven bool, err error) {
 	if err := r.Done(); err != nil {
 		return b, false, err
 	}
+
 	if port >= 1<<16 || b.Peer.IsZero() || b.kind < toAll || b.kind > relayed {
 		return b, false, fault.New("beacon", fault.Invalid, "malformed")
 	}

@@ -95,10 +95,12 @@ func (d *Discover) Run(ctx context.Context) error {
 	if err != nil {
 		return fault.Because("discover", fault.Busy, err)
 	}
+
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer conn.Close()
 	wg.Go(func() { d.listen(ctx, conn) })
+
 	conn6, err := listen(ctx, "udp6", d.o.Port)
 	if err != nil {
 		conn6 = nil // a machine without IPv6
@@ -106,9 +108,11 @@ func (d *Discover) Run(ctx context.Context) error {
 		defer conn6.Close()
 		wg.Go(func() { d.listen(ctx, conn6) })
 	}
+
 	if d.o.Beacon != nil && len(d.o.Trackers) > 0 {
 		wg.Go(func() { d.every(ctx, func() { d.register(ctx, conn, conn6) }) }) // looking up a name may take long
 	}
+
 	d.every(ctx, func() {
 		networks := d.o.Networks()
 		for _, n := range networks { // joining again each time covers new interfaces; joining twice does no harm
@@ -189,11 +193,13 @@ func (d *Discover) register(ctx context.Context, conn, conn6 *net.UDPConn) {
 		if err != nil {
 			continue
 		}
+
 		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if err != nil {
 			d.failed.Add(1)
 			d.o.Log.Debug("cannot look up the tracker", "name", host, "err", err)
 		}
+
 		for _, ip := range ips[:min(len(ips), 4)] {
 			if to := netip.AddrPortFrom(ip.Unmap(), uint16(n)); to.Addr().Is4() {
 				d.write(conn, packet, to)
@@ -228,11 +234,13 @@ func (d *Discover) handle(p []byte, source netip.AddrPort, now time.Time) []pack
 		d.dropped.Add(1)
 		return nil
 	}
+
 	b, proven, err := decode(p, d.o.Key, now)
 	if err != nil || (b.kind == relayed && !proven) {
 		d.dropped.Add(1)
 		return nil
 	}
+
 	var self Beacon
 	if d.o.Beacon != nil {
 		self = d.o.Beacon()
@@ -241,6 +249,7 @@ func (d *Discover) handle(p []byte, source netip.AddrPort, now time.Time) []pack
 		d.own.Add(1)
 		return nil
 	}
+
 	h := Heard{Beacon: b, At: b.at(source.Addr()), Proven: proven, When: now, from: source.String()}
 	fresh, moved := d.table.add(h)
 	if !fresh {
@@ -251,12 +260,14 @@ func (d *Discover) handle(p []byte, source netip.AddrPort, now time.Time) []pack
 	} else {
 		d.heard.Add(1)
 	}
+
 	if !proven {
 		return nil
 	}
 	if fresh {
 		d.o.OnPeer(h)
 	}
+
 	if b.kind == relayed || self.Peer.IsZero() {
 		return nil
 	}

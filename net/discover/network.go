@@ -23,11 +23,13 @@ func Interfaces() []Network {
 	if err != nil {
 		return nil
 	}
+
 	var networks []Network
 	for _, i := range interfaces {
 		if i.Flags&net.FlagUp == 0 || i.Flags&net.FlagLoopback != 0 {
 			continue
 		}
+
 		addrs, _ := i.Addrs()
 		for _, a := range addrs {
 			ipnet, ok := a.(*net.IPNet)
@@ -51,11 +53,13 @@ func networkOf(n *net.IPNet) (Network, bool) {
 	if addr = addr.Unmap(); !ok || !addr.Is4() {
 		return Network{}, false
 	}
+
 	network := Network{Addr: addr}
 	ones, bits := n.Mask.Size()
 	if bits != 32 || ones > 30 { // a network of one or two addresses has no broadcast
 		return network, true
 	}
+
 	last := addr.As4()
 	for i := range last {
 		last[i] |= ^n.Mask[i]

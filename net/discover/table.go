@@ -59,6 +59,7 @@ func (t *table) add(h Heard) (fresh, moved bool) {
 	if t.peers == nil {
 		t.peers = map[cluster.PeerID]Heard{}
 	}
+
 	old, known := t.peers[h.Peer]
 	switch {
 	case known && old.Proven && !h.Proven:
@@ -67,6 +68,7 @@ func (t *table) add(h Heard) (fresh, moved bool) {
 		(old.from != h.from || !news(old.At, h.At)):
 		return false, false
 	}
+
 	if !known {
 		limit := strangersMax
 		n := 0
@@ -84,6 +86,7 @@ func (t *table) add(h Heard) (fresh, moved bool) {
 			return false, false
 		}
 	}
+
 	t.peers[h.Peer] = h
 	return true, !known || old.Proven != h.Proven || news(old.At, h.At)
 }

@@ -39,11 +39,13 @@ func (t *tracker) hear(h Heard, from netip.AddrPort, moved bool, known []Heard) 
 	if t.members == nil {
 		t.members = map[cluster.PeerID]registered{}
 	}
+
 	for id, r := range t.members {
 		if h.When.Sub(r.when) > forgetAfter {
 			delete(t.members, id)
 		}
 	}
+
 	if moved {
 		for id, r := range t.members {
 			if id != h.Peer {
@@ -51,6 +53,7 @@ func (t *tracker) hear(h Heard, from netip.AddrPort, moved bool, known []Heard) 
 			}
 		}
 	}
+
 	if h.kind != register {
 		return out
 	}
@@ -59,6 +62,7 @@ func (t *tracker) hear(h Heard, from netip.AddrPort, moved bool, known []Heard) 
 		n = len(known)
 	}
 	t.members[h.Peer] = registered{from, h.When}
+
 	for i := range min(n, len(known)) {
 		if k := known[(t.next+i)%len(known)]; k.Peer != h.Peer && k.Proven {
 			out = append(out, packetTo{from, passOn(k)})

@@ -60,11 +60,13 @@ func Inherit(f, old *os.File, info fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
+
 	if !strings.Contains(string(names), accessACL) { // the folder may have given the new file one
 		if err := unix.Fremovexattr(fd, accessACL); err != nil && err != unix.ENODATA && err != unix.EOPNOTSUPP {
 			return err
 		}
 	}
+
 	for name := range strings.SplitSeq(string(names), "\x00") {
 		if !strings.HasPrefix(name, "user.") && name != accessACL {
 			continue
@@ -77,6 +79,7 @@ func Inherit(f, old *os.File, info fs.FileInfo) error {
 			return err
 		}
 	}
+
 	st := info.Sys().(*syscall.Stat_t)
 	perm := info.Mode().Perm()
 	if f.Chown(int(st.Uid), int(st.Gid)) != nil && f.Chown(-1, int(st.Gid)) != nil {

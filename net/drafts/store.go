@@ -38,17 +38,20 @@ func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Opt
 		return 0, err
 	}
 	defer dir.Close()
+
 	d := &draft{root: root, dir: dir, name: name, o: o}
 	defer d.discard()
 	if err := d.create(); err != nil {
 		return 0, err
 	}
+
 	if _, err := d.takeRights(); err != nil {
 		return 0, err
 	}
 	if err := CheckRoom(d.file, o.Size); err != nil {
 		return 0, err
 	}
+
 	// Without its ReadFrom, the file gets writes of the buffer's size.
 	size, err = io.CopyBuffer(struct{ io.Writer }{d.file}, src, make([]byte, 1<<20))
 	if err != nil {
@@ -60,6 +63,7 @@ func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Opt
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
+
 	err = d.publish()
 	if o.Replace && errors.Is(err, fs.ErrExist) { // another writer has just created the name
 		err = d.publish()
@@ -146,6 +150,7 @@ func (d *draft) inherit() error {
 	if !info.Mode().IsRegular() { // the name has just changed
 		return ErrNotRegular
 	}
+
 	if err := Inherit(d.file, old, info); err != nil {
 		return err
 	}
@@ -162,6 +167,7 @@ func (d *draft) publish() error {
 	if err != nil {
 		return err
 	}
+
 	if d.staged == "" {
 		if !replace {
 			return Link(d.file, d.dir, filepath.Base(d.name))
@@ -171,6 +177,7 @@ func (d *draft) publish() error {
 			return err
 		}
 	}
+
 	d.file.Close() // Windows renames no open files
 	if !d.o.Replace {
 		err := d.root.Link(d.staged, d.name)

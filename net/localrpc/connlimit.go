@@ -51,10 +51,12 @@ func (c *connLimit) move(conn net.Conn, s http.ConnState) (out net.Conn) {
 	if c.asking == nil {
 		c.asking = map[net.Conn]bool{}
 	}
+
 	if i := slices.Index(c.waiting, conn); i >= 0 {
 		c.waiting = slices.Delete(c.waiting, i, i+1)
 	}
 	delete(c.asking, conn)
+
 	switch s {
 	case http.StateActive:
 		c.asking[conn] = true

@@ -45,10 +45,12 @@ func Listen(dir, name string) (net.Listener, error) {
 	if err != nil {
 		return nil, fault.Because(op, fault.Other, err)
 	}
+
 	// An old note is overwritten: once deleted, its name stays taken while a client has it open.
 	if old, err := os.Lstat(path); err == nil && !old.Mode().IsRegular() {
 		os.Remove(path) // the unix socket of an earlier version; if it stays, the next call fails
 	}
+
 	note, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, fault.Because(op, fault.Permission, err)
@@ -119,6 +121,7 @@ func Dial(ctx context.Context, dir, name string) (net.Conn, error) {
 	if err != nil {
 		return nil, dialError(dir, err)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, dialWithin)
 	defer cancel()
 	c, err := winio.DialPipeContext(ctx, pipe) // as an anonymous client, so the server cannot act in our name
@@ -128,6 +131,7 @@ func Dial(ctx context.Context, dir, name string) (net.Conn, error) {
 	if err != nil {
 		return nil, dialError(dir, err)
 	}
+
 	if owner := ownerOf(c); owner != user {
 		c.Close()
 		return nil, fault.New("control socket", fault.Unreachable,

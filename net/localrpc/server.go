@@ -25,6 +25,7 @@ func Read(w http.ResponseWriter, r *http.Request, op string, limit int64, ask an
 		// The server notices that a client has gone only after the body was read to its end.
 		rest, err = io.ReadAll(io.MultiReader(d.Buffered(), body))
 	}
+
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return false, fault.New(op, fault.TooBig, "a request has at most %d bytes", limit)
 	}
@@ -51,6 +52,7 @@ func Serve(ctx context.Context, servers []*http.Server, listeners []net.Listener
 	for i, srv := range servers {
 		go func() { ended <- srv.Serve(listeners[i]) }()
 	}
+
 	var first error
 	running := len(servers)
 	select {
@@ -58,6 +60,7 @@ func Serve(ctx context.Context, servers []*http.Server, listeners []net.Listener
 	case first = <-ended:
 		running--
 	}
+
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	for _, srv := range servers {
@@ -65,6 +68,7 @@ func Serve(ctx context.Context, servers []*http.Server, listeners []net.Listener
 			srv.Close()
 		}
 	}
+
 	for range running {
 		if err := <-ended; first == nil {
 			first = err

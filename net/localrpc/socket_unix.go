@@ -19,6 +19,7 @@ func Listen(dir, name string) (net.Listener, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.Because("control socket", fault.Permission, err)
 	}
+
 	short, done, err := shorten(dir, name)
 	if err != nil {
 		return nil, err
@@ -28,6 +29,7 @@ func Listen(dir, name string) (net.Listener, error) {
 	if err != nil {
 		return nil, fault.Because("control socket", fault.Other, err)
 	}
+
 	// The directory has mode 0700. The socket's mode is set before a connection is accepted.
 	if err := os.Chmod(path, 0o600); err != nil {
 		l.Close()

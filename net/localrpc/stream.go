@@ -52,6 +52,7 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, ask any, a
 	_ = c.EnableFullDuplex() // HTTP/1 supports it
 	w.Header().Set("Connection", "close")
 	w.Header().Set("Trailer", refusalTrailer)
+
 	awaitAsk(w)
 	rest, err := ReadHead(r.Body, limit, ask)
 	if err != nil {
@@ -59,6 +60,7 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, ask any, a
 		return
 	}
 	Asked(w)
+
 	s := &Stream{Reader: rest, w: w}
 	err = answer(s)
 	switch {
@@ -82,6 +84,7 @@ func (c *Client) Stream(ctx context.Context, verb string, ask any, more io.Reade
 	if err != nil {
 		return nil, fault.Because(verb, fault.Invalid, err)
 	}
+
 	life, end := context.WithCancelCause(ctx)
 	body := io.Reader(bytes.NewReader(head))
 	if more != nil {
@@ -90,6 +93,7 @@ func (c *Client) Stream(ctx context.Context, verb string, ask any, more io.Reade
 	s := &streamed{op: verb, end: end, broken: func(err error) error {
 		return c.Broken(ctx, verb, cmp.Or(context.Cause(life), err))
 	}}
+
 	s.resp, err = c.exchange(life, verb, body)
 	switch {
 	case err != nil:
@@ -155,6 +159,7 @@ func (s *streamed) Read(p []byte) (int, error) {
 	if err != io.EOF {
 		return n, s.broken(err)
 	}
+
 	text := s.resp.Trailer.Get(refusalTrailer)
 	if text == "" {
 		return n, io.EOF

@@ -182,6 +182,7 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	n := h.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -190,10 +191,12 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		trip := 2 * h.delay(to)
 		n.unlocked(func() { clock.Sleep(ctx, trip) })
 	}
+
 	for !h.reaches(to) && ctx.Err() == nil {
 		moved := n.routes.C()
 		n.unlocked(func() { clock.Await(ctx, moved) })
 	}
+
 	if err = ctx.Err(); err == nil && to.listeners[at.Port()] == nil {
 		err = syscall.ECONNREFUSED
 	}

@@ -118,6 +118,7 @@ func (s *stream) carry() {
 	n := s.from.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	for s.err == nil {
 		size := min(s.buffer.Len()-s.arrived, segmentBytes)
 		switch {
@@ -183,6 +184,7 @@ func (c *conn) Write(p []byte) (done int, _ error) {
 		case s.err != nil:
 			return done, s.err
 		}
+
 		n := min(len(p)-done, windowBytes-s.buffer.Len())
 		s.buffer.Write(p[done : done+n])
 		s.send()
@@ -216,6 +218,7 @@ func (c *conn) close() {
 	if c.abortive && !c.out.from.reaches(c.out.to) {
 		c.out.buffer.Truncate(c.out.arrived)
 	}
+
 	c.in.readable.Send()
 	c.out.writable.Send()
 	c.out.closing = func() {

@@ -27,6 +27,7 @@ func (n *Net) accept(ctx context.Context, ln net.Listener) error {
 			clock.Sleep(ctx, n.o.BackoffMin)
 			continue
 		}
+
 		s := &unidentifiedConn{conn: raw, host: hostOf(raw.RemoteAddr()), number: n.accepted.Add(1)}
 		n.enter(s)
 		if !n.own(func() { n.welcome(ctx, s) }) {
@@ -50,6 +51,7 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 		n.o.Log.Debug("handshake refused", "from", raw.RemoteAddr().String(), "err", err)
 		return
 	}
+
 	state := secure.ConnectionState()
 	if p := state.NegotiatedProtocol; p == JoinProtocol || p == JoinLaterProtocol {
 		n.join(ctx, secure)
@@ -59,12 +61,14 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 		n.refuse(ctx, secure, other)
 		return
 	}
+
 	id, err := n.identify(state.PeerCertificates)
 	if err != nil { // the peer was removed from the cluster after the handshake
 		raw.Close()
 		return
 	}
 	n.leave(s)
+
 	switch state.NegotiatedProtocol {
 	case inEpoch(protoBack, n.o.Epoch):
 		n.takeBack(secure, raw)
@@ -81,6 +85,7 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 		n.onGossip(s, id)
 		return
 	}
+
 	c := newConn(n, secure, w, id, state.NegotiatedProtocol == inEpoch(protoBulk, n.o.Epoch), false)
 	c.number = s.number
 	c.way = s.wayTo(id)
@@ -88,6 +93,7 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 	if c.way == Direct {
 		n.found.Store(true)
 	}
+
 	if n.admit(c) {
 		if l := n.known(id); l != nil {
 			l.control.hear()
@@ -128,6 +134,7 @@ func (n *Net) admit(c *conn) bool {
 			n.calling.Send()
 		}
 	}
+
 	if ok {
 		n.conns[c] = struct{}{}
 		n.inbound[c.peer] = append(n.inbound[c.peer], c)
@@ -136,6 +143,7 @@ func (n *Net) admit(c *conn) bool {
 		}
 	}
 	n.mu.Unlock()
+
 	for _, old := range close {
 		old.close(fault.New("link", fault.Closed, "replaced by a newer connection"))
 	}

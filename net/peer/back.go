@@ -105,11 +105,13 @@ func (n *Net) askBack(ctx context.Context, to cluster.PeerID) (net.Conn, error) 
 	if c == nil {
 		return nil, fault.New("ask to dial", fault.Unreachable, "%s has no link to this peer", to.Short())
 	}
+
 	k, came := n.tickets.issue()
 	o, err := n.encode(wire.Header{Type: wire.Notice, Kind: kindDialMe}, &dialMe{k})
 	if err == nil && !c.offer(o) {
 		err = fault.New("ask to dial", fault.Busy, "the link of %s is busy", to.Short())
 	}
+
 	if err == nil {
 		select {
 		case raw := <-came:
@@ -120,6 +122,7 @@ func (n *Net) askBack(ctx context.Context, to cluster.PeerID) (net.Conn, error) 
 			err = fault.Because("ask to dial", fault.Timeout, ctx.Err())
 		}
 	}
+
 	if !n.tickets.void(k) {
 		(<-came).Close()
 	}
@@ -143,6 +146,7 @@ func (n *Net) lend(c *conn, m dialMe) {
 	if err != nil || c.way != Direct {
 		return
 	}
+
 	// The peer may give this attempt up, and carry notices on a newer connection. The order of numbers is that of the
 	// dials, so this one is numbered before the peer can use it.
 	s := &unidentifiedConn{number: n.accepted.Add(1), by: c.peer}
@@ -150,6 +154,7 @@ func (n *Net) lend(c *conn, m dialMe) {
 		n.lending.Add(-1)
 		return
 	}
+
 	ok := n.own(func() {
 		err := n.dialBack(ctx, s, c.wire.RemoteAddr().String(), m.ticket)
 		n.lending.Add(-1)
@@ -173,6 +178,7 @@ func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k 
 	if err != nil {
 		return err
 	}
+
 	c := tls.Client(raw, n.clientTLS(inEpoch(protoBack, n.o.Epoch), s.by))
 	if err = c.HandshakeContext(ctx); err == nil {
 		_, err = c.Write(k[:])

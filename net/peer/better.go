@@ -33,12 +33,14 @@ func (p *pipe) improve(ctx context.Context, c *conn) {
 	pings := betterFirst
 	next := time.NewTimer(time.Duration(pings) * p.net.o.Ping)
 	defer next.Stop()
+
 	for due := false; ; {
 		called := p.net.calls()
 		came := c.way == Relayed && p.net.caller(p.peer) != nil // now it can be asked to dial
 		if (due || came) && p.reachable(ctx, c.way-1) {
 			break
 		}
+
 		due = false
 		select {
 		case <-c.ctx.Done():
@@ -50,11 +52,13 @@ func (p *pipe) improve(ctx context.Context, c *conn) {
 			next.Reset(time.Duration(pings) * p.net.o.Ping)
 		}
 	}
+
 	c.leave(errBetter)
 	// The other side keeps only one control connection, so the old one must end first.
 	for wait := holdFirst; !c.endsWithin(wait); wait = min(2*wait, holdLast) {
 		c.holdCalls(c.stretch(p.net.o.Quiet / 4)) // far less than a lease
 	}
+
 	for _, q := range p.link.bulks() {
 		q.retire(c.way)
 	}

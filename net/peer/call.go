@@ -31,6 +31,7 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 		ctx, cancel = bound(ctx, limit)
 		defer cancel()
 	}
+
 	if ctx.Err() != nil {
 		return contextError(ctx)
 	}
@@ -39,12 +40,14 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 	case <-ctx.Done():
 		return contextError(ctx)
 	}
+
 	var a answer
 	if to == n.self {
 		a = n.askSelf(ctx, req)
 	} else {
 		a = n.link(to).ask(ctx, req, deadline)
 	}
+
 	switch {
 	case a.err != nil:
 		return a.err
@@ -63,6 +66,7 @@ func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a
 	l.used.Store(true)
 	l.asking.Add(1)
 	defer l.asking.Add(-1)
+
 	payload := payloadBytes(req)
 	l.payloads.Add(payload)
 	defer l.payloads.Add(-payload)
@@ -70,6 +74,7 @@ func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a
 		l.sending.Add(w.Awaits())
 		defer l.sending.Add(-w.Awaits())
 	}
+
 	for again := true; again; again = a.err == errLeft {
 		a = l.askOnce(ctx, req, bulk, deadline)
 	}
@@ -107,6 +112,7 @@ func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
 		}
 		return
 	}
+
 	l := n.link(to)
 	if len(ms) > 0 {
 		l.used.Store(true)
@@ -115,6 +121,7 @@ func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
 	if c == nil {
 		return
 	}
+
 	var piece *outgoing // small notices that are sent together
 	flush := func() {
 		if piece != nil && !c.post(piece) {
@@ -122,6 +129,7 @@ func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
 		}
 		piece = nil
 	}
+
 	for _, m := range ms {
 		h := wire.Header{Type: wire.Notice, Kind: m.Kind()}
 		o, err := n.encodeAfter(piece, h, m)
@@ -196,6 +204,7 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) an
 	if err != nil {
 		return answer{err: err}
 	}
+
 	select {
 	case a := <-done:
 		c.reclaim(o)
@@ -205,6 +214,7 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) an
 		return a
 	case <-ctx.Done():
 	}
+
 	if cancel, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindCancel, ID: id}, nil); err == nil {
 		c.offer(cancel)
 	}

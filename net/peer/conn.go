@@ -135,16 +135,19 @@ func (c *conn) close(err error) {
 func (c *conn) run(ctx context.Context) {
 	stop := context.AfterFunc(ctx, func() { c.close(fault.New("link", fault.Closed, "transport stopped")) })
 	defer stop()
+
 	var wg sync.WaitGroup
 	wg.Go(c.write)
 	if !c.dialled {
 		wg.Go(c.handleNotices)
 	}
+
 	c.close(c.read())
 	wg.Wait()
 	if !c.dialled {
 		close(c.noticesDone)
 	}
+
 	cause := context.Cause(c.ctx)
 	c.net.remove(c)
 	c.mu.Lock()

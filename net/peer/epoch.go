@@ -187,6 +187,7 @@ func (n *Net) refuse(ctx context.Context, c *tls.Conn, other cluster.Epoch) {
 	if err != nil {
 		return
 	}
+
 	n.apart.called(id, other)
 	m := &epochMessage{epoch: n.o.Epoch, member: n.o.Allowed(id)}
 	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
@@ -194,6 +195,7 @@ func (n *Net) refuse(ctx context.Context, c *tls.Conn, other cluster.Epoch) {
 	if m.member && n.onOtherEpoch != nil {
 		m.answer = string(n.answerOtherEpoch(c))
 	}
+
 	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: kindOtherEpoch}, m,
 		n.o.Limits.For(wire.Notice, kindOtherEpoch))
 	if err != nil {

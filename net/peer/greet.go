@@ -64,6 +64,7 @@ func (c *conn) greeted(g greeting) error {
 	if err == nil {
 		return nil
 	}
+
 	c.net.mu.Lock()
 	all := slices.Collect(maps.Keys(c.net.conns))
 	c.net.mu.Unlock()
@@ -72,6 +73,7 @@ func (c *conn) greeted(g greeting) error {
 			other.close(err)
 		}
 	}
+
 	if !c.dialled { // unread bytes of the caller would make the system discard the answer
 		c.tls.SetReadDeadline(time.Now().Add(otherEpochLinger))
 		io.Copy(io.Discard, c.tls)

@@ -236,10 +236,12 @@ func (p *pipe) get(ctx context.Context) (*conn, error) {
 			return nil, err
 		}
 	}
+
 	c, dial, briefly, err := p.look()
 	if c != nil || err != nil {
 		return c, err
 	}
+
 	var limit <-chan time.Time
 	if briefly {
 		timer := time.NewTimer(latency.Stretch(redialWait, p.net.orCongested(p.link.delay())))
@@ -252,6 +254,7 @@ func (p *pipe) get(ctx context.Context) (*conn, error) {
 	case <-ctx.Done():
 		return nil, contextError(ctx)
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -278,12 +281,14 @@ func (p *pipe) look() (c *conn, dial <-chan struct{}, briefly bool, err error) {
 	if p.lead != nil {
 		pinged, by = p.lead.way()
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	live := p.conn != nil && p.conn.ctx.Err() == nil
 	if live && p.dial == nil && (pinged == 0 || by == p.conn.by || by == p.wanted || p.net.clock() < p.after) {
 		return p.conn, nil, false, nil
 	}
+
 	if p.dial == nil {
 		if p.net.clock() < p.after {
 			return nil, nil, false, unreachable(p.peer, p.failed)
@@ -313,6 +318,7 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 	hctx, cancel := context.WithTimeout(ctx, limit)
 	c, err := p.handshake(hctx)
 	cancel()
+
 	hctx, cancel = context.WithTimeout(ctx, limit) // the handshake may have taken nearly all of its time
 	if err == nil {
 		// The server checks our certificate after our side of the handshake has ended: only its first answer proves
@@ -335,6 +341,7 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 		}
 	}
 	cancel()
+
 	if p.lead == nil {
 		p.net.dialled(p.peer, err) // before the waiting calls return, whose callers may ask for it
 	}
@@ -361,6 +368,7 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 	p.dial = nil
 	p.mu.Unlock()
 	close(done)
+
 	if live && err == nil {
 		old.leave(errReplaced)
 	}
@@ -431,10 +439,12 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 			best = Relayed
 		}
 	}
+
 	l, err := p.net.open(ctx, p.peer, proto, best, worst)
 	if err != nil {
 		return nil, err
 	}
+
 	c := newConn(p.net, l.tls, l.wire, p.peer, p.lead != nil, true)
 	c.way = l.way
 	c.by = l.by
@@ -445,6 +455,7 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 	} else {
 		p.link.external.Store(!isLoopback(c.wire))
 	}
+
 	c.greet() // before watch can ping
 	if !p.net.add(c) {
 		l.raw().Close()

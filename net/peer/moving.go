@@ -55,6 +55,7 @@ func (c *conn) watchFlow() {
 	if !same && !parts {
 		f.ticks = 0
 	}
+
 	if received-f.received >= arrivingBytes && (c.bulk || same) {
 		id := uint64(idArriving)
 		f.ticks++
@@ -64,6 +65,7 @@ func (c *conn) watchFlow() {
 		c.noteFlow(id)
 		c.sendReceipt(id)
 	}
+
 	if !c.bulk && received-f.received >= streamBytes {
 		c.wire.tally.streamed.Store(c.net.clock())
 	}
@@ -77,6 +79,7 @@ func (c *conn) watchFlow() {
 	if moved == f.moved {
 		return
 	}
+
 	f.moved = moved
 	var waiting []context.Context
 	c.mu.Lock()

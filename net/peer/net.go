@@ -184,6 +184,7 @@ func (n *Net) Run(ctx context.Context) error {
 			return err
 		}
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	n.mu.Lock()
@@ -255,6 +256,7 @@ func (n *Net) Recheck() {
 		streams = append(streams, s...)
 	}
 	n.mu.Unlock()
+
 	for _, c := range conns {
 		if !n.o.Allowed(c.peer) {
 			c.close(fault.New("link", fault.Refused, "%v is no member any more", c.peer.Short()))
@@ -265,6 +267,7 @@ func (n *Net) Recheck() {
 			s.cut()
 		}
 	}
+
 	n.traffic.recheck(n.o.Allowed)
 	n.tallies.recheck(n.o.Allowed)
 }

@@ -104,6 +104,7 @@ func (o Options) withDefaults() Options {
 	o.BackoffMax = cmp.Or(o.BackoffMax, time.Second)
 	o.JoinTime = cmp.Or(o.JoinTime, 15*time.Second)
 	o.Handlers = cmp.Or(o.Handlers, 256)
+
 	if o.Network == nil {
 		o.Network = System{}
 	}
@@ -122,6 +123,7 @@ func (o Options) withDefaults() Options {
 	if o.Limits == nil {
 		o.Limits = wire.DefaultLimits
 	}
+
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Listen == "" {
 		o.Listen = "127.0.0.1:0"

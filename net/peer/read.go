@@ -23,11 +23,13 @@ func (c *conn) read() error {
 				return err
 			}
 		}
+
 		c.reading.Store(c.net.clock())
 		h, err := frames.Header()
 		if err != nil {
 			return err
 		}
+
 		switch {
 		case h.Type == wire.Notice:
 			err = c.readNotice(frames, h)
@@ -60,6 +62,7 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 	if err != nil {
 		return err
 	}
+
 	a := answer{kind: h.Kind, body: body}
 	if h.Type == wire.Failure {
 		var f wire.Failed
@@ -68,6 +71,7 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 		}
 		a.err = f.Err
 	}
+
 	if h.Kind == kindPing {
 		if sent := c.pinged.Swap(0); sent != 0 && c.pong != nil {
 			c.lastPing.Store(max(c.net.clock()-sent, 1))
@@ -75,6 +79,7 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 		}
 		return nil
 	}
+
 	c.mu.Lock()
 	call, ok := c.calls[h.ID]
 	delete(c.calls, h.ID)
@@ -90,6 +95,7 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case h.Kind == kindCancel && !c.dialled:
 		c.mu.Lock()
@@ -132,6 +138,7 @@ func (c *conn) receive(n note) {
 		c.net.o.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", n.kind)
 		return
 	}
+
 	c.unhandled.Add(1)
 	select {
 	case c.notices <- n:
@@ -172,10 +179,12 @@ func (c *conn) readRequest(frames *wire.FrameReader, h wire.Header) error {
 		}
 		return c.answerPing(h.ID)
 	}
+
 	bytes := int64(h.Fields + h.Payload)
 	if err := c.waitForTurn(bytes); err != nil {
 		return err
 	}
+
 	body, err := frames.Body(h)
 	if err != nil {
 		c.endTurn(bytes)
@@ -215,6 +224,7 @@ func (c *conn) waitForTurn(bytes int64) error {
 		<-c.handlers
 	default:
 	}
+
 	c.reading.Store(0) // this side causes the delay, not the peer
 	turn := make(chan error, 1)
 	ctx, cancel := context.WithCancel(c.ctx)
@@ -231,6 +241,7 @@ func (c *conn) waitForTurn(bytes int64) error {
 		}
 		turn <- err
 	}()
+
 	tick := time.NewTicker(c.net.o.Ping)
 	defer tick.Stop()
 	defer cancel()

@@ -107,6 +107,7 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	n.mu.Lock()
 	ids := slices.Collect(maps.Keys(n.links))
 	n.mu.Unlock()
+
 	type relay struct {
 		conn *conn
 		rtt  time.Duration // of both links together
@@ -162,6 +163,7 @@ func (n *Net) pass(ctx context.Context, by, to cluster.PeerID, worst Way) (net.C
 	if !stop() {
 		return nil, contextError(ctx)
 	}
+
 	if err == nil && answer[0] != passed {
 		err = fault.New("pass", fault.Unreachable, "%s cannot reach %s", by.Short(), to.Short())
 	}
@@ -192,6 +194,7 @@ func (n *Net) takePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, fr
 			return
 		}
 	}
+
 	if err == nil {
 		err = n.relay(ctx, c, s.conn, from, to)
 	}
@@ -214,11 +217,13 @@ func (n *Net) relay(ctx context.Context, c *tls.Conn, raw net.Conn, from, to clu
 	if !t.with(far) {
 		return fault.New("relay", fault.Busy, "too many connections")
 	}
+
 	if _, err := c.Write([]byte{passed}); err != nil {
 		return err
 	}
 	c.SetDeadline(time.Time{})
 	n.o.Log.Debug("relaying", "from", from.Short(), "to", to.Short())
+
 	defer context.AfterFunc(ctx, t.cut)()
 	var both sync.WaitGroup
 	both.Go(func() { t.copy(far, raw) })

@@ -33,9 +33,11 @@ func (c *conn) due(now int64, links int) bool {
 	if c.bulk {
 		return rested >= n.o.restFor(true, links) || (rested >= bulkPingEvery*n.o.Ping && c.busy())
 	}
+
 	if c.pings.Load() >= newPings && n.o.Standby(c.peer) {
 		return l.asking.Load() > 0 || rested >= n.o.restFor(true, links)
 	}
+
 	used := l.used.Swap(false) || l.asking.Load() > 0
 	slow := max(time.Duration(c.lastPing.Load()), l.pings.At(time.Duration(now))) > latency.Usual
 	// A peer that others cannot dial shows them by its pings that they may ask it to dial, see Net.caller.

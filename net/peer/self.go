@@ -17,6 +17,7 @@ func (n *Net) askSelf(ctx context.Context, req wire.Message) answer {
 	if err != nil {
 		return answer{err: err}
 	}
+
 	r := o.received(req.Kind())
 	done := make(chan answer, 1)
 	if !n.own(func() { done <- n.serveCall(ctx, r) }) {
@@ -41,11 +42,13 @@ func (n *Net) serveCall(ctx context.Context, r note) answer {
 	defer cancel()
 	stop := context.AfterFunc(run, cancel)
 	defer stop()
+
 	reply, err := n.handle(ctx, n.self, r)
 	o, err := n.encodeAnswer(wire.Header{Kind: r.kind}, reply, err)
 	if err != nil {
 		return answer{err: err}
 	}
+
 	if o.header.Type == wire.Failure {
 		var f wire.Failed
 		if err := f.Decode(o.frame[wire.HeaderBytes:]); err != nil {

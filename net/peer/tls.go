@@ -40,6 +40,7 @@ func (n *Net) serverTLS() *tls.Config {
 	joins.GetCertificate = getCert
 	members.GetCertificate = getCert
 	joins.NextProtos = []string{JoinProtocol, JoinLaterProtocol}
+
 	for _, proto := range []string{protoControl, protoBulk, protoGossip, protoBack, protoPass} {
 		members.NextProtos = append(members.NextProtos, inEpoch(proto, n.o.Epoch))
 	}
@@ -48,6 +49,7 @@ func (n *Net) serverTLS() *tls.Config {
 		_, err := n.identify(s.PeerCertificates)
 		return err
 	}
+
 	base := n.tlsBase()
 	base.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if len(hello.SupportedProtos) != 1 {

@@ -65,6 +65,7 @@ func (t *traffic) begin(a, b cluster.PeerID, end net.Conn) *relayedConn {
 	}
 	p.bytes = t.pairs[p.pair]
 	t.conns = append(t.conns, p)
+
 	var out *relayedConn
 	if t.count(p.pair) > relayedPair {
 		out = t.conns[slices.IndexFunc(t.conns, func(o *relayedConn) bool { return o.pair == p.pair })]
@@ -72,6 +73,7 @@ func (t *traffic) begin(a, b cluster.PeerID, end net.Conn) *relayedConn {
 		out = t.conns[0]
 	}
 	t.mu.Unlock()
+
 	if out != nil {
 		out.cut()
 	}
@@ -159,6 +161,7 @@ func (p *relayedConn) copy(to, from net.Conn) {
 				return
 			}
 		}
+
 		if err == nil {
 			continue
 		}

@@ -26,6 +26,7 @@ func (n *Net) Twin(ctx context.Context, addrs []string) string {
 		}
 		return err
 	}
+
 	deadline := time.Now().Add(twinWithin)
 	_, at, _ := addr.First(ctx, addrs, func(ctx context.Context, at string) (none struct{}, err error) {
 		short, cancel := context.WithDeadline(ctx, deadline)

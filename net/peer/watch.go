@@ -26,6 +26,7 @@ func (n *Net) watch(ctx context.Context) {
 		conns = slices.AppendSeq(conns[:0], maps.Keys(n.conns))
 		links := len(n.links)
 		n.mu.Unlock()
+
 		now := n.clock()
 		late := time.Duration(now-last) - n.o.Ping
 		if tick.Slowed() {
@@ -36,6 +37,7 @@ func (n *Net) watch(ctx context.Context) {
 		n.measureDelays(now, late)
 		last = now
 		n.looked.Store(now)
+
 		all := stopped || lost // the cause may have broken resting connections, too
 		lost = false
 		for _, c := range conns {
@@ -55,6 +57,7 @@ func (n *Net) watch(ctx context.Context) {
 				c.ping()
 			}
 		}
+
 		if n.maybeUndialable(now) {
 			for _, id := range n.o.Members() {
 				if id != n.self {
@@ -85,6 +88,7 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 	if l == nil || id == n.self {
 		return false
 	}
+
 	p := &l.control
 	p.mu.Lock()
 	c := p.conn
@@ -93,6 +97,7 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 	slow := p.dial != nil && time.Duration(now-p.began) > latency.Stretch(n.o.Quiet, n.orCongested(l.delay()))
 	p.mu.Unlock()
 	stopped := time.Duration(now-n.looked.Load()) > n.o.Quiet/2+n.o.Ping // this process was stopped, not the peer
+
 	if c == nil || c.ctx.Err() != nil {
 		p.peek() // dial again, or the peer would count as silent until the next call
 		return fails > 0 || (slow && !stopped)
@@ -155,6 +160,7 @@ func (c *conn) judge(now int64) error {
 		}
 		return time.Duration(now - t)
 	}
+
 	// A large frame may take long on a thin link. It is late only if none of its bytes move.
 	moving := func(began, last int64) time.Duration {
 		if began == 0 {
@@ -162,6 +168,7 @@ func (c *conn) judge(now int64) error {
 		}
 		return since(max(began, last))
 	}
+
 	o := &c.net.o
 	heard := c.wire.heard.Load()
 	frameTime := c.stretch(o.FrameTime)
@@ -173,6 +180,7 @@ func (c *conn) judge(now int64) error {
 	case !c.dialled && since(max(heard, c.progress.Load())) > c.stretch(o.Idle):
 		return fault.New("link", fault.Timeout, "idle")
 	}
+
 	if pinged := c.pinged.Load(); c.dialled && pinged != 0 {
 		// The last ping counts, too. Otherwise a link that has just become slow would be closed after each measurement.
 		last := time.Duration(c.lastPing.Load())

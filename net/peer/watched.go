@@ -81,6 +81,7 @@ func (w *watched) passed(n int, received bool) {
 // Write implements net.Conn.
 func (w *watched) Write(p []byte) (int, error) {
 	w.passed(len(p), false)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.hurry.Load() {
@@ -94,6 +95,7 @@ func (w *watched) Write(p []byte) (int, error) {
 		w.rest = append(w.rest, p[n:]...)
 		return len(p), nil
 	}
+
 	n := 0
 	err := w.drainLocked()
 	if err == nil {

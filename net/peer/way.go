@@ -124,10 +124,12 @@ func (o *opening) run(ctx context.Context) (line, error) {
 	if last == Relayed {
 		search = relayKnown
 	}
+
 	back := time.NewTimer(ask)
 	relay := time.NewTimer(search)
 	defer back.Stop()
 	defer relay.Stop()
+
 	called := o.net.calls()
 	o.begin(ctx, o.best)
 	for {

@@ -19,6 +19,7 @@ func (n *Net) WhoIsAt(ctx context.Context, at string) (cluster.PeerID, error) {
 		return cluster.PeerID{}, fault.New(op, fault.Unreachable, "nothing answers")
 	}
 	defer raw.Close()
+
 	var id cluster.PeerID
 	var stranger error
 	config := n.clientTLS(inEpoch(protoGossip, n.o.Epoch), id)
@@ -26,6 +27,7 @@ func (n *Net) WhoIsAt(ctx context.Context, at string) (cluster.PeerID, error) {
 		id, stranger = n.identify(s.PeerCertificates)
 		return stranger
 	}
+
 	// The certificate alone proves nothing: the other side shows that it has the key only later in the handshake.
 	switch err := tls.Client(raw, config).HandshakeContext(ctx); {
 	case err == nil:

@@ -128,6 +128,7 @@ func (c *conn) post(o *outgoing) bool {
 	if c.waiting.Load() > 0 || c.ctx.Err() != nil {
 		return c.offer(o)
 	}
+
 	left, err := c.wire.now(func() error {
 		_, err := c.tls.Write(o.frame)
 		return err
@@ -190,6 +191,7 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 		held = 0
 		return nil
 	}
+
 	for {
 		var o *outgoing
 		select {
@@ -212,6 +214,7 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 				return context.Cause(c.ctx)
 			}
 		}
+
 		held++
 		if held == 1 {
 			c.turn.Lock() // until these frames are sent, so that no other frame overtakes them
@@ -220,6 +223,7 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 			c.room.Release(o.bytes)
 			continue
 		}
+
 		c.writing.Store(c.net.clock())
 		err := c.writeFrame(w, o)
 		c.finish(o)
@@ -243,6 +247,7 @@ func (c *conn) writeFrame(w *bufio.Writer, o *outgoing) error {
 			}
 			continue
 		}
+
 		if err := w.Flush(); err != nil {
 			return err
 		}

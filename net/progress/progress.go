@@ -94,6 +94,7 @@ func WithPatience(ctx context.Context, patience time.Duration) (context.Context,
 	if d, ok := ctx.Deadline(); ok && d.Before(p.deadline) {
 		p.deadline = d
 	}
+
 	stop := Repeat(patience, func() time.Duration {
 		left := patience - (time.Since(began) - time.Duration(p.moved.Load()))
 		if left <= 0 {

@@ -260,6 +260,7 @@ func (p *Port) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Mess
 	if !p.awaitRun(ctx) {
 		return ended(ctx)
 	}
+
 	calling, cancel := context.WithCancel(ctx)
 	defer cancel()
 	own := p.running()
@@ -267,6 +268,7 @@ func (p *Port) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Mess
 		return unreachable(to)
 	}
 	defer context.AfterFunc(own, cancel)()
+
 	a := p.ask(calling, to, req)
 	switch {
 	case ctx.Err() != nil:
@@ -289,6 +291,7 @@ func (p *Port) ask(ctx context.Context, to cluster.PeerID, req wire.Message) ans
 	if !ok || !at.awaitRun(ctx) {
 		return answer{err: unreachable(to)}
 	}
+
 	body := encode(req)
 	if err := check(req.Kind(), body); err != nil {
 		return answer{err: err}
@@ -296,6 +299,7 @@ func (p *Port) ask(ctx context.Context, to cluster.PeerID, req wire.Message) ans
 	if !clock.Sleep(ctx, delay) {
 		return answer{err: ctx.Err()}
 	}
+
 	answers := make(chan answer, 1)
 	ok = at.begin(func(serving context.Context) {
 		deadline, _ := ctx.Deadline()
@@ -307,6 +311,7 @@ func (p *Port) ask(ctx context.Context, to cluster.PeerID, req wire.Message) ans
 	if !ok {
 		return answer{err: unreachable(to)}
 	}
+
 	select {
 	case <-ctx.Done():
 		return answer{err: ctx.Err()}

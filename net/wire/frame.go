@@ -85,6 +85,7 @@ func Encode(b []byte, h Header, m Message, limit Limit) (frame []byte, payload [
 			payload = bulk.Payload()
 		}
 	}
+
 	h.Fields = len(b) - start - HeaderBytes
 	h.Payload = 0
 	for _, p := range payload {
@@ -120,6 +121,7 @@ func parseHeader(b *[HeaderBytes]byte, limits Limits) (Header, error) {
 	if b[2] != version {
 		return Header{}, fault.New("frame", fault.Unsupported, "version %d", b[2])
 	}
+
 	h := Header{
 		Type:    Type(b[3]),
 		Kind:    Kind(binary.BigEndian.Uint16(b[4:])),
@@ -130,6 +132,7 @@ func parseHeader(b *[HeaderBytes]byte, limits Limits) (Header, error) {
 		sum:     binary.BigEndian.Uint32(b[sumAt:]),
 		part:    crc32.Checksum(b[:sumAt], castagnoli),
 	}
+
 	if h.Type < Request || h.Type > Notice {
 		return Header{}, fault.New("frame", fault.Invalid, "%v", h.Type)
 	}

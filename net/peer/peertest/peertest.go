@@ -79,6 +79,7 @@ func start(t *testing.T, make_ Make, n int) *group {
 		blocked: make(chan struct{}, 1000), ended: make(chan error, 1000), release: make(chan struct{}),
 		arrived: make(chan struct{}, 1),
 	}
+
 	for _, m := range g.all {
 		m.Serve(kindText, kindLast, g.handleText)
 		m.Serve(kindBlob, blobLast, g.handleBlob)
@@ -96,6 +97,7 @@ func start(t *testing.T, make_ Make, n int) *group {
 		g.stop = append(g.stop, stop)
 		t.Cleanup(stop)
 	}
+
 	for _, m := range g.all {
 		if m.Ready != nil {
 			m.Ready()
@@ -111,6 +113,7 @@ func (g *group) handleText(
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
+
 	verb, rest, _ := strings.Cut(m.Verb, " ")
 	switch verb {
 	case "double":
@@ -315,6 +318,7 @@ func testOutOfOrder(t *testing.T, make_ Make) {
 func testNotices(t *testing.T, make Make) {
 	g := start(t, make, 2)
 	g.mustCall(0, 1)
+
 	const batches, batch = 20, 50
 	sent := uint64(0)
 	for range batches {
@@ -332,6 +336,7 @@ func testNotices(t *testing.T, make Make) {
 			g.await(fmt.Sprintf("notice %d of %d", n, sent), g.arrived)
 		}
 	}
+
 	for i, n := range g.notices {
 		if n != uint64(i+1) {
 			t.Fatalf("notice %d came in place %d", n, i+1)
@@ -342,6 +347,7 @@ func testNotices(t *testing.T, make Make) {
 func testCancel(t *testing.T, make_ Make) {
 	g := start(t, make_, 2)
 	g.mustCall(0, 1)
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- g.all[0].Call(ctx, g.all[1].ID, &Text{Verb: "block"}, &Text{}) }()
@@ -430,6 +436,7 @@ func (*unserved) Append(b []byte) []byte { return b }
 func testStoppedPeer(t *testing.T, make_ Make) {
 	g := start(t, make_, 2)
 	g.mustCall(0, 1)
+
 	done := make(chan error, 1)
 	go func() {
 		_, err := g.call(0, 1, "block", 0)
@@ -441,6 +448,7 @@ func testStoppedPeer(t *testing.T, make_ Make) {
 	if err := <-done; err == nil || errors.Is(err, fault.Timeout) {
 		t.Errorf("call in flight: %v, want an error at once", err)
 	}
+
 	for range 3 {
 		if _, err := g.call(0, 1, "double", 0); !errors.Is(err, fault.Unreachable) {
 			t.Errorf("%v, want Unreachable", err)
@@ -452,6 +460,7 @@ func testStoppedPeer(t *testing.T, make_ Make) {
 func testStoppedCaller(t *testing.T, make_ Make) {
 	g := start(t, make_, 2)
 	g.mustCall(0, 1)
+
 	done := make(chan error, 1)
 	go func() {
 		_, err := g.call(0, 1, "block", 0)
