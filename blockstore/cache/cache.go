@@ -87,14 +87,17 @@ func Open(o Options) *Cache {
 	if o.Spare == nil {
 		o.Spare = func() int64 { return math.MaxInt64 }
 	}
+
 	c := &Cache{o: o, piecesMax: smallPieces + int(min(o.Size>>20, 1<<24)), extents: map[blockstore.ID]*entry{},
 		doubted: make(chan struct{}, 1), syncing: make(chan struct{}, 1), hot: make(chan *piece, hotQueue),
 		reads: map[*piece]int{}, queue: make(chan queued, queueBytes/queuedMin),
 		queueRoom: semaphore.NewWeighted(queueBytes)}
+
 	names, err := disk.Dir(o.Dir).Names()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.warn("cannot list the cache", err)
 	}
+
 	var twice []*piece
 	for _, name := range names { // sorted, so the oldest comes first
 		p, ok := parseName(name)
@@ -127,6 +130,7 @@ func (c *Cache) Run(ctx context.Context) error {
 	defer workers.Wait()
 	workers.Go(func() { c.warm(ctx) })
 	workers.Go(func() { c.storeQueued(ctx) })
+
 	doubt := clock.Boot() + doubtEvery
 	for range clock.Ticks(ctx, trimEvery) {
 		c.trim()
@@ -152,9 +156,11 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 		c.ranks[e.rank].order.MoveToFront(e.place)
 	}
 	c.mu.Unlock()
+
 	if present < s.Count || int64(len(dst)) != s.Bytes() {
 		return false
 	}
+
 	for _, p := range pieces {
 		part := common(p.span, s)
 		if err := c.read(p, part, within(dst, s, part)); err != nil {

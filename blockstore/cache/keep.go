@@ -42,14 +42,17 @@ func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch Fetch) error 
 		pieces := slices.Clone(c.overlapLocked(s))
 		_, sound := coverage(pieces, s)
 		c.mu.Unlock()
+
 		if !held || sound == s.Count {
 			return nil
 		}
+
 		for _, p := range pieces {
 			if err := c.check(ctx, p); err != nil {
 				return err
 			}
 		}
+
 		fresh, err := c.claim(s, evict)
 		for _, p := range fresh {
 			var checked int64
@@ -89,12 +92,14 @@ func (c *Cache) check(ctx context.Context, p *piece) error {
 	if writing != nil && !clock.Await(ctx, writing) {
 		return ctx.Err()
 	}
+
 	c.mu.Lock()
 	done := p.gone || p.checked != 0
 	c.mu.Unlock()
 	if done {
 		return nil
 	}
+
 	data := bufpool.Get(int(p.span.Bytes()))
 	defer bufpool.Put(data)
 	checked, err := c.modified(p)
@@ -110,6 +115,7 @@ func (c *Cache) check(ctx context.Context, p *piece) error {
 		}
 		return disk.Error("cache", err)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.markLocked(p, checked)
@@ -126,6 +132,7 @@ func (c *Cache) markLocked(p *piece, checked int64) {
 func (c *Cache) distrust(p *piece, err error) (gone bool) {
 	damage := errors.Is(err, fault.Corrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) ||
 		oserr.Is(err, syscall.EIO)
+
 	c.mu.Lock()
 	evicted := p.gone
 	wasSound := p.checked != 0
@@ -137,6 +144,7 @@ func (c *Cache) distrust(p *piece, err error) (gone bool) {
 	if evicted {
 		return true
 	}
+
 	c.damaged.Add(1)
 	c.warn("a file of the cache cannot be read; its bytes come from the other peers", err)
 	if damage {
@@ -156,6 +164,7 @@ func (c *Cache) Sync(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	c.mu.Lock()
 	due := c.unsynced
 	c.unsynced = false
@@ -163,6 +172,7 @@ func (c *Cache) Sync(ctx context.Context) error {
 	if !due {
 		return nil
 	}
+
 	err := disk.Dir(c.o.Dir).Sync()
 	if err != nil {
 		c.Doubt()
@@ -197,6 +207,7 @@ func (c *Cache) DoubtChanged(ctx context.Context) error {
 		}
 	}
 	c.mu.Unlock()
+
 	for p, checked := range sound {
 		if err := ctx.Err(); err != nil {
 			return err

@@ -82,17 +82,20 @@ func (c *Cache) read(p *piece, part blockstore.Span, dst []byte) error {
 	if err != nil {
 		return err
 	}
+
 	f, err := disk.Dir(c.o.Dir).Open(name, false)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	part.First -= p.span.First
 	runs := part.Runs(p.span.Count)
 	off := blockstore.SealedBytes(runs.First)
 	n := int(blockstore.SealedBytes(runs.Count))
 	b := bufpool.Get(n + disk.Slack)
 	defer bufpool.Put(b)
+
 	if cold, can := f.(disk.Bypasser); can && n >= coldBytes { // the kernel caches the decrypted bytes
 		if sealed, ok := cold.ReadCold(b, off, n); ok {
 			return x.Open(dst, part, sealed)
@@ -110,9 +113,11 @@ func (c *Cache) write(p *piece, data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	sealed := bufpool.Get(int(blockstore.SealedBytes(p.span.Count)))
 	defer bufpool.Put(sealed)
 	x.Seal(sealed, data)
+
 	const flags = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	f, err := disk.OpenFile(c.pathOf(p), flags)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -123,6 +128,7 @@ func (c *Cache) write(p *piece, data []byte) error {
 	if err == nil {
 		err = errors.Join(f.WriteAll(0, sealed), f.Close())
 	}
+
 	if err != nil {
 		c.failed.Add(1)
 		c.warn("cannot write to the cache; reads use the other peers", err)

@@ -95,16 +95,19 @@ func (c *Cache) claim(s blockstore.Span, evict rank) (fresh []*piece, err error)
 	c.mu.Lock()
 	c.expireLocked()
 	c.busyLocked(s.Extent, 1)
+
 	var need int64
 	for _, gap := range gaps(c.overlapLocked(s), s) {
 		p := &piece{span: gap, cipher: ownCipher, writing: make(chan struct{})}
 		fresh = append(fresh, p)
 		need = need + p.room()
 	}
+
 	var evictable int64
 	for r := idle; c.evicting && r <= evict; r++ {
 		evictable += c.ranks[r].bytes
 	}
+
 	var victims []*piece
 	switch {
 	case len(fresh) == 0:
@@ -121,12 +124,14 @@ func (c *Cache) claim(s blockstore.Span, evict rank) (fresh []*piece, err error)
 	if err != nil {
 		fresh = nil
 	}
+
 	for _, p := range fresh {
 		c.serial++
 		p.serial = c.serial
 		c.busyLocked(s.Extent, 1)
 		c.insertLocked(p)
 	}
+
 	c.busyLocked(s.Extent, -1)
 	c.mu.Unlock()
 	c.remove(victims)
@@ -239,6 +244,7 @@ func (c *Cache) placeLocked(e *entry) {
 		c.ranks[e.rank].order.Remove(e.place)
 		e.place = nil
 	}
+
 	c.ranks[e.rank].bytes -= e.bytes
 	switch {
 	case e.holds > 0 || e.busy > 0:
@@ -251,6 +257,7 @@ func (c *Cache) placeLocked(e *entry) {
 		e.rank = idle
 	}
 	c.ranks[e.rank].bytes += e.bytes
+
 	switch {
 	case e.rank == firm:
 	case len(e.pieces) > 0:

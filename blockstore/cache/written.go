@@ -34,6 +34,7 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 	if !c.enterQueue(ctx, queueCost(s)) {
 		return // the pin fetches the blocks
 	}
+
 	evict := written
 	if loosely {
 		evict = idle
@@ -44,11 +45,13 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 		c.queueRoom.Release(queueCost(s))
 		return
 	}
+
 	if !loosely {
 		c.mu.Lock()
 		c.extents[s.Extent].awaited = clock.Boot() + awaitFor
 		c.mu.Unlock()
 	}
+
 	q := queued{fresh[0], bufpool.Get(len(data))} // a new extent is a single gap
 	copy(q.data, data)
 	c.queue <- q

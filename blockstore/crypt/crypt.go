@@ -130,6 +130,7 @@ func (x *Extent) Open(plain []byte, s blockstore.Span, sealed []byte) error {
 		if n < skip+blockstore.Size+blockstore.TagBytes {
 			return fault.New("decrypt", fault.Invalid, "%d bytes are left for run %d of %v", n, run, s.Extent)
 		}
+
 		x.at(run)
 		into := plain
 		part := skip > 0 || len(plain) < n-blockstore.TagBytes
@@ -139,10 +140,12 @@ func (x *Extent) Open(plain []byte, s blockstore.Span, sealed []byte) error {
 			}
 			into = whole
 		}
+
 		out, err := x.aead.Open(into[:0], x.nonce[:], sealed[:n], x.place[:])
 		if err != nil {
 			return fault.New("decrypt", fault.Corrupt, "run %d of extent %v was changed", run, s.Extent)
 		}
+
 		used := len(out)
 		if part {
 			used = copy(plain, out[skip:])

@@ -77,10 +77,12 @@ func (r *Ring) refresh(anyway bool) error {
 	if fresh && !anyway {
 		return nil
 	}
+
 	keys, err := r.load()
 	if err != nil {
 		return fault.Wrap("data keys", err)
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.keys == nil {

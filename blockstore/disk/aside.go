@@ -69,6 +69,7 @@ func moveAside(dir, prefix string, names []string) (string, error) {
 	if err != nil || len(names) == 0 {
 		return "", Error(op, err)
 	}
+
 	number := 1
 	if len(all) > 0 {
 		number += all[len(all)-1].number
@@ -77,6 +78,7 @@ func moveAside(dir, prefix string, names []string) (string, error) {
 	if err := Mkdir(to); err != nil {
 		return "", Error(op, err)
 	}
+
 	for _, name := range names {
 		err := Rename(filepath.Join(dir, name), filepath.Join(to, name))
 		if err == nil {

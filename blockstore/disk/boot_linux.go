@@ -31,10 +31,12 @@ func bootOf(dir string, pin *Pin, statx func(dirfd int, path string, flags, mask
 	if kernel == "" {
 		return UnknownBoot
 	}
+
 	var x unix.Statx_t
 	if err := statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE|unix.STATX_MNT_ID, &x); err != nil {
 		return UnknownBoot
 	}
+
 	boot := Boot(fmt.Sprintf("%s mount %d", kernel, x.Mnt_id))
 	switch {
 	case x.Mask&unix.STATX_MNT_ID_UNIQUE != 0:

@@ -57,16 +57,19 @@ func (r *reader) read(b []byte, off int64) (int, error) {
 	case off < 0: // Windows gives some of these a meaning
 		return 0, windows.ERROR_NEGATIVE_SEEK
 	}
+
 	done, err := windows.CreateEvent(nil, 1, 0, nil)
 	if err != nil {
 		return 0, err
 	}
 	defer windows.CloseHandle(done)
+
 	at := &windows.Overlapped{Offset: uint32(off), OffsetHigh: uint32(off >> 32), HEvent: done}
 	var pins runtime.Pinner // the system writes to both after ReadFile has returned
 	defer pins.Unpin()
 	pins.Pin(at)
 	pins.Pin(&b[0])
+
 	var n uint32
 	if err = windows.ReadFile(r.handle, b, &n, at); err == nil || errors.Is(err, windows.ERROR_IO_PENDING) {
 		err = windows.GetOverlappedResult(r.handle, at, &n, true)

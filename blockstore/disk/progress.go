@@ -38,6 +38,7 @@ func (w *Watched) Progress() uint64 {
 	m := &w.meter
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if time.Since(m.at) >= sampleEvery {
 		frozen := m.thawing.Swap(true)
 		if !frozen {
@@ -50,6 +51,7 @@ func (w *Watched) Progress() uint64 {
 				w.AwaitThaw()
 			}()
 		}
+
 		if devices := m.devices.Load(); devices != nil {
 			now := activityOf(*devices)
 			if m.last != (activity{}) && now.advanced(m.last, frozen) {

@@ -29,6 +29,7 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 	if err := o.Allow(path); err != nil {
 		return id, err
 	}
+
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 		return id, fault.Advise(fault.New(opAdd, fault.NotExist, "there is no directory %s", path),
@@ -39,9 +40,11 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 		return id, fault.Advise(fault.New(opAdd, fault.Invalid, "%s is not a directory", path),
 			"mount the disk, and name a directory on it")
 	}
+
 	if err := o.checkOutside(path); err != nil {
 		return id, err
 	}
+
 	id, err = identify(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -139,6 +142,7 @@ func Check(o Options, settings []Setting) error {
 	if err != nil {
 		return err
 	}
+
 	settings = slices.DeleteFunc(slices.Clone(settings), func(at Setting) bool {
 		return slices.Contains(l.Given, at) ||
 			slices.ContainsFunc(l.Disks, func(e entry) bool { return e.Path == at.Path })
@@ -146,6 +150,7 @@ func Check(o Options, settings []Setting) error {
 	if len(settings) == 0 {
 		return nil
 	}
+
 	own, _ := segment.ReadIdentity(disk.ReadOnly(filepath.Join(o.Data, "blocks"))) // a new peer owns nothing
 	others := []string{o.Data}
 	for _, e := range l.Disks {
@@ -153,6 +158,7 @@ func Check(o Options, settings []Setting) error {
 			others = append(others, e.Path)
 		}
 	}
+
 	for _, at := range settings {
 		id, err := o.examine(at.Path, own)
 		if err == nil && id == (segment.Identity{}) {
@@ -173,6 +179,7 @@ func (s *Store) Apply(settings []Setting) error {
 	defer s.admin.Unlock()
 	var applied []Setting
 	var errs []error
+
 	for _, at := range settings {
 		var err error
 		switch m, known := s.at(at.Path), slices.Contains(s.given, at); {
@@ -190,6 +197,7 @@ func (s *Store) Apply(settings []Setting) error {
 			applied = append(applied, at)
 		}
 	}
+
 	if !slices.Equal(applied, s.given) {
 		s.given = applied
 		errs = append(errs, s.save(nil))
@@ -225,10 +233,12 @@ func (s *Store) add(at Setting) error {
 		return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is the data directory, which stores data already",
 			at.Path), "its size is set with dfsd config set capacity SIZE")
 	}
+
 	id, err := s.o.examine(at.Path, s.Identity())
 	if err != nil {
 		return err
 	}
+
 	members := s.all()
 	if i := slices.IndexFunc(members, func(m *member) bool { return m.id == id.Store }); i >= 0 {
 		return s.addAgain(members[i], at)
@@ -240,6 +250,7 @@ func (s *Store) add(at Setting) error {
 	if len(members) > disksMax {
 		return fault.New(opAdd, fault.Refused, "a peer can have %d further disks", disksMax)
 	}
+
 	create := id == segment.Identity{}
 	if create {
 		var others []string
@@ -253,6 +264,7 @@ func (s *Store) add(at Setting) error {
 		}
 		rand.Read(id.Store[:])
 	}
+
 	return s.addNew(s.newMember(entry{Store: id.Store, Setting: at}), create)
 }
 
@@ -263,6 +275,7 @@ func (s *Store) addNew(m *member, create bool) error {
 		_ = disk.RemoveAll(s.home(m.id)) // it has only an index
 		return unusable(m.Path, err)
 	}
+
 	s.judge(d, true)
 	if s.o.BeforeAdd != nil {
 		err = s.o.BeforeAdd()
@@ -273,6 +286,7 @@ func (s *Store) addNew(m *member, create bool) error {
 	if err != nil {
 		return errors.Join(err, d.Store.Close())
 	}
+
 	path := m.Path
 	s.mu.Lock()
 	m.open = d
@@ -286,6 +300,7 @@ func (s *Store) addNew(m *member, create bool) error {
 		s.o.OnChange(s.losses.Load())
 	}
 	s.mu.Unlock()
+
 	clock.Wake(s.kick)
 	s.log.Info("a disk was added", "dir", path)
 	s.o.Tell("disk "+path+" was added", path)
@@ -302,6 +317,7 @@ func (s *Store) addAgain(m *member, at Setting) error {
 		at.Limit = m.Limit
 	}
 	s.mu.Unlock()
+
 	if usable && d != nil {
 		if info, err := os.Stat(filepath.Join(at.Path, Folder, stampFile)); err != nil ||
 			!os.SameFile(info, d.stampFile) {
@@ -309,6 +325,7 @@ func (s *Store) addAgain(m *member, at Setting) error {
 		}
 		at.Path = path // the other one is a link or a bind mount
 	}
+
 	s.mu.Lock()
 	s.placeLocked(m, at.Path)
 	m.reopen = !usable
@@ -319,6 +336,7 @@ func (s *Store) addAgain(m *member, at Setting) error {
 	}); err != nil {
 		return err
 	}
+
 	s.look(m)
 	s.mu.Lock()
 	defer s.mu.Unlock()

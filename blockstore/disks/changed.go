@@ -94,6 +94,7 @@ func (s *Store) judge(d *opened, added bool) {
 		d.changed.Store(true)
 		noted = s.noteChange(d.member)
 	}
+
 	now = now.Completed(known)
 	if !noted || reflect.DeepEqual(now, known) {
 		return

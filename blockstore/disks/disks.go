@@ -206,6 +206,7 @@ func Open(o Options) (*Store, error) {
 	if err := s.openFirst(); err != nil {
 		return nil, err
 	}
+
 	s.given = l.Given
 	s.members = []*member{s.first}
 	for _, e := range l.Disks {
@@ -216,6 +217,7 @@ func Open(o Options) (*Store, error) {
 		s.members = append(s.members, m)
 	}
 	s.publishLocked()
+
 	var all sync.WaitGroup
 	for _, m := range s.members[1:] {
 		all.Go(func() { s.look(m) }) // Close waits for a late one
@@ -226,6 +228,7 @@ func Open(o Options) (*Store, error) {
 	case <-done:
 	case <-time.After(openWithin):
 	}
+
 	s.begun.Store(true)
 	return s, nil
 }
@@ -234,6 +237,7 @@ func (s *Store) openFirst() error {
 	dir := filepath.Join(s.o.Data, "blocks")
 	o := s.o.First
 	o.Capacity = s.initialCapacity(Setting{s.o.Data, o.Capacity})
+
 	identified := func(id segment.Identity) *member {
 		if s.first == nil {
 			s.first = s.newMember(entry{Store: id.Store, Setting: Setting{s.o.Data, s.o.First.Capacity}})
@@ -241,6 +245,7 @@ func (s *Store) openFirst() error {
 		return s.first
 	}
 	o.OnNewIndex = func(id segment.Identity) { s.noteChange(identified(id)) }
+
 	store, err := segment.Open(dir, o)
 	if err != nil {
 		return err
@@ -250,6 +255,7 @@ func (s *Store) openFirst() error {
 	if err := d.missed.load(store); err != nil {
 		return errors.Join(err, store.Close())
 	}
+
 	s.judge(d, false)
 	s.first.open = d
 	s.first.state = OK
@@ -350,6 +356,7 @@ func (s *Store) Close() error {
 	if !s.closing.Swap(true) {
 		_ = s.NoteLost() // the data directory may be the disk that has failed
 	}
+
 	var closing sync.WaitGroup
 	members := s.all()
 	errs := make([]error, len(members))
@@ -374,6 +381,7 @@ func (s *Store) Close() error {
 		})
 	}
 	closing.Wait()
+
 	s.now.Store(&layout{only: s.first.open.Store})
 	errs[0] = s.first.open.Store.Close()
 	return errors.Join(errs...)

@@ -52,6 +52,7 @@ func (f Further) Use(ctx context.Context, fn func() error) error {
 		}
 		done <- err
 	}()
+
 	ended := ctx.Done()
 	late := (<-chan time.Time)(nil)
 	for {

@@ -182,12 +182,14 @@ func (m *missed) filter(store *segment.Store, f disk.File) error {
 	}
 	kept, intact := decodeSpans(b)
 	slices.SortFunc(kept, byExtent)
+
 	size, err := f.Size()
 	for at := int64(0); intact && at < size && err == nil; {
 		var list []blockstore.Span
 		if list, at, err = readSpans(f, at, size); err != nil {
 			return err
 		}
+
 		missedPage.Full(len(list))
 		own := list[:0]
 		for _, s := range list {
@@ -201,6 +203,7 @@ func (m *missed) filter(store *segment.Store, f disk.File) error {
 		}
 		err = m.addRun(f, own)
 	}
+
 	if err != nil {
 		return err
 	}
@@ -240,6 +243,7 @@ func (m *missed) find(f disk.File, id blockstore.ID) (list []blockstore.Span, of
 		}
 		return s
 	}
+
 	for _, r := range m.runs {
 		if !r.mayHave(id) {
 			continue
@@ -256,6 +260,7 @@ func (m *missed) find(f disk.File, id blockstore.ID) (list []blockstore.Span, of
 			}
 		}
 	}
+
 	if !intact {
 		return nil, nil, m.cancelAll(f)
 	}
@@ -286,6 +291,7 @@ func (m *missed) keepAll(ids []blockstore.ID, before func([]blockstore.Span) err
 	if !slices.ContainsFunc(m.runs, func(r sortedRun) bool { return slices.ContainsFunc(ids, r.mayHave) }) {
 		return nil
 	}
+
 	return m.withFileLocked(func(f disk.File) (failed error) {
 		changed := false
 		for _, id := range ids {
@@ -301,6 +307,7 @@ func (m *missed) keepAll(ids []blockstore.ID, before func([]blockstore.Span) err
 				failed = errors.Join(failed, writeSpans(f, at, []blockstore.Span{{Extent: id}}))
 			}
 		}
+
 		if changed && (failed != nil || f.Sync() != nil) { // the next call would take them for canceled
 			return disk.Error("disks put", m.cancelAll(f))
 		}

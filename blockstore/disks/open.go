@@ -32,6 +32,7 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	home := s.home(m.id)
 	d := &opened{member: m, dir: dir, watched: &disk.Watched{Dir: disk.Dir(dir)},
 		fileSystem: disk.FileSystemOf(at.Path), lost: make(chan struct{})}
+
 	o := s.o.First
 	o.Disk = d.watched
 	o.Index = filepath.Join(home, "index")
@@ -44,6 +45,7 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	if d.fileSystem != s.first.open.fileSystem {
 		o.Reserve = ownReserve
 	}
+
 	if err := disk.MkdirAll(home); err != nil {
 		return nil, err
 	}
@@ -55,6 +57,7 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 			return nil, err
 		}
 	}
+
 	err := d.restamp(home, o.Index)
 	if err != nil {
 		return nil, err
@@ -63,6 +66,7 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := m.missed.load(d.Store); err != nil {
 		return nil, errors.Join(err, d.Store.Close())
 	}
@@ -78,6 +82,7 @@ func (d *opened) restamp(home, index string) error {
 		return err
 	}
 	defer lock.Close()
+
 	path := filepath.Join(d.dir, stampFile)
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -87,6 +92,7 @@ func (d *opened) restamp(home, index string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	d.stamp = rand.Text()
 	meanwhile := string(old) + " " + d.stamp // a crash leaves one of the two on the disk
 	if !slices.Contains(strings.Fields(string(known)), string(old)) {
@@ -98,6 +104,7 @@ func (d *opened) restamp(home, index string) error {
 	if err := disk.Replace(home, stampFile, []byte(meanwhile)); err != nil {
 		return err
 	}
+
 	flags := os.O_CREATE | os.O_WRONLY // overwrite it in place, which also works on a full disk
 	if len(old) > len(d.stamp) {
 		flags |= os.O_TRUNC
@@ -109,6 +116,7 @@ func (d *opened) restamp(home, index string) error {
 	if err := errors.Join(f.WriteAll(0, []byte(d.stamp)), f.Sync(), f.Close()); err != nil {
 		return err
 	}
+
 	d.stampFile, err = os.Stat(path)
 	if err != nil {
 		return err

@@ -55,6 +55,7 @@ func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Sto
 			l.usable[0].noteUse()
 			return fn(l.only)
 		}
+
 		var worst error
 		for _, d := range l.usable {
 			switch err := fn(d.Store); {
@@ -66,11 +67,13 @@ func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Sto
 				worst = err
 			}
 		}
+
 		for _, d := range l.failed {
 			if safe, _ := d.Safe(ctx, id); len(safe) > 0 && fn(d.Store) == nil {
 				return nil
 			}
 		}
+
 		if worst != nil {
 			return worst
 		}

@@ -46,6 +46,7 @@ func (s *Store) Find(name string) (Info, error) {
 func (s *Store) Remove(id string, force bool) error {
 	s.admin.Lock()
 	defer s.admin.Unlock()
+
 	members := s.all()
 	i := slices.IndexFunc(members, func(m *member) bool { return storeID(m.id).String() == id })
 	switch {
@@ -56,6 +57,7 @@ func (s *Store) Remove(id string, force bool) error {
 			s.o.Data), "to keep little data there: dfsd config set capacity SIZE; to move it: stop the peer, "+
 			"copy it with cp -aT, then dfsd service install --data NEW, or dfsd up --data NEW")
 	}
+
 	m := members[i]
 	s.mu.Lock()
 	d := m.open
@@ -70,6 +72,7 @@ func (s *Store) Remove(id string, force bool) error {
 		s.drop(m, "was given up")
 		return nil
 	}
+
 	s.measure(s.first.open)
 	order := &removal{Bytes: d.Usage().Live, Force: force}
 	if begun != nil {
@@ -123,10 +126,12 @@ func (s *Store) drop(m *member, how string) {
 	}
 	s.publishLocked()
 	s.mu.Unlock()
+
 	_ = s.unlessHung(m, func() error {
 		s.look(m)
 		return disk.RemoveAll(s.home(m.id))
 	})
+
 	s.log.Info("a disk "+how, "dir", path)
 	s.o.Tell("disk "+path+" "+how, path)
 }
@@ -158,6 +163,7 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 			}
 			done = done && !d.missed.due.Load()
 		}
+
 		if s.removalOf(d) == nil {
 			continue
 		}
@@ -165,6 +171,7 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 		if err == nil {
 			err = s.finish(ctx, d)
 		}
+
 		s.mu.Lock()
 		done = done && d.dropped
 		if d.state == OK && ctx.Err() == nil {
@@ -184,6 +191,7 @@ func (s *Store) tidy(ctx context.Context, d *opened) error {
 	if time.Now().Before(d.tidyAt) || s.returning(d) {
 		return nil
 	}
+
 	first := d.tidyAt.IsZero()
 	began := time.Now()
 	dropped := false
@@ -204,6 +212,7 @@ func (s *Store) tidy(ctx context.Context, d *opened) error {
 		at = next
 		more = next > 0
 	}
+
 	d.tidyAt = time.Now()
 	if !dropped { // each attempt walks over all maps
 		d.tidyAt = d.tidyAt.Add(tidyRest*time.Since(began) - moveAgain)
@@ -251,6 +260,7 @@ func (s *Store) moveAll(
 		if err != nil || len(list) == 0 {
 			return left, err
 		}
+
 		moved := map[*opened][]blockstore.Span{}
 		bytes := 0
 		for _, x := range list {
@@ -262,6 +272,7 @@ func (s *Store) moveAll(
 			if to, err = move(x.id); err != nil {
 				break
 			}
+
 			after = x.id
 			if to == nil {
 				left++
@@ -273,6 +284,7 @@ func (s *Store) moveAll(
 				break
 			}
 		}
+
 		for to, blocks := range moved {
 			if err := s.handOver(ctx, d, to, blocks); err != nil {
 				return left, err
@@ -313,6 +325,7 @@ func (s *Store) copy(ctx context.Context, d *opened, id blockstore.ID, force boo
 	if err != nil {
 		return nil, err
 	}
+
 	if len(c.Bad) > 0 {
 		if s.o.First.OnBad != nil {
 			s.o.First.OnBad(id)
@@ -326,6 +339,7 @@ func (s *Store) copy(ctx context.Context, d *opened, id blockstore.ID, force boo
 	if len(p.Set) == 0 {
 		return d, nil
 	}
+
 	return s.place(id, []*opened{d}, func(to *opened) error {
 		before, err := to.Live(ctx, id)
 		if err == nil {
@@ -334,6 +348,7 @@ func (s *Store) copy(ctx context.Context, d *opened, id blockstore.ID, force boo
 		if err != nil {
 			return err
 		}
+
 		live, err := d.Live(ctx, id) // blocks may have been deleted meanwhile, and a patch has whole runs
 		if err != nil {
 			return err
@@ -389,6 +404,7 @@ func (s *Store) finish(ctx context.Context, d *opened) error {
 	if !sealed {
 		return nil
 	}
+
 	rest, err := page(ctx, d.Store, blockstore.ID{})
 	if err == nil && len(rest) == 0 {
 		err = s.unlist(d.member)
@@ -399,6 +415,7 @@ func (s *Store) finish(ctx context.Context, d *opened) error {
 		d.sealed = false
 		return err
 	}
+
 	if s.retire(d) && d.inPlace() == nil {
 		if err := removeStore(d.dir); err != nil {
 			s.log.Warn("cannot delete the empty store of a removed disk", "dir", d.dir, "err", err)

@@ -60,6 +60,7 @@ func (s *Store) measure(d *opened) {
 	} else if free, err := s.o.Free(d.dir); err == nil {
 		d.SetCapacity(DefaultOffer(free, d.Usage().Disk))
 	}
+
 	u := d.Usage()
 	allowance := d.Allowance()
 	now := space{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
@@ -69,6 +70,7 @@ func (s *Store) measure(d *opened) {
 		now.capacity = min(now.capacity, u.Disk+now.left)
 		now.excess = min(u.Live, max(now.excess, u.Live-u.Disk-min(0, left)))
 	}
+
 	var err error
 	now.room, err = d.Room()
 	if err != nil || d.Failed() != nil {
@@ -102,12 +104,14 @@ func (s *Store) total(without *opened) (sum space) {
 		if d == without {
 			continue
 		}
+
 		one := d.space()
 		sum.live += one.live
 		if s.removalOf(d) != nil {
 			moving += one.live
 			continue
 		}
+
 		if len(shares) == 0 || one.excess < sum.excess {
 			sum.excess = one.excess
 		}
@@ -118,10 +122,12 @@ func (s *Store) total(without *opened) (sum space) {
 		shares[d.fileSystem] = share{sh.room + one.room, max(sh.most, one.shareable())}
 		sum.capacity += one.capacity
 	}
+
 	for _, sh := range shares {
 		sum.room += min(sh.room, sh.most)
 		sum.capacity -= sh.room - min(sh.room, sh.most)
 	}
+
 	sum.excess += max(0, moving-sum.room)
 	sum.room = max(0, sum.room-moving)
 	return sum
@@ -201,6 +207,7 @@ type Info struct {
 func (s *Store) Disks() []Info {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	var all []Info
 	fileSystems := map[string]string{}
 	for _, m := range s.members {

@@ -46,6 +46,7 @@ func (s *Store) Run(ctx context.Context) error {
 	defer parts.Wait()
 	parts.Go(func() { _ = s.first.open.Run(ctx) }) // it returns no error
 	parts.Go(func() { s.moveLoop(ctx) })
+
 	watched := map[*member]bool{}
 	hangs := map[*opened]hang{}
 	for {
@@ -62,6 +63,7 @@ func (s *Store) Run(ctx context.Context) error {
 			watched = now
 			hangs = s.loseHung(hangs)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -92,6 +94,7 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 		if h.synced == before[d].synced {
 			h.rested = before[d].rested + 1
 		}
+
 		var still int32
 		waiting := max(d.watched.Waiting(), d.watched.Reading())
 		if waiting >= lookEvery || (h.looking%2 == 1 && h.looking == before[d].looking) {
@@ -101,6 +104,7 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 				still = d.still.Load() + 1
 			}
 		}
+
 		d.still.Store(still)
 		d.overdue.Store(still >= wakeLooks || (still >= tellLooks && h.rested-h.looks < restLooks))
 		after[d] = h
@@ -193,6 +197,7 @@ func (s *Store) look(m *member) bool {
 			s.log.Debug("a lost disk was not closed cleanly", "dir", d.dir, "err", err)
 		}
 	}
+
 	s.mu.Lock()
 	closed := m.open == nil
 	dropped := m.dropped
@@ -211,6 +216,7 @@ func (s *Store) check(d *opened) bool {
 		s.blame(d, d.Failed())
 		return true
 	}
+
 	switch err := d.inPlace(); {
 	case errors.Is(err, fault.NotExist):
 		s.lose(d, Missing, "it was unmounted or removed")
@@ -219,12 +225,14 @@ func (s *Store) check(d *opened) bool {
 		s.lose(d, Failed, cause(err))
 		return false
 	}
+
 	s.blame(d, d.Failed())
 	if d.doubted.Swap(false) && !clock.Closed(d.lost) {
 		if err := d.probe(); err != nil && !scarce(err) {
 			s.lose(d, Failed, cause(err))
 		}
 	}
+
 	s.measure(d)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -269,6 +277,7 @@ func (s *Store) lose(d *opened, state State, problem string) {
 		s.mu.Unlock()
 		return
 	}
+
 	d.state = state
 	d.problem = problem
 	d.since = s.o.Now()
@@ -280,6 +289,7 @@ func (s *Store) lose(d *opened, state State, problem string) {
 	s.o.OnChange(s.losses.Load())
 	path := d.Path
 	s.mu.Unlock()
+
 	clock.Wake(d.wake)
 	s.tellLost(path, state, problem)
 }
@@ -316,6 +326,7 @@ func (s *Store) takeUp(m *member) {
 	due := added || !s.o.Now().Before(m.retry)
 	m.reopen = false
 	s.mu.Unlock()
+
 	path, state, problem := s.find(m)
 	if path != "" && !starting && !added && s.isCopied(m, path) {
 		_ = m.note.set(s.home(m.id)) // for the next start; each look tries again
@@ -326,6 +337,7 @@ func (s *Store) takeUp(m *member) {
 	if path != "" && !due {
 		return
 	}
+
 	var d *opened
 	var retry time.Time
 	at.Path = path
@@ -341,6 +353,7 @@ func (s *Store) takeUp(m *member) {
 			s.judge(d, added)
 		}
 	}
+
 	s.mu.Lock()
 	m.retry = retry
 	m.rebuild = nil
@@ -351,6 +364,7 @@ func (s *Store) takeUp(m *member) {
 		} else if problem == copied || m.problem == copied {
 			m.problem = problem
 		}
+
 		at.Path = m.Path
 		state = m.state
 		late := was == "" && state == Missing && s.o.Now().Sub(m.since).Abs() < min(MountWithin, s.o.Grace)
@@ -362,6 +376,7 @@ func (s *Store) takeUp(m *member) {
 		}
 		return
 	}
+
 	s.placeLocked(m, path)
 	m.open = d
 	m.state = OK
@@ -370,6 +385,7 @@ func (s *Store) takeUp(m *member) {
 	s.publishLocked()
 	s.o.OnChange(s.losses.Load())
 	s.mu.Unlock()
+
 	clock.Wake(s.chores)
 	if was != "" {
 		s.log.Info("a disk is in use again", "dir", path)
@@ -399,6 +415,7 @@ func (s *Store) find(m *member) (path string, state State, problem string) {
 		}
 	}
 	s.mu.Unlock()
+
 	id, err := identify(own)
 	if err == nil && id.Store == m.id {
 		return own, OK, ""
@@ -409,6 +426,7 @@ func (s *Store) find(m *member) (path string, state State, problem string) {
 	}); i >= 0 {
 		return others[i], OK, ""
 	}
+
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", Missing, notThere

@@ -46,6 +46,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putter
 		defer s.follow(ctx, nil)()
 		return put(l.only, ctx, extents...)
 	}
+
 	var fresh []blockstore.Extent
 	for _, b := range extents {
 		known, err := s.putAgain(ctx, b, put)
@@ -96,6 +97,7 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 	if len(extents) == 0 {
 		return fault.Because("disks put", fault.Canceled, ctx.Err())
 	}
+
 	var patient, skipped bool
 	store := func(d *opened) error {
 		for _, b := range extents {
@@ -107,10 +109,12 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 		skipped = skipped || err == errStalled
 		return err
 	}
+
 	_, err := s.place(extents[0].ID, nil, store)
 	if patient = err != nil && skipped; patient { // only a stalled disk is left, which may be waking up
 		_, err = s.place(extents[0].ID, nil, store)
 	}
+
 	if !errors.Is(err, fault.NoSpace) || len(extents) == 1 {
 		return err
 	}
@@ -132,6 +136,7 @@ func (s *Store) putOn(ctx context.Context, d *opened, put putter, patient bool, 
 	if !patient && d.stalled() {
 		return errStalled
 	}
+
 	own := slices.Clone(extents)
 	for i, b := range extents {
 		if err := b.CheckShape(); err != nil {
@@ -141,6 +146,7 @@ func (s *Store) putOn(ctx context.Context, d *opened, put putter, patient bool, 
 		own[i].Sums = slices.Clone(b.Sums)
 		copy(own[i].Data, b.Data)
 	}
+
 	done := make(chan error, 1)
 	go func() {
 		done <- put(d.Store, ctx, own...)
@@ -185,10 +191,12 @@ func (s *Store) write(d *opened, fn func() error) error {
 	}
 	d.writers++
 	s.mu.Unlock()
+
 	d.noteUse()
 	err := fn()
 	s.blame(d, err)
 	mark := d.Mark()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
@@ -224,6 +232,7 @@ func (s *Store) place(id blockstore.ID, avoid []*opened, store func(*opened) err
 		}
 		avoid = append(slices.Clip(avoid), d)
 	}
+
 	for _, err := range []error{full, s.Failed(), other} {
 		if err != nil {
 			return nil, err
@@ -240,6 +249,7 @@ func (s *Store) choose(id blockstore.ID, avoid []*opened) *opened {
 	total := 0.0
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, d := range s.now.Load().usable {
 		if d.Removal != nil || slices.Contains(avoid, d) {
 			continue
@@ -251,6 +261,7 @@ func (s *Store) choose(id blockstore.ID, avoid []*opened) *opened {
 		candidates = append(candidates, d)
 		upTo = append(upTo, total)
 	}
+
 	if len(candidates) == 0 {
 		return nil
 	}
@@ -309,6 +320,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 		defer s.follow(ctx, nil)()
 		return only.Delete(ctx, spans...)
 	}
+
 	for again := true; again; { // an extent that is being moved may reach another disk meanwhile
 		again = false
 		err := s.each(func() {}, func(d *opened) error {
@@ -327,6 +339,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 			return err
 		}
 	}
+
 	for _, m := range s.now.Load().out {
 		if err := m.missed.add(spans); err != nil {
 			s.log.Warn("cannot note deleted blocks for a disk that is away; the sweep will find them", "err", err)
@@ -384,6 +397,7 @@ func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, cont
 		defer s.follow(ctx, nil)()
 		return syncDisk(l.only, ctx)
 	}
+
 	var waits []func() error
 	for _, d := range l.usable {
 		// A stalled disk may have only puts that went on to another one.
@@ -391,6 +405,7 @@ func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, cont
 			waits = append(waits, s.unlessLost(ctx, d, func() error { return syncDisk(d.Store, ctx) }))
 		}
 	}
+
 	for _, wait := range waits {
 		if err := wait(); err != nil {
 			return err

@@ -101,12 +101,14 @@ func (s *Store) call(ctx context.Context, m Method, do func() error) (Rule, erro
 			return r, fault.Because("faulty "+m.String(), fault.Timeout, ctx.Err())
 		}
 	}
+
 	if r.Err != nil {
 		return r, r.Err
 	}
 	if r.Drop && m != Get {
 		return r, nil
 	}
+
 	err := do()
 	if err == nil && r.Lost {
 		return r, fault.New("faulty "+m.String(), fault.Timeout, "the answer was lost")

@@ -80,11 +80,13 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 			return err
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.extents == nil {
 		s.extents = map[blockstore.ID]extent{}
 	}
+
 	for _, b := range extents {
 		if old, known := s.extents[b.ID]; known {
 			if !slices.Equal(old.sums, b.Sums) || old.key != b.Key {
@@ -123,6 +125,7 @@ func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte) ([]bloc
 	if err := span.Check(p); err != nil {
 		return nil, err
 	}
+
 	s.mu.RLock()
 	e, known := s.extents[span.Extent]
 	s.mu.RUnlock()
@@ -130,6 +133,7 @@ func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte) ([]bloc
 	if !known || !e.readable().Covers(blockset.Run{First: span.First, End: end}) {
 		return nil, fault.New("mem get", fault.NotExist, "%v", span)
 	}
+
 	if err := span.CheckRead(p, uint32(len(e.sums)), e.key != 0); err != nil {
 		return nil, err
 	}

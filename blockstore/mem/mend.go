@@ -21,6 +21,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Con
 	if !known {
 		return c, nil
 	}
+
 	c = blockstore.Condition{Blocks: uint32(len(e.sums)), Live: e.alive(), Note: e.note, Noted: true,
 		Key: e.key}
 	for _, run := range e.readable() {
@@ -54,11 +55,13 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 	if err := p.Check(); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.extents == nil {
 		s.extents = map[blockstore.ID]extent{}
 	}
+
 	e, known := s.extents[p.ID]
 	if !known {
 		n := int(p.Blocks)
@@ -68,6 +71,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 		return fault.New("mem mend", fault.Exist, "extent %v has %d blocks and key %d, the patch says %d and %d",
 			p.ID, len(e.sums), e.key, p.Blocks, p.Key)
 	}
+
 	s.live -= e.live()
 	e.data = bytes.Clone(e.data)
 	e.sums = slices.Clone(e.sums)
@@ -81,6 +85,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 		at = at + int(n)
 		data = data[size:]
 	}
+
 	e.lost = e.lost.Minus(p.Set)
 	if len(e.alive()) > 0 {
 		s.extents[p.ID] = e

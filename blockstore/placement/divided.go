@@ -14,6 +14,7 @@ func Divided(v cluster.View) cluster.View {
 		cluster.Volume
 		peer *cluster.Peer
 	}
+
 	v.Peers = slices.Clone(v.Peers)
 	byVolume := map[uint64][]claim{}
 	for i := range v.Peers {
@@ -24,6 +25,7 @@ func Divided(v cluster.View) cluster.View {
 			}
 		}
 	}
+
 	for _, claims := range byVolume {
 		left := slices.MaxFunc(claims, func(a, b claim) int { return cmp.Compare(a.Left, b.Left) }).Left
 		slices.SortStableFunc(claims, func(a, b claim) int { return cmp.Compare(a.Room, b.Room) })

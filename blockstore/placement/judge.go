@@ -36,6 +36,7 @@ func NewJudge(members []cluster.Member) *Judge {
 	zones := map[string]int{}
 	awaited := map[string]bool{}
 	anyNear := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Near() })
+
 	for i := range members {
 		m := &members[i]
 		if anyNear && m.CopyLater > 0 && m.Awaited() {
@@ -49,6 +50,7 @@ func NewJudge(members []cluster.Member) *Judge {
 		if m.State == cluster.Draining && !m.NoStore {
 			j.drained = append(j.drained, m.ID)
 		}
+
 		if !m.Counts() {
 			continue
 		}
@@ -61,6 +63,7 @@ func NewJudge(members []cluster.Member) *Judge {
 			hosts[m.Host]++
 		}
 	}
+
 	j.hosts = slices.AppendSeq(j.hosts, maps.Values(hosts))
 	j.zones = slices.Collect(maps.Values(zones))
 	j.awaitedZones = len(awaited)
@@ -162,6 +165,7 @@ func (j *Judge) Verdict(g Goal, peers []cluster.PeerID) Verdict {
 	if !g.Version {
 		v.Late = len(j.FarFor(g)) - v.Far
 	}
+
 	if g.Parity > 0 {
 		v.Want = int(g.Data) + int(g.Parity)
 		v.Need = int(g.Data)
@@ -170,6 +174,7 @@ func (j *Judge) Verdict(g Goal, peers []cluster.PeerID) Verdict {
 		v.Repairable = g.Parity > 0 || v.Have < len(j.all) // a stripe that is too wide becomes replicas
 		return v
 	}
+
 	s, candidates := j.spread(g)
 	set := s.best(holders, v.Want)
 	for range v.Want {
@@ -191,12 +196,14 @@ func (j *Judge) Relief(g Goal, peers []cluster.PeerID) (from cluster.PeerID, to 
 	if v.Crowded == 0 {
 		return from, nil
 	}
+
 	s, candidates := j.spread(g)
 	holders := j.find(peers)
 	set := s.best(holders, v.Want)
 	at, _ := s.bestSwap(set, candidates)
 	crowded := set[at]
 	rest := slices.Delete(set, at, at+1)
+
 	now := s.crowding(rest, crowded)
 	for _, m := range j.all {
 		if !slices.Contains(holders, m) && s.crowding(rest, m) < now {

@@ -106,6 +106,7 @@ func (l *Layout) set(key, value string) error {
 	bad := func(want string) error {
 		return fault.New("layout", fault.Invalid, "%s=%q: want %s", key, value, want)
 	}
+
 	switch key {
 	case "copies":
 		n, ok := number(value, 1, MaxCopies)
@@ -228,6 +229,7 @@ func parseUnit(s string) (uint32, bool) {
 			break
 		}
 	}
+
 	n, err := strconv.ParseUint(digits, 10, 32)
 	bytes := n * factor
 	if err != nil || bytes == 0 || bytes%blockstore.Size != 0 || bytes/blockstore.Size > blockstore.MaxBlocks {

@@ -65,10 +65,12 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 			left = append(left, i)
 		}
 	}
+
 	if len(left) == 0 && n > 0 {
 		return nil, why, fault.New("place", fault.NoSpace, "none of %d peers can take %d bytes",
 			len(v.Peers), int64(blocks)*blockstore.Size)
 	}
+
 	used := p.holders(&v)
 	apart := p.spread(v)
 	large := p.largeRoom(&v, left, n, blocks)
@@ -83,6 +85,7 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 		used = append(used, &v.Peers[chosen].Member)
 		left = slices.DeleteFunc(left, func(i int) bool { return i == chosen })
 	}
+
 	for _, i := range left {
 		if v.Peers[i].InMaintenance {
 			why[i].Filter = FilterMaintenance
@@ -142,6 +145,7 @@ func best(v *cluster.View, left []int, used []*cluster.Member, apart spread) []i
 		}
 		return c
 	}
+
 	best := make([]int, 0, len(left))
 	least := class(left[0])
 	for _, i := range left {

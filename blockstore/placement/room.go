@@ -75,10 +75,12 @@ func (m *Missing) place(v *cluster.View) bool {
 			aroundDead = aroundDead || (p.State == cluster.Dead && !p.NoStore)
 		}
 	}
+
 	each := int64(float64(m.Bytes) * m.Growth)
 	if !readable || each == 0 {
 		return true
 	}
+
 	need := each * int64(m.Pieces)
 	rooms := map[*cluster.Peer]int64{}
 	most := int64(0)
@@ -94,12 +96,14 @@ func (m *Missing) place(v *cluster.View) bool {
 		}
 		most = max(most, rooms[p])
 	}
+
 	above := func(level int64) (sum int64) {
 		for _, r := range rooms {
 			sum += min(each, max(0, r-level))
 		}
 		return sum
 	}
+
 	level := int64(0) // the most room that the receivers can keep
 	for level < most {
 		if mid := (level + most + 1) / 2; above(mid) >= need {
@@ -108,6 +112,7 @@ func (m *Missing) place(v *cluster.View) bool {
 			most = mid - 1
 		}
 	}
+
 	for p, r := range rooms {
 		p.Stored += min(each, max(0, r-level))
 	}

@@ -46,6 +46,7 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 	stops := func(p *cluster.Peer) bool {
 		return p.Seen != cluster.Dead && p.State == cluster.Alive && !p.DiskAway && isFull(p)
 	}
+
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() {
 			members++
@@ -54,10 +55,12 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 			}
 		}
 	}
+
 	copies := min(Target(w, members), members)
 	if full == 0 || members-full < copies || w.Zones < 2 {
 		return members-full < copies
 	}
+
 	all := map[string]bool{}
 	open := map[string]bool{}
 	for i := range v.Peers {
@@ -84,11 +87,13 @@ func spaceOf(v cluster.View, w Layout, grain int64) Space {
 			members++
 		}
 	}
+
 	copies := Target(w, members)
 	var s Space
 	s.Writable = writable(v, w, copies, grain)
 	s.Writable -= s.Writable / (int64(w.Unit())*blockstore.Size + recordBytes) * recordBytes
 	s.Free = s.Writable
+
 	used := stored / int64(max(1, min(copies, members)))
 	if shards, rooms := int(w.Data)+int(w.Parity), roomsOf(&v, 0); w.Striped() && shards <= len(rooms) {
 		if free := int64(w.Data) * fitting(rooms, shards); free > s.Free {
@@ -123,10 +128,12 @@ func writable(v cluster.View, w Layout, copies int, grain int64) int64 {
 	if copies == 0 || Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, p.InFlight+1) }) {
 		return 0
 	}
+
 	certain := rooms[len(rooms)-copies] // so many peers have room for each of these bytes, whichever are chosen
 	if copies == len(rooms) {
 		return certain
 	}
+
 	rooms = roomsOf(&v, grain)
 	likely := fitting(rooms, copies)
 	if w.Policy.ignoresCapacity() {
@@ -193,12 +200,14 @@ func forecast(v cluster.View, w Layout, copies int, grain, most int64) (placed i
 		p.InFlight = 0
 		p.Reserve = p.Reserve + grain
 	}
+
 	policy := New(Options{Name: w.PolicyName(), Goal: w.Goal()}, rand.New(rand.NewPCG(1, 1)))
 	for placed < most && !Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, blockstore.Size) }) {
 		picked, _, _ := policy.Pick(v, copies, 1, avoid)
 		if len(picked) < copies {
 			break
 		}
+
 		step := most/forecastSteps + 1
 		for _, id := range picked {
 			step = min(step, Room(v.Find(id)))

@@ -55,10 +55,12 @@ func (p *Pool) putUnlessSlow(
 	if withSync {
 		patience += p.o.SyncTimeout
 	}
+
 	bytes := bytesOf(ds)
 	var moved atomic.Int64 // since began
 	ctx, cancel := context.WithCancelCause(progress.Observe(ctx, func() { moved.Store(int64(time.Since(began))) }))
 	defer cancel(nil)
+
 	defer progress.Repeat(silentFirst, func() time.Duration {
 		took := time.Since(began)
 		silent := p.o.Silent(peer) && p.o.Loaded(peer)
@@ -72,6 +74,7 @@ func (p *Pool) putUnlessSlow(
 		}
 		return bypassPoll
 	})()
+
 	ctx, letGo := p.unlessSilent(ctx, peer)
 	defer letGo()
 	err := p.put(ctx, peer, store, ds, withSync, copyPatience)
@@ -87,16 +90,19 @@ func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64,
 	now := p.o.Now()
 	answers := func(id cluster.PeerID) bool { return !p.o.Silent(id) }
 	onlySilent := stands && !answers(peer) && slices.ContainsFunc(spares, answers) // then even a slow spare is better
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.slowLocked(peer, now) && !stands {
 		return false // it was chosen although it is slow, because the drive needs its room
 	}
+
 	anyFast := false
 	for id, g := range p.gauges {
 		expected, known := g.sample.expect(bytes, now)
 		anyFast = anyFast || (id != peer && id != p.o.Self && known && took > muchSlower*expected)
 	}
+
 	for _, id := range spares {
 		g := p.gaugeLocked(id)
 		expected, known := g.sample.expect(bytes, now)

@@ -80,6 +80,7 @@ func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*draft) map[cl
 			}
 		}
 	}
+
 	self := v.Find(p.o.Self)
 	if len(left) < 2 || self == nil {
 		return nil
@@ -100,6 +101,7 @@ func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*draft) map[cl
 				others = append(others, next)
 			}
 		}
+
 		left = others
 		if len(stores) > 1 {
 			p.addChain(hops, stores, ds)
@@ -175,15 +177,18 @@ func (h *hop) put(caller context.Context, hard bool) error {
 			}
 		})
 	}
+
 	err := h.chain.Put(ctx, h.index, hard)
 	kind := fault.KindOf(err)
 	answered := err == nil || kind == fault.NoSpace || kind == fault.Exist // by the store, which had all bytes
 	h.settle(answered)
 	cancel(err)
 	wg.Wait()
+
 	if h.before != nil && (h.arrived || caller.Err() == nil) {
 		h.judgeRoute()
 	}
+
 	if answered || (caller.Err() != nil && !h.depends()) {
 		return err
 	}

@@ -76,6 +76,7 @@ func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) 
 			g.sent[0] += bytes
 		}
 	}()
+
 	ctx, cancel := p.whileMoving(ctx, to, pullPatience)
 	defer cancel()
 	ctx, letGo := p.unlessSilent(ctx, to)
@@ -95,10 +96,12 @@ func (p *Pool) copy(ctx context.Context, o Order, to cluster.PeerID, hard bool) 
 		return err
 	}
 	defer release()
+
 	data := make([]byte, blockstore.BytesOf(s.Count, sealed))
 	if err := p.readCopy(ctx, o, to, data); err != nil {
 		return fault.Wrap("pool copy", err)
 	}
+
 	b := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, sealed), Note: o.Note,
 		Key: o.From.Key}
 	ctx, letGo := p.unlessSilent(ctx, to)

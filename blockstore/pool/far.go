@@ -22,10 +22,12 @@ func (p *Pool) readCopy(ctx context.Context, o Order, to cluster.PeerID, dst []b
 	if to != p.o.Self || !v.Far(to) {
 		return p.ReadStored(ctx, o.Span, o.From, dst)
 	}
+
 	rate := v.Find(to).CopyLater
 	sealed := o.From.Sealed()
 	blocks := uint32(min(rate/slicesPerSecond/blockstore.Size, blockstore.MaxBlocks))
 	blocks = max(1, blocks/blockstore.RunBlocks) * blockstore.RunBlocks
+
 	var due time.Time
 	for s := o.Span; s.First < o.Span.Count; s.First += s.Count {
 		clock.Sleep(ctx, time.Until(due)) // the read notices the end of ctx

@@ -95,6 +95,7 @@ func (p *Pool) forgetDue(ctx context.Context) {
 	}
 	p.forget = later
 	p.mu.Unlock()
+
 	for peer, all := range due {
 		p.forgetAt(ctx, peer, all, now)
 	}
@@ -113,6 +114,7 @@ func (p *Pool) forgetAt(ctx context.Context, peer cluster.PeerID, all []pendingD
 		if err == nil {
 			continue
 		}
+
 		for _, f := range free {
 			f.tries++
 			if f.tries < forgetTries {
@@ -132,12 +134,14 @@ func (p *Pool) unreferenced(ctx context.Context, fs []pendingDelete, now time.Ti
 			asked = append(asked, f.Stray)
 		}
 	}
+
 	var named []bool
 	if len(asked) > 0 && p.o.Named != nil {
 		if named, err = p.o.Named(ctx, asked); err != nil {
 			return fs, err
 		}
 	}
+
 	for _, f := range fs {
 		if f.Note.Ino == 0 || len(named) == 0 {
 			free = append(free, f)

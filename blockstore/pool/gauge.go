@@ -96,6 +96,7 @@ func (p *Pool) View() cluster.View {
 		}
 		peer.Relayed = p.o.Relayed(peer.ID)
 	}
+
 	now := p.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -38,6 +38,7 @@ func (p *Pool) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blo
 		return nil, Piece{}
 	}
 	defer sealer.close()
+
 	v := p.View()
 	peers, _, err := p.Policy(w, nil).Pick(v, target(w, &v), uint32(len(data)/blockstore.Size), nil)
 	if err != nil || !placement.JudgeOf(v).Verdict(w.Goal(), peers).Safe() ||
@@ -47,12 +48,14 @@ func (p *Pool) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blo
 		}) {
 		return nil, Piece{}
 	}
+
 	d := &draft{extent: blockstore.Extent{Data: data, Note: note}}
 	x := &d.extent
 	x.ID, err = p.newID()
 	if err != nil {
 		return nil, Piece{}
 	}
+
 	x.ID[loggedAt] = loggedMark
 	if sealer.fill(x) != nil {
 		return nil, Piece{}

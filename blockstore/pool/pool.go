@@ -144,6 +144,7 @@ func New(o Options) *Pool {
 	if o.Bytes == 0 {
 		o.Bytes = 64 << 20
 	}
+
 	if o.Random == nil {
 		o.Random = rand.Reader
 	}
@@ -151,6 +152,7 @@ func New(o Options) *Pool {
 		o.Now = time.Now
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+
 	if o.Silent == nil {
 		o.Silent = func(cluster.PeerID) bool { return false }
 	}
@@ -169,12 +171,14 @@ func New(o Options) *Pool {
 	if o.Fetched == nil {
 		o.Fetched = func(cluster.PeerID) (_, _ uint64) { return 0, 0 }
 	}
+
 	if o.Keys == nil {
 		o.Keys = unsealed{}
 	}
 	if o.OnBad == nil {
 		o.OnBad = func(cluster.PeerID, blockstore.Span, fault.Kind) {}
 	}
+
 	var seed [16]byte
 	io.ReadFull(o.Random, seed[:]) // after a short read the seed is poor, which does no harm
 	return &Pool{

@@ -37,6 +37,7 @@ func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) 
 	if bytes < probeFrom || w.Policy == placement.LeastStored {
 		return
 	}
+
 	v := p.View()
 	need := target(w, &v)
 	var stores []*remote.Store
@@ -51,9 +52,11 @@ func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) 
 			stores = append(stores, store)
 		}
 	}
+
 	if len(stores) <= need {
 		return
 	}
+
 	stores, running := p.beginProbes(stores, max(probePeers, need+1), bytes)
 	if stores == nil {
 		if running != nil {
@@ -61,11 +64,13 @@ func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) 
 		}
 		return
 	}
+
 	raceProbes(ctx, stores, need, 32<<10) // opens the connections
 	slow, took := raceProbes(ctx, stores, need, 256<<10)
 	if slow != nil && took < probeEnough && !slices.Contains(slices.Collect(maps.Values(slow)), true) {
 		slow, _ = raceProbes(ctx, stores, need, 2<<20)
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, is := range slow {
@@ -90,6 +95,7 @@ func (p *Pool) beginProbes(stores []*remote.Store, most, bytes int) ([]*remote.S
 			g.probed = time.Time{}
 		}
 	}
+
 	s.written = s.written + int64(bytes)
 	s.wrote = now
 	if busy || s.running != nil { // a probe behind other bytes would tell nothing
@@ -100,6 +106,7 @@ func (p *Pool) beginProbes(stores []*remote.Store, most, bytes int) ([]*remote.S
 	if !probed(stores[0]).IsZero() && (s.written < probeAfter || now.Sub(s.began) < probeEvery) {
 		return nil, nil
 	}
+
 	stores = stores[:min(most, len(stores))]
 	for _, store := range stores {
 		p.gaugeLocked(store.Peer()).probed = now
@@ -125,12 +132,14 @@ func raceProbes(
 		peer cluster.PeerID
 		err  error
 	}
+
 	results := make(chan result, len(stores))
 	slow = map[cluster.PeerID]bool{}
 	for _, s := range stores {
 		slow[s.Peer()] = true
 		go func() { results <- result{s.Peer(), s.Probe(ctx, bytes)} }() // ends with ctx, and borrows nothing
 	}
+
 	for left := len(stores); left > 0; {
 		select {
 		case <-limit.C:
@@ -149,6 +158,7 @@ func raceProbes(
 			}
 		}
 	}
+
 	if need > 0 {
 		return nil, 0
 	}

@@ -71,12 +71,14 @@ func (p *Pool) race(
 	answers := make(chan answer, len(peers))
 	running, won := 0, []byte(nil)
 	dstFree := true // no get is writing to dst
+
 	var releases []func()
 	defer func() {
 		for _, release := range releases {
 			release()
 		}
 	}()
+
 	hedge := time.NewTimer(time.Hour)
 	defer hedge.Stop()
 	var last inflow // of the peer that was asked last
@@ -94,10 +96,12 @@ func (p *Pool) race(
 			releases = append(releases, func() { p.bytes.Release(min(s.Bytes(), p.o.Bytes)) })
 			into = make([]byte, len(dst))
 		}
+
 		peer := peers[0]
 		peers = peers[1:]
 		dstFree = false
 		running++
+
 		delay := p.hedgeDelay(peer, s)
 		if v := p.o.View(); len(peers) > 0 && v.Far(peers[0]) {
 			delay = max(delay, hedgeFar)
@@ -130,9 +134,12 @@ func (p *Pool) race(
 			}
 		}
 	}
+
 	if won == nil {
 		return readError(ctx, causes)
 	}
+
+	// The winner had its own buffer. Every get has returned by now, so dst is free.
 	if &won[0] != &dst[0] {
 		copy(dst, won)
 	}
@@ -202,6 +209,7 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 	if i := slices.Index(peers, p.o.Self); i > 0 {
 		return slices.Concat(peers[i:], peers[:i])
 	}
+
 	v := p.o.View()
 	now := p.o.Now()
 	silent := make([]bool, len(peers))
@@ -210,6 +218,7 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 		silent[i] = p.o.Silent(id)
 		relayed[i] = p.o.Relayed(id)
 	}
+
 	type rank struct {
 		class int // four times the class, plus two for a far peer, plus one for a relayed link
 		wait  time.Duration
@@ -228,6 +237,7 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 		case peer.Available(), peer.Seen == cluster.Suspect:
 			r.class = 1
 		}
+
 		r.class *= 4
 		if relayed[i] {
 			r.class++
@@ -235,11 +245,13 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 		if v.Far(id) {
 			r.class += 2
 		}
+
 		g := p.gaugeLocked(id)
 		r.wait = g.read.decayed(now) * time.Duration(1+g.reading)
 		ranks[id] = r
 	}
 	p.mu.Unlock()
+
 	peers = slices.Clone(peers)
 	slices.SortStableFunc(peers, func(a, b cluster.PeerID) int {
 		ra := ranks[a]

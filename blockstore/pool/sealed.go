@@ -92,18 +92,21 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 	if err != nil {
 		return err
 	}
+
 	whole := l.Stored(s)
 	sealed, release := buffer(blockstore.SealedBytes(whole.Count))
 	defer release()
 	if p.readLogged(whole, l, sealed) && x.Open(dst, s, sealed) == nil {
 		return nil
 	}
+
 	o := opener{x: x, span: s, dst: dst}
 	if err := p.readStored(ctx, whole, l, sealed, o.get); o.done {
 		return nil
 	} else if err != nil {
 		return err
 	}
+
 	if err = x.Open(dst, s, sealed); err == nil || l.Striped() {
 		return changed(err)
 	}
@@ -171,12 +174,14 @@ func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Lo
 	if s.Count == 0 || s != l.Stored(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, l.Sealed()) {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
 	}
+
 	var err error
 	if l.Striped() {
 		err = p.readShardOrFar(ctx, s, l, dst)
 	} else {
 		err = p.readWhole(ctx, s, l.Peers, dst, by)
 	}
+
 	if len(l.Peers) < 2 || fault.KindOf(err) != fault.Damaged || !errors.Is(err, fault.Corrupt) {
 		return err
 	}
@@ -192,6 +197,7 @@ func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Lo
 		}
 		return err
 	}
+
 	left := s
 	right := s
 	left.Count = (s.Count/2 + unit - 1) / unit * unit

@@ -45,11 +45,13 @@ func (p *Pool) WriteStripe(
 	if !w.Striped() || !whole || size > blockstore.MaxBlocks*blockstore.Size {
 		return s, fault.New("pool stripe", fault.Invalid, "%d bytes for %d+%d", len(data), w.Data, w.Parity)
 	}
+
 	release, err := p.reserveBytes(ctx, n*size)
 	if err != nil {
 		return s, err
 	}
 	defer release()
+
 	code, err := erasure.For(k, int(w.Parity))
 	if err != nil {
 		return s, err
@@ -58,11 +60,13 @@ func (p *Pool) WriteStripe(
 	if err != nil {
 		return s, err
 	}
+
 	sealer, err := p.sealer()
 	if err != nil {
 		return s, err
 	}
 	defer sealer.close()
+
 	shards := make([][]byte, n)
 	extents := make([]blockstore.Extent, n)
 	for i := range k {
@@ -73,6 +77,7 @@ func (p *Pool) WriteStripe(
 		}
 		shards[i] = b.Data
 	}
+
 	// Parity is computed over the encrypted shards with their tags. So any shard can be rebuilt without a key.
 	length := len(shards[0])
 	parity := make([]byte, int(w.Parity)*length)
@@ -83,6 +88,7 @@ func (p *Pool) WriteStripe(
 	if err := code.Encode(shards); err != nil {
 		return s, err
 	}
+
 	s = Stripe{ID: placement.ShardOf(id, 0), Blocks: uint32(size / blockstore.Size), Key: uint32(sealer.number)}
 	for i := k; i < n; i++ {
 		extents[i] = blockstore.Extent{ID: placement.ShardOf(id, i), Data: shards[i], Note: note, Key: s.Key,
@@ -106,6 +112,7 @@ func (p *Pool) putShards(
 		}
 		return nil, err
 	}
+
 	var last error
 	for range p.o.Tries {
 		have := slices.DeleteFunc(slices.Clone(at), cluster.PeerID.IsZero)
@@ -113,6 +120,7 @@ func (p *Pool) putShards(
 		if missing == 0 {
 			break
 		}
+
 		v := placement.Relieved(placement.SpareMaintenance(p.View()), relieved)
 		picked, _, err := p.Policy(w, have).Pick(v, missing, s.Blocks, tried)
 		if err != nil || len(picked) < missing {
@@ -124,12 +132,14 @@ func (p *Pool) putShards(
 				w.Data, w.Parity, len(picked), missing)
 			return giveUp(fault.Because("pool stripe", fault.NoSpace, errors.Join(few, last)))
 		}
+
 		tried = append(tried, picked...)
 		// Without the shuffle the best peers would always get the data shards, and so all reads. The others would get
 		// the parity, which is normally not read.
 		p.mu.Lock()
 		p.rng.Shuffle(len(picked), func(i, j int) { picked[i], picked[j] = picked[j], picked[i] })
 		p.mu.Unlock()
+
 		errs := make([]error, len(at))
 		var wg sync.WaitGroup
 		for i := range at {
@@ -146,11 +156,13 @@ func (p *Pool) putShards(
 			})
 		}
 		wg.Wait()
+
 		last = errors.Join(errs...)
 		if ctx.Err() != nil {
 			return giveUp(fault.Because("pool stripe", fault.EndOf(ctx), last))
 		}
 	}
+
 	if slices.ContainsFunc(at, cluster.PeerID.IsZero) {
 		return giveUp(fault.Because("pool stripe", fault.Unreachable, last))
 	}
@@ -167,11 +179,13 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 	if store == nil {
 		return unknownPeer(peer)
 	}
+
 	ctx, letGo := p.unlessSilent(ctx, peer)
 	defer letGo()
 	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, copyPatience); err != nil {
 		return silence(ctx, err)
 	}
+
 	if p.o.Intact != nil {
 		good, err := p.o.Intact(ctx, peer, s.Extent)
 		if err == nil && good.Len() != s.Count {
@@ -179,6 +193,7 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 		}
 		return silence(ctx, err)
 	}
+
 	back := make([]byte, len(b.Data))
 	if err := p.get(ctx, peer, s, back); err != nil {
 		return err
@@ -206,6 +221,7 @@ func (p *Pool) readShard(ctx context.Context, s blockstore.Span, l placement.Loc
 		}
 		causes = append(causes, err)
 	}
+
 	err := p.rebuild(ctx, s, l, dst)
 	if err == nil || !direct {
 		return lostShard(ctx, append(causes, err)...)
@@ -252,10 +268,12 @@ func (p *Pool) readDirect(
 		err := p.get(ctx, holder, s, dst)
 		return err == nil, err
 	}
+
 	getCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	got := make(chan error, 1)
 	go func() { got <- p.get(getCtx, holder, s, dst) }() // the code below waits for it, because the caller owns dst
+
 	late := time.NewTimer(shardPatience * p.hedgeDelay(holder, s))
 	defer late.Stop()
 	for flow := p.watchInflow(holder); ; late.Reset(hedgeMin) {
@@ -268,6 +286,7 @@ func (p *Pool) readDirect(
 			break
 		}
 	}
+
 	buildCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	built := make(chan error, 1)
@@ -305,6 +324,7 @@ func (p *Pool) rebuild(ctx context.Context, s blockstore.Span, l placement.Locat
 			others = append(others, peer)
 		}
 	}
+
 	if len(others) < k || want >= len(l.Peers) {
 		return fault.New("pool rebuild", fault.NotExist, "%d other shards, %d are needed", len(others), k)
 	}
@@ -312,6 +332,7 @@ func (p *Pool) rebuild(ctx context.Context, s blockstore.Span, l placement.Locat
 	if err != nil {
 		return err
 	}
+
 	weight := min(int64(k)*s.Bytes(), p.o.Bytes)
 	if err := p.rebuilding.Acquire(ctx, weight); err != nil {
 		return fault.Because("pool rebuild", fault.EndOf(ctx), err)
@@ -321,6 +342,7 @@ func (p *Pool) rebuild(ctx context.Context, s blockstore.Span, l placement.Locat
 	if err != nil {
 		return err
 	}
+
 	data, err := code.Rebuild(shards, want)
 	if err != nil {
 		return err
@@ -340,6 +362,7 @@ func (p *Pool) gather(
 		data  []byte
 		err   error
 	}
+
 	answers := make(chan piece, len(peers))
 	running := 0
 	defer func() {
@@ -348,6 +371,7 @@ func (p *Pool) gather(
 			<-answers
 		}
 	}()
+
 	late := time.NewTimer(time.Hour)
 	defer late.Stop()
 	ask := func() {
@@ -367,6 +391,7 @@ func (p *Pool) gather(
 	for range k {
 		ask()
 	}
+
 	shards := make([][]byte, len(l.Peers))
 	var causes []error
 	for got := 0; got < k; {

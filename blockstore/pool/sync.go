@@ -87,6 +87,7 @@ func (p *Pool) syncLocations(
 	}
 	slices.SortFunc(peers, cluster.PeerID.Compare)
 	peers = slices.Compact(peers)
+
 	errs := each(ctx, peers)
 	p.awaitStalled(ctx, locations, peers, errs)
 	var causes []error
@@ -96,6 +97,7 @@ func (p *Pool) syncLocations(
 			causes = append(causes, err)
 		}
 	}
+
 	for _, l := range locations {
 		if !slices.ContainsFunc(l.Peers, func(id cluster.PeerID) bool { return !slices.Contains(failed, id) }) {
 			if len(causes) == 0 {
@@ -127,6 +129,7 @@ func (p *Pool) awaitStalled(ctx context.Context, locations []placement.Location,
 			}
 		}
 	}
+
 	v := p.o.View()
 	var wg sync.WaitGroup
 	for i, id := range peers {
@@ -153,6 +156,7 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	if store == nil {
 		return unknownPeer(peer)
 	}
+
 	p.mu.Lock()
 	g := p.syncs[peer]
 	if g == nil {
@@ -160,6 +164,7 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 		p.syncs[peer] = g
 	}
 	p.mu.Unlock()
+
 	ctx, letGo := p.unlessSilent(ctx, peer)
 	defer letGo()
 	defer progress.Follow(ctx, g.moves.Load)()
@@ -202,6 +207,7 @@ func (g *syncer) do(ctx context.Context, run func() error) error {
 		}
 	}
 	g.mu.Unlock()
+
 	select {
 	case <-t.done:
 		return t.err
@@ -209,12 +215,14 @@ func (g *syncer) do(ctx context.Context, run func() error) error {
 		return fault.Because("wait for sync", fault.EndOf(ctx), ctx.Err())
 	case <-t.token:
 	}
+
 	g.mu.Lock()
 	g.running = true
 	g.next = nil
 	g.mu.Unlock()
 	t.err = run()
 	close(t.done)
+
 	g.mu.Lock()
 	g.running = false
 	if g.next != nil {

@@ -75,6 +75,7 @@ func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, p
 	if n := len(data); n == 0 || n%blockstore.Size != 0 || n > blockstore.MaxBlocks*blockstore.Size || len(peers) == 0 {
 		return Piece{}, fault.New("pool write", fault.Invalid, "%d bytes for %d peers", n, len(peers))
 	}
+
 	release, err := p.reserveBytes(ctx, len(data))
 	if err != nil {
 		return Piece{}, err
@@ -85,10 +86,12 @@ func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, p
 		return Piece{}, err
 	}
 	defer sealer.close()
+
 	drafts, err := p.cut(nil, data, note, blockstore.MaxBlocks, sealer)
 	if err != nil {
 		return Piece{}, err
 	}
+
 	d := drafts[0]
 	d.next = peers
 	if failed := p.putAll(ctx, p.View(), drafts, nil, true); len(failed) > 0 {
@@ -121,6 +124,7 @@ func (p *Pool) write(
 		}
 		bytes += len(d)
 	}
+
 	release, err := p.reserveBytes(ctx, bytes)
 	if err != nil {
 		return nil, err
@@ -131,6 +135,7 @@ func (p *Pool) write(
 		return nil, err
 	}
 	defer sealer.close()
+
 	drafts := make([]*draft, 0, len(data))
 	for i, d := range data {
 		if drafts, err = p.cut(drafts, d, notes[i], w.Unit(), sealer); err != nil {
@@ -140,12 +145,14 @@ func (p *Pool) write(
 	for _, d := range drafts {
 		d.borrows = blockstore.LoanOf(ctx) > 0
 	}
+
 	p.compareLinks(ctx, w, bytes)
 	want, err := p.place(ctx, drafts, w, m)
 	for left := roomWait; left > 0 && m.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
 		p.awaitRoom(ctx, drafts, int64(bytes)); left -= roomPoll {
 		want, err = p.place(ctx, drafts, w, m)
 	}
+
 	pieces := make([][]Piece, len(data))
 	i := 0
 	off := int64(0)
@@ -154,9 +161,13 @@ func (p *Pool) write(
 			i = i + 1
 			off = 0
 		}
+
 		s := span(d)
 		pieces[i] = append(pieces[i], Piece{off, s, locationOf(&d.extent, d.have), len(d.have) < want})
 		off += s.Bytes()
+
+		// Delete the replicas that will not be listed in a location. A bypassed put may arrive much later, so it gets a
+		// second delete.
 		for _, peer := range d.tried {
 			if err != nil || !slices.Contains(d.have, peer) {
 				p.forgetLater(peer, s, d.extent.Note)
@@ -167,6 +178,7 @@ func (p *Pool) write(
 			}
 		}
 	}
+
 	if err != nil {
 		return nil, err
 	}
@@ -217,12 +229,14 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 				return want, err
 			}
 		}
+
 		if try == p.o.Tries {
 			break
 		}
 		if m.keepFree {
 			v = placement.KeepFree(v)
 		}
+
 		var anyChosen bool
 		if want, anyChosen, err = p.pick(v, drafts, w, m); err != nil {
 			causes = append(causes, err)
@@ -235,6 +249,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 			// This is the last round, so hide the other peers.
 			v.Peers = nil
 		}
+
 		failed := p.putAll(ctx, v, drafts, &w, m.sync)
 		causes = append(causes, failed...)
 		if len(failed) == 0 || ctx.Err() != nil {
@@ -250,6 +265,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 	if !slices.ContainsFunc(drafts, func(d *draft) bool { return len(d.have) == 0 }) {
 		return want, nil
 	}
+
 	kind := fault.Unreachable
 	if ctx.Err() != nil {
 		kind = fault.EndOf(ctx)
@@ -269,6 +285,7 @@ func (p *Pool) pick(
 	p.demoteBypassed(v)
 	p.markSlow(v)
 	first := p.Policy(w, nil)
+
 	for _, d := range drafts {
 		d.next = nil
 		n := want - len(d.have)
@@ -278,6 +295,7 @@ func (p *Pool) pick(
 		if n <= 0 {
 			continue
 		}
+
 		policy := first
 		if len(d.have) > 0 {
 			policy = p.Policy(w, d.have)
@@ -286,6 +304,7 @@ func (p *Pool) pick(
 		if m.strict {
 			trustReports(&v, span(d).Bytes())
 		}
+
 		picked, _, e := policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
 		if p.forgive(v, w, d.have, picked) {
 			picked, _, e = policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
@@ -306,6 +325,7 @@ func (p *Pool) pick(
 		} else if len(d.tried) == 0 && placement.OwnReplica(v, w, blocks) {
 			picked = append(picked, v.Self)
 		}
+
 		if e != nil {
 			err = e
 			continue
@@ -350,10 +370,12 @@ func (p *Pool) putAll(
 			byPeer[peer] = append(byPeer[peer], d)
 		}
 	}
+
 	onlyChoice := map[cluster.PeerID]bool{}
 	for peer, ds := range byPeer {
 		onlyChoice[peer] = isOnlyChoice(v, peer, ds)
 	}
+
 	hops := p.chains(v, byPeer)
 	var mu sync.Mutex // guards the drafts and the list of failures
 	var wg sync.WaitGroup
@@ -369,6 +391,7 @@ func (p *Pool) putAll(
 			}
 			err = p.putInChain(ctx, hops[peer], peer, ds, withSync, spares)
 		}
+
 		mu.Lock()
 		defer mu.Unlock()
 		for _, d := range ds {
@@ -391,15 +414,19 @@ func (p *Pool) putAll(
 			failed = append(failed, err)
 		}
 	}
+
 	for peer, ds := range byPeer {
 		if peer != p.o.Self {
 			wg.Go(func() { one(peer, ds) })
 		}
 	}
+
+	// The local put runs in this goroutine, while the others are under way.
 	if ds := byPeer[p.o.Self]; len(ds) > 0 {
 		one(p.o.Self, ds)
 	}
 	wg.Wait()
+
 	mu.Lock()
 	defer mu.Unlock()
 	w = nil // a late call of spares must not read the drafts

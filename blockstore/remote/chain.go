@@ -75,12 +75,14 @@ func (s *Store) sendParts(
 			calls.Go(func() error { return fault.Wrap("remote part", err) })
 			break
 		}
+
 		for ; open >= w.parts() || len(answers) > 0; open-- {
 			w.answered(<-answers)
 		}
 		if ctx.Err() == nil {
 			s.window.Store(int64(w.extra))
 		}
+
 		open++
 		parts := w.parts()
 		full := open >= w.parts()

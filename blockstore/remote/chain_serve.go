@@ -110,6 +110,7 @@ func (h *holder) forward(ctx context.Context, m *forward) error {
 		return errIndirect
 	}
 	to, _ := h.next.LoadOrStore(m.to, New(h.caller, m.to, Options{}))
+
 	onward := m.transfer
 	n := -1
 	onward.further--
@@ -129,12 +130,14 @@ func (h *holder) put(ctx context.Context, from cluster.PeerID, m *putParts) (mes
 		return nil, err
 	}
 	defer h.release(a)
+
 	for n := range a.parts() {
 		if _, err := h.await(ctx, a, n); err != nil {
 			return nil, err
 		}
 		progress.Report(ctx)
 	}
+
 	body := wire.Body{Payload: a.data[:a.payload], Fields: a.data[a.payload:]}
 	if uint32(blockstore.SumOf(body.Fields)) != a.sum {
 		return nil, fault.New("remote serve", fault.Corrupt, "a put has changed on its way")
@@ -169,6 +172,7 @@ func (h *holder) findLocked(t transfer) (*arrival, error) {
 	if h.count >= arrivalsMax || h.bytes+t.bytes() > arrivalBytes {
 		return nil, fault.New("remote serve", fault.Busy, "%d puts are arriving already", h.count)
 	}
+
 	a := &arrival{transfer: t, data: bufpool.Get(t.bytes()), awaited: []wire.Kind{kindPutParts}}
 	if t.further > 0 {
 		a.awaited = append(a.awaited, kindForward)
@@ -178,6 +182,7 @@ func (h *holder) findLocked(t transfer) (*arrival, error) {
 		defer h.mu.Unlock()
 		h.dropLocked(a)
 	})
+
 	h.arrivals[t] = a
 	h.count = h.count + 1
 	h.bytes = h.bytes + t.bytes()
@@ -192,6 +197,7 @@ func (h *holder) use(t transfer, kind wire.Kind) (*arrival, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	i := slices.Index(a.awaited, kind)
 	if i < 0 {
 		return nil, fault.New("remote serve", fault.Invalid, "the transfer awaits no request of kind %v", kind)

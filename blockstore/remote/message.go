@@ -71,6 +71,7 @@ func (m *put) Append(b []byte) []byte {
 		size += 64 + 4*len(m.extents[i].Sums)
 	}
 	b = slices.Grow(b, size)
+
 	b = wire.AppendUint(b, uint64(len(m.extents)))
 	for i := range m.extents {
 		x := &m.extents[i]
@@ -96,6 +97,7 @@ func (m *put) Decode(b []byte) error {
 	m.extents = nil
 	m.blocks = 0
 	m.bytes = 0
+
 	for range n {
 		x := blockstore.Extent{ID: blockstore.ID(r.Fixed(len(blockstore.ID{})))}
 		x.Note = blockstore.Note{Ino: r.Uint(), Off: r.Int(), Session: r.Uint(), Time: r.Int()}
@@ -109,6 +111,7 @@ func (m *put) Decode(b []byte) error {
 		m.blocks += len(x.Sums)
 		m.extents = append(m.extents, x)
 	}
+
 	sealed := r.Len() > 0
 	for i := range m.extents {
 		x := &m.extents[i]

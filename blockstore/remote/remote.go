@@ -105,6 +105,7 @@ func (s *Store) put(ctx context.Context, hard bool, extents []blockstore.Extent)
 			return err
 		}
 	}
+
 	for len(extents) > 0 {
 		n := fitting(extents)
 		m := &put{extents: extents[:n], hard: hard && n == len(extents)}
@@ -144,12 +145,14 @@ func (s *Store) Lend(
 	if err := span.Check(p); err != nil {
 		return err
 	}
+
 	reply := &blocks{most: span.Count}
 	req := &get{span: span, sealed: span.Sealed(len(p))}
 	if err := s.call(ctx, "remote get", req, reply); err != nil {
 		return err
 	}
 	defer reply.body.Reuse()
+
 	if len(reply.data) != len(p) || len(reply.sums) != int(span.Count) {
 		return fault.New("remote get", fault.Corrupt, "%v from %s: %d bytes, %d sums",
 			span, s.to.Short(), len(reply.data), len(reply.sums))

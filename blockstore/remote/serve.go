@@ -32,6 +32,7 @@ func Handler(s blockstore.Store) peer.Handler {
 	if l, can := s.(Loser); can {
 		start = func() uint64 { return opening + l.Losses() }
 	}
+
 	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
 		switch kind {
 		case kindPut, kindHard:
@@ -40,6 +41,7 @@ func Handler(s blockstore.Store) peer.Handler {
 			if err := body.Into(&m); err != nil {
 				return nil, err
 			}
+
 			before := &stored{start()}
 			if m.hard {
 				return before, blockstore.PutSynced(ctx, s, m.extents...)

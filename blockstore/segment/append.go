@@ -54,11 +54,13 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 		s.bulkMu.Lock()
 		defer s.bulkMu.Unlock()
 	}
+
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	if err := s.usable(); err != nil {
 		return err
 	}
+
 	var records []record
 	var need int64
 	use := borrowing
@@ -71,6 +73,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 			continue
 		}
 		mine[b.ID] = b.Sums
+
 		known, err := s.knows(b)
 		if err != nil {
 			return err
@@ -78,17 +81,20 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 		if known {
 			continue
 		}
+
 		if s.o.Lends && b.Note.Off&blockstore.Borrows != 0 {
 			b.Note.Off &^= blockstore.Borrows
 		} else {
 			use = ordinary
 		}
+
 		n := uint32(len(b.Sums))
 		r := record{header: header{kind: kindPut, extent: b.ID, note: b.Note, blocks: n, held: n, key: b.Key},
 			sums: b.Sums, data: b.Data, next: &entry{blocks: n, sealed: b.Key != 0}, hard: hard}
 		need += r.header.size()
 		records = append(records, r)
 	}
+
 	if len(extents) == 1 && s.o.Frees != nil && s.o.Frees(extents[0].Note) {
 		use = freeing
 	}
@@ -109,6 +115,7 @@ func (s *Store) knows(b blockstore.Extent) (bool, error) {
 	if e.blocks != uint32(len(b.Sums)) || e.sealed != (b.Key != 0) {
 		return false, other
 	}
+
 	seg := s.acquire(e.segment)
 	if seg == nil {
 		return false, nil // its segment is lost
@@ -118,6 +125,7 @@ func (s *Store) knows(b blockstore.Extent) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	at := 0
 	for _, r := range e.held() {
 		n := int(r.End - r.First)
@@ -146,6 +154,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 	if err := s.usable(); err != nil {
 		return err
 	}
+
 	dead := map[blockstore.ID]blockset.Set{}
 	var ids []blockstore.ID
 	for _, span := range spans {
@@ -155,6 +164,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 		end := uint32(min(uint64(span.First)+uint64(span.Count), blockstore.MaxBlocks))
 		dead[span.Extent] = dead[span.Extent].Add(blockset.Run{First: min(span.First, end), End: end})
 	}
+
 	var records []record
 	for _, id := range ids {
 		e, err := s.lookup(id)
@@ -164,6 +174,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 		if e == nil {
 			continue
 		}
+
 		newly := dead[id].And(e.alive())
 		if len(newly) == 0 {
 			continue
@@ -210,6 +221,7 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 	at := seg.size
 	seq := s.seq
 	s.mu.Unlock()
+
 	var parts [][]byte
 	var size int64
 	n := 0
@@ -220,6 +232,7 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 		r.header.cluster = s.id.Cluster
 		seq++
 		r.header.seq = seq
+
 		parts = append(parts, r.header.encode(s.id.Store, r.set, r.sums))
 		if len(r.data) > 0 {
 			parts = append(parts, r.data)
@@ -227,12 +240,14 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 		if rest := r.header.size() - r.header.dataAt() - r.header.dataLen(); rest > 0 {
 			parts = append(parts, make([]byte, rest))
 		}
+
 		if r.header.kind != kindTombstone {
 			r.next.segment = r.header.segment
 			r.next.offset = r.header.offset
 		}
 		size += r.header.size()
 	}
+
 	if err := s.write(seg, at, size, records[:n], parts); err != nil {
 		// The next append overwrites these bytes. If part of them remains behind it, replay ignores that part,
 		// because its sequence numbers go back.
@@ -241,10 +256,12 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 		s.mu.Unlock()
 		return 0, disk.Error(op, err)
 	}
+
 	for i := range records[:n] {
 		s.writeBehind.wrote(seg, records[i].header.offset, records[i].header.size())
 		seg.draft.add(&records[i].header, records[i].set, listMax(s.segmentBytes.Load()))
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.seq = seq
@@ -348,6 +365,7 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 		s.pace.queue = nil
 		s.pace.queued = 0
 	}
+
 	number++
 	f, err := s.disk.Open(segmentName(number), true)
 	if err != nil {
@@ -357,9 +375,11 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 		f.Close()
 		return s.fail(err)
 	}
+
 	if s.active != nil {
 		s.finishList(s.active)
 	}
+
 	seg := &segment{number: number, file: f, refs: 1}
 	s.mu.Lock()
 	defer s.mu.Unlock()

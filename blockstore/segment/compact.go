@@ -43,12 +43,14 @@ func (s *Store) compactLoop(ctx context.Context) {
 			}
 			s.countFreed()
 		}
+
 		s.starved.Store(false)
 		newest := s.Mark()
 		if tidying {
 			tidying = false
 			tidied = newest
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -61,6 +63,7 @@ func (s *Store) compactLoop(ctx context.Context) {
 				}
 			}
 		}
+
 		select { // wait for further signals
 		case <-ctx.Done():
 			return
@@ -127,10 +130,12 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 	if err := s.removeRetired(); err != nil {
 		return false, err
 	}
+
 	victim := s.chooseVictim()
 	if victim == nil {
 		return false, nil
 	}
+
 	_, _, err := s.scan(victim, 0, scanning{past: true}, func(r *scanned) error {
 		n, err := s.copyNeeded(ctx, victim, r)
 		if err != nil || n == 0 {
@@ -142,6 +147,7 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 		s.release(victim)
 		return true, s.markIfUnreadable(victim, err)
 	}
+
 	s.reportUnread(victim)
 	if err := s.checkpoint(ctx); err != nil {
 		s.release(victim)
@@ -191,6 +197,7 @@ func (s *Store) retireActive() error {
 	if err := s.usable(); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	dead := s.active != nil && s.active.size >= s.segmentBytes.Load()/4 && s.active.live*2 < s.active.size
 	needed := s.active != nil && s.active.live < most && s.withholdsRoomLocked(left)
@@ -226,10 +233,12 @@ func (s *Store) chooseVictim() *segment {
 	if c := s.o.Capacity; c > 0 {
 		left = min(left, c-s.diskBytes)
 	}
+
 	share := fewAlive
 	if (err == nil && s.diskBytes/3 > left) || s.starved.Load() {
 		share = mostAlive
 	}
+
 	first := s.segments[s.victim]
 	best := first
 	if first == nil {
@@ -237,6 +246,7 @@ func (s *Store) chooseVictim() *segment {
 	} else if first == s.active || first.live > most {
 		best = s.emptiestLocked(share, 0) // nothing is moved out of such a segment: only one segment at a time is moved
 	}
+
 	if best == nil {
 		return nil
 	}
@@ -319,6 +329,7 @@ func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
 	if s.compactableBytes() == 0 {
 		return nil, fault.New("segment compact", fault.NoSpace, "others have filled the disk meanwhile")
 	}
+
 	held := e.held()
 	alive := e.alive()
 	left := e.readable()
@@ -326,6 +337,7 @@ func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	rec := &record{header: r.header, before: e, next: &entry{blocks: e.blocks, sealed: e.sealed}}
 	rec.header.kind = kindMove
 	rec.header.from = victim.number
@@ -333,6 +345,7 @@ func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
 		rec.set = alive
 		rec.next.kept = alive
 	}
+
 	rec.data = make([]byte, r.lenOf(left.Len()))
 	at := 0
 	rotten := false
@@ -349,6 +362,7 @@ func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
 		rotten = rotten || !sound
 		at += len(part)
 	}
+
 	if rotten {
 		s.o.OnBad(r.extent)
 	}
@@ -389,6 +403,7 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segment, r *scanned) 
 	if err := s.usable(); err != nil {
 		return 0, err
 	}
+
 	s.mu.Lock()
 	needed := r.from != victim.number && s.segments[r.from] != nil
 	for _, seg := range s.segments { // these segments may hold records that were moved out and deleted since
@@ -398,6 +413,7 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segment, r *scanned) 
 	if !needed {
 		return 0, nil
 	}
+
 	e, err := s.lookup(r.extent)
 	if err != nil {
 		return 0, err
@@ -422,6 +438,7 @@ func (s *Store) retire(victim *segment) error {
 		return fault.New("segment compact", fault.Corrupt, "segment %d: %d live bytes cannot be read", victim.number,
 			left)
 	}
+
 	delete(s.segments, victim.number) // no new readers from here on
 	idle := make(chan struct{})
 	victim.idle = idle
@@ -430,6 +447,7 @@ func (s *Store) retire(victim *segment) error {
 	s.doneLocked(victim)
 	s.toRemove = victim.number
 	s.mu.Unlock()
+
 	s.release(victim)
 	<-idle // current readers finish after one read each
 	if err := victim.file.Close(); err != nil {

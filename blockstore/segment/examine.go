@@ -45,6 +45,7 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 	c = blockstore.Condition{Blocks: e.blocks, Live: e.alive()}
 	h := e.header()
 	s.forget(seg, e.offset, h.size())
+
 	direct := s.directReader(seg)
 	readable := e.readable()
 	read := func(b []byte, off int64) bool { return direct(b, off) || readAt(seg, b, off) == nil }
@@ -55,6 +56,7 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 		c.Bad = readable
 		return c, f
 	}
+
 	got, all, err := s.readHead(head, id, e)
 	if got.extent == id {
 		c.Note = got.note
@@ -65,6 +67,7 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 		c.Bad = readable
 		return c, f
 	}
+
 	held := e.held()
 	f = examinedBlocks{set: readable, data: b[h.dataAt():], sealed: e.sealed}
 	at := 0
@@ -74,6 +77,7 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 		part := f.data[at : at+int(h.lenOf(n))]
 		from := e.offset + h.dataAt() + h.lenOf(first)
 		whole := atOnce || read(part, from)
+
 		for i := range int(n) {
 			block := blockstore.BlockOf(part, i, e.sealed)
 			sum := all[int(first)+i]
@@ -88,6 +92,7 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 		}
 		at += len(part)
 	}
+
 	if e.sealed {
 		c.Bad = c.Bad.Whole(blockstore.RunBlocks, e.blocks)
 	}

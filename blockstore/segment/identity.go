@@ -82,6 +82,7 @@ func readIdentity(d disk.Disk) (id Identity, lost []string, err error) {
 		if err != nil {
 			return id, nil, disk.Error("segment open", err)
 		}
+
 		one, err := parseIdentity(text)
 		switch {
 		case err != nil:
@@ -94,6 +95,7 @@ func readIdentity(d disk.Disk) (id Identity, lost []string, err error) {
 			known = true
 		}
 	}
+
 	switch {
 	case missing == len(idNames):
 		return id, nil, os.ErrNotExist
@@ -140,6 +142,7 @@ func identify(d disk.Disk, o Options) (Identity, error) {
 		return Identity{}, fault.New("segment open", fault.Conflict, "cluster %x here, %x was expected", id.Cluster,
 			o.Cluster)
 	}
+
 	if len(lost) > 0 {
 		o.Log.Warn("segment: rewriting damaged identity files from the intact copy", "files", lost)
 		err = id.write(d, lost...)
@@ -175,6 +178,7 @@ func newIdentity(d disk.Disk, o Options) (Identity, error) {
 	if o.Store != [16]byte{} {
 		return Identity{}, fault.New("segment open", fault.Conflict, "store %x is not here", o.Store)
 	}
+
 	names, err := d.Names()
 	if err != nil {
 		return Identity{}, disk.Error("segment open", err)
@@ -183,6 +187,7 @@ func newIdentity(d disk.Disk, o Options) (Identity, error) {
 		return Identity{}, fault.New("segment open", fault.Conflict,
 			"segments are here, but no file %s that can be read", idName)
 	}
+
 	id := Identity{Cluster: o.Cluster, Owner: o.Owner}
 	if _, err := io.ReadFull(o.Rand, id.Store[:]); err != nil {
 		return Identity{}, fault.Wrap("segment open", err)

@@ -104,6 +104,7 @@ func decodeEntry(b []byte) (*entry, error) {
 	if err != nil {
 		return nil, fault.Because("segment index", fault.Corrupt, err)
 	}
+
 	sound := e.blocks > 0 && e.blocks <= blockstore.MaxBlocks && e.offset >= 0 && e.offset%alignment == 0
 	if !sound || len(e.coveredBlocks().Minus(blockset.Of(0, e.blocks))) > 0 ||
 		len(e.dead.Minus(e.coveredBlocks())) > 0 {
@@ -150,6 +151,7 @@ func (s *Store) lookup(id blockstore.ID) (*entry, error) {
 	if known {
 		return e, nil
 	}
+
 	e, err := s.look(id)
 	if err == nil && e != nil {
 		s.mu.Lock()
@@ -177,6 +179,7 @@ func (s *Store) flush(c changes, to position, victim uint64) error {
 	if err := s.flushInventory(); err != nil {
 		return err
 	}
+
 	x := s.index.Begin(s.index.Newest() + 1)
 	defer func() { x.Close() }()
 	size := 0
@@ -190,6 +193,7 @@ func (s *Store) flush(c changes, to position, victim uint64) error {
 			size += len(v)
 			err = x.Set(entryKey(id), v)
 		}
+
 		size += 64
 		if err == nil && size > flushBytes {
 			if err = x.Commit(); err == nil {
@@ -202,6 +206,7 @@ func (s *Store) flush(c changes, to position, victim uint64) error {
 			return err
 		}
 	}
+
 	p := wire.AppendUint(nil, to.segment)
 	p = wire.AppendUint(p, uint64(to.offset))
 	p = wire.AppendUint(p, to.seq)
@@ -211,6 +216,7 @@ func (s *Store) flush(c changes, to position, victim uint64) error {
 	if err := x.Set(victimKey, wire.AppendUint(nil, victim)); err != nil {
 		return err
 	}
+
 	if err := x.Commit(); err != nil {
 		return err
 	}
@@ -231,6 +237,7 @@ func (s *Store) readPosition() (p position, victim uint64, err error) {
 	if err := d.Done(); err != nil {
 		return p, 0, fault.Because("segment index", fault.Corrupt, err)
 	}
+
 	b, _, err = r.Get(victimKey)
 	if err != nil {
 		return p, 0, err
@@ -254,6 +261,7 @@ func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *entry) bo
 	for next < len(ids) && less(ids[next], after) <= 0 {
 		next++
 	}
+
 	stopped := false
 	overBefore := func(id *blockstore.ID) {
 		for ; !stopped && next < len(ids) && (id == nil || less(ids[next], *id) < 0); next++ {
@@ -262,6 +270,7 @@ func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *entry) bo
 			}
 		}
 	}
+
 	var bad error
 	from := append(entryKey(after), 0)
 	err := r.Scan(entryPrefix, from, func(k, v []byte) bool {
@@ -284,6 +293,7 @@ func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *entry) bo
 		stopped = !fn(id, e)
 		return !stopped
 	})
+
 	if err == nil {
 		err = bad
 	}

@@ -149,6 +149,7 @@ func (s *Store) failIfRemoved() {
 	s.mu.Lock()
 	unseen := maps.Clone(s.segments)
 	s.mu.Unlock()
+
 	names, err := s.disk.Names()
 	if err != nil {
 		return // that proves nothing
@@ -158,6 +159,7 @@ func (s *Store) failIfRemoved() {
 			delete(unseen, n)
 		}
 	}
+
 	for n := range unseen {
 		s.mu.Lock()
 		used := s.segments[n] != nil // compaction drops a segment before it removes the file

@@ -72,6 +72,7 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scanned) error) e
 		binary.LittleEndian.Uint32(b[end:]) != listSum(id.Store, b[:end]) {
 		return errList
 	}
+
 	d := wire.NewReader(b[len(listMagic):end])
 	for r := (scanned{header: header{segment: number, cluster: id.Cluster}}); d.Len() > 0; r.offset += r.size() {
 		copy(r.extent[:], d.Fixed(len(r.extent)))
@@ -108,6 +109,7 @@ func readList(d disk.Disk, id Identity, seg *segment) []byte {
 	if err != nil || size > listMax(seg.size) {
 		return nil
 	}
+
 	list := make([]byte, size)
 	head := make([]byte, headerSize)
 	_, _ = f.ReadAt(list, 0) // the sum decides
@@ -116,6 +118,7 @@ func readList(d disk.Disk, id Identity, seg *segment) []byte {
 	if err != nil || last.offset+last.size() != seg.size || readAt(seg, head, last.offset) != nil {
 		return nil
 	}
+
 	if h, err := decodeHeader(id.Store, head); err != nil || h != last {
 		return nil
 	}
@@ -144,6 +147,7 @@ func (s *Store) completeList(ctx context.Context) {
 		return
 	case seg = <-s.begunEarlier:
 	}
+
 	var early draft
 	late := seg.draft
 	seg.draft = (draft{})
@@ -151,6 +155,7 @@ func (s *Store) completeList(ctx context.Context) {
 		return
 	}
 	defer s.release(seg)
+
 	part := &segment{number: seg.number, file: seg.file, size: late.from}
 	_, _, err := s.scan(part, 0, scanning{}, func(r *scanned) error {
 		early.add(&r.header, r.set, listMax(seg.size))
@@ -169,6 +174,7 @@ func (s *Store) saveList(seg *segment, d draft) {
 	if d.to != seg.size || d.to == 0 || int64(len(b)) > listMax(seg.size) {
 		return
 	}
+
 	f, err := s.disk.Open(listName(seg.number), true)
 	if err == nil {
 		err = errors.Join(f.WriteAll(0, b), f.Close())

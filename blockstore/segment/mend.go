@@ -17,10 +17,12 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 	if err := p.Check(); err != nil {
 		return err
 	}
+
 	for range mendTries {
 		if err := ctx.Err(); err != nil {
 			return fault.Because(op, fault.Canceled, err)
 		}
+
 		var rec *record
 		err := s.withRecord(ctx, op, p.ID, func(seg *segment, e *entry) error {
 			rec = s.patched(seg, e, p)
@@ -34,6 +36,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 				return err
 			}
 		}
+
 		done, err := s.appendMended(ctx, op, rec)
 		if err != nil {
 			return err
@@ -88,6 +91,7 @@ func newRecord(p blockstore.Patch, note blockstore.Note, set blockset.Set, own *
 		rec.set = set
 		rec.next.kept = set
 	}
+
 	patch := examinedBlocks{set: p.Set, data: p.Data, sums: p.Sums, sealed: sealed}
 	for _, run := range stored(set, p.Blocks, sealed) {
 		for b := run.First; b < run.End; b++ {
@@ -114,6 +118,7 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *record) (bool,
 	if err := s.usable(); err != nil {
 		return false, err
 	}
+
 	e, err := s.lookup(rec.header.extent)
 	if err != nil || !sameEntry(e, rec.before) {
 		return false, err
@@ -121,6 +126,7 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *record) (bool,
 	if len(rec.sums) == 0 {
 		return true, nil
 	}
+
 	if e != nil && (e.blocks != rec.header.blocks || e.sealed != rec.next.sealed) {
 		return false, fault.New(op, fault.Exist, "extent %v has %d blocks, encrypted: %t, the patch says %d, %t",
 			rec.header.extent, e.blocks, e.sealed, rec.header.blocks, rec.next.sealed)
@@ -128,6 +134,7 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *record) (bool,
 	if err := s.checkRoom(rec.header.size(), ordinary); err != nil {
 		return false, err
 	}
+
 	if err := s.append(ctx, op, []record{*rec}); err != nil {
 		return false, err
 	}

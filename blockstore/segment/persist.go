@@ -22,6 +22,7 @@ func (s *Store) persistLoop(ctx context.Context) {
 	if !can {
 		return
 	}
+
 	var persisted, seen uint64 // sequence numbers; an earlier process may have persisted nothing
 	var grown int64
 	size := s.Usage().Disk
@@ -31,6 +32,7 @@ func (s *Store) persistLoop(ctx context.Context) {
 		grown = grown + max(0, s.diskBytes-size)
 		size = s.diskBytes
 		s.mu.Unlock()
+
 		lacks := indexed - persisted
 		if (indexed == seen && lacks >= restRecords) || (lacks >= bulkRecords && grown >= bulkRecords*bulkBytes) {
 			if err := index.Flush(ctx); err != nil { // the segments have every change

@@ -13,6 +13,7 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 	if err := s.endActive(); err != nil {
 		return 0, err
 	}
+
 	s.mu.Lock()
 	var all []*segment
 	for _, seg := range s.segments {
@@ -38,6 +39,7 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 			err = rerr
 		}
 	}
+
 	s.mu.Lock()
 	s.wakeLocked()
 	s.mu.Unlock()

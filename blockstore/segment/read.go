@@ -72,6 +72,7 @@ func (s *Store) withSpan(ctx context.Context, span blockstore.Span, p []byte, re
 	if err := span.Check(p); err != nil {
 		return err
 	}
+
 	want := blockset.Run{First: span.First, End: span.First + span.Count}
 	found := false
 	err := s.withRecord(ctx, op, span.Extent, func(seg *segment, e *entry) error {
@@ -97,12 +98,14 @@ func (s *Store) withRecord(ctx context.Context, op string, id blockstore.ID, fn 
 		if err := ctx.Err(); err != nil {
 			return fault.Because(op, fault.Canceled, err)
 		}
+
 		e, err := s.lookup(id)
 		// The entry may be outdated if compaction has just moved the record. If the same segment is missing twice, it
 		// is lost.
 		if err != nil || e == nil || (last != nil && last.segment == e.segment) {
 			return err
 		}
+
 		seg := s.acquire(e.segment)
 		if seg == nil {
 			last = e
@@ -111,6 +114,7 @@ func (s *Store) withRecord(ctx context.Context, op string, id blockstore.ID, fn 
 			}
 			continue
 		}
+
 		err = fn(seg, e)
 		s.release(seg)
 		return fault.Wrap(op, err)
@@ -127,6 +131,7 @@ func (s *Store) read(seg *segment, span blockstore.Span, e *entry, p []byte, don
 	first := e.held().Rank(span.First)
 	h := e.header()
 	at := e.offset + h.dataAt() + h.lenOf(first)
+
 	sums, cached := s.sums.get(place{e.segment, e.offset})
 	if !cached && h.size() <= wholeBytes {
 		b := make([]byte, h.size())
@@ -140,12 +145,14 @@ func (s *Store) read(seg *segment, span blockstore.Span, e *entry, p []byte, don
 		}
 		// The unreadable part of the record may lie outside the requested blocks.
 	}
+
 	if !cached {
 		var err error
 		if sums, err = s.readSums(seg, span.Extent, e); err != nil {
 			return err
 		}
 	}
+
 	if err := readAt(seg, p, at); err != nil {
 		return err
 	}

@@ -67,11 +67,13 @@ func (m *meter) reach(done int64) error {
 	if time.Since(m.told) < tellEvery {
 		return nil
 	}
+
 	m.told = time.Now()
 	p := Progress{Done: done, Total: m.total}
 	if spent := time.Since(m.began); done > m.first && spent >= tellEvery {
 		p.Left = time.Duration(min(float64(spent)/float64(done-m.first)*float64(m.total-done), 1<<62))
 	}
+
 	if time.Since(m.logged) >= saveEvery {
 		m.logged = m.told
 		m.o.Log.Info("segment: rebuilding the index", "progress", p.String())
@@ -93,6 +95,7 @@ func (s *Store) saveReplay(at, reached position) error {
 	for _, n := range []uint64{reached.segment, uint64(reached.offset), reached.seq, uint64(s.unread)} {
 		note = wire.AppendUint(note, n)
 	}
+
 	s.noted = true
 	err := s.commit(func(x kv.Txn) error { return x.Set(replayKey, note) })
 	if err == nil {

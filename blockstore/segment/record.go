@@ -107,6 +107,7 @@ func (h *header) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum)
 	h.held = uint32(len(sums))
 	b := make([]byte, h.dataAt())
 	le := binary.LittleEndian
+
 	meta := b[headerSize : headerSize+h.metaLen()]
 	at := 0
 	for _, r := range set {
@@ -119,6 +120,7 @@ func (h *header) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum)
 		at += 4
 	}
 	h.metaSum = crc32.Checksum(meta, castagnoli)
+
 	le.PutUint32(b[0:], magic)
 	b[4] = format
 	b[5] = byte(h.kind)
@@ -137,6 +139,7 @@ func (h *header) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum)
 	le.PutUint32(b[108:], h.key)
 	le.PutUint64(b[112:], h.from)
 	le.PutUint32(b[120:], h.metaSum)
+
 	le.PutUint32(b[124:], headSum(store, b))
 	return b
 }
@@ -153,6 +156,7 @@ func decodeHeader(store [16]byte, b []byte) (h header, err error) {
 	if len(b) < headerSize || le.Uint32(b) != magic || headSum(store, b) != le.Uint32(b[124:]) {
 		return h, fault.New("segment header", fault.Corrupt, "not a record")
 	}
+
 	h = header{
 		kind: kind(b[5]), segment: le.Uint64(b[8:]), offset: int64(le.Uint64(b[16:])), seq: le.Uint64(b[24:]),
 		cluster: [16]byte(b[32:]), extent: blockstore.ID(b[48:]),
@@ -161,6 +165,7 @@ func decodeHeader(store [16]byte, b []byte) (h header, err error) {
 		blocks: le.Uint32(b[96:]), held: le.Uint32(b[100:]), runs: le.Uint32(b[104:]),
 		key: le.Uint32(b[108:]), from: le.Uint64(b[112:]), metaSum: le.Uint32(b[120:]),
 	}
+
 	flags := le.Uint16(b[6:])
 	if b[4] != format || flags != 0 {
 		return h, fault.New("segment header", fault.Unsupported, "format %d, flags %x", b[4], flags)
@@ -198,6 +203,7 @@ func (h *header) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, error)
 	if len(meta) != h.metaLen() || crc32.Checksum(meta, castagnoli) != h.metaSum {
 		return nil, nil, fault.New("segment header", fault.Corrupt, "runs or sums of extent %v", h.extent)
 	}
+
 	le := binary.LittleEndian
 	var set blockset.Set
 	at := 0
@@ -211,6 +217,7 @@ func (h *header) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, error)
 		last = r.End
 		at += 8
 	}
+
 	if !h.holds(set) {
 		return nil, nil, fault.New("segment header", fault.Corrupt, "extent %v holds %d blocks", h.extent, h.held)
 	}

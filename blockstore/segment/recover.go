@@ -20,10 +20,12 @@ func (s *Store) recover() error {
 	if err := s.openSegments(); err != nil {
 		return err
 	}
+
 	from, victim, err := s.readPosition()
 	if err != nil {
 		from = position{}
 	}
+
 	reached := from
 	if err == nil {
 		reached, err = s.resumeReplay(from)
@@ -40,11 +42,13 @@ func (s *Store) recover() error {
 	if !errors.Is(err, fault.Corrupt) {
 		return err
 	}
+
 	s.o.Log.Warn("segment: the index does not fit the segments and is rebuilt", "err", err)
 	s.o.OnNewIndex(s.id)
 	if err := s.index.Wipe(); err != nil {
 		return err
 	}
+
 	s.pending = changes{}
 	s.unlisted = nil
 	s.liveBytes = 0
@@ -54,6 +58,7 @@ func (s *Store) recover() error {
 		seg.live = 0
 		seg.hidden = 0
 	}
+
 	return s.catchUp(position{}, reached, 0)
 }
 
@@ -64,12 +69,14 @@ func (s *Store) catchUp(from, reached position, victim uint64) error {
 	if s.segments[victim] != nil {
 		s.victim = victim
 	}
+
 	if err := s.replay(from, reached); err != nil {
 		return err
 	}
 	if s.active != nil {
 		s.active.draft = draft{from: s.active.size, to: s.active.size}
 	}
+
 	if err := s.leaveLost(reached); err != nil {
 		return err
 	}
@@ -82,11 +89,13 @@ func (s *Store) catchUp(from, reached position, victim uint64) error {
 	if err := s.count(); err != nil {
 		return err
 	}
+
 	if s.active != nil && (from != position{s.active.number, s.active.size, s.seq} || s.mended || len(s.pending) > 0) {
 		if err := s.syncOnce(true); err != nil {
 			return err
 		}
 	}
+
 	s.synced = s.seq
 	s.indexed = s.seq
 	if s.active != nil {
@@ -108,6 +117,7 @@ func (s *Store) openSegments() error {
 	if err != nil {
 		return disk.Error("segment open", err)
 	}
+
 	for _, name := range names {
 		n, is := segmentNumber(name)
 		if !is {
@@ -117,6 +127,7 @@ func (s *Store) openSegments() error {
 		if err != nil {
 			return disk.Error("segment open", err)
 		}
+
 		seg := &segment{number: n, file: f, refs: 1}
 		s.segments[n] = seg
 		seg.size, err = f.Size()
@@ -128,6 +139,7 @@ func (s *Store) openSegments() error {
 			s.active = seg
 		}
 	}
+
 	s.removeStaleLists(names)
 	return s.settle()
 }
@@ -175,6 +187,7 @@ func (s *Store) replay(from, reached position) error {
 		if n < from.segment {
 			continue
 		}
+
 		at := position{segment: n, seq: s.seq}
 		if n == from.segment {
 			at = from
@@ -185,6 +198,7 @@ func (s *Store) replay(from, reached position) error {
 			}
 			saved = time.Now()
 		}
+
 		err := s.replaySegment(s.segments[n], at.offset, func(r *scanned) error {
 			if err := m.reach(done + r.offset - at.offset); err != nil {
 				return err
@@ -195,6 +209,7 @@ func (s *Store) replay(from, reached position) error {
 		if err == nil {
 			err = m.reach(done) // the segment may have had no records
 		}
+
 		if errors.Is(err, ErrStopped) {
 			return errors.Join(err, s.saveReplay(at, reached))
 		}
@@ -218,6 +233,7 @@ func (s *Store) replaySegment(seg *segment, start int64, apply func(*scanned) er
 			})
 		}
 	}
+
 	unread := s.unread
 	end, torn, err := s.scan(seg, start, scanning{whole: seg == s.active, opening: true}, apply)
 	if err != nil {
@@ -295,6 +311,7 @@ func (s *Store) scan(
 	end = start
 	var data []byte
 	unread := 0
+
 	passed := func(err error) error { // returns nil if the page may be skipped
 		unread++
 		if how.past && unread <= unreadMax {
@@ -309,12 +326,14 @@ func (s *Store) scan(
 		}
 		return disk.Error("segment scan", err)
 	}
+
 	passedHeader := func(at int64, err error) error {
 		if how.opening {
 			seg.hidden = max(seg.hidden, seg.size-at)
 		}
 		return passed(err)
 	}
+
 	for at := start; at+headerSize <= seg.size; {
 		b, err := w.bytes(at, headerSize)
 		if err != nil {
@@ -324,6 +343,7 @@ func (s *Store) scan(
 			at = pageEnd(at + 1)
 			continue
 		}
+
 		h, err := decodeHeader(s.id.Store, b)
 		if errors.Is(err, fault.Unsupported) {
 			return end, torn, err
@@ -334,6 +354,7 @@ func (s *Store) scan(
 			w.ahead = 1 << 18
 			continue
 		}
+
 		w.ahead = 0
 		meta, err := w.bytes(at+headerSize, int64(h.metaLen()))
 		if err != nil {
@@ -343,11 +364,13 @@ func (s *Store) scan(
 			at += alignment
 			continue
 		}
+
 		set, sums, err := h.decodeMeta(meta)
 		if err != nil {
 			at += alignment
 			continue
 		}
+
 		if how.whole && h.held > 0 {
 			data = slices.Grow(data[:0], int(h.dataLen()))[:h.dataLen()]
 			missing, err := readPages(seg.file, data, at+h.dataAt(), h.key != 0, passed)
@@ -363,6 +386,7 @@ func (s *Store) scan(
 				s.partlyUnreadable = append(s.partlyUnreadable, h.extent)
 			}
 		}
+
 		if err := fn(&scanned{h, set, slices.Clone(meta)}); err != nil {
 			return end, torn, err
 		}
@@ -420,6 +444,7 @@ func (s *Store) apply(r *scanned) error {
 	if r.seq <= s.seq {
 		return nil
 	}
+
 	s.seq = r.seq
 	var next *entry
 	switch r.kind {
@@ -435,6 +460,7 @@ func (s *Store) apply(r *scanned) error {
 		}
 		next = e.without(r.set.And(e.coveredBlocks()))
 	}
+
 	s.pending[r.extent] = next
 	s.entries.set(r.extent)
 	if len(s.pending) >= pendingMax {

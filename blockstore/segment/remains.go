@@ -93,10 +93,12 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 			return skipped, nil
 		}
 	}
+
 	reader := &Store{id: id}
 	place := binary.BigEndian.AppendUint32(nil, uint32(len(r.segments)))
 	r.segments = append(r.segments, remaining{d, seg.number, reader})
 	r.bytes = r.bytes + size
+
 	x := r.index.Begin(r.index.Newest() + 1)
 	pending := 0
 	defer func() { x.Close() }()
@@ -117,6 +119,7 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 		}
 		return err
 	}
+
 	seg.size = size
 	if list := readList(d, id, seg); list != nil {
 		if err := decodeList(id, seg.number, list, found); err != nil {
@@ -124,6 +127,7 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 		}
 		return nil, x.Commit()
 	}
+
 	seg.size = size + recordMax // a truncated file still has the first blocks of its last record
 	for start := int64(0); start < size; {
 		end, _, stopped := reader.scan(seg, start, scanning{past: true}, found)
@@ -150,6 +154,7 @@ func identityIn(seg *segment) (id Identity, err error) {
 	if le.Uint32(b) != magic {
 		return id, fault.New("segment", fault.Corrupt, "neither the file %s nor the first record can be read", idName)
 	}
+
 	// Of the id, only the last four bytes are chosen. Running backwards over them as zeros yields their value.
 	crc := ^le.Uint32(b[124:])
 	for _, c := range slices.Backward(slices.Concat(make([]byte, 4), b[:124])) {
@@ -162,6 +167,7 @@ func identityIn(seg *segment) (id Identity, err error) {
 		}
 		crc ^= uint32(c)
 	}
+
 	le.PutUint32(id.Store[12:], crc^^crc32.Checksum(id.Store[:12], castagnoli))
 	id.Cluster = [16]byte(b[32:])
 	return id, nil
@@ -174,6 +180,7 @@ func (r *Remains) Get(_ context.Context, span blockstore.Span, p []byte) error {
 	if err := span.Check(p); err != nil {
 		return err
 	}
+
 	lacking := blockset.Of(span.First, span.Count)
 	kind := fault.NotExist
 	index := r.index.At(newest)
@@ -190,6 +197,7 @@ func (r *Remains) Get(_ context.Context, span blockstore.Span, p []byte) error {
 		}
 		return len(lacking) > 0
 	})
+
 	if err = errors.Join(err, bad); err != nil {
 		return fault.Because(op, fault.Other, err)
 	}

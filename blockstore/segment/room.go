@@ -65,6 +65,7 @@ func (s *Store) Room() (int64, error) {
 	if err != nil || room < -s.o.Reserve/2 { // there may be no room to compact
 		return 0, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	room = min(room, s.belowCapacityLocked(), math.MaxInt64/2)
@@ -187,6 +188,7 @@ func (s *Store) checkRoom(need int64, use roomUse) error {
 	if err != nil {
 		return fault.Wrap("segment put", err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var ofCapacity, ofDisk int64
@@ -197,6 +199,7 @@ func (s *Store) checkRoom(need int64, use roomUse) error {
 		ofCapacity = s.segmentBytes.Load()
 		ofDisk = s.o.Reserve / 8 * 3
 	}
+
 	switch {
 	case need-ofCapacity > s.belowCapacityLocked():
 		err = fault.New("segment put", fault.NoSpace, "%d of %d bytes are taken", s.diskBytes, s.o.Capacity)
@@ -206,6 +209,7 @@ func (s *Store) checkRoom(need int64, use roomUse) error {
 	default:
 		return nil
 	}
+
 	s.starved.Store(true)
 	s.wakeLocked()
 	return err

@@ -166,6 +166,7 @@ func (o Options) filled() Options {
 	if o.SumsBytes == 0 {
 		o.SumsBytes = 8 << 20
 	}
+
 	if o.OnBad == nil {
 		o.OnBad = func(blockstore.ID) {}
 	}
@@ -175,6 +176,7 @@ func (o Options) filled() Options {
 	if o.OnNewIndex == nil {
 		o.OnNewIndex = func(Identity) {}
 	}
+
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Rand == nil {
 		o.Rand = rand.Reader
@@ -302,6 +304,7 @@ func (s *Store) open(dir string) (err error) {
 		}
 		s.disk = disk.Dir(dir)
 	}
+
 	s.lock, err = s.disk.Lock()
 	if err != nil {
 		return disk.Error("segment open", err)
@@ -310,6 +313,7 @@ func (s *Store) open(dir string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	index := cmp.Or(s.o.Index, filepath.Join(dir, "index"))
 	s.index = s.o.KV
 	if s.index == nil {
@@ -318,6 +322,7 @@ func (s *Store) open(dir string) (err error) {
 			return err
 		}
 	}
+
 	if err := s.recover(); err != nil || s.o.KV != nil {
 		return err
 	}
@@ -335,10 +340,12 @@ func (s *Store) openIndex(dir string) (kv.Store, error) {
 	if files, _ := os.ReadDir(dir); len(files) == 0 && s.mayHaveSegments() {
 		so.OnNewIndex(s.id)
 	}
+
 	o := badger.Options{Log: log, MemtableBytes: indexMemtable, Free: so.Free, Spare: so.Spare}
 	if so.IndexFree != nil {
 		o.Free = so.IndexFree
 	}
+
 	index, err := badger.Open(dir, o)
 	if errors.Is(err, fault.Corrupt) {
 		log.Warn("segment: the index is damaged and will be rebuilt", "err", err)

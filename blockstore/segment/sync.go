@@ -38,6 +38,7 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, index bool) erro
 	if err := ctx.Err(); err != nil {
 		return fault.Because("segment sync", fault.Canceled, err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.failed == nil && (s.synced < target || (index && s.indexed < target)) {
@@ -55,6 +56,7 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, index bool) erro
 			}
 			continue
 		}
+
 		wait := s.syncing
 		s.mu.Unlock()
 		select {
@@ -82,6 +84,7 @@ func (s *Store) syncOnce(index bool) error {
 		s.mu.Unlock()
 		return nil
 	}
+
 	seg.refs++
 	to := position{seg.number, seg.size, s.seq}
 	victim := s.victim
@@ -92,16 +95,19 @@ func (s *Store) syncOnce(index bool) error {
 	}
 	s.unsynced = 0
 	s.mu.Unlock()
+
 	var err, later error
 	began := time.Now()
 	if fresh {
 		err = seg.file.Sync()
 	}
 	took := time.Since(began)
+
 	if err == nil && index {
 		later = s.flush(s.flushing, to, victim)
 	}
 	s.release(seg)
+
 	if later != nil && fault.KindOf(later) != fault.NoSpace {
 		err = later
 	}
@@ -111,6 +117,7 @@ func (s *Store) syncOnce(index bool) error {
 	if err != nil {
 		return s.fail(err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.synced = to.seq
@@ -170,11 +177,13 @@ func (s *Store) Run(ctx context.Context) error {
 	for _, id := range s.partlyUnreadable {
 		s.o.OnBad(id)
 	}
+
 	var loops sync.WaitGroup
 	loops.Go(func() { s.compactLoop(ctx) })
 	loops.Go(func() { s.warmLoop(ctx) })
 	loops.Go(func() { s.persistLoop(ctx) })
 	loops.Go(func() { s.completeList(ctx) })
+
 	for syncs := 1; ctx.Err() == nil; syncs++ {
 		select {
 		case <-ctx.Done():

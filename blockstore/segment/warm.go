@@ -49,6 +49,7 @@ func (h *readCounter) read(id blockstore.ID) bool {
 			delete(h.reads, h.order.Remove(h.order.Back()).(*extentReads).id)
 		}
 	}
+
 	h.order.MoveToFront(el)
 	w := el.Value.(*extentReads)
 	w.reads++

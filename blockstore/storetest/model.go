@@ -75,6 +75,7 @@ func (m *Model) Check(t testing.TB, s blockstore.Store) {
 			})
 			continue
 		}
+
 		for i := range b.Sums {
 			err := s.Get(ctx, span(b, i, 1), p)
 			switch there := i < len(live) && live[i]; {
@@ -99,6 +100,7 @@ func (m *Model) Step(t testing.TB, rng *rand.Rand, s blockstore.Store, maxBlocks
 		}
 		return m.Extents[m.ids[rng.IntN(len(m.ids))]], true
 	}
+
 	switch d := rng.IntN(10); {
 	case d < 5:
 		var all []blockstore.Extent
@@ -108,6 +110,7 @@ func (m *Model) Step(t testing.TB, rng *rand.Rand, s blockstore.Store, maxBlocks
 		if b, some := pick(); some && rng.IntN(4) == 0 {
 			all = append(all, b)
 		}
+
 		if err := s.Put(ctx, all...); err != nil {
 			t.Fatal(err)
 		}
@@ -122,6 +125,7 @@ func (m *Model) Step(t testing.TB, rng *rand.Rand, s blockstore.Store, maxBlocks
 				spans = append(spans, span(b, first, 1+rng.IntN(len(b.Sums))))
 			}
 		}
+
 		if err := s.Delete(ctx, spans...); err != nil {
 			t.Fatal(err)
 		}

@@ -54,6 +54,7 @@ func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 		"list": !is[blockstore.Lister](sample), "usage": !is[blockstore.Sizer](sample),
 		"raw": !is[blockstore.Raw](sample), "note": !is[blockstore.NoteReader](sample),
 	}
+
 	for _, c := range []struct {
 		name string
 		test func(*testing.T, blockstore.Store)
@@ -220,6 +221,7 @@ func testMany(t *testing.T, s blockstore.Store) {
 	}
 	ok(t, s.Put(ctx, all...))
 	ok(t, s.Sync(ctx))
+
 	var spans []blockstore.Span
 	for i, b := range all {
 		has(t, s, b, 0, len(b.Sums))
@@ -227,6 +229,7 @@ func testMany(t *testing.T, s blockstore.Store) {
 			spans = append(spans, span(b, 0, len(b.Sums)))
 		}
 	}
+
 	ok(t, s.Delete(ctx, spans...))
 	for i, b := range all {
 		if i%2 == 0 {
@@ -281,9 +284,11 @@ func testList(t *testing.T, s blockstore.Store) {
 		}))
 		return out
 	}
+
 	if got := list(blockstore.ID{}, 99); len(got) != 0 {
 		t.Fatalf("an empty store lists %v", got)
 	}
+
 	a, b, c, d := Extent(1, 3), Extent(2, 1), Extent(3, 8), Extent(4, 2)
 	ok(t, s.Put(ctx, c, a))
 	ok(t, s.Sync(ctx))
@@ -293,12 +298,14 @@ func testList(t *testing.T, s blockstore.Store) {
 	if got := list(blockstore.ID{}, 99); !slices.Equal(got, want) {
 		t.Fatalf("list %v, want %v", got, want)
 	}
+
 	if got := list(a.ID, 99); !slices.Equal(got, want[1:]) {
 		t.Fatalf("list after the first %v, want %v", got, want[1:])
 	}
 	if got := list(blockstore.ID{}, 2); !slices.Equal(got, want[:2]) {
 		t.Fatalf("two of the list %v, want %v", got, want[:2])
 	}
+
 	ok(t, s.Sync(ctx))
 	if got := list(blockstore.ID{}, 99); !slices.Equal(got, want) {
 		t.Fatalf("list after a sync %v, want %v", got, want)
@@ -317,12 +324,14 @@ func testUsage(t *testing.T, s blockstore.Store) {
 			t.Fatalf("%d bytes on disk for %d live", u.Disk, u.Live)
 		}
 	}
+
 	live(0)
 	a, b := Extent(1, 10), Extent(2, 5)
 	ok(t, s.Put(ctx, a, b))
 	live(15)
 	ok(t, s.Put(ctx, a))
 	live(15)
+
 	ok(t, s.Delete(ctx, span(a, 2, 3)))
 	live(12)
 	ok(t, s.Delete(ctx, span(a, 2, 3)))
@@ -387,6 +396,7 @@ func testConcurrent(t *testing.T, s blockstore.Store) {
 				if err == nil && !bytes.Equal(p[:len(b.Data)], b.Data) {
 					t.Errorf("%v has other bytes", b.ID)
 				}
+
 				if err == nil && i%3 == 0 {
 					err = s.Delete(ctx, span(b, 0, n))
 					if err == nil && fault.KindOf(s.Get(ctx, span(b, 0, 1), p[:blockstore.Size])) != fault.NotExist {
@@ -400,6 +410,7 @@ func testConcurrent(t *testing.T, s blockstore.Store) {
 			}
 		})
 	}
+
 	wg.Wait()
 	has(t, s, shared, 0, 16)
 }
@@ -413,6 +424,7 @@ func testSealed(t *testing.T, s blockstore.Store) {
 	plain := Extent(5000, 16)
 	ok(t, s.Put(ctx, append(all, plain)...))
 	ok(t, s.Put(ctx, all...))
+
 	for _, b := range all {
 		runsAre(t, s, b, func(int) bool { return true })
 		for _, wrong := range []struct{ first, count, bytes int }{
@@ -422,10 +434,12 @@ func testSealed(t *testing.T, s blockstore.Store) {
 			wantKind(t, s.Get(ctx, span(b, wrong.first, wrong.count), p), fault.Invalid)
 		}
 	}
+
 	wantKind(t, s.Get(ctx, span(plain, 0, 8), make([]byte, blockstore.SealedBytes(8))), fault.Invalid)
 	b := all[4]
 	wantKind(t, s.Get(ctx, span(b, 0, 7), make([]byte, blockstore.SealedBytes(7))), fault.Invalid)
 	wantKind(t, s.Get(ctx, span(b, 4, 8), make([]byte, blockstore.SealedBytes(8))), fault.Invalid)
+
 	ok(t, s.Delete(ctx, span(b, 1, 7), span(b, 8, 8), span(b, 16, 4)))
 	runsAre(t, s, b, func(run int) bool { return run != 1 })
 	ok(t, s.Put(ctx, b)) // again: deleted blocks stay deleted
@@ -433,6 +447,7 @@ func testSealed(t *testing.T, s blockstore.Store) {
 	runsAre(t, s, b, func(run int) bool { return run == 0 })
 	ok(t, s.Delete(ctx, span(b, 0, 1)))
 	runsAre(t, s, b, func(int) bool { return false })
+
 	odd := Extent(21, 21)
 	odd.ID = b.ID
 	ok(t, s.Put(ctx, b))

@@ -47,6 +47,7 @@ func (d *Driver) changeBytes(c disk.Call) error {
 	if err != nil {
 		return err
 	}
+
 	w := write{off: c.Off / Sector * Sector, end: c.Off + c.N, size: info.Size()}
 	size := max(w.size, w.end)
 	if c.Op == disk.OpResize {
@@ -57,6 +58,7 @@ func (d *Driver) changeBytes(c disk.Call) error {
 	if err := d.grow(c.Path, size-w.size); err != nil {
 		return err
 	}
+
 	f := d.files[idOf(info, nil)]
 	if f == nil {
 		f = &dirtyFile{lost: map[int64][]byte{}}
@@ -66,6 +68,7 @@ func (d *Driver) changeBytes(c disk.Call) error {
 		}
 		d.files[idOf(info, nil)] = f
 	}
+
 	w.old = make([]byte, max(0, min(w.end, w.size)-w.off+Sector-1)/Sector*Sector)
 	if _, err := f.ReadAt(w.old, w.off); err != nil && err != io.EOF {
 		return err
@@ -73,6 +76,7 @@ func (d *Driver) changeBytes(c disk.Call) error {
 	for at := range w.sectors() {
 		delete(f.lost, at)
 	}
+
 	f.writes = append(f.writes, w)
 	return nil
 }
@@ -120,10 +124,12 @@ func (f *dirtyFile) undo(in *os.File, luck Luck) error {
 			_, err = in.WriteAt(old, at)
 		}
 	}
+
 	sized := luck.prefix(len(f.writes)) // so many changes have reached the inode
 	if sized < len(f.writes) {
 		size = f.writes[sized].size
 	}
+
 	for at, old := range f.lost {
 		put(at, old)
 	}

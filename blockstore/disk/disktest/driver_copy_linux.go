@@ -41,6 +41,7 @@ func (d *Driver) Copy(to string, luck Luck) error {
 	for _, e := range slices.Concat(lost...) {
 		c.undone[e.place] = e.old
 	}
+
 	for { // badger does not wait for mu, and may add or remove a table meanwhile
 		before := sizesBelow(d.root)
 		if err := errors.Join(os.RemoveAll(to), c.copy(d.root, to)); maps.Equal(before, sizesBelow(d.root)) {
@@ -74,6 +75,7 @@ func (c copier) copy(from, to string) error {
 		return err
 	}
 	defer in.Close()
+
 	info, err := in.Stat()
 	if err != nil {
 		return err
@@ -81,6 +83,7 @@ func (c copier) copy(from, to string) error {
 	if info.IsDir() {
 		return c.copyDir(in, to)
 	}
+
 	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE, info.Mode())
 	if err != nil {
 		return err
@@ -97,6 +100,7 @@ func (c copier) copyDir(dir *os.File, to string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a removed directory cannot be listed
 		return err
 	}
+
 	id := idOf(dir.Stat())
 	sources := map[string]string{}
 	for _, name := range names {
@@ -109,6 +113,7 @@ func (c copier) copyDir(dir *os.File, to string) error {
 			sources[at.name] = pathOf(old)
 		}
 	}
+
 	err = os.Mkdir(to, 0o700)
 	for _, name := range slices.Sorted(maps.Keys(sources)) {
 		err = errors.Join(err, c.copy(sources[name], filepath.Join(to, name)))

@@ -134,12 +134,14 @@ func (d *Driver) Begin(c disk.Call) (end func(error), err error) {
 			return nil, err
 		}
 	}
+
 	d.mu.Lock()
 	before := len(d.names)
 	if err := d.record(c); err != nil {
 		d.mu.Unlock()
 		return nil, err
 	}
+
 	return func(err error) {
 		defer d.mu.Unlock()
 		if err != nil && len(d.names) > before {

@@ -117,6 +117,7 @@ func (f *faultyFile) WriteAll(off int64, parts ...[]byte) error {
 	if err == nil {
 		return f.f.WriteAll(off, parts...)
 	}
+
 	size := 0
 	for _, p := range parts {
 		size += len(p)

@@ -50,12 +50,14 @@ func (m *Memory) Cut(rng *rand.Rand) {
 	if rng == nil {
 		return
 	}
+
 	names := slices.Sorted(maps.Keys(m.now))
 	for _, n := range slices.Sorted(maps.Keys(m.safe)) {
 		if m.now[n] == nil {
 			names = append(names, n)
 		}
 	}
+
 	after := map[string]*inode{}
 	for _, n := range names {
 		i := m.now[n]
@@ -76,6 +78,7 @@ func (i *inode) survivor(rng *rand.Rand) *inode {
 		low := min(size, n)
 		size = low + rng.IntN(max(size, n)-low+1)
 	}
+
 	data := make([]byte, size)
 	copy(data, i.disk)
 	for _, s := range slices.Sorted(maps.Keys(i.dirty)) {

@@ -113,6 +113,7 @@ func Open(dir string, o Options) (*Store, error) {
 	if o.Boot == nil {
 		o.Boot = disk.BootOf
 	}
+
 	lock, err := dirlock.Acquire(dir)
 	if err != nil {
 		return nil, err
@@ -135,6 +136,7 @@ func (s *Store) open() error {
 	if err := s.markOpen(); err != nil {
 		return err
 	}
+
 	encrypted, err := s.options.encrypted(current)
 	if err != nil {
 		return err
@@ -146,6 +148,7 @@ func (s *Store) open() error {
 		}
 		current, encrypted = next, next != current
 	}
+
 	s.gen, err = openGeneration(current, s.options, encrypted)
 	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) && s.otherKey() {
 		return fault.New("kv open", fault.Refused, "%s is encrypted with another key", s.dir)
@@ -156,6 +159,7 @@ func (s *Store) open() error {
 	if err != nil {
 		return err
 	}
+
 	s.newest = s.gen.db.MaxVersion()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,6 +184,7 @@ func (s *Store) pickGeneration() (string, error) {
 	if err != nil {
 		return "", fault.Wrap("kv open", err)
 	}
+
 	var numbers []int
 	for _, e := range entries {
 		if n, err := strconv.Atoi(e.Name()); err == nil && e.IsDir() && e.Name() == filepath.Base(s.numbered(n)) {
@@ -189,6 +194,7 @@ func (s *Store) pickGeneration() (string, error) {
 	if len(numbers) == 0 {
 		return s.numbered(1), nil
 	}
+
 	slices.Sort(numbers)
 	last := len(numbers) - 1
 	if numbers[last]-numbers[0] > generationsApart {
@@ -196,6 +202,7 @@ func (s *Store) pickGeneration() (string, error) {
 			s.numbered(numbers[0]), s.numbered(numbers[last]))
 		return "", fault.Advise(err, "move the one that dfs has not made out of %s", s.dir)
 	}
+
 	for _, n := range numbers[:last] {
 		if err := os.RemoveAll(s.numbered(n)); err != nil {
 			return "", fault.Wrap("kv open", err)
@@ -217,6 +224,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 	if err := disk.MkdirAll(dir); err != nil {
 		return nil, fault.Wrap("kv open", err)
 	}
+
 	log := &logger{log: o.Log, flushFailed: make(chan struct{})}
 	log.compactions.dir = dir
 	log.compactions.running = map[int]*compaction{}
@@ -226,6 +234,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		tuning = withKey(tuning, *o.Key)
 	}
 	tune(&tuning)
+
 	files, err := verifyClosed(tuning)
 	if err == nil {
 		err = syncLastRecord(dir)
@@ -233,6 +242,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 	if err != nil {
 		return nil, fault.Because("kv open "+dir, kindOf(err), err)
 	}
+
 	reverted, err := files.trimLogs()
 	if err != nil {
 		return nil, fault.Wrap("kv open "+dir, err)
@@ -240,6 +250,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 	if reverted {
 		o.Log.Warn("kv: a file is damaged; reverted to the last version before the damage", "dir", dir)
 	}
+
 	if encrypted {
 		tuning = tuning.WithChecksumVerificationMode(options.NoVerification)
 	}
@@ -251,6 +262,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		db.Close()
 		return nil, fault.New("kv open", fault.Other, "%s: a table was read differently the second time", dir)
 	}
+
 	_ = log.compactions.check() // reads the manifest while that is easy; the first compaction tries again
 	return &generation{
 		db: db, log: log, dir: dir, refs: 1, readers: map[uint64]int{}, gaps: newGaps(db.MaxVersion()),
@@ -295,6 +307,7 @@ func (s *Store) durableLocked() uint64 {
 	if s.gen == nil || s.durable == s.newest {
 		return s.durable
 	}
+
 	flushed := s.durable
 	for _, t := range s.gen.db.Tables() {
 		flushed = max(flushed, t.MaxVersion)
@@ -318,6 +331,7 @@ func (s *Store) Wipe() error {
 	if s.gen == nil {
 		return fault.New("kv wipe", fault.Closed, "%s", s.dir)
 	}
+
 	n, err := strconv.Atoi(filepath.Base(s.gen.dir))
 	if err != nil {
 		return fault.Wrap("kv wipe", err)
@@ -326,6 +340,7 @@ func (s *Store) Wipe() error {
 	if err != nil { // the next opening must not take the new directory for a completed wipe
 		return errors.Join(err, fault.Wrap("kv wipe", os.RemoveAll(s.numbered(n+1))))
 	}
+
 	old := s.gen
 	old.wiped = true
 	s.gen = next
@@ -373,6 +388,7 @@ func (s *Store) releaseLocked(gen *generation) error {
 	if gen.refs > 0 {
 		return nil
 	}
+
 	var err error
 	failed := s.brokenLocked(gen) != nil || (!gen.wiped && s.options.tooFullToClose())
 	if !failed {
@@ -380,6 +396,7 @@ func (s *Store) releaseLocked(gen *generation) error {
 	} else if runtime.GOOS == "windows" && gen.log.compactions.lost.Load() && !s.options.tooFullToClose() {
 		_ = gen.close() // it is damaged already, but Windows cannot move open files aside
 	}
+
 	if gen.wiped {
 		return errors.Join(err, fault.Wrap("kv wipe", os.RemoveAll(gen.dir)))
 	}
@@ -423,6 +440,7 @@ func PutAside(dir string) (aside string, err error) {
 	if err != nil {
 		return "", fault.Wrap("kv put aside", err)
 	}
+
 	lock, err := dirlock.Acquire(dir)
 	if err != nil {
 		return "", err

@@ -53,6 +53,7 @@ func (c *compactions) hear(format string, v []any) {
 	if !built && !done && !strings.HasPrefix(format, "[Compactor: %d] LOG Compact FAILED") {
 		return
 	}
+
 	id, _ := v[0].(int)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,6 +68,7 @@ func (c *compactions) hear(format string, v []any) {
 		}
 		return
 	}
+
 	if one == nil {
 		return
 	}
@@ -103,6 +105,7 @@ func (c *compactions) checkLocked() error {
 	if err := c.readLocked(); err != nil {
 		return err
 	}
+
 	take := func(tables int) bool {
 		i := slices.Index(c.recorded, tables)
 		if i >= 0 {
@@ -110,6 +113,7 @@ func (c *compactions) checkLocked() error {
 		}
 		return i >= 0
 	}
+
 	c.done = slices.DeleteFunc(c.done, take)
 	lost := len(c.done) > 0
 	if len(c.running) == 0 {
@@ -119,6 +123,7 @@ func (c *compactions) checkLocked() error {
 		lost = lost || len(c.recorded) > 0
 		c.failed = nil
 	}
+
 	if !lost {
 		return nil
 	}
@@ -143,6 +148,7 @@ func (c *compactions) readLocked() error {
 	if err != nil {
 		return err
 	}
+
 	offset := c.offset
 	fresh := c.manifest == nil || !os.SameFile(info, c.manifest) || info.Size() < c.offset
 	if fresh {
@@ -152,6 +158,7 @@ func (c *compactions) readLocked() error {
 	if err != nil {
 		return err
 	}
+
 	for len(b) >= recordHeader && int64(binary.BigEndian.Uint32(b)) <= int64(len(b)-recordHeader) {
 		n := recordHeader + int(binary.BigEndian.Uint32(b))
 		if created, deleted := changesOf(b[recordHeader:n]); deleted > 0 {
@@ -160,6 +167,7 @@ func (c *compactions) readLocked() error {
 		b = b[n:]
 		offset = offset + int64(n)
 	}
+
 	c.manifest = info
 	c.offset = offset
 	if fresh {

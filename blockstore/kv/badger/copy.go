@@ -26,12 +26,14 @@ func Copy(from, to string) (closed bool, err error) {
 			name = e.Name()
 		}
 	}
+
 	if errors.Is(err, os.ErrNotExist) || (err == nil && name == "") {
 		return false, fault.New(op, fault.NotExist, "%s", from)
 	}
 	if err != nil {
 		return false, fault.Wrap(op, err)
 	}
+
 	source := disk.ReadOnly(filepath.Join(from, name))
 	target := filepath.Join(to, name)
 	files, err := source.Names()
@@ -41,11 +43,13 @@ func Copy(from, to string) (closed bool, err error) {
 	if err != nil {
 		return false, disk.Error(op, err)
 	}
+
 	// The copy has no BOOT, so Open keeps the logs of memtables. After a crash of the machine a log may have lost its
 	// end unnoticed. The oldest log is then still right as far as it goes, but later ones are not.
 	was, err := disk.ReadOnly(from).ReadFile("BOOT", 1<<10)
 	closed = errors.Is(err, os.ErrNotExist)
 	allLogs := closed || disk.BootOf(from).Lasted(disk.Boot(was))
+
 	hasLog := false
 	slices.Sort(files)
 	for _, file := range files {
@@ -59,6 +63,7 @@ func Copy(from, to string) (closed bool, err error) {
 			return false, disk.Error(op, err)
 		}
 	}
+
 	if err := copySparse(disk.ReadOnly(from), "KEY", to); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return false, disk.Error(op, err)
 	}
@@ -76,10 +81,12 @@ func copySparse(from disk.Disk, name, to string) error {
 	if err != nil {
 		return err
 	}
+
 	out, err := os.OpenFile(filepath.Join(to, name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
+
 	chunk := make([]byte, 256<<10)
 	zeros := make([]byte, 256<<10)
 	for at := int64(0); at < size && err == nil; at += int64(len(chunk)) {

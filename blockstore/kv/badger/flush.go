@@ -33,6 +33,7 @@ func (s *Store) Flush(ctx context.Context) error {
 	r := s.readerLocked(newest) // keeps the generation open
 	s.mu.Unlock()
 	defer r.Close()
+
 	switch {
 	case r.gen == nil:
 		return r.closed()
@@ -41,6 +42,7 @@ func (s *Store) Flush(ctx context.Context) error {
 	case durable:
 		return nil
 	}
+
 	if err := s.checkSpace(); err != nil {
 		return err
 	}
@@ -57,6 +59,7 @@ func (gen *generation) fill(ctx context.Context, version uint64) error {
 	if err != nil {
 		return err
 	}
+
 	value := make([]byte, fillBytes)
 	for {
 		now, err := gen.memtable()
@@ -66,6 +69,7 @@ func (gen *generation) fill(ctx context.Context, version uint64) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
 		b := gen.db.NewTransactionAt(version, true)
 		if err = b.Set(fillKey, value); err == nil {
 			err = gen.commitAt(b, version)
@@ -96,6 +100,7 @@ func (gen *generation) limitPayload(version uint64) error {
 	if p.recent < payloadStep {
 		return nil
 	}
+
 	now, err := gen.memtable()
 	if err != nil {
 		return nil // the limit only saves memory
@@ -104,6 +109,7 @@ func (gen *generation) limitPayload(version uint64) error {
 		p.memtable = now
 		p.checked = 0
 	}
+
 	p.checked = p.checked + p.recent
 	p.recent = 0
 	if p.checked < payloadMax {
@@ -160,6 +166,7 @@ func (gen *generation) commitAwake(b *bdg.Txn, version uint64) error {
 	if err := gen.log.flushError(); err != nil {
 		return err
 	}
+
 	done := make(chan error, 1)
 	if err := b.CommitAt(version, func(err error) { done <- err }); err != nil {
 		return err

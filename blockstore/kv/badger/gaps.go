@@ -60,6 +60,7 @@ func (g *gaps) learn(from, to []byte, version uint64) {
 	if version != g.newest || bytes.Compare(from, to) >= 0 {
 		return
 	}
+
 	x := gap{version, from, to}
 	i := g.searchLocked(from)
 	end := i
@@ -71,9 +72,11 @@ func (g *gaps) learn(from, to []byte, version uint64) {
 			x.to = y.to
 		}
 	}
+
 	x.from = bytes.Clone(x.from)
 	x.to = bytes.Clone(x.to)
 	g.known = slices.Replace(g.known, i, end, x)
+
 	// Drop a random gap. Dropping the oldest would leave none to a reader that walks over more than gapsMax gaps in
 	// order.
 	if len(g.known) > gapsMax {

@@ -117,6 +117,7 @@ func (s *Store) Encrypt() error {
 	broken := s.brokenLocked(s.gen)
 	s.mu.Unlock()
 	defer r.Close()
+
 	switch {
 	case r.gen == nil:
 		return r.closed()
@@ -129,10 +130,12 @@ func (s *Store) Encrypt() error {
 		return fault.New("kv encrypt", fault.TooBig, "the store has %d MiB, and is encrypted at the next start",
 			size>>20)
 	}
+
 	dir, err := s.encrypted(r.gen, min(floor, r.version))
 	if err != nil {
 		return err
 	}
+
 	next, err := openGeneration(dir, s.options, true)
 	if err == nil {
 		err = s.markKey()
@@ -140,6 +143,7 @@ func (s *Store) Encrypt() error {
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(dir))
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.gen
@@ -160,6 +164,7 @@ func (s *Store) encrypted(old *generation, floor uint64) (string, error) {
 	if err != nil {
 		return "", fault.Wrap("kv encrypt", err)
 	}
+
 	next := s.numbered(n + 1)
 	fresh := next + ".new"
 	err = os.RemoveAll(fresh)
@@ -178,6 +183,7 @@ func (s *Store) encrypted(old *generation, floor uint64) (string, error) {
 	if err != nil {
 		return "", errors.Join(fault.Wrap("kv encrypt", err), os.RemoveAll(fresh))
 	}
+
 	s.options.Log.Info("kv: the store is encrypted now", "dir", s.dir)
 	return next, nil
 }
@@ -189,6 +195,7 @@ func (s *Store) copyTo(dir string, from *generation, floor uint64) error {
 	if err != nil {
 		return err
 	}
+
 	if newest := from.db.MaxVersion(); newest > 0 {
 		w := to.db.NewStreamWriter()
 		if err = w.Prepare(); err == nil {

@@ -35,6 +35,7 @@ func (c *catalog) trimLogs() (reverted bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	logs, err := filesOf(c.dir, ".mem")
 	if err != nil {
 		return false, err
@@ -42,6 +43,7 @@ func (c *catalog) trimLogs() (reverted bool, err error) {
 	if c.torn { // a table may be missing between the other tables and the logs
 		return len(logs) > 0, removeAll(logs)
 	}
+
 	for i, name := range logs {
 		later := logs[i+1:]
 		end, damaged, err := c.scanLog(name, len(later) > 0)
@@ -72,10 +74,12 @@ func (c *catalog) scanLog(name string, complete bool) (end int64, damaged bool, 
 	if err != nil {
 		return 0, false, err
 	}
+
 	end, err = c.lastTxn(bufio.NewReaderSize(f, 64<<10), info.Size())
 	if err != nil || !complete {
 		return end, false, err
 	}
+
 	chunk := make([]byte, 64<<10)
 	zeros := make([]byte, 64<<10)
 	for at := max(end, logHeader); at < info.Size() && !damaged; at += int64(len(chunk)) {
@@ -94,6 +98,7 @@ func (c *catalog) lastTxn(r *bufio.Reader, size int64) (end int64, err error) {
 	if size < logHeader {
 		return 0, nil
 	}
+
 	header := make([]byte, logHeader)
 	if _, err := io.ReadFull(r, header); err != nil {
 		return 0, err
@@ -102,6 +107,7 @@ func (c *catalog) lastTxn(r *bufio.Reader, size int64) (end int64, err error) {
 	if err != nil {
 		return 0, nil // the header is damaged, or was not written yet
 	}
+
 	var entry []byte
 	for at := int64(logHeader); ; at += int64(len(entry)) {
 		head, err := r.Peek(int(min(entryHeader, size-at)))
@@ -112,6 +118,7 @@ func (c *catalog) lastTxn(r *bufio.Reader, size int64) (end int64, err error) {
 		if length == 0 || length > size-at {
 			return end, nil
 		}
+
 		entry = slices.Grow(entry[:0], int(length))[:length]
 		if _, err := io.ReadFull(r, entry); err != nil {
 			return 0, err
@@ -120,6 +127,7 @@ func (c *catalog) lastTxn(r *bufio.Reader, size int64) (end int64, err error) {
 		if crc32.Checksum(summed, y.CastagnoliCrcTable) != binary.BigEndian.Uint32(entry[len(summed):]) {
 			return end, nil
 		}
+
 		if entry[0]&endsTxn == 0 {
 			continue
 		}

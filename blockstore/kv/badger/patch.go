@@ -42,6 +42,7 @@ func Patch(dir string, key [32]byte) (gaps []Gap, err error) {
 	if len(manifests) != 1 {
 		return nil, fault.New(op, fault.Corrupt, "the list of tables is missing")
 	}
+
 	dir = filepath.Dir(manifests[0])
 	o := tuned(dir, 0, nil)
 	if encrypted, err := (&Options{Key: &key}).encrypted(dir); err != nil {
@@ -49,10 +50,12 @@ func Patch(dir string, key [32]byte) (gaps []Gap, err error) {
 	} else if encrypted {
 		o = withKey(o, key)
 	}
+
 	c, err := readCatalog(o)
 	if err != nil {
 		return nil, fault.Wrap(op, err)
 	}
+
 	p := patcher{flips: flipTries}
 	for id, t := range c.tables {
 		p.key, err = c.key(t.KeyID)
@@ -83,6 +86,7 @@ func (p *patcher) table(name string) error {
 		return err
 	}
 	defer f.Close()
+
 	index, err := readIndex(f)
 	if err == nil {
 		index, err = decrypted(index, p.key)
@@ -90,6 +94,7 @@ func (p *patcher) table(name string) error {
 	if err != nil {
 		return err
 	}
+
 	blocks := fb.GetRootAsTableIndex(index, 0)
 	p.limit = int64(blocks.UncompressedSize())
 	var at, next fb.BlockOffset
@@ -102,6 +107,7 @@ func (p *patcher) table(name string) error {
 		if p.sound(raw) {
 			continue
 		}
+
 		if !p.flipBack(raw) {
 			if raw = p.emptyBlock(at.KeyBytes(), len(raw)); raw == nil {
 				return fault.New("block", fault.Corrupt, "it is too short to be replaced")
@@ -161,6 +167,7 @@ func (p *patcher) emptyBlock(first []byte, size int) []byte {
 	if p.key != nil {
 		size -= aes.BlockSize
 	}
+
 	var b []byte
 	if p.compressed { // the length in a varint of five bytes, and the tag of one literal
 		size -= 10
@@ -168,6 +175,7 @@ func (p *patcher) emptyBlock(first []byte, size int) []byte {
 		b = []byte{byte(n) | 0x80, byte(n>>7) | 0x80, byte(n>>14) | 0x80, byte(n>>21) | 0x80, byte(n >> 28), 63 << 2}
 		b = binary.LittleEndian.AppendUint32(b, n-1)
 	}
+
 	// A block is its entries, their offsets, their number, a sum of six bytes, and the length of the sum.
 	entry := slices.Concat(binary.NativeEndian.AppendUint16([]byte{0, 0}, uint16(len(first))), first,
 		[]byte{deleted, 0, 0})
@@ -175,12 +183,14 @@ func (p *patcher) emptyBlock(first []byte, size int) []byte {
 	if size < len(entry)+1+trailer {
 		return nil
 	}
+
 	body := binary.BigEndian.AppendUint32(append(entry, make([]byte, size-len(entry)-trailer+4)...), 1)
 	for crc32.Checksum(body, y.CastagnoliCrcTable) < 1<<28 { // the varint would be shorter
 		body[len(entry)]++
 	}
 	b = binary.AppendUvarint(append(append(b, body...), 2<<3), uint64(crc32.Checksum(body, y.CastagnoliCrcTable)))
 	b = binary.BigEndian.AppendUint32(b, 6)
+
 	if p.key == nil {
 		return b
 	}

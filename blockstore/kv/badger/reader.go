@@ -100,17 +100,20 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 	if err := r.closed(); err != nil {
 		return err
 	}
+
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
 	if !bytes.HasPrefix(from, prefix) {
 		return nil // every key with the prefix comes before from
 	}
+
 	w, err := r.walk(prefix, from)
 	if err != nil {
 		return err
 	}
 	defer w.close()
+
 	for more := true; more; {
 		item := w.next()
 		if item == nil {
@@ -134,6 +137,7 @@ func (r *reader) Close() {
 	if r.txn != nil {
 		r.txn.Discard()
 	}
+
 	s := r.store
 	gen := r.gen
 	r.gen = nil

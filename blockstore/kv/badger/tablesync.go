@@ -37,12 +37,14 @@ func syncTablesFirst(manifest *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	var last []byte
 	for len(b) >= recordHeader && int64(binary.BigEndian.Uint32(b)) <= int64(len(b)-recordHeader) {
 		n := recordHeader + int(binary.BigEndian.Uint32(b))
 		last = b[recordHeader:n]
 		b = b[n:]
 	}
+
 	dir := filepath.Dir(manifest.Name())
 	created, _ := changesOf(last)
 	for _, id := range created {

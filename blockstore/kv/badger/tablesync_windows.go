@@ -24,6 +24,7 @@ func syncMapped(name string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	mapping, err := windows.CreateFileMapping(windows.Handle(f.Fd()), nil, windows.PAGE_READWRITE, 0, 0, nil)
 	if err != nil {
 		return &os.PathError{Op: "map", Path: name, Err: err}
@@ -34,11 +35,13 @@ func syncMapped(name string) (err error) {
 		return &os.PathError{Op: "map", Path: name, Err: err}
 	}
 	defer windows.UnmapViewOfFile(view)
+
 	start := *(*unsafe.Pointer)(unsafe.Pointer(&view)) // the memory is not Go's
 	for at := int64(0); at < info.Size(); at += int64(os.Getpagesize()) {
 		word := (*uint32)(unsafe.Add(start, at))
 		atomic.StoreUint32(word, atomic.LoadUint32(word))
 	}
+
 	if err := windows.FlushViewOfFile(view, 0); err != nil {
 		return &os.PathError{Op: "flush", Path: name, Err: err}
 	}

@@ -60,6 +60,7 @@ func (t *txn) Commit() error {
 	s := t.store
 	s.writing.Lock()
 	defer s.writing.Unlock()
+
 	s.mu.Lock()
 	gen := s.gen
 	newest := s.newest
@@ -73,6 +74,7 @@ func (t *txn) Commit() error {
 	case t.number <= newest:
 		return fault.New("kv commit", fault.Invalid, "version %d after %d", t.number, newest)
 	}
+
 	if err := s.checkSpace(); err != nil {
 		return err
 	}
@@ -87,6 +89,7 @@ func (t *txn) Commit() error {
 		}
 		return err
 	}
+
 	gen.gaps.commit(t.number, t.writes.Tree())
 	s.mu.Lock()
 	s.newest = t.number
@@ -133,11 +136,13 @@ func (t *txn) write(gen *generation, newest uint64) (err error) {
 	if err := gen.limitPayload(newest); err != nil {
 		return err
 	}
+
 	b := gen.db.NewTransactionAt(t.number, true)
 	defer b.Discard()
 	if err := b.Set(markKey, nil); err != nil {
 		return err
 	}
+
 	t.writes.Tree().Ascend(nil, func(k, v []byte) bool {
 		gen.payload.recent += len(k) + len(v)
 		if v == nil {

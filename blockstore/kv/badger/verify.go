@@ -196,10 +196,12 @@ func (c *catalog) readManifest(o bdg.Options) error {
 		return err
 	}
 	defer f.Close()
+
 	manifest, end, err := bdg.ReplayManifestFile(f, 0, o)
 	if err != nil {
 		return manifestError(f.Name(), err)
 	}
+
 	b, err := io.ReadAll(io.NewSectionReader(f, end-recordHeader, math.MaxInt32))
 	if err != nil {
 		return err
@@ -209,6 +211,7 @@ func (c *catalog) readManifest(o bdg.Options) error {
 	if wrongLength(rest) {
 		return corrupt("a record of " + bdg.ManifestFilename + " has a wrong length")
 	}
+
 	c.tables = manifest.Tables
 	c.torn = len(rest) > 0 || (end > emptyManifest && binary.BigEndian.Uint64(last) == 0)
 	return nil

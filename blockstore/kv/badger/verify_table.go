@@ -33,6 +33,7 @@ func verifyTable(name string, key []byte, c options.CompressionType) error {
 		return err
 	}
 	defer f.Close()
+
 	index, err := readIndex(f)
 	if err == nil {
 		index, err = decrypted(index, key)
@@ -40,6 +41,7 @@ func verifyTable(name string, key []byte, c options.CompressionType) error {
 	if err != nil {
 		return err
 	}
+
 	blocks := fb.GetRootAsTableIndex(index, 0)
 	var at fb.BlockOffset
 	var raw []byte
@@ -53,6 +55,7 @@ func verifyTable(name string, key []byte, c options.CompressionType) error {
 		} else if err != nil {
 			return err
 		}
+
 		b, err := decrypted(raw, key)
 		if err == nil && c == options.Snappy {
 			b, err = expanded(b, int64(blocks.UncompressedSize()))
@@ -74,6 +77,7 @@ func readIndex(f *os.File) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	at := info.Size()
 	before := func(n int64) []byte { // reads the n bytes before the last ones read
 		if err == nil && n > at {
@@ -93,6 +97,7 @@ func readIndex(f *os.File) ([]byte, error) {
 		}
 		return 0
 	}
+
 	sum := before(length())
 	index := before(length())
 	if err != nil {

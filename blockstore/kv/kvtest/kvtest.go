@@ -42,6 +42,7 @@ func Run(t *testing.T, open func(t *testing.T) kv.Store) {
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
 	}
+
 	if s, can := open(t).(Reopener); can {
 		t.Run("reopen", func(t *testing.T) { testReopen(t, s) })
 	}
@@ -83,6 +84,7 @@ func dump(t *testing.T, r kv.Reader, prefix, from string) string {
 		pairs = append(pairs, pair{string(k), string(v)})
 		return true
 	}))
+
 	for i, p := range pairs {
 		if i > 0 {
 			out += " "
@@ -193,11 +195,13 @@ func testScan(t *testing.T, s kv.Store) {
 			t.Errorf("Scan(%q, %q) = %q, want %q", c.prefix, c.from, got, c.what)
 		}
 	}
+
 	n := 0
 	ok(t, r.Scan(nil, nil, func(k, v []byte) bool { n++; return n < 3 }))
 	if n != 3 {
 		t.Errorf("a scan told to stop after 3 called %d times", n)
 	}
+
 	// A scan's callback may call Get and Scan of the same reader.
 	ok(t, r.Scan([]byte("a"), nil, func(k, v []byte) bool {
 		if got, found, err := r.Get([]byte("c")); err != nil || !found || string(got) != "6" {
@@ -244,6 +248,7 @@ func testLimits(t *testing.T, s kv.Store) {
 	key, value := make([]byte, kv.MaxKey), make([]byte, kv.MaxValue)
 	ok(t, x.Set(key, value))
 	ok(t, x.Set([]byte{1}, nil))
+
 	for _, c := range []struct {
 		key, value int
 		kind       fault.Kind
@@ -252,6 +257,7 @@ func testLimits(t *testing.T, s kv.Store) {
 			t.Errorf("key %d, value %d: %v, want %v", c.key, c.value, err, c.kind)
 		}
 	}
+
 	ok(t, x.Commit())
 	r := s.At(1)
 	defer r.Close()
@@ -335,6 +341,7 @@ func testConcurrent(t *testing.T, s kv.Store) {
 			}
 		})
 	}
+
 	for v := uint64(1); v <= versions; v++ {
 		x := s.Begin(v)
 		for k := range keys {
@@ -343,6 +350,7 @@ func testConcurrent(t *testing.T, s kv.Store) {
 		ok(t, x.Commit())
 		x.Close()
 	}
+
 	close(stop)
 	wg.Wait()
 }

@@ -42,12 +42,14 @@ func testModel(t *testing.T, s kv.Store) {
 	key := func() string {
 		return strings.Repeat(string(rune('a'+rng.IntN(3))), 1+rng.IntN(3)) + fmt.Sprint(rng.IntN(20))
 	}
+
 	var floor uint64
 	type held struct {
 		version uint64
 		r       kv.Reader
 	}
 	var open []held
+
 	look := func(r kv.Reader, of map[string]string, what string) {
 		t.Helper()
 		prefix := ""
@@ -61,9 +63,11 @@ func testModel(t *testing.T, s kv.Store) {
 			prefix = key()[:2]
 			from = prefix + "1"
 		}
+
 		if got, want := dump(t, r, prefix, from), text(of, prefix, from); got != want {
 			t.Fatalf("%s, scan(%q, %q):\n got %s\nwant %s", what, prefix, from, got, want)
 		}
+
 		k := key()
 		v, found, err := r.Get([]byte(k))
 		ok(t, err)
@@ -71,6 +75,7 @@ func testModel(t *testing.T, s kv.Store) {
 			t.Fatalf("%s, Get(%q) = %q, %v; want %q, %v", what, k, v, found, want, has)
 		}
 	}
+
 	for step := range testenv.ByTier(250, 600, 600) {
 		newest := uint64(len(m.versions) - 1)
 		switch d := rng.IntN(20); {
@@ -91,6 +96,7 @@ func testModel(t *testing.T, s kv.Store) {
 					look(x, next, fmt.Sprintf("step %d, inside transaction %d", step, version))
 				}
 			}
+
 			if rng.IntN(5) > 0 {
 				ok(t, x.Commit())
 				for uint64(len(m.versions)) < version {
@@ -131,6 +137,7 @@ func testModel(t *testing.T, s kv.Store) {
 			}
 		}
 	}
+
 	for _, h := range open {
 		h.r.Close()
 	}

@@ -12,11 +12,13 @@ func (t Tree) ScanOver(below Scanner, prefix, from []byte, fn func(key, value []
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
+
 	own := t.From(from)
 	left := func() bool { return own.Valid() && bytes.HasPrefix(own.Key(), prefix) }
 	if !left() {
 		return below.Scan(prefix, from, fn)
 	}
+
 	stopped := false
 	// ownBefore passes to fn those of t's pairs that come before key (nil: all remaining ones).
 	ownBefore := func(key []byte) {
@@ -26,6 +28,7 @@ func (t Tree) ScanOver(below Scanner, prefix, from []byte, fn func(key, value []
 			}
 		}
 	}
+
 	err := below.Scan(prefix, from, func(key, value []byte) bool {
 		ownBefore(key)
 		if stopped {
@@ -37,6 +40,7 @@ func (t Tree) ScanOver(below Scanner, prefix, from []byte, fn func(key, value []
 		stopped = !fn(key, value)
 		return !stopped
 	})
+
 	if err == nil {
 		ownBefore(nil)
 	}

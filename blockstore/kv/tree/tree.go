@@ -73,12 +73,14 @@ func insert(n *node, c change) (*node, bool) {
 	if n == nil {
 		return &node{priority: c.priority, key: c.key, value: c.value, maker: c.maker}, true
 	}
+
 	side := bytes.Compare(c.key, n.key)
 	up := n.writable(c.maker)
 	if side == 0 {
 		up.value = c.value
 		return up, false
 	}
+
 	if side < 0 {
 		child, grew := insert(up.left, c)
 		up.left = child
@@ -89,6 +91,7 @@ func insert(n *node, c change) (*node, bool) {
 		}
 		return up, grew
 	}
+
 	child, grew := insert(up.right, c)
 	up.right = child
 	if child.priority > up.priority {

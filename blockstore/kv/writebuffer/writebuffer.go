@@ -197,6 +197,7 @@ func (s *Store) Close() error {
 func (s *Store) commit(base, drops uint64, c change) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+
 	failed := s.failed
 	s.mu.Lock()
 	newest := s.newest
@@ -208,6 +209,7 @@ func (s *Store) commit(base, drops uint64, c change) error {
 	case c.version <= newest || base != newest:
 		return fault.New("kv commit", fault.Invalid, "version %d after %d", c.version, newest)
 	}
+
 	large := c.bytes > s.o.LargeBytes
 	if failed || large {
 		if err := s.makeRoom(large); err != nil {
@@ -219,6 +221,7 @@ func (s *Store) commit(base, drops uint64, c change) error {
 			return err
 		}
 	}
+
 	s.failed = false
 	s.mu.Lock()
 	s.newest = c.version
@@ -230,6 +233,7 @@ func (s *Store) commit(base, drops uint64, c change) error {
 		s.bytes += c.bytes
 	}
 	s.mu.Unlock()
+
 	if err := s.makeRoom(false); err != nil {
 		s.failed = true // c is buffered all the same; the next commit tries again before it changes anything
 	}
@@ -286,10 +290,12 @@ func (s *Store) flush(keep int) error {
 	if err := s.writeMerged(); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	buffered := s.buffered
 	bytes := s.bytes
 	s.mu.Unlock()
+
 	n := 0
 	// Call drop only once, because each call rebuilds the trees of all remaining transactions. This loop runs often
 	// while a log is replayed, because the floor does not move then.
@@ -332,6 +338,7 @@ func (s *Store) write(version uint64, writes tree.Tree) error {
 	if err := s.log.SyncUpTo(version); err != nil {
 		return err
 	}
+
 	x := s.below.Begin(version)
 	defer x.Close()
 	var err error
@@ -346,6 +353,7 @@ func (s *Store) write(version uint64, writes tree.Tree) error {
 	if err != nil {
 		return err
 	}
+
 	s.flushed++
 	s.cache.invalidate(version, writes)
 	return x.Commit()
@@ -361,6 +369,7 @@ func (s *Store) drop(n int) {
 	for _, c := range s.buffered[:n] {
 		s.bytes -= c.bytes
 	}
+
 	rest := make([]change, len(s.buffered)-n)
 	copy(rest, s.buffered[n:])
 	var all tree.Tree
