@@ -75,6 +75,7 @@ func (w *Watch) Look(now time.Time, members []Peer, g Grace) (facts []state.Fact
 		if p.There {
 			continue
 		}
+
 		since, known := w.silent[p.ID]
 		if !known {
 			since = now
@@ -82,6 +83,7 @@ func (w *Watch) Look(now time.Time, members []Peer, g Grace) (facts []state.Fact
 		silent[p.ID] = since
 		missed := now.Sub(since)
 		since = now.Add(-missed) // the wall clock may have been corrected meanwhile
+
 		switch {
 		case p.Known.Since == 0:
 			if missed >= min(notice, g.Vanished) {
@@ -94,6 +96,7 @@ func (w *Watch) Look(now time.Time, members []Peer, g Grace) (facts []state.Fact
 			facts = append(facts, state.SetMember{ID: p.ID, Mask: state.SetState, State: cluster.Dead})
 		}
 	}
+
 	w.silent = silent
 	return facts
 }

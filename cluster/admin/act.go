@@ -44,6 +44,7 @@ func (c *control) permits(ctx context.Context, a act, q question) error {
 	if role == "admin" {
 		return nil
 	}
+
 	user, known := ctx.Value(userKey{}).(int)
 	switch {
 	case a.own && q.Path == "":
@@ -53,6 +54,7 @@ func (c *control) permits(ctx context.Context, a act, q question) error {
 			return err
 		}
 	}
+
 	err := fault.New(a.what, fault.Permission, "this peer has the role %s, and only an admin may do that", role)
 	next := "the same command on " + strings.Join(admins[:min(len(admins), 3)], ", or on ")
 	if role == "user" && a.instead != "" {

@@ -8,6 +8,7 @@ func complete[D any](doc *D) {
 	if v := reflect.ValueOf(doc).Elem(); v.Kind() == reflect.Struct && v.FieldByName("Schema").IsValid() {
 		v.FieldByName("Schema").SetInt(Schema)
 	}
+
 	switch d := any(doc).(type) {
 	case *Where:
 		d.Name = nonUTF8(d.Path)

@@ -30,6 +30,7 @@ func (f *Fsck) Add(p FsckPart, most int) {
 		}
 		found = found[1:]
 	}
+
 	room := min(len(found), most-len(list))
 	p.Damaged, p.More = append(list, found[:room]...), f.More || p.More || room < len(found)
 	*f = p.Fsck
@@ -49,6 +50,7 @@ func (c *control) fsckParts(w http.ResponseWriter, r *http.Request) {
 		localrpc.Refuse(w, err)
 		return
 	}
+
 	defer c.node.Attend(r.Context())()
 	lines := json.NewEncoder(w)
 	begun := false
@@ -60,6 +62,7 @@ func (c *control) fsckParts(w http.ResponseWriter, r *http.Request) {
 		}
 		return http.NewResponseController(w).Flush()
 	})
+
 	switch { // an error of Encode means that the client has gone
 	case err == nil:
 		lines.Encode(fsckLine{})
@@ -80,6 +83,7 @@ func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send fu
 		return err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK {
 		if err := localrpc.RefusalOf("fsck", resp); fault.KindOf(err) != fault.Unsupported {
 			return err
@@ -90,6 +94,7 @@ func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send fu
 		}
 		return send(FsckPart{Fsck: all})
 	}
+
 	for lines := json.NewDecoder(resp.Body); ; {
 		var l fsckLine
 		switch err := lines.Decode(&l); {

@@ -16,12 +16,14 @@ func (series) Describe(chan<- *prometheus.Desc) {}
 func (c series) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+
 	figures := c.s.node.Metrics()
 	if st, err := c.s.status(ctx); err == nil {
 		figures = append(figures, statusMetrics(st)...)
 	}
 	figures = append(figures, Metric{Name: "dfs_uptime_seconds", Help: "Time since this daemon started.",
 		Value: time.Since(c.s.started).Seconds()})
+
 	for _, m := range figures {
 		names := make([]string, len(m.Labels))
 		values := make([]string, len(m.Labels))
@@ -29,10 +31,12 @@ func (c series) Collect(out chan<- prometheus.Metric) {
 			names[i] = l.Name
 			values[i] = l.Value
 		}
+
 		kind := prometheus.GaugeValue
 		if m.Counter {
 			kind = prometheus.CounterValue
 		}
+
 		desc := prometheus.NewDesc(m.Name, m.Help, names, nil)
 		pm, err := prometheus.NewConstMetric(desc, kind, m.Value, values...)
 		if m.Times != nil {
@@ -59,6 +63,7 @@ func statusMetrics(st Status) []Metric {
 			Value: float64(st.Repair.UnreadableBytes)},
 		{Name: "dfs_pending_bytes", Help: "Dirty bytes on this peer, not yet placed.", Value: float64(st.PendingBytes)},
 	}
+
 	for _, p := range st.Peers {
 		labels := PeerLabels(p.ID, p.Name, Label{"peer", p.ID}, Label{"name", p.Name})
 		if p.Far != nil {
@@ -80,6 +85,7 @@ func statusMetrics(st Status) []Metric {
 			Metric{Name: "dfs_peer_latency_seconds", Help: "Mean time of a block write to the peer.", Labels: labels,
 				Value: float64(p.LatencyNS) / 1e9})
 	}
+
 	return append(ms, backupMetrics(st.Backups)...)
 }
 

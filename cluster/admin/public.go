@@ -107,10 +107,12 @@ func permit(w http.ResponseWriter, r *http.Request, node Node, user int) error {
 	if v.access == checkedByNode && user >= 0 {
 		return nil
 	}
+
 	if v.access != everybody && v.access != fileOwner {
 		return fault.Advise(fault.New("control", fault.Permission, "the peer of this machine belongs to another user"),
 			"the same command with sudo")
 	}
+
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, askMax))
 	if err != nil {
 		return fault.Because("control", fault.Invalid, err)
@@ -121,6 +123,7 @@ func permit(w http.ResponseWriter, r *http.Request, node Node, user int) error {
 	if err != nil || (v.access == everybody && q.Path == "") {
 		return err
 	}
+
 	// A file of others and one that does not exist get the same answer.
 	if s, err := node.Stat(r.Context(), q.path()); err != nil || q.Path == "" || int(s.UID) != user {
 		refusal := fault.New(v.name, fault.Permission, "you may only ask about your own files, with their path")

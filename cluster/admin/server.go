@@ -49,12 +49,14 @@ func NewServer(o Options) (*Server, error) {
 	if o.Stop == nil {
 		o.Stop = func() {}
 	}
+
 	s := &Server{o: o, started: time.Now(), open: make(chan struct{}), ended: make(chan error, 1)}
 	var err error
 	s.socket, err = ListenSocket(o.Data)
 	if err != nil {
 		return nil, err
 	}
+
 	if o.HTTP != "" && o.HTTP != "off" {
 		s.web, err = net.Listen("tcp", o.HTTP)
 		if err != nil {
@@ -62,6 +64,7 @@ func NewServer(o Options) (*Server, error) {
 			return nil, peer.ListenError("--http", o.HTTP, err)
 		}
 	}
+
 	if o.Public != "" {
 		s.public, err = ListenPublic(o.Public)
 		if err != nil { // the peer works without it
@@ -113,6 +116,7 @@ func (s *Server) serve() {
 	private := func() http.Handler { return newControl().privateHandler() }
 	public := func() http.Handler { return newControl().publicHandler() }
 	errs := slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)
+
 	servers := []*http.Server{{
 		Handler: s.onceOpen(private), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
 	}}
@@ -130,6 +134,7 @@ func (s *Server) serve() {
 		})
 		listeners = append(listeners, s.web)
 	}
+
 	for _, srv := range servers {
 		localrpc.Bound(srv)
 	}

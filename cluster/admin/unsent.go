@@ -25,6 +25,7 @@ func (u UnsentFiles) Describe(most int) string {
 			lines = append(lines, fmt.Sprintf("  %q", path))
 		}
 	}
+
 	shown := min(most, len(u.Paths))
 	list("The newest version of these files may be only on this machine:", u.Paths[:shown])
 	if u.Files > shown {
@@ -34,6 +35,7 @@ func (u UnsentFiles) Describe(most int) string {
 	if u.Unsure {
 		lines = append(lines, "This machine may have unsent files that cannot be named now.")
 	}
+
 	if len(lines) == 0 {
 		return "This machine has no unsent files, but it may have the only copy of other files."
 	}

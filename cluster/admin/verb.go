@@ -120,11 +120,13 @@ func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err err
 	if !acts {
 		return s.answer(request{q, c, ctx})
 	}
+
 	a.what = Plain(a.what)
 	a.on = Plain(a.on)
 	if a.last {
 		c.record(r, a, nil) // afterwards nothing can be recorded here
 	}
+
 	err = c.permits(ctx, a, q)
 	if err == nil && (s.whenRemoved == nil || !s.whenRemoved(q)) {
 		err = c.node.RemovedErr()
@@ -135,6 +137,7 @@ func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err err
 	if s.created != nil {
 		a.on = s.created(doc)
 	}
+
 	recorded := a.last && err == nil
 	notable := s.notable != nil && s.notable(doc)
 	exempt := a.routine && CallerOf(ctx).Ordinary() && !notable

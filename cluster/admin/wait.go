@@ -43,6 +43,7 @@ func (c *control) wait(ctx context.Context, q question) error {
 		ctx, cancel = context.WithTimeout(ctx, q.Timeout)
 		defer cancel()
 	}
+
 	tick := time.NewTicker(waitPoll)
 	defer tick.Stop()
 	for why, next := "", ""; ; {
@@ -51,6 +52,7 @@ func (c *control) wait(ctx context.Context, q question) error {
 			why = reason
 			next = advice
 		}
+
 		if ok {
 			return nil
 		}
@@ -78,6 +80,7 @@ func (c *control) holds(ctx context.Context, q question) (ok bool, why, next str
 		return ok, why, "dfsctl status; a peer or disk that is away must come back, or be removed; " +
 			"one that is behind needs time (--timeout 0)", err
 	}
+
 	s, err := c.status(ctx)
 	switch {
 	case err != nil:

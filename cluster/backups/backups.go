@@ -116,6 +116,7 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	if member {
 		peer = m.Name
 	}
+
 	var rules admin.BackupRules
 	if b.Peer == reg.Self {
 		rules = reg.Secrets.rules(idText(b.ID))
@@ -126,6 +127,7 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 		doc.State = admin.BackupOverdue
 		doc.Next = nil
 	}
+
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	n := reg.news[b.ID]
@@ -160,6 +162,7 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 	if _, err := reg.records(); err != nil {
 		return doc, err
 	}
+
 	b := state.Backup{Peer: reg.Self, Dir: string(p.Path), Repository: string(p.Repository), Every: int64(p.Every),
 		Since: time.Now().UnixNano()}
 	switch {
@@ -171,10 +174,12 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 	if err := CheckRules(p.Rules, p.Every); err != nil {
 		return doc, err
 	}
+
 	id := ID(reg.Self.String(), b.Dir, b.Repository)
 	if _, err := hex.Decode(b.ID[:], []byte(id)); err != nil {
 		return doc, err
 	}
+
 	reg.changing.Lock()
 	defer reg.changing.Unlock()
 	if p.Every > 0 {
@@ -185,6 +190,7 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 	if err := reg.change(ctx, state.BackupDefined, b); err != nil {
 		return doc, err
 	}
+
 	if p.Every == 0 {
 		err = reg.Secrets.erase(id)
 	} else {
@@ -211,11 +217,13 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 	if err != nil {
 		return err
 	}
+
 	now := time.Now()
 	reg.note(b.ID, r, now)
 	if r.Progress != nil {
 		return nil
 	}
+
 	if r.Pause != "" {
 		if err := reg.pause(r.ID, r.Pause); err != nil {
 			return err
@@ -227,6 +235,7 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 		}
 		return nil
 	}
+
 	before := reg.describe(b, now).BackupStatus
 	if r.Cause != "" {
 		cause := admin.Plain(r.Cause)
@@ -236,6 +245,7 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 		}
 		return err
 	}
+
 	if r.Taken.IsZero() {
 		return fault.New("backup", fault.Invalid, "a report without a result")
 	}
@@ -275,6 +285,7 @@ func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
+
 	reg.mu.Lock()
 	delete(reg.news, b.ID)
 	reg.mu.Unlock()

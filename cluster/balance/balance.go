@@ -73,6 +73,8 @@ func (p *Plan) setGoals(distinct int64) {
 			total += l.stored
 		}
 	}
+
+	// Bisection finds the fill at which the peers together hold all stored bytes.
 	at := func(fill float64) (sum int64) {
 		for _, l := range p.loads {
 			if l.in {
@@ -81,6 +83,7 @@ func (p *Plan) setGoals(distinct int64) {
 		}
 		return sum
 	}
+
 	low := 0.0
 	high := 1.0
 	for at(high) < total && high < 1<<20 {
@@ -93,6 +96,7 @@ func (p *Plan) setGoals(distinct int64) {
 			high = mid
 		}
 	}
+
 	for i := range p.loads {
 		l := &p.loads[i]
 		l.goal = min(l.goal, int64(high*float64(l.capacity)))

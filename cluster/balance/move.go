@@ -41,10 +41,12 @@ func (p *Plan) Move(e Extent) (from, to cluster.PeerID, ok bool) {
 	if giver < 0 {
 		return from, to, false
 	}
+
 	taker := p.receiver(e, giver)
 	if taker < 0 {
 		return from, to, false
 	}
+
 	p.loads[giver].credit -= float64(e.Bytes)
 	p.loads[giver].stored -= e.Bytes
 	p.loads[taker].stored += e.Bytes
@@ -71,6 +73,7 @@ func (p *Plan) receiver(e Extent, giver int) int {
 	from := &p.loads[giver]
 	before := crowding(&gives.Member)
 	after := from.over(from.stored - e.Bytes)
+
 	best := -1
 	least := 0.0
 	bestCrowd := placement.Crowding(0)

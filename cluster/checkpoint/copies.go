@@ -100,6 +100,7 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on occasion) {
 	if sv.o.Disks == nil || (!sv.o.Serves() && on != atStop) || sv.Applied() == 0 {
 		return
 	}
+
 	sv.copies.mu.Lock()
 	defer sv.copies.mu.Unlock()
 	disks := sv.o.Disks()
@@ -122,6 +123,7 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on occasion) {
 	}
 	// A stop has little time, so the disks that may have to wake up come last.
 	slices.SortStableFunc(disks, func(a, b Disk) int { return sv.copies.on[b].moved.Compare(sv.copies.on[a].moved) })
+
 	var problem error
 	var kept string
 	for _, d := range disks {
@@ -146,6 +148,7 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on occasion) {
 		problem = cmp.Or(problem, c.err)
 		kept = cmp.Or(kept, c.kept)
 	}
+
 	sv.copies.kept.Store(&kept)
 	sv.copies.problem.Store(&problem)
 }
@@ -169,12 +172,14 @@ func (sv *Saver) renewCopy(
 	} else if c.kept != "" {
 		_ = sv.findKept(ctx, d, c) // after an error the finding stands
 	}
+
 	if !due() {
 		return nil
 	}
 	if err := renew(); err != nil {
 		return err
 	}
+
 	index, err := sv.writeCopy(ctx, d, now)
 	if err == nil {
 		*c = diskCopy{read: true, index: index, tried: now, mark: c.mark, burst: c.burst, kept: c.kept}
@@ -223,6 +228,7 @@ func (sv *Saver) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, 
 		return 0, err
 	}
 	defer r.Close() // that also ends an abandoned copy
+
 	head := Head{Owner: r.Owner, Index: r.Index, Encrypted: true, Taken: now.UnixNano()}
 	sv.copies.first = min(cmp.Or(sv.copies.first, head.Taken), head.Taken)
 	room := func(more int64) error {
@@ -232,6 +238,7 @@ func (sv *Saver) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, 
 		}
 		return errors.Join(err, ctx.Err())
 	}
+
 	return head.Index, d.Use(ctx, func() error {
 		if _, busy := sv.copies.busy.LoadOrStore(d.Dir(), true); busy {
 			return fault.New("checkpoint", fault.Busy, "an earlier write to the disk has not returned")

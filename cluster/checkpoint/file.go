@@ -105,6 +105,7 @@ func (r *Reader) readHead() error {
 	if err != nil {
 		return err
 	}
+
 	d := wire.NewReader(b)
 	version := d.String(textMax)
 	r.Head = Head{Owner: d.String(textMax), Index: d.Uint(), Encrypted: d.Bool()}
@@ -124,6 +125,7 @@ func (r *Reader) Next() ([]byte, error) {
 	if r.ended {
 		return nil, nil
 	}
+
 	place := r.place(r.frames)
 	b, err := r.frame()
 	if err != nil {
@@ -133,6 +135,7 @@ func (r *Reader) Next() ([]byte, error) {
 	if r.ended {
 		return nil, nil
 	}
+
 	if !r.Encrypted {
 		return b, nil
 	}
@@ -147,6 +150,7 @@ func (r *Reader) frame() ([]byte, error) {
 	if err := r.fill(header[:]); err != nil {
 		return nil, err
 	}
+
 	n := binary.LittleEndian.Uint32(header[:])
 	if n > payloadMax {
 		return nil, r.damaged("has a wrong length")
@@ -155,6 +159,7 @@ func (r *Reader) frame() ([]byte, error) {
 	if err := r.fill(b); err != nil {
 		return nil, err
 	}
+
 	if binary.LittleEndian.Uint32(header[4:]) != sum(r.frames, b) {
 		return nil, r.damaged("does not match its sum")
 	}
@@ -232,6 +237,7 @@ func (w *writer) all(h Head, cipher *crypt.Local, next func() ([]byte, error)) e
 	if err := w.f.Truncate(0); err != nil {
 		return err
 	}
+
 	for b := h.encode(); len(b) > 0; {
 		err := w.frame(b)
 		if err == nil {
@@ -244,6 +250,7 @@ func (w *writer) all(h Head, cipher *crypt.Local, next func() ([]byte, error)) e
 			b = cipher.Seal(nil, b, h.place(w.frames))
 		}
 	}
+
 	if err := w.frame(nil); err != nil {
 		return err
 	}
@@ -255,6 +262,7 @@ func (w *writer) frame(payload []byte) error {
 	if err := w.room(size); err != nil {
 		return err
 	}
+
 	header := binary.LittleEndian.AppendUint32(nil, uint32(len(payload)))
 	header = binary.LittleEndian.AppendUint32(header, sum(w.frames, payload))
 	if err := w.f.WriteAll(w.at, header, payload); err != nil {
@@ -263,6 +271,7 @@ func (w *writer) frame(payload []byte) error {
 	if h, ok := w.f.(disk.Hinter); ok { // otherwise one large sync at the end would delay the syncs of the log
 		h.Begin(w.at, size)
 	}
+
 	w.at += size
 	w.frames++
 	return nil

@@ -99,12 +99,14 @@ func NewSaver(m *state.Machine, o Options) *Saver {
 func (sv *Saver) Open(last uint64) error {
 	sv.began = last
 	defer func() { sv.damaged.Store(slices.ContainsFunc(sv.o.Parts, disk.HasDamaged)) }()
+
 	r, err := Open(Path(sv.o.Dir), sv.o.Cipher)
 	if err != nil { // Run reports that, and writes a new one
 		sv.plain.Store(!errors.Is(err, fault.NotExist))
 		return nil
 	}
 	r.Close()
+
 	if r.Owner == sv.o.Owner && r.Index > last {
 		move := disk.PutAside
 		alone := sv.o.Alone()
@@ -120,6 +122,7 @@ func (sv *Saver) Open(last uint64) error {
 		}
 		return err
 	}
+
 	sv.plain.Store(!r.Encrypted)
 	if r.Owner == sv.o.Owner {
 		sv.index.Store(r.Index)
@@ -154,6 +157,7 @@ func (sv *Saver) Run(ctx context.Context) error {
 	var copier sync.WaitGroup
 	defer copier.Wait()
 	copier.Go(func() { sv.runCopies(ctx) })
+
 	tick := clock.NewTicker(ctx, lookEvery)
 	defer tick.Stop()
 	for looks, pause, asked := 0, 0, false; ; {
@@ -237,6 +241,7 @@ func (sv *Saver) renew(ctx context.Context, asked bool) error {
 	if applied == 0 || (applied == sv.index.Load() && !sv.lacking()) {
 		return nil
 	}
+
 	var err error
 	if replaces {
 		err = sv.Flush(ctx)
@@ -247,10 +252,12 @@ func (sv *Saver) renew(ctx context.Context, asked bool) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	// Deleting files needs room in the log, so a full disk must not keep the log from being cut.
 	if asked && errors.Is(err, fault.NoSpace) && sv.o.Verify() == nil {
 		sv.waived.Store(applied)
 	}
+
 	sv.report(err)
 	if err == nil && replaces {
 		sv.dropDamaged()
@@ -262,6 +269,7 @@ func (sv *Saver) write(ctx context.Context) error {
 	if err := sv.room(sv.o.Spare)(sv.Size() / 2); err != nil { // the size includes dead entries
 		return err
 	}
+
 	s, err := sv.Snapshot()
 	if err != nil {
 		return err
@@ -274,6 +282,7 @@ func (sv *Saver) write(ctx context.Context) error {
 		return s.Next()
 	}, sv.room(sv.o.Spare))
 	s.Close()
+
 	if err == nil {
 		err = sv.o.SyncLog(head.Index)
 	}
@@ -284,6 +293,7 @@ func (sv *Saver) write(ctx context.Context) error {
 		removeFresh(sv.o.Dir)
 		return err
 	}
+
 	return sv.promote(head)
 }
 

@@ -38,6 +38,7 @@ func allowDisk(dir string, mounts []mountinfo.Mount, fstab string) error {
 		sep := string(filepath.Separator)
 		return strings.HasPrefix(dir+sep, strings.TrimSuffix(point, sep)+sep)
 	}
+
 	for _, m := range mounts {
 		if m.Type == driveType && below(m.Point) {
 			return fault.Advise(fault.New("disk", fault.Refused,
@@ -45,6 +46,7 @@ func allowDisk(dir string, mounts []mountinfo.Mount, fstab string) error {
 				"choose a directory on a disk of this machine")
 		}
 	}
+
 	for line := range strings.Lines(fstab) {
 		f := strings.Fields(line)
 		if len(f) < 3 || strings.HasPrefix(f[0], "#") || !strings.HasPrefix(f[1], "/") {
@@ -54,6 +56,7 @@ func allowDisk(dir string, mounts []mountinfo.Mount, fstab string) error {
 		if point == "/" || !below(point) {
 			continue
 		}
+
 		if real, err := filepath.EvalSymlinks(point); err == nil {
 			point = real
 		}

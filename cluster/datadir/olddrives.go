@@ -32,18 +32,21 @@ func PutAside(data, name string, stay []string) (string, error) {
 	if err != nil {
 		return "", disk.Error(op, err)
 	}
+
 	var parts []string
 	for _, e := range entries {
 		if e.Name() != OldDrives && !slices.Contains(stay, e.Name()) {
 			parts = append(parts, e.Name())
 		}
 	}
+
 	if moved, err := moveParts(parts, data, half); err != nil {
 		_, back := moveParts(parts[:moved], half, data)
 		_ = disk.Remove(half) // fails unless it is empty
 		return "", fault.Advise(disk.Error(op, errors.Join(err, back)),
 			"remove the cause and try again, or join with another --data")
 	}
+
 	err = cmp.Or(disk.Dir(half).Sync(), disk.Dir(data).Sync())
 	if err == nil {
 		err = cmp.Or(disk.Rename(half, whole), disk.Dir(filepath.Dir(whole)).Sync())

@@ -118,6 +118,7 @@ func (d *Dir) CheckParts() error {
 			"%s is the directory of peer %s, but the identity in it is that of %s", d.Path, p.Peer.Short(),
 			self.Short())
 	}
+
 	name, owner, err := raft.OwnerOf(d.At("log"))
 	switch {
 	case err != nil:
@@ -133,6 +134,7 @@ func (d *Dir) CheckParts() error {
 		return misfits("put the log back that belongs here",
 			"%s is a log of another cluster: %s, and this peer is of %s", d.At("log"), name, d.id.Cluster)
 	}
+
 	return d.checkBlocks(p, marked)
 }
 
@@ -149,6 +151,7 @@ func (d *Dir) checkBlocks(p parts, marked bool) error {
 	if err != nil {
 		return err
 	}
+
 	const next = "put each peer's blocks back into its own data directory"
 	switch {
 	case store.Cluster != d.id.Cluster:
@@ -169,6 +172,7 @@ func (d *Dir) CheckState(m *state.Machine) error {
 	r, _ := m.At(0)
 	defer r.Close()
 	g, err := state.NewView(r).Genesis()
+
 	switch {
 	case errors.Is(err, fault.NotExist):
 		return nil
@@ -197,6 +201,7 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 		return misfits("put the directory back; or dfsd join TOKEN --data "+d.Path+" with a new token",
 			"the peer that lived in %s is gone from there", d.Path)
 	}
+
 	p, marked, err := d.readParts()
 	if err != nil {
 		return err
@@ -206,10 +211,12 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 		return misfits(d.anew(p.Peer), "%s is the directory of peer %s, but %s is missing from %s",
 			d.Path, p.Peer.Short(), what, d.At("identity"))
 	}
+
 	_, owner, err := raft.OwnerOf(d.At("log"))
 	if err != nil || owner.IsZero() {
 		return err
 	}
+
 	used, err := segment.Used(d.At("blocks"))
 	key, kerr := d.Identity().Key()
 	if err = errors.Join(err, kerr); err != nil {
@@ -220,6 +227,7 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 			"%s holds the log of peer %s, but no identity", d.Path,
 			owner.Short())
 	}
+
 	d.log.Info("clearing away a cluster that was never finished", "data", d.Path)
 	return errors.Join(disk.RemoveAll(d.At("log")), disk.RemoveAll(d.At("state")), disk.RemoveAll(d.At(CheckpointDir)),
 		disk.RemoveAll(d.At("blocks")))

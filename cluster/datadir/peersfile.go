@@ -44,6 +44,7 @@ func (d *Dir) ReadPeers() (ms []cluster.Member) {
 		d.log.Warn("cannot read the list of members", "err", err)
 		return nil
 	}
+
 	for _, k := range b.Members {
 		ms = append(ms, cluster.Member{ID: k.ID, Name: k.Name, Addr: k.Addr, Others: k.Others})
 	}
@@ -64,6 +65,7 @@ func (d *Dir) SavePeers(members *roster.Roster) error {
 		}
 		b.Members = append(b.Members, k)
 	}
+
 	text, err := json.Marshal(b)
 	if err != nil || len(b.Members) == 0 || bytes.Equal(text, d.peers) {
 		return fault.Because("members", fault.Other, err)

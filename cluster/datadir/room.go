@@ -77,6 +77,7 @@ func (d *Dir) Offer() (int64, error) {
 	if err != nil {
 		return 0, fault.Wrap("capacity", err)
 	}
+
 	var held int64
 	err = filepath.WalkDir(d.At("blocks"), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -87,6 +88,7 @@ func (d *Dir) Offer() (int64, error) {
 		}
 		return nil
 	})
+
 	_, fresh := os.Stat(d.At("blocks"))
 	if have := free + held; have < 2*DiskReserve && errors.Is(fresh, fs.ErrNotExist) {
 		return 0, fault.New("capacity", fault.NoSpace,

@@ -56,6 +56,7 @@ func (b *outbox) offer(e admin.Event) {
 	if strings.HasPrefix(e.Kind, "replica ") { // rot causes thousands, and one is enough to alarm people
 		most = 1
 	}
+
 	b.mu.Lock()
 	p := b.last[e.Kind]
 	if e.Time.Sub(p.began).Abs() >= countPeriod {
@@ -64,6 +65,7 @@ func (b *outbox) offer(e admin.Event) {
 	p.shared++
 	b.last[e.Kind] = p
 	b.mu.Unlock()
+
 	if p.shared > most {
 		return
 	}
@@ -77,9 +79,11 @@ func (b *outbox) offer(e admin.Event) {
 func (b *Sharer) Run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
+
 	if err := b.Paths.load(); err != nil {
 		b.Log.Warn("cannot read the names of files in earlier events", "err", err)
 	}
+
 	seen := uint64(0)
 	began := time.Now()
 	var waiting []admin.Event
@@ -97,6 +101,7 @@ func (b *Sharer) Run(ctx context.Context) error {
 		case <-tick.C:
 			seen = b.hear(seen, began)
 		}
+
 		for len(waiting) > 0 && b.Levels.Level() >= level.Absences && b.tell(ctx, waiting[0]) {
 			waiting = waiting[1:]
 		}
@@ -122,11 +127,13 @@ func (b *Sharer) hear(after uint64, began time.Time) uint64 {
 	if err != nil {
 		return after // the state is being fetched
 	}
+
 	for _, e := range all {
 		after = e.Seq
 		if e.Kind == state.Audit {
 			continue
 		}
+
 		who := e.Peer.Short()
 		if m, ok := b.Roster.Member(e.Peer); ok {
 			who = m.Name
@@ -134,6 +141,7 @@ func (b *Sharer) hear(after uint64, began time.Time) uint64 {
 		if e.Peer != b.Self && e.Time >= began.UnixNano() {
 			b.Log.Info("event", "peer", who, "kind", e.Kind, "text", e.Text)
 		}
+
 		event := admin.Event{Time: time.Unix(0, e.Time).UTC(), Kind: e.Kind, Text: e.Text, Number: e.Seq, Peer: who}
 		if e.Peer == b.Self {
 			event.With = b.Paths.take(event)

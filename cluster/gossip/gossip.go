@@ -96,6 +96,7 @@ func New(o Options) (*Gossip, error) {
 	if n := len(o.Key); n != 16 && n != 24 && n != 32 {
 		return nil, fault.New("gossip", fault.Invalid, "a key of %d bytes", n)
 	}
+
 	o.Probe = cmp.Or(o.Probe, 250*time.Millisecond)
 	o.Refresh = cmp.Or(o.Refresh, time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
@@ -111,6 +112,7 @@ func New(o Options) (*Gossip, error) {
 	if o.OnChange == nil {
 		o.OnChange = func() {}
 	}
+
 	g := &Gossip{
 		o: o, changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1), heard: map[cluster.PeerID]*heard{},
 		switched: make(chan struct{}, 1), owed: make(chan struct{}, 1),
@@ -162,11 +164,13 @@ func (g *Gossip) Receive(from cluster.PeerID, packet []byte) {
 func (g *Gossip) Run(ctx context.Context) error {
 	defer g.Close()
 	g.transport.start(ctx)
+
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wg.Go(func() { g.notify(ctx) })
+
 	for {
 		if err := g.stayInGroup(ctx, &wg); err != nil || !g.awaitStandby(ctx, false) {
 			return err
@@ -183,11 +187,13 @@ func (g *Gossip) config(s *stay) *memberlist.Config {
 	c.Name = g.o.Self.String()
 	c.Transport = s
 	c.SecretKey = g.o.Key
+
 	d := delegate{g, s}
 	c.Delegate = d
 	c.Events = d
 	c.Alive = d
 	c.Ping = d
+
 	c.ProbeInterval = g.o.Probe
 	c.ProbeTimeout = g.o.Probe * 3 / 5
 	// dead after 4 to 8 probes without an answer
@@ -196,6 +202,7 @@ func (g *Gossip) config(s *stay) *memberlist.Config {
 	c.AwarenessMaxMultiplier = 4
 	c.GossipInterval = 200 * time.Millisecond // the timer runs also when there is nothing to tell
 	c.PushPullInterval = 10 * time.Second
+
 	c.TCPTimeout = streamWithin
 	c.RequireNodeNames = true
 	c.EnableCompression = false
@@ -279,6 +286,7 @@ func (g *Gossip) rejoin(ctx context.Context) {
 		})
 	}
 	wg.Wait()
+
 	every(ctx, g.o.Refresh, func() {
 		if lost := g.lost(); len(lost) > 0 {
 			g.Join(lost[rand.IntN(len(lost))])

@@ -45,21 +45,25 @@ func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 	if err != nil {
 		return fault.Because("gossip", fault.Other, err)
 	}
+
 	g.mu.Lock()
 	g.list = list
 	g.mu.Unlock()
+
 	inGroup, leave := context.WithCancel(ctx)
 	defer leave()
 	wg.Go(func() { g.announce(inGroup, list) })
 	wg.Go(func() { g.rejoin(inGroup) })
 	standby := g.awaitStandby(ctx, true)
 	leave()
+
 	if standby { // otherwise the others would take this peer for dead
 		g.mu.Lock()
 		g.leaving = true
 		g.mu.Unlock()
 		g.checkInWith(ctx, func(h *heard) bool { return h.up || h.slow })
 	}
+
 	if !g.returning.Load() {
 		list.Leave(2 * g.o.Probe) // tells the others to stop probing; after an error some may still wait for this peer
 	}

@@ -133,6 +133,7 @@ func (g *Gossip) pong(id cluster.PeerID, rtt time.Duration) {
 		g.mu.Unlock()
 		return
 	}
+
 	h.answered = time.Now()
 	changed := h.update(h.answered, func() { h.suspect = false })
 	if rtt > 0 {
@@ -152,6 +153,7 @@ func (g *Gossip) suspect() {
 		members[id] = true
 		slow[id] = g.o.Slow(id)
 	}
+
 	now := time.Now()
 	g.mu.Lock()
 	up := 0
@@ -163,6 +165,7 @@ func (g *Gossip) suspect() {
 			up++
 		}
 	}
+
 	patience := silent * g.o.Probe * time.Duration(max(up, 2)) // each probe goes to one peer
 	changed := false
 	for id, h := range g.heard {
@@ -172,6 +175,7 @@ func (g *Gossip) suspect() {
 			h.suspect = h.suspect || late
 		}) || changed
 	}
+
 	g.mu.Unlock()
 	if changed {
 		g.change()

@@ -74,6 +74,7 @@ func (r Report) near(old Report) bool {
 	load := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
 	room := func(r Report) int64 { return r.Capacity - r.Reserve - r.Stored }
 	volume := func(a, b cluster.Volume) bool { return a.ID == b.ID && bytes(a.Room, b.Room) && bytes(a.Left, b.Left) }
+
 	return r.alike(old) && bytes(r.Free, old.Free) && bytes(room(r), room(old)) &&
 		bytes(r.Allowance, old.Allowance) && slices.EqualFunc(r.Volumes[:], old.Volumes[:], volume) &&
 		bytes(int64(r.Work.Memory), int64(old.Work.Memory)) && load(r.Load, old.Load) &&
@@ -88,6 +89,7 @@ func (r *Report) SetAddrs(addrs []string) {
 	if len(addrs) == 0 {
 		return
 	}
+
 	r.Addr = addrs[0]
 	_, port, _ := net.SplitHostPort(r.Addr)
 	n := 0
@@ -154,6 +156,7 @@ func (r Report) append(b []byte) []byte {
 	for _, v := range []int64{r.Stored, r.Capacity, r.Reserve} {
 		b = wire.AppendInt(b, v)
 	}
+
 	b = wire.AppendUint(b, thousandths(r.Load))
 	b = wire.AppendUint(b, thousandths(r.Errors))
 	b = wire.AppendInt(b, int64(r.Latency))
@@ -163,21 +166,25 @@ func (r Report) append(b []byte) []byte {
 	b = wire.AppendInt(b, r.Free)
 	b = wire.AppendString(b, r.Trouble[:min(len(r.Trouble), troubleMax)])
 	b = wire.AppendUint(wire.AppendBool(b, r.NoLeader), r.Misses)
+
 	for _, v := range []uint64{r.Work.Slots, r.Work.Room, r.Work.Busy, r.Work.Memory, r.Work.Runtimes} {
 		b = wire.AppendUint(b, v)
 	}
 	b = wire.AppendUint(b, uint64(r.Level))
+
 	var others []byte
 	for _, ip := range r.Others {
 		if ip.IsValid() {
 			others = wire.AppendBytes(others, ip.AsSlice())
 		}
 	}
+
 	b = wire.AppendBool(wire.AppendUint(wire.AppendBytes(b, others), uint64(r.Secrecy)), r.Stalled)
 	b = wire.AppendUint(wire.AppendBool(b, r.Surveying), r.Unreadable)
 	b = wire.AppendString(b, r.DiskTrouble[:min(len(r.DiskTrouble), max(0, troubleMax-len(r.Trouble)))])
 	b = wire.AppendBool(append(b, byte(r.Waits)), r.Unverified)
 	b = wire.AppendInt(wire.AppendInt(b, int64(r.ScrubLeft)), r.Allowance)
+
 	for _, v := range r.Volumes {
 		b = wire.AppendUint(b, v.ID)
 		if v.ID == 0 {
@@ -221,12 +228,14 @@ func decodeReport(b []byte) (Report, error) {
 		Work:  Work{Slots: r.Uint(), Room: r.Uint(), Busy: r.Uint(), Memory: r.Uint(), Runtimes: r.Uint()},
 		Level: r.Uint32(),
 	}
+
 	others := wire.NewReader(r.Bytes(len(v.Others) * 17))
 	for i := range v.Others {
 		if others.Len() > 0 {
 			v.Others[i], _ = netip.AddrFromSlice(others.Bytes(16))
 		}
 	}
+
 	v.Secrecy = cluster.Secrecy(r.Uint())
 	v.Stalled = r.Bool()
 	v.Surveying = r.Bool()
@@ -244,6 +253,7 @@ func decodeReport(b []byte) (Report, error) {
 		v.Volumes[i] = cluster.Volume{ID: id, Room: max(0, r.Int()), Left: max(0, r.Int())}
 	}
 	v.Laggard = r.Uint()
+
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}

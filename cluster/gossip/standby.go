@@ -110,11 +110,13 @@ func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
 		}
 	}
 	g.mu.Unlock()
+
 	for _, lost := range losses {
 		for _, id := range sleepers {
 			g.o.Links.Send(id, &loss{lost})
 		}
 	}
+
 	for _, id := range watched {
 		silent := g.o.Links.Silent(id)
 		g.mu.Lock()
@@ -152,6 +154,7 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	}
 	call, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
+
 	for range checkInTries {
 		var reply checkIn
 		if g.o.Links.Call(call, id, g.ownCheckIn(), &reply) == nil {
@@ -159,6 +162,7 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 			return
 		}
 	}
+
 	g.edit(id, func(h *heard) {
 		if ctx.Err() == nil && !h.answered.After(began) {
 			h.direct = false
@@ -197,6 +201,7 @@ func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, b
 		}
 		return nil, err
 	}
+
 	var m checkIn
 	if err := body.Into(&m); err != nil {
 		return nil, err

@@ -153,6 +153,7 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 	if err != nil {
 		return time.Time{}, err
 	}
+
 	linked := !t.closed() && t.link(id, b)
 	err = fault.New("gossip send", fault.Unreachable, "%s: no address is known", id.Short())
 	for _, text := range t.addrs(id) {
@@ -166,6 +167,7 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 			err = fault.Because("gossip send to "+id.Short(), fault.Unreachable, e)
 		}
 	}
+
 	if linked {
 		err = nil
 	}
@@ -178,6 +180,7 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	if err != nil {
 		return nil, err
 	}
+
 	t.mu.Lock()
 	ctx := t.ctx
 	t.mu.Unlock()
@@ -185,6 +188,7 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	if slow {
 		timeout *= latency.StretchMax
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, err := t.dial(ctx, id)
@@ -221,6 +225,7 @@ func (t *transport) resolve(text string) (netip.AddrPort, error) {
 	if addr, err := netip.ParseAddrPort(text); err == nil {
 		return addr, nil
 	}
+
 	now := time.Now()
 	t.mu.Lock()
 	known, ok := t.names[text]
@@ -228,11 +233,13 @@ func (t *transport) resolve(text string) (netip.AddrPort, error) {
 	if ok && now.Before(known.until) {
 		return known.addr, nil
 	}
+
 	udp, err := net.ResolveUDPAddr("udp", text)
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
 	addr := udp.AddrPort()
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.names) > 1000 {

@@ -70,6 +70,7 @@ func (a *Admission) Serve(ctx context.Context, c *tls.Conn) {
 	from := host(c.RemoteAddr())
 	quiet := a.limiter.wait(from, a.o.Now()) > 0 // the log has enough warnings about this address
 	req, reply, err := a.exchange(ctx, c, from)
+
 	log := a.o.Log.With("from", from, "token", req.TokenID.String(), "name", req.Name)
 	switch {
 	case err != nil && quiet:
@@ -79,14 +80,17 @@ func (a *Admission) Serve(ctx context.Context, c *tls.Conn) {
 	default:
 		log.Info("joined", "peer", req.ID().Short())
 	}
+
 	if a.o.Told != nil && !quiet && !errors.Is(err, fault.CutOff) { // else another member may decide
 		a.o.Told(from, req, err)
 	}
+
 	c.SetWriteDeadline(time.Now().Add(a.o.Patience))
 	if err := answer(c, reply, err); err != nil {
 		log.Debug("join: cannot send the answer", "err", err)
 		return
 	}
+
 	// Read the joiner's remaining bytes, because otherwise the system would discard the reply.
 	c.CloseWrite()
 	c.SetReadDeadline(time.Now().Add(lingerTime))
@@ -126,6 +130,7 @@ func answer(c net.Conn, reply JoinReply, err error) error {
 		h.Type = wire.Failure
 		m = &wire.Failed{For: kindRequest, Err: err}
 	}
+
 	frame, _, err := wire.Encode(nil, h, m, wire.Limits(limits).For(h.Type, h.Kind))
 	if err != nil {
 		return err
@@ -142,6 +147,7 @@ func (a *Admission) exchange(
 			"too many failed attempts from %s: wait %v, then try again with a fresh token", from,
 			wait.Round(time.Second))
 	}
+
 	usesLeft := 0
 	c.SetReadDeadline(time.Now().Add(a.o.Patience))
 	if req, usesLeft, err = a.receive(c, from); err != nil {
@@ -150,6 +156,7 @@ func (a *Admission) exchange(
 		}
 		return req, reply, err
 	}
+
 	if !a.o.Epoch.IsZero() && c.ConnectionState().NegotiatedProtocol != ProtocolLater {
 		return req, reply, fault.New(opLater, fault.Refused,
 			"this cluster was recovered from a lost majority, and the dfs on the machine that joins is too old "+
@@ -158,6 +165,7 @@ func (a *Admission) exchange(
 	if err := a.old(req); err != nil {
 		return req, reply, err
 	}
+
 	reply, err = a.o.Admitter.Admit(ctx, req)
 	reply.Epoch = a.o.Epoch
 	// a used-up token; other errors are passed on, or a member that asks again would be told to get another token
@@ -175,6 +183,7 @@ func (a *Admission) receive(c *tls.Conn, from string) (req JoinRequest, usesLeft
 	if err != nil {
 		return req, 0, fault.Because("join", fault.Invalid, err)
 	}
+
 	body, err := frames.Body(h)
 	if err != nil {
 		return req, 0, fault.Because("join", fault.Invalid, err)
@@ -182,6 +191,7 @@ func (a *Admission) receive(c *tls.Conn, from string) (req JoinRequest, usesLeft
 	if h.Type != wire.Request || h.Kind != kindRequest {
 		return req, 0, fault.New("join", fault.Invalid, "%v of kind %v", h.Type, h.Kind)
 	}
+
 	var m proven
 	if err := m.Decode(body.Fields); err != nil {
 		return req, 0, err
@@ -190,6 +200,7 @@ func (a *Admission) receive(c *tls.Conn, from string) (req JoinRequest, usesLeft
 		return req, 0, err
 	}
 	req.Level = max(uint32(min(h.ID, math.MaxUint32)), level.First)
+
 	binding, err := bindingOf(c.ConnectionState())
 	if err != nil {
 		return req, 0, err

@@ -137,6 +137,7 @@ func verifyLeaf(
 	refuse := func(why string, args ...any) (cluster.PeerID, error) {
 		return cluster.PeerID{}, fault.New("verify certificate", fault.Refused, why, args...)
 	}
+
 	root := *ca
 	root.NotAfter = leaf.NotAfter // only the key identifies an authority: tokens contain its hash, and it never expires
 	roots := x509.NewCertPool()
@@ -148,10 +149,12 @@ func verifyLeaf(
 	}); err != nil {
 		return cluster.PeerID{}, fault.Because("verify certificate", fault.Refused, err)
 	}
+
 	key, ok := leaf.PublicKey.(ed25519.PublicKey)
 	if !ok || leaf.IsCA || len(leaf.URIs) != 1 {
 		return refuse("not a peer's")
 	}
+
 	u := leaf.URIs[0]
 	name, ok := strings.CutPrefix(u.Path, "/peer/")
 	if u.Scheme != scheme || u.Host != c.String() || !ok {

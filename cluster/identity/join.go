@@ -74,12 +74,14 @@ func join(
 		o.Now = time.Now
 	}
 	o.Patience = cmp.Or(o.Patience, 15*time.Second)
+
 	req.TokenID = t.ID
 	req.PublicKey = key.Public().(ed25519.PublicKey)
 	req.Level = cmp.Or(req.Level, level.Newest)
 	if len(t.Addrs) == 0 {
 		return nil, JoinReply{}, fault.New("join", fault.Invalid, "the token holds no address")
 	}
+
 	left := slices.Clone(t.Addrs)
 	var tried []string
 	var foreign error
@@ -89,6 +91,7 @@ func join(
 		}
 		tried = append(tried, fmt.Sprintf("%s (%v)", at, err))
 	}
+
 	for len(left) > 0 && ctx.Err() == nil {
 		i, reply, at, errs := joinFirst(ctx, left, Protocol, t, key, req, o)
 		if len(errs) > 0 && errors.Is(errs[0], errLater) {
@@ -109,6 +112,7 @@ func join(
 			left = slices.DeleteFunc(left, func(a string) bool { return a == at })
 		}
 	}
+
 	if foreign != nil {
 		return nil, JoinReply{}, foreign
 	}
@@ -138,6 +142,7 @@ func joinFirst(
 ) (i *Identity, reply JoinReply, at string, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, o.Patience)
 	defer cancel()
+
 	c, at, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (*tls.Conn, error) {
 		raw, err := o.Dial(ctx, at)
 		if err != nil {
@@ -152,11 +157,13 @@ func joinFirst(
 	if at == "" {
 		return nil, reply, "", errs
 	}
+
 	defer c.NetConn().Close()
 	defer context.AfterFunc(ctx, func() { c.NetConn().Close() })()
 	if o.Addr != nil {
 		req.Addr = o.Addr(c.LocalAddr())
 	}
+
 	reply, err := ask(c, t, key, req)
 	if err == nil {
 		i, err = t.accept(reply, key, o.Now)
@@ -164,6 +171,7 @@ func joinFirst(
 	if err != nil {
 		return nil, reply, at, []error{err}
 	}
+
 	reply.At = at
 	if leaf, ok := c.ConnectionState().PeerCertificates[0].PublicKey.(ed25519.PublicKey); ok {
 		reply.By = cluster.IDOf(leaf)
@@ -177,6 +185,7 @@ func ask(c *tls.Conn, t Token, key ed25519.PrivateKey, req JoinRequest) (JoinRep
 	if err != nil {
 		return JoinReply{}, err
 	}
+
 	h := wire.Header{Type: wire.Request, Kind: kindRequest, ID: uint64(req.Level)}
 	frame, _, err := wire.Encode(nil, h, prove(&req, t.Key(), key, binding), limits(kindRequest))
 	if err != nil {
@@ -237,15 +246,18 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 	if err != nil {
 		return reply, fault.Because("answer", fault.Unreachable, err)
 	}
+
 	body, err := frames.Body(h)
 	if err != nil {
 		return reply, fault.Because("answer", fault.Unreachable, err)
 	}
+
 	if h.Type == wire.Failure {
 		var f wire.Failed
 		if err := f.Decode(body.Fields); err != nil {
 			return reply, err
 		}
+
 		var e *fault.Error
 		if errors.As(f.Err, &e) && e.Op == opLater {
 			return reply, errLater
@@ -261,6 +273,7 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 		}
 		return reply, f.Err
 	}
+
 	if h.Type != wire.Reply || h.Kind != kindReply {
 		return reply, fault.New("answer", fault.Invalid, "%v of kind %v", h.Type, h.Kind)
 	}
@@ -278,6 +291,7 @@ func (t Token) accept(r JoinReply, key ed25519.PrivateKey, now func() time.Time)
 	if hash, _ := CAHash(root); hash != t.CAHash || c != t.Cluster || r.Cluster != t.Cluster {
 		return nil, fault.New("answer", fault.Invalid, "it is about another cluster")
 	}
+
 	i, err := New(r.Cluster, r.Name, r.Secret, key, r.CA, r.Cert, now)
 	if err != nil {
 		return nil, err

@@ -90,9 +90,11 @@ func (d Dir) Relock(on bool) error {
 	if on {
 		next.Lock = d.Lock
 	}
+
 	if err := d.removeUnfinished(); err != nil {
 		return err
 	}
+
 	for _, name := range secrets {
 		raw, err := readFile(d.Path, name)
 		if errors.Is(err, fault.NotExist) || (err == nil && (lockedBytes(raw) != nil) == on) {
@@ -108,6 +110,7 @@ func (d Dir) Relock(on bool) error {
 			return err
 		}
 	}
+
 	if on {
 		return nil
 	}
@@ -138,9 +141,11 @@ func (d Dir) replace(name string, plain []byte) error {
 	if old != nil {
 		defer old.Close()
 	}
+
 	if err := d.save(name, plain); err != nil || old == nil {
 		return err
 	}
+
 	size, err := old.Size()
 	if err == nil {
 		err = old.WriteAll(0, make([]byte, size))
@@ -167,6 +172,7 @@ func (d Dir) read(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	sealed := lockedBytes(raw)
 	switch {
 	case sealed == nil:
@@ -175,6 +181,7 @@ func (d Dir) read(name string) ([]byte, error) {
 		return nil, fault.Advise(fault.New("load identity", fault.Refused, "%s is locked", filepath.Join(d.Path, name)),
 			"dfsd up --unlock")
 	}
+
 	plain, err := d.Lock.Open(name, sealed)
 	if err != nil {
 		return nil, corrupt(d.Path, name, err)

@@ -55,6 +55,7 @@ func (r *JoinRequest) fields(f *wire.Fields) {
 	if f.Reading() {
 		r.PublicKey = make([]byte, ed25519.PublicKeySize)
 	}
+
 	wire.Fixed(f, r.TokenID[:])
 	wire.Fixed(f, r.PublicKey)
 	wire.String(f, &r.Name, nameMax)
@@ -65,6 +66,7 @@ func (r *JoinRequest) fields(f *wire.Fields) {
 	if r.Capacity < 0 {
 		f.Fail(fault.New("join request", fault.Invalid, "capacity %d", r.Capacity))
 	}
+
 	votes := r.Vote != cluster.VoteAuto
 	if f.More(r.NoStore || r.CopyLater != 0 || votes) {
 		wire.Bools(f, &r.NoStore)

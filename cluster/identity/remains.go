@@ -52,6 +52,7 @@ func (r Remains) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key, erro
 		if sealed == nil {
 			return raw, err
 		}
+
 		if lock.IsZero() {
 			var slots keylock.Slots
 			if raw, err = r.file(lockFile); err == nil {
@@ -66,6 +67,7 @@ func (r Remains) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key, erro
 		}
 		return lock.Open(name, sealed)
 	}
+
 	raw, err := plain(keyFile)
 	if err == nil {
 		raw, err = parsePEM(r.Path, keyFile, pemKey, raw)
@@ -73,11 +75,13 @@ func (r Remains) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key, erro
 	if err != nil {
 		return nil, err
 	}
+
 	parsed, err := x509.ParsePKCS8PrivateKey(raw)
 	key, ok := parsed.(ed25519.PrivateKey)
 	if !ok {
 		return nil, corrupt(r.Path, keyFile, err)
 	}
+
 	i := &Identity{Cluster: c, Name: c.Name(), key: key}
 	raw, _ = plain(secretFile) // only clusters without a wrapping key need it
 	if b, err := text.DecodeString(string(bytes.TrimSpace(raw))); err == nil && len(b) == len(i.Secret) {

@@ -71,6 +71,7 @@ func (d Dir) Save(i *Identity) error {
 	if locked, err := d.Locked(); err != nil || (locked && d.Lock.IsZero()) {
 		return cmp.Or(err, fault.New("save identity", fault.Refused, "%s is locked", d.Path))
 	}
+
 	if err := d.saveKey(i.key); err != nil {
 		return err
 	}
@@ -80,6 +81,7 @@ func (d Dir) Save(i *Identity) error {
 	if err := d.save(secretFile, []byte(text.EncodeToString(i.Secret[:])+"\n")); err != nil {
 		return err
 	}
+
 	for _, f := range []struct {
 		name string
 		data []byte
@@ -91,6 +93,8 @@ func (d Dir) Save(i *Identity) error {
 			return err
 		}
 	}
+
+	// The cluster's file comes last, because it makes the other files valid.
 	return d.saveCluster(i)
 }
 
@@ -144,10 +148,12 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := d.loadKey()
 	if err != nil {
 		return nil, err
 	}
+
 	var secret Secret
 	raw, err := d.read(secretFile)
 	if err != nil {
@@ -158,6 +164,7 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 		return nil, corrupt(dir, secretFile, nil)
 	}
 	copy(secret[:], b)
+
 	ca, err := loadPEM(dir, caFile, pemCert)
 	if err != nil {
 		return nil, err
@@ -166,10 +173,12 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	epoch, err := loadEpoch(dir)
 	if err != nil {
 		return nil, err
 	}
+
 	i, err := New(c.ID, c.Name, secret, key, ca, leaf, now)
 	if err != nil {
 		return nil, fault.Because("load identity from "+dir, fault.Corrupt, err)
@@ -194,6 +203,7 @@ func (d Dir) loadCluster() (c clusterJSON, err error) {
 	if err != nil {
 		return c, err
 	}
+
 	j := json.NewDecoder(bytes.NewReader(raw))
 	j.DisallowUnknownFields()
 	if err := j.Decode(&c); err != nil {
@@ -222,6 +232,7 @@ func (d Dir) loadKey() (ed25519.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := x509.ParsePKCS8PrivateKey(der)
 	if err != nil {
 		return nil, corrupt(d.Path, keyFile, err)
@@ -267,6 +278,7 @@ func readFile(dir, name string) ([]byte, error) {
 	if err != nil {
 		return nil, fault.Because("load identity", fault.Other, err)
 	}
+
 	if err := checkPrivate(path); err != nil {
 		return nil, err
 	}

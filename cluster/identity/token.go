@@ -67,6 +67,7 @@ func (t Token) Text() string {
 	b = append(b, t.CAHash[:]...)
 	b = append(b, t.ID[:]...)
 	b = append(b, t.Secret[:]...)
+
 	expiry := uint64(0)
 	if !t.Expiry.IsZero() {
 		expiry = uint64(max(t.Expiry.Unix(), 1))
@@ -76,6 +77,7 @@ func (t Token) Text() string {
 	for _, a := range t.Addrs {
 		b = wire.AppendString(b, a)
 	}
+
 	sum := sha256.Sum256(b)
 	return tokenPrefix + text.EncodeToString(append(b, sum[:tokenSum]...))
 }
@@ -95,6 +97,7 @@ func parseToken(s string) (Token, error) {
 	if len(s) > tokenTextMax {
 		return bad("too long to be one")
 	}
+
 	s = strings.ToLower(strings.Map(func(r rune) rune {
 		if unicode.IsSpace(r) {
 			return -1
@@ -105,11 +108,13 @@ func parseToken(s string) (Token, error) {
 	if !ok {
 		return bad("a token begins with " + tokenPrefix)
 	}
+
 	const damaged = "mistyped or cut off: copy it again, from " + tokenPrefix + " to its last character"
 	b, err := text.DecodeString(s)
 	if err != nil || len(b) <= tokenSum {
 		return bad(damaged)
 	}
+
 	b, got := b[:len(b)-tokenSum], b[len(b)-tokenSum:]
 	if sum := sha256.Sum256(b); string(sum[:tokenSum]) != string(got) {
 		return bad(damaged)
@@ -129,6 +134,7 @@ func parseTokenFields(b []byte) (Token, error) {
 		ID:      TokenID(r.Fixed(8)[:8]),
 		Secret:  [16]byte(r.Fixed(16)[:16]),
 	}
+
 	if expiry := r.Uint(); expiry > 1<<40 {
 		return Token{}, fault.New("join token", fault.Invalid, "expiry %d", expiry)
 	} else if expiry != 0 {

@@ -40,6 +40,7 @@ func (i *Identity) Unwrap(generation uint32, wrapped []byte) (Secret, error) {
 	if len(wrapped) == 0 || wrapped[0] != wrapVersion {
 		return Secret{}, fault.New(op, fault.Unsupported, "%d bytes of an unknown version", len(wrapped))
 	}
+
 	hash := sha512.Sum512(i.key.Seed()) // its first half is the secret scalar of an ed25519 key (RFC 8032, 5.1.5)
 	scalar, err := ecdh.X25519().NewPrivateKey(hash[:32])
 	if err != nil {
@@ -49,6 +50,7 @@ func (i *Identity) Unwrap(generation uint32, wrapped []byte) (Secret, error) {
 	if err != nil {
 		return Secret{}, fault.Because(op, fault.Other, err)
 	}
+
 	place := wrappingPlace(i.PublicKey(), i.Cluster, generation)
 	b, err := hpke.Open(private, hpke.HKDFSHA256(), hpke.AES256GCM(), place, wrapped[1:])
 	if err != nil || len(b) != len(Secret{}) {
@@ -71,6 +73,7 @@ func montgomery(key ed25519.PublicKey) (*ecdh.PublicKey, error) {
 	b := slices.Clone(key)
 	slices.Reverse(b) // keys are little-endian
 	b[0] &= 0x7f      // the sign of x
+
 	one := big.NewInt(1)
 	y := new(big.Int).SetBytes(b)
 	prime := new(big.Int).Sub(new(big.Int).Lsh(one, 255), big.NewInt(19))

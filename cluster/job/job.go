@@ -129,6 +129,7 @@ func (r *Runner) run(ctx context.Context, j *Job) {
 			return ctx.Err() == nil
 		}
 	}
+
 	if j.EveryPeer {
 		for wait(ctx) {
 			if j.Level == 0 || r.Levels.Level() >= j.Level {
@@ -139,6 +140,7 @@ func (r *Runner) run(ctx context.Context, j *Job) {
 		}
 		return
 	}
+
 	for wait(ctx) {
 		r.mu.Lock()
 		term := r.term
@@ -157,6 +159,7 @@ func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Co
 	if j.Begin != nil {
 		j.Begin()
 	}
+
 	var done uint64 // index at the beginning of the last step that left nothing
 	var backOff time.Duration
 	for ok := ctx.Err() == nil; ok && runner.Err() == nil; ok = wait(ctx) {
@@ -164,6 +167,7 @@ func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Co
 		if at == 0 || (j.OnChange && at == done) || r.Levels.Level() < j.Level || (!j.Early && !r.Serving()) {
 			continue
 		}
+
 		began := time.Now()
 		result := r.step(ctx, j)
 		pause := j.pause(result, time.Since(began), backOff)
@@ -174,6 +178,7 @@ func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Co
 		case Retry:
 			backOff = pause
 		}
+
 		clock.Sleep(ctx, pause)
 	}
 }

@@ -111,6 +111,7 @@ func (h *Holder) Acknowledged(now time.Duration, lease, index uint64) bool {
 // while no leader is known.
 func (h *Holder) Report(now time.Duration) (Report, bool) {
 	h.check(now)
+
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
 	renew := h.renewEarly || now-h.lastRenewal >= h.period() || (h.Waking() && h.dirty)
 	again := h.seen.Prefix > h.released.Prefix && now-h.lastReport >= Resend
@@ -120,24 +121,31 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 	if !renew && !news {
 		return Report{}, false
 	}
+
 	h.lastReport = now
 	h.dirty = false
 	h.mustReport = false
 	h.renewEarly = false
 	r := Report{Seen: h.seen, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
 	h.note = nil
+
 	if !leases {
 		if renew {
 			h.lastRenewal = now
 		}
 		return r, true
 	}
+
 	r.Lease = h.lease
 	r.Holding = h.state == Held
+
+	// The kernel may answer from the old caches until the lost lease ends, so the leader must not see later changes as
+	// acknowledged.
 	if h.state == Lost {
 		r.Holding = now < h.lostEnd
 		r.Seen = h.seenAtLoss
 	}
+
 	if renew && h.abstains {
 		h.lastRenewal = now
 	} else if renew && h.state != Lost {
@@ -160,6 +168,7 @@ func (h *Holder) Granted(now time.Duration, g Grant) {
 		h.lose()
 		return
 	}
+
 	at, ok := h.sent[g.Seq]
 	if !ok {
 		return
@@ -168,6 +177,7 @@ func (h *Holder) Granted(now time.Duration, g Grant) {
 	if until := at + Length + g.Extra; until > max(h.until, now) {
 		h.until = until
 	}
+
 	h.check(now)
 	if h.state == Joining && h.until > now {
 		h.state = Held

@@ -123,6 +123,7 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 		t.drop(from)
 		return
 	}
+
 	if h != nil && r.Lease > h.lease { // the peer lost its lease, dropped its caches and starts again
 		h = nil
 	}
@@ -141,11 +142,13 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 			t.renewals[from] = renewal{lease: r.Lease, seq: r.Seq, refuse: true}
 			return
 		}
+
 		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.shortcut}
 		t.holders[from] = h
 		delete(t.unreported, from)
 		delete(t.stuck, from)
 	}
+
 	if r.Lease < h.lease {
 		return
 	}
@@ -153,6 +156,7 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 	if r.Seq == 0 {
 		return
 	}
+
 	length := t.length(from)
 	if h.seen.Prefix < h.missing && now-h.since > Budget+length-Length {
 		t.stuck[from] = h.seen.Prefix
@@ -212,6 +216,7 @@ func (t *Table) NextRound(now time.Duration) (number uint64, wanted bool) {
 	if t.termIndex == 0 || (len(t.renewals) == 0 && !t.mustConfirm(now)) {
 		return 0, false
 	}
+
 	t.round++
 	t.rounds[t.round] = round{now, t.renewals}
 	t.renewals = map[cluster.PeerID]renewal{}
@@ -292,14 +297,17 @@ func (t *Table) Confirmed(now time.Duration, number, index uint64) {
 	if !known {
 		return
 	}
+
 	t.confirmedAt = max(t.confirmedAt, r.began)
 	t.advance(now)
+
 	for from, a := range r.renewals {
 		if a.refuse {
 			refusal := Grant{Lease: a.lease, Seq: a.seq, Refused: true, Released: t.released}
 			t.out = append(t.out, OutgoingGrant{from, refusal})
 			continue
 		}
+
 		h := t.holders[from]
 		if h == nil || h.lease != a.lease {
 			continue
@@ -307,6 +315,7 @@ func (t *Table) Confirmed(now time.Duration, number, index uint64) {
 		if !h.granted && h.seen.Prefix < max(index, h.needs) {
 			continue // a joining mount that has not caught up; its next renewal asks again
 		}
+
 		h.granted = true
 		grant := Grant{Lease: a.lease, Seq: a.seq, Released: t.released, Extra: a.length - Length}
 		t.out = append(t.out, OutgoingGrant{from, grant})
@@ -401,6 +410,7 @@ func (t *Table) advance(now time.Duration) {
 			h.since = now
 		}
 	}
+
 	if !t.ready {
 		t.ready = t.termIndex > 0 && (len(t.unreported) == 0 || t.confirmedAt > t.holdOff)
 		if !t.ready {
@@ -408,6 +418,7 @@ func (t *Table) advance(now time.Duration) {
 		}
 		t.lapsed = true
 	}
+
 	sets := make([]Seen, 0, len(t.holders))
 	for _, h := range t.holders {
 		sets = append(sets, h.seen)

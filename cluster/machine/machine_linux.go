@@ -37,6 +37,7 @@ func BusyTime() (sum time.Duration) {
 	if err != nil {
 		return 0
 	}
+
 	ours := usableCPUs()
 	for line := range bytes.Lines(stat) {
 		f := strings.Fields(string(line))
@@ -46,6 +47,7 @@ func BusyTime() (sum time.Duration) {
 		if n, err := strconv.Atoi(f[0][3:]); err != nil || !ours[n] {
 			continue
 		}
+
 		for i, text := range f[1:9] { // user nice system idle iowait irq softirq steal
 			if v, _ := strconv.ParseInt(text, 10, 64); i != 3 && i != 4 {
 				sum += time.Duration(v) * tick

@@ -69,6 +69,7 @@ func (a *Absences) Run(ctx context.Context) error {
 	var who memberWatch
 	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
+
 	for looked := time.Now(); ; looked = time.Now() {
 		if !clock.Await(ctx, tick.C) {
 			return nil
@@ -77,6 +78,7 @@ func (a *Absences) Run(ctx context.Context) error {
 			watch.Forget() // this process was stopped and heard nobody, so the next term counts anew
 			who = memberWatch{}
 		}
+
 		if a.Levels.Level() < level.Absences {
 			continue
 		}
@@ -84,6 +86,7 @@ func (a *Absences) Run(ctx context.Context) error {
 		if err != nil {
 			continue // the state is being fetched
 		}
+
 		var facts []state.Fact
 		if own := known[a.Self]; own.Since != 0 && a.Started.Load() && clock.Boot() > time.Duration(a.asleep.Load()) {
 			facts = append(facts, absence.Left(a.Self, time.Time{}, false))
@@ -94,6 +97,7 @@ func (a *Absences) Run(ctx context.Context) error {
 				a.Events.Add(n.kind, n.text)
 			}
 		}
+
 		a.propose(ctx, facts)
 	}
 }
@@ -108,6 +112,7 @@ func (a *Absences) propose(ctx context.Context, facts []state.Fact) {
 			}
 			return
 		}
+
 		if m, ok := f.(state.SetMember); ok {
 			members := a.Roster.View()
 			who := members.Find(m.ID)
@@ -189,11 +194,13 @@ func (a *Absences) Describe(peers []admin.PeerStatus) {
 		if err != nil {
 			continue
 		}
+
 		k := known[id]
 		if m, _ := a.Roster.Member(id); m.Awaited() && id != a.Self && (k.Since != 0 || m.State == cluster.Dead) {
 			peers[i].RepairProblem = a.RepairProblem(id)
 			peers[i].RepairDone = peers[i].RepairDone && peers[i].RepairProblem == ""
 		}
+
 		if k.Since != 0 && !peers[i].NoStore && id != a.Self { // no repair waits for a peer that stores nothing
 			since := time.Unix(0, k.Since).UTC()
 			due := a.Grace.Due(k).UTC()
@@ -203,6 +210,7 @@ func (a *Absences) Describe(peers []admin.PeerStatus) {
 			peers[i].AwaySince = &since
 			peers[i].RepairAt = &due
 		}
+
 		if k.Until > time.Now().UnixNano() {
 			until := time.Unix(0, k.Until).UTC()
 			peers[i].MaintenanceUntil = &until

@@ -22,6 +22,7 @@ func (mb *Membership) FindMembers(ctx context.Context, addrs []string) (found []
 		calls.Go(func() { ids[i], errs[i] = mb.Net.WhoIsAt(ctx, at) })
 	}
 	calls.Wait()
+
 	sightings := map[cluster.PeerID][]string{}
 	var failures []string
 	for i, at := range addrs {
@@ -32,12 +33,14 @@ func (mb *Membership) FindMembers(ctx context.Context, addrs []string) (found []
 		sightings[ids[i]] = append(sightings[ids[i]], at)
 		found = append(found, admin.Found{Name: mb.Roster.NameOf(ids[i]), Addr: at})
 	}
+
 	if len(found) == 0 {
 		err := fault.New("join", fault.Unreachable, "no member was found at the token's addresses: %s",
 			strings.Join(failures, ", "))
 		return nil, fault.Advise(err, "check that this machine reaches them; or dfsctl token create on %s",
 			mb.otherAdmins())
 	}
+
 	for id, at := range sightings {
 		mb.Roster.Sighted(id, at)
 		mb.Log.Info("a member was found", "name", mb.Roster.NameOf(id), "at", strings.Join(at, " "))

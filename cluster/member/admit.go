@@ -52,6 +52,7 @@ func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 		return nil, expiry, 0, fault.New("join", fault.CutOff, "%s has the role %s and admits nobody",
 			a.Roster.NameOf(a.ID.ID()), role)
 	}
+
 	find := func(v state.View) error {
 		t, err := v.Token(state.TokenID(id))
 		if err != nil {
@@ -64,6 +65,7 @@ func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 		}
 		return nil
 	}
+
 	if err = a.State.Facts(find); errors.Is(err, fault.NotExist) { // another peer may have made the token just now
 		ctx, cancel := context.WithTimeout(context.Background(), tokenWait)
 		defer cancel()
@@ -71,6 +73,7 @@ func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 			err = a.State.Facts(find)
 		}
 	}
+
 	if errors.Is(err, statelog.ErrFetching) {
 		err = fault.Because("join", fault.CutOff, err)
 	}
@@ -83,6 +86,7 @@ func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply
 		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
 		Capacity: req.Capacity, NoStore: req.NoStore, CopyLater: req.CopyLater, Vote: req.Vote,
 	}}
+
 	if req.NoStore && a.State.Machine.Level() < level.Safety {
 		return reply, identity.RefuseNoStore(cmp.Or(a.Levels.HeldBack(), "a peer runs an older dfs"))
 	}
@@ -101,10 +105,12 @@ func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply
 	if err != nil {
 		return reply, err
 	}
+
 	self, err := state.DecodeMember(raw)
 	if err != nil {
 		return reply, err
 	}
+
 	reply = identity.JoinReply{CA: a.ID.CA(), Cluster: a.ID.Cluster, Name: a.ID.Name, Secret: a.ID.Secret, Self: self}
 	err = a.State.Facts(func(v state.View) (err error) {
 		keys, err := v.DataKeys()
@@ -116,6 +122,7 @@ func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply
 		if err != nil {
 			return err
 		}
+
 		ca, err := Authority(a.ID, v)
 		if err != nil {
 			return err

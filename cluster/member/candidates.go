@@ -30,6 +30,7 @@ func (c *Candidates) Fit(id cluster.PeerID) bool {
 		!fitToLead(p, c.Roster.AllHints()[id], known[id], time.Now()) {
 		return false
 	}
+
 	var others []time.Duration
 	for _, o := range v.Peers {
 		if o.Voter && o.Seen == cluster.Alive && o.ID != id && o.ID != v.Self {

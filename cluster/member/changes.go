@@ -31,6 +31,7 @@ func (c *memberWatch) look(members []cluster.Peer, away map[cluster.PeerID]state
 		is := memberState{name: p.Name, away: away[p.ID].Since != 0}
 		is.dead = is.away && !p.NoStore && (was.dead || p.State == cluster.Dead)
 		now[p.ID] = is
+
 		switch {
 		case c.seen == nil || (known && was.away == is.away):
 		case !known:
@@ -46,11 +47,13 @@ func (c *memberWatch) look(members []cluster.Peer, away map[cluster.PeerID]state
 			news = append(news, userEvent{"peer back", p.Name + " answers again"})
 		}
 	}
+
 	for id, was := range c.seen {
 		if _, there := now[id]; !there {
 			news = append(news, userEvent{"peer removed", was.name + " is no member any more"})
 		}
 	}
+
 	c.seen = now
 	slices.SortFunc(news, func(a, b userEvent) int { return strings.Compare(a.text, b.text) })
 	return news

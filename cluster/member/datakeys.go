@@ -50,11 +50,13 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err 
 	if err != nil {
 		return f, err
 	}
+
 	f.Generation, err = v.Wrapping()
 	if err != nil {
 		return f, err
 	}
 	f.Generation++
+
 	under := identity.NewSecret()
 	for _, m := range members {
 		wrapped, err := identity.WrapFor(m.Key, id.Cluster, f.Generation, under)
@@ -63,6 +65,7 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err 
 		}
 		f.Holders = append(f.Holders, state.KeyCopy{Peer: m.ID, Wrapped: wrapped})
 	}
+
 	next := uint32(len(keys)) + 1
 	for g := uint32(1); g < next; g++ {
 		f.Keys = append(f.Keys, identity.WrapDataKey(under, id.Cluster, g, keys[g]))
@@ -70,6 +73,7 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err 
 	if add {
 		f.Added = identity.WrapDataKey(under, id.Cluster, next, crypt.NewKey())
 	}
+
 	return f, checkRewrap(id, f, keys)
 }
 
@@ -79,6 +83,7 @@ func checkRewrap(id *identity.Identity, f state.Rewrap, keys map[uint32]crypt.Ke
 	if own < 0 {
 		return fault.New("rewrap", fault.Refused, "this peer is no member")
 	}
+
 	under, err := id.Unwrap(f.Generation, f.Holders[own].Wrapped)
 	if err != nil {
 		return err

@@ -25,13 +25,16 @@ func (a *Absences) depart(ctx context.Context) {
 	if !a.recordPlannedAbsence(ctx) || !a.voteMoves() {
 		return
 	}
+
 	// The leader may have decided to give this peer a vote while the first record was on its way. That change precedes
 	// a second record in the log.
 	if !a.recordPlannedAbsence(ctx) {
 		return
 	}
+
 	a.left.Store(a.State.Machine.Applied())
 	clock.Wake(a.Moving)
+
 	for had := false; ; had = true {
 		s, err := a.situation()
 		switch {

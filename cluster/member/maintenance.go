@@ -27,6 +27,7 @@ func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (
 	if ask.For < 0 || ask.For > admin.MaintenanceMax {
 		return ask, fault.New(op, fault.Invalid, "%v: up to %v", ask.For, admin.MaintenanceMax)
 	}
+
 	p, err := c.Members.Roster.Find(op, ask.Peer)
 	if err != nil {
 		return ask, err
@@ -34,6 +35,7 @@ func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (
 	if err := c.Absences.maintain(ctx, p, ask.For); err != nil {
 		return ask, err
 	}
+
 	ask.Peer = p.Name
 	if ask.For > 0 {
 		until := time.Now().Add(ask.For).UTC()
@@ -49,15 +51,18 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 	if err := c.Members.State.Applied.CatchUp(ctx); err != nil {
 		return ask, err
 	}
+
 	p, err := c.Members.Roster.Find(op, ask.Peer)
 	if err != nil {
 		return ask, err
 	}
+
 	ask.Peer = p.Name
 	next := cluster.Draining
 	if ask.Undo {
 		next = cluster.Alive
 	}
+
 	members := c.Members.Roster.View()
 	switch {
 	case ask.Undo && p.NoStore && p.State != cluster.Draining:
@@ -81,6 +86,7 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 		}
 		p.State = next
 	}
+
 	all, _, err := c.Holdings.Without(p.ID)
 	ask.TooFewPeers = all.TooFew && p.State == cluster.Draining && !p.NoStore
 	if p.Drains() {
@@ -90,6 +96,7 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 	if p.State == cluster.Lost {
 		ask.Verification = c.Members.verification(ctx, p.ID)
 	}
+
 	ask.HeldExtents = all.Held.Extents
 	ask.HeldBytes = int64(all.Held.Blocks) * blockstore.Size
 	ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size

@@ -77,6 +77,7 @@ func (mb *Membership) ReadMembers() error {
 		}
 		return err
 	})
+
 	if errors.Is(err, statelog.ErrFetching) || (err == nil &&
 		len(ms) == 0) { // this peer has just joined, and the answer to its join request is newer
 		return nil
@@ -84,6 +85,7 @@ func (mb *Membership) ReadMembers() error {
 	if err != nil {
 		return err
 	}
+
 	mb.Roster.SetMembers(mb.State.Machine.Applied(), ms)
 	mb.Roster.SetAbsences(absences)
 	mb.watchMembership(ms)

@@ -28,6 +28,7 @@ func (mb *Membership) OutOfReach(v cluster.View) string {
 	if why := mb.WaitsFor(mb.State.Group.Status()); why != "" {
 		return why
 	}
+
 	if text := mb.catchingUp(); text != "" {
 		return text
 	}
@@ -90,6 +91,7 @@ func quorate(v cluster.View) bool {
 			others = others || !self
 		}
 	}
+
 	return others && there > all/2
 }
 
@@ -109,6 +111,7 @@ func OutOfReach(v cluster.View) string {
 			missing = append(missing, p.Name)
 		}
 	}
+
 	slices.Sort(missing)
 	need := all/2 + 1
 	switch {

@@ -35,12 +35,14 @@ func (l *Leader) handOver(ctx context.Context) error {
 	if !st.Leading || st.Joint {
 		return nil
 	}
+
 	now := time.Now()
 	to, ok := l.handTo(st, l.Roster.AllHints(), func(id cluster.PeerID) bool { return roster.NotDirect(l.Net, id) },
 		now)
 	if !ok {
 		return nil
 	}
+
 	l.handed = now
 	l.Log.Info("handing leadership over: another voter reaches members that this peer does not", "to", to.Short())
 	return l.State.Group.Transfer(ctx, to)
@@ -52,6 +54,7 @@ func (l *Leader) handTo(st raft.Status, all map[cluster.PeerID]roster.Hints, sil
 	since := map[cluster.PeerID]time.Time{}
 	long := false
 	mine := uint64(0)
+
 	for id, h := range all {
 		if id == st.Self || h.Seen == cluster.Dead || !silent(id) {
 			continue
@@ -60,6 +63,7 @@ func (l *Leader) handTo(st raft.Status, all map[cluster.PeerID]roster.Hints, sil
 		if !h.NoLeader {
 			continue
 		}
+
 		at, known := l.noLeaderSince[id]
 		if !known {
 			at = now
@@ -67,10 +71,12 @@ func (l *Leader) handTo(st raft.Status, all map[cluster.PeerID]roster.Hints, sil
 		since[id] = at
 		long = long || now.Sub(at) >= handOverAfter
 	}
+
 	l.noLeaderSince = since
 	if !long || now.Sub(l.handed) < handAgain {
 		return to, false
 	}
+
 	best := mine
 	for _, id := range slices.SortedFunc(slices.Values(st.Voters), cluster.PeerID.Compare) {
 		h := all[id]

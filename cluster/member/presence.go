@@ -119,6 +119,7 @@ func (p *Presence) Report() roster.Hints {
 		Volumes:     own.Volumes,
 		Laggard:     p.laggard(),
 	}
+
 	report.SetAddrs(p.Location.Addrs())
 	p.Gossip.SetReport(report)
 	p.hint(own)
@@ -236,10 +237,12 @@ func (p *Presence) hint(own roster.Hints) {
 		if id == p.ID {
 			own.Work = h.Report.Work // as the other peers know it
 		}
+
 		// Older versions report a share of a capacity that their disk may not have.
 		if roster.LevelOf(h) < level.Safety {
 			h.Report.Reserve = 0
 		}
+
 		all[id] = roster.Hints{Seen: h.Seen, Stored: h.Report.Stored, Capacity: h.Report.Capacity, Load: h.Report.Load,
 			Bad: h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
 			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
@@ -249,8 +252,10 @@ func (p *Presence) hint(own roster.Hints) {
 			Surveying: h.Report.Unchecked(), ScrubLeft: h.Report.ScrubLeft, Allowance: h.Report.Allowance,
 			Volumes: h.Report.Volumes, Laggard: h.Report.Laggard}
 	}
+
 	all[p.ID] = own
 	p.Roster.SetHints(all)
+
 	voters := p.State.Group.Status().Voters
 	p.Roster.SetVoters(voters)
 	p.State.Cramped.Store(votersNearlyFull(voters, func(id cluster.PeerID) int64 { return all[id].Free }))

@@ -56,10 +56,12 @@ func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.K
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, readmitServe)
 	defer cancel()
 	tick := time.NewTicker(stage.CheckEvery / 5)
 	defer tick.Stop()
+
 	for {
 		l.mu.Lock()
 		leading := l.leading
@@ -69,12 +71,14 @@ func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.K
 			l.readmits[from] = r
 			l.Log.Warn("readmitting a peer that has lost its log", "peer", from.Short())
 		}
+
 		var at raft.Admission
 		done := leading && r.done
 		if done {
 			at = r.at
 		}
 		l.mu.Unlock()
+
 		switch {
 		case !leading:
 			return nil, fault.New("readmit", fault.NotLeader, "%s does not lead", l.ID.ID().Short())

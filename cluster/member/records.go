@@ -61,6 +61,7 @@ func (r *Records) RenewCertificate() error {
 	if !r.ID.Due() {
 		return nil
 	}
+
 	var leaf []byte
 	err := r.State.Facts(func(v state.View) error {
 		ca, err := Authority(r.ID, v)
@@ -73,6 +74,7 @@ func (r *Records) RenewCertificate() error {
 	if err != nil {
 		return fault.Wrap(op, err)
 	}
+
 	if err := r.ID.Renew(leaf); err != nil {
 		return fault.Wrap(op, err)
 	}
@@ -86,10 +88,12 @@ func (r *Records) EncryptLocalData() error {
 		r.Data.StateTried.Store(true) // below, or when the state was opened
 		return nil
 	}
+
 	number, _, err := r.Keys.Current()
 	if errors.Is(err, statelog.ErrFetching) || (err == nil && number == 0) {
 		return nil
 	}
+
 	if err == nil {
 		r.ID.Encrypts.Store(true)
 		err = r.Data.Identity().Save(r.ID) // before anything is encrypted: see Identity.Encrypts
@@ -98,6 +102,7 @@ func (r *Records) EncryptLocalData() error {
 		r.ID.Encrypts.Store(false)
 		return fault.Wrap("encrypt local data", err)
 	}
+
 	r.Data.Cipher.Begin()
 	if err := r.Disk.Encrypt(); err != nil { // the next start does it
 		r.Log.Warn("this peer's state is not encrypted yet; dfsd reload does that", "err", err)

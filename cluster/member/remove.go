@@ -28,10 +28,12 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	if err := mb.State.Applied.CatchUp(ctx); err != nil {
 		return r, err
 	}
+
 	p, err := mb.Roster.Find(op, ask.Peer)
 	if err != nil {
 		return r, err
 	}
+
 	r.ID = p.ID.String()
 	r.Name = p.Name
 	r.State = roster.StateOf(p).String()
@@ -39,6 +41,7 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	if err != nil {
 		return r, err
 	}
+
 	live := p.Seen != cluster.Dead
 	lacking := ""
 	if !live && !ask.ForceLost && !ask.DryRun && !ask.Cancel {
@@ -50,11 +53,13 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 		}
 		live = p.Seen != cluster.Dead
 	}
+
 	survivors := absentHolders(mb.Roster.View(), append(alsoLost, p.ID)) // first, because one may rejoin meanwhile
 	all, there, err := mb.Holdings.Without(p.ID)
 	if err != nil {
 		return r, err
 	}
+
 	r.HeldExtents = all.Held.Extents
 	r.HeldBytes = int64(all.Held.Blocks) * blockstore.Size
 	r.LostExtents = there.Only.Extents
@@ -66,6 +71,7 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 			return r, err
 		}
 	}
+
 	switch {
 	case ask.Cancel:
 		return r, mb.keep(ctx, p)
@@ -97,12 +103,14 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 				return r, err
 			}
 		}
+
 		mb.Log.Warn("a member is removed", "peer", p.ID.Short(), "name", p.Name, "lost extents", there.Only.Extents)
 		_, err = mb.State.Propose(ctx, state.RemoveMember{ID: p.ID})
 		if errors.Is(err, fault.NotExist) { // another request removed it first
 			err = nil
 		}
 	}
+
 	r.Removed = err == nil
 	return r, err
 }
@@ -172,6 +180,7 @@ func (mb *Membership) refuseLoss(p cluster.Peer, all, there RemovalEffect, r adm
 	if all.Only.Extents < there.Only.Extents {
 		where = "only there or on peers that are away too"
 	}
+
 	files := strings.Join(r.Files, ", ")
 	if len(r.Files) >= LossPaths {
 		files += ", ..."
@@ -179,6 +188,7 @@ func (mb *Membership) refuseLoss(p cluster.Peer, all, there RemovalEffect, r adm
 	if files != "" {
 		files = ": " + files
 	}
+
 	return fault.Advise(fault.New("peer remove", fault.Refused, "%s holds %s that are %s%s",
 		p.Name, cluster.Bytes(int64(there.Only.Blocks)*blockstore.Size), where, files),
 		"bring %s back; or give that up: dfsctl peer remove %s --force-lost", p.Name, p.Name)
@@ -196,12 +206,14 @@ func (mb *Membership) Leave(ctx context.Context) error {
 			"what was done here before dfsd was started is not known to the others yet"),
 			"try again in a moment")
 	}
+
 	mb.leaving.Store(true) // from now on no program can write data here that would be lost with the membership
 	err := mb.Flush(ctx)
 	if err == nil {
 		err = mb.retire(ctx, mb.ID.ID(), leaveStall)
 	}
 	mb.leaving.Store(err == nil)
+
 	if err == nil {
 		err = mb.Data.MarkLeft()
 	}
@@ -267,6 +279,7 @@ func (mb *Membership) stalled(ctx context.Context, id cluster.PeerID, s *standst
 	if patience > 0 && mb.verifying(ctx, id) {
 		*s = standstill{}
 	}
+
 	over := func() bool {
 		all, _, err := mb.Holdings.Without(id)
 		return err == nil && s.over(time.Now(), all.Less.Extents, patience)
@@ -287,10 +300,12 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 	if err := mb.Declare(ctx, id, cluster.Lost); err != nil {
 		return err
 	}
+
 	if id == mb.ID.ID() {
 		mb.Data.SetDeparture(datadir.Requested)
 		defer mb.ForgetCanceledLeave()
 	}
+
 	tick := time.NewTicker(stage.CheckEvery)
 	defer tick.Stop()
 	var slow standstill
@@ -307,6 +322,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		case m.State != cluster.Lost:
 			return fault.New("leave", fault.Conflict, "the removal of %s was canceled", m.Name)
 		}
+
 		select {
 		case <-tick.C:
 			if !mb.stalled(ctx, id, &slow, patience) {
@@ -314,6 +330,8 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 			}
 		case <-ctx.Done():
 		}
+
+		// The removal has stalled or was canceled. The member must stay, also if ctx has ended.
 		back, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
 		all, _, err := mb.Holdings.Without(id)
@@ -323,6 +341,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		if derr := mb.Declare(back, id, cluster.Alive); derr != nil {
 			return errors.Join(err, derr)
 		}
+
 		if err := mb.refuseWithoutDisk(id); err != nil {
 			return err
 		}
@@ -402,8 +421,10 @@ func (l *Leader) leavers(now time.Time) (all []cluster.Peer) {
 	for i, p := range lost {
 		dead[i] = p.Seen == cluster.Dead && !roster.Answers(l.Net, p.ID)
 	}
+
 	// Read after the members, so that this state includes everything that the members' reports refer to.
 	at := l.State.Machine.Applied()
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	farewells := map[cluster.PeerID]leavingMember{}
@@ -413,6 +434,7 @@ func (l *Leader) leavers(now time.Time) (all []cluster.Peer) {
 			f = leavingMember{since: now, index: at}
 		}
 		farewells[p.ID] = f
+
 		acked := l.acked[p.ID]
 		owes := l.hasUnsent[p.ID]
 		if dead[i] {
@@ -423,6 +445,7 @@ func (l *Leader) leavers(now time.Time) (all []cluster.Peer) {
 			all = append(all, p)
 		}
 	}
+
 	l.leavingMembers = farewells
 	return all
 }
@@ -436,21 +459,25 @@ func (l *Leader) RemoveLeavers(ctx context.Context) error {
 	if err := l.State.Applied.CatchUp(ctx); err != nil { // includes the changes that they have sent
 		return err
 	}
+
 	st := l.State.Group.Status()
 	for _, p := range leavers {
 		if slices.Contains(st.Voters, p.ID) || st.Joint {
 			continue
 		}
+
 		all, there, err := l.Holdings.Without(p.ID)
 		if err != nil {
 			return err
 		}
+
 		v := l.Roster.View()
 		hints := l.Roster.AllHints()
 		if !released(all, there, l.leavesFor(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
 			awaitsSurvey(v, hints, p.ID, all) || (!VerifiesItself(&p) && !l.Verifier.Verified(p.ID)) {
 			continue
 		}
+
 		l.Log.Info("a member leaves", "peer", p.ID.Short(), "name", p.Name)
 		if _, err := l.State.Propose(ctx, state.RemoveMember{ID: p.ID}); err != nil && !errors.Is(err, fault.NotExist) {
 			return err

@@ -27,13 +27,16 @@ func (a *Admissions) SetRole(ctx context.Context, ask admin.PeerRole) (admin.Pee
 	if err != nil {
 		return ask, err
 	}
+
 	p, err := a.Roster.Find(op, ask.Peer)
 	if err != nil {
 		return ask, err
 	}
+
 	if err := a.agreedRoles(op); err != nil {
 		return ask, err
 	}
+
 	if role != cluster.Admin { // a refused change must not make a mount read-only
 		err := a.State.Facts(func(v state.View) error {
 			all, err := v.Members()
@@ -46,6 +49,7 @@ func (a *Admissions) SetRole(ctx context.Context, ask admin.PeerRole) (admin.Pee
 			return ask, fault.Advise(err, "dfsctl peer list")
 		}
 	}
+
 	a.Members.settled(ctx, p, role)
 	if _, err := a.State.Propose(ctx, state.SetRole{ID: p.ID, Role: role}); err != nil {
 		if role == cluster.Reader && denied(err) { // the state here was older than the log

@@ -25,6 +25,7 @@ func (a *Admissions) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin
 	if ask.TTL < 0 || ask.Uses < 0 {
 		return admin.Token{}, fault.New("token create", fault.Invalid, "a negative limit")
 	}
+
 	ask.TTL = cmp.Or(ask.TTL, tokenTTL)
 	role := cluster.Admin
 	if ask.Role != "" {
@@ -38,6 +39,7 @@ func (a *Admissions) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin
 			return admin.Token{}, err
 		}
 	}
+
 	now := time.Now()
 	t := a.ID.NewToken(now.Add(ask.TTL), a.reachableAddrs())
 	stored := state.Token{ID: state.TokenID(t.ID), Key: t.Key(), Expiry: t.Expiry.UnixNano(), Uses: anyUses,
@@ -45,9 +47,11 @@ func (a *Admissions) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin
 	if ask.Uses > 0 {
 		stored.Uses = uint32(min(ask.Uses, anyUses/2))
 	}
+
 	if _, err := a.State.Propose(ctx, state.TokenCreate{Token: stored}); err != nil {
 		return admin.Token{}, err
 	}
+
 	out := tokenOf(stored)
 	out.Text = t.Text()
 	return out, nil
@@ -99,6 +103,7 @@ func (a *Admissions) RevokeToken(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
+
 	found := ""
 	for _, t := range all {
 		if strings.HasPrefix(t.ID, id) {
@@ -111,6 +116,7 @@ func (a *Admissions) RevokeToken(ctx context.Context, id string) error {
 	if found == "" || id == "" {
 		return fault.New("token revoke", fault.NotExist, "no token %q; dfsctl token list shows them", id)
 	}
+
 	t, err := identity.ParseTokenID(found)
 	if err != nil {
 		return err

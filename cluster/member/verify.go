@@ -80,6 +80,7 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 	hints := maps.Clone(mb.Roster.AllHints())
 	var mu sync.Mutex // guards the results
 	var asking sync.WaitGroup
+
 	for _, p := range mb.Roster.View().Peers {
 		if p.NoStore || p.Seen == cluster.Dead {
 			continue
@@ -88,6 +89,7 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 			s, err := mb.Verifier.Standing(ctx, p.ID)
 			mu.Lock()
 			defer mu.Unlock()
+
 			h := hints[p.ID]
 			if err == nil {
 				h.Surveying = s.Surveying
@@ -103,6 +105,7 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 			}
 		})
 	}
+
 	asking.Wait()
 	return hints, unverified
 }

@@ -20,11 +20,13 @@ func (l *Leader) setVoters(ctx context.Context) error {
 	if err != nil || !st.Leading || st.Joint {
 		return err
 	}
+
 	if out := l.unadmitted(st); len(out) > 0 {
 		// The change may pass through a state with two voters. They tolerate no fewer failures than three voters of
 		// which one is silent.
 		return l.State.Group.SetMembers(ctx, without(st.Voters, out), without(st.Learners, out))
 	}
+
 	l.mu.Lock()
 	s.Now = time.Now()
 	s.Began = l.ledSince
@@ -34,16 +36,19 @@ func (l *Leader) setVoters(ctx context.Context) error {
 	s.Well = func(p *cluster.Peer) bool {
 		return p.ID != st.Self && wellAndStaying(p, hints[p.ID]) && !roster.NotDirect(l.Net, p.ID)
 	}
+
 	vote, learn := l.voting.Look(s)
 	if len(vote) == 0 { // nobody can take over yet, and a new member never could without the log
 		vote, learn = st.Voters, without(learn, st.Voters)
 	}
+
 	if voters.Same(vote, st.Voters) && voters.Same(learn, st.Learners) {
 		if !st.Changing {
 			return nil
 		}
 		return l.State.Group.SetMembers(ctx, vote, learn) // withdraws a request that still waits for some member
 	}
+
 	l.Log.Info("voters change", "from", len(st.Voters), "to", len(vote), "non_voters", len(learn))
 	if err := l.State.Group.SetMembers(ctx, vote, learn); !errors.Is(err, fault.NotLeader) {
 		return err
@@ -58,6 +63,7 @@ func (l *Leader) leaveLeadToServer(ctx context.Context) error {
 	if self.Vote != cluster.VoteYes || voters.StoresAtOnce(&self) || time.Since(l.handed) < handAgain {
 		return nil
 	}
+
 	st := l.State.Group.Status()
 	v := l.Roster.View()
 	hints := l.Roster.AllHints()
@@ -65,6 +71,7 @@ func (l *Leader) leaveLeadToServer(ctx context.Context) error {
 	if err != nil || !st.Leading || st.Joint || len(st.Voters) < 3 {
 		return err
 	}
+
 	for _, id := range st.Voters {
 		p := v.Find(id)
 		m := st.Match[id]

@@ -105,14 +105,17 @@ func newTable(k Kind, machines []Machine, reg Register) *table {
 			used[l.Here], used[l.Drive] = true, true
 		}
 	}
+
 	all := slices.Concat(t.accounts...)
 	t.findConflicts(all)
 	t.remember(reg, all)
+
 	for _, a := range all {
 		if t.number[a.person] == 0 && t.person[a.Drive] == "" {
 			t.number[a.person], t.person[a.Drive] = a.Drive, a.person
 		}
 	}
+
 	free := uint32(firstFree)
 	for _, a := range all {
 		for ; t.number[a.person] == 0; free++ {
@@ -153,6 +156,7 @@ func (t *table) remember(reg Register, all []account) {
 			t.number[r.Name] = cmp.Or(t.number[r.Name], r.Number)
 		}
 	}
+
 	present := map[uint32]bool{}
 	for _, a := range slices.Backward(all) { // of a person's numbers, that on the earliest machine counts
 		if t.person[a.Drive] == a.person {
@@ -160,6 +164,7 @@ func (t *table) remember(reg Register, all []account) {
 			present[a.Drive] = true
 		}
 	}
+
 	for _, a := range all {
 		if was := t.person[a.Drive]; was != "" && !present[a.Drive] {
 			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Former: was,
@@ -191,6 +196,7 @@ func (t *table) fix(m Machine, accounts []account) (_ Fix, needed bool) {
 		}
 		same = append(same, p.text(a.Name))
 	}
+
 	for _, l := range m.Of(t.kind) {
 		taken := func(a account) bool { return t.number[a.person] == l.Drive }
 		if l.Name == "" && !slices.ContainsFunc(accounts, taken) {
@@ -198,6 +204,7 @@ func (t *table) fix(m Machine, accounts []account) (_ Fix, needed bool) {
 			same = append(same, l.text(decimal(l.Here)))
 		}
 	}
+
 	f := Fix{Peer: m.Name, Setting: t.kind.Setting(), Value: cmp.Or(strings.Join(apart, ","), off)}
 	if len(guesses) > 0 {
 		f.If = strings.Join(guesses, " and ")

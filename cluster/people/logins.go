@@ -89,6 +89,7 @@ func (m *Map) logins(file string, wanted func(int) bool) (all []Login) {
 			all = append(all, Login{Pair: p})
 		}
 	}
+
 	for line := range strings.Lines(file) {
 		fields := strings.Split(line, ":")
 		if len(fields) < 4 || !plainName(fields[0]) || len(all) >= loginsMax {

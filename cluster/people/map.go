@@ -79,6 +79,7 @@ func Parse(k Kind, text string) (*Map, error) {
 	if len(list) == 0 || (len(list) == 1 && list[0] == off) {
 		return nil, nil
 	}
+
 	m := &Map{drive: map[uint32]uint32{}, here: map[uint32]uint32{}}
 	for _, one := range list {
 		p, err := parsePair(k, one)
@@ -96,6 +97,8 @@ func Parse(k Kind, text string) (*Map, error) {
 		m.drive[p.Here] = p.Drive
 		m.here[p.Drive] = p.Here
 	}
+
+	// An account that has lost its number to a pair gets the number that has become free.
 	for _, p := range m.pairs {
 		if m.drive[p.Drive] == 0 {
 			free := p.Here
@@ -105,6 +108,7 @@ func Parse(k Kind, text string) (*Map, error) {
 			m.drive[p.Drive], m.here[free] = free, p.Drive
 		}
 	}
+
 	return m, nil
 }
 

@@ -73,10 +73,12 @@ func (b *balance) first(node *etcd.RawNode, m *pb.Message, applied uint64) uint6
 		}
 		return 0
 	}
+
 	first := min(b.breakEven(), applied) + 1
 	if !refused && b.match[id]+1 >= first {
 		return 0
 	}
+
 	var pr tracker.Progress
 	node.WithProgress(func(one uint64, _ etcd.ProgressType, p tracker.Progress) {
 		if one == id {
@@ -87,9 +89,11 @@ func (b *balance) first(node *etcd.RawNode, m *pb.Message, applied uint64) uint6
 		delete(b.owed, id)
 		return 0
 	}
+
 	if owed := b.owed[id]; owed != 0 {
 		return owed
 	}
+
 	next := pr.Next
 	if refused {
 		next = max(min(next, m.GetRejectHint()+1), pr.Match+1)
@@ -97,6 +101,7 @@ func (b *balance) first(node *etcd.RawNode, m *pb.Message, applied uint64) uint6
 	if next >= first {
 		return 0
 	}
+
 	b.owed[id] = first
 	return first
 }

@@ -56,6 +56,7 @@ func (c *Core) noteRest(from cluster.PeerID, r lease.Report) {
 		c.heard[id] = c.now // its last heartbeat may be old
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 	}
+
 	switch {
 	case r.Lease != 0 && s == nil:
 		return
@@ -67,6 +68,7 @@ func (c *Core) noteRest(from cluster.PeerID, r lease.Report) {
 		s = &sleeper{}
 		c.sleepers.all[id] = s
 	}
+
 	s.reported = c.now
 	s.batches = r.Batches
 	s.standby = r.Standby
@@ -128,6 +130,7 @@ func (c *Core) sendToSleeper(to cluster.PeerID, m *pb.Message) (done bool) {
 	if s == nil || !s.batches {
 		return false
 	}
+
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		dormant := c.dormant(m.GetTo()) != nil
@@ -162,6 +165,7 @@ func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 		c.post(to, m)
 		return
 	}
+
 	if w.app == nil {
 		w.app = m
 		m.Entries = slices.Clip(m.Entries) // the library may own the array
@@ -172,6 +176,7 @@ func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 	for _, e := range m.GetEntries() {
 		w.bytes += len(e.GetData())
 	}
+
 	most := batchEntries
 	if c.sleepers.all[m.GetTo()].standby {
 		most = standbyEntries

@@ -33,6 +33,7 @@ func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bo
 		*b = busiest{}
 		return to, false
 	}
+
 	before := b.counts
 	if st.Term != b.term {
 		b.term = st.Term
@@ -43,6 +44,7 @@ func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bo
 	if before == nil || now-b.since < busyStay || st.Joint {
 		return to, false
 	}
+
 	var all, most uint64
 	for id, n := range st.Proposed {
 		n -= before[id]
@@ -55,6 +57,7 @@ func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bo
 	if to == st.Self || most < busyLeast || most < busyTimes*(all-most) {
 		return cluster.PeerID{}, false
 	}
+
 	m := st.Match[to]
 	for _, id := range st.Voters {
 		if id == to && m.Recent && m.Match+busyLag >= st.Commit && may(to) {

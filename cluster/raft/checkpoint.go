@@ -38,6 +38,7 @@ func (g *Group) holdForCheckpoint(c *compaction, plain bool) {
 	if g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull() {
 		size = 0
 	}
+
 	since := g.log.Weight(at, checkpointEntry) - g.log.Weight(max(at, applied), checkpointEntry)
 	if plain || at+1 < g.log.First() || checkpointDue(since, size, g.o.Keep) {
 		m.AskCheckpoint()

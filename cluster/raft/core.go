@@ -196,6 +196,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		return nil, fault.New("raft open", fault.Conflict, "the state of entry %d does not fit the log of %d to %d",
 			o.Applied, first, last)
 	}
+
 	start := log.Conf().Index
 	hard := log.Hard()
 	hard.Commit = min(max(hard.Commit, start, o.Applied), log.Last())
@@ -203,6 +204,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	if hard != (wal.HardState{}) {
 		v.hard = &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(hard.Commit)}
 	}
+
 	c := &Core{
 		o: o, id: o.Self.Raft(), log: log, view: v, now: now,
 		conf: conf, applied: start, confAt: start, names: map[uint64]cluster.PeerID{},
@@ -227,12 +229,14 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		rest:     rest{began: now, dozed: -1},
 		sleepers: sleepers{all: map[uint64]*sleeper{}},
 	}
+
 	c.learn(conf.peers...)
 	c.learn(o.Self)
 	c.kernelAcked.Prefix = o.Applied
 	if c.removals() {
 		c.removed = now
 	}
+
 	c.node, err = etcd.NewRawNode(&etcd.Config{
 		ID:                        c.id,
 		ElectionTick:              electionTicks,
@@ -255,6 +259,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	if err != nil {
 		return nil, fault.Wrap("raft open", err)
 	}
+
 	c.campaignAlone()
 	c.observe()
 	return c, nil
@@ -309,11 +314,13 @@ func (c *Core) Tick(now time.Duration) {
 	c.measure()
 	c.tickLibrary()
 	c.holder.Tick(now)
+
 	c.forgetLeader()
 	c.sendDue()
 	c.retryRounds()
 	c.watchSnapshots()
 	c.watchDisk()
+
 	if c.table != nil {
 		c.table.Tick(now)
 	}
@@ -365,6 +372,7 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 	if kind != kindRaft && c.shuns(from) {
 		return nil
 	}
+
 	switch kind {
 	case kindRaft:
 		var m message
@@ -410,6 +418,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	if c.winTie(m) || (m.GetTerm() <= c.term && c.shuns(from)) {
 		return nil
 	}
+
 	c.learn(from)
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
@@ -437,6 +446,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 		if c.handedConf > c.applied {
 			return nil
 		}
+
 		c.snapFrom = from
 		c.snapSize = snapshotSize(m)
 		c.lag.see(c.applied, m.GetSnapshot().GetMetadata().GetIndex())
@@ -454,6 +464,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 			c.passOnMatch(m)
 		}
 	}
+
 	_ = c.node.Step(m) // it returns errors only for messages that arrive too late
 	c.view.from = 0
 	return nil
@@ -499,6 +510,7 @@ func (c *Core) Persisted(now time.Duration, w *Write) {
 		c.emptyEntries = nil
 		c.holder.Installed(c.kernelAcked.Prefix)
 	}
+
 	c.wrote(&w.Batch)
 	c.savedChanges(&w.Batch)
 	c.respond(w.responses)
@@ -520,6 +532,7 @@ func (c *Core) send(m *pb.Message) {
 	if !ok || c.balance.withholds(m) || c.redundantHeartbeat(m) || c.repeatedHeartbeat(m) {
 		return
 	}
+
 	if m.GetType() == pb.MsgReadIndexResp {
 		m.Index = new(max(m.GetIndex(), c.shortcut.promised))
 	}
@@ -530,6 +543,7 @@ func (c *Core) send(m *pb.Message) {
 		c.active[m.GetTo()] = c.now
 		setSnapshotSize(m, c.balance.state)
 	}
+
 	if !c.holdUntilSynced(m) && !c.sendToSleeper(to, m) && !c.delayIfNotUrgent(to, m) {
 		c.post(to, m)
 	}
@@ -543,6 +557,7 @@ func (c *Core) Applied(now time.Duration, a *Apply) {
 	for i := range a.Entries {
 		c.applyOne(&a.Entries[i])
 	}
+
 	c.respond(a.responses)
 	if c.confAt != confAt {
 		c.retryTakeOver()
@@ -555,11 +570,13 @@ func (c *Core) applyOne(e *Entry) {
 	if e.change != nil {
 		c.reconfigure(e)
 	}
+
 	c.applyLimit(e)
 	if len(e.Proposals) == 0 {
 		c.emptyEntries = append(c.emptyEntries, e.Index)
 		c.updateHolder()
 	}
+
 	for i, p := range e.Proposals {
 		delete(c.accepted, proposalKey{p.Session, p.Seq})
 		if p.Session != c.o.Session || i >= len(e.Results) {
@@ -569,6 +586,7 @@ func (c *Core) applyOne(e *Entry) {
 		if !ok {
 			continue
 		}
+
 		c.window = slices.Delete(c.window, n, n+1)
 		c.out.Applied = append(c.out.Applied, Outcome{Seq: p.Seq, Index: e.Index, Result: e.Results[i]})
 		c.waiting = append(c.waiting, unreleased{p.Seq, e.Index})

@@ -18,6 +18,7 @@ func (c *Core) Next() Effects {
 	c.flushQueue()
 	c.startRounds()
 	c.exchangeLeases()
+
 	for c.node.HasReady() {
 		c.ready(c.node.Ready())
 		c.observe()
@@ -25,6 +26,7 @@ func (c *Core) Next() Effects {
 		c.startRounds()
 		c.exchangeLeases()
 	}
+
 	c.sendConditions()
 	c.completeReleased()
 	c.prepare()
@@ -34,6 +36,7 @@ func (c *Core) Next() Effects {
 		c.view.want = false
 		c.out.Snapshot = true
 	}
+
 	out := c.out
 	out.Send = c.withoutShunned(out.Send)
 	c.out = Effects{}
@@ -65,6 +68,7 @@ func (c *Core) write(m *pb.Message) {
 	w.Batch.Entries = toWAL(m.GetEntries())
 	c.changes.append(m.GetEntries())
 	c.appended(m.GetEntries())
+
 	votes := false
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
 		h := wal.HardState{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
@@ -79,11 +83,13 @@ func (c *Core) write(m *pb.Message) {
 		c.respondAfterWrites(w.responses)
 		return
 	}
+
 	if c.unsaved {
 		w.Batch.Hard = new(c.hard)
 		c.unsaved = false
 	}
 	w.Batch.Lazy = len(w.responses) == 0
+
 	if s := m.GetSnapshot(); !etcd.IsEmptySnap(s) {
 		conf, err := readConfig(s.GetData())
 		if err != nil {
@@ -93,6 +99,7 @@ func (c *Core) write(m *pb.Message) {
 		at := wal.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 		w.Batch.Base = &at
 		w.Batch.Conf = &wal.Conf{Index: at.Index, Data: conf.append(nil)}
+
 		c.handed = max(c.handed, at.Index)
 		c.tail = nil
 		c.dropPrepared()
@@ -100,6 +107,7 @@ func (c *Core) write(m *pb.Message) {
 		c.holder.Undone()
 		w.Install = &Install{Index: at.Index, Term: at.Term, From: c.snapFrom, Bytes: c.snapSize, conf: conf}
 	}
+
 	c.handOut(w, votes)
 }
 
@@ -127,6 +135,7 @@ func (c *Core) apply(m *pb.Message) {
 			c.handedConf = out.Index
 		}
 	}
+
 	if c.prepared != nil && c.prepared.Index <= c.handed {
 		c.prepared = nil
 	}
@@ -156,9 +165,11 @@ func (c *Core) observe() {
 	leader := c.names[st.Lead]
 	c.commit = st.GetCommit()
 	c.lag.see(c.applied, c.commit)
+
 	if leading != c.leading || leader != c.leader || term != c.term {
 		c.leaderChanged(term, leader, leading)
 	}
+
 	if !c.leading {
 		return
 	}
@@ -177,6 +188,8 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	c.term = term
 	c.leader = leader
 	c.leading = leading
+
+	// The leader's records are valid for one term only.
 	if fresh || !leading {
 		c.termIndex = 0
 		c.table = nil
@@ -195,6 +208,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		clear(c.proposed)
 		c.sleepers = sleepers{all: map[uint64]*sleeper{}}
 	}
+
 	if changed {
 		c.delayed = nil
 		c.acked = 0
@@ -202,15 +216,18 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		c.heartbeatTick = c.ticks
 		c.matches = newMatches()
 	}
+
 	if fresh {
 		removedLately := c.now-c.removed < lease.Span(lease.Longest)
 		c.pace.limited = false
 		c.laggards = laggards{mounts: map[cluster.PeerID]lateness{}}
 		c.table = lease.NewTable(c.now, c.conf.peers, removedLately)
 	}
+
 	if !leading {
 		c.endChange(fault.New("set members", fault.NotLeader, "%s leads", leader.Short()))
 	}
+
 	if changed && !leader.IsZero() {
 		c.holder.LeaderChanged()
 		for _, p := range c.window { // proposals sent to the previous leader may be lost

@@ -41,6 +41,7 @@ func (c *Core) delayedFor(to cluster.PeerID) *delayed {
 		n = len(c.delayed)
 		c.delayed = append(c.delayed, &delayed{to: to, due: c.now + c.holdFor(to.Raft())})
 	}
+
 	w := c.delayed[n]
 	if !c.patient(to.Raft()) {
 		w.due = min(w.due, c.now+MaxDelay)
@@ -68,10 +69,12 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (letters []Outg
 	}
 	w := c.delayed[n]
 	c.delayed = slices.Delete(c.delayed, n, n+1)
+
 	covers := func(old *pb.Message, t pb.MessageType) bool {
 		return first != nil && first.GetType() == t && first.GetTerm() == old.GetTerm() &&
 			first.GetCommit() >= old.GetCommit() && first.GetIndex() >= old.GetIndex() && !first.GetReject()
 	}
+
 	if m := w.app; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
 		letters = append(letters, Outgoing{to, &message{m}})
 	}
@@ -114,6 +117,7 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 		if c.table.Lacks(to, m.GetCommit()) && !(c.acksEarly[to] && c.soloEntry == m.GetCommit()) {
 			return false
 		}
+
 		w := c.delayedFor(to)
 		if len(w.app.GetEntries()) > 0 { // the peer has just stopped getting batches
 			return false

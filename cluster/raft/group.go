@@ -165,6 +165,7 @@ func Open(o Options) (*Group, error) {
 	if o.KeepBytes == 0 {
 		o.KeepBytes = 256 << 20
 	}
+
 	d := o.Disk
 	if d == nil {
 		d = disk.Dir(o.Dir)
@@ -174,6 +175,7 @@ func Open(o Options) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	g := &Group{
 		o: o, log: log, opened: o.Machine.Applied(),
 		slots:   make(chan struct{}, WindowMax),
@@ -192,10 +194,12 @@ func Open(o Options) (*Group, error) {
 	if m, ok := o.Machine.(Flusher); ok {
 		g.flusher = newFlusher(m, g.measure, o.Log)
 	}
+
 	if err := g.begin(); err != nil {
 		log.Close()
 		return nil, err
 	}
+
 	o.Transport.Serve(wire.KindRaft, kindLast, g.handle)
 	o.Transport.Serve(wire.KindLease, wire.KindLease+15, g.handle)
 	return g, nil
@@ -235,6 +239,7 @@ func (g *Group) begin() (err error) {
 			return err
 		}
 	}
+
 	if g.o.Lost || g.stateless() {
 		return nil
 	}
@@ -243,11 +248,13 @@ func (g *Group) begin() (err error) {
 		return fault.New("raft open", fault.Corrupt, "the state is that of entry %d, and the log ends at %d", applied,
 			last)
 	}
+
 	o := CoreOptions{
 		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
 		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far, Stalls: g.o.Stalls,
 		Delays: g.o.Delays, Rests: g.o.Rests, Ahead: g.o.Ahead, StoresNothing: g.o.StoresNothing,
 	}
+
 	if m, ok := g.o.Machine.(Recognizer); ok {
 		o.Knows = m.Knows
 	}
@@ -258,6 +265,7 @@ func (g *Group) begin() (err error) {
 		o.Owns = m.Owns
 		o.MayLead = m.MayLead
 	}
+
 	g.core, err = NewCore(o, g.log, g.o.Now())
 	return err
 }
@@ -365,6 +373,7 @@ func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error)
 			return 0, nil, err
 		}
 	}
+
 	select {
 	case g.slots <- struct{}{}:
 	case <-ctx.Done():
@@ -372,6 +381,7 @@ func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error)
 	case <-g.closed:
 		return 0, nil, fault.New(op, fault.Closed, "")
 	}
+
 	w := &waiter{applied: make(chan Outcome, 1), released: make(chan struct{})}
 	var seq uint64
 	g.inbox.post(func() {
@@ -379,12 +389,14 @@ func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error)
 		if p.renew != 0 {
 			g.core.Renew(g.now, p.renew)
 		}
+
 		if p.session != 0 && p.session != g.core.o.Session {
 			<-g.slots
 			w.done = true
 			w.applied <- Outcome{Ended: true}
 			return
 		}
+
 		if seq, err = g.core.Propose(g.now, g.o.Wall().UnixNano(), body); err != nil {
 			panic(err) // unreachable: slots and size were checked before
 		}
@@ -412,6 +424,7 @@ func (g *Group) await(ctx context.Context, p proposal, w *waiter, seq *uint64) (
 	case <-g.closed:
 		return 0, nil, fault.New(op, fault.Closed, "")
 	}
+
 	if out.Ended {
 		return 0, nil, fault.New(op, fault.Ended, "")
 	}
@@ -419,6 +432,7 @@ func (g *Group) await(ctx context.Context, p proposal, w *waiter, seq *uint64) (
 		g.abandon(w, seq, false)
 		return out.Index, out.Result, nil
 	}
+
 	select {
 	case <-w.released:
 		return out.Index, out.Result, nil

@@ -41,6 +41,7 @@ func (c *Core) watchLaggards() {
 		l.record(id, c.now)
 		return true
 	})
+
 	if c.commit > l.commit && len(l.awaited) == 0 && c.now-l.committed >= Tick {
 		l.index = c.commit
 		l.committed = c.now

@@ -69,6 +69,7 @@ func (c *Core) handOut(w *Write, votes bool) {
 	if n := len(c.changes); n > 0 {
 		s.settled = max(s.settled, c.changes[n-1])
 	}
+
 	if !votes && !w.Batch.Lazy && c.maySyncLater() {
 		w.Batch.SyncLater = true
 		s.handed++
@@ -76,6 +77,7 @@ func (c *Core) handOut(w *Write, votes bool) {
 	if len(w.Batch.Entries) > 0 {
 		s.probed = false
 	}
+
 	c.writing = append(c.writing, w)
 	c.out.Write = append(c.out.Write, w)
 }
@@ -118,6 +120,7 @@ func (c *Core) holdUntilSynced(m *pb.Message) bool {
 	if s.synced == s.written {
 		return false
 	}
+
 	held := &s.afterNext
 	if s.begun == s.written {
 		held = &s.afterRunning

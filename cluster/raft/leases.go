@@ -45,6 +45,7 @@ func (c *Core) updateHolder() {
 	if n := len(c.emptyEntries); n > 1<<10 {
 		c.emptyEntries = slices.Delete(c.emptyEntries, 0, n-1<<10) // this happens only on a peer without a mount
 	}
+
 	all := append(slices.Clone(c.kernelAcked.Above), c.emptyEntries...)
 	slices.Sort(all)
 	seen := lease.NewSeen(c.kernelAcked.Prefix, slices.Compact(all))
@@ -52,6 +53,7 @@ func (c *Core) updateHolder() {
 		c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, min(seen.Prefix, c.emptyEntries[0]))
 		c.emptyEntries = c.emptyEntries[1:]
 	}
+
 	c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, seen.Prefix)
 	c.holder.Acked(seen, c.note)
 	c.note = nil
@@ -149,6 +151,7 @@ func (c *Core) broadcast(seen lease.Seen) {
 func (c *Core) exchangeLeases() {
 	c.holder.State(c.now)
 	c.watchRest()
+
 	if !c.leader.IsZero() {
 		if r, due := c.holder.Report(c.now); due {
 			if c.leading {
@@ -158,13 +161,16 @@ func (c *Core) exchangeLeases() {
 			}
 		}
 	}
+
 	if !c.leading {
 		return
 	}
+
 	c.renewAll()
 	if c.table.Lapsed() {
 		c.out.Lapsed = true
 	}
+
 	for _, l := range c.table.TakeGrants() {
 		if l.To == c.o.Self {
 			c.holder.Granted(c.now, l.Grant)
@@ -187,6 +193,7 @@ func (c *Core) renewAll() {
 	if c.termIndex == 0 {
 		return
 	}
+
 	waking := c.now < c.sleepers.waking && c.table.Urgent(c.now)
 	if waking {
 		gap = min(gap, wakeGap)
@@ -197,6 +204,7 @@ func (c *Core) renewAll() {
 		}
 		return
 	}
+
 	if c.table.HasRenewals() && !c.table.HasAllRenewals() && !c.table.Urgent(c.now) {
 		if c.nextLeaseRound == 0 {
 			c.nextLeaseRound = c.now + renewalWait
@@ -205,6 +213,7 @@ func (c *Core) renewAll() {
 			return
 		}
 	}
+
 	c.nextLeaseRound = 0
 	if n, wanted := c.table.NextRound(c.now); wanted {
 		c.leaseRoundBegan = c.now
@@ -263,6 +272,7 @@ func (c *Core) startRounds() {
 	if len(c.reads) == 0 || c.leader.IsZero() || (c.leading && c.termIndex == 0) {
 		return
 	}
+
 	reading := 0 // over slow links, many rounds for leases are in progress too
 	for _, r := range c.rounds {
 		if r.tokens != nil {
@@ -272,6 +282,7 @@ func (c *Core) startRounds() {
 	if reading >= roundsMax {
 		return
 	}
+
 	c.beginRound(&round{tokens: c.reads})
 	c.reads = nil
 }
@@ -293,6 +304,7 @@ func (c *Core) confirmed(ctx string, index uint64) {
 	if n < 0 {
 		return
 	}
+
 	r := c.rounds[n]
 	c.rounds = slices.Delete(c.rounds, n, n+1)
 	if r.lease > 0 && c.leading && r.term == c.term {

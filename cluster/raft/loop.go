@@ -24,6 +24,7 @@ func (g *Group) Run(ctx context.Context) error {
 	defer stop(nil)
 	defer close(g.closed)
 	defer g.served.clear()
+
 	err := g.prepare(ctx)
 	if err == nil {
 		g.begun = g.core.applied
@@ -35,12 +36,14 @@ func (g *Group) Run(ctx context.Context) error {
 				}
 			})
 		}
+
 		run(g.write)
 		run(g.syncLate)
 		run(g.apply)
 		if g.flusher != nil {
 			run(g.flusher.run)
 		}
+
 		err = g.loop(ctx, work)
 		stop(err)
 		wg.Wait()
@@ -48,6 +51,7 @@ func (g *Group) Run(ctx context.Context) error {
 			err = g.alignLog()
 		}
 	}
+
 	if cause := context.Cause(work); err == nil && cause != nil && !errors.Is(cause, context.Canceled) {
 		err = cause
 	}
@@ -74,10 +78,13 @@ func (g *Group) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+
 	m := g.o.Machine
 	g.measure()
 	g.core.StateSize(g.size.Load())
 	g.lastReported = m.Applied()
+
+	// The core begins at the index of the log's configuration, so the machine must get there first.
 	for next := max(m.Applied()+1, g.log.First()); next <= g.log.Conf().Index && next <= g.log.Last(); {
 		es, err := g.log.Entries(next, g.log.Conf().Index+1, applyBytes)
 		if err != nil {
@@ -105,6 +112,7 @@ func (g *Group) loop(ctx, work context.Context) error {
 	ticks, last, resting := 0, time.Now(), false // used only in turns
 	stopping := ctx.Done()
 	patience := (<-chan time.Time)(nil)
+
 	g.alarm = time.AfterFunc(time.Hour, func() {
 		g.inbox.post(func() {
 			g.alarmed = 0
@@ -115,6 +123,7 @@ func (g *Group) loop(ctx, work context.Context) error {
 	defer g.alarm.Stop()
 	g.inbox.start(func() {})
 	g.looping.Store(true)
+
 	for {
 		select {
 		case <-g.repace:
@@ -134,11 +143,13 @@ func (g *Group) loop(ctx, work context.Context) error {
 				default:
 					g.core.Tick(g.now)
 				}
+
 				ticks++
 				if ticks >= compactEvery {
 					ticks = 0
 					g.compact()
 				}
+
 				last = at
 				resting = pause == Tick && g.core.Steady()
 				tick.Rest(resting)
@@ -194,6 +205,7 @@ func (g *Group) turn(fns []func()) {
 			g.end(err)
 		}
 	}()
+
 	if g.failed {
 		return
 	}
@@ -201,6 +213,7 @@ func (g *Group) turn(fns []func()) {
 	for _, fn := range fns {
 		fn()
 	}
+
 	if g.leaving && g.core.leading && !g.core.Transferring() {
 		_ = g.core.Transfer(g.now, cluster.PeerID{}) // to the voter with the longest log, if any answers
 	}
@@ -218,7 +231,9 @@ func (g *Group) carryOut(e Effects) {
 	if e.Sync {
 		clock.Wake(g.syncDue)
 	}
+
 	g.send(e.Send)
+
 	if e.Drop {
 		g.applier.push(applyJob{drop: true})
 	}
@@ -228,6 +243,7 @@ func (g *Group) carryOut(e Effects) {
 	if e.Prepare != nil {
 		g.applier.push(applyJob{prepare: e.Prepare})
 	}
+
 	if e.Wake != 0 && (g.alarmed == 0 || e.Wake < g.alarmed) {
 		g.alarmed = e.Wake
 		g.alarm.Reset(max(e.Wake-g.now, 0))
@@ -235,6 +251,7 @@ func (g *Group) carryOut(e Effects) {
 		g.alarmed = 0
 		g.alarm.Stop()
 	}
+
 	if e.Snapshot && !g.opening { // the core asks repeatedly
 		g.opening = true
 		g.applier.push(applyJob{open: func(s Snapshot, index uint64) {
@@ -245,6 +262,7 @@ func (g *Group) carryOut(e Effects) {
 			})
 		}})
 	}
+
 	for _, out := range e.Applied {
 		<-g.slots
 		w := g.waiters[out.Seq]
@@ -261,6 +279,7 @@ func (g *Group) carryOut(e Effects) {
 			delete(g.waiters, seq)
 		}
 	}
+
 	for _, r := range e.Reads {
 		if ch := g.reads[r.Token]; ch != nil {
 			ch <- r.Index
@@ -273,6 +292,7 @@ func (g *Group) carryOut(e Effects) {
 			delete(g.changes, c.Token)
 		}
 	}
+
 	if g.o.OnNote != nil {
 		for _, t := range e.Reports {
 			g.o.OnNote(t.From, t.Note)
@@ -281,10 +301,12 @@ func (g *Group) carryOut(e Effects) {
 	if e.Lapsed && g.o.OnLapse != nil {
 		g.o.OnLapse()
 	}
+
 	g.tellHooks()
 	if pause := int64(g.core.Pause()); g.pause.Swap(pause) != pause {
 		clock.Wake(g.repace)
 	}
+
 	g.watches = slices.DeleteFunc(g.watches, func(w *watch) bool {
 		if !w.gone && !w.met() {
 			return false
@@ -319,6 +341,7 @@ func (g *Group) tellHooks() {
 		g.o.OnReleased(seen)
 	}
 	g.released = seen
+
 	state, until := g.core.Lease(g.now)
 	if g.o.OnLease != nil {
 		switch {
@@ -330,10 +353,12 @@ func (g *Group) tellHooks() {
 	}
 	g.state = state
 	g.until = until
+
 	if on := g.core.Standby(); on != g.standby && g.o.OnStandby != nil {
 		g.standby = on
 		g.o.OnStandby(on)
 	}
+
 	if g.core.term != g.term || g.core.leading != g.leading {
 		g.term = g.core.term
 		g.leading = g.core.leading

@@ -77,6 +77,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	pulling, cancel := progress.WithPatience(ctx, 5*time.Minute)
 	defer cancel()
 	from := append([]cluster.PeerID{at.Leader}, g.o.Members()...)
@@ -87,6 +88,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	conf, err := readConfig(opened.conf)
 	if err != nil {
 		return err
@@ -96,6 +98,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 		return fault.New("readmit", fault.Conflict, "the snapshot of entry %d counts this peer as a voter",
 			opened.index)
 	}
+
 	hard := wal.HardState{Term: at.Term, Commit: opened.index}
 	if opened.term > at.Term {
 		hard.Term = opened.term
@@ -110,6 +113,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	if err != nil {
 		return ownFailure{fault.Wrap("readmit", err)}
 	}
+
 	g.o.Log.Info("admitted again", "index", opened.index, "term", hard.Term)
 	g.o.Lost = false
 	return g.o.Readmitted()
@@ -150,11 +154,13 @@ func ReplayRemains(dir string, cipher *crypt.Local, m Machine, all bool) (last u
 		return 0, fault.Wrap("log replay", err)
 	}
 	defer log.Close()
+
 	history := NewHistory([]*wal.ReadOnly{log})
 	last = log.Commit
 	if all {
 		last = history.Last()
 	}
+
 	for index := m.Applied() + 1; index <= last; index++ {
 		e, ok := history.entry(index)
 		if !ok {
@@ -191,6 +197,7 @@ func Salvage(dir string) (r Remains, err error) {
 	if err != nil {
 		return r, err
 	}
+
 	conf, err := readConfig(r.Conf.Data)
 	if err != nil {
 		return r, fault.Because("log salvage", fault.Corrupt, err)

@@ -71,6 +71,7 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 	if !g.looping.Load() {
 		return 0, fault.New(op, fault.Closed, "")
 	}
+
 	var reached uint64
 	w := &watch{done: make(chan struct{}), met: func() bool {
 		reached = g.core.Match(peer)
@@ -81,6 +82,7 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 		g.watches = append(g.watches, w)
 	})
 	defer context.AfterFunc(ctx, func() { g.inbox.post(func() {}) })() // a turn calls met
+
 	select {
 	case <-w.done:
 		return reached, nil

@@ -46,6 +46,7 @@ func (c *Core) SetMembers(now time.Duration, voters, learners []cluster.PeerID) 
 	case slices.ContainsFunc(learners, func(id cluster.PeerID) bool { return slices.Contains(voters, id) }):
 		return 0, fault.New(op, fault.Invalid, "a peer both votes and learns")
 	}
+
 	c.endChange(fault.New(op, fault.Conflict, "replaced by another wish"))
 	c.tokens++
 	c.change = &change{voters: voters, learners: learners, token: c.tokens}
@@ -77,6 +78,7 @@ func (c *Core) advanceChange() {
 	if c.change.underWay && c.now-c.change.sent < c.stretch(stepRetry) {
 		return
 	}
+
 	steps, hand := c.steps()
 	switch {
 	case !hand.IsZero():
@@ -121,6 +123,8 @@ func (c *Core) steps() (steps []*pb.ConfChangeSingle, hand cluster.PeerID) {
 		pr := match[id.Raft()]
 		return pr.RecentActive && pr.Match > 0 && pr.Match+catchUp >= c.commit
 	}
+
+	// New voters begin as learners, and get their votes only when all of them have caught up.
 	ready := true
 	for _, id := range c.change.voters {
 		if has(state.Voters, id) {
@@ -134,6 +138,8 @@ func (c *Core) steps() (steps []*pb.ConfChangeSingle, hand cluster.PeerID) {
 	if len(steps) > 0 || !ready {
 		return steps, cluster.PeerID{}
 	}
+
+	// This leader keeps its own vote. A successor must remove it.
 	next := slices.Clone(c.change.voters)
 	keepSelf := !slices.Contains(next, c.o.Self)
 	if keepSelf {
@@ -144,10 +150,13 @@ func (c *Core) steps() (steps []*pb.ConfChangeSingle, hand cluster.PeerID) {
 		}
 		next = append(next, c.o.Self)
 	}
+
+	// A majority of the next voters must be able to take part.
 	if there := slices.DeleteFunc(slices.Clone(next),
 		func(id cluster.PeerID) bool { return !able(id) }); 2*len(there) <= len(next) {
 		return nil, cluster.PeerID{}
 	}
+
 	for _, id := range c.change.voters {
 		if !has(state.Voters, id) {
 			add(pb.ConfChangeAddNode, id)
@@ -209,6 +218,7 @@ func (c *Core) reconfigure(e *Entry) {
 	if removes(e.change) {
 		c.removed = c.now
 	}
+
 	known := append(slices.Clone(c.conf.peers), e.peers...)
 	state := c.conf.state
 	// Outgoing voters count, so that Members never omits one. The entry that ends a joint configuration names no
@@ -238,6 +248,7 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 	if !c.leading {
 		return fault.New(op, fault.NotLeader, "%s leads", c.leader.Short())
 	}
+
 	if to.IsZero() {
 		var best uint64
 		progress := c.progress()
@@ -250,6 +261,7 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 			}
 		}
 	}
+
 	if to.IsZero() || to == c.o.Self {
 		return fault.New(op, fault.NotExist, "no other voter can lead")
 	}
@@ -338,6 +350,7 @@ func (c *Core) Status(now time.Duration) Status {
 	if !c.leading {
 		return s
 	}
+
 	s.Changing = c.change != nil
 	s.Behind = c.table.Behind()
 	s.Laggard = c.laggard()

@@ -24,6 +24,7 @@ func (c *Core) appended(es []*pb.Entry) {
 	if c.prepared != nil && es[0].GetIndex() <= c.prepared.Index {
 		c.dropPrepared()
 	}
+
 	c.recordProposers(es)
 	c.tail = nil
 	if last := es[len(es)-1]; last.GetType() == pb.EntryNormal && len(last.GetData()) > 0 &&
@@ -39,6 +40,7 @@ func (c *Core) recordProposers(es []*pb.Entry) {
 	if !c.leading {
 		return
 	}
+
 	c.noteUrgent(es)
 	if es[0].GetIndex() == c.commit+1 && len(es) == 1 {
 		c.soloEntry = c.commit + 1
@@ -46,6 +48,7 @@ func (c *Core) recordProposers(es []*pb.Entry) {
 	if len(c.origin) == 0 {
 		return
 	}
+
 	for _, e := range es {
 		if e.GetType() != pb.EntryNormal {
 			continue
@@ -59,6 +62,7 @@ func (c *Core) recordProposers(es []*pb.Entry) {
 			}
 		}
 	}
+
 	if c.soloEntry == es[0].GetIndex() {
 		c.offerShortcut(c.soloEntry)
 	}
@@ -86,10 +90,12 @@ func (c *Core) prepare() {
 	if o := c.shortcut.offered; c.leading && (o == nil || o.index != e.GetIndex()) {
 		return
 	}
+
 	ps, err := readProposals(e.GetData())
 	if err != nil {
 		return // the error is reported when the entry is committed
 	}
+
 	c.prepareSeq++
 	c.prepared = &Prepare{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
 	c.preparedLogged = false

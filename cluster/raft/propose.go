@@ -55,6 +55,7 @@ func (c *Core) sendDue() {
 	if c.leader.IsZero() {
 		return
 	}
+
 	var due []Proposal
 	sum := 0
 	flush := func() {
@@ -69,15 +70,18 @@ func (c *Core) sendDue() {
 		due = nil
 		sum = 0
 	}
+
 	queued := 0 // bytes up to p, which may still be on their way
 	for _, p := range c.window {
 		queued += len(p.p.Body)
 		if p.next > c.now {
 			continue
 		}
+
 		p.next = c.now + p.retry + min(time.Duration(queued/largeBytes)*time.Second, 2*retryMax)
 		p.retry = min(2*p.retry, c.stretch(retryMax))
 		p.p.Low = c.window[0].p.Seq
+
 		if len(due) == batchMax || sum+len(p.p.Body) > batchSum {
 			flush()
 		}
@@ -145,6 +149,7 @@ func (c *Core) flushQueue() {
 	if !c.leading || c.refused {
 		return
 	}
+
 	for len(c.queue) > 0 {
 		n := 0
 		sum := 0
@@ -156,6 +161,7 @@ func (c *Core) flushQueue() {
 			sum += size
 			n++
 		}
+
 		full := n == batchMax || n < len(c.queue)
 		if len(c.writing) > 0 && !full {
 			return

@@ -24,6 +24,7 @@ func Relate(a, b *wal.ReadOnly) Relation {
 	loser := logs[1]
 	end := min(a.Last().Index, b.Last().Index)
 	found := Unproven
+
 	for at := loser.From(1); at.Index != 0 && at.Index <= end; at = loser.From(at.Index + 1) {
 		other := winner.From(at.Index)
 		if other.Index == at.Index && other.Term != at.Term {
@@ -32,6 +33,7 @@ func Relate(a, b *wal.ReadOnly) Relation {
 			}
 			return Unproven // a later leader has replaced the entry, unless the state shows that it was committed
 		}
+
 		x, xerr := winner.Entry(at.Index)
 		y, yerr := loser.Entry(at.Index)
 		switch {
@@ -43,6 +45,7 @@ func Relate(a, b *wal.ReadOnly) Relation {
 			found = OneHistory
 		}
 	}
+
 	if a.Ragged || b.Ragged { // a state may go further than its log
 		return Unproven
 	}

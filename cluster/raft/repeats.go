@@ -31,6 +31,7 @@ func (r *repeats) tooSoon(l Outgoing, now func() time.Duration) bool {
 	if !ok || m.m.GetType() != pb.MsgApp {
 		return false
 	}
+
 	bytes := 0
 	for _, e := range m.m.GetEntries() {
 		bytes += len(e.GetData())
@@ -38,6 +39,7 @@ func (r *repeats) tooSoon(l Outgoing, now func() time.Duration) bool {
 	if bytes < largeBytes {
 		return false
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	this := largeAppend{m.m.GetTerm(), m.m.GetIndex(), now()}

@@ -56,6 +56,7 @@ func (g *Group) Status() Status {
 			g.mu.Unlock()
 		})
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.status
@@ -117,6 +118,7 @@ func (g *Group) SetMembers(ctx context.Context, voters, learners []cluster.PeerI
 	if err != nil || refused != nil {
 		return errors.Join(err, refused)
 	}
+
 	select {
 	case err := <-ch:
 		return err
@@ -154,6 +156,7 @@ func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
 	if err != nil || refused != nil {
 		return errors.Join(err, refused)
 	}
+
 	select {
 	case <-w.done:
 		return refused

@@ -69,6 +69,7 @@ func (c *Core) offerShortcut(index uint64) {
 	if n < 0 {
 		return
 	}
+
 	to := c.conf.peers[n]
 	c.shortcut.offered = &offer{index: index, to: to}
 	for _, id := range c.conf.peers {
@@ -91,10 +92,12 @@ func (c *Core) sendConditions() {
 		c.shortcut.offered = nil
 		return
 	}
+
 	// c.conf has the voters as of the last applied entry. So wait until all entries before this one are applied.
 	if !c.hasSynced(c.term, o.index) || c.applied+1 < o.index {
 		return
 	}
+
 	t := &conditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
 	if !c.table.Lacks(c.o.Self, o.index) {
 		var holders []lease.Awaited
@@ -108,6 +111,7 @@ func (c *Core) sendConditions() {
 	} else if o.committed && (o.releases || !t.releases) {
 		return
 	}
+
 	o.committed = true
 	o.releases = t.releases
 	c.shortcut.promised = o.index
@@ -148,6 +152,7 @@ func (c *Core) takeShortcut() {
 	if !c.hasSynced(t.term, t.index) {
 		return
 	}
+
 	if c.commit < t.index && !t.stepped && c.majority(t) {
 		t.stepped = true
 		// Tell the library of the commit with the message that the leader will send anyway.

@@ -69,6 +69,7 @@ func (c *Core) tickLibrary() {
 	if c.ticks < electionTicks {
 		c.campaignAlone()
 	}
+
 	tick := c.stretch(Tick)
 	if tick == Tick {
 		c.pace.ticked = c.now
@@ -79,6 +80,7 @@ func (c *Core) tickLibrary() {
 	for ; c.pace.ticked+tick <= c.now; c.pace.ticked += tick {
 		c.node.Tick()
 	}
+
 	// The library's heartbeats are rarer now, but a follower with a fast link still expects them. A round sends some.
 	if c.leading && c.termIndex > 0 && c.ticks%heartbeatTicks == 0 && c.now-c.leaseRoundBegan > 2*lease.Renew {
 		c.beginRound(&round{})

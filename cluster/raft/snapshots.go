@@ -149,6 +149,7 @@ func (e *servedSnapshot) chunk(n uint64) ([]byte, error) {
 	case n != e.n+1:
 		return nil, fault.New("snapshot", fault.Invalid, "chunk %d after %d", n, e.n)
 	}
+
 	b, err := e.snap.Next()
 	if err != nil {
 		return nil, err
@@ -233,6 +234,7 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
+
 	e := g.served.claim(from, m.min, g.o.Now())
 	if e == nil {
 		opened := make(chan *servedSnapshot, 1)
@@ -246,6 +248,7 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 			return nil, fault.New("snapshot", fault.NotExist, "of entry %d or later", m.min)
 		}
 	}
+
 	reply := &snapOpened{id: e.id, index: e.index}
 	var err error
 	asked := g.ask(ctx, func() {
@@ -260,6 +263,7 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 		}
 		reply.conf = g.core.conf.append(nil)
 	})
+
 	if asked != nil {
 		err = asked
 	}
@@ -276,10 +280,12 @@ func (g *Group) serveNext(_ context.Context, from cluster.PeerID, body wire.Body
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
+
 	e := g.served.find(m.id, from, g.o.Now())
 	if e == nil {
 		return nil, fault.New("snapshot", fault.Stale, "snapshot %d", m.id)
 	}
+
 	b, err := e.chunk(m.n)
 	if err != nil {
 		g.served.drop(e)
@@ -338,12 +344,14 @@ func (g *Group) pull(
 	if opened.index < least {
 		return nil, false, fault.New("snapshot", fault.Invalid, "of entry %d, asked for %d", opened.index, least)
 	}
+
 	g.o.Log.Info("snapshot begins", "peer", from.Short(), "index", opened.index)
 	g.pulling.begin()
 	defer g.pulling.end()
 	if g.o.OnFetched != nil {
 		ctx = progress.Observe(ctx, g.o.OnFetched)
 	}
+
 	var lost error
 	var n uint64
 	var invested time.Duration // in the chunks so far
@@ -360,12 +368,14 @@ func (g *Group) pull(
 				break
 			}
 		}
+
 		if lost == nil && chunk.n != n {
 			lost = fault.New("snapshot", fault.Invalid, "chunk %d for %d", chunk.n, n)
 		}
 		if lost != nil || len(chunk.data) == 0 {
 			return nil, lost
 		}
+
 		g.pulling.done.Add(int64(len(chunk.data)))
 		progress.Report(ctx)
 		return chunk.data, nil
@@ -373,6 +383,7 @@ func (g *Group) pull(
 	if err != nil {
 		return nil, lost == nil, err
 	}
+
 	g.lastReported = max(g.lastReported, opened.index)
 	if g.o.OnReset != nil {
 		g.o.OnReset(opened.index)

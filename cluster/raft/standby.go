@@ -33,6 +33,7 @@ func (c *Core) watchStandby() {
 	if !may {
 		r.needed = c.now
 	}
+
 	on := may && c.now-r.needed >= c.o.Rests.StandbyAfter()
 	if r.standby && !on {
 		r.answered = c.now // the shorter silence counts from now

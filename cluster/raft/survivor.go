@@ -68,6 +68,7 @@ func (s *Survivor) Check(m Machine) error {
 			"the state is that of entry %d, and the log begins with entry %d: this peer has not the whole drive",
 			applied, s.log.First())
 	}
+
 	knower, asks := m.(Recognizer)
 	return s.each(applied, func(e *Entry) error {
 		for _, p := range e.Proposals {
@@ -193,6 +194,7 @@ func aloneIn(log *wal.Log, e cluster.Epoch) (entries uint64, more bool, since ti
 		}
 		first--
 	}
+
 	for i := first; i <= log.Last(); i++ {
 		es, err := log.Entries(i, i+1, 0)
 		if err != nil {

@@ -24,10 +24,12 @@ type compaction struct {
 func (g *Group) compact() {
 	g.applier.push(applyJob{check: true}) // for the next compaction
 	g.core.StateSize(g.size.Load())
+
 	durable := g.durable.Load()
 	applied := g.core.applied
 	most := min(durable, applied)
 	g.writer.push(writeJob{compact: &compaction{min(most, g.keepFrom(applied)), most, g.core.Conf()}})
+
 	unflushed := g.log.Weight(durable, entryWeight) - g.log.Weight(max(durable, applied), entryWeight)
 	if g.flusher != nil && flushDue(unflushed, g.size.Load(), g.o.Keep) {
 		g.flusher.ask()
@@ -52,6 +54,7 @@ func (g *Group) write(ctx context.Context) error {
 		if list == nil {
 			return nil
 		}
+
 		var batches []wal.Batch
 		var done []*Write
 		flush := func() error {
@@ -71,6 +74,7 @@ func (g *Group) write(ctx context.Context) error {
 			done = nil
 			return nil
 		}
+
 		for _, job := range list {
 			if c := job.compact; c != nil {
 				if err := flush(); err != nil {
@@ -89,9 +93,11 @@ func (g *Group) write(ctx context.Context) error {
 					return err
 				}
 			}
+
 			batches = append(batches, job.write.Batch)
 			done = append(done, job.write)
 		}
+
 		if err := flush(); err != nil {
 			return err
 		}
@@ -102,6 +108,7 @@ func (g *Group) forget(c *compaction) error {
 	if err := g.log.MarkSynced(); err != nil {
 		return err
 	}
+
 	encrypts := g.o.Cipher.On()
 	plain, err := g.log.Plain()
 	if err != nil {
@@ -111,10 +118,12 @@ func (g *Group) forget(c *compaction) error {
 	if plain && g.flusher != nil {
 		g.flusher.ask() // unencrypted entries can be deleted only after the state is flushed
 	}
+
 	g.holdForCheckpoint(c, plain)
 	if c.most == 0 {
 		return nil
 	}
+
 	if err := g.log.Compact(c.to, c.conf); err != nil {
 		return err
 	}
@@ -158,11 +167,13 @@ type applyJob struct {
 func (g *Group) apply(ctx context.Context) error {
 	through := g.begun  // newest entry that was handed out
 	defer g.unprepare() // a prepared entry holds the machine's store open
+
 	for {
 		list := g.applier.take(ctx.Done())
 		if list == nil {
 			return nil
 		}
+
 		for _, job := range list {
 			switch {
 			case job.apply != nil:
@@ -198,6 +209,7 @@ func (g *Group) apply(ctx context.Context) error {
 					return err
 				}
 			}
+
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -239,6 +251,7 @@ func (g *Group) applyEntry(e *Entry) error {
 		}
 		e.Results = results
 	}
+
 	g.prepared = false
 	if e.Index > g.lastReported {
 		g.lastReported = e.Index

@@ -22,10 +22,12 @@ func (l *loggedRoles) add(index uint64, ps []raft.Proposal) {
 		l.demoted = map[cluster.PeerID]bool{}
 	}
 	l.last = index
+
 	for _, p := range ps {
 		if len(p.Body) == 0 || p.Body[0] != state.TagFacts {
 			continue
 		}
+
 		fact, _ := state.Decode(p.Body) // a malformed one changes nothing
 		switch f := fact.(type) {
 		case state.Genesis:

@@ -84,6 +84,7 @@ func (h *ownHistory) compare(g greeting) (standing, error) {
 	if p := h.printAt(g.end.Index); g.differs || (p.Index != 0 && p.Term == g.end.Term && p != g.end) {
 		return different, nil // Raft replaces an uncommitted entry only if its term differs
 	}
+
 	r, applied := h.machine.At(0)
 	defer r.Close()
 	v := state.NewView(r)
@@ -91,6 +92,7 @@ func (h *ownHistory) compare(g greeting) (standing, error) {
 	if err != nil || g.tip.Last > max(own.Last, applied) {
 		return ahead, err
 	}
+
 	has, err := v.Contains(g.tip)
 	switch {
 	case err != nil:
@@ -101,6 +103,7 @@ func (h *ownHistory) compare(g greeting) (standing, error) {
 	default:
 		return different, nil
 	}
+
 	// Only the log knows the inside of a chapter. It has no stale entry before one that is committed.
 	if h.logged(own) {
 		if p := h.printAt(g.tip.Last); p.Index != 0 && p.Fingerprint != g.tip.LastPrint {

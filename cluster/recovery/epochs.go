@@ -86,9 +86,11 @@ func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, told *events.Li
 		Dropped: func(why error) {
 			told.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
 		}}
+
 	if _, err := p.Finish(); err != nil {
 		return err
 	}
+
 	r := Rejoiner{Data: data.Path, Lock: data.Lock, Log: log,
 		Lost: func(why error) error { return errors.Join(data.NoteRejoin(why), forgetStop(data)) }}
 	done, err := r.Finish()
@@ -123,6 +125,7 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 		r.Written = &self.tail.Written
 	}
 	r.LateSync = e.syncsLate()
+
 	stay := []cluster.PeerID{self.id}
 	gone := []cluster.PeerID{}
 	var givenUp []cluster.PeerID
@@ -138,12 +141,14 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 			gone = append(gone, o.id)
 		}
 	}
+
 	r.Rival = e.RecoveredWithout()
 	r.Different = e.Histories.names(e.Histories.different())
 	r.Restored = e.Histories.restored()
 	if err := e.loss(&r, gone, stay); err != nil {
 		return r, err
 	}
+
 	r.Refused, r.Next = judge(self, others)
 	if by := e.firstRecovery(ctx); by != "" {
 		r.Refused = "the drive was recovered already, and goes on with " + by
@@ -151,9 +156,11 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 	} else if best := newest(self, others); r.Next == adviceRecoverOn(best) {
 		r.Newest = best.name
 	}
+
 	if r.Refused != "" || !yes {
 		return r, nil
 	}
+
 	err = e.again(func() error {
 		e.Log.Warn("restarting the cluster from this peer", "without", strings.Join(r.Unreachable, ", "))
 		return Ask(e.Data.Path, givenUp...)
@@ -218,6 +225,7 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 	if self.stateless {
 		return "no state here: the others have not sent it yet", "dfsctl cluster recover, on another peer that is left"
 	}
+
 	voters := 0
 	there := 0
 	var names []string
@@ -239,6 +247,7 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 			}
 		}
 	}
+
 	switch {
 	case voters > 0 && there > voters/2:
 		return "a majority of the voters answers (" + strings.Join(names, ", ") + "), and will agree on a leader",
@@ -278,6 +287,7 @@ func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
 	if e.HeldBack() != "" || e.RemovedErr() != nil {
 		return nil
 	}
+
 	for _, id := range e.Histories.different() {
 		words[id] = fmt.Sprintf("%s is refused: it has a different history; `%s` there", e.nameOf(id), adviceRejoin)
 	}
@@ -302,11 +312,13 @@ func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
 // tell logs changes among the members of other epochs.
 func (e *Epochs) tell() {
 	words := e.OtherEpochProblems()
+
 	e.mu.Lock()
 	e.awaited = e.awaited.withhold(words, time.Now())
 	old := e.told
 	e.told = words
 	e.mu.Unlock()
+
 	for id, text := range words {
 		if old[id] != text {
 			e.Log.Warn("a member belongs to another epoch or history", "peer", id.Short(), "what", text)

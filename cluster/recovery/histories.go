@@ -72,6 +72,7 @@ var _ peer.Greeter = (*Histories)(nil)
 func openHistories(e *Epochs) (*Histories, error) {
 	h := &Histories{e: e, own: ownHistory{machine: e.State.Machine, printAt: e.State.Group.PrintAt},
 		wake: make(chan struct{}, 1), others: map[cluster.PeerID]compared{}}
+
 	unapplied := func(expect func(uint64, []raft.Proposal)) error {
 		return e.State.Group.Unapplied(func(index uint64, ps []raft.Proposal) {
 			e.roles.add(index, ps)
@@ -81,6 +82,7 @@ func openHistories(e *Epochs) (*Histories, error) {
 	if err := h.own.expect(unapplied); err != nil {
 		return nil, e.Data.Unreadable("log", err)
 	}
+
 	text, err := os.ReadFile(e.Data.At(stopFile))
 	h.stopped = err == nil
 	if h.stopped {
@@ -97,6 +99,7 @@ func openHistories(e *Epochs) (*Histories, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.Because("data directory", fault.Permission, err)
 	}
+
 	e.Net.OnGreeting(h)
 	e.State.Machine.Subscribe(&downgradeGuard{e: e})
 	return h, nil
@@ -129,16 +132,19 @@ func (h *Histories) Greeted(from cluster.PeerID, b []byte) (answer []byte, err e
 	if err := wire.ReadKnownFields(b, c.fields); err != nil {
 		return nil, err
 	}
+
 	c.standing, err = h.own.compare(c.greeting)
 	if err != nil {
 		return nil, err
 	}
+
 	h.mu.Lock()
 	// Often only one side has the proof. So only an answer, for which both have compared, ends a difference.
 	if c.answer || h.others[from].standing != different {
 		h.others[from] = c
 	}
 	h.mu.Unlock()
+
 	if c.standing != contained {
 		clock.Wake(h.wake)
 	}
@@ -182,6 +188,7 @@ func (h *Histories) Run(ctx context.Context) error {
 		for _, id := range slices.Concat(longer, others) {
 			h.e.Net.Greet(id)
 		}
+
 		st := h.e.State.Group.Status()
 		switch {
 		case h.stopped && len(h.admins(others)) == 0:
@@ -190,6 +197,7 @@ func (h *Histories) Run(ctx context.Context) error {
 		case !h.stopped && st.Applied >= st.Commit && majority.mustStop(st.Voters, h.admins(others)):
 			return h.e.again(func() error { return h.noteStop(others, st.Voters) })
 		}
+
 		marked = st.Leading && slices.ContainsFunc(longer, h.Ahead) && (marked || h.mark(ctx))
 		if len(longer)+len(others) == 0 {
 			clock.Await(ctx, h.wake)
@@ -337,6 +345,7 @@ func (h *Histories) problem() (why, next string) {
 		(!st.Leader.IsZero() || len(st.Voters) < 3 || mustStop(st.Voters, others)) { // it goes on, or is about to stop
 		return "", ""
 	}
+
 	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of %s from a backup",
 		strings.Join(h.names(others), ", "), cmp.Or(h.restored(), "a machine"))
 	if len(h.serving()) > 0 {

@@ -47,16 +47,19 @@ func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejo
 	if err != nil {
 		return r, to, err
 	}
+
 	r.By = by
 	r.To = to.String()
 	r.Recovered = to.Number > e.ID.Epoch.Number
 	if to.Number < e.ID.Epoch.Number {
 		r.Followers = e.linked()
 	}
+
 	var others []surveyedMember
 	if r.Recovered { // first, because it may take seconds, in which programs can write
 		_, others = e.survey(ctx, e.Roster.View())
 	}
+
 	var since time.Time
 	r.Missed = to.Number > e.ID.Epoch.Number+1
 	if !r.Missed {
@@ -65,16 +68,19 @@ func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejo
 	if e.OwnLog.Lost.Load() { // its state may still have changes that the other drive lacks
 		r.More = e.State.Machine.Applied() > to.Index
 	}
+
 	r.Different = len(e.Histories.different()) > 0
 	if r.Different { // terms and indexes say nothing then
 		r.Entries = 0
 		r.More = true
 		since = time.Time{}
 	}
+
 	e.Unsent(&r)
 	if !since.IsZero() {
 		r.Since = &since
 	}
+
 	if r.Recovered {
 		r.More = r.More || (r.Entries == 0 && e.historyInDoubt())
 		mistake := e.signOfMistake(others)
@@ -109,6 +115,7 @@ func (e *Epochs) driveToRejoin(ctx context.Context, prefix string) (to cluster.E
 			return e.ID.Epoch, by, nil
 		}
 	}
+
 	others := otherDrives{own: e.ID.Epoch, apart: e.apart(), holders: e.holders(), asked: asked, name: e.nameOf,
 		startOver: e.adviceRemoved()}
 	return others.choose(prefix)
@@ -140,6 +147,7 @@ func (e *Epochs) callOtherEpochs(ctx context.Context, asked time.Time) {
 		}
 		return slices.Contains(slices.Collect(maps.Values(heard)), false)
 	}
+
 	for silent() {
 		e.Members.CallAll()
 		if !clock.Sleep(ctx, heldLook) {
@@ -177,6 +185,7 @@ func (e *Epochs) Hold(ctx context.Context) {
 	e.askFirst(ctx)
 	for first := true; ; first = false {
 		by := e.later()
+
 		e.mu.Lock()
 		for _, a := range by {
 			if i := slices.IndexFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == a.Peer }); i < 0 {
@@ -192,15 +201,18 @@ func (e *Epochs) Hold(ctx context.Context) {
 		}
 		held := len(e.held) > 0 || e.Histories.Stopped()
 		e.mu.Unlock()
+
 		e.watchRemoval()
 		if !held || ctx.Err() != nil {
 			return
 		}
+
 		if _, _, invited := inviter(by); invited {
 			clock.Wake(e.outdated)
 		} else if len(by) == 0 || !first { // a member that has only called may still invite this peer
 			e.announceHold()
 		}
+
 		clock.Sleep(ctx, heldEvery)
 		e.Members.CallAll()
 	}

@@ -28,6 +28,7 @@ func (a *outage) look(v cluster.View, now time.Time, after time.Duration) (tell 
 		*a = outage{}
 		return false
 	}
+
 	voters := 0
 	dead := 0
 	for _, p := range v.Peers {
@@ -38,12 +39,14 @@ func (a *outage) look(v cluster.View, now time.Time, after time.Duration) (tell 
 			}
 		}
 	}
+
 	switch {
 	case voters == 0 || voters-dead > voters/2:
 		*a = outage{}
 	case a.since.IsZero():
 		a.since = now
 	}
+
 	tell = a.long(now, after) && !a.told
 	a.told = a.told || tell
 	return tell
@@ -61,15 +64,18 @@ func (e *Epochs) Watch() {
 	if len(e.later()) > 0 {
 		clock.Wake(e.outdated)
 	}
+
 	after := cmp.Or(min(e.VoterGrace, adviseRecoveryAfter), adviseRecoveryAfter)
 	v := e.Roster.View()
 	// With a spare, the voter is more likely switched off than lost, and has changes that a recovery would drop.
 	want, _ := voters.Target(v.Peers)
 	takeTurns := want == 1 && voters.HasSpare(v.Peers)
+
 	e.mu.Lock()
 	tell := e.away.look(v, time.Now(), after)
 	e.majorityLongAway = e.away.long(time.Now(), after) && !takeTurns
 	e.mu.Unlock()
+
 	if tell && len(e.leftBehindBy()) == 0 {
 		why := member.OutOfReach(v)
 		e.Log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)

@@ -41,6 +41,7 @@ func (o *otherDrives) choose(prefix string) (to cluster.Epoch, by []string, err 
 		there = there || !a.Heard.Before(o.asked)
 		by = append(by, o.name(a.Peer))
 	}
+
 	if len(found) == 0 {
 		by = o.holders
 	}

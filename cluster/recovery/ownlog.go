@@ -85,11 +85,13 @@ func (o *OwnLog) Lose(m *state.Machine, cause error) error {
 	if err == nil {
 		_, err = raft.ReplayRemains(dir, o.Data.Cipher, m, false)
 	}
+
 	var alone bool
 	var others int
 	if err == nil {
 		alone, others, err = o.votesAlone(m, left)
 	}
+
 	var need uint64
 	if err == nil && alone {
 		need, err = raft.ReplayRemains(dir, o.Data.Cipher, m, true)
@@ -100,9 +102,11 @@ func (o *OwnLog) Lose(m *state.Machine, cause error) error {
 	if err != nil {
 		return o.Data.Unreadable("log", fault.Wrap("mend the log", err))
 	}
+
 	if !alone {
 		return o.discard(cause)
 	}
+
 	if left.Hole && others > 0 {
 		need = max(need, left.Last+1) // another peer may have the entry
 	}
@@ -111,6 +115,7 @@ func (o *OwnLog) Lose(m *state.Machine, cause error) error {
 		return o.Data.BeyondRepair("the log has rotted (%v), the state is only that of entry %d of %d, and no other "+
 			"voter has the entries between", cause, applied, need)
 	}
+
 	aside, err := raft.Renew(dir, o.ID.ID(), applied, left)
 	if err != nil {
 		return o.Data.Unreadable("log", err)
@@ -164,8 +169,10 @@ func (o *OwnLog) Run(ctx context.Context, g *raft.Group) error {
 	if !errors.As(err, &back) {
 		return err
 	}
+
 	o.Log.Error("this peer was set back, as by a backup: it restarts, and the others send what it lacks", "err", err)
 	o.Exit.Quit(ErrAgain) // at once, because other parts now end as a consequence
+
 	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), readmitWithin)
 	defer cancel()
 	if _, asked := o.Ask(asking); asked != nil {

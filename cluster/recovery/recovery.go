@@ -134,11 +134,13 @@ func (p *Peer) Finish() (done bool, err error) {
 	if err != nil || !asked {
 		return false, err
 	}
+
 	if w.From == 0 {
 		if err := w.current(time.Now(), bootID()); err != nil {
 			return false, p.giveUp(w, err)
 		}
 	}
+
 	id, err := identity.Dir{Path: p.dir("identity"), Lock: p.Lock}.Load(nil)
 	if err != nil {
 		return false, err
@@ -152,6 +154,7 @@ func (p *Peer) Finish() (done bool, err error) {
 			err = cerr
 		}
 	}()
+
 	if w.From == 0 {
 		if err := p.inspect(survivor, id, &w); err != nil {
 			return false, p.giveUp(w, err)
@@ -160,6 +163,7 @@ func (p *Peer) Finish() (done bool, err error) {
 	if err := p.step("inspect"); err != nil {
 		return false, err
 	}
+
 	applied, err := p.advance(survivor, id, w)
 	if err == nil {
 		err = p.step("advance")
@@ -170,6 +174,7 @@ func (p *Peer) Finish() (done bool, err error) {
 	if err == nil {
 		err = p.step("begin")
 	}
+
 	if err == nil {
 		err = identity.SaveEpoch(p.dir("identity"), w.Epoch)
 	}
@@ -185,6 +190,7 @@ func (p *Peer) Finish() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	p.Log.Warn("the cluster restarts from this peer in a new epoch", "epoch", w.Epoch, "entries", w.Epoch.Index,
 		"now at", applied)
 	return true, forget(p.Data)
@@ -216,6 +222,7 @@ func (p *Peer) inspect(s *raft.Survivor, id *identity.Identity, w *request) erro
 		return err
 	}
 	defer close()
+
 	if err := s.Check(m); err != nil {
 		return err
 	}
@@ -224,6 +231,7 @@ func (p *Peer) inspect(s *raft.Survivor, id *identity.Identity, w *request) erro
 	} else if !there {
 		return fault.New("recover", fault.Refused, "no state here: neither the log nor the state has a cluster")
 	}
+
 	last, term := s.End()
 	w.Epoch = id.Epoch.Next(max(last.Index, m.Applied()), last.Term, time.Now())
 	w.From = max(last.Index, m.Applied()) + raft.RecoveryIndexGap
@@ -249,6 +257,7 @@ func (p *Peer) advance(s *raft.Survivor, id *identity.Identity, w request) (appl
 	if err != nil {
 		return 0, err
 	}
+
 	if m.Applied() < w.From {
 		err = s.Replay(m)
 	}
@@ -258,12 +267,14 @@ func (p *Peer) advance(s *raft.Survivor, id *identity.Identity, w request) (appl
 	if err == nil {
 		err = startEpoch(m, id.ID(), w.From, func() error { return p.step("fact") })
 	}
+
 	if cerr := close(); err == nil {
 		err = cerr
 	}
 	if err != nil {
 		return 0, err
 	}
+
 	// Close flushes the state. Opening it again shows which part has reached the disk.
 	if m, close, err = p.open(id); err != nil {
 		return 0, err
@@ -273,6 +284,7 @@ func (p *Peer) advance(s *raft.Survivor, id *identity.Identity, w request) (appl
 	if err := close(); err != nil {
 		return 0, err
 	}
+
 	if applied < w.From || durable < applied {
 		return 0, fault.New("recover", fault.Corrupt,
 			"the state was written up to entry %d, and the disk has it up to %d", applied, durable)
@@ -287,10 +299,12 @@ func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() 
 	if err := promote(m, self, from); err != nil {
 		return err
 	}
+
 	members, sessions, err := present(m)
 	if err != nil {
 		return err
 	}
+
 	own := state.OpenSession{Peer: self, Incarnation: uint64(time.Now().UnixNano())}
 	var facts []state.Fact
 	for _, s := range sessions {
@@ -300,11 +314,13 @@ func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() 
 			facts = append(facts, state.EndSession{Session: s.ID})
 		}
 	}
+
 	for _, one := range members {
 		if one.ID != self && one.State != cluster.Lost && one.State != cluster.Dead {
 			facts = append(facts, state.SetMember{ID: one.ID, Mask: state.SetState, State: cluster.Dead})
 		}
 	}
+
 	if len(facts) == 0 && m.Applied() >= from {
 		return nil
 	}
@@ -337,6 +353,7 @@ func promote(m *state.Machine, self cluster.PeerID, from uint64) error {
 	if i < 0 || by < 0 || members[i].Role == cluster.Admin {
 		return nil
 	}
+
 	as := state.OpenSession{Peer: members[by].ID, Incarnation: uint64(time.Now().UnixNano())}
 	for _, s := range sessions {
 		if s.Peer == as.Peer {

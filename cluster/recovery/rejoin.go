@@ -91,14 +91,17 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 	if err != nil {
 		return false, fault.Because("rejoin", fault.Permission, err)
 	}
+
 	var c rejoinRequest
 	if err := json.Unmarshal(text, &c); err != nil || c.Aside == "" || strings.ContainsAny(c.Aside, `/\`) {
 		return false, fault.New("rejoin", fault.Corrupt, "%s cannot be read", filepath.Join(r.Data, returnFile))
 	}
+
 	id, err := identity.Dir{Path: filepath.Join(r.Data, "identity"), Lock: r.Lock}.Load(nil)
 	if err != nil {
 		return false, err
 	}
+
 	var last rejoinedNote
 	_ = readNote(r.Data, rejoinedFile, &last) // a damaged one is replaced
 	note := rejoinedNote{Schema: 1, To: c.To, Highest: max(last.Highest, id.Epoch.Number, c.To.Number),
@@ -106,12 +109,14 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 	if err := writeNote(r.Data, rejoinedFile, note); err != nil {
 		return false, err
 	}
+
 	aside := filepath.Join(r.Data, asideDir, c.Aside)
 	if c.Same || !id.Epoch.Same(c.To) {
 		if err := r.putAside(aside, id); err != nil {
 			return false, err
 		}
 	}
+
 	why := fault.New("log", fault.Other, "the cluster has gone on without this peer; its old history is in %s", aside)
 	if err := r.Lost(why); err != nil {
 		return false, err
@@ -119,6 +124,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 	if err := identity.SaveEpoch(filepath.Join(r.Data, "identity"), c.To); err != nil {
 		return false, err
 	}
+
 	r.Log.Warn("this peer rejoins the recovered cluster", "epoch", c.To, "aside", aside)
 	if err := disk.RemoveSynced(filepath.Join(r.Data, returnFile)); err != nil {
 		return false, fault.Because("rejoin", fault.Permission, err)
@@ -131,6 +137,7 @@ func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 	if err := disk.MkdirAll(aside); err != nil {
 		return fault.Because("rejoin", fault.Permission, err)
 	}
+
 	for _, part := range asideParts {
 		from := filepath.Join(r.Data, part)
 		to := filepath.Join(aside, part)
@@ -141,6 +148,7 @@ func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 			return fault.Because("rejoin", fault.Permission, err)
 		}
 	}
+
 	if err := identity.SaveEpoch(aside, id.Epoch); err != nil { // with the epoch, everything could be moved back
 		return err
 	}
@@ -149,6 +157,7 @@ func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 			return disk.Error("rejoin", err)
 		}
 	}
+
 	empty, err := raft.OpenSurvivor(filepath.Join(r.Data, "log"), id.Cluster.String(), id.ID(), nil)
 	if err != nil {
 		return err

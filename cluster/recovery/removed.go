@@ -65,25 +65,30 @@ func (e *Epochs) watchRemoval() {
 	r := &e.removal
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	before := r.known
 	if r.known == nil {
 		r.known = e.heardRemoval()
 	} else if e.isVoid(r.known) {
 		r.known = nil
 	}
+
 	if r.known != before {
 		if err := e.Data.SetRemoval(r.known); err != nil {
 			e.Log.Error("cannot record whether this peer was removed", "err", err)
 		}
 	}
+
 	if r.known == nil {
 		r.stops.Store(nil)
 		return
 	}
+
 	g := e.State.Group.Status()
 	if !g.Leader.IsZero() && (g.Leader != e.ID.ID() || len(g.Voters) > 1) {
 		r.together = time.Now()
 	}
+
 	if time.Since(r.together) < electionWithin {
 		r.stops.Store(nil)
 	} else if r.stops.Swap(r.known) == nil && e.HeldBack() == "" { // the hold has an event of its own

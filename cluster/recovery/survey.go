@@ -65,6 +65,7 @@ func (e *Epochs) own() logSummary {
 		// the recovery checks this again, and refuses.
 		e.Log.Warn("cannot tell whether this peer has a state", "err", err)
 	}
+
 	w := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
 		held: len(e.holders()) > 0 || e.Histories.Stopped()}
 	if w.logless { // its state has all that it knows
@@ -88,6 +89,7 @@ func (e *Epochs) ServeLogSummary(context.Context, cluster.PeerID, wire.Kind, wir
 func (e *Epochs) survey(ctx context.Context, v cluster.View) (self surveyedMember, others []surveyedMember) {
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
 	defer cancel()
+
 	var asked sync.WaitGroup
 	others = make([]surveyedMember, 0, len(v.Peers))
 	// A peer that starts without a leader may not know yet that it was admitted.
@@ -100,6 +102,7 @@ func (e *Epochs) survey(ctx context.Context, v cluster.View) (self surveyedMembe
 		}
 		others = append(others, surveyedMember{id: p.ID, name: p.Name, voter: p.Voter})
 	}
+
 	for i := range others {
 		asked.Go(func() {
 			o := &others[i]

@@ -41,6 +41,7 @@ func (w *world) walk(p *balance.Plan) {
 	w.plan = p
 	w.moved = 0
 	w.walks++
+
 	for _, e := range w.extents {
 		if e.lost {
 			continue

@@ -27,6 +27,7 @@ func (w *world) convert() {
 	if int(w.Layout.Data)+int(w.Layout.Parity) > w.counting() {
 		return // list schedules a walk once there are enough members
 	}
+
 	var collector striping.Collector[*extent]
 	var loads []striping.Load[*extent]
 	before := w.time().Add(-striping.Calm)
@@ -42,9 +43,11 @@ func (w *world) convert() {
 			}
 		}
 	}
+
 	if loads = append(loads, collector.Rest(false)...); len(loads) > 0 {
 		defer w.changed()
 	}
+
 	for _, load := range loads {
 		switch err := w.makeStripe(load); {
 		case err == nil:
@@ -55,6 +58,7 @@ func (w *world) convert() {
 		}
 		young = true
 	}
+
 	if young {
 		w.convertIn(striping.Every)
 	}
@@ -67,11 +71,13 @@ func (w *world) makeStripe(load striping.Load[*extent]) error {
 	for _, e := range load.Pieces {
 		bytes += e.bytes
 	}
+
 	picked, err := striping.Peers(w.policy(load.Layout, nil), w.members, load.Layout,
 		blocks(bytes/int64(load.Layout.Data)))
 	if err != nil {
 		return err
 	}
+
 	for _, e := range load.Pieces {
 		for _, id := range e.location.Peers {
 			w.store(id, -e.each())

@@ -60,6 +60,7 @@ func (w *world) list() {
 	w.repairs = nil
 	w.stale = false
 	w.stuck = 0
+
 	members := w.counting()
 	if few := int(w.Layout.Data)+int(w.Layout.Parity) > members; few != w.few {
 		w.few = few
@@ -71,6 +72,7 @@ func (w *world) list() {
 			w.convertIn(striping.Every)
 		}
 	}
+
 	for _, e := range w.extents {
 		if w.lacks(e, members) {
 			have, _, _ := w.state(e, members)
@@ -86,6 +88,7 @@ func (w *world) work() {
 		if w.stale {
 			w.list()
 		}
+
 		var bytes int64
 		var do func()
 		switch {
@@ -117,6 +120,7 @@ func (w *world) work() {
 			w.lookAtFills()
 			return
 		}
+
 		if do == nil {
 			continue
 		}
@@ -161,21 +165,25 @@ func (w *world) repair(e *extent) (bytes int64, do func()) {
 	if !w.lacks(e, w.counting()) {
 		return 0, nil
 	}
+
 	have, want, again := w.state(e, w.counting())
 	if again {
 		return w.unstripe(e)
 	}
+
 	var stay []cluster.PeerID
 	for _, id := range e.location.Peers {
 		if w.peer(id) != nil {
 			stay = append(stay, id)
 		}
 	}
+
 	picked, _, err := w.policy(w.Layout, stay).Pick(placement.KeepFree(w.members), want-have, blocks(e.each()),
 		e.location.Peers)
 	if err != nil {
 		return 0, nil
 	}
+
 	bytes = int64(len(picked)) * e.bytes // a shard is rebuilt from as many others as the data has
 	striped := e.location.Striped()
 	return bytes, func() {

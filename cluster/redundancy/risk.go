@@ -121,6 +121,7 @@ func (l *life) die(now float64) {
 	if bit == 0 || live < 1 {
 		return
 	}
+
 	healthy := 1.0
 	next := map[uint64]float64{}
 	for _, mask := range slices.Sorted(maps.Keys(l.masses)) {
@@ -133,6 +134,7 @@ func (l *life) die(now float64) {
 			next[mask|bit] += hit
 		}
 	}
+
 	next[bit] += max(0, healthy) * min(1, float64(l.n)/live)
 	maps.DeleteFunc(next, func(_ uint64, mass float64) bool { return mass*l.extents < negligible })
 	l.masses = next
@@ -151,12 +153,14 @@ func (l *life) pass(now, until float64) {
 				step = min(step, d.known)
 			}
 		}
+
 		mask, lacks := l.next(known)
 		if lacks == 0 { // nothing to do
 			l.add(step-now, l.critical(), l.critical())
 			now = step
 			continue
 		}
+
 		work := l.masses[mask] * float64(lacks) * l.restore
 		done := min(1, (step-now)/max(work, math.SmallestNonzeroFloat64))
 		before := l.critical()
@@ -168,6 +172,7 @@ func (l *life) pass(now, until float64) {
 		if rest := mask &^ known; rest != 0 {
 			l.masses[rest] += part
 		}
+
 		took := min(step-now, work)
 		l.add(took, before, l.critical())
 		now += took

@@ -26,10 +26,12 @@ func (r Reader) Read(words []string) (s Step, err error) {
 	if len(words) < 2 {
 		return s, r.Wrong("want TIME VERB [PEER or SIZE]")
 	}
+
 	s.At, err = r.Duration(words[0])
 	if err != nil {
 		return s, r.Wrong("%q: want a time, such as 10d or 2h", words[0])
 	}
+
 	s.Verb = strings.ToLower(words[1])
 	needs, known := verbs[s.Verb]
 	rest := words[2:]

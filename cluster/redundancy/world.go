@@ -101,12 +101,14 @@ func (w *world) play() error {
 	total := w.Fill * float64(w.Capacity) * float64(w.Peers) / (float64(n) * each)
 	count := max(fillSteps, min(piecesEach*w.Peers, piecesMost)/n)
 	size := int64(total/float64(count)) / blockstore.Size * blockstore.Size
+
 	if size > 0 {
 		for i := range fillSteps {
 			part := int64(count*(i+1)/fillSteps-count*i/fillSteps) * size
 			w.at(time.Duration(i)*fillEvery, func() { w.write(part, size) })
 		}
 	}
+
 	w.began = fillSteps * fillEvery
 	w.at(w.began, w.begin)
 	end := w.began + time.Duration(w.Years*float64(Year))
@@ -114,6 +116,7 @@ func (w *world) play() error {
 		end = max(end, w.began+s.At+30*24*time.Hour)
 		w.at(w.began+s.At, func() { w.step(s) })
 	}
+
 	for w.queue.Due(end) {
 		e := w.queue.Pop()
 		w.now = e.At
@@ -122,6 +125,7 @@ func (w *world) play() error {
 			w.check()
 		}
 	}
+
 	if len(w.extents) == 0 && size > 0 {
 		return fault.New("sim redundancy", fault.NoSpace, "%d peers cannot hold the data", w.Peers)
 	}
@@ -227,9 +231,11 @@ func (w *world) look() {
 			away = append(away, absence.Peer{ID: p.ID, State: p.State, Known: w.known[p.ID]})
 		}
 	}
+
 	for _, f := range w.watch.Look(w.time(), away, w.Grace) {
 		w.apply(f)
 	}
+
 	next := time.Duration(0)
 	for _, a := range away {
 		p := w.peer(a.ID)
@@ -244,6 +250,7 @@ func (w *world) look() {
 			next = at
 		}
 	}
+
 	if next > 0 {
 		w.at(next, w.look)
 	}
@@ -279,10 +286,12 @@ func (w *world) die(p *cluster.Peer) {
 	if w.gone[id] {
 		return
 	}
+
 	w.gone[id] = true
 	w.r.Deaths++
 	w.dead = append(w.dead, w.now)
 	w.note("p%d dies", numberOf(id))
+
 	lost := int64(0)
 	for _, e := range w.extents {
 		if e.lost || !slices.Contains(e.location.Peers, id) {
@@ -297,6 +306,7 @@ func (w *world) die(p *cluster.Peer) {
 		w.r.Lost += lost
 		w.note("%s are lost", size(lost))
 	}
+
 	w.leave(p, false)
 	if w.Replace > 0 {
 		w.at(w.now+w.Replace, func() {

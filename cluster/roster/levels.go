@@ -63,6 +63,7 @@ func (l *Levels) Raise(ctx context.Context, now time.Time, propose proposer) err
 		_, err := propose(ctx, state.SetLevel{Level: at})
 		return err
 	}
+
 	switch {
 	case next <= at:
 		l.Since = time.Time{}
@@ -73,6 +74,7 @@ func (l *Levels) Raise(ctx context.Context, now time.Time, propose proposer) err
 	case now.Sub(l.Since) < levelAfter:
 		return nil
 	}
+
 	l.Since = time.Time{}
 	_, err := propose(ctx, state.SetLevel{Level: next})
 	return err

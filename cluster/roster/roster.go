@@ -103,6 +103,7 @@ func (r *Roster) SetMembers(index uint64, ms []cluster.Member) {
 	for id := range r.members {
 		r.leaving[id] = leavingTicks
 	}
+
 	r.index = index
 	r.members = make(map[cluster.PeerID]cluster.Member, len(ms))
 	for _, m := range ms {
@@ -282,6 +283,7 @@ func (r *Roster) Member(id cluster.PeerID) (cluster.Member, bool) {
 func (r *Roster) View() cluster.View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	peers := make([]cluster.Peer, 0, len(r.members))
 	for id, m := range r.members {
 		h, known := r.hints[id]
@@ -289,12 +291,14 @@ func (r *Roster) View() cluster.View {
 			Trouble: h.Trouble, Level: h.Level, Secrecy: h.Secrecy, Stalled: h.Stalled,
 			DiskAway: h.DiskTrouble != "", Surveying: h.Surveying, StateFree: h.Free, Waits: h.Waits,
 			Volumes: h.Volumes}
+
 		if until := r.absent[id].Until; until != 0 {
 			p.InMaintenance = until > time.Now().UnixNano()
 		}
 		if h.Capacity > 0 {
 			p.Capacity = h.Capacity
 		}
+
 		switch {
 		case id == r.Self:
 			p.Seen = cluster.Alive
@@ -302,6 +306,7 @@ func (r *Roster) View() cluster.View {
 		case !known:
 			p.Seen = cluster.Suspect
 		}
+
 		p.Reserve = max(h.Reserve, p.Capacity/100)
 		p.Allowance = h.Allowance
 		if m.NoStore {

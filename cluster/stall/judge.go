@@ -56,6 +56,7 @@ func (j *judge) look(looks, age, still int) Verdict {
 		j.rounds = 0
 		j.shared = false
 	}
+
 	j.age = looks
 	if age < stalledLooks {
 		j.calm++
@@ -66,10 +67,12 @@ func (j *judge) look(looks, age, still int) Verdict {
 		}
 		return j.verdict
 	}
+
 	j.calm = 0
 	// Flash memory under load pauses for seconds.
 	j.busy = age < busyLooks && (still < stalledLooks || (j.busy && still < lateLooks))
 	j.behind = j.busy && (j.behind || j.rounds >= promptRounds)
+
 	switch {
 	case j.busy:
 		j.verdict = Well

@@ -85,6 +85,7 @@ func (w *Watch) Run(ctx context.Context) error {
 	for _, p := range w.parts {
 		wg.Go(func() { p.run(ctx) })
 	}
+
 	tick := clock.NewTicker(ctx, every)
 	defer tick.Stop()
 	var j judge
@@ -99,17 +100,20 @@ func (w *Watch) Run(ctx context.Context) error {
 			continue
 		case <-tick.C:
 		}
+
 		doubt := j.verdict != Well || j.busy
 		log := w.parts[0].look(doubt)
 		blocks := w.parts[1].look(doubt)
 		looks := max(log, blocks)
 		now := j.look(looks, w.age(looks), w.age(max(w.parts[0].still, w.parts[1].still)))
+
 		w.logLate.Store(log > 0 && (now == Stalled || j.behind))
 		w.busy.Store(j.busy)
 		if w.verdict.Swap(uint32(now)) != uint32(now) {
 			clock.Wake(w.changed)
 		}
 		w.shared.Store(j.shared)
+
 		if j.age == 0 {
 			answers = nil // the round says nothing about the next wait
 		} else if answers == nil && j.asks() {
@@ -144,11 +148,13 @@ func (w *Watch) ask(ctx context.Context) (r round) {
 	if w.o.Levels.Level() < level.Safety {
 		return r
 	}
+
 	others := witnesses(w.o.View())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithTimeout(ctx, w.stretch(askWithin, others...))
 	defer cancel()
+
 	answers := make(chan bool, len(others))
 	for _, id := range others {
 		wg.Go(func() {
@@ -156,6 +162,7 @@ func (w *Watch) ask(ctx context.Context) (r round) {
 			answers <- w.o.Net.Call(ctx, id, &message{}, &reply) == nil && reply.prompt
 		})
 	}
+
 	r.asked = len(others)
 	for range others {
 		if <-answers {
@@ -256,6 +263,7 @@ func (p *part) look(doubt bool) int {
 		p.seen = n
 		p.age = 0
 	}
+
 	p.still = min(p.still+1, p.age)
 	if p.age > 0 {
 		before := p.progress
@@ -264,6 +272,7 @@ func (p *part) look(doubt bool) int {
 			p.still = 0
 		}
 	}
+
 	select {
 	case p.jobs <- job{write: doubt || p.age > 0 || p.disk.Waiting() >= suspicious}:
 	default:

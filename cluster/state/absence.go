@@ -62,6 +62,7 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 	if !ok {
 		return noMember(f.Peer)
 	}
+
 	b, known, err := a.tx.Get(absenceKey(f.Peer))
 	if err != nil {
 		return err
@@ -72,6 +73,7 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 			return err
 		}
 	}
+
 	if f.Mask&SetAway != 0 {
 		switch now, err := (View{r: a.tx}).Level(); {
 		case err != nil:
@@ -87,6 +89,7 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 	if f.Mask&SetUntil != 0 {
 		next.Until = f.Until
 	}
+
 	a.changed.Absences = true
 	if next.Since != 0 || next.Until != 0 {
 		return a.tx.Set(absenceKey(f.Peer), wire.AppendFields(nil, next.fields))

@@ -19,6 +19,7 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 		m.setApplied(index) // not stored: after a restart such entries are replayed and change nothing
 		return nil, nil
 	}
+
 	p := m.prepared
 	m.prepared = nil
 	if p != nil && !p.matches(index, ps) {
@@ -31,10 +32,12 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 			return nil, err
 		}
 	}
+
 	defer p.e.tx.Close()
 	if err := p.e.tx.Commit(); err != nil {
 		return nil, fault.Wrap("state commit", err)
 	}
+
 	m.setApplied(index)
 	a := p.applied()
 	for _, c := range a.Changes {
@@ -42,6 +45,7 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 			m.level.Store(f.Level)
 		}
 	}
+
 	for _, f := range m.subscribers {
 		f.Applied(a)
 	}
@@ -76,12 +80,14 @@ func (m *Machine) applyUncommitted(index uint64, ps []raft.Proposal) (_ *prepare
 			p.e.tx.Close()
 		}
 	}()
+
 	for i, one := range ps {
 		p.results[i], err = p.e.applyProposal(uint32(i), one)
 		if err != nil {
 			return nil, fault.Wrap("state apply", err)
 		}
 	}
+
 	if err := p.e.extendHistory(ps); err != nil {
 		return nil, fault.Wrap("state apply", err)
 	}
@@ -101,6 +107,7 @@ func (m *Machine) Prepare(index uint64, ps []raft.Proposal) error {
 	if err != nil {
 		return err
 	}
+
 	m.prepared = p
 	a := p.applied()
 	for _, f := range m.subscribers {
@@ -142,6 +149,7 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if known {
 		if r, done, err := s.resultWithoutApplying(o, p); err != nil || done {
 			e.showsEarlier = true // the result comes from an earlier entry
@@ -150,6 +158,7 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	} else if !isOpenSession(p.Body) {
 		return EncodeResult(nil, errSessionEnded(p.Session)), nil
 	}
+
 	c.Peer = s.Peer
 	if known && e.m.hasNonAdmins.Load() {
 		c.Role, err = roleOf(o, s.Peer)
@@ -157,6 +166,7 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 			return nil, err
 		}
 	}
+
 	e.stamp = Stamp{Peer: c.Peer, Time: c.Time}
 	payload, changes, opErr := e.dispatch(o, c, p.Body)
 	if o.storeErr != nil {
@@ -168,6 +178,8 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	if opErr == nil && (e.writes+len(o.writes) > EntryWrites || e.bytes+o.bytes > EntryBytes) && n > 0 {
 		opErr = fault.New("apply", fault.Busy, "entry %d is full", e.index)
 	}
+
+	// A failed op changes nothing, so its writes are dropped.
 	if opErr != nil {
 		o = newOverlay(e.tx)
 		changes = nil
@@ -176,11 +188,13 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	if len(changes) == 0 {
 		e.showsEarlier = true // the result describes changes of earlier entries
 	}
+
 	result := EncodeResult(payload, opErr)
 	o.unlimited = true
 	if err := storeResult(o, p, result); err != nil {
 		return nil, err
 	}
+
 	e.bytes += o.bytes
 	e.writes += len(o.writes)
 	e.keys = append(e.keys, o.sorted()...)

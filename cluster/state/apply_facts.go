@@ -14,6 +14,7 @@ func (e *entry) applyFact(o *overlay, c Context, body []byte) ([]byte, []Change,
 	if err != nil {
 		return nil, nil, err
 	}
+
 	a := factApplier{tx: o, c: c}
 	if err := a.checkRole(f); err != nil {
 		return nil, nil, err
@@ -22,9 +23,11 @@ func (e *entry) applyFact(o *overlay, c Context, body []byte) ([]byte, []Change,
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if a.changed.NonAdmin {
 		e.m.hasNonAdmins.Store(true) // before the next proposal of this entry
 	}
+
 	changes := []Change{{Tag: TagFacts, What: &a.changed}}
 	open, _ := f.(OpenSession)
 	for _, s := range a.changed.Ended {
@@ -34,6 +37,7 @@ func (e *entry) applyFact(o *overlay, c Context, body []byte) ([]byte, []Change,
 		}
 		changes = append(changes, more...)
 	}
+
 	if a.changed.Members {
 		v := View{r: o}
 		members, err := v.Members()
@@ -121,11 +125,13 @@ func (a *factApplier) admit(f AdmitWithKey) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if known && old.State != cluster.Lost {
 		f.Member.Zone = old.Zone
 		f.Member.Capacity = old.Capacity
 		return a.save(f.Member, old)
 	}
+
 	role, err := a.useToken(f.Token)
 	if err != nil {
 		return nil, err
@@ -164,6 +170,7 @@ func (a *factApplier) join(m cluster.Member, role cluster.Role) ([]byte, error) 
 	if len(m.Key) != 32 || cluster.IDOf(m.Key) != m.ID {
 		return nil, invalid("the key is not that of peer %s", m.ID)
 	}
+
 	v := View{r: a.tx}
 	all, err := v.Members()
 	if err != nil {
@@ -172,6 +179,7 @@ func (a *factApplier) join(m cluster.Member, role cluster.Role) ([]byte, error) 
 	if len(all) >= membersMax {
 		return nil, fault.New("admit", fault.Quota, "%d members", len(all))
 	}
+
 	m.State = cluster.Alive
 	m.Joined = a.c.Index
 	b, err := a.save(m, cluster.Member{State: m.State, Joined: m.Joined, Key: m.Key, Role: role})
@@ -213,6 +221,7 @@ func (a *factApplier) uniqueName(name string, id cluster.PeerID) (string, error)
 			taken[m.Name] = true
 		}
 	}
+
 	if name == "" {
 		name = "peer-" + id.Short()
 	}
@@ -232,6 +241,7 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 	if !ok {
 		return nil, noMember(f.ID)
 	}
+
 	if f.Mask&SetName != 0 {
 		m.Name = f.Name
 	}
@@ -266,6 +276,7 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 	if f.Mask&SetBehindSince != 0 {
 		m.BehindSince = f.BehindSince
 	}
+
 	if f.Mask&SetState != 0 {
 		if f.State == cluster.Suspect || f.State > cluster.Lost {
 			return nil, invalid("%v is no fact about a member", f.State)
@@ -288,6 +299,7 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 	if !ok {
 		return noMember(f.ID)
 	}
+
 	v := View{r: a.tx}
 	all, err := v.Members()
 	if err != nil {
@@ -299,6 +311,7 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 	if err := a.checkNotLastAdmin(m); err != nil {
 		return err
 	}
+
 	a.changed.Members = true
 	a.changed.Removed = &m
 	if err := a.tx.Delete(memberKey(f.ID)); err != nil {
@@ -311,6 +324,7 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 			return err
 		}
 	}
+
 	if err := a.markDataKeyDue(); err != nil {
 		return err
 	}
@@ -324,6 +338,7 @@ func (a *factApplier) tokenCreate(f TokenCreate) error {
 	if err != nil {
 		return err
 	}
+
 	live := 0
 	for _, t := range all { // Dead tokens are kept for a while, so that a joiner learns why its token does not work.
 		if t.ID == f.Token.ID {
@@ -338,6 +353,7 @@ func (a *factApplier) tokenCreate(f TokenCreate) error {
 		}
 		live++
 	}
+
 	if live >= tokensMax {
 		return fault.New("token create", fault.Quota, "%d tokens", live)
 	}
@@ -363,11 +379,13 @@ func (a *factApplier) openSession(f OpenSession) error {
 	} else if known {
 		return fault.New("open session", fault.Exist, "%x", a.c.Session)
 	}
+
 	if ended, _, err := NewView(a.tx).SessionEnd(a.c.Session); err != nil {
 		return err
 	} else if ended != 0 || a.c.Session == 0 {
 		return errSessionEnded(a.c.Session)
 	}
+
 	_, begun, err := a.tx.Get(genesisKey)
 	if err != nil {
 		return err
@@ -377,11 +395,13 @@ func (a *factApplier) openSession(f OpenSession) error {
 	} else if begun && !member {
 		return fault.New("open session", fault.Refused, "%s is no member", f.Peer)
 	}
+
 	if newer, err := a.endSessionsOf(f.Peer, f.Incarnation); err != nil {
 		return err
 	} else if newer {
 		return fault.New("open session", fault.Stale, "%s has a newer session", f.Peer)
 	}
+
 	a.changed.Opened = a.c.Session
 	s := Session{ID: a.c.Session, Peer: f.Peer, Incarnation: f.Incarnation, Opened: a.c.Index, Since: a.c.Time, Low: 1}
 	return a.tx.Set(sessionKey(s.ID), s.encode())

@@ -93,6 +93,7 @@ func (a *factApplier) setBackup(f SetBackup) error {
 		}
 		b = Backup{ID: f.ID, Peer: f.Peer, Dir: f.Dir, Repository: f.Repository}
 	}
+
 	switch f.Change {
 	case BackupDefined:
 		if b.Peer != f.Peer || b.Dir != f.Dir || b.Repository != f.Repository {

@@ -40,6 +40,7 @@ func (c Chapter) Next(index uint64, ps []raft.Proposal) Chapter {
 	if c.First == 0 && !slices.ContainsFunc(ps, beginsChapters) {
 		return c
 	}
+
 	c.Last = index
 	c.LastPrint = raft.Fingerprint(ps)
 	c.Ended = ps[0].Time

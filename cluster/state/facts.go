@@ -241,6 +241,7 @@ func (s *SetMember) fields(f *wire.Fields) {
 	wire.String(f, &s.Host, textMax)
 	wire.Ints(f, &s.Capacity)
 	wire.Byte(f, &s.State)
+
 	homes := s.CopyLater != 0 || s.BehindSince != 0 || s.Vote != cluster.VoteAuto || s.NoAES
 	if f.More(len(s.Others) > 0 || s.NoStore || homes) { // since level.Addresses
 		othersFields(f, &s.Others)
@@ -307,6 +308,7 @@ func memberFields(f *wire.Fields, m *cluster.Member) {
 	wire.Ints(f, &m.Capacity)
 	wire.Byte(f, &m.State)
 	wire.Uints(f, &m.Joined)
+
 	homes := m.CopyLater != 0 || m.BehindSince != 0 || m.Vote != cluster.VoteAuto || m.NoAES
 	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin || m.NoStore || homes) { // since level.Addresses
 		othersFields(f, &m.Others)

@@ -90,10 +90,12 @@ func (m *Machine) Admits(body []byte) error {
 	if now >= level.Newest || len(body) == 0 {
 		return nil // the cluster is at the highest level that this program supports
 	}
+
 	need := m.levelOf(body)
 	if need <= now {
 		return nil
 	}
+
 	lowest := level.Newest
 	behind := ""
 	if m.members != nil {
@@ -102,6 +104,7 @@ func (m *Machine) Admits(body []byte) error {
 	if isSetLevel(body) && need <= lowest {
 		return nil
 	}
+
 	behind = cmp.Or(behind, "the next one begins in a moment")
 	return fault.Advise(fault.New("propose", fault.Unsupported,
 		"this needs format level %d, and the cluster is at %d: %s", need, now, behind),

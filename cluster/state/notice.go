@@ -64,6 +64,7 @@ func (a *factApplier) addNotice(f AddNotice) error {
 	if f.Kind == Audit && a.c.Role == cluster.Admin {
 		list = auditNotices
 	}
+
 	b, some, err := a.tx.Get(list.last)
 	if err != nil {
 		return err
@@ -75,6 +76,7 @@ func (a *factApplier) addNotice(f AddNotice) error {
 			return err
 		}
 	}
+
 	f.Seq = last + 1
 	if f.Seq > EventsMax {
 		if err := a.tx.Delete(list.key(f.Seq - EventsMax)); err != nil {

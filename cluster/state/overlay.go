@@ -84,6 +84,7 @@ func (o *overlay) Scan(prefix, from []byte, fn func(key, value []byte) bool) err
 	if len(o.writes) == 0 {
 		return o.fail(o.below.Scan(prefix, from, fn))
 	}
+
 	begin := string(prefix)
 	i, _ := slices.BinarySearch(o.sorted(), max(begin, string(from)))
 	mine := o.keys[i:]
@@ -95,6 +96,7 @@ func (o *overlay) Scan(prefix, from []byte, fn func(key, value []byte) bool) err
 		}
 		mine = mine[1:]
 	}
+
 	err := o.below.Scan(prefix, from, func(key, value []byte) bool {
 		for going && left() && mine[0] < string(key) {
 			emit()
@@ -108,6 +110,7 @@ func (o *overlay) Scan(prefix, from []byte, fn func(key, value []byte) bool) err
 		}
 		return going
 	})
+
 	for err == nil && going && left() {
 		emit()
 	}

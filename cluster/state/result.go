@@ -32,6 +32,7 @@ func EncodeResult(payload []byte, err error) []byte {
 			detail += f.Err.Error()
 		}
 	}
+
 	b := []byte{1, byte(fault.KindOf(err))}
 	b = wire.AppendString(b, clip(op))
 	return wire.AppendString(b, clip(freezeQuotes(detail)))

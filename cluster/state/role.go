@@ -62,6 +62,7 @@ func (a *factApplier) checkNotLastAdmin(m cluster.Member) error {
 	if err != nil {
 		return err
 	}
+
 	others := false
 	for _, o := range all {
 		if o.ID == m.ID || o.State == cluster.Lost || o.State == cluster.Dead {
@@ -84,6 +85,7 @@ func (a *factApplier) checkRole(f Fact) error {
 	if a.c.Role == cluster.Admin {
 		return nil
 	}
+
 	ok := false
 	switch f := f.(type) {
 	case OpenSession:
@@ -101,6 +103,7 @@ func (a *factApplier) checkRole(f Fact) error {
 			if err != nil {
 				return err
 			}
+
 			now, err := View{r: a.tx}.Level()
 			if err != nil {
 				return err
@@ -117,6 +120,7 @@ func (a *factApplier) checkRole(f Fact) error {
 	case AddNotice:
 		ok = f.Peer == a.c.Peer
 	}
+
 	if ok {
 		return nil
 	}

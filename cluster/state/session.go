@@ -98,6 +98,7 @@ func dropResults(tx Tx, session, low, seq uint64) error {
 		}
 		return nil
 	}
+
 	var keys [][]byte
 	end := resultKey(session, seq)
 	err := tx.Scan(resultsOf(session), resultKey(session, low), func(k, _ []byte) bool {
@@ -150,6 +151,7 @@ func endSession(tx Tx, index uint64, s Session, silent bool) error {
 	if err := dropResults(tx, session, s.Low, ^uint64(0)); err != nil {
 		return err
 	}
+
 	var why []byte
 	if silent {
 		why = []byte{1}
@@ -157,6 +159,7 @@ func endSession(tx Tx, index uint64, s Session, silent bool) error {
 	if err := tx.Set(endedKey(index, session), why); err != nil {
 		return err
 	}
+
 	var keys [][]byte
 	err := tx.Scan([]byte{TagFacts, 'e'}, nil, func(k, _ []byte) bool {
 		keys = append(keys, bytes.Clone(k))

@@ -51,6 +51,7 @@ func (s *snapshot) Next() ([]byte, error) {
 	if s.done {
 		return nil, nil
 	}
+
 	var body []byte
 	pairs := uint64(0)
 	more := false
@@ -67,6 +68,7 @@ func (s *snapshot) Next() ([]byte, error) {
 	if err != nil {
 		return nil, fault.Wrap("state snapshot", err)
 	}
+
 	s.done = !more
 	b := make([]byte, 4, len(body)+40)
 	b = wire.AppendUint(b, s.index)
@@ -92,6 +94,7 @@ func decodeChunk(b []byte) (c chunk, err error) {
 	if binary.LittleEndian.Uint32(b) != crc32.Checksum(b[4:], castagnoli) {
 		return c, fault.New("state restore", fault.Corrupt, "a chunk does not match its sum")
 	}
+
 	d := wire.NewReader(b[4:])
 	c.index = d.Uint()
 	c.number = d.Uint()
@@ -120,6 +123,7 @@ func (m *Machine) Restore(index uint64, next func() ([]byte, error)) error {
 	if err := m.wipe(); err != nil {
 		return fault.Wrap("state restore", err)
 	}
+
 	in := installer{store: m.store, index: index}
 	if err := in.run(next); err != nil {
 		return err
@@ -127,6 +131,7 @@ func (m *Machine) Restore(index uint64, next func() ([]byte, error)) error {
 	if err := m.Flush(context.Background()); err != nil {
 		return fault.Wrap("state restore", err)
 	}
+
 	m.setApplied(index)
 	if err := errors.Join(m.loadLevel(), m.loadHasNonAdmins()); err != nil {
 		return fault.Wrap("state restore", err)
@@ -171,6 +176,7 @@ func (in *installer) run(next func() ([]byte, error)) error {
 	if err := in.begin(); err != nil {
 		return err
 	}
+
 	for {
 		b, err := next()
 		if err != nil {
@@ -183,6 +189,7 @@ func (in *installer) run(next func() ([]byte, error)) error {
 		if err != nil {
 			return err
 		}
+
 		if in.chunks == 0 {
 			in.chunkIndex = c.index
 		}
@@ -190,6 +197,7 @@ func (in *installer) run(next func() ([]byte, error)) error {
 			return fault.New("state restore", fault.Invalid, "chunk %d of snapshot %d, want %d of %d", c.number,
 				c.index, in.chunks, in.index)
 		}
+
 		in.chunks++
 		if err := in.writeChunk(c); err != nil {
 			return fault.Wrap("state restore", err)
@@ -257,6 +265,7 @@ func (in *installer) finish(next func() ([]byte, error)) error {
 			return err
 		}
 	}
+
 	if err := in.tx.Set(appliedKey, wire.AppendUint(nil, in.index)); err != nil {
 		return fault.Wrap("state restore", err)
 	}

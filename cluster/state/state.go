@@ -144,6 +144,7 @@ func New(store kv.Store, o Options) (*Machine, error) {
 	if len(m.tags) > 0 && m.tags[0] <= TagFacts {
 		return nil, fault.New("state open", fault.Invalid, "tag %d is taken", m.tags[0])
 	}
+
 	r := store.At(store.Newest())
 	defer r.Close()
 	if _, ok, err := r.Get(incompleteKey); err != nil {
@@ -151,6 +152,7 @@ func New(store kv.Store, o Options) (*Machine, error) {
 	} else if ok {
 		return nil, fault.New("state open", fault.Corrupt, "a snapshot was only half installed")
 	}
+
 	v, ok, err := r.Get(appliedKey)
 	if err != nil {
 		return nil, fault.Wrap("state open", err)
@@ -162,6 +164,7 @@ func New(store kv.Store, o Options) (*Machine, error) {
 			return nil, fault.Because("state open", fault.Corrupt, err)
 		}
 	}
+
 	if err := errors.Join(m.loadLevel(), m.loadHasNonAdmins()); err != nil {
 		return nil, fault.Wrap("state open", err)
 	}

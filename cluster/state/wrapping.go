@@ -94,6 +94,7 @@ func (a *factApplier) rewrap(f Rewrap) error {
 	if err := a.checkWrappingGeneration(f.Generation - 1); err != nil {
 		return err
 	}
+
 	v := View{r: a.tx}
 	had, err := v.DataKeys()
 	if err != nil {
@@ -107,6 +108,7 @@ func (a *factApplier) rewrap(f Rewrap) error {
 	if len(had) != len(f.Keys) || !slices.EqualFunc(members, f.Holders, holds) {
 		return fault.New("rewrap", fault.Conflict, "the data keys or the members have changed")
 	}
+
 	keys := f.Keys
 	if len(f.Added) > 0 {
 		keys = append(slices.Clip(keys), f.Added)
@@ -119,6 +121,7 @@ func (a *factApplier) rewrap(f Rewrap) error {
 			return err
 		}
 	}
+
 	if err := a.setKeyCopies(f.Holders); err != nil {
 		return err
 	}

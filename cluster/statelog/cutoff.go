@@ -67,12 +67,14 @@ func (c *CutOff) Within(ctx context.Context) (context.Context, func(), error) {
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
+
 	c.mu.Lock()
 	if c.ctx.Err() != nil && !c.closed.Load() {
 		c.ctx, c.release = context.WithCancelCause(context.Background())
 	}
 	cut := c.ctx
 	c.mu.Unlock()
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(cut, func() { cancel(cutOffError{context.Cause(cut)}) })
 	return ctx, func() {

@@ -73,12 +73,14 @@ func (p *Collector[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full
 		}
 		p.loads[w] = l
 	}
+
 	if len(l.Pieces) > 0 &&
 		(len(l.Pieces)+len(pieces) > MaxPieces || uint64(l.Blocks)+uint64(blocks) > uint64(Room(w))) {
 		full = *l
 		any = true
 		*l = Load[P]{Layout: w}
 	}
+
 	l.Pieces = append(l.Pieces, pieces...)
 	l.Blocks += blocks
 	return full, any
@@ -111,6 +113,7 @@ func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32
 	v = placement.SpareMaintenance(placement.Near(v))
 	shards := int(w.Data) + int(w.Parity)
 	picked, _, err := p.Pick(v, shards, blocks, nil)
+
 	members := 0
 	silent := 0
 	for i := range v.Peers {
@@ -121,12 +124,14 @@ func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32
 			}
 		}
 	}
+
 	if err == nil && len(picked) >= shards {
 		if silent > 0 && !placement.JudgeOf(v).Verdict(placement.Goal{Data: w.Data, Parity: w.Parity}, picked).Safe() {
 			return nil, fault.New("convert", fault.Unreachable, "a stripe needs a machine or a zone that is away")
 		}
 		return picked, nil
 	}
+
 	kind := fault.NoSpace
 	if silent > 0 && members >= shards { // one that is away for a moment is no reason to give up
 		kind = fault.Unreachable

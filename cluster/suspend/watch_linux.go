@@ -30,6 +30,7 @@ func watch(ctx context.Context, s Sleeper) error {
 		return fault.Because("D-Bus", fault.Unsupported, err)
 	}
 	defer bus.Close()
+
 	at := bus.Object(logind, "/org/freedesktop/login1")
 	signals := make(chan *dbus.Signal, 8) // a machine that falls asleep and wakes sends two
 	bus.Signal(signals)
@@ -37,11 +38,13 @@ func watch(ctx context.Context, s Sleeper) error {
 		dbus.WithMatchMember(signal)); err != nil {
 		return fault.Because("logind", fault.Unsupported, err)
 	}
+
 	lock, err := delay(ctx, at)
 	if err != nil {
 		return err
 	}
 	defer func() { lock.Close() }()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -53,11 +56,13 @@ func watch(ctx context.Context, s Sleeper) error {
 			if len(x.Body) != 1 || x.Name != manager+"."+signal || !fromLogind(ctx, bus, x) {
 				continue
 			}
+
 			if falls, _ := x.Body[0].(bool); falls {
 				s.Sleep(ctx)
 				lock.Close() // the machine may fall asleep
 				continue
 			}
+
 			s.Wake()
 			lock.Close()
 			if lock, err = delay(ctx, at); err != nil {

@@ -45,6 +45,7 @@ func Watch(ctx context.Context, s Sleeper) error {
 	if err := register.Find(); err != nil {
 		return fault.Because("power notices", fault.Unsupported, err)
 	}
+
 	var mu sync.Mutex // held while s is told
 	tell := func(event uint32) {
 		mu.Lock()
@@ -59,14 +60,17 @@ func Watch(ctx context.Context, s Sleeper) error {
 			s.Wake()
 		}
 	}
+
 	recipient := &struct{ callback, watcher uintptr }{callback, lastWatcher.Add(1)}
 	watchers.Store(recipient.watcher, tell)
 	defer watchers.Delete(recipient.watcher)
+
 	var handle uintptr
 	code, _, _ := register.Call(byCallback, uintptr(unsafe.Pointer(recipient)), uintptr(unsafe.Pointer(&handle)))
 	if code != 0 {
 		return fault.Because("power notices", fault.Unsupported, windows.Errno(code))
 	}
+
 	<-ctx.Done()
 	unregister.Call(handle)
 	runtime.KeepAlive(recipient)

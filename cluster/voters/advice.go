@@ -50,6 +50,7 @@ func soleAdvice(peers []cluster.Peer) string {
 	if holder < 0 {
 		return ""
 	}
+
 	var partner, third string
 	if !HasSpare(peers) {
 		for _, p := range ranked(peers, wanted, server) {
@@ -58,6 +59,7 @@ func soleAdvice(peers []cluster.Peer) string {
 			}
 		}
 	}
+
 	if len(ranked(peers, wanted, witness)) == 2 {
 		for _, p := range slices.Concat(ranked(peers, spare, emptySpare), ranked(peers, empty, empty)) {
 			// With only one copy of the data, three votes would not help.
@@ -67,6 +69,7 @@ func soleAdvice(peers []cluster.Peer) string {
 			}
 		}
 	}
+
 	const command = "dfsd config set vote "
 	toSpare := fmt.Sprintf("to keep the drive going while %s is stopped or asleep, run on %s: %sspare",
 		peers[holder].Name, partner, command)

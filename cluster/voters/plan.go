@@ -43,18 +43,22 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 			able = append(able, p.ID)
 		}
 	}
+
 	for _, id := range neededStandIns(peers, st, voters, able) {
 		if len(voters) < want {
 			voters = append(voters, id)
 			able = append(able, id)
 		}
 	}
+
 	// There are too many voters. Those that could not take part now lose their votes first, but never the leader.
 	for _, candidates := range [][]cluster.PeerID{without(stay, able...), without(able, st.Self)} {
 		for ok := true; ok && len(voters) > want; {
 			voters, ok = dropBest(peers, voters, candidates)
 		}
 	}
+
+	// A voter that has been away for long is replaced, if an able member can take its vote.
 	for _, id := range slices.Clone(voters) {
 		if !slices.Contains(absent, id) || id == st.Self {
 			continue
@@ -63,6 +67,8 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 			voters = next
 		}
 	}
+
+	// Missing voters are added, as long as their number ends up odd.
 	full := voters
 	for ok := true; ok && len(full) < want; {
 		full, ok = addBest(peers, full, able)
@@ -72,6 +78,7 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 	} else if len(full) > 0 && len(full)-1 > len(voters) {
 		voters = full[:len(full)-1]
 	}
+
 	switch away := len(without(voters, able...)); {
 	case len(voters) == 2 || (len(voters) > 0 && 2*away >= len(voters)):
 		voters = slices.Clone(st.Voters)
@@ -82,6 +89,7 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 			voters = swap(peers, voters, without(able, without(able, steady...)...), st.Self)
 		}
 	}
+
 	for _, p := range byAge(peers) {
 		if !slices.Contains(voters, p.ID) {
 			learners = append(learners, p.ID)

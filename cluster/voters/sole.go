@@ -23,6 +23,7 @@ func (s *Situation) Heir() *cluster.Peer {
 	if !s.followsRanks() {
 		return nil
 	}
+
 	peers := remaining(s.Peers, s.Log)
 	bar := never
 	if i := slices.IndexFunc(peers, func(p cluster.Peer) bool { return p.ID == s.Log.Self }); i >= 0 {
@@ -31,6 +32,7 @@ func (s *Situation) Heir() *cluster.Peer {
 	if s.Left != 0 && HasSpare(peers) {
 		bar = max(bar, emptySpare+1)
 	}
+
 	var heir *cluster.Peer
 	for i := range peers {
 		p := &peers[i]

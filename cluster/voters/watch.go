@@ -48,6 +48,7 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 		w.away = nil
 		w.well = nil
 	}
+
 	away := map[cluster.PeerID]time.Time{}
 	well := map[cluster.PeerID]time.Time{}
 	unreliable := map[cluster.PeerID]bool{}
@@ -59,6 +60,7 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 		next[id] = since
 		return s.Now.Sub(since)
 	}
+
 	var absent, steady []cluster.PeerID
 	for i := range s.Peers {
 		p := &s.Peers[i]
@@ -78,9 +80,11 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 			unreliable[p.ID] = false
 		}
 	}
+
 	w.away = away
 	w.well = well
 	w.unreliable = unreliable
+
 	if s.followsRanks() {
 		return s.planSole()
 	}

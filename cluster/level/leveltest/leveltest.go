@@ -53,6 +53,7 @@ func Check(t *testing.T, o Ops) {
 			t.Errorf("level-1 has %d kinds of ops, want %d: new ones belong to a new level", len(byNumber), o.First)
 		}
 	}
+
 	for n := range 256 {
 		if len(byNumber[byte(n)]) == 0 && o.Knows([]byte{o.Tag, byte(n)}) {
 			t.Errorf("op %d has no sample: add one to the file of its level", n)
@@ -73,6 +74,7 @@ func (o Ops) check(t *testing.T, s *sample) {
 		t.Errorf("%x cannot be read: %v", s.body, err)
 		return
 	}
+
 	text, err := json.Marshal(op)
 	if err != nil {
 		t.Fatal(err)
@@ -82,6 +84,7 @@ func (o Ops) check(t *testing.T, s *sample) {
 		t.Errorf("%x was %v, and is read as %v; a field that was renamed is renamed in testdata too", s.body, s.was,
 			s.now)
 	}
+
 	if again := o.Encode(op); !bytes.Equal(again, s.body) {
 		t.Errorf("%T was written as %x, and is now %x", op, s.body, again)
 	}
@@ -100,6 +103,7 @@ func read(t *testing.T, n uint32) (all []*sample) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {

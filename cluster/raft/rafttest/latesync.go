@@ -43,6 +43,7 @@ func (r *Replica) batchOf(w *raft.Write) wal.Batch {
 	if b.Hard != nil {
 		r.hard = *b.Hard
 	}
+
 	switch {
 	case !r.wasLate:
 	case r.c.Break == LateProposer && r.Core.Status(r.Clock()).Window > 0,
@@ -59,6 +60,7 @@ func (r *Replica) checkUnsynced(e raft.Effects) {
 	if first == wal.AllSynced {
 		return
 	}
+
 	own := r.Core.Status(r.Clock())
 	if !r.StoresNothing || own.Joint || len(own.Voters) < 3 || slices.Contains(own.Voters, r.ID) {
 		c.failf("replica %d is no bystander, and has not synced entry %d", r.N, first)
@@ -68,6 +70,7 @@ func (r *Replica) checkUnsynced(e raft.Effects) {
 			c.failf("replica %d has not synced its own proposal in entry %d", r.N, out.Index)
 		}
 	}
+
 	term, _ := r.log.Term(first)
 	for _, other := range c.Replicas {
 		if other.Core == nil || other.Epoch != r.Epoch || other.ID != own.Leader {

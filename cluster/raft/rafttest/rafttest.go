@@ -149,9 +149,11 @@ func (c *Cluster) Disturb() {
 	if c.Quiet {
 		return
 	}
+
 	c.After(c.Between(300*time.Millisecond, 3*time.Second), c.Disturb)
 	r := c.Replicas[c.Rand.IntN(len(c.Replicas))]
 	other := c.Replicas[c.Rand.IntN(len(c.Replicas))]
+
 	switch c.Rand.IntN(8) {
 	case 0, 1, 2:
 		if r.Core == nil {
@@ -182,6 +184,7 @@ func (c *Cluster) Disturb() {
 			r.Work()
 		}
 	}
+
 	if c.Rand.IntN(2) == 0 {
 		c.Net.Heal()
 	}

@@ -114,6 +114,7 @@ func (r *Replica) Start() {
 	if r.Core != nil {
 		return
 	}
+
 	c := r.c
 	r.era++
 	r.Session++
@@ -123,6 +124,7 @@ func (r *Replica) Start() {
 	r.lost = false
 	r.wake = 0
 	r.term = 0
+
 	log, err := r.OpenLog()
 	if !r.ok("open", err) {
 		return
@@ -136,12 +138,14 @@ func (r *Replica) Start() {
 			Hard:    &wal.HardState{Term: 1, Commit: 1}, Conf: &wal.Conf{Index: 1, Data: conf},
 		})
 	}
+
 	if !r.restore() {
 		log.Close()
 		r.Disk.Cut(nil)
 		c.After(c.Between(100*time.Millisecond, time.Second), r.Start)
 		return
 	}
+
 	r.Core, err = raft.NewCore(raft.CoreOptions{
 		Self: r.ID, Session: r.Session, Applied: r.machine.Applied(), Mounted: true, Lease: r.Session << 8,
 		SnapshotWeight: c.snapshot, Far: func(cluster.PeerID) bool { return c.far }, Delays: r, Rests: c.Rests,
@@ -150,6 +154,7 @@ func (r *Replica) Start() {
 	if !r.ok("start", err) {
 		return
 	}
+
 	r.Through = max(r.machine.Applied(), log.Conf().Index)
 	c.Net.Up(r.ID)
 	r.After(c.Between(0, raft.Tick), r.tick)
@@ -234,6 +239,7 @@ func (r *Replica) tick() {
 		}
 		return
 	}
+
 	// Like raft.Group, a calm replica puts off every other tick.
 	if r.resting && !r.behind {
 		r.behind = true
@@ -245,10 +251,12 @@ func (r *Replica) tick() {
 	r.Core.Tick(r.Clock())
 	r.resting = r.Core.Steady()
 	r.behind = false
+
 	if st := r.Core.Status(r.Clock()); st.Leading && st.Term != r.term {
 		r.c.Counts.Elections++
 		r.term = st.Term
 	}
+
 	if r.c.Rand.IntN(10) == 0 && (!r.HasUnsynced() || r.c.Rand.IntN(4) == 0) { // leave most syncs to the Core
 		r.flush()
 	}
@@ -268,11 +276,13 @@ func (r *Replica) Work() {
 	for _, l := range e.Send {
 		c.Net.Send(c.Now, r.ID, l.To, l.Message)
 	}
+
 	r.writes = append(r.writes, e.Write...)
 	r.startWrites()
 	if e.Sync {
 		r.syncLate()
 	}
+
 	if e.Drop {
 		r.enqueue(r.host.Unprepared)
 	}
@@ -286,6 +296,7 @@ func (r *Replica) Work() {
 			}
 		})
 	}
+
 	if e.Wake != 0 && r.wake == 0 {
 		r.wake = e.Wake
 		r.After(max(e.Wake-r.Clock(), 0), func() {
@@ -300,6 +311,7 @@ func (r *Replica) Work() {
 			}
 		})
 	}
+
 	r.host.Worked(e)
 	r.watchLease()
 }
@@ -352,12 +364,14 @@ func (r *Replica) finishWrites() {
 	} else if n := slices.IndexFunc(ws, func(w *raft.Write) bool { return w.Install != nil }); n > 0 {
 		ws = ws[:n]
 	}
+
 	r.writes = r.writes[len(ws):]
 	var batches []wal.Batch
 	for _, w := range ws {
 		batches = append(batches, r.batchOf(w))
 	}
 	r.save(batches...)
+
 	for _, w := range ws {
 		r.Core.Persisted(r.Clock(), w)
 	}

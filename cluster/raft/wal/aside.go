@@ -29,6 +29,7 @@ func Renew(d disk.Dir, base Mark, hard HardState, conf Conf) (aside string, err 
 	if err != nil {
 		return "", disk.Error("log renew", err)
 	}
+
 	l := &Log{disk: d, o: Options{SegmentBytes: renewedBytes}, hard: hard, conf: conf}
 	if n := len(names); n > 0 {
 		seq, err := parseName(names[n-1])
@@ -37,6 +38,7 @@ func Renew(d disk.Dir, base Mark, hard HardState, conf Conf) (aside string, err 
 		}
 		l.segs = []*segment{{seq: seq}}
 	}
+
 	old := len(l.segs)
 	err = l.cut(base, true, 0)
 	for _, s := range l.segs[old:] {

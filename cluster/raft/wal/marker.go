@@ -18,17 +18,20 @@ func (l *Log) MarkSynced() error {
 	if l.broken != nil {
 		return l.broken
 	}
+
 	l.noteSynced()
 	seg := l.segs[len(l.segs)-1]
 	if l.marked || len(l.buf) > 0 || seg.end != seg.synced {
 		return nil
 	}
+
 	h := l.hard
 	rec := appendRecord(nil, place{seg.seq, seg.end}, seg.synced, kindHard,
 		func(p []byte) []byte { return appendHard(p, h) })
 	if seg.end+int64(len(rec)) > seg.size {
 		return nil // the next segment's head will state it
 	}
+
 	if err := seg.file.WriteAll(seg.end, rec); err != nil {
 		l.broken = disk.Error("log marker", err)
 		return l.broken
@@ -107,10 +110,12 @@ func Salvage(d disk.Disk, visit func(Entry)) (r Remains, err error) {
 	if visit == nil {
 		visit = func(Entry) {}
 	}
+
 	names, err := segmentsOf(d)
 	if err != nil {
 		return r, disk.Error("log salvage", err)
 	}
+
 	for _, name := range names {
 		b, seq, err := readSegment(d, name)
 		if err != nil {
@@ -119,6 +124,7 @@ func Salvage(d disk.Disk, visit func(Entry)) (r Remains, err error) {
 			}
 			return r, disk.Error("log salvage", err)
 		}
+
 		for off := int64(0); off+headerBytes <= int64(len(b)); {
 			rec, ok := parse(b[off:], place{seq, off})
 			if !ok {

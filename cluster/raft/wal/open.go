@@ -29,10 +29,12 @@ func Open(d disk.Disk, id string, o Options) (*Log, error) {
 		o.CacheBytes = 8 << 20
 	}
 	o.SegmentBytes = max(o.SegmentBytes, 1<<10)
+
 	lock, err := d.Lock()
 	if err != nil {
 		return nil, disk.Error("log open", err)
 	}
+
 	l := &Log{disk: d, lock: lock, o: o}
 	if err := l.open(id); err != nil {
 		for _, s := range l.segs {
@@ -49,6 +51,7 @@ func (l *Log) open(id string) error {
 	if err != nil {
 		return disk.Error("log open", err)
 	}
+
 	if err := l.checkID(id, len(names) > 0); err != nil {
 		return err
 	}
@@ -57,6 +60,7 @@ func (l *Log) open(id string) error {
 			return err
 		}
 	}
+
 	if len(l.segs) == 0 {
 		return l.cut(Mark{}, true, 0)
 	}
@@ -169,6 +173,7 @@ func (l *Log) load(name string, newest bool) error {
 	if err != nil {
 		return disk.Error("log read", err)
 	}
+
 	if newest {
 		err = f.Refresh()
 	}
@@ -180,11 +185,13 @@ func (l *Log) load(name string, newest bool) error {
 		f.Close()
 		return disk.Error("log read", err)
 	}
+
 	seq, err := parseName(name)
 	if err != nil {
 		f.Close()
 		return err
 	}
+
 	records, end := scan(b, seq)
 	switch {
 	case damaged(b, seq, end), !newest && len(records) == 0, !newest && !blank(b[end:]):
@@ -197,12 +204,14 @@ func (l *Log) load(name string, newest bool) error {
 		}
 		return disk.Error("log read", l.disk.Sync())
 	}
+
 	size := int64(len(b))
 	seg := &segment{seq: seq, file: f, size: size, end: end, synced: end}
 	l.segs = append(l.segs, seg)
 	if err := l.replay(seg, records); err != nil {
 		return err
 	}
+
 	if !newest || blank(b[end:]) {
 		return nil
 	}
@@ -272,6 +281,7 @@ func (l *Log) replay(seg *segment, records []placed) error {
 	if err != nil || h.seq != seg.seq {
 		return corrupt(fault.New("head", fault.Corrupt, "segment %d: %v", seg.seq, err))
 	}
+
 	seg.base = h.base
 	first := len(l.segs) == 1
 	switch {
@@ -297,6 +307,7 @@ func (l *Log) replay(seg *segment, records []placed) error {
 		}
 		l.slots = l.slots[:h.base.Index-l.base.Index]
 	}
+
 	l.hard, l.conf = h.hard, h.conf
 	for _, rec := range records[1:] {
 		if err := l.take(seg, rec); errors.Is(err, fault.Refused) {
@@ -305,6 +316,7 @@ func (l *Log) replay(seg *segment, records []placed) error {
 			return corrupt(err)
 		}
 	}
+
 	l.cachedBytes = 0
 	for _, s := range l.slots {
 		l.cachedBytes += int64(len(s.data))

@@ -57,12 +57,14 @@ func (l *ReadOnly) load(d disk.ReadOnly, name string) error {
 	if err != nil {
 		return err
 	}
+
 	seg := &segment{seq: seq, size: int64(len(b))}
 	seg.file, err = d.Open(name, false)
 	if err != nil {
 		return err
 	}
 	l.files = append(l.files, seg.file)
+
 	end := int64(0) // of the last valid record
 	for off := int64(0); off+headerBytes <= seg.size; {
 		rec, ok := parse(b[off:], place{seq, off})
@@ -75,6 +77,7 @@ func (l *ReadOnly) load(d disk.ReadOnly, name string) error {
 		off += rec.size
 		end = off
 	}
+
 	l.Ragged = l.Ragged || end == 0 || end == seg.size || !blank(b[end:]) // a whole segment ends in zeros
 	return nil
 }

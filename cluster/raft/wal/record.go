@@ -60,11 +60,13 @@ func appendRecord(b []byte, p place, synced int64, k kind, payload func([]byte) 
 	start := len(b)
 	b = append(b, make([]byte, headerBytes)...)
 	b = payload(b)
+
 	rec := b[start:]
 	binary.LittleEndian.PutUint32(rec, uint32(len(rec)-headerBytes))
 	binary.LittleEndian.PutUint64(rec[8:], uint64(synced))
 	rec[16] = byte(k)
 	binary.LittleEndian.PutUint32(rec[4:], p.sum(rec))
+
 	for len(b)%align != start%align {
 		b = append(b, 0)
 	}
@@ -85,6 +87,7 @@ func parse(b []byte, p place) (record, bool) {
 	if binary.LittleEndian.Uint32(rec[4:]) != p.sum(rec) {
 		return record{}, false
 	}
+
 	size := (headerBytes + n + align - 1) / align * align
 	r := record{
 		kind:    kind(rec[16]),

@@ -34,6 +34,7 @@ func (l *Log) save(batches []Batch) error {
 		lazy = lazy && b.Lazy && len(b.Entries) == 0
 		late = late && b.SyncLater
 	}
+
 	if lazy {
 		return nil
 	}
@@ -54,6 +55,7 @@ func (l *Log) add(b Batch) error {
 		l.hard = *b.Hard
 		l.mu.Unlock()
 	}
+
 	if b.Conf != nil && (b.Conf.Index >= l.conf.Index || b.Base != nil) {
 		if len(b.Conf.Data) > ConfMax {
 			return fault.New("log save", fault.TooBig, "configuration of %d bytes", len(b.Conf.Data))
@@ -62,6 +64,7 @@ func (l *Log) add(b Batch) error {
 		l.conf = *b.Conf
 		l.mu.Unlock()
 	}
+
 	switch {
 	case b.Base != nil:
 		if err := l.reset(*b.Base); err != nil {
@@ -82,6 +85,7 @@ func (l *Log) add(b Batch) error {
 			}
 		}
 	}
+
 	return l.addEntries(b.Entries)
 }
 
@@ -93,6 +97,7 @@ func (l *Log) addEntries(entries []Entry) error {
 		if len(e.Data) > DataMax {
 			return fault.New("log save", fault.TooBig, "entry of %d bytes", len(e.Data))
 		}
+
 		next := l.last() + uint64(len(l.fresh)) + 1
 		if e.Index > next {
 			return fault.New("log save", fault.Invalid, "entry %d after %d", e.Index, next-1)
@@ -110,10 +115,12 @@ func (l *Log) addEntries(entries []Entry) error {
 			size = size + crypt.LocalExtra
 			payload = func(p []byte) []byte { return appendSecret(p, e, l.o.Cipher) }
 		}
+
 		seg, off, err := l.put(k, size, payload)
 		if err != nil {
 			return err
 		}
+
 		seg.plain = seg.plain || l.shows(k, e)
 		data := e.Data
 		if data == nil {
@@ -235,6 +242,7 @@ func (l *Log) replace(index uint64) error {
 	if err := l.cut(Mark{index - 1, term}, false, 0); err != nil {
 		return err
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	keep := int(index - 1 - l.base.Index)
@@ -274,6 +282,7 @@ func (l *Log) cut(base Mark, reset bool, need int64) error {
 	}
 	rec := appendRecord(nil, place{h.seq, 0}, 0, kindHead, h.append)
 	size := max(l.o.SegmentBytes, int64(len(rec))+need)
+
 	file, err := l.disk.Open(segmentName(h.seq), true)
 	if err != nil {
 		return disk.Error("log create", err)
@@ -281,6 +290,7 @@ func (l *Log) cut(base Mark, reset bool, need int64) error {
 	seg := &segment{seq: h.seq, base: base, file: file, size: size, end: int64(len(rec)), synced: int64(len(rec))}
 	l.segs = append(l.segs, seg)
 	l.marked = false
+
 	if err = file.Truncate(0); err == nil {
 		err = file.Allocate(size)
 	}
@@ -302,6 +312,7 @@ func (l *Log) Compact(index uint64, conf Conf) error {
 	if l.broken != nil {
 		return l.broken
 	}
+
 	n := l.droppable(index)
 	if n == 0 {
 		return nil
@@ -310,13 +321,16 @@ func (l *Log) Compact(index uint64, conf Conf) error {
 		return fault.New("log compact", fault.Invalid, "configuration of %d, log to begin at %d", conf.Index,
 			l.segs[n].base.Index)
 	}
+
 	if err := l.Save(Batch{Conf: &conf}); err != nil {
 		return err
 	}
+
 	// Save may have begun a new segment. The segments to delete are still the first n.
 	old := l.segs[:n:n]
 	l.segs = append([]*segment(nil), l.segs[n:]...)
 	base := l.segs[0].base
+
 	l.mu.Lock()
 	drop := int(base.Index - l.base.Index)
 	for i := l.firstCached; i < drop; i++ {
@@ -326,6 +340,7 @@ func (l *Log) Compact(index uint64, conf Conf) error {
 	l.firstCached = max(l.firstCached-drop, 0)
 	l.base = base
 	l.mu.Unlock()
+
 	if err := l.remove(old); err != nil {
 		l.broken = fault.Wrap("log compact", err)
 	}

@@ -191,6 +191,7 @@ func (l *Log) Entries(lo, hi, max uint64) ([]Entry, error) {
 	if lo <= l.base.Index || hi > l.last()+1 || lo >= hi {
 		return nil, fault.New("log entries", fault.NotExist, "[%d, %d)", lo, hi)
 	}
+
 	var out []Entry
 	var size uint64
 	for i := lo; i < hi; i++ {
@@ -199,6 +200,7 @@ func (l *Log) Entries(lo, hi, max uint64) ([]Entry, error) {
 		if len(out) > 0 && size > max {
 			break
 		}
+
 		data := s.data
 		if data == nil && s.size > 0 {
 			e, err := s.seg.read(s.off, int(s.size), l.o.Cipher)
@@ -227,6 +229,7 @@ func (l *Log) Close() error {
 	if err != nil {
 		_ = l.Sync() // after it, no other call of Sync uses the files
 	}
+
 	for _, s := range l.segs {
 		s.file.Close()
 	}

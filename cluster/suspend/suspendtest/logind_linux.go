@@ -52,6 +52,7 @@ func Start(t *testing.T) *Logind {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.conn.Close() })
+
 	if err := errors.Join(
 		l.conn.ExportMethodTable(map[string]any{"Inhibit": l.inhibit, "ListInhibitors": l.list}, object, manager),
 		l.conn.ExportMethodTable(map[string]any{"Get": l.property}, object, "org.freedesktop.DBus.Properties"),
@@ -70,6 +71,7 @@ func Bus(t *testing.T) string {
 	if _, err := exec.LookPath("dbus-daemon"); err != nil {
 		t.Skip("there is no dbus-daemon")
 	}
+
 	cmd := exec.Command("dbus-daemon", "--session", "--nofork", "--print-address=1", "--address=unix:dir="+t.TempDir())
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -79,6 +81,7 @@ func Bus(t *testing.T) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+
 	line, _, err := bufio.NewReader(out).ReadLine()
 	if err != nil {
 		t.Fatal(err)
