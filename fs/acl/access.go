@@ -24,6 +24,7 @@ func (f *File) May(u Subject, want uint32) bool {
 	if u.UID == f.UID {
 		return has(f.Mode >> 6)
 	}
+
 	mask := uint32(7)
 	member := false
 	for _, e := range f.List {
@@ -31,6 +32,7 @@ func (f *File) May(u Subject, want uint32) bool {
 			mask = uint32(e.Perm)
 		}
 	}
+
 	for _, e := range f.List {
 		perm := uint32(e.Perm) & mask
 		switch {
@@ -43,6 +45,7 @@ func (f *File) May(u Subject, want uint32) bool {
 			}
 		}
 	}
+
 	if len(f.List) == 0 && u.In(f.GID) {
 		return has(f.Mode >> 3)
 	}

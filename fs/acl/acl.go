@@ -84,6 +84,7 @@ func (a ACL) check() error {
 		seen[e.Tag]++
 		last = e.Tag
 	}
+
 	if len(a) != seen[UserObj]+seen[User]+seen[GroupObj]+seen[Group]+seen[Mask]+seen[Other] {
 		return fault.New("acl", fault.Invalid, "an unknown tag")
 	}

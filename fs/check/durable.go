@@ -59,6 +59,7 @@ func (d *durability) tree(ctx context.Context, top meta.Inode) (ok bool, err err
 	if ok, err = d.shadows(ctx, top); err != nil || !ok {
 		return false, err
 	}
+
 	err = filesInTrash(ctx, d.v, top, nil, func(_ string, st meta.Inode) (err error) {
 		if ok {
 			ok, err = d.below(ctx, st)
@@ -225,6 +226,7 @@ func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) 
 	if e.Inline != "" {
 		return d.inlineSafe(ctx, i.Layout), nil
 	}
+
 	has := make([]bool, 0, 8)
 	peers := make([]byte, 0, 256)
 	for k, id := range e.Location.Peers {
@@ -237,6 +239,7 @@ func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) 
 		has = append(has, !away && matters(d.judge, id) && d.confirms(ctx, e, k))
 		peers = wire.AppendBool(append(peers, id[:]...), has[k])
 	}
+
 	if !d.safe[placing{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
 		answers := func(k int) bool {
 			p := d.members.Find(e.Location.Peers[k])
@@ -255,6 +258,7 @@ func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) 
 			d.safe[placing{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
 		}
 	}
+
 	return !d.lateShard(ctx, e), nil
 }
 
@@ -276,10 +280,12 @@ func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool 
 		}
 		return false
 	}
+
 	trusted := h.Bad == 0 && !h.Unverified // its index is enough
 	if trusted && !h.Surveying {
 		return true
 	}
+
 	if e.Location.Striped() {
 		span.Extent = placement.ShardOf(span.Extent, k)
 	}
@@ -311,12 +317,14 @@ func unsafeBecause(j *placement.Judge, w placement.Layout, e extent.Extent, has 
 	if e.Inline != "" { // see inlineSafe
 		return ""
 	}
+
 	var holders []cluster.PeerID
 	for k, id := range e.Location.Peers {
 		if matters(j, id) && has(k) {
 			holders = append(holders, id)
 		}
 	}
+
 	pieces := "copies"
 	if e.Location.Striped() {
 		pieces = "shards"

@@ -18,6 +18,7 @@ func (d *durability) inFarState(ctx context.Context) (bool, error) {
 	if d.changed == 0 || d.Store.Machine.Level() < level.Programs {
 		return true, nil
 	}
+
 	f, err := d.v.FarStates()
 	covers := func(s *meta.FarState) bool {
 		return s != nil && (d.changed < s.Index || (f.Current && s == f.Newest()))
@@ -27,6 +28,7 @@ func (d *durability) inFarState(ctx context.Context) (bool, error) {
 	}) {
 		return err == nil, err
 	}
+
 	s := f.Newest()
 	joinedLater := func(id cluster.PeerID) bool { // it has all that it can get: the old bytes of s have left the home
 		return len(s.Holders) > 0 && f.On(id) == nil && d.Store.Safety().Late[id].Extents == 0

@@ -32,19 +32,23 @@ func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at 
 		return false, fault.Advise(fault.New("the whole drive", fault.Busy, "%s", scrub),
 			"wait for the scrub with --timeout 0; or name a folder, whose copies are then read at once")
 	}
+
 	c.CatchUp(ctx)
 	failed, err := f.LogJournals(ctx)
 	if err != nil {
 		return false, err
 	}
+
 	var logged []uint64
 	if path == "/" { // a smaller tree must not wait for other open files
 		logged = f.LogDelegated(ctx)
 	}
+
 	here := f.Mounted
 	if err := here.CheckJournal(); err != nil { // its files may belong anywhere
 		return false, err
 	}
+
 	mounts := Mounts{
 		Unflushed:   func(meta.Ino) bool { return false },
 		Current:     func(i meta.Inode) bool { return c.ours(i) || slices.Contains(logged, i.DelegatedTo) },
@@ -54,10 +58,12 @@ func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at 
 		before := here.FS.AllUnflushed() // before the view is taken, which lacks the bytes of a later flush
 		mounts.Unflushed = func(ino meta.Ino) bool { return before[ino] || here.FS.Unflushed(ino) }
 	}
+
 	err = at(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		ok, err = c.Durable(ctx, v, i, mounts)
 		return err
 	})
+
 	if errors.Is(err, fault.CutOff) || errors.Is(err, fault.ReadOnly) { // the caller waits for the voters
 		return false, nil
 	}
@@ -95,6 +101,7 @@ func (c Drive) recallBelow(ctx context.Context, here *drive.Mount, top meta.Inod
 	defer requests.Wait()
 	var silent sync.Map // sessions that are not asked again; the delegations of a dead mount end with its lease
 	turns := make(chan struct{}, drive.RecallsAtOnce)
+
 	walk := descent.Walk{List: func(dir meta.Ino, after meta.Cursor, most int) ([]meta.Dentry, error) {
 		requests.Wait()
 		v, err := c.Store.NewestImage()
@@ -105,6 +112,7 @@ func (c Drive) recallBelow(ctx context.Context, here *drive.Mount, top meta.Inod
 		entries, _ := v.List(dir, after, most) // it may be gone; the next question reports other errors
 		return entries, nil
 	}}
+
 	_, err := walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
 		i := e.Inode
 		if _, skip := silent.Load(i.DelegatedTo); i.DelegatedTo != 0 && !c.ours(i) && !skip {

@@ -19,6 +19,7 @@ func (d *durability) wholeDrive(ctx context.Context, root meta.Inode) (bool, err
 	if err != nil {
 		return false, err
 	}
+
 	var file *meta.Inode // nil if its extents do not matter
 	var earlier bool     // only a snapshot or the trash has it
 	history := true      // all such files so far are durable
@@ -34,6 +35,7 @@ func (d *durability) wholeDrive(ctx context.Context, root meta.Inode) (bool, err
 		file = nil
 		return nil
 	}
+
 	err = d.v.EachMap(func(i *meta.Inode) error {
 		file = i
 		earlier = i.Ino.IsShadow() || (i.InTrash() && i.Type == meta.File && trash.Blocks > 0)
@@ -54,11 +56,13 @@ func (d *durability) wholeDrive(ctx context.Context, root meta.Inode) (bool, err
 		}
 		return note(d.piece(ctx, file, e))
 	})
+
 	if errors.Is(err, errNotDurable) {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
+
 	ok, err := d.inFarState(ctx)
 	return ok && history, err
 }

@@ -90,6 +90,7 @@ func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool
 	defer counting.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	f := &fsck{Drive: c, asker: asker{stores: c.Upkeep, quick: quick}, tick: time.Tick(reportEvery)}
 	f.send = func(r Report) {
 		if ctx.Err() != nil { // all peers seem to be away then
@@ -99,11 +100,13 @@ func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool
 			cancel(err)
 		}
 	}
+
 	f.skipDead()
 	counting.Go(func() { f.total.Store(int64(c.blocksBelow(ctx, top)) * blockstore.Size) })
 	err := c.eachFile(ctx, path, top, func(n name, i meta.Inode, inTrash bool) error {
 		return f.add(ctx, &file{n, i.Ino, i.Layout, inTrash})
 	})
+
 	if err == nil {
 		err = f.checkBatch(ctx)
 	}
@@ -138,12 +141,14 @@ func (f *fsck) add(ctx context.Context, x *file) error {
 		f.report()
 	default:
 	}
+
 	for off, more := int64(0), true; more && ctx.Err() == nil; {
 		var m extent.Map
 		var err error
 		if m, off, more, err = f.mapFrom(x.ino, off); err != nil {
 			return ignoreNotExist(err)
 		}
+
 		for _, e := range m {
 			f.out.Extents++
 			f.out.Bytes += e.Span.Bytes()
@@ -153,6 +158,7 @@ func (f *fsck) add(ctx context.Context, x *file) error {
 				f.pieces = append(f.pieces, piece{x, e})
 			}
 		}
+
 		if batchMax.Full(len(f.pieces)) {
 			if err := f.checkBatch(ctx); err != nil {
 				return err
@@ -194,21 +200,25 @@ func (f *fsck) checkBatch(ctx context.Context) error {
 		}
 		f.done.Add(left)
 	}
+
 	f.awaitAnswers(ctx)
 	for _, p := range f.pieces {
 		f.planRebuild(ctx, p.Extent)
 	}
+
 	f.awaitAnswers(ctx)
 	catchUp := sync.OnceFunc(func() {
 		if f.Store.Machine.Applied() != f.index { // the stores may have applied further changes
 			f.CatchUp(ctx)
 		}
 	})
+
 	for _, p := range f.pieces {
 		if err := cmp.Or(f.judge(ctx, p, &members, catchUp, movesMax), ctx.Err()); err != nil {
 			return err
 		}
 	}
+
 	f.pieces = f.pieces[:0]
 	f.endBatch()
 	return nil
@@ -239,6 +249,7 @@ func (f *fsck) judge(ctx context.Context, p piece, members *cluster.View, catchU
 	if len(lost) == 0 && bad == 0 {
 		return nil
 	}
+
 	catchUp()
 	v := f.Store.Image(0)
 	now, err := v.Extents(p.ino, p.Off, p.Span.Bytes())
@@ -246,6 +257,7 @@ func (f *fsck) judge(ctx context.Context, p piece, members *cluster.View, catchU
 	if err != nil {
 		return ignoreNotExist(err)
 	}
+
 	var kept blockset.Set
 	var moved extent.Map
 	for _, part := range now.Slice(p.Off, p.Span.Bytes()) {
@@ -257,6 +269,7 @@ func (f *fsck) judge(ctx context.Context, p piece, members *cluster.View, catchU
 			moved = append(moved, part)
 		}
 	}
+
 	if lost = lost.And(kept); len(lost) > 0 || kept.Len() == p.Span.Count {
 		f.out.Bad += bad
 	}
@@ -264,6 +277,7 @@ func (f *fsck) judge(ctx context.Context, p piece, members *cluster.View, catchU
 		f.note(p.file, DamagedRange{State: state, Bytes: int64(r.End-r.First) * blockstore.Size,
 			Offset: p.Off + int64(r.First-p.Span.First)*blockstore.Size})
 	}
+
 	for i := 0; i < len(moved) && err == nil; i++ {
 		err = f.judge(ctx, piece{p.file, moved[i]}, members, catchUp, moves-1)
 	}
@@ -282,6 +296,7 @@ func (f *fsck) note(x *file, r DamagedRange) {
 		f.last = x
 		f.outBytes = f.outBytes + len(d.Path)
 	}
+
 	d := &f.out.Damaged[len(f.out.Damaged)-1]
 	d.Ranges = append(d.Ranges, r)
 	f.outBytes += rangeBytes
@@ -316,6 +331,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost bl
 	if lost, state = f.extent(ctx, own, bad); len(lost) == 0 {
 		return nil, state
 	}
+
 	spare := len(e.Location.Peers) - 1 - int(e.Location.Data) // number of other shards that may lack a block as well
 	// Blocks that one of them lacks, blocks that two lack, and so on.
 	var lacking []blockset.Set
@@ -323,6 +339,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost bl
 		if i == placement.ShardNumber(e.Span.Extent) {
 			continue
 		}
+
 		other := own
 		other.Span.Extent = placement.ShardOf(e.Span.Extent, i)
 		other.Location.Peers = []cluster.PeerID{p}
@@ -330,6 +347,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost bl
 		if why == Unreachable {
 			state = why
 		}
+
 		for n := range lacking {
 			both := lacking[n].And(more)
 			lacking[n] = lacking[n].Union(more)

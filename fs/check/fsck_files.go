@@ -35,6 +35,7 @@ func (c Drive) eachFile(ctx context.Context, path string, top meta.Inode, visit 
 		list, err := v.List(dir, after, limit)
 		return list, ignoreNotExist(err)
 	}}
+
 	dirs := []*name{nil}
 	_, err := walk.Run(meta.Dentry{Name: path, Inode: top}, func(e meta.Dentry) (bool, error) {
 		n := name{dirs[walk.Depth()], e.Name}
@@ -44,6 +45,7 @@ func (c Drive) eachFile(ctx context.Context, path string, top meta.Inode, visit 
 		dirs = append(dirs[:walk.Depth()+1], &n)
 		return true, ctx.Err()
 	})
+
 	if err == nil {
 		err = c.eachShadow(top, visit)
 	}

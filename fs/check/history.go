@@ -39,6 +39,7 @@ func nextShadows(v *meta.Image, dir, after meta.Ino) (files []meta.Inode, paths 
 	if err != nil {
 		return nil, nil, after, err
 	}
+
 	inos, err := v.AllShadows(after, 256)
 	for _, after = range inos {
 		var st meta.Inode
@@ -93,6 +94,7 @@ func (c Drive) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta
 		return nil
 	})
 	v.Close()
+
 	for i := 0; i < len(inos) && err == nil; i++ {
 		v := c.Store.Image(0)
 		st, gone := v.Stat(inos[i])
@@ -115,6 +117,7 @@ func filesInTrash(
 	if err != nil || t.Blocks == 0 || dir.Type != meta.Dir || dir.Ino.InSnapshot() {
 		return err
 	}
+
 	b, err := trash.Open(ctx, v, acl.Subject{})
 	if err != nil {
 		return err
@@ -123,6 +126,7 @@ func filesInTrash(
 	if err != nil {
 		return err
 	}
+
 	seen := map[meta.Ino]bool{}
 	return b.Each(ctx, top, func(it trash.Item) error {
 		if it.Type != meta.File || seen[it.Ino] || (only != nil && !only(it.Ino)) {

@@ -22,12 +22,14 @@ func (c Drive) Lost(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, e
 			}
 		}
 	}
+
 	f.skipDead()
 	for _, ino := range files {
 		if err := f.add(ctx, &file{ino: ino}); err != nil {
 			return nil, err
 		}
 	}
+
 	err := f.checkBatch(ctx)
 	f.report()
 	return lost, err

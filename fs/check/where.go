@@ -48,6 +48,7 @@ func (c Drive) Unsafe(
 		if e.Inline != "" && !d.inlineSafe(ctx, layout) {
 			why = "is in the metadata, and too few peers confirm that they have it"
 		}
+
 		reasons = append(reasons, why)
 	}
 	return reasons

@@ -153,10 +153,12 @@ func (m *Core) Apply(cs ...meta.Change) {
 		m.Unprepare()
 		o = nil
 	}
+
 	for i := m.applied + 1; i < index; i++ {
 		m.acked = addSeen(m.acked, i) // these entries changed nothing
 	}
 	m.applied = index
+
 	if o != nil {
 		m.prepared = nil
 		o.prepared = false
@@ -211,6 +213,7 @@ func (m *Core) begin(o *op, cs []meta.Change) {
 	for _, c := range cs {
 		m.add(o, c)
 	}
+
 	if len(o.objects) > 0 || o.showsEarlier {
 		m.ops[o.index] = o
 		m.order = append(m.order, o.index)
@@ -222,6 +225,7 @@ func (m *Core) begin(o *op, cs []meta.Change) {
 	} else {
 		o.acked = true
 	}
+
 	if o.showsEarlier {
 		m.showEarlier = append(m.showEarlier, o.index)
 	}
@@ -236,9 +240,11 @@ func (m *Core) add(o *op, c meta.Change) {
 	if own && (c.Local || c.Batched) {
 		o.shown = append(o.shown, c.Attrs...)
 	}
+
 	if len(c.Names) > 0 {
 		m.nameChanges.Add(1)
 	}
+
 	long := m.outdatesLongName(c)
 	if c.Local && !long && !m.beingAcquired(c.Attrs) {
 		if own {
@@ -249,6 +255,7 @@ func (m *Core) add(o *op, c meta.Change) {
 	if len(c.Acquired) > 0 {
 		m.addAcquired(o, c.Acquired, own)
 	}
+
 	content := map[meta.Ino]bool{}
 	for _, d := range c.Data {
 		o.objects = append(o.objects, Bytes(d.Ino))
@@ -258,15 +265,18 @@ func (m *Core) add(o *op, c meta.Change) {
 			m.notify(o, Notify{Kind: InvalBytes, Ino: d.Ino})
 		}
 	}
+
 	for _, ino := range c.Attrs {
 		o.objects = append(o.objects, Attr(ino))
 		if !content[ino] {
 			m.notify(o, Notify{Kind: InvalAttr, Ino: ino})
 		}
 	}
+
 	if own {
 		m.carryValidity(c.Names)
 	}
+
 	for _, n := range c.Names {
 		o.objects = append(o.objects, Entry(n.Dir, n.Name), List(n.Dir))
 		if own && !long && m.dirOf(n.Dir).held > 0 {
@@ -278,6 +288,7 @@ func (m *Core) add(o *op, c meta.Change) {
 		}
 		m.notify(o, drop)
 	}
+
 	// Two names mean a rename. If it is an exchange, two inodes have moved.
 	if n := c.Names; !own && len(n) == 2 {
 		m.notify(o, Notify{Kind: Moved, Ino: n[0].Child})
@@ -298,6 +309,7 @@ func (m *Core) addLocal(o *op, c meta.Change) {
 		// creation, and has itself requested every later change of them.
 		told[ino] = true
 	}
+
 	for _, ino := range c.Attrs {
 		if !told[ino] {
 			told[ino] = true

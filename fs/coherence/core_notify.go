@@ -14,6 +14,7 @@ func (m *Core) notify(o *op, n Notify) {
 	if m.cacheEmpty && n.Kind != Moved {
 		return
 	}
+
 	m.lastID++
 	n.ID = m.lastID
 	o.open++
@@ -45,12 +46,14 @@ func (m *Core) Done(id uint64) {
 	if n == nil {
 		return
 	}
+
 	if n.again {
 		n.begun = false
 		n.again = false
 		m.out = append(m.out, n.Notify)
 		return
 	}
+
 	if n.Kind == InvalNames && !m.waited(n) {
 		return
 	}
@@ -63,6 +66,7 @@ func (m *Core) complete(n *notify) {
 	if n.obsolete {
 		return
 	}
+
 	n.obsolete = true
 	if n.returned {
 		delete(m.waiting, n.ID)
@@ -71,6 +75,7 @@ func (m *Core) complete(n *notify) {
 		m.dirOf(n.Ino).pending--
 		m.prune(n.Ino)
 	}
+
 	n.op.open--
 	m.settle(n.op)
 }
@@ -92,6 +97,7 @@ func (m *Core) Dropped() {
 		}
 		delete(m.waiting, id)
 	}
+
 	for _, d := range m.dirs {
 		*d = dir{held: d.held, gate: d.gate}
 		d.closeGate()
@@ -136,6 +142,7 @@ func (m *Core) Tick(now time.Duration) {
 			over = append(over, n)
 		}
 	}
+
 	for _, n := range inOrder(over) {
 		d := m.dirOf(n.Ino)
 		d.conflict = true

@@ -73,6 +73,7 @@ func (m *Core) Answer(q *Question) Decision {
 	if m.released.Prefix < m.barrier || m.applied < q.seen {
 		return Decision{Wait: true}
 	}
+
 	for n, i := range m.objects[obj] {
 		o := m.ops[i]
 		if !o.acked && obj.kind == content { // a read must not wait here, because the notify waits for its pages
@@ -84,6 +85,7 @@ func (m *Core) Answer(q *Question) Decision {
 			}
 			return Decision{At: at}
 		}
+
 		if !o.acked && i > q.seen {
 			return Decision{At: i - 1}
 		}
@@ -94,6 +96,7 @@ func (m *Core) Answer(q *Question) Decision {
 			return Decision{Wait: true}
 		}
 	}
+
 	return Decision{At: m.applied, Cache: true}
 }
 

@@ -18,6 +18,7 @@ func (m *Core) settle(o *op) {
 	if o.prepared {
 		return
 	}
+
 	m.acked = addSeen(m.acked, o.index)
 	var next []uint64
 	for _, obj := range o.objects {
@@ -28,6 +29,7 @@ func (m *Core) settle(o *op) {
 			}
 		}
 	}
+
 	if o.showsEarlier {
 		m.showEarlier = slices.DeleteFunc(m.showEarlier, func(i uint64) bool { return i == o.index })
 	}
@@ -35,6 +37,7 @@ func (m *Core) settle(o *op) {
 	if len(m.showEarlier) > 0 {
 		next = append(next, m.showEarlier[0])
 	}
+
 	for _, i := range next {
 		if p := m.ops[i]; p != nil && !p.acked {
 			m.settle(p)
@@ -77,6 +80,7 @@ func (m *Core) remove(o *op) {
 	if at, ok := slices.BinarySearch(m.order, o.index); ok {
 		m.order = slices.Delete(m.order, at, at+1)
 	}
+
 	for _, obj := range o.objects {
 		left := slices.DeleteFunc(m.objects[obj], func(i uint64) bool { return i == o.index })
 		if len(left) == 0 {

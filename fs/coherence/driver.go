@@ -142,6 +142,7 @@ func NewDriver(applied uint64, o Options) *Driver {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
+
 	return &Driver{
 		o:      o,
 		early:  o.Early,
@@ -226,6 +227,7 @@ func (d *Driver) follow() {
 func (d *Driver) notifyNow() (left bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	k := d.kernel
 	var attrs []Notify
 	for _, n := range d.core.Notifies() {
@@ -246,6 +248,8 @@ func (d *Driver) notifyNow() (left bool) {
 			d.due = append(d.due, n)
 		}
 	}
+
+	// The kernel must not be called under mu.
 	for _, n := range attrs {
 		d.mu.Unlock()
 		told := k.InvalAttrNow(n.Ino)
@@ -268,6 +272,7 @@ func (d *Driver) report() {
 	ackedPrepared := d.core.AckedPrepared()
 	id := d.id
 	d.mu.Unlock()
+
 	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
 		d.reported = acked
 		d.o.Acked(acked)

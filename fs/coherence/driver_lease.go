@@ -67,11 +67,13 @@ func (d *Driver) leased(until time.Duration) {
 		if d.rest.phase == waking {
 			d.rest.phase = awake
 		}
+
 		d.updateGuard()
 		if d.guarded && before > 0 && until > before && d.o.Now() >= before-GuardMargin {
 			d.renewedLate = true
 			d.wakeRun()
 		}
+
 		d.core.Leased()
 		d.recheck()
 	case until == 0 && (d.held || !d.drop):
@@ -86,6 +88,7 @@ func (d *Driver) lose() {
 	if d.rest.phase >= asleep {
 		d.endRest(awake)
 	}
+
 	if d.held || !d.drop {
 		d.dropAt = d.o.Now()
 		if d.held {
@@ -98,6 +101,7 @@ func (d *Driver) lose() {
 			}
 		}
 	}
+
 	d.held = false
 	d.until = 0
 	d.drop = true
@@ -127,6 +131,7 @@ func (d *Driver) forget(k Kernel, epoch bool) []meta.Ino {
 	if epoch {
 		d.expire(k)
 	}
+
 	inos := k.Remembered()
 	var inFlight []meta.Ino // inodes with a reply on its way; they come last, because their invalidation waits
 	for _, ino := range inos {
@@ -134,6 +139,7 @@ func (d *Driver) forget(k Kernel, epoch bool) []meta.Ino {
 			inFlight = append(inFlight, ino)
 		}
 	}
+
 	// They wait together. The inodes of a late listing arrive only under the next lease, so each wait runs out.
 	for some := range slices.Chunk(inFlight, notifyMax) {
 		var dropping sync.WaitGroup
@@ -169,15 +175,18 @@ func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 	late := d.renewedLate
 	d.renewedLate = false
 	d.mu.Unlock()
+
 	if late {
 		d.o.Log.Info("the lease was renewed late, so the kernel may have dropped all names")
 	}
 	if !due {
 		return
 	}
+
 	if d.mayExpire() {
 		d.expire(k)
 	}
+
 	told := map[meta.Ino]bool{}
 	tell := func(inos []meta.Ino) {
 		for _, ino := range inos {
@@ -204,6 +213,7 @@ func (d *Driver) checkGuard() {
 		d.mu.Unlock()
 		return
 	}
+
 	d.guarded = !d.guarded
 	guarded := d.guarded
 	if guarded {
@@ -212,6 +222,7 @@ func (d *Driver) checkGuard() {
 		d.dropAgainAt = d.o.Now() + deliveredAfter
 	}
 	d.mu.Unlock()
+
 	if !guarded {
 		d.forget(k, d.mayExpire())
 	}
@@ -288,6 +299,7 @@ func (d *Driver) checkLease() {
 	if d.held && now >= d.until {
 		d.lose()
 	}
+
 	if gap := now - d.lastTick; d.lastTick > 0 && gap > stopped {
 		d.lostAt += gap
 	}
@@ -309,6 +321,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	if !drop {
 		return false
 	}
+
 	epoch := d.mayExpire()
 	if !epoch && d.awaitsNames() {
 		return false
@@ -316,6 +329,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	if k != nil {
 		d.dropPages(k, d.forget(k, epoch), senders)
 	}
+
 	d.mu.Lock()
 	d.drop = false
 	d.stale = false
@@ -327,6 +341,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	}
 	d.core.Dropped()
 	d.mu.Unlock()
+
 	d.o.Log.Info("the kernel's caches of this mount were dropped, because its lease had ended")
 	d.o.Rejoin()
 	return true

@@ -93,6 +93,7 @@ func (d *Driver) evict(k Kernel, n Notify) error {
 	if d.prune(n.Ino) {
 		return nil
 	}
+
 	mayExpire := d.mayExpire()
 	d.mu.Lock()
 	blocked := d.core.Blocked(n)
@@ -103,6 +104,7 @@ func (d *Driver) evict(k Kernel, n Notify) error {
 	case !mayExpire:
 		return fault.New("drop a name", fault.Busy, "its file is in use, and a file system is mounted inside the drive")
 	}
+
 	d.o.Log.Info("all names expire, because the name of a file in use has changed in a busy directory", "ino", n.Ino)
 	return k.ExpireNames()
 }
@@ -117,6 +119,7 @@ func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 	if !marks.Any() || d.shortening.Swap(true) {
 		return
 	}
+
 	senders.Go(func() {
 		defer d.shortening.Store(false)
 		marks.sweep(d.o.Now())
@@ -126,12 +129,14 @@ func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 		} else if d.o.Open != nil {
 			inos = d.o.Open()
 		}
+
 		names := marks.beginEnds(inos)
 		if all { // without a lease a directory may stay locked, so do as much as possible without its lock
 			for _, ino := range inos {
 				d.pruner.Prune(ino)
 			}
 		}
+
 		// A reply that is on its way would make its name long again. A freeze could use up a single wait.
 		for range 2 {
 			if !clock.Sleep(ctx, deliveredAfter/2) {

@@ -29,6 +29,7 @@ func (d *Driver) CanExpire(ok bool) {
 	if d.canExpire == ok {
 		return
 	}
+
 	now := d.o.Now()
 	d.canExpire = ok
 	d.shorten = !ok && d.validUntil > 0
@@ -65,6 +66,7 @@ func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
 	if !due {
 		return
 	}
+
 	senders.Go(func() {
 		d.forget(k, false)
 		d.mu.Lock()

@@ -28,6 +28,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 	if d.o.Open != nil {
 		open = d.o.Open()
 	}
+
 	for _, ino := range open {
 		old.left[ino] = true
 	}
@@ -38,6 +39,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 			others = append(others, ino)
 		}
 	}
+
 	d.mu.Lock()
 	d.oldPages = append(d.oldPages, old)
 	d.mu.Unlock()
@@ -52,6 +54,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 		}
 		delete(old.left, ino)
 	}
+
 	senders.Go(func() {
 		var dropping sync.WaitGroup
 		slots := make(chan struct{}, notifyMax)
@@ -62,9 +65,11 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 				<-slots
 			})
 		}
+
 		for _, ino := range others {
 			drop(ino)
 		}
+
 		dropping.Wait()
 		d.mu.Lock()
 		defer d.mu.Unlock()

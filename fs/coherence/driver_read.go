@@ -45,16 +45,19 @@ func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error)
 	held := d.held
 	d.use()
 	d.mu.Unlock()
+
 	for stale := false; ; held = false {
 		if !held {
 			if stale, err = d.lease(ctx, d.readWaitLeft); err != nil {
 				return 0, err
 			}
 		}
+
 		err = fn()
 		if stale {
 			return 0, err
 		}
+
 		d.mu.Lock()
 		now := d.o.Now()
 		leased := d.held && now < d.until
@@ -62,6 +65,7 @@ func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error)
 			valid = d.grantValidity(obj.changed(), now)
 		}
 		d.mu.Unlock()
+
 		if leased {
 			if valid == 0 && err == nil {
 				err = d.awaitCache(ctx, obj)
@@ -105,12 +109,14 @@ func (d *Driver) lease(ctx context.Context, waitLeft func(now time.Duration) tim
 			d.mu.Unlock()
 			return false, nil
 		}
+
 		left := time.Duration(1<<63 - 1)
 		if d.o.WhenCutOff != Wait {
 			left = waitLeft(now)
 		}
 		changed := d.changed.C()
 		d.mu.Unlock()
+
 		switch {
 		case left > 0:
 		case d.o.WhenCutOff == Read:
@@ -166,6 +172,7 @@ func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, sta
 				return v, dec.Cache, false, err
 			}
 		}
+
 		left := time.Duration(1<<63 - 1)
 		if !leased && d.o.WhenCutOff != Wait {
 			left = d.readWaitLeft(now)
@@ -181,17 +188,20 @@ func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, sta
 				return v, false, true, err
 			}
 		}
+
 		changed := d.changed.C()
 		d.mu.Unlock()
 		if leased && d.o.Hurry != nil {
 			d.o.Hurry()
 		}
+
 		if left <= 0 && d.o.WhenCutOff == Read {
 			left = poll // do not answer without a lease yet: caches are being dropped, or a lease is expected
 		}
 		if left <= 0 {
 			return nil, false, false, d.cutOff()
 		}
+
 		if err := await(ctx, changed, left); err != nil {
 			return nil, false, false, err
 		}
@@ -234,6 +244,7 @@ func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
 	if d.hasOldPages(obj) || d.core.Closed(obj) {
 		return 0
 	}
+
 	valid := Validity(obj, now, d.until, d.guarded && d.canExpire)
 	if obj.kind == entry || obj.kind == list {
 		if !d.core.MayCacheNames(obj.ino) {

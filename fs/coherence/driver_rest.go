@@ -110,6 +110,7 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 	if d.rest.doubled > 0 && !d.anyOpen() {
 		d.rest.doubled = 0
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := &d.rest
@@ -117,6 +118,7 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 	if r.phase != awake || d.o.Rest == nil {
 		return
 	}
+
 	if r.used || d.early {
 		r.used = false
 		r.since = now
@@ -127,15 +129,18 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 		}
 		r.tried = 0
 	}
+
 	if now-r.since < d.o.RestAfter<<r.doubled || !d.mayRest(now) {
 		return
 	}
+
 	r.phase = emptying
 	k := d.kernel
 	senders.Go(func() {
 		unused := d.o.Unused(ctx)
 		open := unused && d.anyOpen()
 		ok := unused && d.empty(ctx, k)
+
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if open {
@@ -204,6 +209,7 @@ func (d *Driver) followRest() (rests bool) {
 	}
 	rests = r.phase == asleep
 	d.mu.Unlock()
+
 	switch {
 	case was == called:
 		d.o.Rejoin()

@@ -37,10 +37,12 @@ func (d *Driver) Run(ctx context.Context) error {
 	quicks := make(chan struct{}, notifyMax)
 	tick := &restTicker{Ticker: clock.NewTicker(ctx, poll)}
 	defer tick.pause(ctx, true)
+
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.
 	var jobs []func()
 	var quick []Notify // these never wait for a lock, only for replies in flight
 	worked := false    // since the last tick
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -58,6 +60,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			tick.Rest(!worked && d.idle())
 			worked = false
 		}
+
 		tick.pause(ctx, d.followRest())
 		d.dropUrgently()
 		d.relieveGuard(&senders)
@@ -65,6 +68,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			jobs = nil
 			quick = nil
 		}
+
 		for _, n := range d.notifies() {
 			if n.Kind == InvalAttr {
 				quick = append(quick, n)
@@ -72,6 +76,7 @@ func (d *Driver) Run(ctx context.Context) error {
 				jobs = append(jobs, func() { d.send(n) })
 			}
 		}
+
 		// This loop must never wait for the kernel. Only this loop can unblock a stuck notify, by noticing that the
 		// names have timed out or by ending the lease.
 		for len(jobs) > 0 && len(slots) < cap(slots) {
@@ -86,6 +91,7 @@ func (d *Driver) Run(ctx context.Context) error {
 				}
 			}, quicks, &senders)
 		}
+
 		d.report()
 	}
 }
@@ -126,6 +132,7 @@ func (d *Driver) send(n Notify) {
 	k := d.kernel
 	d.core.Begun(n.ID)
 	d.mu.Unlock()
+
 	if k != nil {
 		if err := d.notify(k, n); err != nil {
 			// The change stays unacknowledged, which is safe. The leader waits until this mount's lease has ended, and
@@ -134,6 +141,7 @@ func (d *Driver) send(n Notify) {
 			return
 		}
 	}
+
 	d.mu.Lock()
 	d.core.Done(n.ID)
 	d.mu.Unlock()

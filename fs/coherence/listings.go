@@ -98,11 +98,13 @@ func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool
 	if h.spoiled || until <= now {
 		return false, false
 	}
+
 	if l.now == nil || now-l.rotated > keptFor {
 		l.before = l.now
 		l.now = map[meta.Ino]filling{}
 		l.rotated = now
 	}
+
 	f, there := l.now[h.dir]
 	if !there {
 		f = l.before[h.dir]
@@ -110,6 +112,7 @@ func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool
 	if kept, there := l.kept[h.dir]; there {
 		f = kept
 	}
+
 	h.state = state
 	h.whole = f.state == state && now < f.until
 	if !h.whole {

@@ -55,6 +55,7 @@ func (m *Marks) set(ino meta.Ino, name meta.Entry, now time.Duration) bool {
 		m.names = map[meta.Ino]map[string]meta.Ino{}
 		m.revoked = map[meta.Ino]bool{}
 	}
+
 	if m.files[ino] == nil {
 		erase := func() {}
 		if m.Record != nil {
@@ -65,6 +66,7 @@ func (m *Marks) set(ino meta.Ino, name meta.Entry, now time.Duration) bool {
 		}
 		m.files[ino] = &mark{erase: erase}
 	}
+
 	m.files[ino].granted = now
 	m.files[ino].sweeps = 0
 	m.place(ino, name)

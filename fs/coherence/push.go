@@ -106,6 +106,7 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 		d.mu.Unlock()
 		return nil
 	}
+
 	d.use()
 	p := d.pushes.begin(ino)
 	d.mu.Unlock()
@@ -117,10 +118,13 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 			d.recheck()
 		}
 	}()
+
 	off, bytes, err := read()
 	if err != nil {
 		return err
 	}
+
+	// A change or a lost lease during the read has made the bytes stale.
 	d.mu.Lock()
 	give := !p.stale && d.mayPush(ino)
 	if give {
@@ -130,11 +134,13 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 	if !give {
 		return nil
 	}
+
 	defer close(p.delivered)
 	err = k.Store(ino, off, bytes)
 	d.mu.Lock()
 	late := p.late
 	d.mu.Unlock()
+
 	if late {
 		// Fails if the kernel does not know the file any more; then it has no pages of it either.
 		_ = k.InvalInode(ino, 0, 0)

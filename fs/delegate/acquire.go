@@ -160,6 +160,7 @@ func (m *Manager) acquire(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		m.endFailed(ctx)
 		m.lock()
 		now := m.now()
@@ -167,11 +168,13 @@ func (m *Manager) acquire(ctx context.Context) {
 		files := m.acquiring.files
 		m.acquiring.inFlight = true
 		m.mu.Unlock()
+
 		all := m.worthAcquiring(dir, files, now)
 		var err error
 		if len(all) > 0 {
 			err = m.acquireAll(ctx, all)
 		}
+
 		m.lock()
 		m.acquiring.inFlight = false
 		m.acquiring.dirOf = nil
@@ -183,6 +186,7 @@ func (m *Manager) acquire(ctx context.Context) {
 			m.acquiring.next = m.now() + acquireWithin
 		}
 		m.mu.Unlock()
+
 		if err != nil && ctx.Err() == nil && !refusesTakes(err) {
 			m.o.Log.Info("a directory was not delegated", "ino", dir, "err", err)
 		}
@@ -209,6 +213,7 @@ func (m *Manager) endFailed(ctx context.Context) {
 	}
 	m.acquiring.failed = false
 	m.mu.Unlock()
+
 	for part := range slices.Chunk(inos, meta.ListMax) {
 		if err := m.endAll(ctx, part); err != nil {
 			return // they end when another mount wants them
@@ -220,16 +225,19 @@ func (m *Manager) endFailed(ctx context.Context) {
 func (m *Manager) acquireAll(ctx context.Context, all []candidate) error {
 	ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(acquireWait))
 	defer cancel()
+
 	var op meta.Acquire
 	in := make(map[meta.Ino]meta.Ino, len(all))
 	for _, c := range all {
 		op.Inos = append(op.Inos, c.ino)
 		in[c.ino] = c.dir
 	}
+
 	m.lock()
 	m.acquiring.dirOf = in
 	m.mu.Unlock()
 	_, err := m.metadata.Apply(ctx, op) // returns when no other kernel has any of them in its caches
+
 	for err == nil {
 		m.lock()
 		uninspected := m.acquiring.uninspected
@@ -281,16 +289,19 @@ func (m *Manager) worthAcquiring(dir meta.Ino, files bool, now time.Duration) (a
 	v := m.view()
 	m.mu.Unlock()
 	defer v.Close()
+
 	top, err := v.Stat(dir)
 	if err != nil || top.Layout.CommitClose || m.recentlyRecalled(v, top.Parent, now) {
 		return nil
 	}
+
 	m.lock()
 	if !files {
 		defer m.mu.Unlock()
 		m.addCandidates(nil, &all, now, 1, top.Parent, top)
 		return all
 	}
+
 	limit := m.acquiring.size(now)
 	walks := limit > acquireFirst || m.delegations[top.Parent] != nil
 	dirs := m.addCandidates(nil, &all, now, limit, top.Parent, top)
@@ -300,18 +311,21 @@ func (m *Manager) worthAcquiring(dir meta.Ino, files bool, now time.Duration) (a
 		dirs = m.addCandidates(dirs, &all, now, limit, up.Parent, up)
 		m.mu.Unlock()
 	}
+
 	for looks := lookMax; len(dirs) > 0 && looks > 0 && len(all) < limit; dirs = dirs[1:] {
 		list, err := v.List(dirs[0], 0, looks)
 		if err != nil {
 			continue // it is gone
 		}
 		looks -= len(list)
+
 		in := make([]meta.Inode, 0, len(list))
 		for _, e := range list {
 			if e.Inode.Ino != dir {
 				in = append(in, e.Inode)
 			}
 		}
+
 		m.lock()
 		dirs = m.addCandidates(dirs, &all, now, limit, dirs[0], in...)
 		m.mu.Unlock()

@@ -66,9 +66,11 @@ func (m *Manager) keepRefused(ctx context.Context, refused []refusal, wait bool)
 			wanted[ino] = name
 		}
 	}
+
 	for ino, some := range k.commits {
 		m.copyOvertaken(ctx, m.Label(ino), some, wait)
 	}
+
 	for ino, name := range wanted {
 		if m.o.Rescued != nil && k.names[ino] != name && !m.namelessInLog(ino) && !m.writtenElsewhere(ino) {
 			m.o.Rescued(ino, false)
@@ -82,6 +84,7 @@ func (k *rescue) keep(r refusal) (err error) {
 	if r.awaited && !(writes && placeIsGone(r.err) && k.has(commit.Ino)) {
 		return nil // the caller is told, unless the file of a commit seems gone
 	}
+
 	switch o := r.op.(type) {
 	case meta.Create:
 		return k.create(o, r.err)
@@ -97,6 +100,7 @@ func (k *rescue) keep(r refusal) (err error) {
 	case meta.Link:
 		delete(k.asked, o.Ino) // the new name may be taken too, so the copy must stay
 	}
+
 	if placeIsGone(r.err) && slices.ContainsFunc(meta.Touches(r.op).Inos, k.has) {
 		_, r.err = k.apply(r.op)
 		err = r.err
@@ -131,6 +135,7 @@ func (k *rescue) create(op meta.Create, why error) (err error) {
 	default:
 		return nil
 	}
+
 	if err == nil {
 		k.names[op.Ino] = at
 	}
@@ -142,6 +147,7 @@ func (k *rescue) rename(op meta.Rename) error {
 	if !k.has(op.Ino) {
 		return nil
 	}
+
 	k.asked[op.Ino] = meta.Entry{Dir: op.NewDir, Name: op.NewName}
 	op.OldDir = k.names[op.Ino].Dir
 	op.OldName = k.names[op.Ino].Name
@@ -151,6 +157,7 @@ func (k *rescue) rename(op meta.Rename) error {
 	if !k.has(op.Over) { // outside a batch nothing would protect a replaced file that others have written to
 		op.Over = meta.Nothing
 	}
+
 	_, err := k.apply(op)
 	if err == nil {
 		k.names[op.Ino] = meta.Entry{Dir: op.NewDir, Name: op.NewName}

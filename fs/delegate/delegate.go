@@ -254,6 +254,7 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 	if o.Stretch == nil {
 		o.Stretch = latency.Unstretched
 	}
+
 	o.DelegatedMax = cmp.Or(o.DelegatedMax, delegatedMax)
 	m := &Manager{
 		metadata: below, coh: coh, o: o, began: o.Now(),
@@ -290,6 +291,7 @@ func (m *Manager) Applied(c meta.Change) {
 		Ended: slices.Clone(c.Ended), Gone: slices.Clone(c.Gone), Retreed: slices.Clone(c.Retreed),
 		Trashed: slices.Clone(c.Trashed),
 	}
+
 	m.incomingMu.Lock()
 	defer m.incomingMu.Unlock()
 	m.incoming = append(m.incoming, c)
@@ -322,12 +324,14 @@ func (m *Manager) process(c meta.Change) {
 			m.addDelegation(t.Ino, m.acquiring.delegation(t, m.now()))
 		}
 	}
+
 	m.retreed(c.Retreed)
 	for _, ino := range c.Trashed {
 		if m.delegations[ino] != nil {
 			m.ends.trashed = append(m.ends.trashed, ino)
 		}
 	}
+
 	for _, ino := range c.Ended {
 		if h := m.delegations[ino]; h != nil && !(h.ending && c.Session == m.session) {
 			m.keepLabel(ino, h)
@@ -355,6 +359,7 @@ func (m *Manager) Reset() error {
 	m.lock()
 	session := m.session
 	m.mu.Unlock()
+
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
@@ -362,6 +367,7 @@ func (m *Manager) Reset() error {
 	if err != nil {
 		return err
 	}
+
 	m.lock()
 	defer m.mu.Unlock()
 	now := m.now()
@@ -376,6 +382,7 @@ func (m *Manager) Reset() error {
 		h.confirmed = true
 		m.delegations[ino] = h
 	}
+
 	for ino, h := range old {
 		m.keepLabel(ino, h)
 		if m.touched[ino] == 0 || m.delegations[ino] != nil {

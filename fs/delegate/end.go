@@ -36,8 +36,10 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	if err != nil || !ours {
 		return err
 	}
+
 	next := m.likelyNext(ino)
 	first := min(len(next), endFirst)
+
 	// The other mount waits only briefly for an answer, and then repeats its recall. The op must continue meanwhile.
 	// The repeated recall waits for it in awaitEnd.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.o.Stretch(endWithin))
@@ -119,6 +121,7 @@ func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 		h.ending = true
 		return true, nil
 	}
+
 	v := m.view() // the state may have a delegation that Applied has not reported yet
 	defer v.Close()
 	st, err := v.Stat(ino)
@@ -138,6 +141,7 @@ func (m *Manager) likelyNext(ino meta.Ino) []meta.Ino {
 	walks := m.recalledAt != 0 && now-m.recalledAt < idleAfter
 	m.recalledAt = now
 	m.mu.Unlock()
+
 	inos := m.neighbours(ino)
 	if walks && len(inos) < meta.ListMax {
 		inos = append(inos, m.nearNumbers(ino)...)
@@ -159,6 +163,7 @@ func (m *Manager) neighbours(ino meta.Ino) (inos []meta.Ino) {
 	}
 	m.mu.Unlock()
 	defer v.Close()
+
 	looks := lookMax
 	for dirs := []meta.Ino{ino}; len(dirs) > 0 && looks > 0 && len(inos) < meta.ListMax; dirs = dirs[1:] {
 		in, err := v.List(dirs[0], 0, looks)
@@ -166,6 +171,7 @@ func (m *Manager) neighbours(ino meta.Ino) (inos []meta.Ino) {
 			continue // it is no directory, or it is gone
 		}
 		looks -= len(in)
+
 		for _, e := range in {
 			if busy := e.Inode.Type == meta.Dir && !m.idleDir(e.Inode.Ino); e.Inode.DelegatedTo == 0 || busy {
 				continue
@@ -232,9 +238,11 @@ func (m *Manager) markEnding(inos []meta.Ino, applied bool) (claimed []meta.Ino)
 		}
 	}
 	m.mu.Unlock()
+
 	if m.o.InUse == nil {
 		return claimed
 	}
+
 	var used []meta.Ino
 	claimed = slices.DeleteFunc(claimed, func(ino meta.Ino) bool {
 		in := m.o.InUse(ino)
@@ -243,6 +251,7 @@ func (m *Manager) markEnding(inos []meta.Ino, applied bool) (claimed []meta.Ino)
 		}
 		return in
 	})
+
 	m.lock()
 	defer m.mu.Unlock()
 	for _, ino := range used {
@@ -259,10 +268,12 @@ func (m *Manager) endAll(ctx context.Context, inos []meta.Ino) error {
 	op := meta.EndDelegation{Session: m.session, Inos: inos}
 	m.ends.begin(inos)
 	m.mu.Unlock()
+
 	_, err := m.ApplyUnreleased(ctx, op)
 	m.lock()
 	m.ends.end(inos)
 	m.mu.Unlock()
+
 	if half := len(inos) / 2; half > 0 && errors.Is(err, fault.TooBig) {
 		return errors.Join(m.endAll(ctx, inos[:half]), m.endAll(ctx, inos[half:]))
 	}
@@ -291,6 +302,7 @@ func (m *Manager) leastRecentlyUsed() []meta.Ino {
 		ino meta.Ino
 		at  time.Duration
 	}
+
 	var all []held
 	m.lock()
 	excess := len(m.delegations) - m.o.DelegatedMax/4*3

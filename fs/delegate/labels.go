@@ -67,6 +67,7 @@ func (m *Manager) forgetLabels() {
 	if len(inos) == 0 || m.o.InUse == nil {
 		return
 	}
+
 	inos = slices.DeleteFunc(inos, m.o.InUse) // first, because a flush queues its commit before it ends
 	m.lock()
 	defer m.mu.Unlock()
@@ -126,6 +127,7 @@ func (m *Manager) updateLabels(
 		fn(&l)
 		labels[ino] = l
 	}
+
 	for _, rec := range left.Records {
 		if rec.Kind == kindOutdated {
 			rec = readOutdated(rec)
@@ -136,6 +138,7 @@ func (m *Manager) updateLabels(
 		if rec.Kind != KindOp {
 			continue
 		}
+
 		_, op := readDone(rec, logged)
 		switch o := op.(type) {
 		case meta.Create:
@@ -153,6 +156,7 @@ func (m *Manager) updateLabels(
 				links[o.Over]--
 			}
 		}
+
 		if ino, e := nameGivenBy(op); ino != 0 {
 			change(ino, func(l *meta.Label) { l.Name = e.Name })
 		}

@@ -46,6 +46,7 @@ type apply func(ctx context.Context, op meta.Op) (meta.Result, error)
 func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
 	var ask recaller
 	below = m.afterRemovals(m.withRecalls(below))
+
 	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
 		m.lock()
 		after := m.touched[l.Ino]
@@ -55,6 +56,7 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		}
 		return below(ctx, op)
 	}
+
 	for {
 		admitted := m.metadata.Admit(op) == nil
 		locked := m.besideLock(op)
@@ -62,15 +64,18 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		if len(m.delegations) == 0 && m.overlay.Len() == 0 && len(m.undecided) == 0 && !m.acquiring.inFlight {
 			return m.proposeUninspected(ctx, op, below) // unlocks
 		}
+
 		t, err := m.inspectDecided(ctx, op)
 		if err != nil || !t.local {
 			return m.throughLog(ctx, op, t, err, below) // unlocks
 		}
+
 		c, commit := op.(meta.Commit)
 		fsync := c.Synced && !c.Numbered() && m.syncing.Load() > 0 // overwrites are synced too, but need not wait
 		if commit && (fsync || len(c.Extents) >= directExtents) && m.applied == m.last {
 			return m.commitDirectly(ctx, c, t, below) // unlocks
 		}
+
 		if !admitted || !m.leased() || m.full() || m.nextIno == m.endIno {
 			m.mu.Unlock()
 			if err := m.ready(ctx, op); err != nil {
@@ -81,6 +86,7 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 				return m.throughLog(ctx, op, t, err, below)
 			}
 		}
+
 		r, err := m.applyLocally(ctx, op, t, locked) // unlocks
 		switch {
 		case err == errNoNumbers, err == errFull:
@@ -114,20 +120,24 @@ func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touches, besid
 		m.mu.Unlock()
 		return meta.Result{}, err
 	}
+
 	var w *waiter
 	if l.waits {
 		w = m.waitLocked(l.n, l.n)
 	}
+
 	var stale []meta.Ino
 	if !l.marked() {
 		m.relabelAfter(&l)
 		stale = m.staleAttrs(&l.queued)
 	}
 	m.mu.Unlock()
+
 	m.invalidate(ctx, op, stale, !l.waits)
 	if !l.waits {
 		return l.result, nil
 	}
+
 	err := m.awaitOutcome(ctx, op, w)
 	if l.marked() {
 		m.conclude(ctx, &l, err)
@@ -214,6 +224,7 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	if uses.New.Dir != 0 {
 		t.inos = append([]meta.Ino{uses.New.Dir}, t.inos...)
 	}
+
 	found, err := m.lookUp(uses.Old)
 	if err != nil {
 		return t, err
@@ -227,6 +238,7 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	}
 	t.want = found[0]
 	t.over = found[1]
+
 	switch {
 	case meta.TraitsOf(op).Route != meta.Batched || len(t.ending) > 0:
 		return t, nil
@@ -243,6 +255,7 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	if c, ok := op.(meta.Create); ok && meta.IsWhiteout(c.Type, c.Rdev) && !m.hasLevel(level.Safety) {
 		return t, nil // only the log checks the role, and below that level it refuses the whiteouts of users
 	}
+
 	t.local = true
 	for _, ino := range t.inos {
 		t.local = t.local && m.delegated(ino) && m.busy[ino] == 0
@@ -315,6 +328,8 @@ func (m *Manager) tryLocally(l *localOp, t touches) error {
 	if m.full() && !l.fills {
 		return errFull
 	}
+
+	// The op gets the inodes that it concerns now, so that the log will apply it to the same ones.
 	switch o := op.(type) {
 	case meta.Create:
 		if m.nextIno == m.endIno {
@@ -344,6 +359,7 @@ func (m *Manager) tryLocally(l *localOp, t touches) error {
 		}
 		op = o
 	}
+
 	r, index := m.metadata.Newest()
 	defer r.Close()
 	m.tries++
@@ -354,6 +370,7 @@ func (m *Manager) tryLocally(l *localOp, t touches) error {
 	if err != nil {
 		return err
 	}
+
 	if o, is := op.(meta.Unlink); is && res.Inode.Nlink > 0 && m.Level() >= level.Programs {
 		o.NotLast = true
 		op = o
@@ -361,6 +378,7 @@ func (m *Manager) tryLocally(l *localOp, t touches) error {
 	if !l.fills && !commutes(op) {
 		m.freeSlots(t.inos...)
 	}
+
 	l.op = op
 	l.result = res
 	l.inos = slices.Clone(ch.Attrs)
@@ -377,6 +395,7 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
 	now := m.now()
 	m.last = max(m.last, q.n)
 	q.at = m.o.Now()
+
 	// Count the bytes that the op writes. They can far exceed the op's own size, as when a new file inherits an ACL.
 	keys, wrote := m.overlay.Written()
 	q.keys = keys
@@ -389,8 +408,10 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
 			m.wrote[key] = max(m.wrote[key], q.n)
 		}
 	}
+
 	m.bytes += q.bytes
 	m.fileBytes += committedBy(q.op)
+
 	switch o := q.op.(type) {
 	case meta.Create:
 		m.nextIno = o.Ino + 1
@@ -415,16 +436,19 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
 			}
 		}
 	}
+
 	for _, ino := range ch.Attrs {
 		m.touched[ino] = max(m.touched[ino], q.n)
 		if h := m.delegations[ino]; h != nil {
 			h.lastUsed = now
 		}
 	}
+
 	if len(ch.Trashed) == 0 { // a file that the trash keeps gets its bytes before its removal
 		m.freeSlots(ch.Orphaned...)
 	}
 	m.freeSlots(ch.Gone...)
+
 	if c, ok := q.op.(meta.Commit); ok && fills {
 		m.fill(c.Ino, q)
 	} else {
@@ -470,6 +494,7 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 	// Give up the queue's placeholders (slots) for commits of these inodes. op may be such a commit. It would then wait
 	// for queued ops that its own placeholder holds back.
 	m.freeSlots(t.inos...)
+
 	after := uint64(0)
 	for _, ino := range t.inos {
 		after = max(after, m.touched[ino])
@@ -481,6 +506,7 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 		}
 	}
 	m.mu.Unlock()
+
 	var r meta.Result
 	defer func() {
 		m.lock()
@@ -493,6 +519,7 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 			}
 		}
 	}()
+
 	if err := m.waitApplied(ctx, after); err != nil {
 		return meta.Result{}, err
 	}
@@ -527,6 +554,7 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 	if err := m.metadata.Admit(op); err != nil {
 		return err
 	}
+
 	for {
 		m.lock()
 		_, fills := m.numberOf(op)

@@ -67,6 +67,7 @@ func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino m
 		one, cancel := context.WithTimeout(ctx, recallTry)
 		err := m.o.Recall(one, session, ino)
 		cancel()
+
 		switch {
 		case err != nil:
 			clock.Sleep(ctx, recallPoll)
@@ -82,6 +83,7 @@ func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino m
 		}
 		a.tries++
 	}
+
 	if ctx.Err() != nil {
 		return fault.Because("recall", fault.Timeout, ctx.Err())
 	}
@@ -146,6 +148,7 @@ func (m *Manager) recallLost(ctx context.Context, b []queued) {
 	if m.o.Recall == nil {
 		return
 	}
+
 	var lost []meta.Ino
 	m.lock()
 	for _, q := range b {
@@ -156,6 +159,7 @@ func (m *Manager) recallLost(ctx context.Context, b []queued) {
 		}
 	}
 	m.mu.Unlock()
+
 	if len(lost) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(recallLostWait))
 		defer cancel()

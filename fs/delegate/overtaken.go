@@ -35,12 +35,14 @@ func (m *Manager) owe(kind byte, since uint32, body []byte) (done func()) {
 	if j == nil || m.Level() < since {
 		return func() {}
 	}
+
 	number := wire.AppendUint(nil, rand.Uint64())
 	owed, err := j.Append(kind, number, body)
 	if err != nil {
 		m.o.Log.Warn("cannot journal a conflict copy; a crash would lose it", "err", err)
 		return func() {}
 	}
+
 	m.copies.Add(1)
 	return func() {
 		copied, _ := j.Append(kindCopied, number) // without it, a crash only leads to a second copy
@@ -89,6 +91,7 @@ func (m *Manager) encodeOvertaken(file meta.Label, commits []meta.Commit) []byte
 		c.Attrs = meta.SetAttr{} // a replay would undo the rights that this mount has set since
 		ops = append(ops, c)
 	}
+
 	b := wire.AppendUint(nil, uint64(len(ops)))
 	for _, op := range ops {
 		b = wire.AppendBytes(b, meta.Encode(op))

@@ -36,6 +36,7 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 		after := m.touched[obj.Ino()]
 		failed := m.failedOn(obj.Ino())
 		m.mu.Unlock()
+
 		if !alone {
 			// If this mount is just giving up the inode's delegation, ops on the inode may still be queued. The read
 			// below does not use the overlay, so wait until the log has applied them.
@@ -48,6 +49,7 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 				}
 				return fn(v)
 			})
+
 			var held *delegatedElsewhere
 			if !errors.As(err, &held) {
 				return valid, err
@@ -57,9 +59,11 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 			}
 			continue
 		}
+
 		if err := m.awaitVerdict(ctx, failed); err != nil {
 			return 0, err
 		}
+
 		keep := true
 		valid, err := m.coh.ReadDelegated(ctx, obj, func() error {
 			m.lock()
@@ -73,6 +77,7 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 			defer v.Close()
 			return fn(v)
 		})
+
 		if err == errEnded {
 			continue
 		}

@@ -57,14 +57,17 @@ func (m *Manager) Redo(
 		if left.Gaps && len(left.Records) == 0 { // the state must know it until its bytes are rescued
 			continue
 		}
+
 		err := m.redo(ctx, left, files, skip)
 		if j := m.o.Journal; err == nil && j != nil && j.Live() > 0 {
 			err = j.Sync() // it has the bytes that could not be sent, and their old records are about to end
 		}
+
 		var rescues []uint64
 		if err == nil && m.o.Journal != nil {
 			rescues, err = m.o.Journal.Unsealed()
 		}
+
 		if err == nil && !slices.Contains(rescues, left.Session) {
 			err = m.Forget(ctx, left.Session)
 		}
@@ -90,9 +93,11 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 	if err != nil || upto == 0 { // 0: the session has ended cleanly
 		return err
 	}
+
 	if err := m.continueJournal(ctx, left.Session); err != nil {
 		return err
 	}
+
 	left.Records = intoSlots(left.Records)
 	m.readLabels(left, files, func(n uint64) bool { return n <= upto })
 	last := newestRecords(left, files)
@@ -100,18 +105,22 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 	if err != nil {
 		return err
 	}
+
 	keep := meta.SetAttr{Mask: meta.KillPriv} // of the attributes of a commit, if its file was changed
 	if marked {
 		keep.Mask |= meta.SetRights // the log checks them, like ops that only set attributes
 	}
+
 	m.redoCopies(ctx, left, files)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	again := redo{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
 	if err := again.copySetbacks(ctx, left); err != nil {
 		return err
 	}
+
 	for at, rec := range left.Records {
 		if rec.Kind == KindOp {
 			n, op, err := readOp(rec)
@@ -120,6 +129,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 				c.Attrs.Mask &= keep.Mask
 				op = c
 			}
+
 			switch {
 			case n <= upto:
 				continue
@@ -140,13 +150,17 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 			}
 			continue
 		}
+
 		ino, kept := files.FileOf(rec)
 		if !kept || at < last[ino] || skip(rec) {
 			continue
 		}
+
+		// The earlier ops go first, so that the journal's order is kept.
 		if err := again.send(ctx); err != nil {
 			return err
 		}
+
 		switch err := files.Redo(ctx, sessions, rec.Body, changed[ino]); fault.KindOf(err) {
 		case fault.Stale:
 		case fault.Conflict:
@@ -166,6 +180,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 			again.files++
 		}
 	}
+
 	if err := again.send(ctx); err != nil {
 		return err
 	}
@@ -215,6 +230,7 @@ func (m *Manager) changedSince(
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
+
 	all, err := v.Journals()
 	if err != nil {
 		return nil, false, err
@@ -222,6 +238,7 @@ func (m *Manager) changedSince(
 	marked = slices.ContainsFunc(all, func(j meta.Journal) bool { return j.Session == left.Session && j.Marked })
 	marks := m.Level() >= level.Homes
 	changed = map[meta.Ino]bool{}
+
 	for _, rec := range left.Records {
 		ino, _ := files.FileOf(rec)
 		if rec.Kind == KindOp {
@@ -232,6 +249,7 @@ func (m *Manager) changedSince(
 		if _, known := changed[ino]; known || ino == 0 {
 			continue
 		}
+
 		st, err := v.Stat(ino)
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return nil, false, err
@@ -349,6 +367,7 @@ func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
 			last[c.Ino] = at
 		}
 	}
+
 	for at, rec := range left.Records { // the slot of a commit may come before its record
 		if ino, kept := files.FileOf(rec); kept {
 			if _, number, _ := writeback.ReadNumbers(rec.Body); completed[number] {
@@ -420,6 +439,7 @@ func (a *redo) sendAndRescue(ctx context.Context, b meta.Batch) error {
 	case err != nil:
 		return err
 	}
+
 	var refused []refusal
 	for _, f := range a.m.withRemoved(failures, len(b.Ops), func(i int) meta.Op { return b.Ops[i] }) {
 		refused = append(refused, a.refusalOf(b.Ops[f.At], f.Err))
@@ -431,10 +451,12 @@ func (a *redo) sendAndRescue(ctx context.Context, b meta.Batch) error {
 			"op", meta.Describe(t.Op), "err", f.Err)
 		a.m.notAccepted(t.Op, f.Err)
 	}
+
 	a.ops += len(b.Ops) - len(failures)
 	if len(refused) == 0 {
 		return nil
 	}
+
 	a.m.keepRefused(ctx, refused, true)
 	a.m.reportUndone(refused)
 	return a.m.settle(ctx, b.For, b.Upto)

@@ -26,21 +26,25 @@ func (m *Manager) Run(ctx context.Context) error {
 	sending, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(sendAfterEnd, stop) })()
+
 	var others sync.WaitGroup
 	defer others.Wait()
 	others.Go(func() { m.acquire(ctx) })
 	others.Go(func() { m.endInBackground(ctx) })
 	others.Go(func() { m.endTrashed(ctx) })
 	others.Go(func() { m.flushClosed(ctx) })
+
 	rush := false        // somebody waits for ops behind an empty slot
 	var awaited uint64   // nobody waits for a later op
 	var resume time.Time // end of the pause after the last batch
 	told := false        // the log has refused the last batch too
+
 	for {
 		if len(m.nearLimit) > 0 { // first, because new files get no delegation while select happens to prefer work
 			<-m.nearLimit
 			m.makeRoom(sending)
 		}
+
 		select {
 		case <-m.work:
 			every := max(batchEvery, time.Until(resume))
@@ -52,6 +56,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				if urgent {
 					_, awaited = m.reached()
 				}
+
 				stopped, pause, err := m.send(sending, true)
 				resume = time.Now().Add(pause)
 				applied, _ := m.reached()
@@ -59,6 +64,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				if stopped {
 					m.stoppedAtSlot(rush)
 				}
+
 				if err != nil && !told {
 					m.o.Log.Warn("local changes are not in the log yet; trying again", "err", err)
 				}
@@ -72,6 +78,8 @@ func (m *Manager) Run(ctx context.Context) error {
 			continue
 		case <-ctx.Done():
 		}
+
+		// The daemon stops, and sends what is left once more.
 		m.lock()
 		clear(m.slots.of) // no file is flushed any more
 		m.mu.Unlock()
@@ -129,11 +137,13 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 		if len(b) == 0 {
 			return stopped, 0, nil
 		}
+
 		m.recallLost(ctx, b)
 		ops := make([]meta.Op, len(b))
 		for i := range b {
 			ops[i] = b[i].sent
 		}
+
 		began := time.Now()
 		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
 		if permanent(err) && len(b) == 1 { // the log can never accept it
@@ -143,6 +153,7 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 		if err == nil {
 			err = m.finishBatch(ctx, b, failures)
 		}
+
 		switch {
 		case err == nil:
 			// A quick log would get a batch for every few ops, and each costs all peers a sync.
@@ -193,6 +204,7 @@ func (m *Manager) sendBatch(ctx context.Context, b meta.Batch) (failures []meta.
 func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 	m.lock()
 	defer m.mu.Unlock()
+
 	n := 0
 	keys := 0
 	bytes := 0
@@ -211,6 +223,7 @@ func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 		}
 		n++
 	}
+
 	b = m.queue[:n:n]
 	m.queue = m.queue[n:]
 	return b, stopped
@@ -224,12 +237,14 @@ func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.F
 	late := m.refusals(b, m.withRemoved(failures, len(b), func(i int) meta.Op { return b[i].op }))
 	m.keepRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
 	m.reportUndone(refused)
+
 	if len(late) > 0 {
 		if err := m.settle(ctx, m.o.Session, b[len(b)-1].n); err != nil {
 			m.unsettled = err
 			return err
 		}
 	}
+
 	refused = slices.DeleteFunc(refused, func(r refusal) bool {
 		_, commit := r.op.(meta.Commit)
 		return commit && errors.Is(r.err, fault.Stale) // the file is gone, so nobody can be told
@@ -246,6 +261,7 @@ func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.F
 			}
 		}
 	}
+
 	m.drop(b, refused)
 	m.forgetLabels()
 	if len(refused) > 0 {
@@ -281,6 +297,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 	defer m.mu.Unlock()
 	last := b[len(b)-1].n
 	var logged []string // keys whose newest value is in the state
+
 	for _, q := range b {
 		m.bytes -= q.bytes
 		m.fileBytes -= committedBy(q.op)
@@ -303,8 +320,10 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 			}
 		}
 	}
+
 	m.overlay.Drop(logged)
 	m.undecided = slices.DeleteFunc(m.undecided, func(u undecided) bool { return u.n <= last })
+
 	for w := range m.waits {
 		for _, r := range refused {
 			if w.from == r.n || (w.from < r.n && r.n <= w.upto && !r.awaited) {
@@ -312,6 +331,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 			}
 		}
 	}
+
 	if m.o.Journal != nil {
 		tickets := make([]journal.Ticket, 0, 2*len(b))
 		for _, q := range b {
@@ -319,6 +339,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 		}
 		m.o.Journal.Done(tickets...)
 	}
+
 	m.applied = last
 	if len(m.queue) > 0 {
 		m.oldest = m.queue[0].at

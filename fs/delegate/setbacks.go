@@ -41,16 +41,19 @@ func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
 	if err != nil || len(setbacks) == 0 {
 		return err
 	}
+
 	byNumber := map[uint64]meta.Setback{}
 	for _, s := range setbacks {
 		byNumber[s.Op] = s
 	}
+
 	commits := map[meta.Ino][]meta.Commit{}
 	var refused []refusal
 	for _, rec := range left.Records {
 		if rec.Kind != KindOp {
 			continue
 		}
+
 		n, op, err := readOp(rec)
 		s, has := byNumber[n]
 		c, writes := op.(meta.Commit)
@@ -60,17 +63,20 @@ func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
 		if meta.AsTried(op).Awaited() {
 			continue
 		}
+
 		refused = append(refused, a.refusalOf(op, s.Err()))
 		a.m.notAccepted(meta.AsTried(op).Op, s.Err())
 		if writes && !a.wasAwaited(op) {
 			commits[c.Ino] = append(commits[c.Ino], c)
 		}
 	}
+
 	if a.m.o.Overtaken != nil {
 		for ino, some := range commits {
 			a.m.copyOvertaken(ctx, a.m.Label(ino), some, true)
 		}
 	}
+
 	a.m.reportUndone(refused)
 	return a.m.settle(ctx, left.Session, a.b.Upto)
 }

@@ -38,10 +38,12 @@ func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 	if !m.delegated(ino) || m.slots.of[ino] != 0 {
 		return 0
 	}
+
 	q := queued{n: m.last + 1, op: placeholder(), sent: placeholder(), slot: ino, at: m.o.Now()}
 	if m.appendToJournal(&q) != nil {
 		return 0
 	}
+
 	m.bytes += q.bytes
 	m.last = q.n
 	m.slots.of[ino] = q.n

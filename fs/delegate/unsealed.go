@@ -27,10 +27,12 @@ func (m *Manager) StrandedIn(left journal.Leftover, files Files) ([]Stranded, er
 	if index == 0 {
 		return nil, fault.New("rescue", fault.Busy, "there is no state")
 	}
+
 	logged, upto, err := loggedIn(r, left.Session)
 	if err != nil || upto == 0 { // 0: the session has ended cleanly, or its rescue is complete
 		return nil, err
 	}
+
 	all := append(uncommitted(left, logged), uncopied(left)...)
 	labels := map[meta.Ino]meta.Label{}
 	for _, s := range all {
@@ -45,6 +47,7 @@ func (m *Manager) StrandedIn(left journal.Leftover, files Files) ([]Stranded, er
 			labels[s.Ino] = l
 		}
 	}
+
 	inState := maps.Clone(labels)
 	m.updateLabels(labels, left, files, logged)
 	for i, s := range all {
@@ -64,6 +67,7 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 		newest []writeback.Journaled // the record that is not revoked, if any
 		number uint64
 	}
+
 	files := map[meta.Ino]*file{}
 	for at, rec := range left.Records {
 		of := func(ino meta.Ino) *file {
@@ -72,6 +76,7 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 			}
 			return files[ino]
 		}
+
 		switch ino, number, _ := writeback.ReadNumbers(rec.Body); rec.Kind {
 		case writeback.KindChanges:
 			f := of(ino)
@@ -98,6 +103,7 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 			}
 		}
 	}
+
 	for _, ino := range slices.Sorted(maps.Keys(files)) {
 		f := files[ino]
 		f.Changes = append(f.Changes, f.newest...)

@@ -31,9 +31,11 @@ func UnsentIn(
 		if err != nil {
 			return u, err
 		}
+
 		u.Ops += uint64(len(setbacks))
 		u.Unknown = u.Unknown || left.Gaps || (upto == 0 && len(left.Records) > 0)
 		u.Files += uint64(len(owedCopies(left)))
+
 		last := newestRecords(left, files)
 		for at, rec := range left.Records {
 			if rec.Kind == KindOp {
@@ -47,6 +49,7 @@ func UnsentIn(
 			}
 		}
 	}
+
 	u.Files += uint64(len(owed))
 	return u, nil
 }

@@ -50,6 +50,7 @@ func (d Blocks) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) 
 	for full && room.Await(ctx) {
 		full, _ = d.Full(ctx, w, bytes)
 	}
+
 	switch {
 	case !full:
 		return nil
@@ -80,16 +81,19 @@ func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placem
 	if hard {
 		write = d.Pool.WriteSynced
 	}
+
 	first := ctx
 	if blockstore.LoanOf(ctx) > 0 { // a full peer must not lend while others have room
 		if plain := blockstore.WithLoan(ctx, 0); !d.Scarce(plain, w, int64(len(p))) {
 			first = plain
 		}
 	}
+
 	pieces, err := write(first, p, n, w)
 	if first != ctx && errors.Is(err, fault.NoSpace) {
 		pieces, err = write(ctx, p, n, w)
 	}
+
 	if errors.Is(err, fault.NoSpace) {
 		room := d.waiter(ctx, w, len(p))
 		room.OnlyAsks = vfs.IsProbe(ctx)
@@ -97,6 +101,7 @@ func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placem
 			pieces, err = write(ctx, p, n, w)
 		}
 	}
+
 	if err != nil {
 		return nil, err
 	}

@@ -49,6 +49,7 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	if d.Driver.Serves() {
 		return p, true
 	}
+
 	lost, cut := d.Driver.CutOff()
 	away := clock.Boot() - lost
 	p.long = cut
@@ -56,12 +57,14 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	if d.Data.Stalls.Verdict() != stall.Well {
 		p.Why = "this peer's " + datadir.NoAnswer
 	}
+
 	p.Busy = !cut && d.Data.Stalls.Busy() && !d.Store.Group.Status().Leader.IsZero()
 	if p.Busy {
 		p.Why = "this peer's disk is busy"
 		p.State = "operations wait"
 		return p, false
 	}
+
 	switch policy := WhenCutOff(d.Config.WhenCutOff); {
 	case policy == coherence.Wait:
 		p.long = away >= d.Driver.Patience()
@@ -74,6 +77,7 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	default:
 		p.State = "operations fail"
 	}
+
 	return p, false
 }
 
@@ -99,10 +103,12 @@ func (d *Mount) watchCutOff() {
 		d.label(d.showsLastState())
 		return
 	}
+
 	p, ok := d.LeaseProblem()
 	if !ok {
 		d.noteOffline()
 	}
+
 	before := d.watchedIndex
 	leader := d.Store.Group.Status().Leader
 	d.watchedIndex = d.Store.Applied.Index()
@@ -119,6 +125,7 @@ func (d *Mount) watchCutOff() {
 		d.Events.Add("cut off", p.Why+"; "+p.State)
 	}
 	d.toldCutOff = p.long
+
 	kind := fault.CutOff
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Read {
 		kind = fault.ReadOnly
@@ -128,6 +135,7 @@ func (d *Mount) watchCutOff() {
 	} else {
 		d.Store.CutOff.Look(kind) // the peer may be cut off before the next call, and the kind decides on EROFS or EIO
 	}
+
 	d.label(p.long && kind == fault.ReadOnly)
 }
 
@@ -141,6 +149,7 @@ func (d *Mount) label(readOnly bool) {
 	if readOnly == d.labelled.Load() || d.Config.Kernel != nil {
 		return
 	}
+
 	err := mount.SetReadOnly(d.Config.Mount, readOnly)
 	switch {
 	case err == nil:

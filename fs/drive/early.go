@@ -38,6 +38,7 @@ func Appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 	if c.Mount == "" {
 		return e, nil
 	}
+
 	e.phase.Store(waiting)
 	e.unreplayed.Store(true)
 	if c.Kernel == nil {
@@ -102,6 +103,7 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 	if d.FS == nil {
 		return p, nil
 	}
+
 	begin := func() (Front, error) {
 		d.beginning.Lock()
 		defer d.beginning.Unlock()
@@ -110,6 +112,7 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 		}
 		return d.mount(ctx)
 	}
+
 	var server Front
 	var err error
 	inherited := d.Early.ledger().Inherited()
@@ -118,6 +121,7 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 			return p, err
 		}
 	}
+
 	p.Run("mount", func(ctx context.Context) (err error) {
 		if inherited {
 			if ready, err := d.awaitInherited(ctx); !ready {
@@ -128,6 +132,7 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 		if server == nil {
 			return err
 		}
+
 		err = server.Run(ctx)
 		if err == nil && ctx.Err() == nil && !d.Unmounted.Swap(true) {
 			d.Log.Warn("another process has unmounted the drive", "mount", d.Config.Mount)
@@ -148,6 +153,7 @@ func (d *Mount) End(ctx context.Context, p *place, err error) {
 	if again {
 		return
 	}
+
 	if s, ok := d.front().(severable); ok && p.keep && failed(ctx, err) && !d.HandedOver.Load() {
 		d.Unmounted.Store(true) // by this peer
 		d.succeeded.Store(true)
@@ -155,6 +161,7 @@ func (d *Mount) End(ctx context.Context, p *place, err error) {
 			d.Log.Warn("the mount answers until this daemon has ended", "err", err)
 		}
 	}
+
 	p.Stage.End()
 }
 
@@ -179,9 +186,11 @@ func (d *Mount) Serve(ctx context.Context) error {
 	if err := d.resume(ctx); err != nil {
 		return err
 	}
+
 	if problem, names := d.HiddenFiles(); problem != "" {
 		d.Events.Add("files hidden", problem, "files", fmt.Sprintf("%q", names))
 	}
+
 	d.Redone.Store(d.Store.Applied.Index())
 	d.Early.phase.Store(serving)
 	d.Driver.Serve()

@@ -57,12 +57,14 @@ func (f *Flushes) Hold(ctx context.Context, fn func() error) (missed []string, e
 	if err != nil {
 		return nil, err
 	}
+
 	hold := rand.Uint64() | 1
 	began := time.Now()
 	defer func() {
 		heard := slices.DeleteFunc(peers, f.Net.Silent)
 		f.askAll(context.WithoutCancel(ctx), heard, &message.Flush{Hold: hold, End: true})
 	}()
+
 	if missed, err = f.flush(ctx, peers, hold); err != nil {
 		return nil, err
 	}
@@ -174,6 +176,7 @@ func (f *Flushes) Serve(ctx context.Context, from cluster.PeerID, _ wire.Kind, b
 			return nil, err
 		}
 	}
+
 	ctx, cancel := progress.WithPatience(ctx, f.Net.Stretch(answerWithin))
 	defer cancel()
 	return &message.Flushed{}, f.flushHere(ctx, m)
@@ -197,10 +200,12 @@ func (f *Flushes) flushHere(ctx context.Context, m message.Flush) error {
 	default: // a hold cannot wait for a slow link, because it slows down all mounts and ends by itself
 		defer progress.Follow(ctx, f.Net.Moves)()
 	}
+
 	err := f.Mounted.FS.LogClosed(ctx)
 	if err != nil || !m.Owed {
 		return err
 	}
+
 	if f.Mounted.FS.AnyStuck() { // this peer's report says so only a moment later
 		return fault.New("flush", fault.Busy, "the drive does not take some of its writes yet")
 	}
@@ -213,12 +218,14 @@ func (f *Flushes) beginHold(hold uint64) error {
 	if f.holds[hold] != nil {
 		return nil
 	}
+
 	if len(f.holds) >= holdsMax {
 		return fault.New("flush", fault.Busy, "%d snapshots are being taken", len(f.holds))
 	}
 	if f.holds == nil {
 		f.holds = map[uint64]func(){}
 	}
+
 	ops := f.Mounted.Delegations.WriteThrough()
 	files := f.Mounted.FS.WriteThrough()
 	late := time.AfterFunc(f.Net.Stretch(holdMax), func() { f.endHold(hold) })

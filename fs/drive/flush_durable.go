@@ -23,18 +23,21 @@ func (f *Flushes) LogJournals(ctx context.Context) (failed map[cluster.PeerID]er
 	if err != nil || f.Store.Machine.Level() < level.Safety {
 		return nil, err
 	}
+
 	var peers []cluster.PeerID
 	for _, j := range journals {
 		if _, member := f.Roster.Member(j.Peer); member && j.Peer != f.Self && !slices.Contains(peers, j.Peer) {
 			peers = append(peers, j.Peer)
 		}
 	}
+
 	failed = map[cluster.PeerID]error{}
 	for i, err := range f.askAll(ctx, peers, &message.Flush{Owed: f.Store.Machine.Level() >= level.OnlyCopy}) {
 		if err != nil {
 			failed[peers[i]] = err
 		}
 	}
+
 	if len(failed) < len(peers) {
 		if err := f.Store.Barrier(ctx); err != nil {
 			return nil, fault.New("flush", fault.Busy, "the newest changes are not known here: %s", fault.Text(err))
@@ -66,12 +69,14 @@ func (f *Flushes) LogDelegated(ctx context.Context) (logged []uint64) {
 	if err != nil || f.Store.Machine.Level() < level.OnlyCopy {
 		return nil
 	}
+
 	sessions := map[cluster.PeerID]uint64{}
 	for _, s := range holders {
 		if p, err := f.Mounted.Recalls.holderOf(s); err == nil && p != f.Self && !f.Net.Silent(p) {
 			sessions[p] = s
 		}
 	}
+
 	peers := slices.Collect(maps.Keys(sessions))
 	for i, err := range f.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
 		return f.Net.Call(ctx, p, &message.Recall{Session: sessions[p], InUse: true}, &message.Recalled{})
@@ -80,6 +85,7 @@ func (f *Flushes) LogDelegated(ctx context.Context) (logged []uint64) {
 			logged = append(logged, sessions[peers[i]])
 		}
 	}
+
 	if len(logged) == 0 || f.Store.Barrier(ctx) != nil {
 		return nil
 	}

@@ -48,6 +48,7 @@ func (d *Mount) mount(ctx context.Context) (s Front, err error) {
 	} else if s, err = d.answer(ctx); err != nil {
 		return nil, err
 	}
+
 	d.Driver.Attach(s, s.CanExpire(), s.Guard())
 	d.mu.Lock()
 	d.server = s

@@ -19,6 +19,7 @@ func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 	if WhenCutOff(c.WhenCutOff) == coherence.Wait {
 		patience = 0
 	}
+
 	s, err := fuse.Mount(ctx, c.Mount, nil, fuse.Options{
 		Source: c.Data, AllowOther: c.AllowOther, NoExpiry: c.OldKernel, Guard: c.Guard, Echo: c.Echo,
 		Patience: patience, Log: log, IDs: c.IDs, Holder: c.Holder, Identity: c.Identity, OldFiles: c.OldFiles,
@@ -28,6 +29,7 @@ func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 	if err != nil {
 		return nil, err
 	}
+
 	if err := datadir.NoteMount(c.Data, c.Mount); err != nil {
 		log.Warn("cannot record the mount point; files there would prevent the next start", "err", err)
 	}

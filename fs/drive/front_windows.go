@@ -27,6 +27,7 @@ func (d *Mount) answer(ctx context.Context) (Front, error) {
 		}
 		users = append(users, sid)
 	}
+
 	person, err := mount.ParsePerson(d.Config.MountAs)
 	if mount.NamesPerson(d.Config.MountAs) {
 		person, err = d.FindPerson(ctx, d.Config.MountAs)
@@ -34,6 +35,7 @@ func (d *Mount) answer(ctx context.Context) (Front, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s, err := winfsp.Mount(ctx, d.Config.Mount, d.FS, winfsp.Options{
 		Source: d.Config.Data, Label: d.ID.Name, Serial: crc32.ChecksumIEEE(d.ID.Cluster[:]),
 		Users: slices.Compact(users), AllowOther: d.Config.AllowOther, Person: person, Log: d.Log,

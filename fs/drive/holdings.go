@@ -26,11 +26,13 @@ func (h *Holdings) Without(id cluster.PeerID) (all, there member.RemovalEffect, 
 		return all, there, err
 	}
 	defer v.Close()
+
 	without := func(stay []cluster.PeerID) (member.RemovalEffect, error) {
 		e, err := v.Without([]cluster.PeerID{id}, stay)
 		return member.RemovalEffect{Held: member.Amount(e.Held), Only: member.Amount(e.Only),
 			Less: member.Amount(e.Less), TooFew: e.TooFew}, err
 	}
+
 	members := h.Roster.View()
 	stay, present := roster.Others(&members, id)
 	if all, err = without(stay); err == nil {
@@ -46,6 +48,7 @@ func (h *Holdings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.A
 		return member.Amount{}, nil, err
 	}
 	defer v.Close()
+
 	e, err := v.Without(gone, stay)
 	if err != nil || e.Only.Extents == 0 {
 		return member.Amount{}, nil, err
@@ -61,10 +64,12 @@ func (h *Holdings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
 		return nil, err
 	}
 	defer v.Close()
+
 	offers, err := v.FarOffers(stay)
 	if len(offers) == 0 {
 		return nil, err
 	}
+
 	s := &offers[len(offers)-1]
 	whole := slices.ContainsFunc(stay, func(id cluster.PeerID) bool { return slices.Contains(s.Stored, id) })
 	return &member.FarOffer{Time: s.Taken(), Snapshot: s.PublicName(), Gaps: !whole}, nil
@@ -97,6 +102,7 @@ func filesWithoutReplica(v *meta.Image, there []cluster.PeerID, limit int) (path
 			}
 		}
 	}
+
 	paths, err = v.Paths(inos...)
 	for i, path := range paths {
 		if path == "" {
@@ -121,6 +127,7 @@ func (h *Holdings) RepairProblem(id cluster.PeerID) string {
 	if members.Far(id) {
 		return "no other peer replaces its far copies"
 	}
+
 	var stay, full []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.ID == id || !p.Counts() || p.Seen == cluster.Dead || members.Far(p.ID) {
@@ -131,6 +138,7 @@ func (h *Holdings) RepairProblem(id cluster.PeerID) string {
 			full = append(full, p.ID)
 		}
 	}
+
 	v := h.Store.Image(0)
 	defer v.Close()
 	worst, err := v.ObstacleWithout(id, stay, full)

@@ -78,6 +78,7 @@ func (d *Mount) inherit() error {
 		vfs.NoteLoss(d.Early.ledger(), 0)
 		return d.giveUp("its journal is not whole")
 	}
+
 	at, err := mount.At(d.Config.Mount)
 	d.labelled.Store(at != nil && slices.Contains(strings.Split(at.Options, ","), "ro"))
 	return err
@@ -103,11 +104,13 @@ func (d *Mount) InheritLocks(ctx context.Context) error {
 	if d.Early.ledger() == nil {
 		return nil
 	}
+
 	v, err := d.fetched(ctx)
 	if err != nil {
 		return err
 	}
 	defer v.Close()
+
 	held, err := v.HeldBy(d.Store.Session.ID.Load())
 	switch {
 	case err != nil:
@@ -136,6 +139,7 @@ func (d *Mount) resume(ctx context.Context) error {
 	if l.Inherited() && !l.Valid() {
 		return d.giveUp("changes were lost with that daemon")
 	}
+
 	d.reportEarlierLosses()
 	for r, e := range l.All(ledger.Unserved) {
 		if e.Count > 0 {
@@ -153,6 +157,7 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Read { // reads will be answered in any case
 		d.Early.server.(heritable).KeepWaiting()
 	}
+
 	tick := clock.NewTicker(ctx, sleepPoll)
 	defer tick.Stop()
 	for !d.showsLastState() {
@@ -164,6 +169,7 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 		case <-tick.C:
 		}
 	}
+
 	unsent := d.FS.HasSpools() || (d.continues() && d.Unsent() != (delegate.Unsent{}))
 	if unsent || d.FS.Locks().Unrecoverable(nil) || !d.Early.ledger().Valid() {
 		return false, d.giveUp("its changes and locks cannot be restored while this peer is cut off")
@@ -194,9 +200,11 @@ func (d *Mount) settle(ctx context.Context) error {
 	if !d.Early.Redone() {
 		return d.FS.Locks().CheckHandover() // programs have changed nothing yet
 	}
+
 	if d.owes() && !d.Driver.Serves() && d.Driver.Ready(ctx) != nil {
 		return fault.New("flush", fault.CutOff, "this peer is cut off, and has written bytes that are not stored yet")
 	}
+
 	locks := d.FS.Locks().CheckHandover()
 	flush := d.FS.Settle(ctx)
 	if files := d.stuckFiles(); files != "" {

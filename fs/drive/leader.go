@@ -79,13 +79,16 @@ func (l *Leader) Round(ctx context.Context, repairer *repair.Repairer, warn func
 			absent = append(absent, p.ID)
 		}
 	}
+
 	if began := time.Now(); began.After(l.settling) {
 		warn("commits are not settled", repairer.Settle(ctx, reports, absent))
 		l.settling = time.Now().Add(min(settleShare*time.Since(began), settleLater))
 	}
+
 	sessions, err := l.Store.Sessions()
 	warn("cannot read the sessions", err)
 	l.EndDelegations(ctx, repairer)
+
 	lockers, over, err := l.lockers()
 	warn("locks cannot be read", err)
 	warn("sessions are not ended", l.expire(ctx, sessions, lockers))
@@ -134,10 +137,12 @@ func (l *Leader) lockers() (all, over []uint64, err error) {
 	if at == 0 {
 		return nil, nil, nil // the state is being fetched
 	}
+
 	sessions, err := state.NewView(r).Sessions()
 	if err != nil {
 		return nil, nil, err
 	}
+
 	all, err = v.Lockers()
 	for _, id := range all {
 		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
@@ -156,6 +161,7 @@ func (l *Leader) expire(ctx context.Context, all []state.Session, lockers []uint
 		if slices.Contains(lockers, s.ID) {
 			patience = min(patience, l.Stretch(lockExpiry))
 		}
+
 		silent := time.Since(l.lastReport(s.ID))
 		ends := silent >= patience
 		if !ends && silent >= l.Stretch(waitedExpiry) && slices.Contains(over, s.ID) {
@@ -167,6 +173,7 @@ func (l *Leader) expire(ctx context.Context, all []state.Session, lockers []uint
 		if !ends {
 			continue
 		}
+
 		if _, err := l.Store.Propose(ctx, state.EndSession{Session: s.ID, Silent: l.Store.CanReclaim()}); err != nil {
 			return err
 		}

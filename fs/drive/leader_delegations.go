@@ -48,6 +48,7 @@ func (l *Leader) overDelegations() (over []uint64, files []meta.EndDelegation, e
 	if at == 0 {
 		return nil, nil, statelog.ErrFetching
 	}
+
 	sessions, err := state.NewView(r).Sessions()
 	if err != nil {
 		return nil, nil, err
@@ -68,6 +69,7 @@ func (l *Leader) overDelegations() (over []uint64, files []meta.EndDelegation, e
 			files = append(files, meta.EndDelegation{Session: id, Inos: inos})
 		}
 	}
+
 	for _, id := range holders {
 		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
 			over = append(over, id)
@@ -83,6 +85,7 @@ func (l *Leader) noteLapses(lost []uint64) (begun, over []uint64) {
 	alive := l.Stretch(aliveGrace)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	lapses := map[uint64]lapse{}
 	for _, id := range lost {
 		x, known := l.lapses[id]

@@ -77,11 +77,13 @@ func (l *LogCopies) await(
 	if enough(have) || (!s.Joint && len(s.Voters)%2 == 1 && everyMajority(s.Self, s.Voters, enough)) {
 		return true, nil
 	}
+
 	type answer struct {
 		peer cluster.PeerID
 		has  bool
 		err  error
 	}
+
 	peers := l.Members().Peers
 	asked := 0
 	answers := make(chan answer, len(peers))
@@ -89,6 +91,8 @@ func (l *LogCopies) await(
 	defer all.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
+	// All other storing peers are asked at once, and the first answers that suffice end the wait.
 	for _, p := range peers {
 		if p.Awaited() && !slices.Contains(have, p.ID) && !slices.Contains(skip, p.ID) {
 			asked++
@@ -98,6 +102,7 @@ func (l *LogCopies) await(
 			})
 		}
 	}
+
 	var err error
 	for range asked {
 		a := <-answers
@@ -131,6 +136,7 @@ func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64,
 			}
 			cancel()
 		}
+
 		if has || errors.Is(err, fault.Unsupported) {
 			break
 		}
@@ -142,6 +148,7 @@ func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64,
 		} else if l.stuck(id, last) {
 			return false, nil
 		}
+
 		if !s.Leading || err != nil {
 			clock.Sleep(ctx, pause)
 		}
@@ -150,6 +157,7 @@ func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64,
 		}
 		s = l.Log.Status()
 	}
+
 	l.forget(id)
 	return has, nil
 }
@@ -164,6 +172,7 @@ func (l *LogCopies) ask(ctx context.Context, id cluster.PeerID, index, term uint
 			cancel()
 		}
 	})
+
 	tail, err := l.TailOf(ctx, id)
 	cancel()
 	listener.Wait()
@@ -202,6 +211,7 @@ func (l *LogCopies) stuck(id cluster.PeerID, last uint64) bool {
 		l.lagging[id] = lag
 		return lag.waited >= limit
 	}
+
 	if l.lagging == nil {
 		l.lagging = map[cluster.PeerID]logLag{}
 	}

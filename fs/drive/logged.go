@@ -44,10 +44,12 @@ func (c Carrier) Seal(data []byte, note blockstore.Note, w placement.Layout) (*b
 	if len(data)*len(c.Pool.View().Peers) > broadcastMax {
 		return nil, extent.Extent{}
 	}
+
 	meets, awaited := c.logMeets(w)
 	if n, err := c.logged(); err != nil || n >= meta.LoggedMax || !meets {
 		return nil, extent.Extent{}
 	}
+
 	x, piece := c.Pool.Seal(data, note, w)
 	if awaited && slices.ContainsFunc(piece.Location.Peers, c.Logs.skips) {
 		return nil, extent.Extent{}
@@ -69,6 +71,7 @@ func (c Carrier) logMeets(w placement.Layout) (meets, awaited bool) {
 	if s.Joint {
 		return false, false
 	}
+
 	if majoritiesMeet(placement.JudgeOf(members), w.Goal(), s.Self, s.Voters) {
 		return true, false
 	}
@@ -96,10 +99,12 @@ func everyMajority(self cluster.PeerID, voters []cluster.PeerID, enough func([]c
 	if len(voters) == 0 || len(voters) > 8 { // more than five exist only while voters are exchanged
 		return false
 	}
+
 	for set := range uint(1) << len(voters) {
 		if bits.OnesCount(set) != len(voters)/2+1 {
 			continue
 		}
+
 		have := []cluster.PeerID{self}
 		for i, p := range voters {
 			if set>>i&1 == 1 && p != self {
@@ -119,6 +124,7 @@ func (c Carrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) e
 	if meets, _ := c.logMeets(w); meets {
 		return nil
 	}
+
 	for end := time.Now().Add(secureWithin); time.Now().Before(end); {
 		if waits, err := c.awaited(ino); err != nil || !waits {
 			return err

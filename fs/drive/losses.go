@@ -45,6 +45,7 @@ func (d *Mount) reportEarlierLosses() {
 	if err != nil {
 		d.Log.Warn("cannot list the files whose bytes the last daemon had not stored", "err", err)
 	}
+
 	if !d.continues() { // otherwise this daemon has inherited all bytes
 		lost, late := d.FS.LostFiles()
 		d.reportEarlierRefusals(late)
@@ -58,6 +59,7 @@ func (d *Mount) reportEarlierLosses() {
 			d.writesLost(d.pathOr(meta.Ino(ino), marked[ino]), "this peer stopped before it could store them")
 		}
 	}
+
 	d.risks.mu.Lock()
 	defer d.risks.mu.Unlock()
 	d.risks.ours = true
@@ -102,6 +104,7 @@ func (d *Mount) markAtRisk(files []meta.Ino, stop bool) {
 	for _, ino := range files {
 		paths[uint64(ino)] = d.pathOf(ino)
 	}
+
 	r := &d.risks
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -18,6 +18,7 @@ func CanMount(c Config) error {
 	if _, err := mount.Account(c.MountUser); err != nil {
 		return err
 	}
+
 	at, err := mount.At(c.Mount)
 	if err != nil {
 		return err

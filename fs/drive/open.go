@@ -58,6 +58,7 @@ func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
 	if p.Config.Mount == "" {
 		return d, nil
 	}
+
 	d.Journal, d.undone, err = journal.Open(p.Data.At("journal"), p.Store.Session.ID.Load(),
 		journal.Options{Cipher: p.Data.Cipher, Disabling: p.Early.ledger().Void})
 	if err != nil {
@@ -68,9 +69,11 @@ func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
 			return nil, errors.Join(err, d.Close())
 		}
 	}
+
 	if c := p.Config; len(c.Echo) > 0 && (c.Inotify == echo.Watched || c.Inotify == echo.All) {
 		d.echoes = echo.NewQueue()
 	}
+
 	d.Delegations = d.newDelegations()
 	d.FS = d.newFS()
 	p.Store.Forecast.Open = d.FS.Opened
@@ -173,6 +176,7 @@ func (d *Mount) newFS() *vfs.FS {
 	o.SetNoWriters = d.Store.setNoWriters
 	o.CutOff = d.cutOffErr
 	o.Cached = d.Blocks.cached
+
 	o.Locks = locking.Options{
 		History: d.Store, MayReserve: d.mayReserve, DrainCloses: d.Recalls.drainCloses,
 		Processes:     mount.Processes{Point: d.Config.Mount},
@@ -182,5 +186,6 @@ func (d *Mount) newFS() *vfs.FS {
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {
 		o.FlushTimeout = Forever
 	}
+
 	return vfs.New(d.Delegations, d.Blocks, d.Delegations, o)
 }

@@ -26,6 +26,7 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 	if err == nil {
 		return nil
 	}
+
 	limit := min(restartWithin, d.Config.patience())
 	wasAbsent := true // unknown for the first request
 	for began := clock.Boot(); err != nil; err = request() {
@@ -39,11 +40,13 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 			needed := (holders == nil && p.Counts()) || slices.Contains(holders, p.ID)
 			return needed && worthAwaiting(v, p) && d.Net.Broke(p.ID, limit)
 		}
+
 		pause := restartPoll
 		if d.waitsForLeader() {
 			began = clock.Boot()
 			pause = waitPoll
 		}
+
 		waited := clock.Boot() - began
 		passing := (waited < limit && slices.ContainsFunc(v.Peers, restarts)) ||
 			(waited < d.Driver.Patience()+returnWithin && d.latelyOffline())

@@ -36,6 +36,7 @@ func (r *Recalls) Recall(ctx context.Context, session uint64, ino meta.Ino) erro
 	if err != nil {
 		return err
 	}
+
 	m := &message.Recall{Session: session, Ino: ino}
 	if r.Net.Silent(to) {
 		if bridge, ok := r.bridge(to); ok {
@@ -52,6 +53,7 @@ func (r *Recalls) drainCloses(ctx context.Context, session uint64, ino meta.Ino)
 	if err != nil || to == r.Self || r.Net.Silent(to) || r.Store.Machine.Level() < level.OnlyCopy {
 		return err
 	}
+
 	m := &message.Recall{Session: session, Ino: ino, Closes: true}
 	if err := r.Net.Call(ctx, to, m, &message.Recalled{}); err != nil {
 		return err
@@ -89,6 +91,7 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
+
 	if m.PassOn {
 		to, err := d.Recalls.holderOf(m.Session)
 		if err != nil {
@@ -99,13 +102,16 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 			return &message.Recalled{}, d.Net.Call(ctx, to, &m, &message.Recalled{})
 		}
 	}
+
 	if m.Session != d.Store.Session.ID.Load() || d.FS == nil {
 		return nil, fault.New("recall", fault.Stale, "session %x is not this daemon's", m.Session)
 	}
+
 	if m.Closes {
 		d.FS.Locks().DrainCloses(ctx, m.Ino)
 		return &message.Recalled{}, nil
 	}
+
 	defer progress.Follow(ctx, d.Net.Moves)() // the file's bytes may wait behind those of others
 	if m.InUse {
 		return &message.Recalled{}, d.logDelegated(ctx, m.Session)
@@ -121,6 +127,7 @@ func (d *Mount) logDelegated(ctx context.Context, session uint64) error {
 	if err := d.FS.LogClosed(ctx); err != nil { // the state then lists the new files
 		return err
 	}
+
 	v, err := d.Store.NewestImage()
 	if err != nil {
 		return err
@@ -130,6 +137,7 @@ func (d *Mount) logDelegated(ctx context.Context, session uint64) error {
 	if err != nil {
 		return err
 	}
+
 	var recalls errgroup.Group
 	recalls.SetLimit(RecallsAtOnce)
 	for _, ino := range inos {
@@ -140,5 +148,6 @@ func (d *Mount) logDelegated(ctx context.Context, session uint64) error {
 	if err := recalls.Wait(); err != nil {
 		return err
 	}
+
 	return d.FS.LogClosed(ctx) // files that were closed meanwhile
 }

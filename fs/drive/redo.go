@@ -28,6 +28,7 @@ func (d *Mount) redo(ctx context.Context) error {
 		d.Log.Error("the journal is damaged, and is put aside: "+loss, "dir", d.Data.At("journal"), "files", files)
 		d.Events.Add("journal damaged", loss)
 	}
+
 	if len(d.undone) > 0 {
 		skip, err := d.revoked(ctx)
 		if err != nil {
@@ -38,6 +39,7 @@ func (d *Mount) redo(ctx context.Context) error {
 		}
 		d.undone = nil
 	}
+
 	if err := d.Journal.Forget(); err != nil { // keep the files but do not replay them, because the state forbids it
 		d.Log.Warn("cannot delete redone journal files", "dir", d.Data.At("journal"), "err", err)
 	}
@@ -73,10 +75,12 @@ func (d *Mount) forgetJournals(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	v, err := d.fetched(ctx)
 	if err != nil {
 		return err
 	}
+
 	all, err := v.Journals()
 	v.Close()
 	for _, j := range all {

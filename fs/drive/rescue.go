@@ -28,6 +28,7 @@ func (d *Mount) RunRescue(ctx context.Context) error {
 		if err == nil || ctx.Err() != nil {
 			return nil
 		}
+
 		d.Log.Warn("bytes from before a power cut stay in the journal; trying again", "cause", fault.KindOf(err))
 		if pause == rescuePauseMin {
 			d.Events.Add("rescue waits", afterPowerCut+"its bytes stay on this machine until the drive takes them",
@@ -45,6 +46,7 @@ func (d *Mount) rescue(ctx context.Context, session uint64) error {
 	if err != nil {
 		return err
 	}
+
 	files, err := d.Delegations.StrandedIn(left, d.FS)
 	for _, s := range files { // after an error, another file may still fit
 		if err := cmp.Or(ctx.Err(), d.FS.Writable()); err != nil {
@@ -63,6 +65,7 @@ func (d *Mount) rescue(ctx context.Context, session uint64) error {
 			return err
 		}))
 	}
+
 	if err == nil {
 		err = d.Delegations.Forget(ctx, session)
 	}

@@ -49,12 +49,14 @@ func (d *Mount) unused(ctx context.Context) bool {
 	if runtime.GOOS != "linux" && len(d.FS.Opened()) > 0 { // programs may watch open directories for changes
 		return false
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, giveUpWithin)
 	defer cancel()
 	d.FS.FlushAll(ctx)
 	if d.Delegations.GiveUpAll(ctx) {
 		return true
 	}
+
 	for _, ino := range d.FS.Tracked() { // only a recall ends their delegations
 		if d.FS.AnswerRecall(ctx, ino) != nil {
 			return false

@@ -29,6 +29,7 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	i := d.Store.Session
 	short, cancel := context.WithTimeout(ctx, statelog.OpenWithin)
 	defer cancel()
+
 	all, err := d.Store.Sessions()
 	if err != nil {
 		if !errors.Is(err, statelog.ErrFetching) {
@@ -54,6 +55,7 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	if _, member := d.Roster.Member(d.ID.ID()); !member || time.Since(i.Asked) < statelog.OpenAgain {
 		return nil
 	}
+
 	d.Log.Warn("the session ended during a long absence; a new one begins")
 	id := statelog.RandomSession()
 	i.Number = max(i.Number+1, uint64(time.Now().UnixNano()))
@@ -65,6 +67,7 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 		d.FS.Renew(id)
 		d.Delegations.Renew(id)
 	}
+
 	open := state.OpenSession{Peer: d.ID.ID(), Incarnation: i.Number}
 	raw, err := d.Store.Group.Renew(short, id, state.Encode(open))
 	if err == nil {
@@ -73,6 +76,7 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	if errors.Is(err, fault.Busy) { // its entry was full
 		_, err = d.Store.Propose(short, open)
 	}
+
 	if err == nil {
 		d.regainLocks(short)
 	}
@@ -90,6 +94,7 @@ func (d *Mount) regainLocks(ctx context.Context) {
 	if d.FS == nil {
 		return
 	}
+
 	lost := d.FS.Locks().Reclaim(ctx)
 	if lost.Why == nil {
 		return

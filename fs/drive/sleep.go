@@ -57,6 +57,7 @@ func (s *Sleeper) Sleep(ctx context.Context) {
 		d.promiseNoWriters(limited)
 		return
 	}
+
 	d.Log.Info("this machine is about to be suspended")
 	flushed := make(chan struct{})
 	quiet := make(chan struct{})
@@ -66,11 +67,13 @@ func (s *Sleeper) Sleep(ctx context.Context) {
 	} else {
 		close(quiet)
 	}
+
 	d.flushBeforeSleep(limited)
 	d.promiseNoWriters(limited)
 	if err := d.Journal.Sync(); err != nil { // the battery may run out
 		d.Log.Warn("cannot sync the journal", "err", err)
 	}
+
 	close(flushed)
 	<-quiet
 }
@@ -87,6 +90,7 @@ func (d *Mount) flushBeforeSleep(ctx context.Context) {
 	if !d.Started.Load() || !d.owes() {
 		return
 	}
+
 	err := d.Driver.Ready(ctx) // a hopeless flush would only give the file's next close an error
 	if err == nil {
 		err = d.FS.LogAll(ctx)
@@ -137,6 +141,7 @@ func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan st
 		if clock.Boot()-boot-time.Since(began) > sleptMin || now.Sub(last) > frozenMin {
 			return
 		}
+
 		last = now
 		d.Driver.Hasten(hastenFor)
 		var before time.Time
@@ -147,10 +152,12 @@ func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan st
 		default:
 			before = now.Add(-unleasedWait)
 		}
+
 		waiting := front.EndWaits(before)
 		if released || (waiting > 0 && passed < sleepFlush+sleepEnd) {
 			continue
 		}
+
 		select {
 		case <-flushed:
 			if waiting > 0 {

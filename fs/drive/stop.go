@@ -53,6 +53,7 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 	if d.FS == nil {
 		return func() {}
 	}
+
 	running, stopped := context.WithCancel(context.Background())
 	var sealing sync.WaitGroup
 	sealing.Go(func() {
@@ -60,11 +61,13 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 		case <-ctx.Done():
 		case <-running.Done():
 		}
+
 		dropped, _ := d.Journal.Dropped(time.Time{})
 		d.stop.mu.Lock()
 		d.stop.counts = true
 		d.stop.dropped = dropped
 		d.stop.mu.Unlock()
+
 		if clock.Sleep(running, sealAfter) {
 			d.stop.refuses.Store(true)
 			if err := d.Journal.Seal(); err != nil {
@@ -72,6 +75,7 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 			}
 		}
 	})
+
 	return func() {
 		stopped()
 		sealing.Wait()
@@ -99,6 +103,7 @@ func (d *Mount) Remainder() Remainder {
 			s.last.Bytes = max(bytes, u.Bytes)
 			s.last.Changes = s.last.Changes + int(u.Ops+u.Files)
 		}
+
 		dropped, _ := d.Journal.Dropped(time.Time{})
 		for _, ino := range dropped {
 			if !slices.Contains(s.dropped, ino) && !slices.Contains(atRisk, meta.Ino(ino)) {
@@ -109,6 +114,7 @@ func (d *Mount) Remainder() Remainder {
 		s.last.Lost = len(atRisk) + len(d.FS.Uncopied())
 		d.markAtRisk(atRisk, true)
 	}
+
 	s.last.Sealed = d.FS == nil || d.Journal.Sealed() || (s.ended && s.last.Changes == 0 && s.last.Bytes == 0)
 	return s.last
 }
@@ -133,6 +139,7 @@ func (d *Mount) FlushToLeave(ctx context.Context) error {
 		}
 		return nil
 	}
+
 	d.FS.FlushAll(ctx)
 	what := d.Unrescued()
 	if bytes, _ := d.FS.Unsent(); bytes > 0 {

@@ -113,6 +113,7 @@ func (s *Store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (met
 	if _, ok := op.(meta.Commit); ok {
 		propose = s.Group.ProposeLasting
 	}
+
 	var index uint64
 	res, err := s.apply(ctx, session, op, func(ctx context.Context, body []byte) (raw []byte, err error) {
 		if index, raw, err = propose(ctx, session, body); err != nil {
@@ -138,11 +139,13 @@ func (s *Store) apply(ctx context.Context, onlySession uint64, op meta.Op,
 	if err := admit(op); err != nil {
 		return meta.Result{}, err
 	}
+
 	ctx, end, err := s.CutOff.Within(ctx)
 	if err != nil {
 		return meta.Result{}, err
 	}
 	defer end()
+
 	body := meta.Encode(op)
 	for {
 		skips := s.Session.Snapshots.Load()
@@ -151,23 +154,27 @@ func (s *Store) apply(ctx context.Context, onlySession uint64, op meta.Op,
 		if err == nil {
 			res, err = meta.ResultOf(raw)
 		}
+
 		// fault.Busy means that op was not applied, and may succeed a little later. Either its log entry had no room
 		// for more changes, or earlier truncations of the file are unfinished.
 		if errors.Is(err, fault.Busy) && ctx.Err() == nil {
 			clock.Sleep(ctx, statelog.EntryFull)
 			continue
 		}
+
 		if on, ok := errors.AsType[*raft.UnknownOutcome](err); ok {
 			return res, s.unknownOutcome(statelog.Because(ctx, err), on, skips)
 		}
 		if !errors.Is(err, fault.Ended) {
 			return res, statelog.Because(ctx, err)
 		}
+
 		if s.Session.Snapshots.Load() != skips {
 			// This peer has installed a snapshot meanwhile, and so has not seen some log entries. op may have been
 			// applied in one of them, so it must not be proposed again.
 			return res, fault.New("change", fault.Other, nobodyKnows)
 		}
+
 		if err := s.Session.Wait(ctx, s.Client); err != nil {
 			return res, statelog.Because(ctx, err)
 		}
@@ -193,10 +200,12 @@ func (s *Store) unknownOutcome(why error, on *raft.UnknownOutcome, snapshotsBefo
 			return false, 0, err
 		}
 		defer end()
+
 		raw, err := on.Wait(ctx)
 		if err != nil && !errors.Is(err, fault.Ended) {
 			return false, 0, statelog.Because(ctx, err)
 		}
+
 		var res meta.Result
 		if err == nil {
 			res, err = meta.ResultOf(raw)
@@ -250,6 +259,7 @@ func (s *Store) catchUp(ctx context.Context, released bool) error {
 		return err
 	}
 	defer end()
+
 	index, err := s.Applied.Quorum(ctx)
 	if err == nil {
 		err = s.Applied.Wait(ctx, index)

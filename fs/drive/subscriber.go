@@ -34,6 +34,7 @@ var _ state.PrepareSubscriber = (*Subscriber)(nil)
 func (f *Subscriber) Applied(e state.Applied) {
 	f.Prepared(e)
 	f.Store.Forecast.Applied(e)
+
 	for _, c := range e.Changes {
 		switch what := c.What.(type) {
 		case *meta.Change:
@@ -84,6 +85,7 @@ func (f *Subscriber) OnApplied(index uint64) {
 	if len(cs) == 0 {
 		cs = []meta.Change{{Index: index}}
 	}
+
 	f.Mounted.queueEvents(cs)
 	f.Mounted.Driver.Applied(cs...)
 	if f.Mounted.FS != nil {
@@ -105,6 +107,7 @@ func (f *Subscriber) OnReset(index uint64) {
 	f.Store.Session.Snapshots.Add(1)
 	f.Keys.Changed()
 	f.Claims.Reset()
+
 	if err := f.Members.ReadMembers(); err != nil {
 		f.Log.Error("cannot read the members", "err", err)
 	}
@@ -113,12 +116,14 @@ func (f *Subscriber) OnReset(index uint64) {
 			f.Log.Error("cannot load directory delegations", "err", err)
 		}
 	}
+
 	if session := f.Store.Session.ID.Load(); f.Mounted.FS != nil && f.Store.Session.Begun.Load() {
 		err := f.Store.Facts(func(v state.View) error { _, err := v.Session(session); return err })
 		if errors.Is(err, fault.NotExist) {
 			f.Mounted.FS.Locks().SessionEnded(session)
 		}
 	}
+
 	f.Mounted.Driver.Reset(index)
 	f.Mounted.echoes.Lose()
 	if f.Mounted.FS != nil {

@@ -77,6 +77,7 @@ func NameFiles(paths []string, all int) string {
 	for _, p := range paths[:min(len(paths), most)] {
 		list = append(list, strconv.Quote(p))
 	}
+
 	switch rest := all - len(list); {
 	case rest == 0:
 		return strings.Join(list, ", ")
@@ -113,11 +114,13 @@ func (d *Mount) countUnsent() (u delegate.Unsent, err error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return u, nil // there was never a mount
 	}
+
 	// Opened for reading: only Append would write.
 	j, lefts, err := journal.Open(dir, 0, journal.Options{Cipher: d.Data.Cipher})
 	if err != nil {
 		return u, err
 	}
+
 	unsealed, err := j.Unsealed()
 	for _, s := range unsealed {
 		lefts = append(lefts, journal.Leftover{Session: s, Gaps: true})
@@ -125,12 +128,14 @@ func (d *Mount) countUnsent() (u delegate.Unsent, err error) {
 	if err != nil || len(lefts) == 0 {
 		return u, err
 	}
+
 	r, at := d.Store.Machine.At(0)
 	v := meta.NewView(r, at)
 	defer v.Close()
 	if at == 0 {
 		return u, statelog.ErrFetching
 	}
+
 	skip, err := vfs.Revoked(lefts, v)
 	if err != nil {
 		return u, err

@@ -164,6 +164,7 @@ func (v *visit) delegated(op meta.Op) (all []meta.Inode) {
 			all = append(all, st)
 		}
 	}
+
 	uses := meta.Touches(op)
 	for _, ino := range append(uses.Inos, uses.New.Dir) {
 		note(now.Stat(ino))

@@ -47,6 +47,7 @@ func (e Extent) Clip(off, end int64) (Extent, bool) {
 	if from >= to || off >= end {
 		return Extent{}, false
 	}
+
 	c := e
 	c.Off = from
 	c.Span.First += uint32((from - e.Off) / blockstore.Size)

@@ -25,6 +25,7 @@ func (m Map) Remove(off, n int64) (next Map, removed []Extent) {
 	if n <= 0 {
 		return append(next, m...), nil
 	}
+
 	from, to := Floor(off), Ceil(end(off, n))
 	for _, e := range m {
 		if left, ok := e.Clip(e.Off, min(from, e.End())); ok {
@@ -65,6 +66,7 @@ func (m Map) Split(off int64) Map {
 	if i == len(m) || m[i].Off >= off {
 		return slices.Clone(m)
 	}
+
 	left, _ := m[i].Clip(m[i].Off, off)
 	right, _ := m[i].Clip(off, m[i].End())
 	next := make(Map, 0, len(m)+1)
@@ -83,6 +85,7 @@ func (m Map) Joined() Map {
 	if apart >= len(m) {
 		return m
 	}
+
 	next := slices.Clone(m[:apart])
 	for _, e := range m[apart:] {
 		if last := &next[len(next)-1]; e.Continues(*last) {

@@ -47,6 +47,7 @@ func (b *Blocks) Write(
 	if len(data) == 0 || len(data)%blockstore.Size != 0 {
 		return nil, fault.New("blocks write", fault.Invalid, "%d bytes", len(data))
 	}
+
 	borrows := blockstore.LoanOf(ctx) > 0 && b.Lends != nil && b.Lends()
 	if b.OnWrite != nil && !borrows {
 		if err := b.OnWrite(data); err != nil {
@@ -55,9 +56,11 @@ func (b *Blocks) Write(
 	}
 	unit := int(w.UnitBlocks)
 	unit = cmp.Or(unit, blockstore.MaxBlocks)
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.writes++
+
 	var out []extent.Extent
 	for off := 0; off < len(data); off += unit * blockstore.Size {
 		p := slices.Clone(data[off:min(off+unit*blockstore.Size, len(data))])
@@ -73,6 +76,7 @@ func (b *Blocks) Write(
 			Location: placement.Location{Data: 1, Peers: []cluster.PeerID{b.Peer}},
 		})
 	}
+
 	if hard {
 		b.hard++
 		if b.OnSync != nil {
@@ -106,6 +110,7 @@ func (b *Blocks) Read(_ context.Context, s blockstore.Span, _ placement.Location
 			return err
 		}
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.reads++

@@ -53,10 +53,12 @@ func serveCases(root string, in io.Reader, out io.Writer) error {
 	runtime.LockOSThread()
 	debug.SetPanicOnFault(true)
 	os.Unsetenv(childVar)
+
 	all, err := Scripts()
 	if err != nil {
 		return err
 	}
+
 	asked := json.NewDecoder(in)
 	answer := json.NewEncoder(out)
 	for {
@@ -85,6 +87,7 @@ func playIn(dir string, s Script) error {
 	if err := os.Chdir(dir); err != nil {
 		return err
 	}
+
 	p := &player{as: credentials, more: kernelVerbs}
 	p.calls = kernel{p}
 	defer func() {
@@ -142,10 +145,12 @@ func (c *child) play(t *testing.T, i int) error {
 			return err
 		}
 	}
+
 	if _, err := fmt.Fprintln(c.ask, i); err != nil {
 		c.end()
 		return err
 	}
+
 	wait := time.NewTimer(caseWait())
 	defer wait.Stop()
 	select {
@@ -173,6 +178,7 @@ func (c *child) start() error {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), childVar+"="+c.root)
 	cmd.Stderr = os.Stderr
+
 	ask, err := cmd.StdinPipe()
 	if err != nil {
 		return err
@@ -184,6 +190,7 @@ func (c *child) start() error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	lines := make(chan string)
 	go func() { // ends when the child has closed its output; end waits for that
 		defer close(lines)

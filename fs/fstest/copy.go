@@ -72,6 +72,7 @@ func testCopyRanges(t *testing.T, fs Tree) {
 	write(t, fs, "src", data)
 	src := copier(t, fs, "src", ReadOnly)
 	defer src.Close()
+
 	for _, before := range []int{0, 1000, large + 5000} {
 		for _, c := range [][3]int64{
 			{0, 0, large}, {0, 0, large + 1000}, {0, 0, 1}, {0, 512, 200_000}, {512, 0, 200_000}, {100, 100, 250_000},
@@ -84,11 +85,13 @@ func testCopyRanges(t *testing.T, fs Tree) {
 			model := Bytes(2, before)
 			write(t, fs, "dst", model)
 			dst := copier(t, fs, "dst", Update)
+
 			n, err := copyAll(src, dst, c[0], c[1], c[2])
 			ok(t, what, err)
 			if want := max(0, min(c[2], large-c[0])); n != want {
 				t.Fatalf("%s: %d were copied, want %d", what, n, want)
 			}
+
 			model = copied(model, data, c[0], c[1], c[2])
 			same(t, what, readAll(t, dst), model)
 			ok(t, "close", dst.Close())
@@ -105,12 +108,14 @@ func testCopyDirty(t *testing.T, fs Tree) {
 	ok(t, "write", err)
 	_, err = dst.WriteAt(Bytes(2, 2*large), 0)
 	ok(t, "write", err)
+
 	n, err := copyAll(src, dst, 0, 1024, large)
 	if n != large || err != nil {
 		t.Fatalf("%d, %v", n, err)
 	}
 	want := copied(Bytes(2, 2*large), data, 0, 1024, large)
 	same(t, "at once", readAll(t, dst), want)
+
 	_, err = src.WriteAt(Bytes(3, large), 0)
 	ok(t, "write", err)
 	ok(t, "close", src.Close())
@@ -129,6 +134,7 @@ func testCopyDiverges(t *testing.T, fs Tree) {
 		ok(t, "close", dst.Close())
 		ok(t, "close", src.Close())
 	}
+
 	a, b := copier(t, fs, "a", Update), copier(t, fs, "b", Update)
 	_, err := a.WriteAt([]byte("here"), 100_000)
 	ok(t, "write", err)
@@ -139,6 +145,7 @@ func testCopyDiverges(t *testing.T, fs Tree) {
 	ok(t, "truncate", b.Truncate(large))
 	ok(t, "close", a.Close())
 	ok(t, "close", b.Close())
+
 	want := slices.Clone(data)
 	copy(want[100_000:], "here")
 	same(t, "a", read(t, fs, "a"), want)
@@ -199,6 +206,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 	for i := range f {
 		f[i] = copier(t, fs, string(rune('a'+i)), Fresh)
 	}
+
 	history := ""
 	for range *stepsFlag / 2 {
 		i, j := r.IntN(files), r.IntN(files)
@@ -206,6 +214,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 		if r.IntN(3) > 0 {
 			off, at = off&^511, at&^511
 		}
+
 		var err error
 		k := r.IntN(10)
 		history += fmt.Sprintf("%d: %d from %d of %d to %d of %d\n", k, n, off, i, at, j)
@@ -237,6 +246,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 			ok(t, "close", f[i].Close())
 			f[i] = copier(t, fs, string(rune('a'+i)), Update)
 		}
+
 		if err != nil {
 			t.Fatalf("%v\n%s", err, history)
 		}
@@ -244,6 +254,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 			t.Fatalf("file %d: %d bytes, want %d, or the content differs\n%s", j, len(got), len(model[j]), history)
 		}
 	}
+
 	for i := range f {
 		ok(t, "close", f[i].Close())
 		same(t, "at the end", read(t, fs, string(rune('a'+i))), model[i])

@@ -56,6 +56,7 @@ func (c core) open(p string, flags []string, mode uint32) (file, error) {
 		Trunc: has("trunc"), Excl: has("excl"),
 		Sync: has("sync") || has("dsync"),
 	}
+
 	st, err := c.walk(c.at(p))
 	if errors.Is(err, fault.NotExist) && has("creat") {
 		dir, name, err := c.parent(c.at(p))
@@ -65,6 +66,7 @@ func (c core) open(p string, flags []string, mode uint32) (file, error) {
 		e, o, err := c.fs.Create(ctx, vfs.Caller{}, dir, name, mode, m, nil)
 		return c.file(o, e.Inode.Ino, m), err
 	}
+
 	switch {
 	case err != nil:
 		return nil, err
@@ -75,6 +77,7 @@ func (c core) open(p string, flags []string, mode uint32) (file, error) {
 	case st.Type != meta.Dir && has("directory"):
 		return nil, fault.New("open", fault.NotDir, "%s", p)
 	}
+
 	o, err := c.fs.Open(ctx, st.Ino, m)
 	return c.file(o, st.Ino, m), err
 }
@@ -131,6 +134,7 @@ func (c core) rename(old, p string, flags []string) error {
 	if err != nil {
 		return err
 	}
+
 	bits := uint32(0)
 	for _, f := range flags {
 		bits |= map[string]uint32{

@@ -183,10 +183,12 @@ func testReadOwnWrites(t *testing.T, fs Tree) {
 	f, err := fs.Open("f", Update)
 	ok(t, "open", err)
 	defer f.Close()
+
 	_, err = f.WriteAt(Bytes(7, 3000), 700)
 	ok(t, "write", err)
 	copy(data[700:], Bytes(7, 3000))
 	same(t, "before the flush", readAll(t, f), data)
+
 	_, err = f.WriteAt([]byte("end"), 12000)
 	ok(t, "write", err)
 	data = append(data, make([]byte, 3000)...)
@@ -197,6 +199,7 @@ func testReadOwnWrites(t *testing.T, fs Tree) {
 	if st.Size != int64(len(data)) {
 		t.Fatalf("size %d, want %d", st.Size, len(data))
 	}
+
 	ok(t, "sync", f.Sync())
 	same(t, "after the flush", readAll(t, f), data)
 }
@@ -220,6 +223,7 @@ func testAppend(t *testing.T, fs Tree) {
 	ok(t, "open", err)
 	b, err := fs.Open("log", Log)
 	ok(t, "open", err)
+
 	for i := range 40 {
 		f := a
 		if i%3 == 0 {
@@ -242,6 +246,7 @@ func testAppend(t *testing.T, fs Tree) {
 			ok(t, "open", err)
 		}
 	}
+
 	ok(t, "close", a.Close())
 	ok(t, "close", b.Close())
 	same(t, "log", read(t, fs, "log"), data)
@@ -252,10 +257,12 @@ func testUnlinkOpen(t *testing.T, fs Tree) {
 	write(t, fs, "f", data)
 	f, err := fs.Open("f", Update)
 	ok(t, "open", err)
+
 	ok(t, "unlink", fs.Remove("f"))
 	_, err = fs.Stat("f")
 	want(t, "stat of the name", err, fault.NotExist)
 	same(t, "unlinked", readAll(t, f), data)
+
 	_, err = f.WriteAt([]byte("more"), 3000)
 	ok(t, "write", err)
 	same(t, "unlinked and written", readAll(t, f), append(data, "more"...))
@@ -266,6 +273,7 @@ func testUnlinkOpen(t *testing.T, fs Tree) {
 	if st.Nlink != 0 {
 		t.Fatalf("%d links", st.Nlink)
 	}
+
 	ok(t, "close", f.Close())
 	write(t, fs, "f", []byte("another"))
 	same(t, "the new file", read(t, fs, "f"), []byte("another"))
@@ -278,6 +286,7 @@ func testAttrsOpen(t *testing.T, fs Tree) {
 	ok(t, "write", err)
 	ok(t, "chmod", fs.Chmod("f", 0o600))
 	ok(t, "utimes", fs.Chtimes("f", 1e18))
+
 	check := func(when string) {
 		t.Helper()
 		st, err := fs.Stat("f")
@@ -286,6 +295,7 @@ func testAttrsOpen(t *testing.T, fs Tree) {
 			t.Fatalf("%s: %o, mtime %d, size %d", when, st.Perm, st.Mtime, st.Size)
 		}
 	}
+
 	check("while open")
 	ok(t, "close", f.Close())
 	check("after close")

@@ -343,6 +343,7 @@ func credentials(ids []uint32) (back func(), err error) {
 	if os.Getuid() != 0 {
 		return nil, unix.EPERM
 	}
+
 	groups := slices.Clone(ids[2:])
 	set := func(groups []uint32, uid, gid uint32) error {
 		// Use the raw calls, because those of the C library and of Go change every thread.
@@ -362,6 +363,7 @@ func credentials(ids []uint32) (back func(), err error) {
 		}
 		return nil
 	}
+
 	back = func() {
 		_, _, no := syscall.RawSyscall(unix.SYS_SETRESUID, ^uintptr(0), 0, ^uintptr(0))
 		if no == 0 {

@@ -19,6 +19,7 @@ func callListing(p *player, a []string) (any, error) {
 		return nil, err
 	}
 	defer unix.Close(fd)
+
 	seen := map[string]int{}
 	for step := 0; ; step++ {
 		list, err := entries(fd, 4096)
@@ -35,6 +36,7 @@ func callListing(p *player, a []string) (any, error) {
 			return nil, err
 		}
 	}
+
 	for i := range n {
 		k := seen[fmt.Sprint(i)]
 		if stayed := i%2 == 0; (stayed && k != 1) || k > 1 {

@@ -28,6 +28,7 @@ func testModelFile(t *testing.T, fs Tree) {
 	var model []byte
 	f, err := fs.Open("f", Fresh)
 	ok(t, "open", err)
+
 	history := ""
 	for range *stepsFlag {
 		step := ""
@@ -73,6 +74,7 @@ func testModelFile(t *testing.T, fs Tree) {
 		history += step + "; "
 		ok(t, history, err)
 	}
+
 	same(t, history+"at the end", readAll(t, f), model)
 	ok(t, "close", f.Close())
 	same(t, history+"after closing", read(t, fs, "f"), model)
@@ -133,12 +135,14 @@ func testModelTree(t *testing.T, fs Tree) {
 				same(t, what, read(t, fs, p), []byte(old))
 			}
 		}
+
 		if expect {
 			ok(t, what, err)
 		} else {
 			want(t, what, err, fault.NotExist)
 		}
 	}
+
 	var got []string
 	for _, d := range dirs {
 		names, err := fs.List(d)

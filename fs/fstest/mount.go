@@ -36,6 +36,7 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 		l.Proposer = waitingProposer{l.Store}
 	}
 	d.setDefaults(&o)
+
 	m := &mounted{}
 	m.delegations = delegate.New(l, leased{c}, delegate.Options{
 		Session: o.Session, Journal: o.Journal, Peer: d.Blocks.Peer, Recall: o.Recall, Log: o.Log, Rescued: o.Rescued,
@@ -49,12 +50,14 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 			m.fs.Overtaken(ctx, file, cs, wait, done)
 		},
 	})
+
 	o.Proposer = m.delegations
 	o.Labels = m.delegations
 	if o.Delegations == nil {
 		o.Delegations = m.delegations
 	}
 	m.fs = NewFS(d.Meta.Machine(), m.delegations, b, m.delegations, o)
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- m.delegations.Run(ctx) }()
@@ -64,6 +67,7 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 		d.must(o.Journal.Close())
 	})
 	d.t.Cleanup(m.stop)
+
 	d.mounts.Store(o.Session, m)
 	d.must(m.delegations.Begin(ctx, o.Session))
 	if !o.Ledger.Inherited() {

@@ -116,6 +116,7 @@ func testRename(t *testing.T, fs Tree) {
 		}
 		ok(t, "symlink", fs.Symlink("target", in("link")))
 		ok(t, "link", fs.Link(in("file"), in("twin")))
+
 		before, _ := fs.Stat(in(r.from))
 		err := fs.Rename(in(r.from), in(r.to))
 		what := fmt.Sprintf("rename %s to %s", r.from, r.to)
@@ -124,6 +125,7 @@ func testRename(t *testing.T, fs Tree) {
 			continue
 		}
 		ok(t, what, err)
+
 		after, err := fs.Stat(in(r.to))
 		ok(t, what+": stat", err)
 		if after.Ino != before.Ino {
@@ -162,6 +164,7 @@ func testLinks(t *testing.T, fs Tree) {
 	if a.Ino != b.Ino || a.Nlink != 2 || b.Nlink != 2 {
 		t.Fatalf("%+v and %+v", a, b)
 	}
+
 	write(t, fs, "d/b", []byte("two"))
 	same(t, "the other name", read(t, fs, "a"), []byte("two"))
 	ok(t, "remove", fs.Remove("a"))

@@ -369,6 +369,7 @@ func (p *player) step(st step) (err error) {
 			err = e
 		}
 	}()
+
 	v, ok := p.verb(st.verb)
 	if !ok || len(st.args) < v.args {
 		return errUsage("unknown call, or too few arguments")
@@ -384,6 +385,7 @@ func (p *player) step(st step) (err error) {
 		}
 		defer back()
 	}
+
 	got, err := v.call(p, st.args)
 	if err := judge(got, err, st.wants); err != nil {
 		return err
@@ -453,6 +455,7 @@ func judge(got any, err error, wants []string) error {
 		}
 		return fmt.Errorf("failed with %s", errnoName(err))
 	}
+
 	if err != nil {
 		return fmt.Errorf("failed with %s (%w)", errnoName(err), err)
 	}
@@ -462,6 +465,7 @@ func judge(got any, err error, wants []string) error {
 		}
 		return nil
 	}
+
 	switch got := got.(type) {
 	case map[string]string:
 		return judgeFields(got, wants)

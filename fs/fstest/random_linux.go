@@ -42,6 +42,7 @@ func RunRandom(t *testing.T, ops int, dirs ...string) {
 		r.Ops = *opsFlag
 	}
 	t.Logf("-fstest.ops=%d", r.Ops)
+
 	begun := time.Now()
 	ended := make(chan error)
 	histories := (r.Ops + historyOps - 1) / historyOps // independent and concurrent, because they mostly wait
@@ -54,6 +55,7 @@ func RunRandom(t *testing.T, ops int, dirs ...string) {
 		}
 		go func() { ended <- h.play() }()
 	}
+
 	var errs []error
 	for range histories {
 		errs = append(errs, <-ended)
@@ -141,6 +143,7 @@ func (w *world) turn() error {
 	if err := w.leave(); err != nil {
 		return err
 	}
+
 	w.at = w.r.IntN(len(w.Dirs))
 	entries, err := os.ReadDir(w.Dirs[w.at])
 	if err != nil {
@@ -149,6 +152,7 @@ func (w *world) turn() error {
 	if len(entries) != len(w.files) {
 		return fmt.Errorf("%d files in directory %d, want %d", len(entries), w.at, len(w.files))
 	}
+
 	for name, m := range w.files {
 		if w.r.IntN(3) > 0 {
 			continue
@@ -253,6 +257,7 @@ func (w *world) step(n int) error {
 	if err != nil {
 		return m.fail("open", err)
 	}
+
 	off, size := w.offset(0), w.length()
 	note := func(what string, args ...any) {
 		if len(m.past) > 30 {
@@ -260,6 +265,7 @@ func (w *world) step(n int) error {
 		}
 		m.past = append(m.past, fmt.Sprintf("%d@%d ", n, w.at)+fmt.Sprintf(what, args...))
 	}
+
 	switch k := w.r.IntN(100); {
 	case k < 32:
 		note("write %d at %d", size, off)
@@ -305,6 +311,7 @@ func (w *world) step(n int) error {
 			err = fmt.Errorf("size %d, want %d", fi.Size(), len(m.data))
 		}
 	}
+
 	if err != nil {
 		return m.fail("the last of these operations", err)
 	}
@@ -357,6 +364,7 @@ func (w *world) read(m *modelled, name string, off, size int) error {
 	if err != nil {
 		return m.fail("open", err)
 	}
+
 	want := m.data[min(off, len(m.data)):min(off+size, len(m.data))]
 	got := make([]byte, size)
 	if k, err := f.ReadAt(got, int64(off)); err != nil && err != io.EOF {
@@ -364,12 +372,14 @@ func (w *world) read(m *modelled, name string, off, size int) error {
 	} else {
 		got = got[:k]
 	}
+
 	if len(want) > 0 && w.r.IntN(4) == 0 {
 		if err := viaMap(f, off, len(want), unix.PROT_READ, false,
 			func(p []byte) { got = bytes.Clone(p) }); err != nil {
 			return m.fail("map", err)
 		}
 	}
+
 	if !bytes.Equal(got, want) {
 		at := 0
 		for at < min(len(got), len(want)) && got[at] == want[at] {
@@ -428,6 +438,7 @@ func (w *world) copy(m *modelled, f *os.File, note func(string, ...any)) error {
 	if err != nil {
 		return t.fail("open", err)
 	}
+
 	from, off := int64(w.r.IntN(len(m.data))), int64(w.offset(0))
 	size := min(w.length(), len(m.data)-int(from))
 	note("copy %d at %d to %s at %d", size, from, to, off)
@@ -437,6 +448,7 @@ func (w *world) copy(m *modelled, f *os.File, note func(string, ...any)) error {
 		t.data = append(t.data, make([]byte, grow)...)
 	}
 	copy(t.data[off:], p)
+
 	for size > 0 {
 		n, err := unix.CopyFileRange(int(f.Fd()), &from, int(g.Fd()), &off, size, 0)
 		if err != nil || n == 0 {

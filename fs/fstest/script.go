@@ -98,6 +98,7 @@ func scripts(t *testing.T) []Script {
 func parse(group, text string) (list []Script, err error) {
 	general := map[string]string{}
 	seen := map[string]bool{}
+
 	for i, line := range strings.Split(text, "\n") {
 		fail := func(format string, args ...any) error {
 			return fmt.Errorf("cases/%s.txt:%d: %s", group, i+1, fmt.Sprintf(format, args...))
@@ -174,9 +175,11 @@ func parseStep(words []string) (s step, err error) {
 		}
 		words = words[:i]
 	}
+
 	if i := slices.Index(words, "="); i >= 0 {
 		words, s.wants = words[:i], words[i+1:]
 	}
+
 	if len(words) > 2 && words[0] == "as" {
 		for _, w := range strings.FieldsFunc(words[1], func(r rune) bool { return r == ':' || r == ',' }) {
 			id, err := strconv.ParseUint(w, 10, 32)
@@ -190,6 +193,7 @@ func parseStep(words []string) (s step, err error) {
 		}
 		words = words[2:]
 	}
+
 	if len(words) == 0 {
 		return s, fmt.Errorf("%q calls nothing", s.text)
 	}

@@ -124,6 +124,7 @@ func eachCut(
 			what := fmt.Sprintf("%s, %d bytes at %d", s.name, c[1], c[0])
 			data := Bytes(uint64(c[0]*31+c[1]), 20000)
 			f := s.make(t, fs, data)
+
 			before, err := f.Stat()
 			ok(t, "stat", err)
 			ok(t, what, do(f, c[0], c[1]))
@@ -134,6 +135,7 @@ func eachCut(
 			if after.Size != int64(len(data)) || after.Mtime < before.Mtime {
 				t.Fatalf("%s: %d bytes of %d, %d of %d", what, after.Size, after.Mtime, len(data), before.Mtime)
 			}
+
 			ok(t, "close", f.Close())
 			same(t, what+", closed", read(t, fs, "f"), data)
 			ok(t, "remove", fs.Remove("f"))
@@ -226,16 +228,19 @@ func testBlocks(t *testing.T, fs Tree, grain int64) {
 		_, err := f.WriteAt(Bytes(uint64(off), int(n)), off)
 		ok(t, "write", err)
 	}
+
 	put(0, 4*grain)
 	put(0, 1)
 	ok(t, "sync", f.Sync())
 	blocks(t, "four", f, 4*per)
+
 	put(grain, grain)
 	put(3*grain, 2*grain)
 	put(100*grain+5, 1)
 	put(100*grain+7, grain-7)
 	ok(t, "sync", f.Sync())
 	blocks(t, "two more", f, 6*per)
+
 	if grain == 512 { // other file systems allocate blocks later
 		put(2*grain, 2)
 		put(99*grain+100, grain)
@@ -260,6 +265,7 @@ func testSeek(t *testing.T, fs Tree, grain int64) {
 			t.Fatalf("from %d, hole %v: %d, %v; want %d", off, hole, got, err, want)
 		}
 	}
+
 	find(0, false, -1)
 	find(0, true, -1)
 	_, err := f.WriteAt(Bytes(1, int(4*grain)), 16*grain)
@@ -269,6 +275,7 @@ func testSeek(t *testing.T, fs Tree, grain int64) {
 	find(17*grain+1, false, 17*grain+1)
 	find(16*grain, true, 20*grain)
 	find(20*grain, true, -1)
+
 	ok(t, "sync", f.Sync())
 	ok(t, "punch", f.Fallocate(PunchKeep, 17*grain, grain))
 	find(16*grain, true, 17*grain)
@@ -277,6 +284,7 @@ func testSeek(t *testing.T, fs Tree, grain int64) {
 	find(18*grain, true, 19*grain+100)
 	find(19*grain+99, false, 19*grain+99)
 	find(19*grain+100, false, -1)
+
 	ok(t, "truncate", f.Truncate(40*grain))
 	find(20*grain, true, 20*grain)
 	find(20*grain, false, -1)
@@ -292,6 +300,7 @@ func testTebibyte(t *testing.T, fs Tree, grain int64) {
 	f := sparse(t, fs, "f", Fresh)
 	ok(t, "truncate", f.Truncate(size))
 	blocks(t, "empty", f, 0)
+
 	_, err := f.WriteAt(Bytes(1, int(grain)), size/2)
 	ok(t, "write", err)
 	ok(t, "sync", f.Sync())
@@ -302,10 +311,12 @@ func testTebibyte(t *testing.T, fs Tree, grain int64) {
 	if at, err := f.Find(size/2, true); err != nil || at != size/2+grain {
 		t.Fatalf("the hole is at %d, %v", at, err)
 	}
+
 	p := make([]byte, 100)
 	if n, err := f.ReadAt(p, size-100); n != 100 || err != nil || !bytes.Equal(p, make([]byte, 100)) {
 		t.Fatalf("at the end: %d, %v", n, err)
 	}
+
 	ok(t, "punch", f.Fallocate(PunchKeep, 0, size))
 	blocks(t, "punched", f, 0)
 	if _, err := f.Find(0, false); KindOf(err) != fault.NotExist {
@@ -356,6 +367,7 @@ func testModelSparse(t *testing.T, fs Tree) {
 	r := newRand(t)
 	var model []byte
 	f := sparse(t, fs, "f", Fresh)
+
 	history := ""
 	for range *stepsFlag {
 		var err error
@@ -363,6 +375,7 @@ func testModelSparse(t *testing.T, fs Tree) {
 		if r.IntN(3) == 0 {
 			off, n = off&^511, (n+511)&^511
 		}
+
 		k := r.IntN(12)
 		switch {
 		case k < 4:
@@ -394,6 +407,7 @@ func testModelSparse(t *testing.T, fs Tree) {
 			ok(t, "close", f.Close())
 			f = sparse(t, fs, "f", Update)
 		}
+
 		history += fmt.Sprintf("%d: %d at %d\n", k, n, off)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, history)
@@ -402,6 +416,7 @@ func testModelSparse(t *testing.T, fs Tree) {
 			t.Fatalf("%d bytes, want %d, or the content differs\n%s", len(got), len(model), history)
 		}
 	}
+
 	ok(t, "close", f.Close())
 	same(t, "at the end", read(t, fs, "f"), model)
 }

@@ -69,6 +69,7 @@ func (t *Table) Append(b []byte) []byte {
 	for _, l := range t.Held {
 		b = appendLock(b, l, 0)
 	}
+
 	b = wire.AppendUint(b, uint64(len(t.Waits)))
 	for _, w := range t.Waits {
 		flag := byte(0)
@@ -90,6 +91,7 @@ func Decode(b []byte) (t Table, err error) {
 		}
 		t.Held = append(t.Held, l)
 	}
+
 	for range d.Count(decodeMax) {
 		l, flag, err := readLock(d)
 		if err != nil {
@@ -97,6 +99,7 @@ func Decode(b []byte) (t Table, err error) {
 		}
 		t.Waits = append(t.Waits, Wait{Lock: l, Polite: flag&flagPolite != 0, ID: d.Uint()})
 	}
+
 	if err := d.Done(); err != nil {
 		return Table{}, err
 	}

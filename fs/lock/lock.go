@@ -172,6 +172,7 @@ func (t *Table) Exchange(session uint64, whole bool, locks []Lock) (woken []Wait
 	if i < 0 {
 		return nil
 	}
+
 	t.Held = slices.Delete(t.Held, i, i+1)
 	for _, l := range locks {
 		l.Owner.Session = session
@@ -206,6 +207,7 @@ func (t *Table) wake() (woken []Wait) {
 		// now holds a lock that another request waits for.
 		again := t.Holds(w.Owner, w.Whole) ||
 			slices.ContainsFunc(t.Waits[:i], func(a Wait) bool { return a.Owner.Session == w.Owner.Session })
+
 		t.Waits = slices.Delete(t.Waits, i, i+1)
 		t.put(w.Lock)
 		woken = append(woken, w)
@@ -271,6 +273,7 @@ func (t *Table) clear(o Owner, whole bool, from, end uint64) {
 		}
 		return true
 	})
+
 	for _, l := range rest {
 		t.insert(l)
 	}

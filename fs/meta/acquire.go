@@ -31,6 +31,7 @@ func (a *apply) acquire(op Acquire) error {
 	if err != nil {
 		return err
 	}
+
 	bytes := 0
 	for _, ino := range op.Inos {
 		n, err := a.node(ino)
@@ -40,10 +41,13 @@ func (a *apply) acquire(op Acquire) error {
 		if n == nil || n.DelegatedTo != 0 || n.Nlink == 0 || n.Ino == Root || (n.Type == Dir && n.Layout.CommitClose) {
 			continue
 		}
+
+		// One op may write only a limited amount, so it skips the remaining inodes.
 		bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name)
 		if bytes > endBytes {
 			return nil
 		}
+
 		n.DelegatedTo = a.c.Session
 		n.dirty = true
 		if marks {
@@ -52,6 +56,7 @@ func (a *apply) acquire(op Acquire) error {
 		if n.replay.rights != 0 {
 			n.replay.rights = a.c.Session
 		}
+
 		a.ch.Acquired = append(a.ch.Acquired, Acquired{n.Ino, n.Type == Dir})
 		if err := a.tx.Set(delegationKey(n.DelegatedTo, n.Ino), acquiredMark); err != nil {
 			return err
@@ -71,6 +76,7 @@ func (a *apply) checkNotAcquired(op Op) error {
 		if n.DelegatedTo == 0 || n.DelegatedTo == a.c.Session {
 			continue
 		}
+
 		mark, _, err := a.tx.Get(delegationKey(n.DelegatedTo, n.Ino))
 		if err != nil {
 			return err

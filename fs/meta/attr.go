@@ -30,10 +30,12 @@ func (a *apply) attrs(n *node, op SetAttr) error {
 			return err
 		}
 	}
+
 	was := n.Layout.Redundancy()
 	op.on(&n.Inode, a.newer(n.Ctime, op.Time)) // a change that waited for a commit may be older than a rename
 	a.touch(n)
 	a.ch.NewLayout = a.ch.NewLayout || op.Mask&SetLayout != 0
+
 	if n.Type == Dir && n.Layout.Redundancy() != was {
 		if err := a.spread(n.Ino, was); err != nil {
 			return err
@@ -44,6 +46,7 @@ func (a *apply) attrs(n *node, op SetAttr) error {
 			return err
 		}
 	}
+
 	if op.Mask&(SetUID|SetGID|SetSize) != 0 {
 		if err := a.dropCapability(n); err != nil {
 			return err
@@ -69,6 +72,7 @@ func (s SetAttr) on(n *Inode, ctime Time) {
 			n.Mode = n.SharedMode()
 		}
 	}
+
 	if s.Mask&SetUID != 0 {
 		n.UID = s.UID
 	}
@@ -90,6 +94,7 @@ func (s SetAttr) on(n *Inode, ctime Time) {
 	if s.Mask&SetBtime != 0 {
 		n.Btime = s.Btime
 	}
+
 	n.Ctime = ctime
 	if s.Mask&SetCtime != 0 {
 		n.Ctime = s.Ctime
@@ -103,6 +108,7 @@ func (s SetAttr) Then(next SetAttr) SetAttr {
 	if next.Mask&(SetUID|SetGID|KillPriv) != 0 {
 		both.Mode = WithoutPriv(s.Mode) // On does not change a mode that the same change sets
 	}
+
 	both.Ino = next.Ino
 	both.Mask = s.Mask | next.Mask
 	both.Time = max(s.Time, next.Time)
@@ -157,6 +163,7 @@ func (a *apply) accessed(op Accessed) error {
 		if n == nil || (n.DelegatedTo != 0 && n.DelegatedTo != a.c.Session) {
 			continue
 		}
+
 		// An atime after the ctime may have been set by a program.
 		if n.Atime >= op.Times[i] && (n.Atime > n.Ctime || !a.ahead(n.Atime, op.Times[i])) {
 			continue

@@ -80,6 +80,7 @@ func (l backlink) follow(r reader, ino Ino, all []backlink) (found dent, err err
 		}
 		return found, err
 	}
+
 	err = scan(r, key[:12:12], key, func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(Cursor(number(k, 10)), b)
 		if e.ino == ino && !slices.Contains(all, backlink{Live(l.dir), e.at}) {

@@ -44,6 +44,7 @@ func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
 	if err != nil || (begun && len(from) == 0) {
 		return Result{}, err
 	}
+
 	var keys [][]byte
 	var inos []Ino
 	err = scan(a.tx, prefix('d'), from, func(k, b []byte) (bool, error) {
@@ -58,6 +59,7 @@ func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	bytes := 0
 	for i, k := range keys {
 		if i == DropMax || bytes > endBytes {
@@ -67,10 +69,12 @@ func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
+
 		l := backlink{Ino(number(k, 2)), Cursor(number(k, 10))}
 		if n == nil || n.back == l || n.back == l.roughly() {
 			continue
 		}
+
 		_, there, err := a.tx.Get(backlinkKey(n.Ino, l))
 		if err == nil && !there {
 			bytes += n.storedBytes()

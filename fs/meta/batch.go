@@ -39,6 +39,7 @@ func (a *apply) try(w *opWrites, session, n uint64, op Op) (Result, *Change, err
 	a.begin(w, state.Context{Index: 1<<62 + n, Session: session})
 	a.history.known = true // as if there were no snapshots: only the log saves history
 	a.tried = true
+
 	r, ch, err := applyOne(a, op)
 	switch _, commit := op.(Commit); {
 	case err != nil:
@@ -124,6 +125,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	known, earlier := cutSetbacks(known)
 	setbacks, failed := b.repeated(earlier)
 	if b.Upto > 0 && number(known, 0) >= b.Upto { // it was already applied under another session
@@ -132,6 +134,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		}
 		return encodeFailures(failed), nil, err
 	}
+
 	whose := known[min(uptoLen, len(known)):]
 	if !b.Peer.IsZero() {
 		whose = b.Peer[:]
@@ -139,6 +142,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 			whose = be(whose[:len(whose):len(whose)], b.In)
 		}
 	}
+
 	// This may be inside the batch: its first ops may have come in an earlier one with an unknown outcome.
 	done := number(known, 0)
 	first := b.Upto - uint64(len(b.Ops))
@@ -146,6 +150,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		Index: c.Index, Session: c.Session, Local: true, Batched: true,
 		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]Name, 0, len(b.Ops)), Events: make([]Event, 0, len(b.Ops)),
 	}
+
 	if tx, err = aheadOfInodes(tx, b.subjects()); err != nil {
 		return nil, nil, err
 	}
@@ -155,26 +160,32 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	marks, err := a.marksReplay()
 	if err != nil {
 		return nil, nil, err
 	}
+
 	late := lateness{journal: b.For, proposer: c.Session, marks: marks, clocks: !readJournal(b.For, known).Marked}
 	if marks && b.For == c.Session {
 		j := readJournal(b.For, append(be(nil, b.Upto), whose...))
 		whose = append(be(j.Peer[:], j.In), 1)
 	}
+
+	// Each op writes into a buffer first, so that a refused op leaves no writes behind.
 	for i, op := range b.Ops {
 		n := first + uint64(i) + 1
 		if b.Upto > 0 && n <= done {
 			continue
 		}
+
 		// The keys of unsynced commits and of freed blocks contain the number of the op in its entry. Bit 31 separates
 		// the ops of batches from the entry's own proposals; 12 bits are enough for BatchMax. This is part of the
 		// format.
 		one := c
 		one.Op = 1<<31 | c.Op<<12 | uint32(i)
 		l.reset()
+
 		var r Result
 		var ch *Change
 		op, err := late.admit(l, op)
@@ -191,6 +202,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 			sum.ShowsEarlier = true
 			continue
 		}
+
 		if err := l.flush(); err != nil {
 			return nil, nil, err
 		}
@@ -200,6 +212,8 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		sum.Local = sum.Local && ch.Local
 		sum.add(ch)
 	}
+
+	// The journal's record keeps a repeated batch from being applied twice.
 	record := append(be(nil, b.Upto), whose...)
 	if len(setbacks) > 0 && len(record) == setbacksAt {
 		if now, err := a.form.levelIn(tx); err != nil {
@@ -208,6 +222,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 			record = appendSetbacks(record, setbacks)
 		}
 	}
+
 	if b.Upto == 0 {
 		err = tx.Delete(key)
 	} else {
@@ -216,6 +231,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	return encodeFailures(failed), sum.orNil(), nil
 }
 
@@ -246,6 +262,7 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 	if ino == 0 || ino == Nothing {
 		return op, nil
 	}
+
 	n, ok, err := getInode(r, ino)
 	if err != nil || !ok || n.DelegatedTo == l.journal || n.DelegatedTo == l.proposer {
 		return op, err
@@ -254,6 +271,7 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 	if err != nil {
 		return op, err
 	}
+
 	changed := l.marks && n.ChangedByOthers(ours)
 	written := n.writtenByOthers(ours)
 	if t.AttrsOnly && changed && !l.clocks && !n.RightsSetByOthers(ours...) {
@@ -261,6 +279,7 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 			return rights, nil
 		}
 	}
+
 	switch {
 	case t.AttrsOnly && (changed || n.RightsSetByOthers(ours...)),
 		at != 0 && l.clocks && l.journal == l.proposer && n.Ctime > at:

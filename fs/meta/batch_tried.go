@@ -106,6 +106,7 @@ func (l lateness) admit(r reader, op Op) (Op, error) {
 	if t.Awaited() {
 		return t.Op, t.checkHolder(r)
 	}
+
 	op = t.Op
 	for _, ino := range Targets(op) {
 		n, there, err := getInode(r, ino)
@@ -115,6 +116,7 @@ func (l lateness) admit(r reader, op Op) (Op, error) {
 		if !there || (n.DataGen <= t.Index && n.replay.rights == 0) {
 			continue
 		}
+
 		ours, err := l.ownSessions(r, &n)
 		if err != nil {
 			return op, err

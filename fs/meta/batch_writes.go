@@ -62,6 +62,7 @@ func (w *opWrites) put(x opWrite) error {
 	if w.layer != nil || len(w.list) == fewWrites {
 		return x.to(w.asLayer())
 	}
+
 	at := len(w.bytes)
 	w.bytes = append(append(w.bytes, x.key...), x.value...)
 	x.key, x.value = w.bytes[at:at+len(x.key)], w.bytes[at+len(x.key):]

@@ -74,6 +74,7 @@ func (c *Census) Safety(v *Image) (s Safety, err error) {
 	if v.index == 0 || v.index < c.judged { // another caller has overtaken this one
 		return v.Safety()
 	}
+
 	same, err := c.sameSafety(v)
 	s = c.safety
 	if err == nil && same {
@@ -84,6 +85,7 @@ func (c *Census) Safety(v *Image) (s Safety, err error) {
 	if err != nil {
 		return s, err
 	}
+
 	c.safety = s
 	c.judged = v.index
 	c.mu.Lock()
@@ -98,10 +100,12 @@ func (c *Census) sameSafety(v *Image) (bool, error) {
 	if v.index == c.judged {
 		return true, nil
 	}
+
 	c.mu.Lock()
 	follows := c.followsLocked(c.judged, v.index)
 	keys := slices.Collect(maps.Keys(c.changed))
 	c.mu.Unlock()
+
 	if follows && c.safety.stripesStayNear {
 		if copied, err := v.StripesGoFar(); err != nil || copied {
 			return false, err
@@ -110,6 +114,7 @@ func (c *Census) sameSafety(v *Image) (bool, error) {
 	if !follows || len(keys) == 0 {
 		return follows, nil
 	}
+
 	j, err := v.Judge()
 	return err == nil && !slices.ContainsFunc(keys, func(k string) bool {
 		goal, peers := splitBucketKey([]byte(k))
@@ -132,12 +137,14 @@ type Exposure struct {
 func (c *Census) Exposure(v *Image, sure, maybe []cluster.PeerID) (e Exposure, err error) {
 	c.asking.Lock()
 	defer c.asking.Unlock()
+
 	c.mu.Lock()
 	same := (v.index != 0 && v.index == c.exposed) || (c.followsLocked(c.exposed, v.index) && c.counted <= c.exposed)
 	c.mu.Unlock()
 	if same && slices.Equal(sure, c.sure) && slices.Equal(maybe, c.maybe) {
 		return c.exposure, nil
 	}
+
 	e.Stranded, err = v.Unreadable(sure)
 	if err != nil {
 		return e, err
@@ -150,6 +157,7 @@ func (c *Census) Exposure(v *Image, sure, maybe []cluster.PeerID) (e Exposure, e
 	if err != nil {
 		return e, err
 	}
+
 	c.exposure = e
 	c.exposed = v.index
 	c.sure = slices.Clone(sure)

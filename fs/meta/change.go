@@ -89,6 +89,7 @@ func ChangeOf(e state.Applied) Change {
 			c.add(what)
 		}
 	}
+
 	if c.Session == 0 {
 		for i := range c.Data {
 			c.Data[i].Merged = true

@@ -40,10 +40,12 @@ func (a *apply) clone(op Clone) error {
 	if err != nil {
 		return err
 	}
+
 	a.subject = dst
 	if err := checkClone(src, dst, op); err != nil {
 		return err
 	}
+
 	list, err := a.sourceRecords(src, op.SrcOff, op.SrcOff+op.N)
 	if err != nil {
 		return err
@@ -52,6 +54,7 @@ func (a *apply) clone(op Clone) error {
 	if err != nil {
 		return err
 	}
+
 	replaced, err := a.makeRoom(dst, op.DstOff, op.DstOff+extent.Ceil(op.N))
 	if err != nil {
 		return err
@@ -59,12 +62,14 @@ func (a *apply) clone(op Clone) error {
 	if err := a.addCopies(dst, copies); err != nil {
 		return err
 	}
+
 	if err := a.retireClone(src, dst, copies, replaced); err != nil {
 		return err
 	}
 	if err := a.settleCutIf(op.DstOff == 0 && op.N >= dst.Size, dst); err != nil {
 		return err
 	}
+
 	dst.Size = max(dst.Size, op.DstOff+op.N)
 	a.wrote(dst, op.Time, false)
 	a.replaced(dst, Range{op.DstOff, op.DstOff + op.N})
@@ -109,6 +114,7 @@ func (a *apply) pieces(list []mapped, dst *node, op Clone) (copies []record, err
 	if err != nil {
 		return nil, err
 	}
+
 	end := op.SrcOff + op.N
 	for _, rec := range list {
 		if rec.Inline != "" && op.DstOff != 0 {
@@ -117,9 +123,11 @@ func (a *apply) pieces(list []mapped, dst *node, op Clone) (copies []record, err
 		if rec.nowhere() { // the caller then reads the bytes, and learns that they are gone
 			return nil, fault.New("clone", fault.Unsupported, "no peer has the bytes of inode %d", op.Src)
 		}
+
 		if err = a.markShared(rec.in, &rec.record); err != nil {
 			return nil, err
 		}
+
 		c, _ := rec.Clip(op.SrcOff, end)
 		if rest := uint16(end % blockstore.Size); rest != 0 && c.End() > end && (c.Tail == 0 || c.Tail > rest) {
 			c.Tail = rest
@@ -213,6 +221,7 @@ func (a *apply) retireClone(src, dst *node, copies []record, replaced []Freed) e
 			}
 		}
 	}
+
 	waits, err := a.missed(Live(src.Ino), peers)
 	if err == nil && !waits && len(copies) > 0 {
 		waits, err = isUnsynced(a.tx, Live(src.Ino))

@@ -25,6 +25,7 @@ func appendInode(b []byte, n Inode) []byte {
 		b = wire.AppendInt(b, v)
 	}
 	b = n.Layout.Append(wire.AppendString(b, n.Target))
+
 	if n.Xattrs > 0 {
 		b = appendUints(append(b, fieldXattrs, byte(n.Special)), uint64(n.Xattrs), uint64(n.xbytes))
 	}
@@ -43,6 +44,7 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.inline != "" {
 		b = wire.AppendUint(appendInline(append(b, fieldInline), n.salt, n.inline), n.older)
 	}
+
 	if n.back != (backlink{}) {
 		b = n.back.appendCursor(n.back.appendDir(append(b, fieldBacklink)))
 	}
@@ -73,6 +75,7 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.DataTime != 0 {
 		b = wire.AppendInt(append(b, fieldDataTime), int64(n.DataTime-n.Ctime))
 	}
+
 	return b
 }
 
@@ -155,6 +158,7 @@ func readInode(d *wire.Reader) (Inode, error) {
 	if f := d.Byte(); d.Err() == nil && f != inodeFormat {
 		return Inode{}, fault.New("decode inode", fault.Invalid, "format %d", f)
 	}
+
 	n := Inode{Type: Type(d.Byte()), Ino: Ino(d.Uint()), Mode: d.Uint32(), UID: d.Uint32(),
 		GID: d.Uint32(), Nlink: d.Uint32(),
 		Blocks: d.Uint(), Rdev: d.Uint32(), TruncGen: d.Uint(), Changed: d.Uint(), DataGen: d.Uint(), Writer: d.Uint(),

@@ -109,6 +109,7 @@ func (n *Inode) usual() (nlink uint32, blocks uint64) {
 func appendShort(to []byte, n *Inode) []byte {
 	set := uint64(0)
 	b := make([]byte, 0, 128+extent.InlineMax) // the fields; a constant size keeps them on the stack
+
 	has := func(bit uint64, differs bool) bool {
 		if differs {
 			set |= bit
@@ -147,6 +148,7 @@ func appendShort(to []byte, n *Inode) []byte {
 			b = wire.AppendUint(wire.AppendInt(b, int64(n.Changed-n.DataGen)), n.Writer)
 		}
 	}
+
 	number(hasSize, uint64(n.Size), uint64(len(n.inline)))
 	nlink, blocks := n.usual()
 	number(hasBlocks, n.Blocks, blocks)
@@ -159,6 +161,7 @@ func appendShort(to []byte, n *Inode) []byte {
 	if has(hasLayout, n.Layout != placement.Layout{}) {
 		b = n.Layout.Append(b)
 	}
+
 	has(hasFolded, n.folded)
 	number(hasTruncGen, n.TruncGen, 0)
 	number(hasOlder, n.older, 0)
@@ -175,6 +178,7 @@ func appendShort(to []byte, n *Inode) []byte {
 	if has(hasFlags, n.Flags != 0) {
 		b = append(b, byte(n.Flags))
 	}
+
 	number(hasTree, uint64(n.Tree), 0)
 	if has(hasTrash, n.trash != trashMarks{}) {
 		b = n.trash.append(b)
@@ -201,6 +205,7 @@ func appendShort(to []byte, n *Inode) []byte {
 	if inline && hasBacklink(format) {
 		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
+
 	to = append(slices.Grow(to, 24+len(b)), format)
 	return append(appendUints(to, uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set), b...)
 }
@@ -249,6 +254,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 			n.Writer = d.Uint()
 		}
 	}
+
 	n.Size, n.Blocks = int64(number(hasSize, 0)), number(hasBlocks, 0) // their usual values are known at the end
 	nlink, _ := n.usual()
 	n.GID = uint32(number(hasGID, uint64(n.UID)))
@@ -263,6 +269,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 			return n, err
 		}
 	}
+
 	n.folded = set&hasFolded != 0
 	n.TruncGen = number(hasTruncGen, 0)
 	n.older = number(hasOlder, 0)
@@ -283,6 +290,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	if set&hasFlags != 0 {
 		n.Flags = Flags(d.Byte())
 	}
+
 	n.Tree = Ino(number(hasTree, 0))
 	if set&hasTrash != 0 {
 		n.trash = readTrashMarks(d)
@@ -314,6 +322,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 			return n, fault.New("decode inode", fault.Invalid, "%d inline bytes", len(n.inline))
 		}
 	}
+
 	if set&hasSize == 0 {
 		n.Size = int64(len(n.inline))
 	}

@@ -14,10 +14,12 @@ func (a *apply) commit(op Commit) error {
 	if err != nil {
 		return err
 	}
+
 	a.subject = n
 	if err := checkCommit(n, op); err != nil {
 		return err
 	}
+
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
 		return err
@@ -28,12 +30,14 @@ func (a *apply) commit(op Commit) error {
 	if err := a.checkBase(n, cs, op); err != nil {
 		return err
 	}
+
 	if err := a.keepLogged(op); err != nil {
 		return err
 	}
 	if err := a.extendEnd(n, op); err != nil {
 		return err
 	}
+
 	replaced, err := a.insert(n, cs, op.Extents)
 	if err != nil {
 		return err
@@ -44,6 +48,7 @@ func (a *apply) commit(op Commit) error {
 	if err := a.settleCutIf(!op.Append && coverAll(op.Extents, n.Size), n); err != nil {
 		return err
 	}
+
 	grown := op.End > n.Size
 	n.Size = max(n.Size, op.End)
 	if len(op.Extents) > 0 || grown {
@@ -53,11 +58,13 @@ func (a *apply) commit(op Commit) error {
 	if len(op.Extents) > 0 || grown || op.Mtime != 0 {
 		a.setWriteTimes(n, op.Mtime, op.Time)
 	}
+
 	if op.Attrs.Mask != 0 {
 		if err := a.commitAttrs(n, op); err != nil {
 			return err
 		}
 	}
+
 	a.markRecord(n, op)
 	if op.EndDelegation && n.DelegatedTo != 0 && n.DelegatedTo == a.c.Session {
 		return a.undelegate(n)
@@ -81,6 +88,7 @@ func checkCommit(n *node, op Commit) error {
 	case op.End > SizeMax:
 		return fault.New("commit", fault.TooBig, "end %d", op.End)
 	}
+
 	if err := checkExtents(op.Extents); err != nil {
 		return err
 	}
@@ -134,6 +142,8 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 	if err != nil {
 		return nil, err
 	}
+
+	// Each round handles one run of adjacent new extents.
 	for len(list) > 0 {
 		run := 1
 		for run < len(list) && list[run].Off == list[run-1].End() {
@@ -141,6 +151,7 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 		}
 		from := list[0].Off
 		to := list[run-1].End()
+
 		for len(old) > 0 && old[0].End() <= from {
 			old = old[1:]
 		}
@@ -148,6 +159,7 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 		for under < len(old) && old[under].Off < to {
 			under++
 		}
+
 		gone, err := a.carve(n, cs, old[:under], from, to)
 		if err != nil {
 			return nil, err
@@ -160,6 +172,7 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 				under--
 			}
 		}
+
 		old = old[under:]
 		rec, err := a.newRecord(n)
 		if err != nil {
@@ -187,6 +200,7 @@ func recordsUnder(r reader, n *Inode, list []extent.Extent) (under []record, err
 			list = list[1:]
 		}
 	}
+
 	under = make([]record, 0, len(list))
 	for far := len(list) > 0; far && err == nil; {
 		far = false
@@ -204,6 +218,7 @@ func recordsUnder(r reader, n *Inode, list []extent.Extent) (under []record, err
 			if len(list) == 0 {
 				return false
 			}
+
 			gap := list[0].Off - rec.End()
 			far = gap > 0 && (passed > 2*passMax || gap > passMax*(size/seen))
 			return !far
@@ -226,9 +241,12 @@ func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (replace
 			}
 			continue
 		}
+
 		if err := a.dropRecord(n, rec); err != nil {
 			return nil, err
 		}
+
+		// The parts of the record outside the range stay in the map.
 		for _, side := range [][2]int64{{rec.Off, from}, {to, rec.End()}} {
 			if rest, ok := rec.Clip(side[0], side[1]); ok {
 				if err := a.addRecord(n, rec.piece(rest)); err != nil {
@@ -236,6 +254,7 @@ func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (replace
 				}
 			}
 		}
+
 		gone, ok := rec.Clip(from, to)
 		if !ok {
 			continue
@@ -273,6 +292,8 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 	if _, placed := splitInline(op.Extents); op.Synced || len(placed) == 0 {
 		return a.freeAllBlocks(replaced)
 	}
+
+	// The new bytes are not synced, so the replaced pieces wait for these peers.
 	var peers []cluster.PeerID
 	var last []cluster.PeerID
 	for _, e := range op.Extents {
@@ -281,6 +302,7 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 			last = e.Location.Peers
 		}
 	}
+
 	g := addition{peers: sortPeers(peers)}
 	if op.Grows {
 		g.from = n.Size
@@ -300,6 +322,7 @@ func withoutReused(replaced []Freed, newExtents []extent.Extent) []Freed {
 	for _, e := range newExtents {
 		again[e.Span.Extent] = append(again[e.Span.Extent], e)
 	}
+
 	var rest []Freed
 	for _, f := range replaced {
 		if f.shared { // freeing a shared block only drops a reference, and the new extent has added its own
@@ -321,6 +344,7 @@ func unusedParts(f Freed, list []extent.Extent) []Freed {
 		if from >= to {
 			continue
 		}
+
 		var rest []Freed
 		for _, side := range [][2]uint32{{f.Span.First, from}, {to, f.Span.First + f.Span.Count}} {
 			if side[0] < side[1] {

@@ -15,6 +15,7 @@ func CreateConflictCopy(op Create, apply func(Op) (Result, error)) (name string,
 	if ext == op.Name || len(ext) > NameMax/2 {
 		ext = ""
 	}
+
 	stem := strings.TrimSuffix(op.Name, ext)
 	op.Delegate = false
 	for n := 1; ; n++ {

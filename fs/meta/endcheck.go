@@ -67,10 +67,12 @@ func getEndChecks(r reader, ino Ino) (EndChecks, error) {
 	if err != nil || !there {
 		return nil, err
 	}
+
 	members, err := readMembers(r)
 	if err == nil {
 		members, err = withDead(r, members)
 	}
+
 	d := wire.NewReader(b)
 	all := make(EndChecks, d.Count(endChecksMax))
 	for i := range all {
@@ -109,12 +111,14 @@ func (all EndChecks) next(r reader, n *Inode) (EndCheck, error) {
 	if err != nil || len(all) == endChecksMax {
 		return c, err
 	}
+
 	for _, g := range end {
 		if g.from < n.Size && (len(all) == 0 || g.index() > all[0].DataGen) {
 			c.from = min(c.from, g.from)
 			c.Waiting = sortPeers(append(c.Waiting, g.peers...))
 		}
 	}
+
 	w := newWithSnapshots(r)
 	err = w.records(n, c.from, c.to, func(rec mapped) bool {
 		if id := rec.Span.Extent; c.spans(rec.record) {
@@ -152,6 +156,7 @@ func (v *Image) CheckedPieces(ino Ino, c EndCheck) (list []MapEntry, more bool, 
 	if err != nil {
 		return nil, false, err
 	}
+
 	for _, in := range append([]Ino{ino}, shadows...) {
 		n, there, err := getInode(v.r, in)
 		if err != nil {
@@ -159,6 +164,7 @@ func (v *Image) CheckedPieces(ino Ino, c EndCheck) (list []MapEntry, more bool, 
 		} else if !there {
 			continue
 		}
+
 		cs, err := loadCuts(v.r, &n)
 		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec record) bool {
 			if cs.doomed(rec) {

@@ -27,6 +27,7 @@ func (a *apply) endDelegation(op EndDelegation) (r Result, err error) {
 		}
 		r.More = more
 	}
+
 	bytes := 0
 	for _, ino := range inos {
 		n, err := a.node(ino)
@@ -36,6 +37,7 @@ func (a *apply) endDelegation(op EndDelegation) (r Result, err error) {
 		if n == nil || n.DelegatedTo == 0 || n.DelegatedTo != op.Session {
 			continue
 		}
+
 		bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name)
 		if all && bytes > endBytes {
 			r.More = true
@@ -68,6 +70,7 @@ func (a *apply) reap(op Reap) (r Result, err error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	for _, ino := range op.Inos {
 		n, err := a.node(ino)
 		if err != nil {
@@ -79,6 +82,7 @@ func (a *apply) reap(op Reap) (r Result, err error) {
 		if left <= 0 || a.history.heavy() {
 			return Result{More: true}, nil
 		}
+
 		a.history.expect(n)
 		dropped, err := a.empty(n, left)
 		if err != nil {
@@ -91,6 +95,8 @@ func (a *apply) reap(op Reap) (r Result, err error) {
 			}
 			left -= dropped
 		}
+
+		// The inode goes only when none of its records and attributes are left.
 		if n.Blocks+n.doomed > 0 || n.Xattrs > 0 {
 			r.More = true
 			continue
@@ -120,6 +126,7 @@ func (a *apply) remove(n *node) error {
 	if err := a.deleteAll(append(keys, orphanKey(n.Ino)), err); err != nil {
 		return err
 	}
+
 	if n.DelegatedTo != 0 {
 		if err := a.undelegate(n); err != nil {
 			return err
@@ -130,12 +137,14 @@ func (a *apply) remove(n *node) error {
 			return err
 		}
 	}
+
 	if err := a.setCut(&n.Inode, ""); err != nil {
 		return err
 	}
 	if err := a.noLocks(n.Ino); err != nil {
 		return err
 	}
+
 	c, err := a.counters()
 	if err != nil {
 		return err
@@ -157,9 +166,11 @@ func (a *apply) membersChanged(all []cluster.Member) error {
 			dead = append(dead, m.ID)
 		}
 	}
+
 	if err := a.setDead(sortPeers(dead)); err != nil {
 		return err
 	}
+
 	ids = sortPeers(ids)
 	a.members = ids
 	a.known = true
@@ -210,6 +221,7 @@ func (a *apply) dropFreedOfNonMembers() error {
 	if err != nil {
 		return err
 	}
+
 	var keys [][]byte
 	from := prefix('f')
 	for {
@@ -225,6 +237,7 @@ func (a *apply) dropFreedOfNonMembers() error {
 			keys = append(keys, slices.Clone(k))
 			return len(keys) < DropMax
 		})
+
 		if err != nil || !found {
 			return a.deleteAll(keys, err)
 		}

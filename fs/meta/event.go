@@ -59,16 +59,19 @@ func (a *apply) applyAndTell(op Op) (Result, error) {
 	if k.Effect != Contents && k.Effect != Xattrs {
 		return k.apply(a, op)
 	}
+
 	var was *acl.File
 	target := k.touches(op).Overwrites
 	if target != 0 {
 		n, _ := a.node(target) // the op meets the same error
 		was = a.dirAccess(n)
 	}
+
 	r, err := k.apply(a, op)
 	if len(a.ch.Events) > 0 { // it has changed several inodes, and has listed them
 		return r, err
 	}
+
 	for _, n := range a.nodes {
 		if slices.Contains(a.ch.Attrs, n.Ino) && n.Nlink > 0 {
 			a.event(EventChange, n, Entry{}, Entry{})

@@ -47,6 +47,7 @@ func (a *apply) exclude(op Exclude) error {
 	if _, err := a.snapshotTop(op.Dir); err != nil {
 		return err
 	}
+
 	present, removed, err := readExclusions(a.tx)
 	switch {
 	case err != nil || slices.Contains(present, op.Dir):
@@ -69,6 +70,7 @@ func readExclusions(r reader) (present, removed []Ino, err error) {
 		all = append(all, Ino(number(k, 2)))
 		return true
 	})
+
 	for _, dir := range all {
 		n, _, err := getInode(r, dir)
 		switch {
@@ -187,6 +189,7 @@ func (v *Image) ExcludedPaths(s Snapshot) (paths []string, err error) {
 		if err != nil {
 			return nil, err
 		}
+
 		var names []string
 		for _, l := range slices.Backward(slices.Insert(way, 0, o.entry)) {
 			e, err := l.follow(then, 0, nil) // the backlink of a directory is never rough

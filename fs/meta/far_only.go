@@ -63,10 +63,12 @@ func (a *apply) keepFarOnly(op KeepFarOnly) error {
 	if !slices.EqualFunc(f.List, op.States, func(s FarState, n uint64) bool { return s.Number == n }) {
 		return fault.New("far state", fault.Conflict, "the states have changed")
 	}
+
 	j, err := a.judge()
 	if err != nil {
 		return err
 	}
+
 	for i, at := range slices.Concat(op.Leave, op.Return) {
 		n, nodeErr := a.node(at.Ino)
 		rec, there, err := a.record(at.Ino, at.End)
@@ -91,6 +93,7 @@ func (a *apply) leaveToFar(n *node, rec record, j *placement.Judge) error {
 	if err != nil || len(j.Far()) == 0 || len(without(far, have)) > 0 {
 		return err
 	}
+
 	next := rec
 	if rec.striped() {
 		s, err := a.stripe(rec.Span.Extent)
@@ -99,6 +102,7 @@ func (a *apply) leaveToFar(n *node, rec record, j *placement.Judge) error {
 		}
 		next.Location = s.Location().At(far[0])
 	}
+
 	next.goal = farOnlyGoal
 	next.Location.Peers = far
 	gone := rec.freed()
@@ -121,6 +125,7 @@ func (v *Image) OnlyInFarStates() (func(MapEntry) bool, error) {
 			near = append(near, m.ID)
 		}
 	}
+
 	var lacking Amount
 	if err == nil && len(far) > 0 {
 		lacking, err = v.Unreadable(near)
@@ -149,9 +154,11 @@ func (v *Image) FarOnlyAmong(places []Place) (op KeepFarOnly, err error) {
 	if err = cmp.Or(err, farErr, judgeErr); err != nil {
 		return op, err
 	}
+
 	for _, s := range f.List {
 		op.States = append(op.States, s.Number)
 	}
+
 	var shadow Ino
 	var seenBy uint64 // the newest listed snapshot that reads the shadow
 	for _, at := range places {
@@ -163,6 +170,7 @@ func (v *Image) FarOnlyAmong(places []Place) (op KeepFarOnly, err error) {
 			}
 			shadow = at.Ino
 		}
+
 		switch needed := rec.born < seenBy; {
 		case err != nil:
 			return op, err

@@ -77,6 +77,7 @@ func onFarStates[T Op](fn func(*apply, *FarStates, T) error) func(*apply, T) (Re
 		if err != nil {
 			return err
 		}
+
 		e, err := readEra(a.tx)
 		e.farCurrent = f.Current
 		return cmp.Or(err, a.tx.Set(eraKey, e.encode()), a.tx.Set(farKey, f.encode()))
@@ -90,6 +91,7 @@ func (a *apply) takeFarState(f *FarStates, op TakeFarState) error {
 	if _, err := a.snapshotTop(Root); err != nil {
 		return err
 	}
+
 	all, err := readSnapshots(a.tx)
 	if err != nil {
 		return err
@@ -104,6 +106,7 @@ func (a *apply) settleFarState(f *FarStates, op SettleFarState) error {
 	if i < 0 {
 		return fault.New("far state", fault.NotExist, "number %d", op.Number)
 	}
+
 	s := &f.List[i]
 	all, err := readSnapshots(a.tx)
 	switch {
@@ -131,6 +134,7 @@ func (a *apply) settleFarState(f *FarStates, op SettleFarState) error {
 	default:
 		err = fault.New("far state", fault.Invalid, "step %d", op.Step)
 	}
+
 	f.Current = f.Current && s != f.Newest()
 	f.List = slices.Delete(f.List, i, i+1)
 	return err
@@ -169,6 +173,7 @@ func (a *apply) noteFarGaps(rec record, lacks func(cluster.PeerID) bool) error {
 	if seen, err := a.seen(rec); err != nil || !seen {
 		return err
 	}
+
 	f, err := readFarStates(a.tx)
 	changed := false
 	for i := range f.List {
@@ -183,6 +188,7 @@ func (a *apply) noteFarGaps(rec record, lacks func(cluster.PeerID) bool) error {
 			}
 		}
 	}
+
 	if err != nil || !changed {
 		return err
 	}

@@ -71,6 +71,7 @@ func readFarStates(r reader) (f FarStates, err error) {
 	if err != nil || !there {
 		return f, err
 	}
+
 	d := wire.NewReader(b)
 	f.Last = Time(d.Int())
 	f.Wanted = d.Bool()
@@ -78,6 +79,7 @@ func readFarStates(r reader) (f FarStates, err error) {
 		f.List = append(f.List, FarState{Snapshot: Snapshot{slot: slot(d.Uint())}, Index: d.Uint(),
 			Holders: readPeers(d, peersMax), Gapped: readPeers(d, peersMax), Stored: readPeers(d, peersMax)})
 	}
+
 	for i, s := range f.List {
 		if b, _, err = r.Get(snapshotKey(s.slot)); err == nil {
 			f.List[i].Snapshot, err = decodeSnapshot(s.slot, b)
@@ -86,6 +88,7 @@ func readFarStates(r reader) (f FarStates, err error) {
 			return FarStates{}, err
 		}
 	}
+
 	e, err := readEra(r)
 	f.Current = e.farCurrent
 	return f, cmp.Or(err, corrupt("far states", d.Done()))
@@ -137,6 +140,7 @@ func (v *Image) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 	if missed, err := v.Missed(id, 0, 1); err != nil || len(missed) > 0 {
 		return false, err
 	}
+
 	sum, err := v.Safety()
 	if err != nil {
 		return false, err
@@ -145,6 +149,7 @@ func (v *Image) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	// A peer cannot withdraw the only replica. So after a loss its far-only records prove nothing, and another state
 	// must follow, if there is room for one.
 	doubted := slices.Contains(s.Gapped, id) && len(f.List) < farStatesMax
@@ -153,6 +158,7 @@ func (v *Image) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 	if sum.Late[id].Extents == 0 { // the histogram leaves out only records of shadows
 		from = extentsOf(shadows.of(0))
 	}
+
 	err = scan(v.r, prefix('x'), from, func(k, b []byte) (bool, error) {
 		rec, err := decodeRecord(int64(number(k, 10)), b)
 		switch {
@@ -178,6 +184,7 @@ func (v *Image) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 	if err != nil || len(held) == 0 {
 		return nil, err
 	}
+
 	members, err := state.NewView(v.r).Members()
 	homeStays := slices.ContainsFunc(members, func(m cluster.Member) bool {
 		wasFar := slices.ContainsFunc(held, func(s FarState) bool { return slices.Contains(s.Reached(), m.ID) })

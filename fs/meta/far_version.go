@@ -77,6 +77,7 @@ func (a *apply) unmark(e Trashed, n *node, left *int) (more bool, err error) {
 	if !e.IsVersion() {
 		return false, nil
 	}
+
 	var marked []record
 	err = scanRecords(a.tx, &n.Inode, 0, func(rec record) bool {
 		if rec.goal.Version {
@@ -84,6 +85,7 @@ func (a *apply) unmark(e Trashed, n *node, left *int) (more bool, err error) {
 		}
 		return len(marked) <= *left
 	})
+
 	for ; err == nil && len(marked) > 0 && *left > 0; *left-- {
 		err = a.markAsVersion(n, marked[0], false)
 		marked = marked[1:]
@@ -102,6 +104,7 @@ func (v *Image) ToKeepNear() (func(Trashed) ([]VersionRecord, error), error) {
 		if err != nil || !there || !e.onlyVersion(&n) {
 			return nil, err
 		}
+
 		err = f.unseen(&n, func(rec record) error {
 			if !rec.striped() && j.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
 				list = append(list, VersionRecord{e.Key, rec.End()})
@@ -125,14 +128,17 @@ func (v *Image) LostVersions() (list []Trashed, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	removed := func(peers []cluster.PeerID) bool {
 		return !slices.ContainsFunc(members, func(m cluster.Member) bool { return slices.Contains(peers, m.ID) })
 	}
+
 	some := false
 	err = eachBucket(v.r, func(b bucket) { some = some || (b.goal.Version && removed(b.peers)) })
 	if err != nil || !some {
 		return nil, err
 	}
+
 	err = v.EachVersion(func(version Version) (bool, error) {
 		n, err := v.Stat(version.Ino)
 		if err != nil {

@@ -28,6 +28,7 @@ func (v *Image) FragmentedWindows(
 ) (list []FragmentedWindow, next Place, done bool, err error) {
 	next = after
 	done = true
+
 	// The place where the window began; the last extent seen.
 	before := after
 	last := after
@@ -39,18 +40,21 @@ func (v *Image) FragmentedWindows(
 			list = append(list, at)
 		}
 	}
+
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 {
 			done = false
 			return false, nil
 		}
+
 		here := Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		if off := (here.End - 1) / WindowBytes * WindowBytes; at.Pieces == 0 || at.Ino != here.Ino || at.Off != off {
 			end()
 			at = FragmentedWindow{Ino: here.Ino, Off: off}
 			before = last
 		}
+
 		rec, err := decodeRecord(here.End, b)
 		if err != nil {
 			return false, err
@@ -59,6 +63,7 @@ func (v *Image) FragmentedWindows(
 		if rec.striped() || rec.farOnly() { // these stay
 			return true, nil
 		}
+
 		seam := false
 		g.shadow = here.Ino.IsShadow()
 		if at.Pieces > 0 && rec.Continues(previous.Extent) {
@@ -66,6 +71,7 @@ func (v *Image) FragmentedWindows(
 				return false, err
 			}
 		}
+
 		previous = rec
 		if !seam {
 			at.Pieces++
@@ -78,6 +84,7 @@ func (v *Image) FragmentedWindows(
 	if err != nil {
 		return nil, after, false, err
 	}
+
 	if done {
 		end()
 		return list, last, true, nil

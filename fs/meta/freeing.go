@@ -84,6 +84,7 @@ func (f *Freeing) CountMissing(j *placement.Judge) error {
 			add(key, placement.Goal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
 		})
 	}
+
 	if err != nil || len(byPeers) == 0 {
 		return err
 	}
@@ -110,11 +111,13 @@ func eachRepeated(r reader, fn func(peers []cluster.PeerID, bytes int64)) error 
 		most = 0
 	}
 	defer end()
+
 	return scan(r, prefix('s'), nil, func(k, b []byte) (bool, error) {
 		if next := blockstore.ID(k[2:]); next != id {
 			end()
 			id = next
 		}
+
 		ts, err := decodeTallies(b)
 		var blocks int64
 		for _, t := range ts {
@@ -140,10 +143,12 @@ func (f *Freeing) shadowsUnder(keys []byte) error {
 		if err != nil {
 			return false, err
 		}
+
 		seenBy, err := f.staying.newest(s.file, 0, s.number)
 		if err != nil || seenBy == s.number {
 			return true, err
 		}
+
 		n, err := f.v.Stat(s.ino)
 		if err != nil {
 			return false, err
@@ -161,10 +166,12 @@ func (v *Image) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	f, err := v.Freeing(of)
 	if err != nil {
 		return 0, err
 	}
+
 	for ino := range files {
 		n, there, err := getInode(v.r, ino)
 		if err == nil && there {
@@ -213,6 +220,7 @@ func (f *Freeing) release(rec record) error {
 			f.Size += int64(blocks) * blockstore.Size
 			return f.leaveShard(rec.Span.Extent, blocks)
 		}
+
 		bytes := int64(blocks) * blockstore.Size
 		f.Bytes[p] += bytes
 		most = max(most, bytes)
@@ -220,6 +228,7 @@ func (f *Freeing) release(rec record) error {
 			f.noteSpan(p, blockstore.Span{Extent: rec.Span.Extent, First: run.First, Count: run.End - run.First})
 		}
 	}
+
 	f.Size += most
 	f.spare(bucketKey(rec.goal, rec.Location.Peers), most)
 	return nil
@@ -230,6 +239,7 @@ func (f *Freeing) take(rec record, p cluster.PeerID) (blockset.Set, error) {
 	if !rec.shared {
 		return blockset.Set{rec.run()}, nil
 	}
+
 	at := extentOn{rec.Span.Extent, p}
 	ts, known := f.left[at]
 	if !known {
@@ -241,6 +251,7 @@ func (f *Freeing) take(rec record, p cluster.PeerID) (blockset.Set, error) {
 			return nil, err
 		}
 	}
+
 	ts, gone := ts.take(rec.Span.First, rec.Span.First+rec.Span.Count)
 	f.left[at] = ts
 	return gone, nil
@@ -251,6 +262,7 @@ func (f *Freeing) leaveShard(shard blockstore.ID, blocks uint32) error {
 	if err != nil || !there {
 		return err
 	}
+
 	live, known := f.live[s.ID]
 	if !known {
 		live = s.Live
@@ -281,6 +293,7 @@ func (f *Freeing) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bo
 		_, lacks := f.missing[string(bucket)]
 		helps = helps || (missing && lacks) || (slices.Contains(peers, p) && !f.idle[extentOn{id, p}])
 	}
+
 	err = f.unseen(&n, func(rec record) error {
 		if helps {
 			return nil
@@ -292,6 +305,7 @@ func (f *Freeing) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bo
 			}
 			return err
 		}
+
 		for _, p := range rec.Location.Peers {
 			if !rec.shared || !f.left[extentOn{rec.Span.Extent, p}].blocks().Covers(rec.run()) {
 				freed(bucketKey(rec.goal, rec.Location.Peers), rec.Span.Extent, p)

@@ -19,6 +19,7 @@ func (a *apply) checkHasMember(peers []cluster.PeerID) error {
 	if a.late || (len(peers) > 0 && slices.Equal(peers, a.house)) {
 		return nil
 	}
+
 	facts := state.NewView(a.tx)
 	for _, p := range peers {
 		_, err := facts.Member(p)

@@ -94,6 +94,7 @@ func splitBucketKey(k []byte) (g placement.Goal, peers []cluster.PeerID) {
 		g = placement.Goal{Copies: k[2]}
 		k = k[3:]
 	}
+
 	for ; len(k) >= 20; k = k[20:] {
 		peers = append(peers, cluster.PeerID(k[:20]))
 	}
@@ -170,6 +171,7 @@ func (c *counting) write(tx state.Tx) error {
 		if diff.extents == 0 && diff.blocks == 0 {
 			continue
 		}
+
 		key := []byte(k)
 		v, ok, err := tx.Get(key)
 		if err != nil {
@@ -183,6 +185,7 @@ func (c *counting) write(tx state.Tx) error {
 				return corrupt("histogram", err)
 			}
 		}
+
 		if diff.extents == 0 {
 			err = tx.Delete(key)
 		} else {
@@ -196,6 +199,7 @@ func (c *counting) write(tx state.Tx) error {
 			return err
 		}
 	}
+
 	if c.changed {
 		return tx.Set(countersKey, c.now.encode())
 	}

@@ -111,10 +111,12 @@ func (r *recorder) save(key []byte, deleting bool) error {
 	if !hasHistory(key) {
 		return nil
 	}
+
 	e, err := r.now()
 	if err != nil || e.newest == 0 {
 		return err
 	}
+
 	value, there, err := r.Tx.Get(key)
 	if err != nil || (!there && deleting) {
 		return err
@@ -128,6 +130,8 @@ func (r *recorder) save(key []byte, deleting bool) error {
 			return err
 		}
 	}
+
+	// Only the first change after a snapshot saves a version.
 	k := versionKey(key, e.last)
 	b, saved, err := r.Tx.Get(k)
 	switch {
@@ -138,6 +142,7 @@ func (r *recorder) save(key []byte, deleting bool) error {
 	case !deleting:
 		return nil
 	}
+
 	v, err := decodeVersion(r.Tx, k, b)
 	if err != nil || v.there {
 		return err
@@ -233,6 +238,7 @@ func (p past) step(prefix, from []byte) (l *Layer, next []byte, err error) {
 	var key []byte
 	looked := 0
 	found := false
+
 	err = scan(p.r, inHistory(prefix), inHistory(from), func(k, b []byte) (more bool, err error) {
 		of, n := splitVersionKey(k)
 		if key == nil || !bytes.Equal(of, key[1:]) {
@@ -243,10 +249,12 @@ func (p past) step(prefix, from []byte) (l *Layer, next []byte, err error) {
 				return false, nil
 			}
 		}
+
 		looked++
 		if found || n < p.number {
 			return true, nil
 		}
+
 		found = true
 		v, err := decodeVersion(p.r, k, b)
 		if err != nil || !v.there {

@@ -127,9 +127,11 @@ func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
 	if n.Type == File && dir.saves.justRemoved(e, at) {
 		n.saves.replaces = true
 	}
+
 	if dir.lineage.vacancies == "" {
 		return nil
 	}
+
 	var filled vacancy
 	dir.lineage.setVacancies(slices.DeleteFunc(dir.lineage.recent(at), func(v vacancy) bool {
 		fills := v.key == a.vacancyKey(e, uid)
@@ -141,6 +143,7 @@ func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
 	if filled.moved == 0 || n.Type != File {
 		return nil
 	}
+
 	moved, exists, err := getInode(a.tx, filled.moved)
 	if !exists || moved.Nlink == 0 {
 		return err
@@ -168,17 +171,20 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 		}
 		return err
 	}
+
 	was := n.identity()
 	n.saves.successor = 0
 	from := Entry{oldDir.Ino, old.name}
 	to := Entry{newDir.Ino, place.name}
 	n.Aside.followRename(from, to)
+
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}
 	if err := a.refill(newDir, n, place, op.UID, op.Time); err != nil {
 		return err
 	}
+
 	if target != nil && target.Type == File {
 		n.takeIdentity(target.identity())
 		if op.Flags == RenameExchange {
@@ -190,6 +196,7 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 			return a.exchangeSaves(n, target, to, op.Time)
 		}
 	}
+
 	if op.Flags != RenameExchange {
 		left := vacancy{a.vacancyKey(old, op.UID), op.Time, was, n.Ino}
 		oldDir.lineage.setVacancies(append(oldDir.lineage.recent(op.Time), left))

@@ -72,6 +72,7 @@ func (v *Image) LateFor(far cluster.PeerID, after Place, examine int) (late []Sh
 	if err != nil {
 		return nil, after, false, err
 	}
+
 	var found []short
 	var failed error
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
@@ -82,6 +83,7 @@ func (v *Image) LateFor(far cluster.PeerID, after Place, examine int) (late []Sh
 			found = append(found, short{Short{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
 		}
 	})
+
 	if err = cmp.Or(err, failed); err != nil {
 		return nil, after, false, err
 	}

@@ -81,6 +81,7 @@ func (l *Layer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
+
 	c := l.writes.Tree().From(from)
 	mine := func() bool { return c.Valid() && bytes.HasPrefix(c.Key(), prefix) }
 	going := true
@@ -90,6 +91,7 @@ func (l *Layer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 		}
 		c.Next()
 	}
+
 	err := l.below.Scan(prefix, from, func(key, value []byte) bool {
 		for going && mine() && bytes.Compare(c.Key(), key) < 0 {
 			emit()
@@ -103,6 +105,7 @@ func (l *Layer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 		}
 		return going
 	})
+
 	for err == nil && going && mine() {
 		emit()
 	}

@@ -58,6 +58,7 @@ func (a *apply) lock(op Lock) (Result, error) {
 	if !l.Valid() || op.ID == 0 {
 		return Result{}, fault.New("lock", fault.Invalid, "bytes [%d, %d), request %d", l.From, l.End, op.ID)
 	}
+
 	if _, err := a.source(op.Ino); err != nil {
 		return Result{}, err
 	}
@@ -65,9 +66,11 @@ func (a *apply) lock(op Lock) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	if err := t.checkRivals(l); err != nil {
 		return Result{}, err
 	}
+
 	if !op.Wait {
 		ok, woken := t.Take(l)
 		if !ok {
@@ -76,6 +79,7 @@ func (a *apply) lock(op Lock) (Result, error) {
 		t.locker = a.c.Session
 		return Result{}, t.save(woken)
 	}
+
 	w := lock.Wait{Lock: l, ID: op.ID}
 	w.Polite, err = a.holdsNothing(l.Owner)
 	if err != nil {
@@ -87,6 +91,7 @@ func (a *apply) lock(op Lock) (Result, error) {
 		}
 		return Result{}, err
 	}
+
 	ok, woken := t.Ask(w)
 	if ok {
 		t.locker = a.c.Session
@@ -101,6 +106,7 @@ func (a *apply) unlock(op Unlock) (r Result, err error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	var woken []lock.Wait
 	switch {
 	case op.Cancel != 0:
@@ -119,6 +125,7 @@ func (a *apply) endLocks(op EndLocks) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	bytes := 0
 	for _, ino := range inos {
 		t, err := a.lockTable(ino)
@@ -167,6 +174,7 @@ func (a *apply) deadlocks(t *lock.Table, l lock.Lock) (bool, error) {
 	if l.Whole {
 		return false, nil
 	}
+
 	seen := map[lock.Owner]bool{}
 	next := t.Blockers(l)
 	for len(next) > 0 && len(seen) < deadlockLook {
@@ -179,6 +187,7 @@ func (a *apply) deadlocks(t *lock.Table, l lock.Lock) (bool, error) {
 			continue
 		}
 		seen[o] = true
+
 		inos, err := waitsOf(a.tx, o)
 		if err != nil {
 			return false, err
@@ -279,6 +288,7 @@ func (t *lockTable) save(woken []lock.Wait) error {
 	if t.Len() > LocksOfFile && t.Len() > t.len {
 		return fault.New("lock", fault.TooManyLocks, "%d of inode %d", t.Len(), t.ino)
 	}
+
 	a.ch.Locked = append(a.ch.Locked, t.ino)
 	for _, w := range woken {
 		a.ch.Woken = append(a.ch.Woken, Woken{w.Owner.Session, w.ID})
@@ -287,6 +297,8 @@ func (t *lockTable) save(woken []lock.Wait) error {
 	if err := a.noteLocker(t.ino, t.locker); err != nil {
 		return err
 	}
+
+	// Only the owners whose counts have changed need a write.
 	after := countOwned(&t.Table)
 	owners := maps.Clone(t.before)
 	maps.Copy(owners, after)
@@ -308,11 +320,13 @@ func (t *lockTable) save(woken []lock.Wait) error {
 			return err
 		}
 	}
+
 	for session, n := range more {
 		if err := a.countLocks(session, n); err != nil {
 			return err
 		}
 	}
+
 	if t.Empty() {
 		return a.tx.Delete(locksKey(t.ino))
 	}
@@ -335,10 +349,12 @@ func (a *apply) countLocks(session uint64, more int64) error {
 	if more == 0 {
 		return nil
 	}
+
 	had, err := countOf(a.tx, session)
 	if err != nil {
 		return err
 	}
+
 	n := int64(had)
 	n += more
 	if n > LocksOfSession && more > 0 && session == a.c.Session {

@@ -13,6 +13,7 @@ func (a *apply) inheritLocks(ended uint64) error {
 	if err != nil {
 		return err
 	}
+
 	bytes := 0
 	locks := 0
 	for i, ino := range inos {
@@ -20,6 +21,7 @@ func (a *apply) inheritLocks(ended uint64) error {
 		if err != nil {
 			return err
 		}
+
 		bytes = bytes + t.bytes
 		locks = locks + t.Pass(ended, a.c.Session)
 		if bytes > 2*endBytes || locks > InheritMax || i >= 2*InheritMax {
@@ -38,6 +40,7 @@ func (v *Image) HeldBy(session uint64) (map[Ino][]lock.Lock, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	held := map[Ino][]lock.Lock{}
 	for _, ino := range inos {
 		t, err := readLocks(v.r, ino)

@@ -52,6 +52,7 @@ func (m mapFile) dataName(v *Image, ino Ino) (Entry, error) {
 	if err != nil || !there || (m.common && st.Size == 0) {
 		return Entry{}, err
 	}
+
 	names, _, err := v.Names(ino)
 	for _, e := range names {
 		if stem, is := strings.CutSuffix(e.Name, m.suffix); is && stem+m.data != "" {
@@ -78,6 +79,7 @@ func rivalIn(r reader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Lock, fo
 			others = append(others, w.Lock)
 		}
 	}
+
 	for _, m := range mapFiles {
 		i := slices.IndexFunc(others, func(o lock.Lock) bool { return m.rivals(l, o) })
 		if i < 0 || ino.InSnapshot() {

@@ -61,10 +61,12 @@ func (a *apply) regain(op Regain) error {
 		if len(file.Held) == 0 {
 			continue
 		}
+
 		t, err := a.lockTable(file.Ino)
 		if err != nil {
 			return err
 		}
+
 		bytes += t.bytes + inodeBytes*len(file.Held)
 		if bytes > endBytes {
 			return fault.New("regain locks", fault.TooManyLocks, "more than one op can hold")
@@ -93,6 +95,7 @@ func (t *lockTable) takeAll(locks []lock.Lock) error {
 		}
 		woken = append(woken, more...)
 	}
+
 	t.locker = t.a.c.Session
 	return t.save(woken)
 }
@@ -110,6 +113,7 @@ func (a *apply) checkUnused(file FileLocks, since uint64) error {
 	case n.DataGen > since && n.Writer != a.c.Session:
 		return usedByOther(file.Ino, "changed")
 	}
+
 	b, there, err := a.tx.Get(lastLockKey(file.Ino))
 	if err != nil || !there {
 		return err

@@ -38,9 +38,11 @@ func (a *apply) reserveLocks(op ReserveLocks) error {
 	if err != nil {
 		return err
 	}
+
 	if !slices.Equal(t.Ranges(), op.Held) || !t.Reserve(a.c.Session, op.PID) {
 		return fault.New("reserve locks", fault.Locked, "inode %d has other locks", op.Ino)
 	}
+
 	for _, m := range mapFiles {
 		data, err := m.dataName(imageOf(a.tx, 0), op.Ino)
 		if err != nil {
@@ -50,6 +52,7 @@ func (a *apply) reserveLocks(op ReserveLocks) error {
 			return fault.New("reserve locks", fault.Locked, "the database of inode %d is not open", op.Ino)
 		}
 	}
+
 	t.locker = a.c.Session
 	return t.save(nil)
 }

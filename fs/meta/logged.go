@@ -110,15 +110,18 @@ func (a *apply) keepLogged(op Commit) error {
 	if !at.Sealed() || at.Key != x.Key || int(at.Blocks) != len(x.Sums) {
 		return fault.New("commit", fault.Invalid, "the logged extent %v does not fit its location", x.ID)
 	}
+
 	// A flush that is committed in several ops sends the extent with each.
 	if _, known, err := getAwaited(a.tx, x.ID); err != nil || known {
 		return err
 	}
+
 	w := Awaited{Span: blockstore.Span{Extent: x.ID, Count: at.Blocks}, Note: x.Note, Waiting: at.Peers}
 	c, err := a.counters()
 	if err != nil {
 		return err
 	}
+
 	c.logged += w.weight()
 	if err := a.tx.Set(awaitedKey(x.ID), wire.AppendFields(nil, w.fields)); err != nil {
 		return err
@@ -136,6 +139,7 @@ func (a *apply) stored(op Stored) error {
 		if i < 0 {
 			continue
 		}
+
 		w.Waiting = slices.Delete(w.Waiting, i, i+1)
 		w.Stored = true
 		if len(w.Waiting) > 0 {

@@ -50,10 +50,12 @@ func (a *apply) reportEnd(op ReportEnd) error {
 	if len(op.Missing) > ReportMax {
 		return fault.New("report", fault.TooBig, "%d pieces", len(op.Missing))
 	}
+
 	all, err := a.endChecksWith(op.Ino, op.DataGen)
 	if err != nil {
 		return err
 	}
+
 	c := all.named(op.DataGen)
 	reporter := []cluster.PeerID{op.Peer}
 	for _, e := range op.Missing {
@@ -61,6 +63,7 @@ func (a *apply) reportEnd(op ReportEnd) error {
 		if err != nil {
 			return err
 		}
+
 		rest := rec.Extent
 		rest.Location.Peers = without(rest.Location.Peers, reporter)
 		switch {
@@ -76,6 +79,7 @@ func (a *apply) reportEnd(op ReportEnd) error {
 			return err
 		}
 	}
+
 	if op.Final {
 		c.Waiting = without(c.Waiting, reporter)
 	}
@@ -103,6 +107,7 @@ func (a *apply) checkedPiece(file Ino, c *EndCheck, m MapEntry, holder cluster.P
 	if err != nil || n == nil || (n.Ino != file && !(n.Ino.IsShadow() && n.Parent == file)) {
 		return nil, record{}, cmp.Or[error](err, changed)
 	}
+
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
 		return nil, record{}, err
@@ -140,6 +145,7 @@ func (a *apply) cutEnd(op CutEnd) error {
 	if err != nil {
 		return err
 	}
+
 	c := all.named(n.DataGen)
 	if err := a.checkAbandoned(n, c); err != nil {
 		return err
@@ -147,12 +153,14 @@ func (a *apply) cutEnd(op CutEnd) error {
 	if !c.Cuts(n.Inode) {
 		return fault.New("cut", fault.Conflict, "inode %d has no lost end", n.Ino)
 	}
+
 	if err := a.setSize(n, SetAttr{Size: c.Lost, Time: n.Mtime}); err != nil {
 		return err
 	}
 	if err := a.markLoss(n, c); err != nil {
 		return err
 	}
+
 	c.DataGen = n.DataGen // another holder may have lost an earlier piece
 	return a.putEndChecks(n.Ino, all)
 }
@@ -187,6 +195,7 @@ func (a *apply) punchEnd(op PunchEnd) error {
 	if len(op.Missing) == 0 || len(op.Missing) > ReportMax {
 		return fault.New("punch", fault.Invalid, "%d pieces", len(op.Missing))
 	}
+
 	n, all, err := a.checkedFile(op.Ino)
 	if err != nil {
 		return err
@@ -195,6 +204,7 @@ func (a *apply) punchEnd(op PunchEnd) error {
 	if err := a.checkAbandoned(n, c); err != nil {
 		return err
 	}
+
 	for _, e := range op.Missing {
 		_, rec, err := a.checkedPiece(n.Ino, c, MapEntry{n.Ino, e}, op.Peer)
 		if err != nil || len(rec.Location.Peers) > 1 {

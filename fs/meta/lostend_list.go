@@ -107,6 +107,7 @@ func (v *Image) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 		}
 		return true
 	})
+
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
 		n, open, readErr := openCut(v.r, ino)
@@ -136,6 +137,7 @@ func (v *Image) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err e
 		}
 		return limit > 0, err
 	})
+
 	found = slices.DeleteFunc(found, func(ino Ino) bool {
 		_, listed, readErr := v.r.Get(cutFileKey(ino))
 		err = cmp.Or(err, readErr)

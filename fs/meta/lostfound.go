@@ -67,6 +67,7 @@ func lostFoundOf(top Ino, file Create, s Store, apply func(Op) (Result, error)) 
 		if r, err := apply(op); !errors.Is(err, fault.Exist) {
 			return r.Inode.Ino, err
 		}
+
 		v, err := s.At(0)
 		if err != nil {
 			return 0, err
@@ -77,6 +78,7 @@ func lostFoundOf(top Ino, file Create, s Store, apply func(Op) (Result, error)) 
 		if err != nil || (st.Type == Dir && st.UID == op.UID && private) {
 			return st.Ino, err
 		}
+
 		op.Name = fmt.Sprint(first, "-", n)
 	}
 }

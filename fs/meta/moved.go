@@ -55,6 +55,7 @@ func (a *apply) arrive(n, from, to *node) error {
 	if ok, err := a.followsMoves(); err != nil || !ok {
 		return err
 	}
+
 	inherits := false
 	if from != nil {
 		f, _, err := readFollowing(a.tx, from.Ino)
@@ -63,6 +64,7 @@ func (a *apply) arrive(n, from, to *node) error {
 		}
 		inherits = own == from.Layout.Redundancy() || slices.Contains(f.was, own)
 	}
+
 	if err := a.adopt(n, n.afterMove(to.Layout, inherits), nil); err != nil {
 		return err
 	}
@@ -94,6 +96,7 @@ func (a *apply) adopt(n *node, next placement.Layout, left *int) error {
 	if next == was {
 		return nil
 	}
+
 	n.Layout = next
 	n.dirty = true
 	a.ch.NewLayout = true
@@ -121,9 +124,11 @@ func (a *apply) relayoutFile(ino Ino, n *node) (Result, error) {
 	case !listed:
 		return Result{}, a.tx.Delete(movedKey(MovedStripes, ino))
 	}
+
 	if err := a.tx.Delete(movedKey(MovedFiles, ino)); err != nil || n == nil {
 		return Result{}, err
 	}
+
 	left := DropMax
 	more, err := a.raiseGoals(n, wire.NewReader(b).Int(), &left)
 	return Result{More: more}, err
@@ -140,6 +145,7 @@ func (a *apply) raiseGoals(n *node, off int64, left *int) (more bool, err error)
 	if err != nil {
 		return false, err
 	}
+
 	*left -= len(list)
 	goal := n.Layout.Goal()
 	failures := n.Layout.Failures()
@@ -155,6 +161,7 @@ func (a *apply) raiseGoals(n *node, off int64, left *int) (more bool, err error)
 			}
 		}
 	}
+
 	if weak {
 		err = a.tx.Set(movedKey(MovedStripes, n.Ino), nil)
 	}
@@ -184,6 +191,7 @@ func (a *apply) endRelayout(dir Ino) (Result, error) {
 		keys = append(keys, slices.Clone(k))
 		return len(keys) < DropMax
 	})
+
 	more := len(keys) == DropMax
 	if !more {
 		keys = append(keys, relayoutKey(dir), movedKey(MovedDirs, dir))

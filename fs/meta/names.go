@@ -45,6 +45,7 @@ func (a *apply) create(op Create) error {
 	if err != nil {
 		return err
 	}
+
 	nameless := op.Name == Nameless && op.Type == File
 	var e dent
 	if !nameless {
@@ -52,6 +53,7 @@ func (a *apply) create(op Create) error {
 			return err
 		}
 	}
+
 	if op.Type < File || op.Type > BlockDev {
 		return fault.New("create", fault.Invalid, "type %d", op.Type)
 	}
@@ -61,6 +63,8 @@ func (a *apply) create(op Create) error {
 	if (op.Type == Symlink) != (op.Target != "") {
 		return fault.New("create", fault.Invalid, "a symlink needs a target, and other types must not have one")
 	}
+
+	// A mount that has answered the op already brings a reserved number.
 	c, err := a.counters()
 	if err != nil {
 		return err
@@ -72,6 +76,7 @@ func (a *apply) create(op Create) error {
 	} else if err := a.checkReserved(ino, c.next); err != nil {
 		return err
 	}
+
 	n := a.newNode(Inode{Ino: ino, Type: op.Type, Mode: op.Mode & modeBits &^ (op.Umask & 0o777),
 		UID: op.UID, GID: op.GID, Nlink: 1, Rdev: op.Rdev,
 		Size: int64(len(op.Target)), Target: op.Target, Atime: op.Time, Mtime: op.Time, Ctime: op.Time,
@@ -91,12 +96,14 @@ func (a *apply) create(op Create) error {
 		n.folded = true
 		dir.Nlink++
 	}
+
 	if err := a.inheritACL(dir, n, op.Mode); err != nil {
 		return err
 	}
 	if err := a.shareNew(n, dir, op.Name); err != nil {
 		return err
 	}
+
 	if op.Delegate && a.c.Session != 0 && (n.Type != Dir || !n.Layout.CommitClose) {
 		n.DelegatedTo = a.c.Session
 		a.ch.Delegated = append(a.ch.Delegated, n.Ino)
@@ -104,6 +111,7 @@ func (a *apply) create(op Create) error {
 			return err
 		}
 	}
+
 	if nameless {
 		n.Nlink = 0
 		n.Parent = dir.Ino
@@ -114,6 +122,7 @@ func (a *apply) create(op Create) error {
 	if nameless {
 		return a.orphan(n)
 	}
+
 	e.ino = n.Ino
 	e.typ = n.Type
 	if err := a.refill(dir, n, e, n.UID, op.Time); err != nil {
@@ -156,6 +165,7 @@ func (a *apply) link(op Link) error {
 	case n.Type == Dir:
 		return fault.New("link", fault.IsDir, "inode %d", op.Ino)
 	}
+
 	dir, err := a.dir(op.Dir)
 	if err != nil {
 		return err
@@ -164,6 +174,7 @@ func (a *apply) link(op Link) error {
 	if err != nil {
 		return err
 	}
+
 	if err := a.checkLinkBorder(n, dir); err != nil {
 		return err
 	}
@@ -173,22 +184,26 @@ func (a *apply) link(op Link) error {
 	if n.Nlink >= LinkMax {
 		return fault.New("link", fault.TooManyLinks, "%d", n.Nlink)
 	}
+
 	if n.Nlink == 0 {
 		n.Parent = 0
 		if err := a.tx.Delete(orphanKey(n.Ino)); err != nil {
 			return err
 		}
 	}
+
 	n.Nlink++
 	n.Ctime = op.Time
 	a.touch(n)
 	a.subject = n
+
 	if err := a.arrive(n, nil, dir); err != nil {
 		return err
 	}
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}
+
 	e.ino = n.Ino
 	e.typ = n.Type
 	if err := a.refill(dir, n, e, n.UID, op.Time); err != nil {
@@ -208,14 +223,17 @@ func (a *apply) unlink(op Unlink) error {
 	if op.NotLast && n.Nlink == 1 {
 		return fault.New("unlink", fault.Conflict, "%q has become the last name of its file", op.Name)
 	}
+
 	a.subject = n
 	a.event(EventRemove, n, Entry{dir.Ino, e.name}, Entry{})
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
 	}
+
 	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 && !n.saves.replaces {
 		return a.unname(n, op.Time)
 	}
+
 	if err := a.noteRemoval(dir, n, e, op); err != nil {
 		return err
 	}
@@ -234,6 +252,7 @@ func (a *apply) rmdir(op Rmdir) error {
 	if err := a.emptyDir(n); err != nil {
 		return err
 	}
+
 	a.subject = n
 	a.event(EventRemove, n, Entry{dir.Ino, e.name}, Entry{})
 	dir.Nlink--
@@ -273,6 +292,7 @@ func (a *apply) named(dir Ino, name string, want Ino) (*node, dent, *node, error
 	if err != nil {
 		return nil, dent{}, nil, err
 	}
+
 	if err := checkName(name); err != nil {
 		return nil, dent{}, nil, err
 	}
@@ -283,6 +303,7 @@ func (a *apply) named(dir Ino, name string, want Ino) (*node, dent, *node, error
 	if !ok || (want != 0 && e.ino != want) {
 		return nil, dent{}, nil, fault.New("name", fault.NotExist, "%q", name)
 	}
+
 	n, err := a.node(e.ino)
 	if err == nil && n == nil {
 		err = fault.New("name", fault.NotExist, "%q: its inode %d is missing", name, e.ino)
@@ -306,6 +327,7 @@ func (a *apply) enter(dir *node, e dent, at Time) error {
 func (a *apply) setDent(dir *node, e dent, was Ino, at Time) error {
 	a.stamp(dir, at)
 	a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: e.name, Child: was})
+
 	n, err := a.file(e.ino)
 	if err == nil {
 		err = a.addBacklink(n, backlink{dir.Ino, e.at})
@@ -324,6 +346,7 @@ func (a *apply) leave(dir *node, e dent, at Time) error {
 	dir.Size--
 	a.stamp(dir, at)
 	a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: e.name, Child: e.ino})
+
 	n, err := a.file(e.ino)
 	if err == nil {
 		err = a.dropBacklink(n, backlink{dir.Ino, e.at})
@@ -343,6 +366,7 @@ func (a *apply) deleteDent(dir *node, e dent) error {
 			return a.tx.Set(dentKey(dir.Ino, e.at), nil)
 		}
 	}
+
 	for {
 		if err := a.tx.Delete(dentKey(dir.Ino, e.at)); err != nil || e.at&0xff == 0 {
 			return err
@@ -377,6 +401,7 @@ func (a *apply) unname(n *node, at Time) error {
 	if n.Type == Dir {
 		n.Nlink = 0
 	}
+
 	a.touch(n)
 	if n.Nlink > 0 {
 		has, err := a.hasLineage(n)

@@ -121,6 +121,7 @@ func describe[T Op](s spec[T]) *kind {
 	if other := kinds[s.number]; other != nil {
 		panic(fmt.Sprintf("meta: the ops %+q and %+q both have the number %d", other.name, s.name, s.number))
 	}
+
 	k := &kind{Traits: s.Traits, number: s.number, name: s.name, sender: s.sender, spec: s}
 	k.level = func(op Op) uint32 {
 		if s.levelOf == nil {
@@ -128,6 +129,7 @@ func describe[T Op](s spec[T]) *kind {
 		}
 		return max(s.level, s.levelOf(op.(T)))
 	}
+
 	k.userMay = func(a *apply, op Op) (bool, error) {
 		if s.sender != users || s.userMay == nil {
 			return s.sender == users, nil
@@ -141,6 +143,7 @@ func describe[T Op](s spec[T]) *kind {
 		}
 		return t
 	}
+
 	k.append = func(b []byte, op Op) []byte {
 		o := op.(T)
 		return wire.AppendFields(append(b, s.number), func(f *wire.Fields) { s.fields(f, &o) })

@@ -227,12 +227,14 @@ func commitFields(f *wire.Fields, o *Commit) {
 		wire.Ints(f, &e.Off)
 		wire.Field(f, &e.Span, appendSpan, readSpan)
 	})
+
 	inline, placed := splitInline(o.Extents)
 	wire.Field(f, &placed, appendExtents, readExtents)
 	wire.Ints(f, &o.End, &o.AppendAt)
 	wire.Ints(f, &o.Mtime, &o.Time)
 	wire.Bools(f, &o.Append, &o.EndDelegation, &o.Synced)
 	commitOptions(f, o)
+
 	if o.Logged != nil { // the field of the inline extent comes first, and needs a placeholder
 		inline = new(extent.InInode(0, "-"))
 	}
@@ -247,6 +249,7 @@ func commitFields(f *wire.Fields, o *Commit) {
 		}
 		loggedFields(f, o.Logged)
 	}
+
 	if !f.Reading() {
 		return
 	}

@@ -23,6 +23,7 @@ func (a *apply) nameRemains(op NameRemains) error {
 	if err := a.replace(op.Replace, a.addNew, true); err != nil {
 		return err
 	}
+
 	file := op.Ino
 	if file.IsShadow() {
 		file = a.subject.Parent

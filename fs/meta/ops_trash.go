@@ -210,6 +210,7 @@ func (a *apply) restore(op Restore) (Result, error) {
 	if err := a.readRestoredAhead(op.Names); err != nil {
 		return Result{}, err
 	}
+
 	bytes := 0
 	marks := DropMax
 	done := Result{Inode: Inode{Ino: Root, Type: File}}
@@ -221,6 +222,7 @@ func (a *apply) restore(op Restore) (Result, error) {
 		if n == nil || n.Nlink >= LinkMax {
 			continue
 		}
+
 		bytes += n.storedBytes() + len(r.To.Name)
 		if bytes > endBytes {
 			done.More = true
@@ -230,6 +232,7 @@ func (a *apply) restore(op Restore) (Result, error) {
 		if err != nil || done.More {
 			return done, err
 		}
+
 		left := n.trash.entries
 		if err := a.restoreOne(e, n, r.To, op.Time); err != nil {
 			return Result{}, err
@@ -238,6 +241,7 @@ func (a *apply) restore(op Restore) (Result, error) {
 			bytes -= n.storedBytes() + len(r.To.Name)
 			continue
 		}
+
 		done.Inode.Nlink++
 		if n.Type != Dir {
 			done.Inode.Size += min(n.Size, SizeMax-done.Inode.Size)
@@ -253,6 +257,7 @@ func (a *apply) readTrashedAhead(entries []TrashKey) error {
 		keys[i] = key.encode()
 	}
 	err := a.readAhead(prefix('T'), keys)
+
 	keys = keys[:0]
 	for i := 0; i < len(entries) && err == nil; i++ {
 		var e Trashed
@@ -275,6 +280,7 @@ func (a *apply) readRestoredAhead(names []Restored) error {
 		entries[i] = r.Key
 		byDir[r.To.Dir] = append(byDir[r.To.Dir], r.To.Name)
 	}
+
 	for ino, list := range byDir {
 		if len(list) < aheadMin {
 			continue
@@ -305,6 +311,7 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	} else if err != nil {
 		return err
 	}
+
 	if n.StaysInside(dir.Shared) {
 		return nil
 	}
@@ -312,6 +319,7 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	if n.DelegatedTo != 0 || dir.DelegatedTo != 0 {
 		return fault.New("restore", fault.Delegated, "inode %d or its directory", n.Ino)
 	}
+
 	if err := a.takeFromTrash(n, e); err != nil {
 		return err
 	}
@@ -324,6 +332,7 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	}
 	n.Ctime = at
 	a.touch(n)
+
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}
@@ -338,6 +347,7 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	if err := a.followSharing(n, dir, at); err != nil {
 		return err
 	}
+
 	var from *node // the directory as it was: no Relayout has reached n since
 	if e.inherited {
 		from = &node{Inode: Inode{Ino: e.Dir, Layout: n.Layout}}
@@ -345,6 +355,7 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	if err := a.arrive(n, from, dir); err != nil {
 		return err
 	}
+
 	place.ino = n.Ino
 	place.typ = n.Type
 	return a.enter(dir, place, at)
@@ -355,10 +366,12 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	t.Uptime = max(t.Uptime, op.Uptime)
 	if err := a.readTrashedAhead(op.Keys); err != nil {
 		return Result{}, err
 	}
+
 	bytes := 0
 	lost := changedLosses{}
 	for _, key := range op.Keys {
@@ -369,10 +382,12 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 		if n == nil || (op.Seen != 0 && n.DataGen > op.Seen) || (op.Cause == Expired && e.Key != key) {
 			continue
 		}
+
 		bytes += n.storedBytes()
 		if bytes > endBytes {
 			return Result{More: true}, lost.write(a)
 		}
+
 		stays, cost, err := a.sparesFallback(e, op.Cause)
 		if err != nil {
 			return Result{}, err
@@ -382,11 +397,13 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 			bytes -= n.storedBytes() // skipped entries must not keep a repeated op from its end
 			continue
 		}
+
 		more, err := lost.add(a, e, &n.Inode)
 		bytes += more
 		if err != nil {
 			return Result{}, err
 		}
+
 		t.DroppedAt = op.Time
 		switch op.Cause {
 		case OverLimit:
@@ -394,6 +411,7 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 		case GaveWay:
 			t.GaveWayAt = op.Time
 		}
+
 		err = a.takeFromTrash(n, e)
 		if err == nil && n.Orphan() {
 			since := n.Changed // the removal of its last name was a change, and no later one has given it a name
@@ -421,6 +439,7 @@ func (a *apply) mayRestore(op Restore) (bool, error) {
 		if n == nil {
 			continue
 		}
+
 		if e.DirUID == 0 && e.DirMode&acl.Sticky != 0 && n.UID == 0 {
 			return false, nil
 		}
@@ -429,6 +448,7 @@ func (a *apply) mayRestore(op Restore) (bool, error) {
 				return false, err
 			}
 		}
+
 		if dir, err := a.peek(r.To.Dir); err != nil {
 			return false, err
 		} else if dir.Shared != 0 || (dir.Nlink == 0 && intoShared) { // an earlier name may bring that directory in
@@ -437,6 +457,7 @@ func (a *apply) mayRestore(op Restore) (bool, error) {
 				return false, err
 			}
 		}
+
 		for _, dir := range []Ino{e.Dir, r.To.Dir} {
 			if ok, err := a.open(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
 				return false, err

@@ -48,6 +48,7 @@ func (a *apply) packSmall(op PackSmall) (r Result, err error) {
 	} else if shared {
 		return r, fault.New("pack", fault.Exist, "the pack %v", op.Span.Extent)
 	}
+
 	unused := blockset.Of(0, op.Span.Count)
 	for _, p := range op.Pieces {
 		packed, err := a.packSmallOne(op, p)
@@ -59,9 +60,12 @@ func (a *apply) packSmall(op PackSmall) (r Result, err error) {
 		}
 		r.More = r.More || !packed
 	}
+
 	if unused.Len() == op.Span.Count {
 		return r, fault.New("pack", fault.Conflict, "all %d pieces have changed", len(op.Pieces))
 	}
+
+	// No record names the places of the skipped pieces, so nothing else would free them.
 	for _, u := range unused {
 		a.free(blockstore.Span{Extent: op.Span.Extent, First: u.First, Count: u.End - u.First}, op.Location.Peers)
 	}
@@ -74,17 +78,20 @@ func (a *apply) packSmallOne(op PackSmall, p Packed) (packed bool, err error) {
 	if err != nil || n == nil {
 		return false, err
 	}
+
 	have := rec.Location.Peers
 	if rec.striped() || len(have) != len(op.Location.Peers) || len(without(have, op.Location.Peers)) > 0 ||
 		(rec.Location.Sealed() && !op.Location.Sealed()) {
 		return false, nil
 	}
+
 	if err := a.dropRecord(n, rec); err != nil {
 		return false, err
 	}
 	if err := a.freeBlocks(rec.freed()); err != nil {
 		return false, err
 	}
+
 	rec.Span = blockstore.Span{Extent: op.Span.Extent, First: p.At, Count: p.Span.Count}
 	// the order of its peers stays
 	rec.Location.Key = op.Location.Key
@@ -104,6 +111,7 @@ func (u *convertibles) small(rec record) error {
 	if rec.Span.Count > SmallBlocks || u.file.Layout.Striped() || u.file.Layout.Unit() < packBlocks {
 		return nil
 	}
+
 	tiny := u.file.Size <= SmallBlocks*blockstore.Size
 	live := rec.Span.Count
 	if rec.shared {
@@ -112,10 +120,12 @@ func (u *convertibles) small(rec record) error {
 			return err
 		}
 	}
+
 	sparse := rec.shared && rec.Location.Blocks <= packBlocks && striping.Sparse(live, 1, rec.Location.Blocks)
 	if !sparse && (!tiny || live > rec.Span.Count) {
 		return nil
 	}
+
 	piece, young, err := u.rewritable(rec)
 	u.found.Unripe = u.found.Unripe || young
 	if piece != nil {
@@ -129,6 +139,7 @@ func (u *convertibles) liveOf(id blockstore.ID) (uint32, error) {
 	if n, known := u.live[id]; known {
 		return n, nil
 	}
+
 	list, err := u.v.Shared(id)
 	var all blockset.Set
 	for _, h := range list {

@@ -41,6 +41,7 @@ func (Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, error
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if b, ok := op.(Batch); ok {
 		return applyBatch(tx, c, b)
 	}
@@ -62,6 +63,8 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 	if err := a.permit(op); err != nil {
 		return Result{}, nil, err
 	}
+
+	// The first error skips the remaining steps, and the caller discards the writes.
 	r, err := a.applyAndTell(op)
 	if err == nil {
 		err = a.checkNotAcquired(op)
@@ -78,6 +81,7 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 	if err != nil {
 		return Result{}, nil, err
 	}
+
 	r.Index = a.c.Index
 	if a.subject != nil {
 		r.Inode = a.subject.Inode
@@ -105,6 +109,7 @@ func (Part) Event(tx state.Tx, c state.Context, e state.Event) (any, error) {
 	case state.MembersChanged:
 		err = a.membersChanged(e.Members)
 	}
+
 	if err == nil {
 		err = a.finish()
 	}
@@ -187,6 +192,7 @@ func (a *apply) finish() error {
 	if err := a.countTrees(); err != nil {
 		return err
 	}
+
 	for _, n := range a.nodes {
 		var err error
 		switch {
@@ -199,12 +205,15 @@ func (a *apply) finish() error {
 			return err
 		}
 	}
+
 	if err := a.writeTrash(); err != nil {
 		return err
 	}
 	if err := a.writeShares(); err != nil {
 		return err
 	}
+
+	// writeStripes changes the histogram, so it comes before the counts are written.
 	if err := a.writeStripes(); err != nil {
 		return err
 	}
@@ -252,10 +261,12 @@ func (a *apply) loadNode(ino Ino) (*node, error) {
 			return n, nil
 		}
 	}
+
 	in, ok, err := getInode(a.tx, ino)
 	if err != nil || !ok {
 		return nil, err
 	}
+
 	n := a.newNode(in)
 	n.links = in.Nlink
 	n.nameless = in.Type == File && in.Nlink == 0 && in.Tree != 0

@@ -125,6 +125,7 @@ func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
 	if err != nil || !there || !ino.slot().isSnapshot() {
 		return n, there, err
 	}
+
 	s := w.last
 	if n.Type == Dir {
 		if s.Omits(Live(ino)) {
@@ -132,6 +133,7 @@ func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
 		}
 		s.uncount(&n)
 	}
+
 	n.Ino = ino
 	n.shown = s.shown
 	n.DelegatedTo = 0
@@ -171,6 +173,7 @@ func (w *withSnapshots) records(n *Inode, off, end int64, fn func(mapped) bool) 
 	if err != nil {
 		return err
 	}
+
 	going := true
 	each := func(rec mapped) bool {
 		going = rec.Off < end && (cs.doomed(rec.record) || fn(rec))
@@ -181,6 +184,7 @@ func (w *withSnapshots) records(n *Inode, off, end int64, fn func(mapped) bool) 
 	if err != nil || !going || !n.Ino.slot().isSnapshot() || n.allInline() {
 		return err
 	}
+
 	s, there, err := w.snapshot(n.Ino.slot())
 	if err != nil || !there {
 		return cmp.Or[error](err, fault.New("snapshot", fault.NotExist, "inode %d", n.Ino))

@@ -12,6 +12,7 @@ func (v *Image) snapshotPath(ino Ino) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	r := newReach(v.r, all)
 	upto := uint64(0)
 	if i := slices.IndexFunc(all, func(s Snapshot) bool { return s.slot == ino.slot() }); i >= 0 {

@@ -65,10 +65,12 @@ func (a *apply) prune(op Prune) (Result, error) {
 			return Result{}, err
 		}
 	}
+
 	merges, err := a.stillValid(op.Shadows)
 	if err != nil {
 		return Result{}, err
 	}
+
 	left := pruneShadows
 	for _, m := range merges {
 		if more, err := a.merge(m, &left); err != nil || more {
@@ -101,15 +103,18 @@ func (a *apply) merge(m Merge, left *int) (more bool, err error) {
 	if err != nil || s == nil {
 		return false, err
 	}
+
 	if m.Into == m.Number {
 		s.Layout = m.Layout
 		s.dirty = true
 		return false, nil
 	}
+
 	list, more, err := a.firstOverlapping(s, 0, math.MaxInt64, *left)
 	if err != nil {
 		return false, err
 	}
+
 	*left -= len(list)
 	for _, rec := range list {
 		if err := a.dropRecord(s, rec); err != nil {
@@ -124,6 +129,7 @@ func (a *apply) merge(m Merge, left *int) (more bool, err error) {
 			return false, err
 		}
 	}
+
 	s.gone = !more
 	if more {
 		return true, nil

@@ -49,6 +49,7 @@ func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
 	if err != nil {
 		return op, false, err
 	}
+
 	if p.from == nil {
 		// shadows come first, because they hold the space
 		p.now = pass{index: v.index}
@@ -57,6 +58,7 @@ func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
 			p.now.snapshots = append(p.now.snapshots, s.Number)
 		}
 	}
+
 	gone := slices.DeleteFunc(slices.Clone(p.judged.snapshots), func(n uint64) bool {
 		_, stays := slices.BinarySearch(p.now.snapshots, n)
 		return stays
@@ -65,6 +67,7 @@ func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
 		needed := func(n uint64) bool { return after < n && n <= upto }
 		return index > p.judged.index || slices.ContainsFunc(gone, needed)
 	}
+
 	switch r := newReach(v.r, all); {
 	case p.listed && len(gone) == 0:
 		p.now.index = max(p.judged.index, p.upto)
@@ -74,6 +77,7 @@ func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
 	default:
 		op.Versions, err = p.versions(r, stale)
 	}
+
 	if done = err == nil && p.from == nil; done {
 		*p = Pruner{judged: p.now}
 	}
@@ -112,6 +116,7 @@ func (r *reach) judge(k []byte, op *Prune) error {
 	if err != nil || !there || bytes.HasPrefix(k, restKey(prefix('H'))) {
 		return err
 	}
+
 	if k[1] == 'Y' {
 		s, err := decodeShadow(k, b)
 		if err != nil {
@@ -123,11 +128,13 @@ func (r *reach) judge(k []byte, op *Prune) error {
 		}
 		return err
 	}
+
 	of, n := splitVersionKey(k)
 	after, err := r.changedBefore(slices.Concat([]byte{tag}, of), n)
 	if err != nil {
 		return err
 	}
+
 	needed, err := r.newest(Ino(number(k, 3)), after, n)
 	if needed == 0 {
 		op.Versions = append(op.Versions, k[2:])
@@ -173,16 +180,19 @@ func (p *Pruner) versions(r *reach, stale staleness) (list [][]byte, err error) 
 			key = bytes.Clone(of)
 			before = 0
 		}
+
 		if len(list) == pruneVersions || (looked > pruneLook && before == 0) {
 			next = slices.Concat(prefix('H'), key)
 			return false, nil
 		}
+
 		after := before
 		before = n
 		v, err := decodeVersion(r.r, k, b)
 		if err != nil || !stale(v.index, after, n) {
 			return true, err
 		}
+
 		needed, err := r.newest(Ino(number(k, 3)), after, n)
 		if needed == 0 {
 			list = append(list, bytes.Clone(k[2:]))
@@ -200,15 +210,18 @@ func (v *Image) Held(of []Snapshot) (size int64, err error) {
 	if err != nil || len(of) == 0 {
 		return 0, err
 	}
+
 	err = scan(v.r, prefix('Y'), nil, func(k, b []byte) (more bool, err error) {
 		s, err := decodeShadow(k, b)
 		if err != nil {
 			return false, err
 		}
+
 		into, err := r.newest(s.file, 0, s.number)
 		if err != nil || into == s.number {
 			return true, err
 		}
+
 		n, err := v.Stat(s.ino)
 		if err != nil || into == 0 {
 			size += int64(n.Blocks) * blockstore.Size

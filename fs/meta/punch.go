@@ -25,6 +25,7 @@ func (a *apply) punch(op Punch) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	a.subject = n
 	if err := checkRange("punch", n, op.Off, op.N); err != nil {
 		return Result{}, err
@@ -32,6 +33,7 @@ func (a *apply) punch(op Punch) (Result, error) {
 	if op.N%blockstore.Size != 0 {
 		return Result{}, fault.New("punch", fault.Invalid, "%d bytes", op.N)
 	}
+
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
 		return Result{}, err
@@ -40,6 +42,7 @@ func (a *apply) punch(op Punch) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	under, more, err := a.firstOverlapping(n, op.Off, op.Off+op.N, limit)
 	if err != nil {
 		return Result{}, err

@@ -133,6 +133,7 @@ func (a *apply) countTrees() error {
 				return err
 			}
 		}
+
 		if n.Tree == 0 && n.counted.tree == 0 {
 			continue
 		}
@@ -141,6 +142,7 @@ func (a *apply) countTrees() error {
 				return err
 			}
 		}
+
 		if err := a.movePortion(n.counted, n.portion()); err != nil {
 			return err
 		}
@@ -153,6 +155,7 @@ func (a *apply) countTrees() error {
 			t.maxFiles = NoLimit
 		}
 	}
+
 	for _, t := range a.trees {
 		var err error
 		switch {
@@ -176,6 +179,7 @@ func (a *apply) checkQuotas(op Op) error {
 	if e := op.kind().Effect; a.late || commit || e == Bookkeeping || e == Removal {
 		return nil
 	}
+
 	_, create := op.(Create)
 	for _, t := range a.trees {
 		q := t.quota(t.dir)
@@ -192,6 +196,7 @@ func (a *apply) checkQuotas(op Op) error {
 		case create:
 			fits = q.MaxFiles - q.Files + 1
 		}
+
 		if !a.ch.Limited || fits < a.ch.Fits {
 			a.ch.Limited = true
 			a.ch.Fits = fits

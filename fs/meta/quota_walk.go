@@ -58,6 +58,7 @@ func (a *apply) setQuota(op SetQuota) error {
 	if op.MaxBytes < SameLimit || op.MaxFiles < SameLimit {
 		return fault.New("set a quota", fault.Invalid, "%d bytes and %d files", op.MaxBytes, op.MaxFiles)
 	}
+
 	dir, err := a.dir(op.Dir)
 	if err != nil {
 		return err
@@ -66,6 +67,7 @@ func (a *apply) setQuota(op SetQuota) error {
 	if err != nil {
 		return err
 	}
+
 	a.subject = dir
 	if op.MaxBytes != SameLimit {
 		t.maxBytes = op.MaxBytes
@@ -73,9 +75,11 @@ func (a *apply) setQuota(op SetQuota) error {
 	if op.MaxFiles != SameLimit {
 		t.maxFiles = op.MaxFiles
 	}
+
 	if t.limited() == t.was.limited() {
 		return nil
 	}
+
 	next := dir.Ino
 	if !t.limited() {
 		next, err = a.treeAbove(dir)
@@ -88,6 +92,7 @@ func (a *apply) setQuota(op SetQuota) error {
 	if err != nil {
 		return err
 	}
+
 	return a.walkTrees(WalkTrees{Dirs: []Ino{dir.Ino}})
 }
 
@@ -164,11 +169,13 @@ func (a *apply) retreeLinked(n *node, found Ino) error {
 			return err
 		}
 	}
+
 	if found != 0 {
 		dirs = append(dirs, found)
 	} else if len(dirs) < n.nameCount() {
 		return nil
 	}
+
 	next := Ino(0)
 	for _, ino := range slices.Compact(dirs) {
 		dir, err := a.peek(ino)
@@ -189,6 +196,7 @@ func (a *apply) nest(top *node, outer Ino) error {
 	if err != nil || t.outer == outer {
 		return err
 	}
+
 	loop := false
 	if err := a.outwards(outer, func(o *loadedTree) { loop = loop || o == t }); err != nil {
 		return err
@@ -199,6 +207,7 @@ func (a *apply) nest(top *node, outer Ino) error {
 		}
 		return a.tx.Set(treeWalkKey(top.Ino), wire.AppendUint(nil, 1<<62))
 	}
+
 	from := portion{t.outer, t.blocks, t.files}
 	t.outer = outer
 	return a.movePortion(from, portion{outer, t.blocks, t.files})
@@ -239,6 +248,7 @@ func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
 	if dir == nil || dir.Nlink == 0 {
 		return a.tx.Delete(treeWalkKey(ino))
 	}
+
 	var list []dent
 	more := false
 	err = scan(a.tx, dirPrefix(ino), dentKey(ino, after+1), func(k, b []byte) (bool, error) {
@@ -254,6 +264,7 @@ func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range list {
 		if *left <= 0 {
 			more = true
@@ -269,9 +280,11 @@ func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
 		after = e.at
 		*left = *left - n.storedBytes()
 	}
+
 	if more {
 		return a.tx.Set(treeWalkKey(ino), wire.AppendUint(nil, uint64(after)))
 	}
+
 	if err := a.tx.Delete(treeWalkKey(ino)); err != nil {
 		return err
 	}

@@ -33,6 +33,7 @@ func (r *reach) newest(ino Ino, after, upto uint64) (uint64, error) {
 	if len(r.dirs) > reachDirs {
 		clear(r.dirs)
 	}
+
 	var n Inode
 	var there bool
 	since := uint64(math.MaxUint64) // n holds for the snapshots after this number
@@ -46,6 +47,7 @@ func (r *reach) newest(ino Ino, after, upto uint64) (uint64, error) {
 				since, err = r.changedBefore(inodeKey(ino), s.Number)
 			}
 		}
+
 		in := false
 		if err == nil && there {
 			in, err = r.contains(s, &n)

@@ -91,12 +91,14 @@ func probe(r reader, dir Ino, first Cursor, name string) (e dent, ok bool, err e
 		if err != nil {
 			return dent{}, false, err
 		}
+
 		if !there {
 			if free == 0 {
 				free = at
 			}
 			return dent{at: free, name: name}, false, nil
 		}
+
 		if e, err = decodeDent(at, b); err != nil {
 			return dent{}, false, err
 		}
@@ -106,6 +108,7 @@ func probe(r reader, dir Ino, first Cursor, name string) (e dent, ok bool, err e
 		if e.ino != 0 && e.name == name {
 			return e, true, nil
 		}
+
 		if at&0xff == 0xff { // 256 names with one 54-bit hash are no accident
 			if free != 0 {
 				return dent{at: free, name: name}, false, nil

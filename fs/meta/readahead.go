@@ -41,6 +41,7 @@ func aheadOfInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 	if len(inos) < aheadMin {
 		return tx, nil
 	}
+
 	inos = slices.Compact(slices.Sorted(slices.Values(inos)))
 	r := &readAhead{tx, make(map[string][]byte, len(inos))}
 	var run [][]byte
@@ -94,6 +95,7 @@ func (r *readAhead) load(prefix []byte, keys [][]byte) error {
 		stopped = len(keys) == 0 || credit == 0
 		return !stopped
 	})
+
 	if err == nil && !stopped {
 		for _, k := range keys { // they are behind the last key
 			r.values[string(k)] = nil

@@ -141,6 +141,7 @@ func (a *apply) putRecord(n *node, rec record, count uint64, err error) error {
 	if err != nil {
 		return err
 	}
+
 	blocks := count * uint64(rec.Span.Count)
 	n.Blocks += blocks
 	c.blocks += blocks
@@ -157,6 +158,7 @@ func checkExtents(list []extent.Extent) error {
 	if err := extent.Map(list).Check(); err != nil {
 		return fault.Because("extents", fault.Invalid, err)
 	}
+
 	for _, e := range list {
 		if e.Inline != "" {
 			continue
@@ -184,6 +186,7 @@ func (a *apply) free(s blockstore.Span, peers []cluster.PeerID) {
 	if a.freed == nil {
 		a.freed = map[cluster.PeerID][]blockstore.Span{}
 	}
+
 	a.ch.Freed = append(a.ch.Freed, Freed{Span: s, Peers: peers})
 	a.load += len(peers) * spanBytes
 	for _, p := range peers {
@@ -208,6 +211,7 @@ func (a *apply) writeFreed() error {
 	if err != nil {
 		return err
 	}
+
 	for p, list := range a.freed {
 		if !isMember(members, p) {
 			continue

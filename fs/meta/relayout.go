@@ -62,10 +62,12 @@ func (a *apply) spread(dir Ino, was placement.Redundancy) error {
 	if now, err := state.NewView(a.tx).Level(); err != nil || now < level.Relayouts {
 		return err
 	}
+
 	f, _, err := readFollowing(a.tx, dir)
 	if err != nil {
 		return err
 	}
+
 	f.after = 0
 	if !slices.Contains(f.was, was) {
 		f.was = append(f.was, was)
@@ -87,10 +89,12 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 	case dir == nil:
 		return a.endRelayout(op.Dir)
 	}
+
 	_, moved, err := a.tx.Get(movedKey(MovedDirs, op.Dir))
 	if err != nil {
 		return Result{}, err
 	}
+
 	var inos []Ino
 	more := false
 	err = scan(a.tx, dirPrefix(op.Dir), dentKey(op.Dir, f.after+1), func(k, b []byte) (bool, error) {
@@ -104,6 +108,7 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 		}
 		return err == nil, err
 	})
+
 	left := DropMax
 	for _, ino := range inos {
 		var n *node
@@ -114,6 +119,7 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 			err = a.follow(n, dir, f.was, moved, &left)
 		}
 	}
+
 	if err == nil {
 		err = a.tx.Set(relayoutKey(op.Dir), f.encode())
 	}
@@ -134,6 +140,7 @@ func (a *apply) follow(n, dir *node, was []placement.Redundancy, moved bool, lef
 		}
 		inherits = inherits && n.Layout.Failures() > dir.Layout.Failures() // dir's layout was also set since
 	}
+
 	now := n.Layout.Redundancy()
 	if now == next || !inherits {
 		return nil
@@ -141,6 +148,7 @@ func (a *apply) follow(n, dir *node, was []placement.Redundancy, moved bool, lef
 	if spared, err := a.spared(n, dir); err != nil || spared {
 		return err
 	}
+
 	n.Layout = n.Layout.As(next)
 	n.dirty = true
 	if n.Type == Dir {
@@ -154,6 +162,7 @@ func (a *apply) keepChosen(n *node) error {
 	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Homes {
 		return err
 	}
+
 	parent, err := a.spreadToParent(n)
 	if err != nil || parent == nil {
 		return err
@@ -161,6 +170,7 @@ func (a *apply) keepChosen(n *node) error {
 	if _, pending, err := a.tx.Get(relayoutKey(parent.Ino)); err != nil || !pending {
 		return err
 	}
+
 	if n.Layout.Redundancy() == parent.Layout.Redundancy() {
 		return a.tx.Delete(arrivalKey(parent.Ino, n.Ino))
 	}
@@ -182,6 +192,7 @@ func (a *apply) spreadToParent(n *node) (*node, error) {
 	if len(above) == 0 {
 		return nil, nil
 	}
+
 	for i := len(above) - 1; i > 0; i-- {
 		dir := above[i]
 		entry := above[i-1]
@@ -191,6 +202,7 @@ func (a *apply) spreadToParent(n *node) (*node, error) {
 		} else if !pending {
 			continue
 		}
+
 		_, moved, err := a.tx.Get(movedKey(MovedDirs, dir.Ino))
 		if err == nil {
 			err = a.follow(entry, dir, f.was, moved, nil)
@@ -215,6 +227,7 @@ func (a *apply) recount(op Recount) error {
 		if n == nil || n.Type != File {
 			continue
 		}
+
 		cs, err := loadCuts(a.tx, &n.Inode)
 		if err != nil {
 			return err
@@ -223,6 +236,7 @@ func (a *apply) recount(op Recount) error {
 		if err != nil {
 			return err
 		}
+
 		list, _, err := a.firstOverlapping(n, s.Off, math.MaxInt64, left)
 		if err != nil {
 			return err
@@ -235,6 +249,7 @@ func (a *apply) recount(op Recount) error {
 				return err
 			}
 		}
+
 		left -= len(list)
 		if left <= 0 {
 			return nil

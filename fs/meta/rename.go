@@ -9,6 +9,7 @@ func (a *apply) rename(op Rename) error {
 	if op.Flags&^(RenameNoReplace|RenameWhiteout) != 0 && op.Flags != RenameExchange {
 		return fault.New("rename", fault.Invalid, "flags %#x", op.Flags)
 	}
+
 	oldDir, old, n, err := a.named(op.OldDir, op.OldName, op.Ino)
 	if err != nil {
 		return err
@@ -17,6 +18,7 @@ func (a *apply) rename(op Rename) error {
 	if err != nil {
 		return err
 	}
+
 	if err := checkName(op.NewName); err != nil {
 		return err
 	}
@@ -24,6 +26,7 @@ func (a *apply) rename(op Rename) error {
 	if err != nil {
 		return err
 	}
+
 	if (op.Over != 0 && op.Over != Nothing && (!there || place.ino != op.Over)) || (op.Over == Nothing && there) {
 		return fault.New("rename", fault.Conflict, "%q has another inode now", op.NewName)
 	}
@@ -33,6 +36,7 @@ func (a *apply) rename(op Rename) error {
 	if !there && op.Flags == RenameExchange {
 		return fault.New("rename", fault.NotExist, "%q", op.NewName)
 	}
+
 	var target *node
 	if there {
 		if target, err = a.node(place.ino); err != nil {
@@ -42,6 +46,8 @@ func (a *apply) rename(op Rename) error {
 			return fault.New("rename", fault.NotExist, "%q: its inode %d is missing", op.NewName, place.ino)
 		}
 	}
+
+	// The kernel's own check for loops does not see the renames of other mounts.
 	a.subject = n
 	if err := a.noLoop(n, newDir); err != nil {
 		return err
@@ -51,6 +57,7 @@ func (a *apply) rename(op Rename) error {
 			return err
 		}
 	}
+
 	switch {
 	case target == n:
 		return nil // two names of one inode, or the same name twice
@@ -61,6 +68,7 @@ func (a *apply) rename(op Rename) error {
 			return err
 		}
 	}
+
 	if err := a.move(op, oldDir, newDir, old, place, n, target); err != nil || op.Flags&RenameWhiteout == 0 {
 		return err
 	}
@@ -82,6 +90,7 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
 		return err
 	}
+
 	if err := a.leave(oldDir, old, op.Time); err != nil {
 		return err
 	}
@@ -92,6 +101,7 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 			return err
 		}
 	}
+
 	was := n.Ino
 	place.ino = n.Ino
 	place.typ = n.Type
@@ -110,6 +120,7 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 	} else {
 		newDir.Size++
 	}
+
 	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {
 		return err
 	}
@@ -121,16 +132,19 @@ func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, ta
 	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
 		return err
 	}
+
 	if err := a.dropBacklink(n, backlink{oldDir.Ino, old.at}); err != nil {
 		return err
 	}
 	if err := a.dropBacklink(target, backlink{newDir.Ino, place.at}); err != nil {
 		return err
 	}
+
 	from := Entry{oldDir.Ino, old.name}
 	to := Entry{newDir.Ino, place.name}
 	a.event(EventExchange, n, from, to)
 	a.event(EventExchange, target, to, from)
+
 	old.ino = target.Ino
 	old.typ = target.Type
 	place.ino = n.Ino
@@ -141,6 +155,7 @@ func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, ta
 	if err := a.moved(target, newDir, oldDir, op.Time); err != nil {
 		return err
 	}
+
 	if err := a.setDent(oldDir, old, n.Ino, op.Time); err != nil {
 		return err
 	}
@@ -155,6 +170,7 @@ func (a *apply) moved(n, from, to *node, at Time) error {
 	if err := a.checkSharedBorder(n, from, to); err != nil {
 		return err
 	}
+
 	n.Ctime = at
 	a.touch(n)
 	if n.Type == Dir && from != to {
@@ -170,6 +186,7 @@ func (a *apply) noLoop(n, dir *node) error {
 	if n.Type != Dir {
 		return nil
 	}
+
 	at := dir.Inode
 	for range depthMax {
 		if at.Ino == n.Ino {

@@ -28,6 +28,7 @@ func (a *apply) addShared(n *node, rec record, again bool) error {
 			return fault.New("renew", fault.Conflict, "%v was freed on %s", rec.Span.Extent, p.Short())
 		}
 	}
+
 	if err := a.hold(rec.Span, rec.Location.Peers); err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 	if err != nil {
 		return err
 	}
+
 	a.subject = n
 	if len(op.Old) == 0 || extent.Map(op.Old).Check() != nil {
 		return fault.New("replace", fault.Invalid, "old records")
@@ -34,10 +35,13 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 		return fault.New("replace", fault.Conflict,
 			"inode %d is delegated to a mount, which may have written to these blocks", n.Ino)
 	}
+
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
 		return err
 	}
+
+	// The map must still have exactly the records that the proposer has read.
 	old := make([]record, len(op.Old))
 	for i, e := range op.Old {
 		rec, ok, err := a.record(n.Ino, e.End())
@@ -49,13 +53,17 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 		}
 		old[i] = rec
 	}
+
 	if err := checkKept(op.New, old); err != nil {
 		return err
 	}
+
+	// An old record that stays in the map is freed only on the peers that it loses.
 	for _, rec := range old {
 		if err := cmp.Or(a.noteReplaced(rec, op), a.dropRecord(n, rec)); err != nil {
 			return err
 		}
+
 		gone := rec.freed()
 		if k := find(op.New, rec.Extent); k >= 0 && !rec.striped() {
 			gone.Peers = without(gone.Peers, op.New[k].Location.Peers)
@@ -64,6 +72,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 			return err
 		}
 	}
+
 	g := ages{r: a.tx, shadow: n.Ino.IsShadow()}
 	for _, e := range op.New {
 		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec record, off int64) int {
@@ -72,6 +81,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 			}
 			return 1
 		})
+
 		heirs, err := g.heirs(n, e, old[i:])
 		for _, next := range heirs {
 			switch {
@@ -98,6 +108,7 @@ func (a *apply) keep(n *node, next, old record, remains bool) error {
 			return err
 		}
 	}
+
 	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, next.Extent})
 	next.shared = old.shared
 	if !old.shared && remains {
@@ -105,6 +116,7 @@ func (a *apply) keep(n *node, next, old record, remains bool) error {
 	} else if !old.shared {
 		return cmp.Or(a.checkNoOtherPart(next, old), a.addRecord(n, next))
 	}
+
 	for _, p := range without(next.Location.Peers, old.Location.Peers) {
 		s, err := a.share(next.Span.Extent, p)
 		if err != nil {
@@ -189,6 +201,7 @@ func checkKept(list []extent.Extent, old []record) error {
 	for _, rec := range old {
 		spans[rec.Span.Extent] = append(spans[rec.Span.Extent], rec.Extent)
 	}
+
 	for _, e := range list {
 		same := spans[e.Span.Extent]
 		if len(same) > 0 && same[0].Location.Striped() {

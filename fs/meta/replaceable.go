@@ -24,14 +24,17 @@ func (v *Image) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerID) 
 	if err != nil {
 		return worst, err
 	}
+
 	j = j.WithAbsent()
 	root, err := v.Stat(Root)
 	if err != nil {
 		return worst, err
 	}
+
 	if len(stay) < j.Target(root.Layout) { // names and tiny files are in no bucket
 		worst = FewMembers
 	}
+
 	judge := func(holders []cluster.PeerID, need, want int) {
 		if !slices.Contains(holders, id) {
 			return
@@ -45,6 +48,7 @@ func (v *Image) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerID) 
 				takers++
 			}
 		}
+
 		switch {
 		case have < need:
 			worst = NoSource
@@ -54,11 +58,13 @@ func (v *Image) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerID) 
 			worst = max(worst, NoRoom)
 		}
 	}
+
 	if err := eachBucket(v.r, func(b bucket) {
 		judge(b.peers, 1, j.Target(placement.Layout{Copies: b.goal.Copies}))
 	}); err != nil {
 		return worst, err
 	}
+
 	err = eachStripes(v.r, func(b stripes) {
 		want := int(b.data) + int(b.parity)
 		if want > len(stay) { // the stripe becomes replicas

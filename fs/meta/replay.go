@@ -84,6 +84,7 @@ func commitOptions(f *wire.Fields, o *Commit) {
 		}
 		return s, nil
 	})
+
 	o.Grows = set&grows != 0
 	if set&hasAttrs != 0 {
 		setAttrFields(f, &o.Attrs)
@@ -152,6 +153,7 @@ func (a *apply) commitAttrs(n *node, op Commit) error {
 	if !op.Numbered() {
 		return a.attrs(n, op.Attrs)
 	}
+
 	written, err := a.ofOtherPeer(n.Writer)
 	if err != nil {
 		return err
@@ -159,6 +161,7 @@ func (a *apply) commitAttrs(n *node, op Commit) error {
 	if written {
 		op.Attrs.Mode = WithoutPriv(op.Attrs.Mode)
 	}
+
 	set, err := a.ofOtherPeer(n.replay.rights)
 	if err != nil {
 		return err
@@ -167,6 +170,7 @@ func (a *apply) commitAttrs(n *node, op Commit) error {
 		op.Attrs.Mask &^= SetRights
 		defer func() { n.replay.setter = setter }() // it must also hold against further ops
 	}
+
 	return a.attrs(n, op.Attrs)
 }
 

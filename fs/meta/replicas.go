@@ -30,6 +30,7 @@ func (v *Image) Replicas(
 	if err != nil {
 		return nil, after, false, err
 	}
+
 	living, err := v.withoutDoomed(found)
 	for _, s := range living {
 		list = append(list, MapEntry{s.Ino, s.Extent})
@@ -37,6 +38,7 @@ func (v *Image) Replicas(
 	if err != nil || !done {
 		return list, next, done, err
 	}
+
 	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
 		for i := range s.Peers {
 			if shard, has := s.ShardOn(i, of); has || of.IsZero() {
@@ -69,6 +71,7 @@ func (v *Image) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []MapEntry
 		}
 		return list, err
 	}
+
 	if _, ok, err := getInode(v.r, ino); err != nil || !ok {
 		return nil, err
 	}

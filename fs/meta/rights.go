@@ -88,12 +88,14 @@ func (a *apply) open(ino Ino, want uint32) (bool, error) {
 	if err != nil || n == nil || n.UID != 0 {
 		return err == nil, err
 	}
+
 	if n.Mode&want == want || (n.GID != 0 && n.Mode>>3&want == want) {
 		return true, nil
 	}
 	if n.Special&HasAccessACL == 0 {
 		return false, nil
 	}
+
 	value, _, err := a.xattr(n, AccessACL)
 	if err != nil {
 		return false, err
@@ -102,6 +104,7 @@ func (a *apply) open(ino Ino, want uint32) (bool, error) {
 	if err != nil {
 		return false, corrupt("acl", err)
 	}
+
 	mask := n.Mode >> 3 // the mask equals the group bits
 	return slices.ContainsFunc(list, func(e acl.Entry) bool {
 		named := e.Tag == acl.User || e.Tag == acl.Group

@@ -45,6 +45,7 @@ func (v *Image) Safety() (s Safety, err error) {
 	if err != nil {
 		return s, err
 	}
+
 	err = eachBucket(v.r, func(b bucket) {
 		s.add(j.Verdict(b.goal, b.peers), b.peers, Amount{b.extents, b.blocks})
 		if !b.goal.Version {
@@ -54,18 +55,21 @@ func (v *Image) Safety() (s Safety, err error) {
 	if err != nil {
 		return s, err
 	}
+
 	far := j.Far()
 	if copied, err := v.StripesGoFar(); err != nil {
 		return s, err
 	} else if !copied {
 		far, s.stripesStayNear = nil, len(far) > 0
 	}
+
 	err = eachStripes(v.r, func(b stripes) {
 		goal := placement.Goal{Data: b.data, Parity: b.parity}
 		verdict := j.Verdict(goal, b.peers)
 		s.addFar(j, far, b.far, b.lacking(int(b.data)))
 		s.add(verdict, b.peers, b.lacking(verdict.Want-verdict.Have+verdict.Crowded))
 	})
+
 	if err == nil {
 		s.Moving, err = v.Moving()
 	}

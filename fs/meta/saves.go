@@ -143,6 +143,7 @@ func (a *apply) endSave(n, dir *node, at Time) (Save, error) {
 	if n.saves.successor == 0 || !briefly(movedAt, at) {
 		return Save{}, nil
 	}
+
 	next, err := a.peek(n.saves.successor)
 	if err != nil {
 		return Save{}, err
@@ -151,6 +152,7 @@ func (a *apply) endSave(n, dir *node, at Time) (Save, error) {
 	if err != nil || name.Dir != dir.Ino || next.Nlink > 1 {
 		return Save{}, err
 	}
+
 	save := n.passDocument(&next)
 	save.SavedAs = name.Name
 	return save, a.amend(next.Ino, func(m *Inode) { m.saves = next.saves })
@@ -169,6 +171,7 @@ func (a *apply) fleeting(n, dir *node, e *Trashed) (bool, error) {
 	if !marks || !young {
 		return young, err
 	}
+
 	sampled, err := a.sampled(n.Btime, e.Time)
 	if e.Successor != 0 {
 		return !n.saves.rested && !sampled && !e.byRestore, err
@@ -188,6 +191,7 @@ func (a *apply) amend(ino Ino, change func(*Inode)) error {
 			return nil
 		}
 	}
+
 	if a.tried {
 		return nil
 	}

@@ -54,12 +54,14 @@ func ParseRetention(text string) (r Retention, err error) {
 	if slices.Equal(words, []string{"off"}) {
 		return r, nil
 	}
+
 	var seen [periods]bool
 	for first := true; first || len(words) > 0; first, words = false, words[3:] {
 		if len(words) < 3 || words[1] != "=" {
 			return Retention{}, fault.New("schedule", fault.Invalid,
 				"%q does not say how many snapshots to keep, as in hourly=24,daily=7", text)
 		}
+
 		p := slices.Index(periodNames[:], words[0])
 		n, err := strconv.ParseUint(words[2], 10, 32)
 		switch {
@@ -103,6 +105,7 @@ func ParseSchedule(text string) (s Schedule, err error) {
 		}
 		text = whenFull.ReplaceAllString(lower, "")
 	}
+
 	s.Keep, err = ParseRetention(text)
 	switch {
 	case err != nil:
@@ -157,6 +160,7 @@ func (a *apply) schedule(op Schedule) error {
 	if _, err := a.snapshotTop(op.Dir); err != nil {
 		return err
 	}
+
 	all, err := readSchedules(a.tx)
 	switch {
 	case err != nil:

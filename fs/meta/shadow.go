@@ -111,6 +111,7 @@ func (a *apply) toShadow(file Ino, n uint64, layout placement.Layout, rec record
 	if err != nil {
 		return err
 	}
+
 	s.Size = max(s.Size, rec.End())
 	a.history.load += (2 + len(rec.holders())) * keyBytes
 	a.ch.Added = append(a.ch.Added, MapEntry{s.Ino, rec.Extent})
@@ -155,6 +156,7 @@ func (a *apply) addShortened(n *node, rec record, tail uint16) error {
 				return err
 			}
 		}
+
 		last, _ := rec.Clip(at, rec.End())
 		rec = rec.piece(last)
 		if err := cmp.Or(a.discard(n, rec), a.hold(rec.Span, rec.holders())); err != nil {
@@ -163,6 +165,7 @@ func (a *apply) addShortened(n *node, rec record, tail uint16) error {
 		rec.born = a.history.era.newest
 		rec.shared = true
 	}
+
 	rec.Tail = tail
 	return a.addRecord(n, rec)
 }
@@ -237,6 +240,7 @@ func (g *ages) heirs(n *node, e extent.Extent, old []record) (list []record, err
 		}
 		list = append(list, rec)
 	}
+
 	for _, rec := range old[1:] {
 		if rec.Off >= e.End() {
 			break

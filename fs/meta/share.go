@@ -134,6 +134,7 @@ func (a *apply) share(id blockstore.ID, peer cluster.PeerID) (*share, error) {
 			return s, nil
 		}
 	}
+
 	s := &share{id: id, peer: peer}
 	b, ok, err := a.tx.Get(shareKey(id, peer))
 	if err != nil {
@@ -146,6 +147,7 @@ func (a *apply) share(id blockstore.ID, peer cluster.PeerID) (*share, error) {
 			return nil, err
 		}
 	}
+
 	if a.shares == nil {
 		a.shares = map[blockstore.ID][]*share{}
 	}
@@ -164,6 +166,7 @@ func (a *apply) isShared(id blockstore.ID) (bool, error) {
 	if len(a.shares[id]) > 0 {
 		return true, nil
 	}
+
 	found := false
 	err = a.tx.Scan(sharesOf(id), nil, func(_, _ []byte) bool {
 		found = true
@@ -182,6 +185,7 @@ func (a *apply) hold(s blockstore.Span, peers []cluster.PeerID) error {
 	if !slices.Equal(peers, noPeer) && bytes.Compare(s.Extent[:], c.shared[:]) > 0 {
 		c.shared = s.Extent
 	}
+
 	for _, p := range peers {
 		h, err := a.share(s.Extent, p)
 		if err != nil {
@@ -212,6 +216,7 @@ func (a *apply) release(s blockstore.Span, peers []cluster.PeerID) error {
 		}
 		return nil
 	}
+
 	for _, p := range peers {
 		h, err := a.share(s.Extent, p)
 		if err != nil {
@@ -272,6 +277,7 @@ func (a *apply) addNew(n *node, rec record) error {
 	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err
 	}
+
 	shared, err := a.isShared(rec.Span.Extent)
 	if err != nil {
 		return err
@@ -282,6 +288,7 @@ func (a *apply) addNew(n *node, rec record) error {
 			return err
 		}
 	}
+
 	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, rec.Extent})
 	return a.addRecord(n, rec)
 }
@@ -305,6 +312,7 @@ func (a *apply) writeShares() error {
 				return err
 			}
 		}
+
 		if over {
 			keys, _, err := a.some(sharesOf(id), nil, func([]byte) bool { return true })
 			if err := a.deleteAll(keys, err); err != nil {
@@ -327,6 +335,7 @@ func (a *apply) unshared(id blockstore.ID, list []*share) (bool, error) {
 	if !emptied {
 		return false, nil
 	}
+
 	over := true
 	err := a.tx.Scan(sharesOf(id), nil, func(k, b []byte) bool {
 		known := false

@@ -177,10 +177,12 @@ func (a *apply) takeSnapshot(op TakeSnapshot) error {
 	if err := checkName(op.Name); err != nil {
 		return err
 	}
+
 	dir, err := a.snapshotTop(op.Dir)
 	if err != nil {
 		return err
 	}
+
 	all, err := readSnapshots(a.tx)
 	if err != nil {
 		return err
@@ -188,6 +190,7 @@ func (a *apply) takeSnapshot(op TakeSnapshot) error {
 	if err := op.checkOwner(dir, all); err != nil {
 		return err
 	}
+
 	s, err := a.beginEra(Snapshot{Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time, Scheduled: op.Scheduled,
 		Owner: op.Owner}, all)
 	if err == nil && op.Scheduled {
@@ -196,10 +199,12 @@ func (a *apply) takeSnapshot(op TakeSnapshot) error {
 	if err != nil {
 		return err
 	}
+
 	shelf, err := a.shelf(dir, op.Time)
 	if err != nil {
 		return err
 	}
+
 	switch i := findSnapshot(all, op.Dir, op.Name); {
 	case i >= 0 && !op.Replace:
 		return fault.New("snapshot", fault.Exist, "%q", op.Name)
@@ -237,6 +242,7 @@ func (a *apply) shelve(shelf *node, s Snapshot, now Time) error {
 	if err != nil {
 		return err
 	}
+
 	name.ino = s.Root()
 	name.typ = Dir
 	a.subject = shelf
@@ -283,6 +289,7 @@ func (a *apply) shelf(dir Inode, now Time) (*node, error) {
 			Parent: dir.Ino, folded: true, Atime: now, Mtime: now, Ctime: now, Btime: now}
 		a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: SnapshotsName, Child: in.Ino})
 	}
+
 	n := &node{Inode: in}
 	a.nodes = append(a.nodes, n)
 	a.foreign++
@@ -319,6 +326,7 @@ func (a *apply) dropSnapshot(op DropSnapshot) error {
 	if i < 0 || (op.Number != 0 && op.Number != all[i].Number) {
 		return fault.New("snapshot", fault.NotExist, "%q", op.Name)
 	}
+
 	now := Time(a.c.Time)
 	shelf, err := a.shelf(Inode{Ino: op.Dir}, now)
 	if err != nil {
@@ -327,6 +335,7 @@ func (a *apply) dropSnapshot(op DropSnapshot) error {
 	if err := a.unshelve(shelf, all[i], now); err != nil {
 		return err
 	}
+
 	shelf.gone = shelf.Size == 0
 	if shelf.gone {
 		a.ch.Names = append(a.ch.Names, Name{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})

@@ -24,6 +24,7 @@ func (op TakeSnapshot) checkOwner(dir Inode, all []Snapshot) error {
 	if op.Owner == 0 {
 		return nil
 	}
+
 	own := 0
 	users := 0
 	for _, s := range all {
@@ -34,6 +35,7 @@ func (op TakeSnapshot) checkOwner(dir Inode, all []Snapshot) error {
 			own++
 		}
 	}
+
 	switch i := findSnapshot(all, op.Dir, op.Name); {
 	case dir.UID != op.Owner:
 		return fault.New("snapshot", fault.Permission, "the directory belongs to another user")

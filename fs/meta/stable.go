@@ -33,11 +33,14 @@ func (a *apply) putUnsynced(ino Ino, g addition, replaced []Freed) error {
 	if err := a.tx.Set(unsyncedByIno(ino, w.index, w.op), g.encode()); err != nil {
 		return err
 	}
+
+	// A stored value has a size limit, so a long list is split into several parts.
 	for {
 		w.replaced = replaced
 		if b := w.encode(); len(b) <= 60<<10 {
 			return a.tx.Set(unsyncedKey(w.index, w.op, w.n), b)
 		}
+
 		w.replaced = replaced[:min(replacedMax, (len(replaced)+1)/2)]
 		if len(w.encode()) > 60<<10 {
 			w.replaced = w.replaced[:min(len(w.replaced), 32)]
@@ -82,6 +85,7 @@ func decodeUnsynced(k, v []byte) (unsyncedPart, error) {
 	if len(k) != 16 {
 		return unsyncedPart{}, corrupt("unsynced commit", fault.New("key", fault.Invalid, "%x", k))
 	}
+
 	d := wire.NewReader(v)
 	w := unsyncedPart{index: number(k, 2), op: binary.BigEndian.Uint32(k[10:]), n: binary.BigEndian.Uint16(k[14:])}
 	w.ino = Ino(d.Uint())
@@ -122,6 +126,7 @@ func (a *apply) stable(op Stable) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	marks := op.marks()
 	var synced []unsyncedPart
 	looked := 0
@@ -143,6 +148,7 @@ func (a *apply) stable(op Stable) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	room := stableBytes
 	if op.unmeasured {
 		room = math.MaxInt
@@ -161,6 +167,7 @@ func (a *apply) stable(op Stable) (Result, error) {
 		}
 		more = more || !whole
 	}
+
 	keys, err := caughtUp(a.tx, marks, members, DropMax)
 	return Result{More: (more && len(synced) > 0) || len(keys) == DropMax}, a.deleteAll(keys, err)
 }
@@ -172,6 +179,7 @@ func (v *Image) Settles(op Stable) (ripe bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	marks := op.marks()
 	looked := 0
 	err = scan(v.r, prefix('v'), nil, func(k, b []byte) (more bool, err error) {
@@ -186,6 +194,7 @@ func (v *Image) Settles(op Stable) (ripe bool, err error) {
 	if err != nil || ripe {
 		return ripe, err
 	}
+
 	keys, err := caughtUp(v.r, marks, members, 1)
 	return len(keys) > 0, err
 }
@@ -228,6 +237,7 @@ func (a *apply) retirePart(w unsyncedPart, room int) (whole bool, err error) {
 		}
 		w.replaced = w.replaced[1:]
 	}
+
 	key := unsyncedKey(w.index, w.op, w.n)
 	if whole = len(w.replaced) == 0; whole {
 		err = a.tx.Delete(key)

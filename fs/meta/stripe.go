@@ -179,6 +179,7 @@ func (a *apply) stripe(shard blockstore.ID) (*stripe, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
+
 	s := &stripe{Stripe: old, was: &old}
 	s.Peers = slices.Clone(old.Peers)
 	a.keepStripe(s)
@@ -204,6 +205,7 @@ func (a *apply) leaveShard(gone blockstore.Span) error {
 		err = fault.New("free", fault.Invalid, "%v has fewer than %d live blocks", gone.Extent, gone.Count)
 		return corrupt("stripe", err)
 	}
+
 	s.Live -= gone.Count
 	if s.Live == 0 {
 		for i, p := range s.Peers {
@@ -222,6 +224,7 @@ func (a *apply) writeStripes() error {
 		if s.was != nil && s.was.Live == s.Live && slices.Equal(s.was.Peers, s.Peers) && len(s.was.Far) == len(s.Far) {
 			continue
 		}
+
 		if s.was != nil {
 			a.count.addStripe(s.was, ^uint64(0))
 		}
@@ -249,16 +252,19 @@ func (a *apply) makeStripe(op MakeStripe) error {
 	if err := checkPacked(op.Pieces, uint64(s.Data)*uint64(s.Blocks)); err != nil {
 		return err
 	}
+
 	for _, p := range s.Peers {
 		if err := a.member(p); err != nil {
 			return err
 		}
 	}
+
 	if old, err := a.stripe(s.ID); err != nil {
 		return err
 	} else if old != nil {
 		return fault.New("pack", fault.Exist, "the stripe %v", s.ID)
 	}
+
 	a.keepStripe(s)
 	leftOut, err := a.farWithout(op.Stripe)
 	if err != nil {
@@ -269,6 +275,8 @@ func (a *apply) makeStripe(op MakeStripe) error {
 			return err
 		}
 	}
+
+	// Changed pieces were skipped, so only the reference counts tell how much is live.
 	for i := range int(s.Data) {
 		for _, h := range a.shares[placement.ShardOf(s.ID, i)] {
 			s.Live += h.ts.blocks().Len()
@@ -277,6 +285,7 @@ func (a *apply) makeStripe(op MakeStripe) error {
 	if s.Sparse() {
 		return fault.New("pack", fault.Conflict, "most of the %d pieces have changed", len(op.Pieces))
 	}
+
 	for i := range s.Peers {
 		a.ch.Added = append(a.ch.Added, MapEntry{Striped, s.Shard(i)})
 	}
@@ -327,12 +336,14 @@ func (a *apply) packable(p Packed) (*node, record, error) {
 	if err != nil {
 		return nil, record{}, err
 	}
+
 	old := extent.Extent{Off: p.Off, Span: p.Span, Tail: p.Tail}
 	rec, ok, err := a.record(n.Ino, old.End())
 	if err != nil || !ok || rec.Off != p.Off || rec.Span != p.Span || rec.Tail != p.Tail || cs.doomed(rec) ||
 		rec.farOnly() {
 		return nil, rec, err
 	}
+
 	if waits, err := isUnsynced(a.tx, n.Ino); err != nil || waits {
 		return nil, rec, err // a later walk finds the file again
 	}
@@ -348,14 +359,18 @@ func (a *apply) stripeOne(s *stripe, p Packed, leftOut []cluster.PeerID) error {
 	if have, err := a.wholeCopies(rec); err != nil || len(without(have, leftOut)) < len(have) {
 		return err
 	}
+
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}
 	if err := a.freeBlocks(rec.freed()); err != nil {
 		return err
 	}
+
 	next := record{gen: rec.gen, born: rec.born, goal: placement.Goal{Copies: n.Layout.Replicas()}, shared: true}
 	next.Location = placement.Location{Data: s.Data, Parity: s.Parity}
+
+	// A piece that crosses the end of a shard needs one record for each shard.
 	for off, at, left := rec.Off, p.At, rec.Span.Count; left > 0; {
 		first := at % s.Blocks
 		count := min(left, s.Blocks-first)
@@ -365,6 +380,7 @@ func (a *apply) stripeOne(s *stripe, p Packed, leftOut []cluster.PeerID) error {
 		if left == 0 {
 			next.Tail = rec.Tail
 		}
+
 		if err := a.hold(next.Span, next.holders()); err != nil {
 			return err
 		}
@@ -394,10 +410,12 @@ func (a *apply) moveShard(op MoveShard) error {
 	if err != nil {
 		return err
 	}
+
 	i := placement.ShardNumber(op.Shard)
 	if s == nil || i >= len(s.Peers) || s.Peers[i] != op.From || slices.Contains(slices.Concat(s.Peers, s.Far), op.To) {
 		return fault.New("move shard", fault.Conflict, "%v changed", op.Shard)
 	}
+
 	s.Peers[i] = op.To
 	whole := s.Shard(i)
 	a.free(whole.Span, []cluster.PeerID{op.From})
@@ -484,6 +502,7 @@ func (v *Image) eachStripe(after Place, examine int, fn func(Stripe)) (next Plac
 	next = after
 	done = true
 	from := stripeKey(after.Stripe)
+
 	err = scan(v.r, prefix('e'), from, func(k, b []byte) (more bool, err error) {
 		id := blockstore.ID{}
 		copy(id[:], k[2:])
@@ -495,6 +514,7 @@ func (v *Image) eachStripe(after Place, examine int, fn func(Stripe)) (next Plac
 			done = false
 			return false, nil
 		}
+
 		s, err := decodeStripe(id, b)
 		if err != nil {
 			return false, err

@@ -45,6 +45,7 @@ func (v *Image) SurplusIn(
 	if err != nil {
 		return nil, after, false, err
 	}
+
 	var found []short
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
 		verdict := j.Verdict(rec.goal, rec.Location.Peers)
@@ -66,6 +67,7 @@ func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
+
 	file, err := v.Stat(ino)
 	if err != nil {
 		return nil, 0, err
@@ -74,6 +76,7 @@ func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
+
 	var shards extent.Map
 	err = scanRecords(v.r, &file, 0, func(rec record) bool {
 		switch verdict := j.Verdict(rec.goal, rec.Location.Peers); {
@@ -87,6 +90,7 @@ func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
 		}
 		return true
 	})
+
 	if err == nil {
 		err = v.locate(shards)
 	}
@@ -104,6 +108,7 @@ func (v *Image) SharedIn(after Place, examine int) (list []MapEntry, next Place,
 	if ever, err := v.EverShared(); err != nil || !ever {
 		return nil, after, true, err
 	}
+
 	var found []short
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
 		if rec.shared && !rec.striped() && !rec.farOnly() {
@@ -113,6 +118,7 @@ func (v *Image) SharedIn(after Place, examine int) (list []MapEntry, next Place,
 	if err != nil {
 		return nil, after, false, err
 	}
+
 	living, err := v.withoutDoomed(found)
 	for _, s := range living {
 		list = append(list, MapEntry{s.Ino, s.Extent})

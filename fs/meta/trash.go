@@ -209,6 +209,7 @@ func readTrash(r reader) (t Trash, err error) {
 	if err != nil || !ok {
 		return t, err
 	}
+
 	d := wire.NewReader(b)
 	t = Trash{Entries: d.Uint(), Blocks: d.Uint(), root: rule(d.Uint()), rules: d.Uint(),
 		DroppedAt: Time(d.Int()), OverLimitAt: Time(d.Int()), GaveWayAt: Time(d.Int()), WantedAt: Time(d.Int()),
@@ -269,6 +270,7 @@ func (a *apply) writeTrash() error {
 			t.Blocks += now - n.trashBlocksWas
 		}
 	}
+
 	if a.trash.now == a.trash.was {
 		return nil
 	}
@@ -281,6 +283,7 @@ func (a *apply) putInTrash(n, dir *node, e Trashed) error {
 	if err != nil {
 		return err
 	}
+
 	keep, err := a.keepIn(&dir.Inode, fleeting)
 	keep = max(keep, n.trash.longest) // the paths of other entries lead through a directory
 	if err != nil || keep == 0 {
@@ -312,9 +315,11 @@ func (a *apply) addEntry(n *node, dir *Inode, e Trashed, keep Keep) error {
 	if err != nil {
 		return err
 	}
+
 	e.indexed = now >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 && n.trash.entries == 0
 	n.trash.entries++
 	t.Entries++
+
 	e.Key = TrashKey{keep, a.c.Index, a.c.Op}
 	e.Uptime = t.Uptime
 	e.Ino = n.Ino
@@ -380,6 +385,7 @@ func (a *apply) setRule(dir Ino, r rule) error {
 		t.root = r
 		return nil
 	}
+
 	was, err := readRule(a.tx, dir)
 	switch {
 	case err != nil || r == was:

@@ -118,10 +118,12 @@ func (a *apply) beginSave(n *node, op SetAttr, version TrashKey) error {
 	if op.Mask&Saving == 0 || a.tried {
 		return nil
 	}
+
 	f, err := getFallback(a.tx, n.Ino)
 	if err != nil {
 		return err
 	}
+
 	retry := f != nil && (f.Outlasts(&n.Inode) || (op.Mask&SavingAgain != 0 && f.Peer == a.c.Peer))
 	switch {
 	case retry:
@@ -140,6 +142,7 @@ func (a *apply) beginSave(n *node, op SetAttr, version TrashKey) error {
 			f.Held = last.Held
 		}
 	}
+
 	f.Peer = a.c.Peer
 	f.State = SaveRuns
 	f.Index = a.c.Index
@@ -245,6 +248,7 @@ func (a *apply) sparesFallback(e Trashed, cause DropCause) (stays bool, bytes in
 	if !e.overwritten() {
 		return false, 0, nil
 	}
+
 	f, err := getFallback(a.tx, e.Successor)
 	switch {
 	case f == nil || (f.Key != e.Key && !slices.Contains(f.Held, e.Key)):
@@ -263,6 +267,7 @@ func (a *apply) moveFallback(e Trashed, keep Keep) error {
 	if err != nil || f == nil {
 		return err
 	}
+
 	keys := []*TrashKey{&f.Key, &f.Earlier}
 	for i := range f.Held {
 		keys = append(keys, &f.Held[i])

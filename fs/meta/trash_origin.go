@@ -56,6 +56,7 @@ func (a *apply) supersede(n, next, dir *node, name string, op Rename) error {
 	if err != nil {
 		return err
 	}
+
 	e := Trashed{Entry: Entry{dir.Ino, name}, Time: op.Time}
 	e.byRestore = now >= level.Everyday && strings.HasPrefix(op.OldName, cluster.RestorePrefix)
 	if now >= level.Homes {
@@ -65,6 +66,7 @@ func (a *apply) supersede(n, next, dir *node, name string, op Rename) error {
 		next.succeed(&n.Inode, op.Time)
 		e.Save = n.passDocument(&next.Inode)
 	}
+
 	return a.unnameToTrash(n, dir, e)
 }
 
@@ -156,12 +158,14 @@ func (c changedLosses) add(a *apply, e Trashed, n *Inode) (bytes int, err error)
 	if err != nil {
 		return 0, err
 	}
+
 	own := Loss{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
 	size := lossBytes
 	if now >= level.Everyday {
 		own.Born = n.FirstBirth()
 		size = lossBytes + bornBytes
 	}
+
 	var more losses
 	if e.Type == Dir {
 		if more, err = c.of(a.tx, e.Ino); len(more) > 0 {
@@ -174,12 +178,14 @@ func (c changedLosses) add(a *apply, e Trashed, n *Inode) (bytes int, err error)
 	if err != nil || len(more) == 0 {
 		return 0, err
 	}
+
 	before := len(c[e.Dir])
 	if before == 0 {
 		if dir, err := a.peek(e.Dir); err != nil || dir.Orphan() {
 			return 0, err
 		}
 	}
+
 	list, err := c.of(a.tx, e.Dir)
 	for _, l := range more {
 		list = list.with(l)

@@ -52,6 +52,7 @@ func (a *apply) prolong(e *Trashed) (bool, error) {
 	if err != nil || dir.Orphan() {
 		return false, err
 	}
+
 	keep, err := a.keepIn(&dir, false)
 	if dir.Nlink == 0 { // no entry may outlive its directory
 		keep = min(keep, dir.trash.longest)
@@ -59,6 +60,7 @@ func (a *apply) prolong(e *Trashed) (bool, error) {
 	if err != nil || keep <= e.Key.Keep {
 		return false, err
 	}
+
 	n, err := a.peek(e.Ino)
 	if err != nil {
 		return false, err
@@ -69,6 +71,7 @@ func (a *apply) prolong(e *Trashed) (bool, error) {
 	if err := a.deleteEntry(*e); err != nil {
 		return false, err
 	}
+
 	e.Key.Keep = keep
 	return true, a.storeEntry(&dir, *e, n.Blocks)
 }
@@ -79,6 +82,7 @@ func (a *apply) prolonged(key TrashKey) (e Trashed, there bool, err error) {
 	if err != nil || now < level.Everyday || key.Keep != BriefKeep {
 		return e, false, err
 	}
+
 	if a.trash.keeps == nil {
 		a.trash.keeps, err = trashKeeps(a.tx)
 	}

@@ -39,6 +39,7 @@ func (a *apply) keepOverwritten(n *node, at Time) (TrashKey, error) {
 		n.saves.emptied = at
 		return TrashKey{}, nil
 	}
+
 	began := n.ContentsBegan()
 	young := briefly(began, at)
 	sampled, err := a.sampled(began, at)
@@ -48,6 +49,7 @@ func (a *apply) keepOverwritten(n *node, at Time) (TrashKey, error) {
 	if err != nil || a.tried {
 		return TrashKey{}, err
 	}
+
 	name, err := firstName(a.tx, &n.Inode)
 	if err != nil || name.Dir == 0 {
 		return TrashKey{}, err
@@ -56,14 +58,17 @@ func (a *apply) keepOverwritten(n *node, at Time) (TrashKey, error) {
 	if err != nil {
 		return TrashKey{}, err
 	}
+
 	keep, err := a.keepIn(&dir, fleeting)
 	if err != nil || keep == 0 {
 		return TrashKey{}, err
 	}
+
 	old, err := a.cloneWhole(n)
 	if err != nil || old == nil {
 		return TrashKey{}, err
 	}
+
 	old.saves.emptied = began
 	e := Trashed{Entry: name, Time: at, Origin: Origin{Kind: Overwritten},
 		Save: Save{Successor: n.Ino, Document: n.Document()}}
@@ -77,10 +82,12 @@ func (a *apply) cloneWhole(n *node) (*node, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
+
 	ino, err := a.nextNumber()
 	if err != nil {
 		return nil, err
 	}
+
 	a.count.now.inodes++
 	old := a.newNode(Inode{Ino: ino, Type: File, Mode: WithoutPriv(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
 		Atime: n.Atime, Mtime: n.Mtime, Ctime: n.Ctime, Btime: n.Btime, Changed: a.c.Index, DataGen: n.DataGen,
@@ -88,6 +95,7 @@ func (a *apply) cloneWhole(n *node) (*node, error) {
 	old.Aside.Arrived = n.Aside.Arrived
 	old.dirty = true
 	a.nodes = append(a.nodes, old)
+
 	value, there, err := a.xattr(n, AccessACL)
 	if there {
 		err = a.putXattr(old, AccessACL, value, 0, false)
@@ -95,6 +103,7 @@ func (a *apply) cloneWhole(n *node) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	copies, err := a.pieces(list, old, Clone{Src: n.Ino, N: n.Size})
 	if err == nil {
 		err = a.addCopies(old, copies)
@@ -111,6 +120,7 @@ func (a *apply) clonableRecords(n *node) (list []mapped, ok bool, err error) {
 	if errors.Is(err, fault.TooBig) {
 		return nil, false, nil
 	}
+
 	keys := 0
 	nearLimit := func(t tally) bool { return t.refs > refsMax-CloneMax }
 	for _, rec := range list {
@@ -140,6 +150,7 @@ func (a *apply) closeToOthers(n *node, e Trashed, at Time) error {
 	if err := cmp.Or(wasErr, nowErr); err != nil {
 		return err
 	}
+
 	same := now.GID == was.GID && WithoutPriv(now.Mode) == was.Mode && slices.Equal(now.List, was.List)
 	if same && file.Document() == e.Document {
 		return nil

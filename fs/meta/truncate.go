@@ -16,6 +16,7 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 	case op.Size > SizeMax:
 		return fault.New("set size", fault.TooBig, "%d", op.Size)
 	}
+
 	if op.Size == 0 {
 		if err := a.beforeEmptying(n, op); err != nil {
 			return err
@@ -24,11 +25,13 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 	if err := a.settleCutIf(op.Size == 0, n); err != nil {
 		return err
 	}
+
 	n.Mtime = op.Time
 	a.replaced(n, Range{op.Size, SizeMax}) // another mount may have uncommitted bytes there
 	if op.Size == n.Size {
 		return nil
 	}
+
 	if op.Size < n.Size {
 		limit, err := a.history.dropLimit()
 		if err == nil {
@@ -39,6 +42,7 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 		}
 		a.ch.Writes = append(a.ch.Writes, Write{Ino: n.Ino, TruncGen: n.TruncGen})
 	}
+
 	n.Size = op.Size
 	a.wrote(n, op.Time, false)
 	return nil
@@ -81,11 +85,13 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	n.TruncGen++
 	if n.inline != "" {
 		n.older++
 	}
 	n.dirty = true
+
 	var drop []record
 	more := false
 	err = scanRecords(a.tx, &n.Inode, size, func(rec record) bool {
@@ -98,6 +104,7 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	for _, rec := range drop {
 		take := a.dropRecord
 		if old.doomed(rec) {
@@ -106,6 +113,8 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 		if err := take(n, rec); err != nil {
 			return 0, err
 		}
+
+		// A record that crosses the new end keeps its front.
 		gone := rec
 		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !old.doomed(rec) {
 			if rest := uint16(size % blockstore.Size); rest != 0 && (left.Tail == 0 || left.Tail > rest) {
@@ -122,10 +131,13 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 			}
 			gone = rec.piece(rest)
 		}
+
 		if err := a.discard(n, gone); err != nil {
 			return 0, err
 		}
 	}
+
+	// The remaining records beyond the end are hidden now, and dropped by later ops.
 	c := cut{gen: n.TruncGen, from: extent.Ceil(size)}
 	if more {
 		if err := a.doom(n, old, c); err != nil {
@@ -190,12 +202,14 @@ func (a *apply) putCuts(n *node, old cuts, c cut, more bool) error {
 		}
 		n.cuts--
 	}
+
 	n.rough = n.rough && (n.cuts > 0 || more)
 	if len(old) > 0 && (n.cuts == 0 || more) {
 		if err := a.tx.Delete(cutKey(n.Ino, 0)); err != nil { // Trim starts again
 			return err
 		}
 	}
+
 	if !more {
 		return nil
 	}
@@ -229,6 +243,8 @@ func (a *apply) trimmed(n *node) error {
 	if err != nil || len(cs) == 0 {
 		return err
 	}
+
+	// The scan begins at the lowest truncation, or where the last op has stopped.
 	at := cs[0].from
 	for _, c := range cs {
 		at = min(at, c.from)
@@ -242,10 +258,12 @@ func (a *apply) trimmed(n *node) error {
 			return corrupt("truncation", err)
 		}
 	}
+
 	limit, err := a.history.dropLimit()
 	if err != nil {
 		return err
 	}
+
 	var drop []record
 	looked := 0
 	more := false
@@ -263,6 +281,7 @@ func (a *apply) trimmed(n *node) error {
 	if err != nil {
 		return err
 	}
+
 	for _, rec := range drop {
 		if err := a.dropDoomed(n, rec); err != nil {
 			return err
@@ -271,6 +290,7 @@ func (a *apply) trimmed(n *node) error {
 			return err
 		}
 	}
+
 	if more {
 		return a.tx.Set(cutKey(n.Ino, 0), wire.AppendInt(nil, at))
 	}

@@ -16,11 +16,13 @@ func (v *Image) Unencrypted(after Place, examine int) (list []Convertible, next 
 			done = false
 			return false, nil
 		}
+
 		next = Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err != nil || rec.Location.Sealed() {
 			return err == nil, err
 		}
+
 		if err := at.enter(next.Ino); err != nil {
 			return false, err
 		}

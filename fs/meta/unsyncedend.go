@@ -63,6 +63,7 @@ func unsyncedEnd(r reader, n *Inode, limit int) (end []addition, err error) {
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
+
 	cs, err := loadCuts(r, n)
 	from := n.Size
 	other := false
@@ -134,6 +135,7 @@ func (a *apply) fsynced(op Fsynced) (Result, error) {
 			return Result{}, err
 		}
 	}
+
 	checks, err := getEndChecks(a.tx, op.Ino)
 	if err == nil && len(checks) > 0 {
 		for i := range checks {

@@ -168,10 +168,12 @@ func (v *Image) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, er
 	if err != nil || n <= 0 {
 		return nil, err
 	}
+
 	end := off + n
 	if end < off {
 		end = SizeMax
 	}
+
 	var m extent.Map
 	err = v.r.records(&node, max(off, 0), end, func(rec mapped) bool {
 		if withFarOnly || !rec.farOnly() {
@@ -197,6 +199,7 @@ func (v *Image) Blocks(st Inode) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	blocks := uint64(0)
 	look := blocksLook
 	err = scanRecords(v.r, &st, 0, func(rec record) bool {

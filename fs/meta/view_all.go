@@ -31,6 +31,7 @@ func (v *Image) EachMap(inode func(*Inode) error, piece func(extent.Extent) erro
 func (v *Image) eachMapOf(page []Inode, inode func(*Inode) error, piece func(extent.Extent) error) error {
 	var n *Inode
 	var cs cuts
+
 	visit := func(rec record) error {
 		if rec.Off >= n.Size || cs.doomed(rec) || (n.Ino.IsShadow() && rec.farOnly()) {
 			return nil
@@ -41,6 +42,7 @@ func (v *Image) eachMapOf(page []Inode, inode func(*Inode) error, piece func(ext
 		}
 		return piece(m[0])
 	}
+
 	advance := func(to Ino) (err error) {
 		for err == nil && len(page) > 0 && page[0].Ino <= to {
 			n = &page[0]
@@ -54,6 +56,7 @@ func (v *Image) eachMapOf(page []Inode, inode func(*Inode) error, piece func(ext
 		}
 		return err
 	}
+
 	last := page[len(page)-1].Ino
 	err := scan(v.r, prefix('x'), extentsOf(page[0].Ino), func(k, b []byte) (bool, error) {
 		ino := Ino(number(k, 2))

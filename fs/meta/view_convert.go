@@ -73,6 +73,7 @@ func (u *convertibles) scan(prefix []byte, after Place, examine *int) (next Plac
 			done = false
 			return false, nil
 		}
+
 		next = Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		if err = u.enter(next.Ino); err != nil {
 			return false, err
@@ -137,10 +138,12 @@ func (u *convertibles) look(rec record) error {
 	if u.file.Orphan() || u.cs.doomed(rec) || rec.farOnly() {
 		return nil
 	}
+
 	u.found.Plain = u.found.Plain || (!rec.striped() && !rec.Location.Sealed())
 	if rec.goal.Version { // a stripe or a pack would take it to the far peers
 		return nil
 	}
+
 	want := u.file.Layout
 	// what becomes a stripe keeps the replicas that it has
 	miscounted := !want.Striped() && rec.goal != u.goal
@@ -151,12 +154,14 @@ func (u *convertibles) look(rec record) error {
 	if miscounted {
 		u.recount(rec)
 	}
+
 	switch {
 	case fits && miscounted:
 		return nil
 	case fits:
 		return u.small(rec)
 	}
+
 	piece, young, err := u.rewritable(rec)
 	u.found.Young = u.found.Young || young
 	if piece != nil {
@@ -175,6 +180,7 @@ func (u *convertibles) rewritable(rec record) (piece *Convertible, young bool, e
 		}
 		u.known = true
 	}
+
 	if u.busy || !striping.OldEnough(writtenAt(rec.Span.Extent), u.before) {
 		return nil, true, nil
 	}
@@ -182,6 +188,7 @@ func (u *convertibles) rewritable(rec record) (piece *Convertible, young bool, e
 	if err != nil || names == 0 {
 		return nil, false, err
 	}
+
 	m := extent.Map{rec.Extent}
 	if err := u.v.locate(m); err != nil {
 		return nil, false, err
@@ -228,6 +235,7 @@ func (v *Image) names(rec record) (uint32, error) {
 	if !rec.shared {
 		return 1, nil
 	}
+
 	refs := uint32(0)
 	for i, p := range rec.holders() {
 		b, ok, err := v.r.Get(shareKey(rec.Span.Extent, p))
@@ -238,6 +246,7 @@ func (v *Image) names(rec record) (uint32, error) {
 		if err != nil {
 			return 0, err
 		}
+
 		for _, t := range ts {
 			if t.end <= rec.Span.First || t.first >= rec.Span.First+rec.Span.Count {
 				continue

@@ -11,6 +11,7 @@ func (v *Image) StatEach(inos []Ino, fn func(i int, n Inode)) error {
 		for end < len(inos) && inos[end]-inos[end-1] <= nearInodes {
 			end++
 		}
+
 		if end-i < nearInodes || inos[i].InSnapshot() {
 			for ; i < end; i++ {
 				n, ok, err := v.r.inode(inos[i])
@@ -23,6 +24,7 @@ func (v *Image) StatEach(inos []Ino, fn func(i int, n Inode)) error {
 			}
 			continue
 		}
+
 		err := scan(v.r, prefix('i'), inodeKey(inos[i]), func(k, b []byte) (bool, error) {
 			for ino := Ino(number(k, 2)); i < end && inos[i] <= ino; i++ {
 				if inos[i] == ino {

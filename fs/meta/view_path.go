@@ -17,6 +17,7 @@ func (v *Image) Names(ino Ino) (names []Entry, complete bool, err error) {
 	if n.Parent.slot() == shelves { // the top of a snapshot has the backlink of the live directory
 		return nil, false, nil
 	}
+
 	list, complete, err := backlinks(v.r, &n)
 	if err != nil {
 		return nil, false, err
@@ -47,12 +48,14 @@ func (v *Image) Path(ino Ino) (string, error) {
 	if ino.slot() != live {
 		return v.snapshotPath(ino)
 	}
+
 	var names []string
 	for ino != Root {
 		n, ok, err := getInode(v.r, ino)
 		if err != nil || !ok || len(names) == depthMax {
 			return "", err
 		}
+
 		list, _, err := backlinks(v.r, &n)
 		if err != nil || len(list) == 0 {
 			return "", err
@@ -64,6 +67,7 @@ func (v *Image) Path(ino Ino) (string, error) {
 		names = append(names, name)
 		ino = list[0].dir
 	}
+
 	slices.Reverse(names)
 	return "/" + strings.Join(names, "/"), nil
 }
@@ -81,9 +85,12 @@ func (v *Image) Paths(inos ...Ino) ([]string, error) {
 			return nil, err
 		}
 	}
+
 	if all, err := v.AllBacklinked(); err != nil || all {
 		return paths, err
 	}
+
+	// Older names have no backlinks, so only a search from the root finds them.
 	type dir struct {
 		ino  Ino
 		path string

@@ -46,6 +46,7 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 		}
 		p.Held.add(b)
 		p.TooFew = p.TooFew || (b.goal != farOnlyGoal && j.TooFew(placement.Layout{Copies: b.goal.Copies}))
+
 		have, want := b.state(stay)
 		offered := len(stay)
 		if b.goal.Version {
@@ -61,6 +62,7 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 	if err != nil {
 		return RemovalEffect{}, err
 	}
+
 	err = eachStripes(v.r, func(b stripes) {
 		going := 0
 		for _, id := range b.peers {
@@ -74,6 +76,7 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 		if going == 0 {
 			return
 		}
+
 		p.Held.plus(b.lacking(going))
 		p.TooFew = p.TooFew || j.TooFew(placement.Layout{Data: b.data, Parity: b.parity})
 		have, want := b.state(stay)
@@ -101,6 +104,7 @@ func (v *Image) Sole(there []cluster.PeerID) (map[cluster.PeerID]Amount, error) 
 			}
 		}
 	}
+
 	err := eachBucket(v.r, func(b bucket) {
 		if have, _ := b.state(there); have == 1 {
 			need(b.peers, Amount{b.extents, b.blocks})
@@ -109,6 +113,7 @@ func (v *Image) Sole(there []cluster.PeerID) (map[cluster.PeerID]Amount, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	err = eachStripes(v.r, func(b stripes) {
 		far, _ := stripes{peers: b.far}.state(there)
 		if have, _ := b.state(there); have < int(b.data) && far == 1 {
@@ -169,6 +174,7 @@ func (v *Image) WithoutReplicaOn(stay []cluster.PeerID, after Place, examine, li
 			done = false
 			return false, nil
 		}
+
 		next = Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err != nil {

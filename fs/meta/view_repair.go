@@ -34,6 +34,7 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 	if err != nil {
 		return nil, after, false, err
 	}
+
 	var list []short
 	var failed error
 	needsFarCopy := func(rec record) bool {
@@ -41,6 +42,7 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 		failed = cmp.Or(failed, err)
 		return s.needsFarCopy(j)
 	}
+
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
 		s := Short{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.born}
 		switch l := rec.Location; {
@@ -55,6 +57,7 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 			list = append(list, short{s, rec})
 		}
 	})
+
 	if err = cmp.Or(err, failed); err != nil {
 		return nil, after, false, err
 	}
@@ -120,6 +123,7 @@ func (v *Image) withoutDoomed(list []short) (kept []Short, err error) {
 				return nil, err
 			}
 		}
+
 		if cs.doomed(s.rec) {
 			continue
 		}

@@ -14,17 +14,20 @@ func (v *Image) SettingsBelow(top Ino) ([]Ino, error) {
 	for _, s := range snapshots {
 		dirs = append(dirs, s.Dir)
 	}
+
 	folders, ferr := v.SharedFolders()
 	err = errors.Join(err, ferr)
 	for _, f := range folders {
 		dirs = append(dirs, f.Dir)
 	}
+
 	for _, kind := range []byte{'Q', 'N', 'R', 'X'} {
 		err = errors.Join(err, v.r.Scan(prefix(kind), nil, func(k, _ []byte) bool {
 			dirs = append(dirs, Ino(number(k, 2)))
 			return true
 		}))
 	}
+
 	slices.Sort(dirs)
 	below := map[Ino]bool{}
 	for _, at := range slices.Compact(dirs) {

@@ -7,6 +7,7 @@ func (v *Image) LeastKeepBelow(dir Inode) (Keep, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	var shorter []Ino
 	keeps := map[Ino]Keep{}
 	err = scan(v.r, prefix('R'), prefix('R'), func(k, b []byte) (bool, error) {
@@ -16,6 +17,7 @@ func (v *Image) LeastKeepBelow(dir Inode) (Keep, error) {
 		}
 		return true, nil
 	})
+
 	for _, ruled := range shorter {
 		at := ruled
 		for depth := 0; err == nil && at != dir.Ino && at > Root && depth < depthMax; depth++ {

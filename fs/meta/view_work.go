@@ -92,6 +92,7 @@ func (v *Image) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
 		}
 		return true
 	})
+
 	list := map[blockstore.ID]bool{}
 	for _, c := range commits {
 		if err != nil {

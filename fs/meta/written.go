@@ -79,11 +79,13 @@ func (h *HistoryChanges) Applied(a state.Applied) {
 			}
 		}
 	}
+
 	for _, c := range a.Changes {
 		if what, ok := c.What.(*Change); ok && what.NewLayout {
 			h.layouts.Add(1)
 		}
 	}
+
 	h.index.Store(a.Index)
 	if changed {
 		h.n.Add(1)

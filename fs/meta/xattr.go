@@ -84,6 +84,7 @@ func (a *apply) setXattr(op SetXattr) error {
 	if err != nil {
 		return err
 	}
+
 	a.subject = n
 	if err := checkXattr(n.Type, op.Name); err != nil {
 		return err
@@ -91,6 +92,7 @@ func (a *apply) setXattr(op SetXattr) error {
 	if len(op.Value) > XattrValueMax {
 		return fault.New("extended attribute", fault.TooBig, "%d bytes", len(op.Value))
 	}
+
 	old, there, err := a.xattr(n, op.Name)
 	switch {
 	case err != nil:
@@ -100,11 +102,13 @@ func (a *apply) setXattr(op SetXattr) error {
 	case !there && op.Flags&XattrReplace != 0:
 		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
 	}
+
 	n.Ctime = a.newer(n.Ctime, op.Time)
 	a.touch(n)
 	if err := a.markSetter(n, IsACL(op.Name)); err != nil {
 		return err
 	}
+
 	value := op.Value
 	if IsACL(op.Name) {
 		if value, err = a.takeACL(n, op); err != nil {
@@ -129,6 +133,7 @@ func (a *apply) takeACL(n *node, op SetXattr) ([]byte, error) {
 		}
 		return list.Append(nil), nil
 	}
+
 	n.Mode = n.Mode&^0o777 | list.Mode()
 	if op.KillSetgid {
 		n.Mode &^= setgid
@@ -148,10 +153,12 @@ func (a *apply) removeXattr(op RemoveXattr) error {
 	if err != nil {
 		return err
 	}
+
 	a.subject = n
 	if err := checkXattr(n.Type, op.Name); err != nil {
 		return err
 	}
+
 	old, there, err := a.xattr(n, op.Name)
 	if err != nil {
 		return err
@@ -162,6 +169,7 @@ func (a *apply) removeXattr(op RemoveXattr) error {
 	case !there:
 		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
 	}
+
 	n.Ctime = a.newer(n.Ctime, op.Time)
 	a.touch(n)
 	if err := a.markSetter(n, IsACL(op.Name)); err != nil {
@@ -251,6 +259,7 @@ func (a *apply) followMode(n *node) error {
 	if err != nil {
 		return err
 	}
+
 	list, err := acl.Parse(old)
 	if err != nil {
 		return corrupt("acl", err)
@@ -266,6 +275,7 @@ func (a *apply) inheritACL(dir, n *node, mode uint32) error {
 	if dir.Special&HasDefaultACL == 0 || n.Type == Symlink {
 		return nil
 	}
+
 	value, _, err := a.xattr(dir, DefaultACL)
 	if err != nil {
 		return err
@@ -274,6 +284,7 @@ func (a *apply) inheritACL(dir, n *node, mode uint32) error {
 	if err != nil {
 		return corrupt("acl", err)
 	}
+
 	if dir.Shared != 0 {
 		list = list.ForGroup()
 	}
@@ -284,6 +295,7 @@ func (a *apply) inheritACL(dir, n *node, mode uint32) error {
 			return err
 		}
 	}
+
 	if n.Type != Dir {
 		return nil
 	}

@@ -19,10 +19,12 @@ func BlockedByAppArmor(point string) (advice string, barred bool) {
 	if os.Geteuid() == 0 || err != nil || strings.TrimSpace(string(enabled)) != "Y" {
 		return "", false
 	}
+
 	profile, err := os.ReadFile(helperProfile)
 	if err != nil {
 		return "", false
 	}
+
 	own, _ := os.ReadFile("/etc/apparmor.d/local/fusermount3") // may be missing
 	home, _ := os.UserHomeDir()
 	if allows(string(profile)+"\n"+string(own), point, home, os.Getuid()) {
@@ -63,6 +65,7 @@ func allows(profile, point, home string, uid int) bool {
 func pattern(path string) string {
 	p := regexp.QuoteMeta(path)
 	p = strings.NewReplacer(`\*\*`, `.+`, `\*`, `[^/]*`, `\{`, `(?:`, `\}`, `)`).Replace(p)
+
 	var b strings.Builder
 	depth := 0
 	for _, r := range p {

@@ -38,6 +38,7 @@ func reachCovered(point string) *Covered {
 	if err != nil {
 		return nil
 	}
+
 	c := CoveredFrom(fd, point)
 	if _, err := c.dir.Readdirnames(1); err != nil {
 		c.Close()

@@ -35,6 +35,7 @@ func attachRoot(point string, o Options) (int, error) {
 	if err != nil {
 		return -1, fault.Because("open /dev/fuse", fault.Unsupported, err)
 	}
+
 	opts := fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0,default_permissions,max_read=%d", fd, o.MaxRead)
 	if o.AllowOther {
 		opts += ",allow_other"
@@ -54,11 +55,13 @@ func attachHelper(point string, o Options) (int, error) {
 		return -1, fault.New("mount "+point, fault.Unsupported,
 			"only root can mount without fusermount3; install fuse3")
 	}
+
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return -1, fault.Because("mount "+point, fault.Other, err)
 	}
 	defer unix.Close(pair[0])
+
 	theirs := os.NewFile(uintptr(pair[1]), "fusermount3")
 	opts := []string{
 		"default_permissions", "fsname=" + escape(o.Source), "subtype=" + o.Subtype,
@@ -67,6 +70,7 @@ func attachHelper(point string, o Options) (int, error) {
 	if o.AllowOther {
 		opts = append(opts, "allow_other")
 	}
+
 	cmd := exec.Command(bin, "-o", strings.Join(opts, ","), "--", point)
 	cmd.Env = append(os.Environ(), "_FUSE_COMMFD=3")
 	cmd.ExtraFiles = []*os.File{theirs}
@@ -94,6 +98,7 @@ func receiveFD(sock int) (int, error) {
 	if err != nil {
 		return -1, fault.Because("receive the device", fault.Other, err)
 	}
+
 	msgs, err := unix.ParseSocketControlMessage(oob[:n])
 	if err != nil || len(msgs) != 1 {
 		return -1, fault.New("receive the device", fault.Other, "fusermount3 sent no descriptor")
@@ -155,10 +160,12 @@ func Abort(point, device string) error {
 	if at, err := At(point); err != nil || at == nil || at.Device != device {
 		return err
 	}
+
 	err := os.WriteFile(abortFile(device), []byte("1"), 0)
 	if err == nil || os.Geteuid() != 0 {
 		return fault.Because("abort "+point, fault.Unsupported, err)
 	}
+
 	// A forced unmount aborts the connection first. Then it finds the mount busy, because fd is open there.
 	fd, err := unix.Open(point, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -185,6 +192,7 @@ func AbortCopies(device string, ended func() bool) {
 			_, _ = f.WriteString("1")
 		}
 	}
+
 	all, _ := Table()
 	for _, m := range all {
 		if m.Device == device && !ended() {

@@ -91,6 +91,7 @@ func (in *Inner) collect(found *Nesting, table []mountinfo.Mount) {
 			found.Bound[filepath.Base(m.Root)] = true
 		}
 	}
+
 	for _, m := range table {
 		if drive, ok := drives[m.Parent]; ok {
 			path := drive.Root + "/" + strings.TrimPrefix(m.Point, drive.Point)

@@ -62,6 +62,7 @@ func (m *Meter) Figures() Figures {
 	for i := range m.failed {
 		f.Failed[i] = m.failed[i].Load()
 	}
+
 	for i := range m.kinds {
 		one := Kind{m.Names[i], m.kinds[i].Figures()}
 		if one.Name == "" || one.Count() == 0 {
@@ -72,6 +73,7 @@ func (m *Meter) Figures() Figures {
 			f.Kinds = append(f.Kinds, one)
 			continue
 		}
+
 		f.Kinds[same].Spent += one.Spent
 		for slot, n := range one.Slots {
 			f.Kinds[same].Slots[slot] += n

@@ -25,6 +25,7 @@ func ParsePerson(text string) (*Person, error) {
 	if text == "" || text == "off" {
 		return nil, nil
 	}
+
 	user, groups, _ := strings.Cut(text, ":")
 	var numbers []uint32
 	for _, field := range append([]string{user}, strings.Split(groups, ",")...) {

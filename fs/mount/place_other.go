@@ -26,12 +26,14 @@ func check(point string) error {
 	if !filepath.IsAbs(point) {
 		return fault.New(op, fault.Invalid, "%s is not an absolute path", point)
 	}
+
 	if at, err := At(point); err != nil {
 		return err
 	} else if at != nil {
 		return fault.New(op, fault.Busy, "%s is mounted already (%s from %s); unmount it or choose another place",
 			point, at.Type, at.Source)
 	}
+
 	fi, err := os.Lstat(point)
 	switch {
 	case os.IsNotExist(err):
@@ -43,6 +45,7 @@ func check(point string) error {
 	case fi.Mode() == barredMode: // a daemon has died at that moment
 		_ = os.Chmod(point, 0o700) // or the open fails
 	}
+
 	d, err := os.Open(point)
 	if err != nil {
 		return fault.Because(op, fault.Permission, err)
@@ -82,12 +85,14 @@ func emptyTree(parent *os.File, name string, budget *int) bool {
 	if *budget < 0 {
 		return false
 	}
+
 	fd, err := unix.Openat(int(parent.Fd()), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}
 	dir := os.NewFile(uintptr(fd), name)
 	defer dir.Close()
+
 	var outer, inner unix.Stat_t
 	if unix.Fstat(int(parent.Fd()), &outer) != nil || unix.Fstat(fd, &inner) != nil || outer.Dev != inner.Dev {
 		return false
@@ -116,6 +121,7 @@ func quoteNames(names []string) string {
 		names = names[:namedMax]
 		more = " and more"
 	}
+
 	quoted := make([]string, len(names))
 	for i, name := range names {
 		quoted[i] = strconv.Quote(name)

@@ -24,12 +24,14 @@ func check(point string) error {
 		}
 		return nil
 	}
+
 	if !filepath.IsAbs(point) {
 		return fault.New(op, fault.Invalid, "%s is neither a drive letter (X:) nor an absolute path", point)
 	}
 	if _, err := os.Lstat(point); err == nil {
 		return fault.New(op, fault.Exist, "%s exists already, and WinFsp must create the directory itself", point)
 	}
+
 	up := filepath.Dir(point)
 	switch info, err := os.Stat(up); {
 	case err != nil:

@@ -20,11 +20,13 @@ func (p Processes) HasOpen(thread uint32, ino uint64) (open, known bool) {
 	dir := fmt.Sprintf("/proc/%d/", thread)
 	descriptors, err := os.ReadDir(dir + "fdinfo")
 	known = err == nil && len(descriptors) > 0
+
 	for _, d := range descriptors {
 		text, err := os.ReadFile(dir + "fdinfo/" + d.Name())
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
+
 		switch infoField(text, "ino") {
 		case "":
 			return false, false

@@ -16,6 +16,7 @@ import (
 func Ready() error {
 	const op, device = "mount", "/dev/fuse"
 	const load = "modprobe fuse (in a container: start it with --device /dev/fuse --cap-add SYS_ADMIN), or --no-mount"
+
 	var st unix.Stat_t
 	err := unix.Stat(device, &st)
 	switch {
@@ -26,6 +27,7 @@ func Ready() error {
 	case st.Mode&unix.S_IFMT != unix.S_IFCHR || unix.Major(st.Rdev) != 10 || unix.Minor(st.Rdev) != 229:
 		return fault.Advise(fault.New(op, fault.Unsupported, "%s is not the FUSE device", device), load)
 	}
+
 	user := os.Geteuid() != 0
 	if user {
 		if _, err := exec.LookPath("fusermount3"); err != nil {
@@ -33,6 +35,7 @@ func Ready() error {
 				"apt-get install fuse3, or --no-mount")
 		}
 	}
+
 	fd, err := unix.Open(device, unix.O_RDWR|unix.O_CLOEXEC, 0)
 	switch {
 	case err == nil:
@@ -42,6 +45,7 @@ func Ready() error {
 	default:
 		return fault.Advise(fault.New(op, fault.Unsupported, "%s does not open: %v", device, err), load)
 	}
+
 	unix.Close(fd)
 	return nil
 }
@@ -59,6 +63,7 @@ func Try(point string) error {
 		return fault.Because("mount", kindOf(err), err)
 	}
 	defer os.Remove(point)
+
 	fd, err := Attach(point, Options{Source: "dfs", Subtype: "trial", MaxRead: os.Getpagesize()})
 	if err != nil {
 		return err

@@ -25,6 +25,7 @@ func Ready() error {
 	if loads(name) == nil {
 		return nil
 	}
+
 	key, err := registry.OpenKey(registry.LOCAL_MACHINE, `Software\WinFsp`, registry.QUERY_VALUE|registry.WOW64_32KEY)
 	if err != nil {
 		return fault.Advise(fault.New(op, fault.Unsupported, "WinFsp is not installed"), install)
@@ -35,6 +36,7 @@ func Ready() error {
 		return fault.Advise(fault.New(op, fault.Unsupported, "the installation of WinFsp is incomplete: %v", err),
 			install)
 	}
+
 	path := filepath.Join(dir, "bin", name)
 	if err := loads(path); err != nil {
 		return fault.Advise(fault.New(op, fault.Unsupported, "%s does not load: %v", path, err),

@@ -53,6 +53,7 @@ func disconnected(point string) bool {
 		err := unix.Statfs(point, &st)
 		dead <- errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)
 	}()
+
 	wait := time.NewTimer(time.Second)
 	defer wait.Stop()
 	select {
@@ -88,10 +89,12 @@ func replaceRoot(point string, o Options) (fd int, err error) {
 		return -1, fault.Because("mount "+point, kindOf(err), err)
 	}
 	defer unix.Close(dead)
+
 	fd, err = attachBeneath(point, o)
 	if err != nil {
 		return attachRoot(point, o)
 	}
+
 	// Use the descriptor. If somebody else has unmounted the dead mount meanwhile, the path leads to the new one.
 	err = unix.Unmount("/proc/self/fd/"+strconv.Itoa(dead), unix.MNT_DETACH)
 	if err != nil && err != unix.EINVAL {
@@ -112,11 +115,13 @@ func attachBeneath(point string, o Options) (fd int, err error) {
 			fd = -1
 		}
 	}()
+
 	fs, err := unix.Fsopen("fuse", unix.FSOPEN_CLOEXEC)
 	if err != nil {
 		return fd, err
 	}
 	defer unix.Close(fs)
+
 	for _, s := range [][2]string{
 		{"source", o.Source}, {"subtype", o.Subtype}, {"fd", strconv.Itoa(fd)}, {"rootmode", "40000"},
 		{"user_id", "0"}, {"group_id", "0"}, {"max_read", strconv.Itoa(o.MaxRead)},
@@ -125,6 +130,7 @@ func attachBeneath(point string, o Options) (fd int, err error) {
 			return fd, fmt.Errorf("%s: %w", s[0], err)
 		}
 	}
+
 	flags := []string{"default_permissions"}
 	if o.AllowOther {
 		flags = append(flags, "allow_other")
@@ -134,6 +140,7 @@ func attachBeneath(point string, o Options) (fd int, err error) {
 			return fd, fmt.Errorf("%s: %w", f, err)
 		}
 	}
+
 	if err = unix.FsconfigCreate(fs); err != nil {
 		return fd, err
 	}
@@ -142,6 +149,7 @@ func attachBeneath(point string, o Options) (fd int, err error) {
 		return fd, err
 	}
 	defer unix.Close(made)
+
 	err = unix.MoveMount(made, "", unix.AT_FDCWD, point, unix.MOVE_MOUNT_F_EMPTY_PATH|moveBeneath)
 	return fd, err
 }

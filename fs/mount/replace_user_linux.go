@@ -22,11 +22,13 @@ func replaceHelper(point string, covered *Covered, o Options) (fd int, below *Co
 		defer covered.Close()
 		mode, barred = covered.bar()
 	}
+
 	if err == nil && barred {
 		if fd, below, err := attachBeside(point, mode, o); err == nil {
 			return fd, below, nil
 		}
 	}
+
 	if barred {
 		err = errors.Join(err, covered.dir.Chmod(mode))
 	}
@@ -82,6 +84,7 @@ func attachBeside(point string, mode fs.FileMode, o Options) (fd int, below *Cov
 	if err := os.Chmod(beside, mode); err != nil {
 		return -1, nil, err
 	}
+
 	mover := exec.Command("sh", "-c", `read -r _ && exec mv -fT "$0" "$1"`, beside, point)
 	mover.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWUSER, Unshareflags: unix.CLONE_NEWNS}
 	signal, err := mover.StdinPipe()
@@ -91,6 +94,7 @@ func attachBeside(point string, mode fs.FileMode, o Options) (fd int, below *Cov
 	if err != nil {
 		return -1, nil, err
 	}
+
 	if fd, below, err = Cover(beside, o); err == nil {
 		_, _ = io.WriteString(signal, "\n") // if this fails, so does the child
 	}
@@ -100,6 +104,7 @@ func attachBeside(point string, mode fs.FileMode, o Options) (fd int, below *Cov
 		below.Close()
 		return -1, nil, errors.Join(moved, detachHelper(beside, true))
 	}
+
 	if below != nil {
 		below.point = point
 	}

@@ -33,11 +33,13 @@ func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, f
 	if p == nil {
 		return false, false
 	}
+
 	v, err := view()
 	if err != nil {
 		return false, false
 	}
 	defer v.Close()
+
 	look := func(in map[meta.Ino]bool, at meta.Ino) {
 		fitting, found := in[at]
 		covered = covered || found
@@ -45,6 +47,7 @@ func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, f
 	}
 	dirs, complete := directoriesOf(v, ino)
 	look(p.roots, ino)
+
 	left := ancestorsMax
 	for _, dir := range dirs {
 		for look(p.beside, dir); dir != 0 && !fits && left > 0; left-- {
@@ -56,6 +59,7 @@ func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, f
 			dir = st.Parent
 		}
 	}
+
 	return covered || !complete || left == 0, fits
 }
 

@@ -38,6 +38,7 @@ func (set *Set) fetchAll(ctx context.Context) {
 	pause := retryFirst
 	failed := 0
 	told := false
+
 	for ctx.Err() == nil {
 		tries := set.nextTries(ctx)
 		set.fetch(ctx, tries)
@@ -47,11 +48,13 @@ func (set *Set) fetchAll(ctx context.Context) {
 			set.o.Log.Warn("pinned files cannot be fetched yet; see dfsctl pin list", "err", err)
 			told = true
 		}
+
 		if len(tries) == 0 {
 			_ = set.o.Cache.Sync(ctx) // after a failure the cache doubts its pieces
 		} else {
 			clock.Wake(set.wanted)
 		}
+
 		switch {
 		case again != nil:
 		case failed > 0:
@@ -62,6 +65,7 @@ func (set *Set) fetchAll(ctx context.Context) {
 			pause = retryFirst
 			told = false
 		}
+
 		select {
 		case <-set.wanted:
 		case <-again:
@@ -122,12 +126,14 @@ func (set *Set) fetch(ctx context.Context, tries []*try) {
 	var all errgroup.Group
 	all.SetLimit(fetchers)
 	var mu sync.Mutex // guards the errors of the tries
+
 	for _, t := range tries {
 		fail := func(err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			t.err = cmp.Or(t.err, err)
 		}
+
 		for from := int64(0); from >= 0 && ctx.Err() == nil; {
 			m, next, err := set.extents(t.ino, from)
 			from = next
@@ -144,6 +150,7 @@ func (set *Set) fetch(ctx context.Context, tries []*try) {
 			}
 		}
 	}
+
 	all.Wait()
 }
 

@@ -32,11 +32,13 @@ func load(file string, cipher *crypt.Local) (pins []Pin, err error) {
 	} else if err != nil {
 		return nil, fault.Wrap(what, err)
 	}
+
 	var list []stored
 	text, err := cipher.Open(nil, sealed, []byte(place))
 	if err != nil || json.Unmarshal(text, &list) != nil {
 		return nil, fault.New(what, fault.Corrupt, "the file is damaged")
 	}
+
 	for _, s := range list {
 		pins = append(pins, Pin{Path: string(s.Path), UID: s.UID, Groups: s.Groups})
 	}

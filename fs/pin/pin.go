@@ -134,9 +134,11 @@ func (set *Set) Add(ctx context.Context, p Pin) error {
 			return fault.Advise(fault.New("pin", fault.Quota, "this machine has %d pins already", pinsMax),
 				"pin a directory instead of its files")
 		}
+
 		if err := set.save(append(set.without(same), p)); err != nil {
 			return err
 		}
+
 		if i < 0 {
 			set.trees = append(set.trees, set.newTree(p))
 		} else {
@@ -159,6 +161,7 @@ func (set *Set) Remove(ctx context.Context, match func(Pin) bool) (removed int, 
 		if err := set.save(rest); err != nil {
 			return err
 		}
+
 		set.trees = slices.DeleteFunc(set.trees, func(t *tree) bool {
 			if match(t.Pin) {
 				t.clear()
@@ -222,6 +225,7 @@ func (set *Set) follow(ctx context.Context) {
 			}
 			return err
 		})
+
 		pause := max(followPause, followRest*time.Since(began))
 		switch {
 		case err != nil: // List reports it
@@ -232,6 +236,7 @@ func (set *Set) follow(ctx context.Context) {
 		case save:
 			_ = set.o.SaveState(ctx) // it fails only when the peer ends
 		}
+
 		if more {
 			clock.Wake(set.changed)
 		}
@@ -261,15 +266,18 @@ func (set *Set) step() (more bool, err error) {
 			more = more || len(t.stale) > 0
 		}
 	}
+
 	if set.known || !more {
 		set.shareRoom()
 	}
 	set.publishPlaces()
+
 	if set.noRoom && set.freed {
 		set.noRoom = false
 		set.forgetFailures()
 	}
 	set.freed = false
+
 	if !more && !set.known {
 		set.known = true
 		set.o.Cache.BeginEvicting()

@@ -15,6 +15,7 @@ func (set *Set) shareRoom() {
 	if len(set.trees) == 0 {
 		return
 	}
+
 	var old, others, fitting []*tree
 	asks := map[*tree]int64{}
 	for _, t := range set.trees {
@@ -33,6 +34,7 @@ func (set *Set) shareRoom() {
 	modest := func(a, b *tree) int { return cmp.Or(cmp.Compare(asks[a], asks[b]), cmp.Compare(a.need, b.need)) }
 	slices.SortStableFunc(old, modest)
 	slices.SortStableFunc(others, modest)
+
 	left := set.o.Cache.Capacity()
 	for _, t := range append(old, others...) {
 		t.needed = t.need
@@ -40,12 +42,14 @@ func (set *Set) shareRoom() {
 			t.setFits(true)
 			continue
 		}
+
 		need := t.need
 		for _, inner := range fitting {
 			if inner.within(t) {
 				need -= inner.need
 			}
 		}
+
 		t.setFits(need <= left)
 		if t.fits {
 			left -= need

@@ -64,6 +64,7 @@ func (set *Set) List(ctx context.Context, match func(Pin) bool) (list []Status, 
 func (t *tree) status(problem error) Status {
 	s := Status{Pin: t.Pin, Problem: problem}
 	var untried, absent, unsound bool
+
 	for ino, n := range t.nodes {
 		if n.denied {
 			s.Denied++
@@ -74,6 +75,7 @@ func (t *tree) status(problem error) Status {
 		if !n.file {
 			continue
 		}
+
 		var lacking int64
 		for _, span := range n.spans {
 			present, sound := t.set.o.Cache.Has(span)
@@ -87,6 +89,7 @@ func (t *tree) status(problem error) Status {
 			s.FilesHere++
 			continue
 		}
+
 		err := t.lacking[ino]
 		unsound = true
 		untried = untried || err == nil
@@ -94,6 +97,7 @@ func (t *tree) status(problem error) Status {
 			s.Problem = err
 		}
 	}
+
 	switch {
 	case problem != nil || len(t.stale) > 0:
 		s.State = Scanning

@@ -78,16 +78,19 @@ func (t *tree) touchOne(ino meta.Ino) {
 func (t *tree) update(v *meta.Image, limit int) error {
 	var unnamed []meta.Ino
 	defer func() { t.unname(unnamed) }()
+
 	root, err := t.find(v)
 	if err != nil {
 		return err
 	}
+
 	if root != t.root {
 		unnamed = append(unnamed, t.root)
 		t.root = root
 		t.name(root)
 		t.set.dirty = true
 	}
+
 	for ; limit > 0 && len(t.stale) > 0; limit-- {
 		ino := t.stale[0]
 		if n := t.nodes[ino]; n != nil && n.stale {
@@ -111,6 +114,7 @@ func (t *tree) find(v *meta.Image) (meta.Ino, error) {
 			t.beside = dir.Ino
 		}
 	}
+
 	switch fault.KindOf(err) {
 	case fault.NotExist, fault.NotDir, fault.Permission, fault.Loop, fault.NameTooLong, fault.Invalid:
 		t.lost = err
@@ -132,6 +136,7 @@ func Root(v *meta.Image, r Rights, path string) (meta.Inode, error) {
 	case n.Type != meta.Dir && n.Type != meta.File:
 		return n, fault.New("pin", fault.Invalid, "%q is neither a file nor a directory", path)
 	}
+
 	may, err := r.MayRead(v, n)
 	if err == nil && !may {
 		err = fault.Advise(fault.New("pin", fault.Permission, "you may not read %q", path),
@@ -148,9 +153,11 @@ func (t *tree) read(v *meta.Image, ino meta.Ino, had int) (n node, err error) {
 	} else if err != nil {
 		return n, err
 	}
+
 	if may, err := t.rights.MayRead(v, st); err != nil || !may {
 		return node{denied: true}, err
 	}
+
 	if st.Type == meta.File {
 		n.file = true
 		n.size = st.Size
@@ -163,10 +170,12 @@ func (t *tree) read(v *meta.Image, ino meta.Ino, had int) (n node, err error) {
 		}
 		return n, err
 	}
+
 	n.crowded = st.Size-int64(had) > int64(inodesMax-t.set.inodes)
 	if n.crowded {
 		return n, nil
 	}
+
 	list, err := v.Entries(ino, 0, inodesMax)
 	for _, e := range list {
 		if e.Inode.Type == meta.Dir || e.Inode.Type == meta.File { // the state has all that there is of the others
@@ -203,6 +212,7 @@ func (t *tree) replace(ino meta.Ino, n *node, now node, unnamed []meta.Ino) []me
 			t.name(child)
 		}
 	}
+
 	old := n.spans
 	now.names = n.names
 	now.wanted = n.wanted

@@ -61,6 +61,7 @@ func (a *Audit) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	passed := map[string]bool{} // in the present part of the walk
 	err = a.walk(ctx, func(list []*Release) error { return a.check(ctx, list, passed) })
 	a.note(func(p *AuditProgress) { p.Done = err == nil })

@@ -20,16 +20,19 @@ func inBatches(pieces []meta.MapEntry, propose func([]meta.MapEntry) error) []er
 	errs := make([]error, len(pieces))
 	var ops sync.WaitGroup
 	slots := make(chan struct{}, flyingPieces)
+
 	for first, end := 0, 1; first < len(pieces); first, end = end, end+1 {
 		for end < min(len(pieces), first+batchPieces) && pieces[end].Ino == pieces[first].Ino &&
 			pieces[end].Extent.Off >= pieces[end-1].Extent.End() {
 			end++
 		}
+
 		part := pieces[first:end]
 		results := errs[first:end]
 		for range part {
 			slots <- struct{}{}
 		}
+
 		ops.Go(func() {
 			err := propose(part)
 			singly := len(part) > 1 && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig))
@@ -42,6 +45,7 @@ func inBatches(pieces []meta.MapEntry, propose func([]meta.MapEntry) error) []er
 			}
 		})
 	}
+
 	ops.Wait()
 	return errs
 }

@@ -128,11 +128,13 @@ func (c *Claims) Look(ctx context.Context) (lost int, done bool, err error) {
 		c.endSurvey()
 		return 0, true, nil
 	}
+
 	missing, listed, err := c.findMissing(ctx, list)
 	if err != nil {
 		c.add(list...)
 		return 0, false, err
 	}
+
 	if lost, err = c.giveUp(ctx, missing); err == nil && lost == 0 && !c.walking {
 		c.endSurvey()
 	}
@@ -152,6 +154,7 @@ func (c *Claims) take() (list []meta.MapEntry) {
 		c.survey = true
 		c.surveying = true
 	}
+
 	if c.many {
 		c.again = nil // the walk finds them
 	}
@@ -162,6 +165,7 @@ func (c *Claims) take() (list []meta.MapEntry) {
 		c.walking = true
 		c.at = meta.Place{}
 	}
+
 	list = append(c.again, c.news...)
 	c.news = nil
 	c.again = nil
@@ -184,6 +188,7 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 		return nil, false, err
 	}
 	defer v.Close()
+
 	var more []meta.MapEntry
 	next := c.at
 	last := true
@@ -193,6 +198,7 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 		}
 		claimStep.Full(len(more))
 	}
+
 	type piece struct {
 		ino meta.Ino
 		off int64
@@ -208,18 +214,21 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 		if len(blocksOf(k.Extent).Minus(live)) == 0 {
 			continue
 		}
+
 		if waits, err := v.Awaits(id, c.Self); err != nil {
 			return nil, false, err
 		} else if waits && (c.Refused == nil || !c.Refused() || len(k.Extent.Holders()) == 1) {
 			c.add(k) // the Storer will put it
 			continue
 		}
+
 		pieces := []meta.MapEntry{k}
 		if i < len(list) { // it is from an older state
 			if pieces, err = v.Pieces(id, k.Ino, k.Extent.Off, k.Extent.Span.Bytes()); err != nil {
 				return nil, false, err
 			}
 		}
+
 		for _, p := range pieces {
 			at := piece{p.Ino, p.Extent.Off, id}
 			if !seen[at] && slices.Contains(p.Extent.Holders(), c.Self) && len(blocksOf(p.Extent).Minus(live)) > 0 {
@@ -229,6 +238,7 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 			}
 		}
 	}
+
 	c.at = next
 	c.walking = !last
 	return missing, listed, nil
@@ -248,6 +258,7 @@ func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (lost int,
 		p := missing[i]
 		sole[i] = len(p.Extent.Holders()) == 1 || (c.Elsewhere != nil && !c.Elsewhere(ctx, p.Extent))
 	})
+
 	var going []meta.MapEntry
 	for i, p := range missing {
 		if sole[i] {

@@ -38,6 +38,7 @@ func (rp *Repairer) Raise(ctx context.Context) (raised, left int, err error) {
 		if spares, err = rp.lossMargins(); err != nil {
 			return raised, 0, err
 		}
+
 		r := raising{Repairer: rp, known: spares}
 		for i := 0; i < len(spares)-1 && !r.worse && err == nil; i++ {
 			_, err = r.walk(ctx, spares[i])
@@ -45,6 +46,7 @@ func (rp *Repairer) Raise(ctx context.Context) (raised, left int, err error) {
 		if !r.worse && err == nil {
 			left, err = r.walk(ctx, math.MaxInt)
 		}
+
 		if r.postponed && !r.worse && err == nil {
 			r.overLine = true
 			r.known, err = rp.lossMargins()
@@ -52,6 +54,7 @@ func (rp *Repairer) Raise(ctx context.Context) (raised, left int, err error) {
 				left, err = r.walk(ctx, math.MaxInt)
 			}
 		}
+
 		raised = raised + r.raised
 		again = r.worse
 	}
@@ -89,6 +92,7 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 		if below, at, done, err = r.look(at, spare); err != nil {
 			return left, err
 		}
+
 		for len(below) > 0 && ctx.Err() == nil {
 			n := BatchOf(below)
 			if r.overLine {
@@ -97,6 +101,7 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 			for i := range n {
 				below[i].urgent = !r.overLine
 			}
+
 			ok := r.RaiseSome(ctx, below[:n])
 			for i := range n {
 				r.postponed = r.postponed || below[i].Err == errOverLine
@@ -104,6 +109,7 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 			r.raised = r.raised + ok
 			left = left + n - ok
 			below = below[n:]
+
 			now, err := r.lossMargins()
 			r.worse = len(now) > 0 && len(r.known) > 0 && now[0] < r.known[0]
 			if r.worse || err != nil {
@@ -148,6 +154,7 @@ func (rp *Repairer) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err e
 		}
 		byID[s.Extent.Span.Extent] = append(byID[s.Extent.Span.Extent], &plans[i])
 	}
+
 	var away []cluster.PeerID
 	members := rp.o.Members()
 	for i := range plans {
@@ -162,6 +169,7 @@ func (rp *Repairer) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err e
 			return nil, err
 		}
 	}
+
 	for i := range plans {
 		plans[i].Dropping = append(plans[i].Dropping, away...)
 	}
@@ -174,6 +182,7 @@ func (rp *Repairer) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 	width := int64(min(max(len(rp.o.Members().Peers)/peersPerCopyBytes, 1), widest))
 	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
 	var taken chosen
+
 	EachCopy(len(plans), size, func(i int) {
 		p := &plans[i]
 		p.Err = rp.copy(ctx, p, &taken)
@@ -181,6 +190,8 @@ func (rp *Repairer) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 			p.Err = rp.raiseRemains(ctx, p)
 		}
 	})
+
+	// The new copies must be on disk before a map names them.
 	synced := rp.Sync(ctx, plans, since)
 	rp.checkReplacements(ctx, plans)
 	EachCopy(len(plans), func(int) int64 { return 0 }, func(i int) {
@@ -188,6 +199,7 @@ func (rp *Repairer) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 			p.Err = rp.Commit(ctx, p, synced)
 		}
 	})
+
 	for i := range plans {
 		switch p := &plans[i]; {
 		case p.Err == nil:
@@ -216,6 +228,7 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	if p.Ino == meta.Striped {
 		return rp.copyShard(ctx, p, taken)
 	}
+
 	v, err := rp.o.View()
 	if err != nil {
 		return err
@@ -225,11 +238,13 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	if err != nil {
 		return err
 	}
+
 	note := blockstore.Note{Ino: uint64(p.Ino), Off: p.Extent.Off, Time: int64(file.Mtime)}
 	e := p.Extent
 	if e.Location.Striped() { // there are too few peers for its stripe
 		return rp.rewrite(ctx, p, note, file)
 	}
+
 	if rp.o.Gate.beingReclaimed(ctx, p) {
 		return fault.New("raise", fault.Conflict, "a returned disk has a copy")
 	}
@@ -237,6 +252,7 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 		len(now[0].Location.Peers) > len(e.Location.Peers) {
 		return fault.New("raise", fault.Conflict, "it has got another copy meanwhile")
 	}
+
 	shared, err := v.Shared(e.Span.Extent)
 	if err != nil {
 		return err
@@ -244,6 +260,7 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	if !p.late.IsZero() {
 		return rp.copyLate(ctx, p, note, file, shared)
 	}
+
 	p.Goal.Zones = file.Layout.Goal().Zones // the record may not have followed the layout yet
 	if err := rp.findRelief(p); err != nil {
 		return err
@@ -256,6 +273,7 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	if !whole && len(p.New) == 0 {
 		return rp.rewrite(ctx, p, note, file)
 	}
+
 	var picked []cluster.PeerID
 	if whole && missing > 0 {
 		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
@@ -270,6 +288,7 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 			return err
 		}
 	}
+
 	for _, to := range picked {
 		if err = rp.rate.Wait(ctx, e.Span.Bytes()); err != nil {
 			return err
@@ -278,6 +297,7 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 			p.New = append(p.New, to)
 		}
 	}
+
 	if len(p.New) == 0 { // err has the reason
 		if errors.Is(err, fault.Exist) { // an earlier try has left more of the extent there than the map shows
 			return rp.rewrite(ctx, p, note, file)
@@ -312,6 +332,7 @@ func (rp *Repairer) sharers(policy placement.Policy, p *Plan, shared []meta.Hold
 			any = any || !slices.Contains(p.Extent.Location.Peers, m.ID)
 		}
 	}
+
 	if !any {
 		return nil
 	}
@@ -328,6 +349,7 @@ func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.Note, 
 	if placement.JudgeOf(rp.o.Members()).NeedsDrained(file.Layout, e.Location) {
 		return fault.New("raise", fault.Unreachable, "too few peers are left to replace the drained ones")
 	}
+
 	var picked []cluster.PeerID
 	if !e.Location.Striped() {
 		if err := rp.mayRewrite(p, file.Layout); err != nil {
@@ -352,12 +374,14 @@ func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.Note, 
 			return err
 		}
 	}
+
 	if err := rp.Recall(ctx, file); err != nil {
 		return err
 	}
 	if err := rp.rate.Wait(ctx, e.Span.Bytes()); err != nil {
 		return err
 	}
+
 	data := make([]byte, e.Span.Bytes())
 	var lost blockset.Set
 	err := rp.o.Pool.Read(ctx, e.Span, e.Location, data)
@@ -367,6 +391,7 @@ func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.Note, 
 	if err != nil {
 		return err
 	}
+
 	note.Session = rp.Session()
 	for _, run := range blocksOf(e).Minus(lost) {
 		part := partOf(e, run)
@@ -422,6 +447,7 @@ func (rp *Repairer) writePart(
 	if p.around {
 		write = rp.o.Pool.WriteKeepingFree
 	}
+
 	pieces, err := write(ctx, data, note, file.Layout)
 	if err == nil {
 		err = rp.CopyFar(ctx, pieces, note, p.far)
@@ -429,6 +455,7 @@ func (rp *Repairer) writePart(
 	if err != nil {
 		return err
 	}
+
 	p.Written(note.Session, pieces, note.Off, tail)
 	for _, piece := range pieces {
 		if !rp.improves(p, piece.Location.Peers) {

@@ -25,6 +25,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 	if j.c.Safety().Repairable.Extents == 0 {
 		return job.Done, nil
 	}
+
 	j.copying.Store(true)
 	defer j.copying.Store(false)
 	began := time.Now()
@@ -32,10 +33,12 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 	if raised == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
 		return job.More, nil
 	}
+
 	if raised > 0 || err != nil {
 		j.rp.o.Log.Info("made missing copies", "extents", raised, "left", left,
 			"took", time.Since(began).Round(time.Millisecond), "err", err)
 	}
+
 	j.stuck.Store(raised == 0)
 	j.mu.Lock()
 	stuck := j.episode.walked(raised)
@@ -43,6 +46,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 	if stuck {
 		j.reportStuck()
 	}
+
 	if raised == 0 {
 		return job.Fruitless, nil
 	}
@@ -123,12 +127,14 @@ func (r *episode) look(members []cluster.Peer, complete func() bool) (copied int
 		r.running = r.running || (counted && !now[id])
 	}
 	r.counted = now
+
 	if (!r.running && r.copied == 0) || !complete() {
 		return 0
 	}
 	if r.running {
 		copied = r.copied
 	}
+
 	r.running = false
 	r.copied = 0
 	r.idle = 0

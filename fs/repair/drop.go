@@ -30,12 +30,14 @@ func (d *Dropper) Pass(ctx context.Context, released uint64) (uint64, error) {
 		return d.dropped, err
 	}
 	defer v.Close()
+
 	until := min(released, v.Index())
 	for {
 		list, err := v.FreedFor(d.Self, d.deleted, dropSpans)
 		if err != nil {
 			return d.dropped, err
 		}
+
 		last := until
 		var spans []blockstore.Span
 		for _, f := range list {
@@ -45,6 +47,8 @@ func (d *Dropper) Pass(ctx context.Context, released uint64) (uint64, error) {
 			spans = append(spans, f.Spans...)
 			last = f.Index
 		}
+
+		// Nothing is left to delete. The deletions are synced before the caller reports them.
 		if len(spans) == 0 {
 			if d.unsynced {
 				if err := d.Store.Sync(ctx); err != nil {
@@ -56,6 +60,7 @@ func (d *Dropper) Pass(ctx context.Context, released uint64) (uint64, error) {
 			d.deleted = d.dropped
 			return d.dropped, nil
 		}
+
 		if err := d.Store.Delete(ctx, spans...); err != nil {
 			return d.dropped, err
 		}

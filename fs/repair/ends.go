@@ -73,6 +73,7 @@ func (c *EndChecker) each(
 		if err != nil || len(inos) == 0 {
 			return chosen, cmp.Or(err, failed)
 		}
+
 		yes := make([]bool, len(inos))
 		errs := make([]error, len(inos))
 		EachCopy(len(inos), func(int) int64 { return 0 }, func(i int) { yes[i], errs[i] = fn(inos[i]) })
@@ -102,6 +103,7 @@ func (c *EndChecker) step(
 	if err != nil {
 		return nil, err
 	}
+
 	f.st, err = f.v.Stat(ino)
 	if err == nil || errors.Is(err, fault.NotExist) {
 		f.st.Ino = ino
@@ -111,12 +113,14 @@ func (c *EndChecker) step(
 		ops, err = plan(ctx, f)
 	}
 	f.v.Close()
+
 	if err == nil && f.st.DelegatedTo != 0 && slices.ContainsFunc(ops, changesFile) {
 		err = c.Recall(ctx, f.st.DelegatedTo, ino)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	for i, op := range ops {
 		if _, err := c.Propose(ctx, op); err != nil {
 			return ops[:i], err
@@ -182,6 +186,7 @@ func (c *EndChecker) look(ctx context.Context, f checkedFile, check meta.EndChec
 	if err != nil {
 		return found, err
 	}
+
 	for _, m := range pieces {
 		found.others = found.others || !slices.Contains(m.Extent.Holders(), c.Self)
 		if lost, err := hasLost(ctx, f.v, c.Store, c.Self, m.Extent); err != nil {
@@ -190,6 +195,7 @@ func (c *EndChecker) look(ctx context.Context, f checkedFile, check meta.EndChec
 			found.missing = append(found.missing, m)
 		}
 	}
+
 	found.more = more
 	found.certain = len(found.missing) == 0 || (wasWhole && c.Whole())
 	found.writerEnded, err = f.v.WriterEnded(check)
@@ -201,6 +207,7 @@ func (c *EndChecker) reports(f checkedFile, check meta.EndCheck, found endFindin
 	if !found.certain {
 		return nil
 	}
+
 	var holes extent.Map
 	news := map[meta.Ino]extent.Map{}
 	for _, m := range found.missing {
@@ -211,11 +218,13 @@ func (c *EndChecker) reports(f checkedFile, check meta.EndCheck, found endFindin
 			holes = append(holes, e)
 		}
 	}
+
 	op := c.emptyReport(f, check)
 	op.Final = len(found.missing) == 0 && !found.more
 	if op.Final {
 		return []meta.Op{op}
 	}
+
 	for _, op.In = range slices.Sorted(maps.Keys(news)) {
 		for part := range slices.Chunk(news[op.In], meta.ReportMax) {
 			// After several ops the peer looks again, because it may have become the last holder in an earlier one.

@@ -58,6 +58,7 @@ func (rp *Repairer) send(ctx context.Context, o pool.Order, to cluster.PeerID) e
 	if !placement.Takes(p, o.Span.Count) {
 		return takesNothing(to)
 	}
+
 	l := rp.lines.to(p)
 	weight := min(o.Span.Bytes(), l.window)
 	if err := l.sending.Acquire(ctx, weight); err != nil {
@@ -113,6 +114,7 @@ func (rp *Repairer) CopyFar(
 			x.Location.Peers = append(slices.Clip(x.Location.Peers), id)
 		}
 	})
+
 	err := errors.Join(append(errs, rp.syncFar(ctx, far, since))...)
 	if err != nil {
 		for _, x := range pieces {
@@ -204,6 +206,7 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 	if err != nil || !there {
 		return err
 	}
+
 	if len(p.Dropping) > 0 || slices.Contains(s.Peers, to) {
 		return fault.New("far copy", fault.Busy, "%s must first give up its shard", to.Short())
 	}

@@ -54,6 +54,7 @@ func (rp *Repairer) judgeShadows(ctx context.Context, find func(*meta.Image) ([]
 	if err != nil {
 		return err
 	}
+
 	var places []meta.Place
 	var op meta.KeepFarOnly
 	f, err := v.FarStates()
@@ -67,6 +68,7 @@ func (rp *Repairer) judgeShadows(ctx context.Context, find func(*meta.Image) ([]
 	if err != nil {
 		return err
 	}
+
 	if len(op.Leave)+len(op.Return) == 0 {
 		return job.Rest(ctx, began)
 	}

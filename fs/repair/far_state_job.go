@@ -39,14 +39,17 @@ func (j *Jobs) keepFarStates(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for i := range offers {
 		if err := j.publish(ctx, &offers[i]); err != nil || i == len(offers)-1 {
 			return err
 		}
 	}
+
 	if s := obsolete(f, members); s != nil {
 		return j.settle(ctx, s, meta.FarObsolete)
 	}
+
 	if f.Current || (!f.Wanted && time.Since(time.Unix(0, int64(f.Last))).Abs() < farStateEvery) {
 		return nil
 	}
@@ -62,6 +65,7 @@ func (j *Jobs) keepFarStates(ctx context.Context) error {
 		}
 		return j.settle(ctx, s, meta.FarYields)
 	}
+
 	_, err = j.c.Hold(ctx, func() error {
 		_, err := j.rp.o.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
 		return err
@@ -79,6 +83,7 @@ func (j *Jobs) farStates(members cluster.View) (f meta.FarStates, offers []meta.
 	if f, err = v.FarStates(); err != nil || len(f.List) == 0 {
 		return f, nil, err
 	}
+
 	var left []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.State != cluster.Dead && p.State != cluster.Lost {

@@ -57,6 +57,7 @@ func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c 
 	if s.found != "" {
 		return
 	}
+
 	state := Missing
 	if len(bad.And(c.Bad)) > 0 {
 		state = Rotten
@@ -103,6 +104,7 @@ func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone blockset.
 				Off: k.Extent.Off + int64(r.First-k.Extent.Span.First)*blockstore.Size})
 		}
 	}
+
 	h.mu.Lock()
 	first := len(s.damaged) == 0
 	s.damaged = list
@@ -121,6 +123,7 @@ func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.MapEntry, ba
 	if s.old || (s.recounted && s.found != Rotten) { // there may be millions
 		return
 	}
+
 	f := Finding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
 	for _, k := range pieces {
 		if here := bad.And(blocksOf(k.Extent)); len(here) > 0 {
@@ -129,6 +132,7 @@ func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.MapEntry, ba
 			break
 		}
 	}
+
 	if h.Log != nil {
 		level := slog.LevelWarn
 		switch state {

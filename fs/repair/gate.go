@@ -90,12 +90,15 @@ func (g *Gate) Check(ctx context.Context, list ...*Release) {
 		return int64(max(list[i].Extent.Span.Count, list[i].Extent.Location.Blocks)) * blockstore.Size
 	}
 	EachCopy(len(list), size, func(i int) { list[i].Err = c.check(ctx, list[i]) })
+
+	// The verified copies must also be on disk before others are given up.
 	var peers []cluster.PeerID
 	for _, r := range list {
 		if r.Err == nil {
 			peers = append(peers, Without(r.Stay, peers)...)
 		}
 	}
+
 	for i, err := range g.Pool.SyncEach(ctx, peers) {
 		if err == nil && !g.Pool.StartedSince(peers[i], since) {
 			continue
@@ -146,6 +149,7 @@ func (c *checking) lacking(ctx context.Context, p cluster.PeerID, e extent.Exten
 	if err, is := c.silent.Load(p); is {
 		return nil, err.(error)
 	}
+
 	id := e.Span.Extent
 	good, err := c.intact(ctx, p, id)
 	if err != nil {
@@ -164,6 +168,7 @@ func (c *checking) check(ctx context.Context, r *Release) error {
 	if !r.suffices() {
 		return fault.New("verify", fault.Unreachable, "some data is on no other peer that is present")
 	}
+
 	var bad blockset.Set // in some remaining copy
 	var unhealed error
 	for _, p := range r.Stay {
@@ -176,6 +181,7 @@ func (c *checking) check(ctx context.Context, r *Release) error {
 			unhealed = fault.New("verify", fault.Busy, "%s has a bad copy", c.name(p))
 		}
 	}
+
 	if unhealed == nil {
 		c.confirmed(r.Extent.Span, nil, false)
 		return nil
@@ -201,6 +207,7 @@ func (c *checking) badEverywhere(ctx context.Context, r *Release, bad blockset.S
 			return false, err
 		}
 	}
+
 	if !e.Location.Striped() {
 		e.Location.Peers = peers
 	}
@@ -212,6 +219,7 @@ func (c *checking) badEverywhere(ctx context.Context, r *Release, bad blockset.S
 			return false, err
 		}
 	}
+
 	err := c.allDisks(ctx, peers)
 	return err == nil, err
 }

@@ -39,6 +39,7 @@ func (d *doubts) repeat(s blockstore.Span, blocks uint32, ago time.Duration) boo
 	if found.blocks != blocks {
 		found = doubt{blocks, time.Now()}
 	}
+
 	d.forget(s)
 	if d.first == nil || (time.Since(d.admitted) > doubtsStale && doubtsMax.Full(len(d.first))) {
 		d.first = map[blockstore.Span]doubt{}
@@ -49,6 +50,7 @@ func (d *doubts) repeat(s blockstore.Span, blocks uint32, ago time.Duration) boo
 		d.admitted = time.Now()
 		return false
 	}
+
 	if d.latest == nil || doubtsMax.Full(len(d.latest)) {
 		d.latest = map[blockstore.Span]doubt{}
 	}

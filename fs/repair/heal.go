@@ -176,11 +176,13 @@ func (h *Healer) add(s *suspect) {
 		}
 		return
 	}
+
 	n := len(h.suspects)
 	if suspectsMax.Full(n) || (s.missing && (unhealedMax.Full(n) || h.overflow.marked.counted(s.id))) {
 		h.spillLocked(s)
 		return
 	}
+
 	s.due = h.now()
 	h.suspects[s.id] = s
 	clock.Wake(h.kick)
@@ -252,10 +254,12 @@ func (h *Healer) Run(ctx context.Context) error {
 	h.mu.Lock()
 	h.initLocked()
 	h.mu.Unlock()
+
 	after := h.After
 	if after == nil {
 		after = time.After
 	}
+
 	for ctx.Err() == nil {
 		list, wait := h.due()
 		if len(list) > 0 {
@@ -265,6 +269,7 @@ func (h *Healer) Run(ctx context.Context) error {
 				}
 			}
 		}
+
 		if w, rest := h.recountDue(); w != nil {
 			h.recountSome(ctx, w)
 		} else if len(list) == 0 {
@@ -303,20 +308,24 @@ func (h *Healer) healSome(ctx context.Context, list []*suspect, settle func(*sus
 	conds := make([]blockstore.Condition, len(list))
 	errs := make([]error, len(list))
 	Each(len(list), func(i int) { conds[i], errs[i] = h.examine(ctx, list[i]) })
+
 	v, err := h.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
 	if err != nil {
 		return err
 	}
 	defer v.Close()
+
 	for i, s := range list {
 		if errs[i] == nil {
 			h.noteCondition(s, conds[i])
 		}
 	}
+
 	h.place(v, list, conds)
 	if err := h.locate(v, list, conds); err != nil {
 		return err
 	}
+
 	Each(len(list), func(i int) {
 		o := again
 		err := errs[i]
@@ -374,10 +383,12 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 			lost[s.id] = s
 		}
 	}
+
 	now := h.now()
 	if len(lost) == 0 || now.Sub(h.walked) < walkEvery {
 		return
 	}
+
 	h.mu.Lock()
 	for id, s := range h.suspects { // one walk for all, including earlier suspects without a note
 		if s.ino == 0 && s.tries > 0 {
@@ -385,6 +396,7 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 		}
 	}
 	h.mu.Unlock()
+
 	var at meta.Place
 	for done := false; !done; {
 		var found []meta.MapEntry
@@ -404,6 +416,7 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 			}
 		}
 	}
+
 	h.walked = h.now()
 	for _, s := range lost {
 		if s.ino == 0 {
@@ -424,6 +437,7 @@ func (h *Healer) settle(s *suspect, o outcome, err error) {
 		delete(h.suspects, s.id)
 		return
 	}
+
 	wait := backOff(s.tries)
 	if o == unknown {
 		wait = walkEvery
@@ -433,6 +447,7 @@ func (h *Healer) settle(s *suspect, o outcome, err error) {
 	if err != nil && h.Log != nil {
 		h.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
 	}
+
 	if (!s.rotten || s.tries > rottenTries) && unhealedMax.Full(len(h.suspects)-1) {
 		delete(h.suspects, s.id)
 		h.spillLocked(s)

@@ -23,11 +23,13 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	case noFile:
 		return dismissed, nil
 	}
+
 	if waits, err := h.awaits(v, s); err != nil {
 		return again, err
 	} else if waits && len(c.Bad) == 0 {
 		return dismissed, nil // the Storer will put it
 	}
+
 	pieces, own, err := h.pieces(v, s, c)
 	if err != nil {
 		return again, err
@@ -36,15 +38,18 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 		s.ino = 0 // only the map of another file tells whether the extent is encrypted
 		return unknown, nil
 	}
+
 	if len(lacks(pieces, c)) == 0 {
 		return h.whole(s), nil
 	}
+
 	if partial, err := h.mayBePartial(v, s, c, pieces[0]); err != nil {
 		return again, err
 	} else if partial {
 		s.ino = 0
 		return unknown, nil
 	}
+
 	// Examine the replica again, because a copy may have arrived between the first check and the view.
 	if c, err = h.Store.Examine(ctx, s.id); err != nil {
 		return again, err
@@ -53,16 +58,19 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	if len(bad) == 0 {
 		return h.whole(s), nil
 	}
+
 	h.report(s, pieces, bad, c)
 	if len(c.Live) == 0 && h.rebuildsInVain(ctx, pieces[0].Extent) {
 		h.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
 		return h.retire(ctx, v, s, pieces) // it reads only if another peer has room
 	}
+
 	got, gone, err := h.gather(ctx, pieces, bad)
 	h.noteUnreadable(s, pieces[0].Extent, bad, gone, bad.Minus(got.set).Minus(gone))
 	if err != nil && len(got.set) == 0 {
 		return again, err
 	}
+
 	if len(got.set) > 0 {
 		merr := h.Store.Mend(ctx, got.patch(s, pieces, c))
 		switch fault.KindOf(merr) {
@@ -79,6 +87,7 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 			return again, err
 		}
 	}
+
 	switch {
 	case err != nil:
 		return again, err
@@ -152,6 +161,7 @@ func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.
 	for _, k := range list {
 		wanted = wanted.Minus(blocksOf(k.Extent))
 	}
+
 	whole := placement.Location{Data: 1}
 	switch {
 	case c.Noted && c.Key != 0:
@@ -161,10 +171,12 @@ func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.
 		whole.Key = list[0].Extent.Location.Key
 		whole.Blocks = list[0].Extent.Location.Blocks
 	}
+
 	ino := s.ino
 	if c.Noted && meta.Ino(c.Note.Ino) == meta.InPack {
 		ino = meta.InPack
 	}
+
 	for _, r := range byHolders(wanted, shared) {
 		span := blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First}
 		e := extent.Extent{Off: int64(r.First) * blockstore.Size, Span: span, Location: whole}
@@ -262,11 +274,13 @@ func (g *fetchedBlocks) patch(s *suspect, pieces []meta.MapEntry, c blockstore.C
 	p.Note = blockstore.Note{
 		Ino: uint64(s.ino), Off: pieces[0].Extent.Off - int64(pieces[0].Extent.Span.First)*blockstore.Size,
 	}
+
 	for _, k := range pieces {
 		if c.Blocks == 0 {
 			p.Blocks = max(p.Blocks, l.Blocks, k.Extent.Span.First+k.Extent.Span.Count)
 		}
 	}
+
 	for _, first := range slices.Sorted(maps.Keys(g.runs)) {
 		p.Data = append(p.Data, g.runs[first]...)
 	}
@@ -335,6 +349,7 @@ func gatherRun(
 			err = read(ctx, s, all, b)
 		}
 	}
+
 	switch {
 	case err == nil:
 		g.add(r, b)
@@ -344,6 +359,7 @@ func gatherRun(
 	case s.Count <= unit || !errors.Is(err, fault.Corrupt): // each peer lacks some or all of it
 		return blockset.Of(s.First, s.Count), nil
 	}
+
 	middle := r.First + (s.Count/2+unit-1)/unit*unit
 	left, err := gatherRun(ctx, read, id, l, all, blockset.Run{First: r.First, End: middle}, g)
 	right, rerr := gatherRun(ctx, read, id, l, all, blockset.Run{First: middle, End: r.End}, g)
@@ -360,6 +376,7 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set blockset.Set) erro
 		return err
 	}
 	defer v.Close()
+
 	for _, search := range []func() ([]meta.MapEntry, error){
 		func() ([]meta.MapEntry, error) { return refresh(v, s.own) },
 		func() ([]meta.MapEntry, error) { return v.Pieces(s.id, s.ino, 0, meta.SizeMax) }, // before any deletion
@@ -376,6 +393,7 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set blockset.Set) erro
 			return err
 		}
 	}
+
 	var freed []blockstore.Span
 	for _, r := range set {
 		freed = append(freed, blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First})
@@ -389,6 +407,7 @@ func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces [
 	if pieces[0].Extent.Location.HasFarCopy(s.id, h.Self) {
 		return again, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
 	}
+
 	if pieces[0].Extent.Location.Striped() {
 		if err := h.MoveShard(ctx, pieces[0].Extent); err != nil {
 			return again, err // readers rebuild the shard meanwhile
@@ -396,10 +415,12 @@ func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces [
 		h.tell(s, Retired, pieces, lacks(pieces, blockstore.Condition{}))
 		return retired, nil
 	}
+
 	all, err := h.allPieces(v, s.id, pieces)
 	if err != nil {
 		return again, err
 	}
+
 	for _, k := range all {
 		l := h.others(k.Extent.Location)
 		span := l.Stored(k.Extent.Span)
@@ -410,6 +431,7 @@ func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces [
 			return again, err
 		}
 	}
+
 	h.tell(s, Retired, pieces, lacks(pieces, blockstore.Condition{}))
 	return retired, nil
 }

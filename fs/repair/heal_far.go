@@ -26,6 +26,7 @@ func (h *Healer) spoilsFarState(v *meta.Image, s *suspect, pieces []meta.MapEntr
 	if s.old && h.now().Sub(h.overflow.ended) >= renewAfter && h.overflow.tries > 0 { // the last recount had it too
 		lost = s.gone
 	}
+
 	h.reading.Lock()
 	defer h.reading.Unlock()
 	if f, err := v.FarStates(); err != nil || len(f.List) != 1 || f.Wanted || f.Current {

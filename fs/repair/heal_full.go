@@ -28,6 +28,7 @@ func (h *Healer) rebuildsInVain(ctx context.Context, e extent.Extent) bool {
 	if !full || !e.Location.Striped() || h.Elsewhere == nil {
 		return false
 	}
+
 	needed := e.Location.Data
 	for i := 0; i < len(e.Location.Peers) && needed > 0; i++ {
 		e.Span.Extent = placement.ShardOf(e.Span.Extent, i)

@@ -38,6 +38,7 @@ func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.Condi
 		} else if found {
 			continue
 		}
+
 		live[s] = s.ino
 		if s.ino.IsShadow() {
 			if shadow, err := v.Stat(s.ino); err == nil {
@@ -46,6 +47,7 @@ func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.Condi
 				return err
 			}
 		}
+
 		for _, ino := range []meta.Ino{s.ino, live[s]} {
 			if wanted[ino] == nil {
 				wanted[ino] = map[blockstore.ID][]meta.MapEntry{}
@@ -53,11 +55,13 @@ func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.Condi
 			wanted[ino][s.id] = nil
 		}
 	}
+
 	for ino, pieces := range wanted {
 		if err := collectPieces(v, ino, pieces); err != nil {
 			return err
 		}
 	}
+
 	for s, ino := range live {
 		if slices.ContainsFunc(wanted[ino][s.id], h.holds) {
 			s.ino = ino
@@ -78,6 +82,7 @@ func (s *suspect) locateQuickly(v *meta.Image, c blockstore.Condition) (found bo
 	if _, isShard, err := v.Stripe(s.id); isShard || err != nil {
 		return true, err
 	}
+
 	var list []meta.MapEntry
 	if s.located == s.ino && len(s.own) > 0 {
 		list, err = refresh(v, s.own)
@@ -87,6 +92,7 @@ func (s *suspect) locateQuickly(v *meta.Image, c blockstore.Condition) (found bo
 		list, err = v.Pieces(s.id, s.ino, c.Note.Off, int64(c.Blocks)*blockstore.Size)
 		found = covered(list) >= c.Blocks
 	}
+
 	if found && err == nil {
 		s.located = s.ino
 		s.own = list

@@ -86,6 +86,7 @@ func (h *Healer) spillLocked(s *suspect) {
 	if o.marked.has(s.id, s.mark()) {
 		return
 	}
+
 	if !o.marked.counted(s.id) {
 		if s.missing && s.found == "" { // its first try may be an hour away
 			h.counts.Missing++
@@ -93,6 +94,7 @@ func (h *Healer) spillLocked(s *suspect) {
 		}
 		o.count.add(s)
 	}
+
 	o.marked.add(s.id, s.mark())
 	if !o.news {
 		o.news = true
@@ -109,6 +111,7 @@ func (h *Healer) recountDue() (*recount, time.Duration) {
 	if o.marked == nil {
 		return nil, healSeldom
 	}
+
 	if o.walk == nil {
 		pause := max(backOff(o.tries), min(recountRest*o.took, recountRestMax))
 		if o.news {
@@ -121,6 +124,7 @@ func (h *Healer) recountDue() (*recount, time.Duration) {
 		o.walk = &recount{began: now, news: o.news}
 		o.news = false
 	}
+
 	if left := o.walk.resume.Sub(now); left > 0 {
 		return nil, left
 	}
@@ -141,6 +145,7 @@ func (h *Healer) recountSome(ctx context.Context, w *recount) {
 	default:
 		h.endRecount(w)
 	}
+
 	if err != nil {
 		w.resume = h.now().Add(healAgain)
 		if h.Log != nil {
@@ -161,6 +166,7 @@ func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
 		return err
 	}
 	recountStep.Full(len(found))
+
 	var queue []*suspect
 	place := map[blockstore.ID]int{}
 	for i, s := range h.sift(ctx, v, w, found) {
@@ -174,6 +180,7 @@ func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
 			queue[at] = s // the better file, as in place
 		}
 	}
+
 	if err = h.locate(v, queue, make([]blockstore.Condition, len(queue))); err == nil {
 		w.queue = queue
 		w.at = next
@@ -213,6 +220,7 @@ func (h *Healer) sift(ctx context.Context, v *meta.Image, w *recount, pieces []m
 			list[i] = nil
 		}
 	})
+
 	w.survey = w.survey || slices.Contains(elsewhere, true)
 	return list
 }
@@ -228,6 +236,7 @@ func (h *Healer) recall(w *recount, k meta.MapEntry) (s *suspect, seen bool) {
 	if !counted && !needsRead {
 		return nil, false
 	}
+
 	s = suspectOf(k)
 	s.recounted = true
 	s.sought = true
@@ -258,6 +267,7 @@ func (h *Healer) endRecount(w *recount) {
 	if w.survey {
 		h.Survey() // before the counts fall
 	}
+
 	now := h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -267,6 +277,7 @@ func (h *Healer) endRecount(w *recount) {
 	} else {
 		o.count = w.count
 	}
+
 	o.marked = w.bad
 	o.walk = nil
 	o.ended = now

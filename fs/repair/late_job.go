@@ -66,6 +66,7 @@ func (s *Backlogs) Applied(e state.Applied) {
 			if meta.IsSnapshotKey(k) || state.IsMemberKey(k) {
 				s.shadows.Forget()
 			}
+
 			if state.IsLevelKey(k) { // far peers may be owed the existing stripes now
 				for _, b := range s.by {
 					b.records.Forget()
@@ -73,6 +74,7 @@ func (s *Backlogs) Applied(e state.Applied) {
 			}
 			continue
 		}
+
 		if at.Ino.IsShadow() {
 			s.shadows.Add(at)
 		}
@@ -155,6 +157,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 			awaited++
 		}
 	}
+
 	j.Late.keep(far)
 	for _, id := range far {
 		b := j.Late.of(id)
@@ -163,6 +166,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 			b.records.Forget()
 			b.near = trash.Near{}
 		}
+
 		err = cmp.Or(err, b.near.Mark(ctx, j.rp.o.View, j.rp.o.Propose))
 		if b.pass != nil || time.Since(b.ended) >= latePause {
 			going, failed := j.serve(ctx, b, members.Find(id))
@@ -184,12 +188,14 @@ func (j *Jobs) serve(ctx context.Context, b *backlog, to *cluster.Peer) (more bo
 	if err != nil || !to.Available() {
 		return false, err
 	}
+
 	if j.rp.allTake([]cluster.PeerID{to.ID}, 1) == nil {
 		err = b.advance(ctx, j, to)
 		if b.pass != nil {
 			return true, err
 		}
 	}
+
 	if b.state == 0 {
 		return false, err
 	}
@@ -219,6 +225,7 @@ func (b *backlog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error 
 		b.pass = &latePass{Repairer: j.rp, backlog: b, shadows: &j.Late.shadows, began: time.Now()}
 		b.pass.places, b.pass.everything = b.records.Take(comparePlaces)
 	}
+
 	l := b.pass
 	l.to = to
 	if err := cmp.Or(l.step(ctx), ctx.Err()); err != nil {
@@ -226,6 +233,7 @@ func (b *backlog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error 
 		b.records.Forget()
 		return err
 	}
+
 	if !l.done() {
 		return nil
 	}
@@ -265,6 +273,7 @@ func (l *latePass) step(ctx context.Context) error {
 			return err
 		}
 	}
+
 	for bytes := int64(0); len(l.found) > 0 && len(batch) < Batch && bytes/lateBatch < l.to.CopyLater; {
 		if s := l.found[0]; s.Born >= l.state && l.state != l.stalled.Load() {
 			l.deferred = true
@@ -293,6 +302,7 @@ func (l *latePass) find() error {
 		l.places = l.places[n:]
 		return err
 	}
+
 	sum, err := v.Safety()
 	done := sum.Late[l.to.ID].Extents == 0
 	if err == nil && !done {
@@ -324,6 +334,7 @@ func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
 	if err != nil {
 		return err
 	}
+
 	var plans []Plan
 	late, err := l.among(v, batch)
 	if len(late) > 0 {
@@ -333,6 +344,7 @@ func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
 	if err != nil {
 		return err
 	}
+
 	for i := range plans {
 		plans[i].late = l.to.ID
 	}
@@ -341,6 +353,7 @@ func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
 	plans = slices.DeleteFunc(plans, striped)
 	l.RaiseSome(ctx, plans)
 	l.copyStripes(ctx, inStripes)
+
 	for _, p := range append(plans, inStripes...) {
 		if p.Born < l.state && (p.Err == nil || errors.Is(p.Err, fault.Conflict)) {
 			l.noteProgress()
@@ -383,6 +396,7 @@ func (j *Jobs) behindJob() job.Job {
 				noticed[p.ID] = cmp.Or(noticed[p.ID], p.BehindSince, now)
 				since = max(noticed[p.ID], j.Late.of(p.ID).cleared.Load())
 			}
+
 			if now-since < int64(behindAfter) {
 				since = 0
 			}

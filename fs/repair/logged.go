@@ -41,17 +41,20 @@ func (s *Storer) Pass(ctx context.Context) (deletable uint64, err error) {
 	if err != nil {
 		return s.done, err
 	}
+
 	index := v.Index()
 	var ids []blockstore.ID
 	if index != s.done {
 		ids, err = s.put(ctx, v)
 	}
 	v.Close()
+
 	if len(ids) > 0 {
 		var syncErr error
 		ids, syncErr = s.sync(ctx, ids)
 		err = errors.Join(err, syncErr)
 	}
+
 	s.refused.Store(err != nil && ctx.Err() == nil)
 	if unconfirmed := confirm(ctx, s.Propose, s.Self, ids); unconfirmed != nil {
 		return s.done, unconfirmed
@@ -72,6 +75,7 @@ func (s *Storer) put(ctx context.Context, v *meta.Image) (ids []blockstore.ID, f
 		if !slices.Contains(w.Waiting, s.Self) {
 			continue
 		}
+
 		x, err := v.Logged(w.Span.Extent)
 		if err == nil && x == nil {
 			err = fault.New("store logged extent", fault.Corrupt, "the state lacks the bytes of %v", w.Span.Extent)
@@ -79,6 +83,7 @@ func (s *Storer) put(ctx context.Context, v *meta.Image) (ids []blockstore.ID, f
 		if err == nil {
 			err = s.Store.Put(ctx, *x)
 		}
+
 		switch {
 		case err == nil:
 			ids = append(ids, x.ID)
@@ -149,6 +154,7 @@ func (rp *Repairer) excused() (map[cluster.PeerID][]blockstore.ID, error) {
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
+
 	members, err := v.PeersThatFree()
 	if err != nil {
 		return nil, err
@@ -162,6 +168,7 @@ func (rp *Repairer) excused() (map[cluster.PeerID][]blockstore.ID, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	excused := map[cluster.PeerID][]blockstore.ID{}
 	for i, w := range list {
 		for _, p := range Without(w.Waiting, members) {

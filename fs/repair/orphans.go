@@ -36,11 +36,13 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 	rp.births.keep(seen, len(absent) > 0)
 	silent, ready := unreported(words, sessions, absent, rp.orphansAt)
 	rp.waitFor(silent, words)
+
 	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
 	defer func() { v.Close() }()
+
 	mayBeOpen := func(ino meta.Ino) bool {
 		return slices.ContainsFunc(silent, func(a Absent) bool {
 			since, _ := v.NamelessSince(ino) // 0 after an error
@@ -48,6 +50,7 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 			return !rp.births.unknownTo(a, ino) && (since == 0 || w.Acked <= since)
 		})
 	}
+
 	if ready {
 		held := heldIn(words, sessions)
 		free := slices.DeleteFunc(rp.orphans, func(ino meta.Ino) bool {
@@ -61,12 +64,14 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 			}
 		}
 	}
+
 	var listed []meta.Ino
 	all := true
 	if len(rp.orphans) == 0 && rp.lastOrphan == 0 {
 		listed, all = rp.unjudged.Take(cmp.Compare[meta.Ino])
 		rp.births.keep(seen, len(absent) > 0) // of the files that were created during this pass
 	}
+
 	newer, err := rp.o.View()
 	if err != nil {
 		rp.unjudged.Forget()
@@ -74,6 +79,7 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 	}
 	v.Close()
 	v = newer
+
 	if len(rp.orphans) == 0 {
 		rp.orphans, err = rp.nextOrphans(v, listed, all, mayBeOpen)
 		if err != nil {
@@ -82,6 +88,7 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 		}
 		rp.orphansAt = v.Index()
 	}
+
 	pending, err := v.TrimPending(0, listMax)
 	for _, ino := range pending {
 		if err == nil {
@@ -256,6 +263,7 @@ func (b *births) keep(seen uint64, lookups bool) {
 		b.recent = nil
 	}
 	b.mu.Unlock()
+
 	if !lookups || b.byIno == nil {
 		b.byIno = map[meta.Ino]birth{}
 	}

@@ -20,11 +20,13 @@ func (j *Jobs) orphansJob() job.Job {
 func (j *Jobs) reap(ctx context.Context) (job.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, reapWithin)
 	defer cancel()
+
 	reports := j.c.Reports()
 	sessions, err := j.c.Sessions()
 	if err != nil {
 		return job.More, err
 	}
+
 	unseen := j.c.Unseen()
 	var ids []uint64
 	var absent []Absent
@@ -34,6 +36,7 @@ func (j *Jobs) reap(ctx context.Context) (job.Result, error) {
 			absent = append(absent, Absent{Session: s.ID, Unseen: unseen[s.Peer]})
 		}
 	}
+
 	err = j.rp.ReapOrphans(ctx, reports, ids, absent...)
 	held := heldIn(reports, ids)
 	if slices.ContainsFunc(j.rp.orphans, func(ino meta.Ino) bool { return !held[ino] }) {

@@ -37,6 +37,7 @@ func (o *Outdated) Pass(
 	if spans, err = o.withoutOwn(ctx, spans); err != nil {
 		return false, err
 	}
+
 	outdatedStep.Full(len(spans))
 	done = true
 	for part := range slices.Chunk(spans, outdatedStep.Max()) {
@@ -61,10 +62,12 @@ func (o *Outdated) withoutOwn(ctx context.Context, spans []blockstore.Span) ([]b
 		return nil, err
 	}
 	defer v.Close()
+
 	order := func(a, b blockstore.Span) int {
 		return cmp.Or(bytes.Compare(a.Extent[:], b.Extent[:]), cmp.Compare(a.First, b.First))
 	}
 	slices.SortFunc(spans, order)
+
 	var at meta.Place
 	for done := len(spans) == 0; !done; {
 		var list []meta.MapEntry
@@ -92,6 +95,7 @@ func (o *Outdated) decide(
 	if err != nil {
 		return false, err
 	}
+
 	unnamed, named, err := Unnamed(ctx, v, spans)
 	var plans []*Plan
 	if err == nil {
@@ -101,12 +105,14 @@ func (o *Outdated) decide(
 	if err != nil {
 		return false, err
 	}
+
 	if err := drop(unnamed); err != nil {
 		return false, err
 	}
 	for _, s := range unnamed {
 		needed -= s.Bytes()
 	}
+
 	done = true
 	for len(plans) > 0 && ctx.Err() == nil {
 		var batch []*Plan
@@ -125,6 +131,7 @@ func (o *Outdated) decide(
 			}
 			plans = plans[n:]
 		}
+
 		free, all := o.release(ctx, batch)
 		if err := drop(free); err != nil {
 			return false, err
@@ -175,6 +182,7 @@ func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstor
 				&Release{Extent: p.Extent, Going: []cluster.PeerID{o.Self}, Stay: Present(members, holders)})
 		}
 	}
+
 	o.Gate.Check(ctx, list...)
 	passed := blocksByExtent{}
 	all = true
@@ -220,11 +228,13 @@ func Unnamed(
 	if pending, err := v.TrimPending(0, 1); err != nil || len(pending) > 0 {
 		return nil, nil, cmp.Or[error](err, fault.New("find unnamed blocks", fault.Busy, "a file is being truncated"))
 	}
+
 	asked := blocksByExtent{}
 	found := blocksByExtent{}
 	for _, s := range spans {
 		asked.add(s)
 	}
+
 	var at meta.Place
 	for done := len(spans) == 0; !done; {
 		var list []meta.MapEntry

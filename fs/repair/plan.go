@@ -154,6 +154,7 @@ func (rp *Repairer) Sync(ctx context.Context, plans []Plan, since uint64) map[cl
 			}
 		}
 	}
+
 	synced := map[cluster.PeerID]bool{}
 	for i, err := range rp.o.Pool.SyncEach(ctx, peers) {
 		synced[peers[i]] = err == nil && !rp.o.Pool.StartedSince(peers[i], since)
@@ -181,6 +182,7 @@ func (rp *Repairer) Check(ctx context.Context, n int, nth func(int) (*Plan, []*R
 			owners = append(owners, p)
 		}
 	}
+
 	if len(all) == 0 {
 		return
 	}
@@ -201,9 +203,11 @@ func (rp *Repairer) Commit(ctx context.Context, p *Plan, synced map[cluster.Peer
 			return fault.New("raise", fault.Unreachable, "%s could not sync its copy", id.Short())
 		}
 	}
+
 	if p.Ino == meta.Striped {
 		return rp.commitShard(ctx, p)
 	}
+
 	op := meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: slices.Concat(p.Next, p.lost)}
 	slices.SortFunc(op.New, func(a, b extent.Extent) int { return cmp.Compare(a.Off, b.Off) })
 	if p.remains {
@@ -219,6 +223,7 @@ func (rp *Repairer) Replace(ctx context.Context, p *Plan, op meta.Op) (err error
 		rp.Discard(p)
 		return err
 	}
+
 	if p.Session == 0 {
 		_, err = rp.o.Propose(ctx, op)
 	} else {
@@ -239,6 +244,7 @@ func EachCopy(n int, size func(i int) int64, fn func(i int)) {
 		bytes -= <-done
 		running--
 	}
+
 	for i := range n {
 		own := size(i)
 		for running == copies || (running > 0 && bytes+own > copyBytes) {
@@ -251,6 +257,7 @@ func EachCopy(n int, size func(i int) int64, fn func(i int)) {
 			done <- own
 		}()
 	}
+
 	for running > 0 {
 		wait()
 	}

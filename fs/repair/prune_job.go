@@ -56,6 +56,7 @@ func (p *pruning) step(ctx context.Context) (job.Result, error) {
 		(age > job.WholeWalkAfter && p.now() != p.index) {
 		p.forget()
 	}
+
 	changes := history.Count()
 	if changes == p.judged {
 		return job.Done, nil
@@ -63,6 +64,7 @@ func (p *pruning) step(ctx context.Context) (job.Result, error) {
 	if began.Before(p.next) && !p.outdated() {
 		return job.More, nil
 	}
+
 	p.pruner.Follow(history)
 	if err := p.rp.Prune(ctx, &p.pruner); err != nil {
 		p.forget()
@@ -91,6 +93,7 @@ func (rp *Repairer) Prune(ctx context.Context, p *meta.Pruner) error {
 		if err != nil {
 			return err
 		}
+
 		op, done, err := p.Next(v)
 		v.Close()
 		if err == nil && op.Empty() {

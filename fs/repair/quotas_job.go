@@ -24,6 +24,7 @@ func (j *Jobs) countTrees(ctx context.Context) (job.Result, error) {
 		if err != nil {
 			return job.Retry, err
 		}
+
 		list, err := v.Uncounted(after, uncountedBatch)
 		v.Close()
 		switch {
@@ -35,6 +36,7 @@ func (j *Jobs) countTrees(ctx context.Context) (job.Result, error) {
 			after = 0
 			continue
 		}
+
 		if _, err := j.rp.o.Propose(ctx, meta.WalkTrees{Dirs: list}); err != nil {
 			return job.Retry, err
 		}

@@ -51,11 +51,13 @@ func (r *Reclaimer) Pass(ctx context.Context) (reclaimed, later int, err error) 
 		if plans, at, done, err = r.look(ctx, at); err != nil {
 			break
 		}
+
 		later += len(plans)
 		plans = slices.DeleteFunc(plans, func(p *Plan) bool { return len(p.Dropping) > 0 })
 		if err = r.reclaim(ctx, plans); err != nil {
 			break
 		}
+
 		for _, p := range plans {
 			switch {
 			case p.Err == nil:
@@ -83,6 +85,7 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 	if err = cmp.Or(err, oldErr, ctx.Err()); err != nil {
 		return nil, at, false, err
 	}
+
 	members := r.Members()
 	judge := placement.JudgeOf(members)
 	there := NotDead(members)
@@ -100,6 +103,7 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 		} else if len(blocksOf(k.Extent).Minus(live)) > 0 {
 			continue
 		}
+
 		if file.Ino != k.Ino {
 			if file, err = v.Stat(k.Ino); err != nil {
 				return nil, at, false, err
@@ -111,6 +115,7 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 			byID[id] = append(byID[id], p)
 		}
 	}
+
 	if len(plans) > 0 {
 		err = FindDropping(v, r.Self, byID)
 	}
@@ -129,6 +134,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, plans []*Plan) error {
 	if len(plans) == 0 {
 		return nil
 	}
+
 	ids := make([]blockstore.ID, len(plans))
 	pieces := make([]meta.MapEntry, len(plans))
 	for i, p := range plans {
@@ -158,6 +164,7 @@ func (r *Reclaimer) name(ctx context.Context, pieces []meta.MapEntry) error {
 		op.Old = append(op.Old, p.Extent)
 		op.New = append(op.New, next)
 	}
+
 	_, err := r.Propose(ctx, op)
 	if errors.Is(err, fault.Conflict) { // Replace refuses a peer that once had a part of a shared extent
 		if _, again := r.Propose(ctx, meta.NameRemains{Replace: op}); !errors.Is(again, fault.Unsupported) {

@@ -63,6 +63,7 @@ func (rp *Repairer) raiseRemains(ctx context.Context, p *Plan) error {
 	if err != nil {
 		return err
 	}
+
 	have := p.Extent.Location.Peers
 	picked, _, err := rp.o.Pick(file.Layout, have).Pick(rp.room(p), 1, p.Extent.Span.Count,
 		slices.Concat(have, p.Dropping, p.useless))
@@ -70,6 +71,7 @@ func (rp *Repairer) raiseRemains(ctx context.Context, p *Plan) error {
 		picked = []cluster.PeerID{p.late}
 		err = nil
 	}
+
 	if err == nil {
 		err = rp.copyRemains(ctx, p, picked[0])
 	}
@@ -92,6 +94,7 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 	if l := k.Extent.Location; c.Blocks == 0 && !l.Sealed() && !l.Striped() {
 		c.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
 	}
+
 	got, _, err := h.gather(ctx, pieces, lacks(pieces, c))
 	if err == nil && len(got.set) > 0 {
 		err = h.Store.Mend(ctx, got.patch(s, pieces, c))
@@ -109,6 +112,7 @@ func (h *Healer) atGaps(ctx context.Context, e extent.Extent, l placement.Locati
 	if r.End-r.First == 1 || (l.Sealed() && r.End-r.First <= blockstore.RunBlocks) {
 		return whole
 	}
+
 	var gaps []meta.Holding
 	for i, p := range l.Peers {
 		if p.IsZero() {
@@ -155,6 +159,7 @@ func (g *Gate) readRemains(ctx context.Context, e extent.Extent, data []byte) (l
 	if err == nil {
 		err = g.allDisks(ctx, peers)
 	}
+
 	if seems := err == nil && len(lost) > 0; !g.confirmed(e.Span, lost, seems) && seems {
 		err = fault.New("raise", fault.Busy, "%d blocks of %v seem lost, and will be read again", lost.Len(),
 			e.Span.Extent)
@@ -171,6 +176,7 @@ func (g *Gate) readAround(ctx context.Context, e extent.Extent, data []byte) (bl
 	if e.Span.Count == 1 {
 		return blocksOf(e), nil
 	}
+
 	half := int64(e.Span.Count/2) * blockstore.Size
 	left, _ := e.Clip(e.Off, e.Off+half)
 	right, _ := e.Clip(e.Off+half, e.End())

@@ -133,6 +133,7 @@ func (s *Scrubber) initLocked() {
 		s.After = time.After
 	}
 	s.Log = cmp.Or(s.Log, slog.New(slog.DiscardHandler))
+
 	st, err := s.Load()
 	if err != nil {
 		s.Log.Warn("scrub: cannot load the position; beginning anew", "err", err)
@@ -164,6 +165,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	s.mu.Lock()
 	s.initLocked()
 	s.mu.Unlock()
+
 	for ctx.Err() == nil {
 		if s.due() {
 			err := s.pass(ctx)
@@ -179,6 +181,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 		}
 		s.wait(ctx, min(scrubIdle, s.Burst.Next().Sub(s.Burst.Now())))
 	}
+
 	s.save()
 	return nil
 }
@@ -214,6 +217,7 @@ func (s *Scrubber) pass(ctx context.Context) error {
 			return err
 		}
 	}
+
 	saved := s.Now()
 	for {
 		done, err := s.step(ctx)
@@ -228,6 +232,7 @@ func (s *Scrubber) pass(ctx context.Context) error {
 			s.end(st)
 			return nil
 		}
+
 		if s.waits(st) || ctx.Err() != nil {
 			s.save()
 			return ctx.Err()
@@ -250,6 +255,7 @@ func (s *Scrubber) end(st ScrubState) {
 	s.state.Passes++
 	s.mu.Unlock()
 	s.save()
+
 	if st.Extents == 0 { // no news, and on a new peer it would follow the command to join
 		return
 	}
@@ -276,16 +282,19 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	select {
 	case <-s.kick:
 		clear(s.shared)
 	default:
 	}
+
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	reads := s.beginReads(reading, &readers, list)
+
 	for i, k := range list { // in order, so that the position never passes an extent that was not read
 		id := k.Extent.Span.Extent
 		bad := false
@@ -299,10 +308,12 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 				s.remember(id, r.found)
 			}
 		}
+
 		if bad {
 			bad = !s.freed(k, reads[id].found)
 			s.Suspect(id, k.Ino) // even if it has left its file: a snapshot may have it now
 		}
+
 		s.mu.Lock()
 		s.state.Extents++
 		s.state.Looked += k.Extent.Span.Bytes()
@@ -315,10 +326,12 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		}
 		s.mu.Unlock()
 	}
+
 	readers.Wait() // for their last pauses
 	if ctx.Err() != nil {
 		return false, ctx.Err()
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.state.At = next

@@ -69,11 +69,13 @@ func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Durati
 	if !st.Fast {
 		n = max(n, scrubSeek)
 	}
+
 	s.rate.Limit = s.rateOf(*st)
 	wait := s.rate.Reserve(s.Now(), n)
 	if wait < scrubPause {
 		wait = 0
 	}
+
 	if inUse || time.Since(s.checked) < time.Second {
 		rest := st.restAfter(s.Now(), n, took)
 		if open && rest >= wait {
@@ -81,11 +83,13 @@ func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Durati
 		}
 		wait = max(wait, rest)
 	}
+
 	if !open {
 		st.owed -= n
 	}
 	st.owed = max(0, min(st.owed, st.behind(s.Now()))) // other disks may have read more meanwhile
 	s.mu.Unlock()
+
 	if wait > 0 {
 		select {
 		case <-ctx.Done():

@@ -40,6 +40,7 @@ func (s *Scrubber) beginReads(
 		reads[id] = &scrubRead{id: id, ended: make(chan struct{})}
 		byDisk[disk] = append(byDisk[disk], reads[id])
 	}
+
 	for disk, list := range byDisk {
 		readers.Go(func() { s.readDisk(ctx, disk, list) })
 	}

@@ -28,10 +28,12 @@ func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []clu
 		return err
 	}
 	defer v.Close()
+
 	op := meta.Stable{Absent: absent}
 	for _, w := range words {
 		op.Marks = append(op.Marks, meta.Mark{Peer: w.Peer, Index: w.Synced})
 	}
+
 	// An op that settles nothing is still a log entry. After it every peer would have something to sync and to report
 	// again.
 	var ops []meta.Op
@@ -40,6 +42,7 @@ func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []clu
 	} else if ripe {
 		ops = append(ops, op)
 	}
+
 	for _, w := range words {
 		freed, err := v.FreedFor(w.Peer, 0, 1)
 		if err != nil {
@@ -49,6 +52,7 @@ func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []clu
 			ops = append(ops, meta.Confirm{Peer: w.Peer, Index: w.Dropped})
 		}
 	}
+
 	return rp.repeatAll(ctx, ops)
 }
 

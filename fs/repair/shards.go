@@ -52,6 +52,7 @@ func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 	if err != nil {
 		return err
 	}
+
 	rp.RaiseSome(ctx, plans)
 	return plans[0].Err
 }
@@ -62,6 +63,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *Plan, taken *chosen) error
 	if err := rp.findRelief(p); err != nil {
 		return err
 	}
+
 	members := rp.room(p)
 	shape := placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
 	rest := Without(e.Location.Peers, e.Holders())
@@ -77,9 +79,11 @@ func (rp *Repairer) copyShard(ctx context.Context, p *Plan, taken *chosen) error
 	if err != nil {
 		return err
 	}
+
 	if err := rp.rate.Wait(ctx, int64(e.Location.Data)*e.Span.Bytes()); err != nil {
 		return err
 	}
+
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
 	note := blockstore.Note{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
 	if err = rp.o.Pool.Copy(ctx, e.Span, note, e.Location, to); rp.metDamage(e, err) {
@@ -88,6 +92,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *Plan, taken *chosen) error
 	if err != nil {
 		return err
 	}
+
 	p.New = []cluster.PeerID{to}
 	return nil
 }

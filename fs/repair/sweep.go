@@ -71,11 +71,13 @@ func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
 	if s.State.Missing == nil {
 		s.State.Missing = map[uint64]bool{}
 	}
+
 	defer func() {
 		if ctx.Err() == nil && !errors.Is(err, fault.Busy) {
 			s.State = SweepState{Ended: time.Now().UTC(), Over: s.State.Missing}
 		}
 	}()
+
 	for {
 		var batch []storedExtent
 		err := s.Store.List(ctx, s.State.After, func(id blockstore.ID, _ uint32) bool {
@@ -85,6 +87,7 @@ func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
 		if err != nil || len(batch) == 0 {
 			return swept, err
 		}
+
 		if err := s.markMapped(ctx, batch); err != nil {
 			return swept, err
 		}
@@ -95,6 +98,7 @@ func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
 				return swept, err
 			}
 		}
+
 		if !sweepBatch.Full(len(batch)) { // later extents are not worth another walk
 			return swept, nil
 		}
@@ -194,10 +198,12 @@ func (s *Sweeper) orphansOf(v *meta.Image, sessions []uint64, list []pool.Stray)
 			over = append(over, x)
 		}
 	}
+
 	named, err := Names(v, over)
 	if err != nil {
 		return nil, err
 	}
+
 	copies := map[blockstore.ID]bool{} // true if a map names it
 	for i, x := range over {
 		if !named[i] && x.Note.Session == 0 {
@@ -207,6 +213,7 @@ func (s *Sweeper) orphansOf(v *meta.Image, sessions []uint64, list []pool.Stray)
 	if err := findInAllMaps(v, copies); err != nil {
 		return nil, err
 	}
+
 	for i, x := range over {
 		if !named[i] && !copies[x.Span.Extent] {
 			orphans = append(orphans, x.Span)
@@ -248,10 +255,12 @@ func Names(v *meta.Image, list []pool.Stray) ([]bool, error) {
 				return nil, err
 			}
 		}
+
 		if replaced[ino][x.Span.Extent] {
 			named[i] = true
 			continue
 		}
+
 		named[i], err = near(v, x)
 		if err != nil {
 			return nil, err
@@ -263,11 +272,13 @@ func Names(v *meta.Image, list []pool.Stray) ([]bool, error) {
 			far[x.Note.Ino][x.Span.Extent] = false
 		}
 	}
+
 	for ino, shown := range far {
 		if err := findInMap(v, meta.Ino(ino), shown); err != nil {
 			return nil, err
 		}
 	}
+
 	for i, x := range list {
 		named[i] = named[i] || far[x.Note.Ino][x.Span.Extent]
 	}
@@ -283,11 +294,13 @@ func near(v *meta.Image, x pool.Stray) (bool, error) {
 	if _, is, err := v.Stripe(x.Span.Extent); err != nil || is {
 		return true, err
 	}
+
 	// The map hides the records beyond a truncation, but a snapshot may still see them. Trim frees or shares them.
 	if pending, err := v.TrimPending(meta.Ino(x.Note.Ino)-1, 1); err != nil ||
 		slices.Contains(pending, meta.Ino(x.Note.Ino)) {
 		return true, err
 	}
+
 	m, err := v.Extents(meta.Ino(x.Note.Ino), x.Note.Off&^blockstore.Gathered, x.Span.Bytes())
 	if errors.Is(err, fault.NotExist) {
 		return false, nil

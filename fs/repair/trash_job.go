@@ -22,6 +22,7 @@ func (j *Jobs) trashJob() job.Job {
 		},
 		Stuck: func() bool { return j.stuck.Load() && j.c.Safety().Repairable.Extents > 0 },
 		Event: j.c.Event, Now: time.Now, Changes: &j.Trash, Size: j.c.TrashSize, Gain: j.c.Gain}
+
 	return job.Job{Name: "trash", Level: level.Safety, Begin: rp.Begin, Failure: "the trash is not cleared",
 		Step: func(ctx context.Context) (job.Result, error) {
 			_, err := rp.Step(ctx)

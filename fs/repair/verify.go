@@ -46,6 +46,7 @@ func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
 		if err != nil {
 			return lost, damaged, err
 		}
+
 		var only []meta.MapEntry
 		changed := false
 		for _, m := range missing {
@@ -62,6 +63,7 @@ func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
 				return lost, damaged, err
 			}
 		}
+
 		if changed {
 			continue // check the same files again
 		}
@@ -71,6 +73,7 @@ func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
 				r.Damaged(m)
 			}
 		}
+
 		if last == after {
 			return lost, damaged, nil
 		}
@@ -86,6 +89,7 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 		return nil, after, err
 	}
 	defer v.Close()
+
 	inos, err := v.UnsyncedInos(after, verifyInos)
 	if err != nil {
 		return nil, after, err
@@ -94,11 +98,13 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 	if err != nil || len(inos)+len(missed) == 0 {
 		return nil, after, err
 	}
+
 	inos = append(inos, missed...)
 	slices.Sort(inos)
 	inos = slices.Compact(inos)
 	inos = inos[:min(len(inos), verifyInos)]
 	last = inos[len(inos)-1]
+
 	for _, ino := range inos { // unsynced pieces may have moved to shadows
 		shadows, err := v.Shadows(ino)
 		if err != nil {
@@ -106,6 +112,7 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 		}
 		inos = append(inos, shadows...)
 	}
+
 	for _, ino := range inos {
 		file, err := v.Stat(ino)
 		if errors.Is(err, fault.NotExist) {
@@ -114,6 +121,7 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 		if err != nil {
 			return nil, after, err
 		}
+
 		m, err := v.Extents(ino, 0, file.Size)
 		if err != nil {
 			return nil, after, err
@@ -156,6 +164,7 @@ func withdraw(
 		op.Old = append(op.Old, k.Extent)
 		op.New = append(op.New, next)
 	}
+
 	_, err := propose(ctx, op)
 	if errors.Is(err, fault.Stale) {
 		return nil // the file is gone

@@ -46,6 +46,7 @@ func (rw *Rewriter) alignSome(ctx context.Context, may func() error, models map[
 	}); err != nil || len(models) == 0 {
 		return 0, 0, err
 	}
+
 	var plans []repair.Plan
 	err = rw.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
 		more, err := rw.alignments(v, members, list, models)
@@ -75,11 +76,13 @@ func (rw *Rewriter) eachShared(
 		if err := may(); err != nil {
 			return err
 		}
+
 		began := time.Now()
 		v, err := rw.o.View()
 		if err != nil {
 			return err
 		}
+
 		var list []meta.MapEntry
 		if list, at, done, err = v.SharedIn(at, repair.WalkStep); err == nil {
 			err = fn(v, list)
@@ -88,6 +91,7 @@ func (rw *Rewriter) eachShared(
 		if err != nil {
 			return err
 		}
+
 		if !done && job.Rest(ctx, began) != nil {
 			return ctx.Err()
 		}
@@ -127,10 +131,12 @@ func findModels(v *meta.Image, members cluster.View, list []meta.MapEntry, model
 			}
 			m.fill += float64(p.Stored) / float64(max(1, p.Capacity))
 		}
+
 		old, known := models[e.Span.Extent]
 		if !reliable || (known && !m.better(old)) || (!known && sharedMax.Full(len(models))) {
 			continue
 		}
+
 		shared, err := v.Shared(e.Span.Extent)
 		if err != nil {
 			return err
@@ -165,6 +171,7 @@ func (rw *Rewriter) alignments(
 		if !found || len(have) > len(next) || len(repair.Without(have, next)) == 0 {
 			continue
 		}
+
 		file, err := v.Stat(kept.Ino)
 		if err != nil {
 			return nil, err
@@ -174,9 +181,11 @@ func (rw *Rewriter) alignments(
 				continue
 			}
 		}
+
 		if judge.Weakens(file.Layout.Goal(), have, next) {
 			continue
 		}
+
 		shared, err := v.Shared(e.Span.Extent)
 		if err != nil {
 			return nil, err
@@ -185,6 +194,7 @@ func (rw *Rewriter) alignments(
 		if len(repair.Without(p.New, holdersOf(shared, e.Span))) > 0 {
 			continue // they have only a part of what this file needs
 		}
+
 		e.Location.Peers = slices.Clone(next)
 		p.Next = []extent.Extent{e}
 		plans = append(plans, p)

@@ -36,6 +36,7 @@ func (a *aligner) pass(ctx context.Context, now time.Time) {
 	if err != nil || run.Runs() || (a.done && a.ended == run.Ended) || now.Before(a.next) {
 		return
 	}
+
 	n, left, err := a.align(ctx, func() error {
 		run, err := a.known()
 		if err == nil && (run.Runs() || !a.well()) {
@@ -43,6 +44,7 @@ func (a *aligner) pass(ctx context.Context, now time.Time) {
 		}
 		return err
 	})
+
 	a.done = err == nil && n+left == 0
 	a.ended = run.Ended
 	a.next = time.Time{}

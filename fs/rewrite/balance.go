@@ -121,6 +121,7 @@ func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 		}
 		at = next
 		done = last
+
 		if o.Look {
 			for _, m := range moves {
 				o.Moved(m.from, m.to, m.item.Bytes)
@@ -130,6 +131,7 @@ func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 			}
 			continue
 		}
+
 		if err := job.Rest(ctx, began); err != nil {
 			return err
 		}
@@ -137,6 +139,7 @@ func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 			if err := o.Go(ctx); err != nil {
 				return err
 			}
+
 			n := 0
 			most := int64(moveBytes)
 			if rw.o.Rate > 0 {
@@ -145,10 +148,12 @@ func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 			for bytes := int64(0); n < len(moves) && bytes < most; n++ {
 				bytes += moves[n].item.Bytes
 			}
+
 			rw.moveSome(ctx, o, moves[:n])
 			moves = moves[n:]
 		}
 	}
+
 	if s := o.Shared; !s.more && sharedMax.Full(len(s.moved)) { // all names have followed
 		*s = Shared{emptied: true}
 	}
@@ -167,6 +172,7 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 	if err != nil {
 		return nil, at, false, err
 	}
+
 	var around repair.PieceCounts
 	var stripe blockstore.ID   // that was seen last, and
 	var taken []cluster.PeerID // peers that get a shard of it
@@ -177,6 +183,7 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 			moves = append(moves, m)
 			continue
 		}
+
 		if p == nil {
 			continue
 		}
@@ -184,6 +191,7 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 		if err != nil {
 			return nil, at, false, err
 		}
+
 		if id := placement.ShardOf(kept.Extent.Span.Extent, 0); kept.Ino == meta.Striped {
 			if id != stripe {
 				stripe = id
@@ -191,11 +199,13 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 			}
 			m.item.Others = slices.Concat(m.item.Others, taken)
 		}
+
 		var ok bool
 		m.from, m.to, ok = p.Move(m.item)
 		if !ok {
 			continue
 		}
+
 		if ok, err = rw.whole(v, &around, o, m); err != nil {
 			return nil, at, false, err
 		}
@@ -206,9 +216,11 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 		moves = append(moves, m)
 		taken = append(taken, m.to)
 	}
+
 	if err := rw.noteDropping(v, moves); err != nil {
 		return nil, at, false, err
 	}
+
 	moves = slices.DeleteFunc(moves, func(m *move) bool {
 		back := !m.follows && !m.packed && slices.Contains(m.Dropping, m.to)
 		if back {
@@ -248,6 +260,7 @@ func (rw *Rewriter) whole(v *meta.Image, around *repair.PieceCounts, o Balancing
 	if err != nil {
 		return false, err
 	}
+
 	shared, err := v.Shared(m.Extent.Span.Extent)
 	if err == nil && len(shared) > 0 && !m.Plan.Whole(shared) {
 		m.packed, err = v.AloneInPack(m.Extent)
@@ -256,6 +269,7 @@ func (rw *Rewriter) whole(v *meta.Image, around *repair.PieceCounts, o Balancing
 		}
 		return m.packed, err
 	}
+
 	m.shared = len(shared) > 0
 	if err != nil || !m.Plan.Whole(shared) || slices.Contains(repair.PeersOf(shared), m.to) {
 		return false, err
@@ -289,6 +303,7 @@ func (rw *Rewriter) moveSome(ctx context.Context, o Balancing, moves []*move) {
 			moves[i].Err = rw.copyOver(ctx, moves[i])
 		}
 	})
+
 	members := rw.o.Members()
 	rw.repairer.Check(ctx, len(moves), func(i int) (*repair.Plan, []*repair.Release) {
 		m := moves[i]
@@ -299,11 +314,13 @@ func (rw *Rewriter) moveSome(ctx context.Context, o Balancing, moves []*move) {
 		stay := append(repair.Present(members, repair.Without(m.Extent.Holders(), going)), m.to)
 		return &m.Plan, []*repair.Release{{Extent: m.Extent, Going: going, Stay: stay}}
 	})
+
 	repair.EachCopy(len(moves), size, func(i int) {
 		if m := moves[i]; m.Err == nil {
 			m.Err = rw.handOver(ctx, m)
 		}
 	})
+
 	for _, m := range moves {
 		if m.shared {
 			o.Shared.end(m)
@@ -314,6 +331,7 @@ func (rw *Rewriter) moveSome(ctx context.Context, o Balancing, moves []*move) {
 		if m.Err == nil || m.follows {
 			continue
 		}
+
 		o.Plan.Undo(m.item, m.from, m.to)
 		if !errors.Is(m.Err, fault.Conflict) && ctx.Err() == nil {
 			rw.o.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(), "to",

@@ -124,6 +124,7 @@ func (b *balancer) due(known state.Balancing) bool {
 	if !b.watch.Look(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.calm) {
 		return false
 	}
+
 	b.watch.Forget() // the checks below count in the state, so they are not made every second
 	if b.o.Repair.Due() || !b.settled() {
 		return false
@@ -149,6 +150,7 @@ func (b *balancer) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	b.watch.Forget()
 	b.walks = 0
 	run := state.Balancing{Began: time.Now().UnixNano(), Left: plan.Left()}
@@ -164,6 +166,7 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 	if since := time.Since(b.walked); b.walks > 0 && since < balanceSettle && (since < b.calm || !b.reported()) {
 		return nil
 	}
+
 	plan, err := b.BalancePlan()
 	if err != nil {
 		return err
@@ -172,6 +175,7 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 	if b.walks == 0 {
 		b.shared = Shared{}
 	}
+
 	walk := Balancing{Plan: plan, Shared: &b.shared, Go: b.mayGoOn}
 	switch {
 	case run.Held:
@@ -187,6 +191,7 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 	case b.walks >= balanceWalks:
 		return b.end(ctx, run, apart, "programs write faster than data can move")
 	}
+
 	b.moved = false
 	b.before = b.Peers()
 	b.gained = map[cluster.PeerID]int64{}
@@ -196,6 +201,7 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 		return b.note(ctx, run)
 	}
 	report := job.Reporter(balanceReport, note)
+
 	walk.Moved = func(from, to cluster.PeerID, bytes int64) {
 		b.moved = true
 		b.gained[from] -= bytes
@@ -203,6 +209,7 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 		run.Moved += bytes
 		report()
 	}
+
 	err = b.rw.Balance(ctx, walk)
 	b.walks = b.walks + 1
 	b.walked = time.Now()
@@ -258,6 +265,7 @@ func (b *balancer) end(ctx context.Context, run state.Balancing, apart float64, 
 	if err := b.note(ctx, run); err != nil {
 		return err
 	}
+
 	took := time.Duration(run.Ended - run.Began).Round(time.Second)
 	b.log.Info("data was moved to even out the peers", "bytes", run.Moved, "took", took, "why it ended", why)
 	if run.Moved > 0 {

@@ -111,6 +111,7 @@ func (c *converting) all(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	todo, everything := changes.takeFiles(usage.Extents)
 	err = walk(ctx, c.Rewriter, func(v *meta.Image, at meta.Place) (meta.Convertibles, meta.Place, bool, error) {
 		if everything {
@@ -123,6 +124,7 @@ func (c *converting) all(ctx context.Context) error {
 		}
 		return c.add(ctx, found)
 	})
+
 	if err != nil && everything {
 		changes.files.Forget()
 	} else if err != nil {
@@ -169,6 +171,7 @@ func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
 	if err = errors.Join(err, serr); errors.Is(err, fault.NotExist) {
 		return nil
 	}
+
 	c.done.Lacking += lacking
 	members := c.Rewriter.o.Members()
 	var plans []repair.Plan
@@ -183,6 +186,7 @@ func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
 func (c *converting) add(ctx context.Context, found meta.Convertibles) error {
 	c.done.Young = c.done.Young || found.Young
 	c.done.Plain = c.done.Plain || found.Plain
+
 	for spots := range slices.Chunk(found.Recount, meta.ListMax) {
 		_, err := c.Rewriter.o.Propose(ctx, meta.Recount{Spots: spots})
 		switch {
@@ -193,6 +197,7 @@ func (c *converting) add(ctx context.Context, found meta.Convertibles) error {
 			return err
 		}
 	}
+
 	var replicate []meta.Convertible
 	for _, u := range found.Pieces {
 		if !u.Layout.Striped() {
@@ -211,6 +216,7 @@ func (c *converting) add(ctx context.Context, found meta.Convertibles) error {
 			return err
 		}
 	}
+
 	if err := c.replicate(ctx, replicate); err != nil || !c.o.Pack {
 		return err
 	}
@@ -227,6 +233,7 @@ func (c *converting) sharing(u meta.Convertible) []meta.Convertible {
 		}
 		c.done.Next = later[0]
 	}
+
 	if !c.covers(u.Extent.Span) {
 		return nil
 	}
@@ -235,6 +242,7 @@ func (c *converting) sharing(u meta.Convertible) []meta.Convertible {
 		c.shared[u.Extent.Span] = list
 		return nil
 	}
+
 	delete(c.shared, u.Extent.Span)
 	shape := striping.Shape(u.Layout)
 	if len(list) > striping.MaxPieces ||
@@ -274,6 +282,7 @@ func (c *converting) replicate(ctx context.Context, list []meta.Convertible) err
 		plans[i].Want = want
 		plans[i].Have = min(want, members) - 1
 	}
+
 	for len(plans) > 0 && ctx.Err() == nil {
 		n := repair.BatchOf(plans)
 		c.repairer.RaiseSome(ctx, plans[:n])
@@ -318,6 +327,7 @@ func (rw *Rewriter) makeStripe(
 	if err := rw.recallAll(ctx, pieces); err != nil {
 		return 0, err
 	}
+
 	each := striping.Shard(load.Blocks, w)
 	data := make([]byte, int64(w.Data)*int64(each)*blockstore.Size)
 	op := meta.MakeStripe{Pieces: rw.readPieces(ctx, pieces, data)}
@@ -327,12 +337,14 @@ func (rw *Rewriter) makeStripe(
 	if len(op.Pieces) == 0 {
 		return 0, fault.New("convert", fault.Unreachable, "none of %d pieces can be read", len(pieces))
 	}
+
 	session := rw.repairer.Session()
 	note := blockstore.Note{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
 	s, err := rw.o.Pool.WriteStripe(ctx, data, note, w, relieved...)
 	if err != nil {
 		return 0, err
 	}
+
 	op.Stripe = meta.Stripe{ID: s.ID, Data: w.Data, Parity: w.Parity, Blocks: s.Blocks, Peers: s.Peers, Key: s.Key}
 	err = rw.repairer.SendStripe(ctx, &op.Stripe, note, far...)
 	op.Stripe.Far = far
@@ -343,6 +355,7 @@ func (rw *Rewriter) makeStripe(
 	if err := rw.commitStripe(ctx, session, op, pieces); err != nil {
 		return 0, err
 	}
+
 	bytes := int64(0)
 	for _, p := range op.Pieces {
 		bytes += p.Span.Bytes()
@@ -380,6 +393,7 @@ func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Convertible, d
 			at += u.Extent.Span.Count
 		}
 	}
+
 	errs := make([]error, len(distinct))
 	size := func(i int) int64 { return pieces[distinct[i]].Extent.Span.Bytes() }
 	repair.EachCopy(len(distinct), size, func(i int) {
@@ -393,6 +407,7 @@ func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Convertible, d
 			clear(dst[len(dst)-blockstore.Size+int(u.Extent.Tail):])
 		}
 	})
+
 	place := -1
 	for i, u := range pieces {
 		if place+1 < len(distinct) && distinct[place+1] == i {

@@ -31,6 +31,7 @@ func (c *converting) beginStripe(ctx context.Context, load striping.Load[meta.Co
 	shard := striping.Shard(load.Blocks, w)
 	f := &flight{pieces: len(load.Pieces), done: make(chan error, 1),
 		bytes: (int64(w.Data) + int64(w.Parity)) * int64(shard) * blockstore.Size}
+
 	// On a full drive, stripes could take the last room from each other, so that none succeeds.
 	_, tight := striping.Peers(c.Rewriter.o.Pick(w, nil), c.Rewriter.o.Members(), w, flightStripes*shard)
 	alone := tight != nil || (c.o.Files == nil && c.courtesy.Busy())
@@ -38,9 +39,11 @@ func (c *converting) beginStripe(ctx context.Context, load striping.Load[meta.Co
 	if alone {
 		beside = 0
 	}
+
 	if err := c.awaitStripes(ctx, beside); err != nil {
 		return err
 	}
+
 	relieved, err := c.findRoom(load)
 	if err != nil {
 		return c.count(f, err)
@@ -48,6 +51,7 @@ func (c *converting) beginStripe(ctx context.Context, load striping.Load[meta.Co
 	if err := c.rate.Wait(ctx, int64(load.Blocks)*blockstore.Size); err != nil {
 		return err
 	}
+
 	began := time.Now()
 	c.flights = append(c.flights, f)
 	c.flying = c.flying + f.bytes
@@ -56,6 +60,7 @@ func (c *converting) beginStripe(ctx context.Context, load striping.Load[meta.Co
 		f.packed, err = c.makeStripe(ctx, load, relieved)
 		f.done <- err
 	}()
+
 	if !alone {
 		return nil
 	}

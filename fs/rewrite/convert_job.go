@@ -46,6 +46,7 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 		j.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
 			"err", err)
 	}
+
 	var done Converted
 	var err error
 	for room, again := (roomWait{}), true; again; {
@@ -57,6 +58,7 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 		done.Stripes = done.Stripes + sum.Stripes
 		done.Packed = done.Packed + sum.Packed
 	}
+
 	*from = done.Next
 	if done.Plain {
 		j.FoundPlain(ctx)
@@ -68,6 +70,7 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 	if done.Packed > 0 {
 		j.log.Info("packed small files", "pieces", done.Packed)
 	}
+
 	err = errors.Join(err, done.Err)
 	switch {
 	case err != nil:
@@ -107,6 +110,7 @@ func (j *Jobs) Request(path string, files []meta.Ino) (Request, error) {
 	default:
 		return Request{}, fault.New("convert", fault.Busy, "%d conversions wait", requestQueue)
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.requests = append(j.requests, r)
@@ -150,6 +154,7 @@ func (j *Jobs) convertNow(ctx context.Context, r *request) {
 		done, err := j.rw.Convert(ctx,
 			Conversion{Before: before, Rate: requestRate, Files: r.files, Pack: j.packs(), From: from})
 		err = errors.Join(err, done.Err)
+
 		more := done.Young || done.Left+done.Recount+done.Lacking > 0
 		if !more && err == nil && done.Partial() {
 			from = done.Next
@@ -159,9 +164,11 @@ func (j *Jobs) convertNow(ctx context.Context, r *request) {
 		if done.Bytes > 0 || done.Recount > 0 || done.Lacking < lacking {
 			idle = 0
 		}
+
 		lacking = done.Lacking
 		full := !room.again(ctx, done, err) && errors.Is(err, fault.NoSpace)
 		hopeless := full || errors.Is(err, fault.Unsupported) || idle >= convertTries
+
 		j.mu.Lock()
 		r.Bytes += done.Bytes
 		r.Stripes += done.Stripes
@@ -181,6 +188,7 @@ func (j *Jobs) convertNow(ctx context.Context, r *request) {
 		r.Running = (more || (done.Unripe && idle < packTries)) && !hopeless && ctx.Err() == nil
 		running := r.Running
 		j.mu.Unlock()
+
 		if !running {
 			return
 		}

@@ -34,6 +34,7 @@ func (rw *Rewriter) findRoom(load striping.Load[meta.Convertible]) (relieved []c
 			}
 		}
 	}
+
 	var all []cluster.PeerID
 	for _, p := range members.Peers {
 		all = append(all, p.ID)
@@ -41,6 +42,7 @@ func (rw *Rewriter) findRoom(load striping.Load[meta.Convertible]) (relieved []c
 			relieved = append(relieved, p.ID)
 		}
 	}
+
 	fits := func(peers []cluster.PeerID) error {
 		_, err := striping.Peers(rw.o.Pick(w, nil), placement.Relieved(members, peers), w, shard)
 		return err

@@ -55,6 +55,7 @@ func (rw *Rewriter) Defragment(
 		}
 		return v.FragmentedWindows(at, crowdLook, crowdMin)
 	}
+
 	err = walk(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, c := range list {
 			if rw.setAside(changes, c.Ino) {
@@ -65,6 +66,7 @@ func (rw *Rewriter) Defragment(
 				young = true
 				continue
 			}
+
 			n, tried, err := rw.gatherAll(ctx, c.Ino, c.Off)
 			if err != nil || tried > 0 || rw.mayGain(c.Ino, c.Off) {
 				changes.windows.Add(fileWindow{c.Ino, c.Off})
@@ -79,6 +81,7 @@ func (rw *Rewriter) Defragment(
 		}
 		return nil
 	})
+
 	if err != nil {
 		changes.windows.Forget()
 	}
@@ -136,6 +139,7 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 	case <-ctx.Done():
 		return 0, 0, ctx.Err()
 	}
+
 	began := time.Now()
 	w, todo, err := rw.crowded(ino, off)
 	if err == nil && len(todo) > 0 && w.file.DelegatedTo != 0 {
@@ -146,6 +150,7 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 	if err != nil {
 		return 0, 0, err
 	}
+
 	for len(todo) > 0 && ctx.Err() == nil {
 		s := todo[0]
 		todo = todo[1:]
@@ -165,6 +170,7 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 			err = e
 		}
 	}
+
 	return bytes, tried, errors.Join(err, rw.courtesy.Yield(ctx, began))
 }
 
@@ -179,10 +185,12 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w window, todo []stretch, 
 	if w, err = readWindow(v, ino, off); err != nil || len(w.pieces) == 0 {
 		return w, nil, err
 	}
+
 	cuts, err := v.FarSeams(ino, off, meta.WindowBytes) // so older bytes cross the line only once for each far state
 	if err != nil {
 		return w, nil, err
 	}
+
 	layout := w.file.Layout
 	policy := rw.o.Pick(layout, nil)
 	members := placement.SpareMaintenance(rw.o.Members())
@@ -222,6 +230,7 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) erro
 	if err := rw.readAll(ctx, old, data); err != nil {
 		return err
 	}
+
 	note := blockstore.Note{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
 		Time: int64(file.Mtime)}
 	since := rw.o.Pool.Moment()
@@ -229,6 +238,7 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) erro
 	if err != nil {
 		return err
 	}
+
 	var p repair.Plan
 	p.Written(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
 	members := rw.o.Members()
@@ -242,6 +252,8 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) erro
 			return fault.New("defragment", fault.NoSpace, "a peer has too little room to spare")
 		}
 	}
+
+	// The new extents must be on disk before the op frees the old ones.
 	for id, synced := range rw.repairer.Sync(ctx, []repair.Plan{p}, since) {
 		if !synced {
 			rw.repairer.Discard(&p)
@@ -293,6 +305,7 @@ func (rw *Rewriter) readAll(ctx context.Context, m extent.Map, data []byte) erro
 			failed.Store(true)
 		}
 	})
+
 	for _, err := range errs {
 		if err != nil {
 			return err

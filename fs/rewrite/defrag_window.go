@@ -98,6 +98,7 @@ func (w *window) priceOf(v *meta.Image, m extent.Map) (price, error) {
 			return unlimited, err
 		}
 	}
+
 	kept, err := v.Cloned(m)
 	for _, e := range m.Joined() {
 		var blocks uint32
@@ -109,6 +110,7 @@ func (w *window) priceOf(v *meta.Image, m extent.Map) (price, error) {
 		}
 		kept += int64(min(blocks, e.Span.Count)) * blockstore.Size
 	}
+
 	if kept > m.Bytes()/keptShare {
 		return costly, err
 	}

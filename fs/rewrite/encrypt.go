@@ -60,6 +60,7 @@ func (rw *Rewriter) Encrypt(ctx context.Context, o Encrypting) (done Encrypted, 
 	if err = rw.eachPlain(ctx, func(list []meta.Convertible) error { return e.add(ctx, list) }); err == nil {
 		err = e.pack(ctx, nil)
 	}
+
 	e.done.Left += e.stripes.done.Left
 	if e.done.Err == nil {
 		e.done.Err = e.stripes.done.Err
@@ -86,6 +87,7 @@ func (e *encrypting) add(ctx context.Context, list []meta.Convertible) error {
 			single = append(single, u)
 		}
 	}
+
 	for len(single) > 0 {
 		n := 0
 		bytes := int64(0)
@@ -93,6 +95,7 @@ func (e *encrypting) add(ctx context.Context, list []meta.Convertible) error {
 			bytes += single[n].Extent.Span.Bytes()
 			n++
 		}
+
 		for some := single[:n]; len(some) > 0; {
 			if err := e.o.May(); err != nil {
 				return err
@@ -104,6 +107,7 @@ func (e *encrypting) add(ctx context.Context, list []meta.Convertible) error {
 		}
 		single = single[n:]
 	}
+
 	return e.pack(ctx, packed)
 }
 
@@ -154,6 +158,7 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (la
 		begun[span] = true
 		all = append(all, r)
 	}
+
 	since := e.Rewriter.o.Pool.Moment()
 	size := func(i int) int64 { return all[i].Extent.Span.Bytes() }
 	repair.EachCopy(len(all), size, func(i int) { all[i].Err = e.write(ctx, all[i]) })
@@ -161,12 +166,14 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (la
 	for _, r := range all {
 		plans = append(plans, r.Plan)
 	}
+
 	synced := e.repairer.Sync(ctx, plans, since)
 	repair.EachCopy(len(all), func(int) int64 { return 0 }, func(i int) {
 		if r := all[i]; r.Err == nil {
 			r.Err = e.commit(ctx, r, synced)
 		}
 	})
+
 	bytes := int64(0)
 	for _, r := range all {
 		span := r.Extent.Span
@@ -177,6 +184,7 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (la
 			}
 			continue
 		}
+
 		e.done.Left++
 		if r.again {
 			delete(e.shared, span) // the new extents may be gone
@@ -185,6 +193,7 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (la
 			e.done.Err = r.Err
 		}
 	}
+
 	e.o.Done(bytes)
 	return later
 }
@@ -214,6 +223,7 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 	if err != nil || r.again {
 		return err
 	}
+
 	old := r.Extent
 	if err := e.encryption.Wait(ctx, old.Span.Bytes()); err != nil {
 		return err
@@ -222,11 +232,13 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 	if err := e.Rewriter.o.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
 		return err
 	}
+
 	note := blockstore.Note{Ino: uint64(r.Ino), Off: old.Off, Session: e.repairer.Session(), Time: int64(file.Mtime)}
 	pieces, err := e.writeInstead(ctx, extent.Map{old}, data, note, file.Layout)
 	if err != nil {
 		return err
 	}
+
 	r.Written(note.Session, pieces, old.Off, old.Tail)
 	members := e.Rewriter.o.Members()
 	for _, x := range pieces {

@@ -62,6 +62,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
 	if err != nil {
 		return job.Retry, err
 	}
+
 	if run.Left == 0 {
 		run.Ended = time.Now().UnixNano()
 		run.Note = ""
@@ -69,6 +70,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
 	if err := note(); err != nil {
 		return job.Retry, err
 	}
+
 	if run.Left == 0 {
 		if run.Done > 0 {
 			took := time.Duration(run.Ended - run.Began).Round(time.Second)
@@ -76,12 +78,14 @@ func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
 		}
 		return job.Done, nil
 	}
+
 	report := job.Reporter(encryptReport, note)
 	done, err := j.rw.Encrypt(ctx, Encrypting{May: ctx.Err, Done: func(bytes int64) {
 		run.Done = run.Done + bytes
 		run.Left = max(0, run.Left-bytes)
 		report()
 	}})
+
 	run.Note = ""
 	err = errors.Join(err, done.Err)
 	if err != nil {

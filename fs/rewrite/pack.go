@@ -53,6 +53,7 @@ func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) erro
 		if len(peers) != judge.Target(s.Layout)+len(judge.FarFor(s.Layout.Goal())) {
 			continue // repair is about to add or drop a replica
 		}
+
 		list := []meta.Convertible{s.Convertible}
 		key := peersKey(peers)
 		if s.Names > 1 {
@@ -62,6 +63,7 @@ func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) erro
 		if list == nil || slices.ContainsFunc(list, elsewhere) {
 			continue
 		}
+
 		l, err := c.loadFor(ctx, key, len(list))
 		if err != nil {
 			return err
@@ -87,6 +89,7 @@ func (c *converting) loadFor(ctx context.Context, key string, pieces int) (l *lo
 	default:
 		return l, nil
 	}
+
 	if c.packs == nil {
 		c.packs = map[string]*load{}
 	}
@@ -114,6 +117,7 @@ func (c *converting) packSmall(ctx context.Context, l *load) error {
 	if err := c.rate.Wait(ctx, int64(l.blocks)*blockstore.Size); err != nil {
 		return err
 	}
+
 	began := time.Now()
 	packed, err := c.Rewriter.packSmall(ctx, l)
 	c.done.Packed += packed
@@ -132,16 +136,19 @@ func (rw *Rewriter) packSmall(ctx context.Context, l *load) (int, error) {
 	if err := rw.recallAll(ctx, l.pieces); err != nil {
 		return 0, err
 	}
+
 	data := make([]byte, int64(l.blocks)*blockstore.Size)
 	pieces := rw.readPieces(ctx, l.pieces, data)
 	if len(pieces) == 0 {
 		return 0, fault.New("pack", fault.Unreachable, "none of %d pieces can be read", len(l.pieces))
 	}
+
 	note := blockstore.Note{Ino: uint64(meta.InPack), Session: rw.repairer.Session(), Time: time.Now().UnixNano()}
 	x, err := rw.writeTo(ctx, data, note, l.peers)
 	if err != nil {
 		return 0, err
 	}
+
 	r, err := rw.o.ProposeUnder(ctx, note.Session, meta.PackSmall{Span: x.Span, Location: x.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
 		rw.o.Pool.Forget(x.Span, l.peers...) // after other errors the outcome is unknown, and the sweep decides
@@ -199,12 +206,14 @@ func (rw *Rewriter) writeTo(
 	if err != nil {
 		return x, err
 	}
+
 	for _, id := range peers {
 		if err := rw.o.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
 			rw.o.Pool.Forget(x.Span, peers...)
 			return x, err
 		}
 	}
+
 	pieces := []pool.Piece{x}
 	err = rw.repairer.CopyFar(ctx, pieces, note, far)
 	return pieces[0], err
@@ -221,6 +230,7 @@ func (rw *Rewriter) unpack(ctx context.Context, m *move) error {
 	if err := rw.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
 		return err
 	}
+
 	note := blockstore.Note{Ino: uint64(m.Ino), Off: e.Off, Session: rw.repairer.Session(), Time: time.Now().UnixNano()}
 	x, err := rw.writeTo(ctx, data, note, m.peers())
 	if err != nil {

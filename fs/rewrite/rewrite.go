@@ -57,6 +57,7 @@ func walk[T any](
 		if err != nil {
 			return err
 		}
+
 		var found T
 		found, at, done, err = find(v, at)
 		v.Close()
@@ -66,6 +67,7 @@ func walk[T any](
 		if err == nil {
 			err = work(found)
 		}
+
 		if err != nil {
 			return err
 		}

@@ -54,6 +54,7 @@ func (rw *Rewriter) thinAll(
 		if err != nil {
 			return thinned, err
 		}
+
 		members := view()
 		var list []meta.Short
 		list, at, done, err = v.SurplusIn(repair.Drained(members), at, repair.WalkStep)
@@ -67,12 +68,14 @@ func (rw *Rewriter) thinAll(
 		if err != nil {
 			return thinned, err
 		}
+
 		var plans []repair.Plan
 		for i, s := range list {
 			if may(&members, s, files[i]) {
 				plans = append(plans, rw.thinning(members, s, files[i]))
 			}
 		}
+
 		thinned += rw.switchHolders(ctx, plans, "an extent keeps more copies than it needs")
 		if ctx.Err() != nil {
 			return thinned, ctx.Err()
@@ -97,6 +100,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, fail
 	for len(plans) > 0 && ctx.Err() == nil {
 		batch := plans[:repair.BatchOf(plans)]
 		plans = plans[len(batch):]
+
 		judge := placement.JudgeOf(rw.o.Members())
 		rw.repairer.Check(ctx, len(batch), func(i int) (*repair.Plan, []*repair.Release) {
 			p := &batch[i]
@@ -115,6 +119,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, fail
 					New: p.Next})
 			}
 		})
+
 		for _, p := range batch {
 			switch {
 			case p.Err == nil:

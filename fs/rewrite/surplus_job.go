@@ -59,6 +59,7 @@ func (s *surplus) step(ctx context.Context) job.Result {
 		s.since = time.Time{}
 		return s.empty(ctx, drained)
 	}
+
 	if s.since.IsZero() {
 		s.since = time.Now()
 	}
@@ -66,6 +67,7 @@ func (s *surplus) step(ctx context.Context) job.Result {
 	if !calm && len(drained) == 0 {
 		return job.More
 	}
+
 	switch any, err := s.hasSurplus(drained); {
 	case err != nil:
 	case any:
@@ -91,6 +93,7 @@ func (s *surplus) draining(members cluster.View) []cluster.PeerID {
 	if !s.o.Safety().Leftover { // none of them has replicas
 		return slices.DeleteFunc(ids, func(id cluster.PeerID) bool { return members.Find(id).NoStore })
 	}
+
 	v, err := s.rw.o.View()
 	if err != nil {
 		return nil
@@ -124,6 +127,7 @@ func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Resul
 	if len(drained) == 0 {
 		return job.More
 	}
+
 	v, err := s.rw.o.View()
 	if err != nil {
 		return job.More
@@ -133,6 +137,7 @@ func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Resul
 	if err != nil || held.Held.Extents == 0 {
 		return job.More
 	}
+
 	n, err := s.rw.Empty(ctx)
 	if n > 0 || (err != nil && ctx.Err() == nil) {
 		s.log.Info("deleted the copies of drained peers", "extents", n, "err", err)

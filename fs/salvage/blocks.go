@@ -37,6 +37,7 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 	if err != nil {
 		return nil, err
 	}
+
 	remains := segment.NewRemains(index)
 	progress := Progress{Step: Blocks}
 	stores := r.stores()
@@ -48,6 +49,7 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 			}
 		}
 	}
+
 	r.o.Progress(progress)
 	for _, dir := range stores {
 		remains.OnExtent = nil
@@ -65,6 +67,7 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 			return nil, errors.Join(err, index.Close())
 		}
 	}
+
 	keys := r.dataKeys(m)
 	return &blocks{index: index, stored: remains.Bytes(), buffer: make([]byte, blockstore.MaxBlocks*blockstore.Size),
 		pool: pool.New(pool.Options{
@@ -126,6 +129,7 @@ func (b *blocks) read(
 		e.CopyInline(0, p)
 		return good(e.Off, p)
 	}
+
 	err := b.pool.Read(ctx, e.Span, anywhere(e), p)
 	unit := uint32(1)
 	if e.Location.Sealed() {

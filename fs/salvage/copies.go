@@ -27,6 +27,7 @@ func (r *run) findCopies() {
 			r.report.note(otherMetadata, aside)
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b *source) int {
 		return cmp.Or(cmp.Compare(b.copy.Index, a.copy.Index), cmp.Compare(b.copy.Taken, a.copy.Taken))
 	})
@@ -52,12 +53,14 @@ func (r *run) copyIn(dir string) (*source, error) {
 		return nil, err
 	}
 	file.Close()
+
 	_, rest, _ := strings.Cut(file.Owner, "/")
 	peer, epoch, _ := strings.Cut(rest, "/")
 	i := slices.IndexFunc(r.peers, func(s *source) bool { return s.keys != nil && s.keys.ID().String() == peer })
 	if i < 0 {
 		return nil, fault.New("checkpoint", fault.Refused, "it needs the identity/ of peer %.7s", printable(peer))
 	}
+
 	keys := r.peers[i].keys
 	e, err := cluster.ParseEpoch(epoch) // a saved identity may be from before a recovery
 	return &source{path: dir, peer: keys.ID(), keys: keys, copy: &file.Head, epoch: e, knowsEpoch: err == nil}, nil

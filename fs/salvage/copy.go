@@ -71,6 +71,7 @@ func (c *copier) subdirectory(ctx context.Context, a attributes, from string, at
 	if err != nil {
 		return c.failed(Loss{Path: c.shown(from)}, err)
 	}
+
 	c.noteName(from, at, to)
 	c.report.Directories++
 	if cause := c.drive.doubtful[a.Ino]; cause != "" {
@@ -111,12 +112,14 @@ func (c *copier) file(ctx context.Context, a attributes, from string, at place) 
 			return errors.Join(c.failed(Loss{Path: c.shown(from), Size: a.Size}, err), ctx.Err())
 		}
 	}
+
 	loss := s.loss
 	to := ""
 	loss.Path = c.shown(from)
 	loss.Size = a.Size
 	delete(c.links, a.Ino)
 	at.partial = loss.Cause != ""
+
 	if s.path != "" {
 		to, err = c.to.put(at, func(to string) error {
 			if s.names > 1 && c.to.link(s.path, to) == nil {
@@ -127,6 +130,7 @@ func (c *copier) file(ctx context.Context, a attributes, from string, at place) 
 			return c.to.move(s.path, to) // without hard links, the next name gets a copy
 		})
 	}
+
 	switch {
 	case err != nil:
 		return c.failed(loss, err)
@@ -152,12 +156,14 @@ func (c *copier) stage(ctx context.Context, a attributes) (s *staged, err error)
 	default:
 		err = makeNode(s.path, a.Inode)
 	}
+
 	if s.loss.Cause == "" {
 		s.loss.Cause = c.drive.doubtful[a.Ino]
 	}
 	if err == nil && (len(s.loss.Ranges) == 0 || c.report.Bytes > before) {
 		return s, c.to.set(object{path: s.path}, a)
 	}
+
 	if gone := os.Remove(s.path); err == nil && !errors.Is(gone, fs.ErrNotExist) {
 		err = gone
 	}
@@ -172,6 +178,7 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 	if err != nil {
 		return err
 	}
+
 	defer func() {
 		if err == nil {
 			err = c.to.sync(f)
@@ -180,6 +187,7 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 			err = cerr
 		}
 	}()
+
 	end := st.Size // of the valid bytes in the present extent
 	advance := func(off, n int64) int64 {
 		n = max(0, min(n, end-off))
@@ -187,6 +195,7 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 		c.o.Progress(Progress{Files, c.done, c.total})
 		return n
 	}
+
 	good := func(off int64, p []byte) error {
 		// The scratch databases may compact at any moment, so the files must not take their room.
 		if err := c.to.needs(int64(len(p))+scratchSpare/2, "the next blocks and the scratch data"); err != nil {
@@ -196,11 +205,13 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 		c.report.Bytes += int64(n)
 		return err
 	}
+
 	lost := func(off, n int64, cause string) {
 		if n = advance(off, n); n > 0 {
 			s.loss.lose(off, n, cause)
 		}
 	}
+
 	for off, more := int64(0), true; more; {
 		var list extent.Map
 		if c.drive.gaps.during(func() { list, err = c.drive.view.ExtentsFrom(st.Ino, off, page) }) {
@@ -211,6 +222,7 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 			err = nil
 			break
 		}
+
 		for _, e := range list {
 			c.drive.mapped(st.Ino, e)
 			off = e.End()
@@ -224,6 +236,8 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 			return err
 		}
 	}
+
+	// Bytes that only a journal has are newer than the map, so they are written last.
 	end = st.Size
 	for _, rec := range c.drive.unflushed[st.Ino] {
 		rec.Each(func(off int64, p []byte) {
@@ -232,6 +246,7 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 			}
 		})
 	}
+
 	if s.loss.Cause == "" {
 		s.loss.Cause = c.drive.doubt(st)
 	}

@@ -52,6 +52,7 @@ func (r *run) furtherStores() (dirs []string) {
 			found[disks.IDAt(path)] = true
 		}
 	}
+
 	var listed []disks.Info
 	for _, s := range r.peers {
 		own, err := disks.Listed(s.path)
@@ -60,12 +61,14 @@ func (r *run) furtherStores() (dirs []string) {
 		}
 		listed = append(listed, own...)
 	}
+
 	for _, path := range r.disks {
 		add(path)
 	}
 	for _, d := range listed {
 		add(d.Path)
 	}
+
 	for _, d := range listed {
 		if !found[d.ID] {
 			r.report.note("the disk that was at %s is not there; if it is elsewhere, name it as an argument", d.Path)

@@ -81,6 +81,7 @@ func (d *drive) each(ctx context.Context, dir meta.Ino, fn func(meta.Dentry) err
 		if d.gaps.during(func() { list, err = d.view.Entries(dir, after, page) }) {
 			whole = false
 		}
+
 		for _, e := range list {
 			if after, err = e.Cursor, cmp.Or(err, ctx.Err()); err != nil {
 				break
@@ -94,6 +95,7 @@ func (d *drive) each(ctx context.Context, dir meta.Ino, fn func(meta.Dentry) err
 			e.Inode = d.stat(e.Inode.Ino, e.Inode.Type)
 			err = fn(e)
 		}
+
 		if err != nil || len(list) < page {
 			return whole, err
 		}
@@ -115,6 +117,7 @@ func (d *drive) measure(ctx context.Context, dir meta.Ino, linked map[meta.Ino]b
 		if st.Nlink > 1 {
 			linked[st.Ino] = true
 		}
+
 		blocks, err := d.view.Blocks(st)
 		sum += min(int64(blocks)*blockstore.Size, st.Size)
 		return err

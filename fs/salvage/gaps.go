@@ -108,6 +108,7 @@ func (c *copier) nameless(ctx context.Context) error {
 		name := strconv.FormatUint(uint64(st.Ino), 10)
 		return c.entry(ctx, st, "/"+into+"/"+name, place{dir: into, name: name, ino: st.Ino})
 	}
+
 	for _, dirs := range []bool{true, false} { // directories still have the names of their files
 		for after := meta.Ino(0); ; {
 			inos, err := d.view.Inodes(after, page)

@@ -27,6 +27,7 @@ func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*sou
 	if len(sources) == 1 {
 		return [][]*source{sources}, nil
 	}
+
 	var sides []*side
 	for _, s := range sources {
 		b := &side{source: s}
@@ -35,6 +36,7 @@ func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*sou
 			b.log.Close()
 			b.state.close()
 		}()
+
 		for _, a := range sides {
 			if two, err := r.differ(ctx, a, b); err != nil {
 				return nil, err
@@ -45,6 +47,7 @@ func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*sou
 		}
 		sides = append(sides, b)
 	}
+
 	for _, first := range sides {
 		if slices.Contains(slices.Concat(groups...), first.source) {
 			continue
@@ -68,6 +71,7 @@ func (r *run) differ(ctx context.Context, a, b *side) (bool, error) {
 	if found := raft.Relate(a.log, b.log); found != raft.Unproven {
 		return found == raft.TwoHistories, ctx.Err()
 	}
+
 	for _, s := range []*side{a, b} {
 		if err := r.loadSide(ctx, s); err != nil || s.state == nil {
 			return false, err
@@ -76,6 +80,7 @@ func (r *run) differ(ctx context.Context, a, b *side) (bool, error) {
 	if a.state.machine.Applied() > b.state.machine.Applied() {
 		a, b = b, a
 	}
+
 	shorter, _ := a.state.machine.At(0)
 	defer shorter.Close()
 	longer, _ := b.state.machine.At(0)
@@ -85,6 +90,7 @@ func (r *run) differ(ctx context.Context, a, b *side) (bool, error) {
 			return !has, nil
 		}
 	}
+
 	r.report.note("%s and %s cannot be compared, and are taken for one history; if a peer was restored from a backup, "+
 		"run again with --metadata-from for each", a.path, b.path)
 	return false, nil
@@ -125,6 +131,7 @@ func (r *run) oneHistory(ctx context.Context, sources []*source) (*metadata, err
 		if m == nil {
 			continue
 		}
+
 		m.sources = group
 		m.foreign = without(sources, group)
 		for _, s := range m.foreign {
@@ -132,6 +139,7 @@ func (r *run) oneHistory(ctx context.Context, sources []*source) (*metadata, err
 			r.report.doubt("%s has another history of the drive, as after a restore from a backup. Its files are "+
 				"not copied; for them, run again with --metadata-from %[1]s", s.path)
 		}
+
 		if m.unsure && r.o.MetadataFrom != "" { // the other directories were not compared yet
 			others := slices.DeleteFunc(slices.Clone(r.peers), is(group[0].peer))
 			all, err := r.histories(ctx, slices.Concat(group, others))

@@ -29,11 +29,13 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 		d.taken = r.report.Checkpoint.UnixNano()
 		d.unnamed = map[meta.Ino]bool{}
 	}
+
 	all, err := meta.NewView(layer, index).Journals() // the replay deletes these records
 	if err != nil {
 		layer.Close()
 		return nil, err
 	}
+
 	read := map[cluster.PeerID]bool{}
 	for _, s := range m.sources {
 		if s.copy != nil {
@@ -43,6 +45,7 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			r.report.note("%s is not used: %v", s.at("journal"), err)
 		}
+
 		waits := journal.AwaitsRescue(s.at("journal"))
 		read[s.peer] = read[s.peer] || (err == nil && !damaged && !waits)
 		p := &replay{drive: d, layer: layer, index: &index}
@@ -50,6 +53,7 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 			layer.Close()
 			return nil, fault.Wrap("replay of "+s.at("journal"), err)
 		}
+
 		if damaged {
 			r.report.doubt("%s is damaged: the last changes through that peer's mount may be missing", s.at("journal"))
 		}
@@ -61,6 +65,7 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 			r.report.doubt("%d changes in %s do not fit the metadata, and are left out", p.refused, s.at("journal"))
 		}
 	}
+
 	d.view = meta.NewView(layer, index)
 	for _, j := range all {
 		d.unread[j.Session] = !read[j.Peer]
@@ -139,6 +144,7 @@ func (p *replay) Redo(_ context.Context, sessions []uint64, body []byte, changed
 		p.refused++
 		return fault.Because("journal", fault.Corrupt, err)
 	}
+
 	st, err := meta.NewView(p.Newest()).Stat(rec.Ino)
 	if errors.Is(err, fault.NotExist) {
 		return fault.Because("journal", fault.Stale, err)
@@ -148,6 +154,7 @@ func (p *replay) Redo(_ context.Context, sessions []uint64, body []byte, changed
 	if st.Writer != 0 && st.Writer != rec.Writer && !slices.Contains(sessions, st.Writer) {
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", rec.Ino)
 	}
+
 	// A journal with gaps may have lost the record that revokes this one. Then the state has newer bytes.
 	if p.left.Gaps && st.Writer != 0 && st.Ctime > rec.Commit(st).Time {
 		p.drive.doubtful[st.Ino] = "a journal has other bytes for it, and it is unknown which are newer"
@@ -156,6 +163,7 @@ func (p *replay) Redo(_ context.Context, sessions []uint64, body []byte, changed
 	if changed {
 		rec = rec.AfterOthers(st, sessions)
 	}
+
 	*p.index++
 	if _, _, err := meta.Try(p.layer, p.left.Session, *p.index, rec.Commit(st)); err != nil {
 		p.drive.doubtful[st.Ino] = "its last bytes are in a journal, and do not fit the metadata"

@@ -74,6 +74,7 @@ func (r *run) newestMetadata(ctx context.Context) (*metadata, error) {
 		if m == nil {
 			continue
 		}
+
 		r.report.Index = m.machine.Applied()
 		if i > 0 {
 			r.report.doubt("the cluster was recovered in %s, which has no usable metadata: all changes since then are "+
@@ -82,6 +83,7 @@ func (r *run) newestMetadata(ctx context.Context) (*metadata, error) {
 		r.noteOthers(m, slices.Concat(groups[i+1:]...))
 		return m, nil
 	}
+
 	why := strings.Join(append([]string{"no usable metadata was found"}, r.report.Notes...), "\n  ")
 	if slices.ContainsFunc(r.peers, func(s *source) bool { return s.locked }) {
 		return nil, fault.Advise(fault.New(op, fault.Refused, "%s", why), "add --unlock, or --unlock-file FILE")
@@ -103,11 +105,13 @@ func (r *run) noteOthers(m *metadata, older []*source) {
 			r.report.note(otherMetadata, s.path)
 		}
 	}
+
 	for _, s := range r.peers {
 		for _, dir := range append(recovery.Aside(s.path), disk.Asides(s.at("checkpoint"))...) {
 			r.report.note(otherMetadata, dir)
 		}
 	}
+
 	reader, _ := m.machine.At(0)
 	defer reader.Close()
 	members, _ := state.NewView(reader).Members() // only for the note
@@ -139,11 +143,13 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 		logs = append(logs, own...)
 		sound = sound && !own[0].Ragged
 	}
+
 	for _, l := range logs {
 		defer l.Close()
 	}
 	history := raft.NewHistory(logs)
 	sound = sound && copied <= history.Last()
+
 	for _, b := range r.bases(sources) {
 		m, err := r.advance(ctx, b, history.Last(), history.Replay)
 		if ctx.Err() != nil || isFull(err) {
@@ -155,6 +161,7 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 			r.report.note("%s cannot be used whole: %s", b.name,
 				strings.ReplaceAll(err.Error(), r.to.lastScratchPath(), b.name))
 		}
+
 		if m != nil && (best == nil || m.better(best)) {
 			best, m = m, best
 		}
@@ -163,6 +170,7 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 			break
 		}
 	}
+
 	if best == nil {
 		return nil, nil
 	}
@@ -171,6 +179,7 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 		r.report.doubt("no whole metadata was found, so the readable parts of %s are used; with several peers, "+
 			"--metadata-from another one may give the missing files", best.from)
 	}
+
 	onDisk := slices.IndexFunc(sources, func(s *source) bool {
 		return s.copy != nil && checkpoint.Path(s.path) == best.from && s.copy.Index == best.machine.Applied()
 	})
@@ -214,6 +223,7 @@ func (r *run) bases(sources []*source) (all []base) {
 			add(s, s.at("state"), r.copyState)
 		}
 	}
+
 	for _, s := range sources {
 		path := checkpoint.Path(s.at("checkpoint"))
 		add(s, path, r.restore)
@@ -242,12 +252,14 @@ func (r *run) advance(
 		m.close()
 		return nil, err
 	}
+
 	from := m.machine.Applied()
 	err := replay(ctx, m.machine, func(index uint64) {
 		m.machine.SetFloor(index)
 		r.o.Progress(Progress{Metadata, int64(index - from), int64(max(last, index) - from)})
 	})
 	m.final = m.final && m.machine.Applied() == from
+
 	view := meta.NewView(m.machine.At(0))
 	_, noRoot := view.Stat(meta.Root)
 	view.Close()
@@ -288,11 +300,13 @@ func (r *run) patchState(m *metadata, s *source, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	key := s.stateKey()
 	gaps, err := badger.Patch(m.dir, key)
 	if err != nil {
 		return fault.NotExist // copyState has told the damage
 	}
+
 	m.final = closed && dir == s.at("state")
 	if len(gaps) > 0 {
 		m.gaps = &gapped{gaps: gaps}
@@ -337,6 +351,7 @@ func (r *run) openState(m *metadata, key [32]byte) error {
 	if err != nil {
 		return err
 	}
+
 	m.store = writebuffer.New(store, writebuffer.Options{})
 	if m.gaps != nil {
 		m.gaps.Store = m.store

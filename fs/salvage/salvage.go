@@ -93,10 +93,12 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 	if err := r.findSources(); err != nil {
 		return Report{}, err
 	}
+
 	r.to, err = newTarget(o.To, append(o.Data[:len(o.Data):len(o.Data)], o.MetadataFrom))
 	if err != nil {
 		return Report{}, err
 	}
+
 	root, err := r.copyAll(ctx)
 	if err = errors.Join(err, r.to.removeScratch()); err == nil {
 		err = r.finish(root)
@@ -119,17 +121,20 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	if err := r.loadKeys(); err != nil {
 		return root, err
 	}
+
 	r.further = r.furtherStores()
 	m, err := r.newestMetadata(ctx)
 	if err != nil {
 		return root, err
 	}
 	defer m.close()
+
 	d, err := r.applyJournals(ctx, m)
 	if err != nil {
 		return root, err
 	}
 	defer d.view.Close()
+
 	top, err := d.directory(r.o.Only)
 	if err != nil {
 		return root, err
@@ -138,6 +143,7 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 		r.noteSnapshots(d)
 	}
 	r.offerFarStates(d)
+
 	c := &copier{run: r, drive: d, links: map[meta.Ino]*staged{}}
 	d.beginWalk(top.Ino)
 	c.total, err = d.measure(ctx, top.Ino, map[meta.Ino]bool{})
@@ -147,6 +153,7 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	if err := c.measureTrash(ctx); err != nil {
 		return root, err
 	}
+
 	c.blocks, err = r.openBlocks(ctx, m, d)
 	if err != nil {
 		return root, err
@@ -156,10 +163,12 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 		r.report.doubt("the disks have bytes of files that were created after the checkpoint (at least %d); they "+
 			"cannot be copied without their names and maps", len(d.unnamed))
 	}
+
 	// The drive's size alone would be too much if most of its blocks are lost.
 	if err := r.to.needs(min(c.total, c.blocks.stored), "the files"); err != nil {
 		return root, err
 	}
+
 	r.to.begun = true
 	d.beginWalk(top.Ino)
 	if err = c.directory(ctx, top.Ino, "", "."); err == nil && d.gaps != nil && top.Ino == meta.Root {
@@ -171,6 +180,7 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	if err != nil {
 		return root, err
 	}
+
 	r.o.Progress(Progress{Files, c.total, c.total})
 	return d.attributes(top)
 }

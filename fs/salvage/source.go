@@ -86,6 +86,7 @@ func (r *run) findSources() error {
 				continue
 			}
 		}
+
 		s, err := newSource(path)
 		if err != nil {
 			return err
@@ -93,6 +94,7 @@ func (r *run) findSources() error {
 		if slices.ContainsFunc(r.peers, func(o *source) bool { return os.SameFile(o.info, s.info) }) {
 			continue
 		}
+
 		r.peers = append(r.peers, s)
 		if err := s.hold(); err != nil {
 			return err
@@ -103,6 +105,7 @@ func (r *run) findSources() error {
 			clusters = append(clusters, fmt.Sprintf("%s is of %s (%.8s)", path, id.Name(), id))
 		}
 	}
+
 	if len(r.peers) == 0 && len(r.disks) > 0 {
 		return fault.Advise(fault.New(op, fault.NotExist, "%s is a further disk, which cannot be read without a key",
 			r.disks[0]), "%s", disks.SalvageAdvice(r.disks, r.localMember(), r.o.To))
@@ -111,6 +114,7 @@ func (r *run) findSources() error {
 		return fault.Advise(fault.New(op, fault.Conflict, "the directories belong to different clusters: %s",
 			strings.Join(clusters, ", ")), "salvage each cluster into a directory of its own")
 	}
+
 	r.cluster = id
 	if !id.IsZero() {
 		r.report.Cluster = id.Name()
@@ -149,6 +153,7 @@ func newSource(path string) (*source, error) {
 		return nil, fault.Advise(fault.Because(op+": no data directory", fault.NotExist, err),
 			"name the directories that the peers had as --data")
 	}
+
 	// Parts with a sum come last, so that they overrule cluster.json.
 	s.cluster = s.identity().Cluster()
 	s.epoch, s.knowsEpoch = s.identity().Epoch()
@@ -204,6 +209,7 @@ func (r *run) loadKeys() error {
 			all = append(all, s.keys)
 		}
 	}
+
 	for _, s := range r.peers {
 		if i := slices.IndexFunc(all, func(id *identity.Identity) bool { return id.ID() == s.peer }); i >= 0 {
 			s.keys = all[i]
@@ -228,6 +234,7 @@ func (r *run) epochs() ([][]*source, error) {
 		s, err := r.chosenSource()
 		return [][]*source{{s}}, err
 	}
+
 	r.findCopies()
 	all := slices.Concat(r.peers, r.copies)
 	var known []cluster.Epoch
@@ -239,12 +246,14 @@ func (r *run) epochs() ([][]*source, error) {
 	if len(known) == 0 {
 		return [][]*source{all}, nil
 	}
+
 	slices.SortFunc(known, func(a, b cluster.Epoch) int {
 		if a.Number != b.Number {
 			return int(b.Number) - int(a.Number)
 		}
 		return b.Began.Compare(a.Began)
 	})
+
 	var groups [][]*source
 	for _, e := range known {
 		groups = append(groups, slices.DeleteFunc(slices.Clone(all), func(s *source) bool {
@@ -266,6 +275,7 @@ func (r *run) chosenSource() (*source, error) {
 			return r.copyIn(dir)
 		}
 	}
+
 	s, err := newSource(r.o.MetadataFrom)
 	if err != nil {
 		return nil, err

@@ -52,10 +52,12 @@ func newTarget(path string, sources []string) (*target, error) {
 				"not change", path, dir), "choose another --to, best on another disk")
 		}
 	}
+
 	path, err := filepath.Abs(path) // as in inside
 	if err != nil {
 		return nil, unusable(err)
 	}
+
 	t := &target{path: path, unset: map[string]int{}}
 	entries, err := os.ReadDir(path)
 	t.created = errors.Is(err, fs.ErrNotExist)
@@ -69,6 +71,7 @@ func newTarget(path string, sources []string) (*target, error) {
 		return nil, fault.Advise(fault.New(op, fault.NotEmpty, "%s has %q in it", path, entries[i].Name()),
 			"give --to a new or empty directory")
 	}
+
 	t.root, err = os.OpenRoot(path)
 	if err != nil {
 		return nil, unusable(err)
@@ -143,6 +146,7 @@ func (p place) names() []string {
 		}
 		plain = append(plain, c)
 	}
+
 	other := fmt.Sprintf("%d_%.*s", p.ino, plainMax, plain)
 	names := []string{other, other + "_2", other + "_3"}
 	if p.taken == nil {
@@ -151,6 +155,7 @@ func (p place) names() []string {
 	if !p.partial {
 		return append([]string{p.name}, slices.DeleteFunc(names, p.taken)...)
 	}
+
 	names = append([]string{p.name}, names...)
 	for i := range names {
 		names[i] += partial
@@ -171,6 +176,7 @@ func (t *target) put(p place, create func(to string) error) (to string, err erro
 		}
 		return create(to)
 	}
+
 	if !p.partial && try(p.name) == nil { // the usual case needs no look-ups
 		return to, nil
 	}
@@ -236,6 +242,7 @@ func (t *target) set(o object, a attributes) (fatal error) {
 		}
 		return err == nil
 	}
+
 	const setIDs = 0o6000
 	if !ok("owners", o.chown(a.UID, a.GID)) && a.Type != meta.Dir {
 		a.Mode &^= setIDs // the program would run with the rights of this user

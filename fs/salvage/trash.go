@@ -77,11 +77,13 @@ func (c *copier) trash(ctx context.Context) error {
 		made[rel], err = c.to.put(at, c.to.mkdir)
 		return made[rel], err
 	}
+
 	return c.eachInTrash(ctx, func(it trash.Item, rel string, st meta.Inode) error {
 		dir, err := directory(path.Dir(rel), it.Dir)
 		if err != nil {
 			return c.failed(Loss{Path: printable(it.Path) + " (in the trash)"}, err)
 		}
+
 		name := it.Name[:min(len(it.Name), meta.NameMax-32)] + "@" + trash.ID(it.Key)
 		changed := c.report.Changed // a removal is no change of the files that the report speaks of
 		defer func() { c.report.Changed = changed }()

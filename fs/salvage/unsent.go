@@ -32,11 +32,13 @@ func UnsentOfStopped(ctx context.Context, o Options) (u Unsent, err error) {
 	if err := r.loadKeys(); err != nil {
 		return u, err
 	}
+
 	r.to, err = newTarget(o.To, o.Data)
 	if err != nil {
 		return u, err
 	}
 	defer func() { err = errors.Join(err, r.to.removeScratch(), r.to.close()) }()
+
 	m, err := r.newestMetadata(ctx)
 	if err != nil {
 		return u, err
@@ -56,6 +58,7 @@ func (r *run) unsent(ctx context.Context, m *metadata, data string) (u Unsent, e
 	if removal := datadir.RemovalOf(data); removal != nil {
 		sent = min(sent, removal.Shared)
 	}
+
 	d, err := r.applyJournals(ctx, m)
 	if err != nil {
 		return u, err

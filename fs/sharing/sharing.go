@@ -42,6 +42,7 @@ func (s *Conversion) Run(ctx context.Context) (meta.SharingStage, error) {
 		begin = meta.SharingEnds
 		end = meta.NotShared
 	}
+
 	err := s.reach(ctx, begin)
 	for found := true; found && err == nil; { // programs may create and move files during a pass
 		found, err = s.pass(ctx)
@@ -85,12 +86,14 @@ func (s *Conversion) Survey(ctx context.Context, v *meta.Image, most int) (f Fin
 				in.Paths = append(in.Paths, d.Path(e.Name))
 			}
 		}
+
 		if e.Inode.Ino != s.Top.Ino && !e.Inode.CanFollow(&s.Top) {
 			if e.Inode.Type == meta.File {
 				list(&f.Linked)
 			}
 			return nil
 		}
+
 		f.Changed++
 		private, err := s.private(v, e.Inode)
 		if private {
@@ -126,6 +129,7 @@ func (s *Conversion) pass(ctx context.Context) (found bool, err error) {
 		return false, err
 	}
 	defer v.Close()
+
 	var entries []meta.Name
 	var unlisted error
 	send := func() error {
@@ -134,6 +138,7 @@ func (s *Conversion) pass(ctx context.Context) (found bool, err error) {
 		found = true
 		return s.Apply(ctx, op)
 	}
+
 	err = s.eachUnconverted(ctx, v, func(d *descent.Walk, e meta.Dentry) error {
 		switch private, err := s.private(v, e.Inode); {
 		case e.Inode.Ino == s.Top.Ino || e.Inode.Shared == e.Inode.Ino:
@@ -150,6 +155,7 @@ func (s *Conversion) pass(ctx context.Context) (found bool, err error) {
 		}
 		return send()
 	})
+
 	if err == nil && len(entries) > 0 {
 		err = send()
 	}

@@ -77,12 +77,14 @@ func (c *Comparison) compare(ctx context.Context, path string, a, b meta.Inode, 
 	if len(path) > pathMax && a.Type == meta.Dir && b.Type == meta.Dir {
 		kind = Unreadable
 	}
+
 	if err == nil && len(skip) == 0 {
 		err = c.report(kind, path, cmp.Or(b.Type, a.Type))
 	}
 	if err != nil || a.Type != meta.Dir || b.Type != meta.Dir || kind == Unreadable {
 		return err
 	}
+
 	pairs, err := c.pairs(a.Ino, b.Ino)
 	if err != nil {
 		return err
@@ -94,9 +96,11 @@ func (c *Comparison) compare(ctx context.Context, path string, a, b meta.Inode, 
 		} else if len(skip) > 1 && p.name == skip[1] {
 			rest = skip[1:]
 		}
+
 		if ctx.Err() != nil {
 			return fault.Because("snapshot diff", fault.EndOf(ctx), ctx.Err())
 		}
+
 		var sides [2]meta.Inode
 		for i, ino := range p.inos {
 			if ino != 0 && err == nil {
@@ -168,12 +172,14 @@ func (c *Comparison) kindOf(a, b meta.Inode) (string, error) {
 	case a.Mtime != b.Mtime:
 		return Attributes, nil
 	}
+
 	if a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.Flags != b.Flags || a.Xattrs != b.Xattrs {
 		return Attributes, nil
 	}
 	if a.Xattrs == 0 || (meta.Live(a.Ino) == meta.Live(b.Ino) && a.Ctime == b.Ctime) {
 		return "", nil
 	}
+
 	names, err := c.View.Xattrs(a.Ino)
 	for _, name := range names {
 		x, errA := c.View.Xattr(a.Ino, name)

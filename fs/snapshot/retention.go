@@ -78,6 +78,7 @@ func expired(keep meta.Retention, taken []meta.Snapshot) (drop []meta.Snapshot) 
 			kept[i] = true
 		}
 	}
+
 	for i, s := range taken {
 		if !kept[i] && i < len(taken)-1 {
 			drop = append(drop, s)

@@ -69,16 +69,19 @@ func plansOf(v *meta.Image) (plans []plan, err error) {
 	if err != nil || len(schedules) == 0 {
 		return nil, err
 	}
+
 	all, err := v.Snapshots()
 	if err != nil {
 		return nil, err
 	}
+
 	taken := map[meta.Ino][]meta.Snapshot{}
 	for _, s := range all {
 		if s.Scheduled {
 			taken[s.Dir] = append(taken[s.Dir], s)
 		}
 	}
+
 	for _, s := range schedules {
 		p := plan{Schedule: s, taken: taken[s.Dir]}
 		p.gone, err = Gone(v, s.Dir)
@@ -118,6 +121,7 @@ func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) erro
 	if err != nil {
 		return err
 	}
+
 	at := meta.Time(now.UnixNano())
 	for _, op := range schedules {
 		if s.Scheduled && op.Dir == s.Dir && !due(op.Keep, s.Time, at) {
@@ -140,11 +144,13 @@ func (s *Scheduler) follow(ctx context.Context, p plan) error {
 	if err := s.drop(ctx, expired(p.Keep, p.taken)); err != nil {
 		return err
 	}
+
 	now := s.Now()
 	f := s.failed[p.Dir]
 	if !p.due(now) || now.Sub(f.at).Abs() < failedRest {
 		return nil
 	}
+
 	limited, cancel := context.WithTimeout(ctx, s.Taker.Stretch(takeWithin))
 	defer cancel()
 	path := p.Path
@@ -155,6 +161,7 @@ func (s *Scheduler) follow(ctx context.Context, p plan) error {
 		}
 		return meta.TakeSnapshot{Dir: p.Dir, Path: path, Scheduled: true}, err
 	})
+
 	if job.Count(ctx, err) == nil || ctx.Err() != nil {
 		delete(s.failed, p.Dir)
 		if missed := Expected(s.Members(), taken.Missed); err == nil && len(missed) > 0 {
@@ -163,6 +170,7 @@ func (s *Scheduler) follow(ctx context.Context, p plan) error {
 		}
 		return nil
 	}
+
 	f.at = now
 	if now.Sub(f.told).Abs() >= failedTell {
 		f.told = now

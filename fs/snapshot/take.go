@@ -70,6 +70,7 @@ func (t *Taker) take(
 			if err := t.read(func(v *meta.Image) (err error) { op, err = decide(v); return err }); err != nil {
 				return err
 			}
+
 			now := wall()
 			op.Time = meta.Time(now.UnixNano())
 			unnamed = op.Name == ""
@@ -77,14 +78,17 @@ func (t *Taker) take(
 				op.Name = now.UTC().Format(NameFormat)
 				op.Replace = false
 			}
+
 			r, err := t.Apply(ctx, op)
 			index = r.Index
 			return err
 		})
+
 		if unnamed && errors.Is(err, fault.Exist) && try < nameTries {
 			clock.Sleep(ctx, time.Second-time.Duration(op.Time)%time.Second)
 			continue
 		}
+
 		if err == nil {
 			s.Snapshot, err = t.find(op)
 		}
@@ -144,9 +148,11 @@ func (t *Taker) stabilize(ctx context.Context, index uint64) bool {
 		})
 		return yes && err == nil
 	}
+
 	if stable() || t.syncPeers(ctx) {
 		return true
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, t.Stretch(stableWithin))
 	defer cancel()
 	for !stable() {

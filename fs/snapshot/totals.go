@@ -63,6 +63,7 @@ func (c *Counter) count(ctx context.Context) (job.Result, error) {
 		return job.Done, nil // the state is being fetched
 	}
 	defer v.Close()
+
 	all, err := v.Snapshots()
 	if err == nil {
 		err = c.recount(v, changed, everything)
@@ -72,6 +73,7 @@ func (c *Counter) count(ctx context.Context) (job.Result, error) {
 	} else {
 		c.Changes.Shadows.Forget()
 	}
+
 	if err != nil || len(all) == 0 {
 		c.held.Store(nil)
 		return job.Done, err
@@ -110,6 +112,7 @@ func (c *Counter) Totals(now time.Time) (t Totals, err error) {
 		return t, err
 	}
 	defer v.Close()
+
 	all, err := v.Snapshots()
 	if err != nil {
 		return t, err
@@ -119,6 +122,7 @@ func (c *Counter) Totals(now time.Time) (t Totals, err error) {
 	if t.Count == 0 {
 		t.Held = new(int64)
 	}
+
 	plans, err := plansOf(v)
 	for _, p := range plans {
 		t.Schedules++

@@ -55,6 +55,7 @@ func (r *record) fields(f *wire.Fields) {
 			f.Fail(errDamaged)
 		}
 		wire.Fixed(f, c.hash[:])
+
 		for s := range c.info {
 			i := &c.info[s]
 			perm := uint32(c.info[s].Perm)
@@ -65,6 +66,7 @@ func (r *record) fields(f *wire.Fields) {
 			wire.Bools(f, &i.Foreign)
 			i.Perm = uint16(perm)
 		}
+
 		if r.format == versionsFormat {
 			wire.Uints(f, &c.version)
 		}
@@ -127,6 +129,7 @@ func readBase(file io.Reader) (*base, error) {
 		if !beginsWithRecord(next.Bytes()) {
 			break
 		}
+
 		body := next.Bytes()[headBytes:]
 		r := record{format: body[0]}
 		if r.format != plainFormat && r.format != versionsFormat {
@@ -138,6 +141,7 @@ func readBase(file io.Reader) (*base, error) {
 		b.file.size += int64(next.Len())
 		next.Reset()
 	}
+
 	if _, err := next.ReadFrom(in); err != nil {
 		return nil, err
 	}
@@ -147,6 +151,7 @@ func readBase(file io.Reader) (*base, error) {
 			return nil, errDamaged
 		}
 	}
+
 	if b.top.kind() != Dir {
 		return nil, errDamaged
 	}
@@ -160,8 +165,11 @@ func (b *base) append(t Tree, serial uint64, changes []change) error {
 			return err
 		}
 	}
+
 	r := record{serial: serial, era: b.era, changes: changes}
 	data := r.encode()
+
+	// After a failed write the end of the file is unknown, so it counts as torn until the sync has succeeded.
 	b.file.torn = true
 	if err := t.WriteAt(basePath, data, b.file.size); err != nil {
 		return err
@@ -169,6 +177,7 @@ func (b *base) append(t Tree, serial uint64, changes []change) error {
 	if err := syncPaths(t, basePath); err != nil {
 		return err
 	}
+
 	b.file.torn = false
 	b.file.size += int64(len(data))
 	b.applyRecord(r)
@@ -186,6 +195,7 @@ func (b *base) rewrite(t Tree) error {
 		t.Unlink(draft) // or else the next try does
 		return err
 	}
+
 	b.file.torn = true
 	if err := t.Rename(draft, basePath, Replace); err != nil {
 		return err
@@ -209,6 +219,7 @@ func (b *base) writeTo(t Tree, name string) (Info, error) {
 		}
 		r.changes = r.changes[:0]
 	}
+
 	b.top.walk(".", func(path string, n *node) {
 		r.changes = append(r.changes, change{path: path, entry: n.entry})
 		if len(r.changes) == batchFiles {
@@ -219,6 +230,7 @@ func (b *base) writeTo(t Tree, name string) (Info, error) {
 		r.changes = append(r.changes, c)
 	}
 	flush()
+
 	if err == nil {
 		err = syncPaths(t, name)
 	}

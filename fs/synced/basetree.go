@@ -99,19 +99,23 @@ func (b *base) apply(c change) {
 		b.intents[c.path] = c
 		return
 	}
+
 	delete(b.intents, c.path)
 	if c.phase == abandoned {
 		return
 	}
+
 	if old := b.find(c.path); old == b.top || (c.from == "" && old.kind() == Dir && c.kind() == Dir) {
 		old.entry = c.entry
 		b.noteClosed(c.path, old != b.top && closedOnlyHere(c.info))
 		return
 	}
+
 	n := &node{entry: c.entry}
 	if c.from != "" {
 		n.kids = b.detach(c.from).kids
 	}
+
 	b.detach(c.path)
 	if dir := b.find(path.Dir(c.path)); c.kind() != Absent && dir.kind() == Dir {
 		if dir.kids == nil {

@@ -22,10 +22,12 @@ func (r *round) execute(p *plan) error {
 		}
 	}
 	r.count(&r.counts.Total, total)
+
 	// Documents do not wait for the videos of the same round.
 	slices.SortStableFunc(p[copying], func(a, b step) int {
 		return cmp.Compare(a.amount().Bytes/(16*largeBytes), b.amount().Bytes/(16*largeBytes))
 	})
+
 	for st, steps := range p {
 		for len(steps) > 0 {
 			b := r.newBatch(stage(st), steps)
@@ -87,11 +89,13 @@ func (b *batch) run() error {
 	if b.stage != makingDirs {
 		b.awaitQuiet()
 	}
+
 	b.ask((*job).syncBefore, Tree.Sync)
 	b.versionCopies(drive)
 	if err := b.record((*job).intent); err != nil {
 		return err
 	}
+
 	b.ask((*job).findWriters, Tree.Writers)
 	b.checkRepositories()
 	b.each((*job).apply)
@@ -116,6 +120,7 @@ func (b *batch) each(work func(*job) error) {
 	if ordered {
 		workers = 1
 	}
+
 	InParallel(workers, len(b.jobs), func(i int) {
 		j := b.jobs[i]
 		j.err = cmp.Or(j.err, context.Cause(b.ctx), j.obstacle())
@@ -146,6 +151,7 @@ func (b *batch) record(changeOf func(*job) (c *change, newSerial bool)) error {
 	if err := context.Cause(b.ctx); err != nil {
 		return err
 	}
+
 	var changes []change
 	newSerial := false
 	b.noteFailures()
@@ -203,6 +209,7 @@ func (b *batch) finish(err error) error {
 		if j.staged != nil {
 			leftovers = append(leftovers, j.staged)
 		}
+
 		j.err = cmp.Or(j.err, err)
 		switch {
 		case j.err == nil:
@@ -217,6 +224,7 @@ func (b *batch) finish(err error) error {
 			b.stuck[j.path] = j.err
 		}
 	}
+
 	b.clearAway(leftovers)
 	return cmp.Or(context.Cause(b.ctx), err)
 }

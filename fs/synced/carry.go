@@ -108,6 +108,7 @@ func (s *scanner) carryInto(it *item, dir string) {
 		if s.origins[side] == nil {
 			s.origins[side] = s.findOrigins(side)
 		}
+
 		path := join(dir, it.name)
 		for _, from := range s.origins[side][now.Ino] {
 			if now.Kind == Dir && !now.same(was) && from != path {

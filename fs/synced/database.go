@@ -48,11 +48,13 @@ func (r *round) sidecar(s side, name string, info Info) (sidecar, error) {
 	if info.Kind != File {
 		return noSidecar, nil
 	}
+
 	database, suffix := cutSidecar(name)
 	head, err := readHead(r.trees[s], name, 8)
 	if err != nil {
 		return noSidecar, on(s, err)
 	}
+
 	blank := strings.Trim(head, "\x00") == ""
 	is := slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, path.Ext(database)) ||
 		slices.ContainsFunc(sidecarMagic[suffix], func(magic string) bool { return strings.HasPrefix(head, magic) })
@@ -62,6 +64,7 @@ func (r *round) sidecar(s side, name string, info Info) (sidecar, error) {
 			is = is || blank // an encrypted database has no magic
 		}
 	}
+
 	switch {
 	case !is || err != nil:
 		return noSidecar, err

@@ -43,6 +43,7 @@ func (r *round) examine(list []*leftover) {
 			q.add(l.side, l.path, &l.err)
 		}
 	}
+
 	q.ask(r, Tree.Writers)
 	InParallel(r.o.Workers, len(staged), func(i int) {
 		if l := staged[i]; l.err == nil {
@@ -70,6 +71,7 @@ func (r *round) compare(l *leftover) error {
 	if !now.hasBytes() {
 		return errChanged
 	}
+
 	of, tags := parseStaged(l.path)
 	hash, err := r.hashFile(l.side, l.path, of)
 	if err != nil {
@@ -130,12 +132,14 @@ func (r *round) makeConflictCopyAfter(s side, file, of string, prepare func(s si
 		if _, intended := r.base.intents[name]; other.Kind != Absent || r.base.find(name) != nothing || intended {
 			return meta.Result{}, fault.Exist
 		}
+
 		if err == nil {
 			err = unsure(prepare(s, of, name))
 		}
 		if err == nil {
 			err = r.trees[s].Rename(file, name, NoReplace)
 		}
+
 		if errors.Is(err, fs.ErrExist) {
 			return meta.Result{}, fault.Exist
 		}

@@ -166,6 +166,7 @@ func (r *round) checkRepository(repo *repository) (err error) {
 			return err
 		}
 	}
+
 	if err := r.scanner(r.base).scanDir(again, path, nil); err != nil {
 		return err
 	}

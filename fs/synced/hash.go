@@ -78,15 +78,18 @@ func hashIndex(b []byte) (d digest, ok bool) {
 	if len(b) < headBytes+sha1.Size || string(b[:4]) != "DIRC" {
 		return d, false
 	}
+
 	idBytes := sha1.Size
 	if end := len(b) - sha256.Size; end >= headBytes && sha256.Sum256(b[:end]) == digest(b[end:]) {
 		idBytes = sha256.Size
 	}
+
 	version := binary.BigEndian.Uint32(b[4:])
 	entries := binary.BigEndian.Uint32(b[8:])
 	if version < 2 || version > 4 {
 		return d, false
 	}
+
 	sum := sha256.New()
 	sum.Write(b[:headBytes])
 	b = b[headBytes : len(b)-idBytes]
@@ -99,6 +102,7 @@ func hashIndex(b []byte) (d digest, ok bool) {
 		sum.Write(b[statBytes:n])
 		b = b[n:]
 	}
+
 	for len(b) >= 8 {
 		n := 8 + int64(binary.BigEndian.Uint32(b[4:]))
 		if n > int64(len(b)) {

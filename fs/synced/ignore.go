@@ -98,12 +98,14 @@ func (r *round) countMatches(ignored []string) (all []Matches) {
 			}
 		}
 	}
+
 	for _, path := range ignored {
 		for _, s := range sides {
 			info, _ := r.stat(s, path)
 			visit(s, path, info)
 		}
 	}
+
 	for _, given := range r.o.Ignore {
 		rules, _ := slices.Concat(r.ignore, r.notes.Carried).split([]string{given})
 		m := Matches{Pattern: given}

@@ -80,16 +80,19 @@ func (j *job) prepare() error {
 			return err
 		}
 	}
+
 	if j.op == forget || j.op == setAside {
 		return j.check() // their intents take effect at once
 	}
 	if j.op != copyFile {
 		return nil
 	}
+
 	if source.Size >= largeBytes {
 		j.r.large <- struct{}{}
 		defer func() { <-j.r.large }()
 	}
+
 	if err := j.r.expect(j.source(), j.path, source); err != nil {
 		return err
 	}
@@ -97,6 +100,7 @@ func (j *job) prepare() error {
 	if err != nil {
 		return err
 	}
+
 	var written error
 	read := j.r.trees[j.source()].Read(j.path, func(in io.Reader) error {
 		h := newHasher(j.r.ctx, j.path, io.LimitReader(in, source.Size+1))
@@ -110,6 +114,7 @@ func (j *job) prepare() error {
 	if err := cmp.Or(on(j.source(), read), on(j.target, written)); err != nil {
 		return err
 	}
+
 	draft, err := j.tree().Stat(j.draft)
 	if err == nil && draft.Size != source.Size {
 		return on(j.source(), errChanged)
@@ -194,6 +199,7 @@ func (j *job) apply() (err error) {
 	if err := j.check(); err != nil {
 		return err
 	}
+
 	t := j.tree()
 	want := &j.change.info[j.target]
 	switch j.op {
@@ -218,6 +224,7 @@ func (j *job) apply() (err error) {
 	case removeDir:
 		err = j.removeDir()
 	}
+
 	if err == nil && j.it.inGit && j.stage() == copying {
 		err = j.r.checkUnlocked(j.target, j.path)
 	}
@@ -268,6 +275,7 @@ func (j *job) publish() error {
 	if draft, err := j.tree().Stat(j.draft); err != nil || draft.Size != j.change.info[j.target].Size {
 		return cmp.Or(err, errChanged)
 	}
+
 	name := j.path
 	if j.it.now[j.target].Kind != Absent {
 		name = j.stageName()
@@ -275,6 +283,7 @@ func (j *job) publish() error {
 	if err := j.tree().Rename(j.draft, name, NoReplace); err != nil {
 		return err
 	}
+
 	j.draft = ""
 	if j.staged == nil {
 		return nil
@@ -282,6 +291,7 @@ func (j *job) publish() error {
 	if err := j.r.expect(j.target, j.path, j.it.now[j.target]); err != nil { // the rename took a round trip
 		return err
 	}
+
 	if j.database && j.it.now[j.target].Kind == File { // the answer to the batch may be seconds old
 		if err := cmp.Or(j.tree().Writers([]string{j.path})[0], j.check()); err != nil {
 			return err

@@ -42,6 +42,7 @@ func (p *Pair) loadNotes(t Tree) error {
 		return fault.Advise(fmt.Errorf("%s is damaged", notesPath),
 			"dfsctl sync remove DIR; delete that file; then repeat dfsctl sync add, which deletes nothing")
 	}
+
 	if n.Pair != p.o.ID {
 		n = notes{Pair: p.o.ID}
 	}
@@ -58,6 +59,7 @@ func (p *Pair) saveNotes(t Tree) error {
 	if text == p.notes.stored {
 		return nil
 	}
+
 	p.notes.stored = ""
 	err := cmp.Or(unlessAbsent(t.Unlink(draft)),
 		t.Create(draft, Info{Kind: File, Perm: 0o600, Mtime: p.o.Now().UnixNano()}, "", strings.NewReader(text)),

@@ -67,6 +67,7 @@ func (r *round) sweepOld() {
 	if err = unlessAbsent(cmp.Or(err, s.trim())); err != nil {
 		r.stuck[oldDir] = on(local, err)
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.counts.Old = s.Old
@@ -90,6 +91,7 @@ func (s *oldSweep) sweepDir(day, of string, expired bool) error {
 			err = cmp.Or(err, s.sweepFile(v, expired))
 		}
 	}
+
 	if expired {
 		if left, _ := t.List(dir); len(left) == 0 {
 			t.Rmdir(dir) // or else the next sweep does
@@ -107,6 +109,7 @@ func (s *oldSweep) sweepFile(v oldVersion, expired bool) (err error) {
 		}
 		changed = hash.tag() != v.tag
 	}
+
 	switch {
 	case changed && v.info.Kind == File && v.ino == fmt.Sprintf("%x", v.info.Ino):
 		err = s.rescue(v)

@@ -38,6 +38,7 @@ func (s *oldSweep) trim() (err error) {
 	if !exceeded {
 		return nil
 	}
+
 	dropped := false
 	for _, v := range byExpendability(s.kept) {
 		if s.oldBytes.Load() <= limit/4*3 {
@@ -51,6 +52,7 @@ func (s *oldSweep) trim() (err error) {
 	if !dropped {
 		return err
 	}
+
 	s.TrimmedOn = s.today()
 	dir := path.Join(oldDir, s.TrimmedOn)
 	mark := Info{Kind: File, Perm: 0o600, Mtime: s.o.Now().UnixNano()}
@@ -65,11 +67,13 @@ func byExpendability(all []oldVersion) []oldVersion {
 	slices.SortStableFunc(all, func(a, b oldVersion) int {
 		return cmp.Or(cmp.Compare(a.day, b.day), cmp.Compare(a.info.Ctime, b.info.Ctime))
 	})
+
 	last := map[string]int{}
 	seen := map[string]bool{}
 	for i, v := range all {
 		last[v.of] = i
 	}
+
 	var between, ends []oldVersion
 	for i, v := range all {
 		if seen[v.of] && i < last[v.of] {

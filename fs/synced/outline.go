@@ -14,14 +14,17 @@ func (s *scanner) abridge(dir *item) {
 	if dir.now[local].Kind == Absent {
 		has = drive
 	}
+
 	s.items += len(dir.kids)
 	if !s.mayAbridge || s.items < s.r.outlineFrom || dir.now[has.other()].Kind != Absent || dir.git || dir.inGit {
 		return
 	}
+
 	matters := func(it *item) bool {
 		return it.held != nil || !it.hasBytes() || (dir.base != nothing && !it.untouchedOn(has))
 	}
 	s.r.holdOpenFiles(&item{kids: slices.DeleteFunc(slices.Clone(dir.kids), matters)})
+
 	var kept []*item
 	sampled := false
 	for _, it := range dir.kids {

@@ -43,9 +43,11 @@ func parsePatterns(list []string, tops ...string) (ps patterns, _ error) {
 			return nil, fault.Advise(fmt.Errorf("cannot ignore %q: %w", given, err),
 				"give a name like node_modules or '*.o', or a path in the folder like photos/raw")
 		}
+
 		if !strings.Contains(strings.TrimRight(given, "/"), "/") {
 			pattern = anyDirs + "/" + pattern
 		}
+
 		ps = append(ps, rule{Given: given, Parts: strings.Split(pattern, "/")})
 		for _, top := range tops {
 			if rest, inside := strings.CutPrefix(path.Clean(given), top+"/"); inside {

@@ -108,6 +108,7 @@ func (p *planner) decide(it *item, repo *repository) {
 		p.add(s)
 		return
 	}
+
 	if git := gitDirOf(it); git != nil && !p.leaving[git] && !p.isDecided(git) {
 		repo = &repository{git: git}
 	}
@@ -118,9 +119,11 @@ func (p *planner) decide(it *item, repo *repository) {
 		s.op = copyFile
 		s.conflict = !it.recordsRemote()
 	}
+
 	if s.op != removeDir && !it.untouched() {
 		p.add(s)
 	}
+
 	if s.op == agree || s.op == setAttrs || s.op == makeDir || s.op == removeDir {
 		for _, kid := range it.kids {
 			p.decide(kid, repo)
@@ -177,6 +180,7 @@ func chooseAttrs(it *item) (op, side) {
 		}
 		return 0
 	}
+
 	target := local
 	if claim(local) > claim(drive) {
 		target = drive

@@ -18,6 +18,7 @@ func (p *planner) findMoves(top *item, unmovable map[string]bool) {
 			gone[sideIno{lacking, it.base.info[lacking].Ino}] = it
 		}
 	})
+
 	var dirs, files []step
 	p.movable(top, func(it *item, target side) {
 		source := target.other()
@@ -31,6 +32,7 @@ func (p *planner) findMoves(top *item, unmovable map[string]bool) {
 			it.withheld = closedOnlyOn(target, was)
 			return
 		}
+
 		it.withheld = 0o077 &^ from.now[target].Perm
 		if unmovable[from.path()] {
 			return
@@ -41,6 +43,7 @@ func (p *planner) findMoves(top *item, unmovable map[string]bool) {
 			dirs = append(dirs, s)
 		}
 	})
+
 	for _, s := range append(dirs, files...) {
 		p.considerMove(s)
 	}

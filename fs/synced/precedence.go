@@ -32,6 +32,7 @@ func (r *round) findPrecedence(top *item, serial uint64) (*precedence, error) {
 	if err != nil || (marker.Kind == Absent && r.trees[drive].Era() == r.base.era) {
 		return nil, err
 	}
+
 	back := relapse{complete: serial >= r.base.serial}
 	r.base.top.walk(".", func(_ string, n *node) { back.synced = max(back.synced, n.info[drive].Ctime) })
 	var files []*item
@@ -43,6 +44,7 @@ func (r *round) findPrecedence(top *item, serial uint64) (*precedence, error) {
 	if marker.Ctime > back.synced {
 		back.noteRestore(marker, files)
 	}
+
 	p := &precedence{Until: back.synced}
 	for _, it := range files {
 		p.Until = max(p.Until, it.now[drive].Ctime)

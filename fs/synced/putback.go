@@ -89,6 +89,7 @@ func (r *round) putBackLate(l *leftover) error {
 	if back, err := r.belongsBack(l); !back {
 		return err
 	}
+
 	of, _ := parseStaged(l.path)
 	r.revisit(of)
 	if _, intended := r.base.intents[of]; intended || r.base.find(of) != nothing {
@@ -96,6 +97,7 @@ func (r *round) putBackLate(l *leftover) error {
 			return err
 		}
 	}
+
 	if unused, err := r.successorUnused(l); !unused || errors.Is(l.err, errStrayJournal) {
 		return err
 	}
@@ -113,6 +115,7 @@ func (r *round) copyJournals(s side, of, conflict string) error {
 	if taken, err := r.stat(s, conflict); err != nil || taken.Kind != Absent {
 		return cmp.Or(err, fs.ErrExist)
 	}
+
 	for _, to := range journalsOf(conflict) {
 		from := of + to[len(conflict):]
 		draft := r.draftPath(of)

@@ -40,9 +40,11 @@ func (r *round) guardRemovals(p *plan) {
 		r.notes.Paused = false
 		return
 	}
+
 	if !k.growing && now.Sub(k.last) > streakGap {
 		*k = streak{files: r.base.files, gone: map[string]bool{}}
 	}
+
 	lost := 0
 	before := len(k.gone) - k.added
 	for _, steps := range p {
@@ -66,6 +68,7 @@ func (r *round) guardRemovals(p *plan) {
 	more := len(k.gone) - k.added - before
 	k.growing = !r.notes.Paused && k.files >= guardedFrom && more > 0 &&
 		(k.growing || more >= guardedFrom || r.hinted())
+
 	if k.growing || r.notes.Paused {
 		r.withhold(p)
 	}
@@ -84,6 +87,7 @@ func (r *round) withhold(p *plan) {
 			some = some || (s.takes() && (!s.it.inGit || waits[s.repo]))
 		}
 	}
+
 	for stage := range p {
 		p[stage] = slices.DeleteFunc(p[stage], func(s step) bool {
 			switch {

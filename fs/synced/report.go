@@ -119,6 +119,7 @@ func (p *Pair) Report() Report {
 	r.Stuck = slices.Clone(r.Stuck)
 	r.Conflicts = slices.Clone(r.Conflicts)
 	r.PrivateFiles = slices.Clone(r.PrivateFiles)
+
 	switch pause, paused := errors.AsType[*Pause](cmp.Or(p.failure.err, p.pause)); {
 	case paused:
 		r.State = Paused
@@ -149,6 +150,7 @@ func (p *Pair) listStuck() {
 			unsent = append(unsent, path)
 		}
 	}
+
 	slices.SortFunc(unsent, func(a, b string) int {
 		return cmp.Or(p.problems[a].since.Compare(p.problems[b].since), cmp.Compare(a, b))
 	})

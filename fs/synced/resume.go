@@ -43,12 +43,14 @@ func (r *round) keep() error {
 	if err == nil {
 		err = r.checkRoots()
 	}
+
 	if _, paused := errors.AsType[*Pause](err); paused {
 		return r.reunite()
 	}
 	if err != nil || !r.notes.Paused {
 		return err
 	}
+
 	if _, err := r.settle(); err != nil {
 		return err
 	}
@@ -97,6 +99,7 @@ func spare(it *item, chosen func(path string) bool, refill bool) (changes []chan
 			return []change{{path: it.path(), entry: empty}}
 		}
 	}
+
 	if it.git && !(&repository{git: it}).gutted() {
 		return nil
 	}
@@ -125,17 +128,20 @@ func (r *round) reunite() error {
 	if _, missing := errors.AsType[*Pause](err); err != nil && !missing {
 		return err
 	}
+
 	original := r.base != nil && r.roots[local].same(r.base.top.info[local]) && serial <= r.base.serial+1
 	copied := err == nil && !original
 	if err := ensure(r.trees[local], StateDir, Info{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}
+
 	if r.base == nil {
 		r.base = newBase(r.roots, "")
 	}
 	if err := r.closeNewTop(); err != nil {
 		return err
 	}
+
 	s := r.scanner(r.base)
 	top := s.scan(nil) // it also notes the directories that have carried patterns away
 	r.notes.Precedence = nil
@@ -145,10 +151,12 @@ func (r *round) reunite() error {
 			return err
 		}
 	}
+
 	if copied {
 		r.clearAway(s.leftovers)
 		r.notes.ID = NewID()
 	}
+
 	r.base = nil
 	if err := context.Cause(r.ctx); err != nil {
 		return err

@@ -49,6 +49,7 @@ func (r *round) passOnModes(top *item) {
 			items = append(items, it)
 		}
 	}
+
 	InParallel(r.o.Workers, len(items), func(i int) {
 		for _, target := range sides {
 			if it := items[i]; it.held == nil && !it.now[target].Foreign {
@@ -75,6 +76,7 @@ func (r *round) passOnMode(it *item, target side) error {
 			want.Perm &^= removed
 		}
 	}
+
 	if want == it.now[target] {
 		return nil
 	}
@@ -90,9 +92,11 @@ func (r *round) setMode(it *item, target side, want Info) error {
 			return on(s, errChanged)
 		}
 	}
+
 	if err := r.trees[target].SetAttrs(name, want.Perm, want.Mtime); err != nil {
 		return on(target, err)
 	}
+
 	now, err := r.stat(target, name)
 	if err != nil {
 		return err
@@ -137,6 +141,7 @@ func (j *job) arrival() (as Info, replaces string, err error) {
 	if it.now[j.target].Kind == File { // a conflict without a base opens neither the name nor the bytes
 		as.Perm &= it.now[j.target].Perm | 0o700
 	}
+
 	as.Perm &^= it.shutOut(j.source())&^it.shutOut(j.target) | it.withheld | closedOnlyOn(j.target, it.base.info)
 	if as.Kind == Symlink || as.private() {
 		return as, "", nil
@@ -166,6 +171,7 @@ func (j *job) closeConflict() error {
 	if bits == 0 || it.base == nothing || it.now[local].Foreign || it.now[drive].Foreign {
 		return nil
 	}
+
 	if shared, err := j.r.inSharedFolder(j.path); err != nil || shared {
 		return err
 	}
@@ -182,6 +188,7 @@ func (j *job) closeOldVersion() error {
 	if want.Kind != it.now[local].Kind || want.Kind == Symlink {
 		return nil
 	}
+
 	denied, err := j.r.trees[local].Denied(j.path)
 	if err != nil {
 		return on(local, err)
@@ -240,6 +247,7 @@ func (r *round) closeNewTop() error {
 	if now.same(was) || !was.private() || now.private() || now.Foreign {
 		return nil
 	}
+
 	if list, err := t.List("."); err != nil || len(list) > 0 {
 		return on(drive, err)
 	}

@@ -52,9 +52,11 @@ func (r *round) load() error {
 		r.base = nil
 		return cmp.Or(r.loadNotes(t), replaced(local))
 	}
+
 	if b := r.base; err != nil || (b != nil && b.file.ino == info.Ino && (b.file.torn || b.file.size == info.Size)) {
 		return err
 	}
+
 	r.base = nil
 	r.revisit(".")
 	if err := syncPaths(t, basePath, StateDir); err != nil { // the last process may have died before its sync
@@ -63,10 +65,12 @@ func (r *round) load() error {
 	if err := r.loadNotes(t); err != nil {
 		return err
 	}
+
 	r.base, err = r.readBase()
 	if r.base != nil {
 		r.base.file.ino = info.Ino
 	}
+
 	if !errors.Is(err, errDamaged) {
 		return err
 	}
@@ -106,6 +110,7 @@ func (r *round) checkSerial() error {
 	case serial > r.base.serial+1:
 		return &Pause{WentBack, "the folder on this machine went back to an earlier state", cureKeep}
 	}
+
 	// A save was interrupted. Its number must not be used for a later state of the drive.
 	if err := r.writeMarker(serial); err != nil {
 		return err
@@ -142,6 +147,7 @@ func (r *round) save(changes []change, newSerial bool) error {
 	if !newSerial {
 		return r.base.append(r.trees[local], r.base.serial, changes)
 	}
+
 	if err := r.checkSerial(); err != nil {
 		return err
 	}
@@ -159,15 +165,18 @@ func (r *round) unite() error {
 	if err := ensure(r.trees[local], StateDir, Info{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}
+
 	file := Info{Kind: File, Perm: 0o644, Mtime: now.UnixNano()}
 	r.trees[local].Create(gitIgnorePath, file, "", strings.NewReader("*\n")) // a courtesy, and may exist
 	if err := ensure(r.trees[drive], r.marker(), file); err != nil {
 		return on(drive, err)
 	}
+
 	serial, err := r.readMarker()
 	if err != nil {
 		return err
 	}
+
 	// The new number is far from all that a backup of either side may have, and from that of the old base.
 	b := newBase(r.roots, r.trees[drive].Era())
 	b.serial = max(serial+2, uint64(max(now.UnixMicro(), 0)))
@@ -175,6 +184,7 @@ func (r *round) unite() error {
 	if err != nil {
 		return err
 	}
+
 	if err := b.rewrite(r.trees[local]); err != nil {
 		return err
 	}

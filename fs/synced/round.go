@@ -48,12 +48,14 @@ func (r *round) run() error {
 	if err := r.addMissingVersions(); err != nil {
 		return err
 	}
+
 	defer clear(r.unmovable)
 	for range passesMax {
 		unsettled, err := r.settle()
 		if err != nil {
 			return err
 		}
+
 		r.again.Store(false)
 		h := r.takeHints()
 		err = r.pass(h, unsettled)
@@ -90,6 +92,7 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 	if h.all {
 		r.sweepOld()
 	}
+
 	s := r.scanner(r.base)
 	s.unsettled = unsettled
 	s.mayAbridge = !r.outlined && r.base.files >= r.outlineFrom && len(r.notes.Dropped) == 0
@@ -100,10 +103,12 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 	if err := r.recheckEra(top); err != nil {
 		return err
 	}
+
 	if spared := r.spareUnignored(top); len(spared) > 0 {
 		r.revisit(".")
 		return r.saveInBatches(spared)
 	}
+
 	scanned := r.o.Now()
 	r.outlineOnly = s.abridged
 	r.clearAway(s.leftovers)
@@ -118,6 +123,7 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 			r.awaitQuiet()
 		}
 	}
+
 	r.passOnModes(top)
 	plan, err := r.hashAndPlan(top)
 	if err == nil && s.abridged {
@@ -133,6 +139,7 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 	if err != nil {
 		return err
 	}
+
 	r.resume()
 	release(top)
 	return r.execute(plan)
@@ -167,6 +174,7 @@ func (r *round) endPass(h *hints, err error) {
 		}
 		return
 	}
+
 	for path := range r.problems {
 		if r.stuck[path] == nil && h.covers(path) && !r.outlineOnly {
 			delete(r.problems, path)
@@ -204,12 +212,14 @@ func (r *round) hashAndPlan(top *item) (*plan, error) {
 			files = append(files, it)
 		}
 	}
+
 	r.findVersions(files)
 	InParallel(r.o.Workers, len(files), func(i int) { files[i].held = r.noticed(r.hashItem(files[i])) })
 	r.holdDocuments(top)
 	if err := context.Cause(r.ctx); err != nil {
 		return nil, err
 	}
+
 	plan, err := makePlan(top, r.unmovable)
 	for it := range top.all() {
 		if it.held != nil {
@@ -253,6 +263,7 @@ func (r *round) preview(b *base) (v Preview, err error) {
 	if err != nil {
 		return v, err
 	}
+
 	v.Ignored = r.countMatches(scanner.ignored)
 	for _, s := range slices.Concat(plan[:]...) {
 		if (s.op == copyFile || s.op == setAside) && r.notes.Dropped.cover(s.it.path()) {
@@ -271,6 +282,7 @@ func (r *round) preview(b *base) (v Preview, err error) {
 			v.ClosedHere = append(v.ClosedHere, s.it.path())
 		}
 	}
+
 	for _, path := range sortedKeys(r.stuck) {
 		v.Stuck = append(v.Stuck, problem{err: r.stuck[path], since: r.o.Now()}.describe(path))
 	}
@@ -329,6 +341,7 @@ func (q *questions) ask(r *round, call func(Tree, []string) []error) {
 			answers[s] = call(r.trees[s], paths[s])
 		}
 	})
+
 	var last error
 	for _, s := range sides {
 		for i, path := range paths[s] {
@@ -352,6 +365,7 @@ func InParallel(workers, n int, work func(int)) {
 			work(i - 1)
 		}
 	}
+
 	var others sync.WaitGroup
 	for range min(workers, n) - 1 {
 		others.Go(worker)

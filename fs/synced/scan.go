@@ -43,12 +43,14 @@ func (s *scanner) scanDir(dir *item, path string, h *hints) error {
 	if err != nil {
 		return s.r.noticed(err)
 	}
+
 	dir.inGit = dir.inGit && !dir.isWorkTree(list)
 	dir.git = dir.git || (!dir.inGit && (list.isGitDir(local) || list.isGitDir(drive)))
 	held := map[string]error{}
 	names = slices.DeleteFunc(names, func(name string) bool { return !s.travels(dir, path, name, list, held) })
 	names = slices.AppendSeq(names, maps.Keys(held))
 	slices.Sort(names)
+
 	for _, name := range slices.Compact(names) {
 		it := &item{name: name, parent: dir, base: dir.base.kid(name), held: held[name], inGit: dir.git || dir.inGit,
 			now: [2]Info{list[local][name], list[drive][name]}}
@@ -108,6 +110,7 @@ func (s *scanner) list(dir *item, path string, h *hints) (list listing, names []
 		}
 		list[drive] = maps.Clone(list[local])
 	}
+
 	names = slices.AppendSeq(slices.AppendSeq(names, maps.Keys(list[local])), maps.Keys(list[drive]))
 	slices.Sort(names)
 	return list, slices.Compact(names), err
@@ -126,6 +129,7 @@ func (s *scanner) travels(dir *item, dirPath, name string, list listing, held ma
 		}
 		return false
 	}
+
 	database, suffix := cutSidecar(name)
 	ignored := !inGit && s.ignores(path)
 	if ignored {
@@ -134,6 +138,7 @@ func (s *scanner) travels(dir *item, dirPath, name string, list listing, held ma
 	if ignored && suffix == "" { // an ignored journal still holds its database
 		return false
 	}
+
 	if err := s.unsettled[path]; err != nil {
 		held[name] = err
 	}
@@ -155,6 +160,7 @@ func (s *scanner) travels(dir *item, dirPath, name string, list listing, held ma
 				held[database] = cmp.Or(err, on(side, errJournal))
 			}
 		}
+
 		switch {
 		case err != nil:
 			held[name] = s.r.noticed(err)

@@ -8,6 +8,7 @@ func (r *round) settle() (unsettled map[string]error, err error) {
 	paths := sortedKeys(r.base.intents) // parents first
 	changes := make([]change, len(paths))
 	errs := make([]error, len(paths))
+
 	var q questions
 	for i, name := range paths {
 		c := r.base.intents[name]
@@ -20,6 +21,7 @@ func (r *round) settle() (unsettled map[string]error, err error) {
 		changes[i] = c
 		errs[i] = r.noticed(err)
 	}
+
 	q.ask(r, Tree.Sync)
 	unsettled = map[string]error{}
 	var settled []change
@@ -60,6 +62,7 @@ func (r *round) happened(c *change) (bool, error) {
 			return false, err
 		}
 	}
+
 	want := c.info[c.target]
 	now, err := r.stat(c.target, c.path)
 	switch {
@@ -74,6 +77,7 @@ func (r *round) happened(c *change) (bool, error) {
 	case c.hash == r.base.find(c.path).hash && !now.sameButRenamed(want): // only attributes were to change
 		return false, nil
 	}
+
 	hash, err := r.hashFile(c.target, c.path, c.path)
 	return hash == c.hash, err
 }

@@ -79,12 +79,14 @@ func New(o Options) (*Pair, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	if o.Sleep == nil {
 		o.Sleep = clock.Sleep
 	}
+
 	o.Workers = cmp.Or(o.Workers, 16)
 	p := &Pair{o: o, ignore: ignore, batchBytes: batchBytesMax, outlineFrom: outlineFrom, hints: &hints{all: true},
 		unmovable: map[string]bool{}, problems: map[string]problem{}}
@@ -99,6 +101,7 @@ func (p *Pair) Hint(name string) bool {
 	if name = path.Clean(name); outside(name) {
 		return false
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if database, suffix := cutSidecar(path.Base(name)); suffix != "" && p.Ignores(name) {
@@ -107,6 +110,7 @@ func (p *Pair) Hint(name string) bool {
 	if rescuedDraft.MatchString(path.Base(name)) { // it may appear after the scan that follows a lost connection
 		name = path.Dir(name)
 	}
+
 	if p.Ignores(name) {
 		if name = path.Dir(name); !errors.Is(p.problems[name].err, errNotEmpty) {
 			return false
@@ -129,6 +133,7 @@ func (p *Pair) Due() time.Time {
 	case !p.hints.empty():
 		return p.o.Now()
 	}
+
 	due := p.nextScan
 	for _, pr := range p.problems {
 		if pr.due(due) {
@@ -163,6 +168,7 @@ func (p *Pair) beginRound() bool {
 			p.hints.add(name)
 		}
 	}
+
 	p.running = !p.hints.empty() || p.failure.err != nil
 	if p.running {
 		p.counts.Done = Amount{}
@@ -176,6 +182,7 @@ func (p *Pair) endRound(err error) {
 	if err == nil {
 		p.resume()
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.running = false
@@ -230,12 +237,14 @@ func (p *Pair) Detach(ctx context.Context) error {
 		if err := r.loadNotes(r.trees[local]); err != nil {
 			return err
 		}
+
 		p.base = newBase(r.roots, "")
 		defer func() { p.base = nil }()
 		s := r.scanner(p.base)
 		if top := s.scan(nil); top.held != nil {
 			return top.held
 		}
+
 		r.clearAway(s.leftovers)
 		for _, err := range r.stuck {
 			return err

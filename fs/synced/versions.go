@@ -58,6 +58,7 @@ func (r *round) addMissingVersions() error {
 	if r.base.versioned {
 		return nil
 	}
+
 	r.base.versioned = true
 	var lacking []string
 	r.base.top.walk(".", func(path string, n *node) {
@@ -66,6 +67,7 @@ func (r *round) addMissingVersions() error {
 			lacking = append(lacking, path)
 		}
 	})
+
 	slices.Sort(lacking)
 	for paths := range slices.Chunk(lacking, batchFiles) {
 		var changes []change

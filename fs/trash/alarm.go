@@ -61,6 +61,7 @@ func (a *Alarm) step(ctx context.Context) (job.Result, error) {
 		return job.Done, nil // the state is being fetched
 	}
 	defer v.Close()
+
 	members := a.Members()
 	now := time.Now()
 	found := a.Size.shortages(v, members, a.Cramped())
@@ -68,6 +69,7 @@ func (a *Alarm) step(ctx context.Context) (job.Result, error) {
 	if lacks {
 		found = append(found, forCopies)
 	}
+
 	maps.DeleteFunc(a.told, func(s shortage, at time.Time) bool {
 		return now.Sub(at) >= remindAfter || now.Sub(a.seen[s]) >= overAfter
 	})
@@ -79,6 +81,7 @@ func (a *Alarm) step(ctx context.Context) (job.Result, error) {
 			err = job.Count(ctx, err)
 		}
 	}
+
 	a.last = found
 	return job.Fruitless, cmp.Or(err, a.tellOfFailedSaves(v, now)) // during a repair, a step reads all shared blocks
 }

@@ -48,6 +48,7 @@ func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) 
 	if t.Blocks == 0 || pg.running < c.next {
 		return false, nil
 	}
+
 	began := pg.Running()
 	earlier := c.exceeded
 	due, limit, err := pg.beyondCeiling(ctx, t, now)
@@ -61,6 +62,7 @@ func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) 
 		c.exceeded = limit
 		return false, nil
 	}
+
 	pg.tellOfShortage(t, now, "versions take over half of the free space, so older ones go early")
 	return true, pg.drop(ctx, due, meta.GaveWay, now)
 }
@@ -74,22 +76,26 @@ func (pg *Purger) beyondCeiling(
 	if !settled(members) {
 		return nil, 0, nil
 	}
+
 	v, err := pg.View()
 	if err != nil {
 		return nil, 0, err
 	}
 	defer v.Close()
+
 	space, err := pg.Size.space(v, members, nil)
 	limit = limitOfVersions(space)
 	unchanged := t.Blocks == c.quietBlocks && max(c.quietLimit-limit, limit-c.quietLimit) <= limit/driftShare
 	if err != nil || limit == 0 || t.Bytes() <= limit || unchanged {
 		return nil, 0, err
 	}
+
 	among := &chooser{v: v, members: members, order: &order{v: v}, open: pg.inUse()}
 	coming, err := among.begin(nil)
 	if err == nil {
 		err = among.order.findFallbacks(now, t.WantedAt)
 	}
+
 	size := pg.Size
 	if err == nil && c.exceeded > 0 { // versions go after this look, so its limit must not come from an old count
 		size, err = size.recounted(ctx, v)
@@ -100,6 +106,7 @@ func (pg *Purger) beyondCeiling(
 	if err != nil {
 		return nil, 0, err
 	}
+
 	limit = max(limitOfVersions(space), c.exceeded)
 	due, err = among.beyond(ctx, limit, shareOfVersions(space))
 	if err == nil && len(due) == 0 {

@@ -87,10 +87,12 @@ func (c *chooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.Pe
 			return nil, err
 		}
 	}
+
 	f, err := c.without(nil)
 	if err != nil {
 		return nil, err
 	}
+
 	coming = maps.Clone(f.Bytes)
 	for id, bytes := range earlier {
 		c.besides[id] += max(0, bytes-coming[id])
@@ -123,15 +125,18 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 	if n.goal(c.anyway) {
 		return choice{}, true, nil
 	}
+
 	goals := append(n.ample, n.goal)
 	t, err := c.firstOf(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
 	if t != nil && n.metadata {
 		generous := func(o outcome) bool { return lackOfState(c.members, o.freed) <= -excessSlack }
 		t, err = c.try(ctx, generous, nil, onlyExcess)
 	}
+
 	if err == nil && t == nil {
 		t, err = c.firstOf(ctx, goals, c.surplus, wholeTrash)
 	}
+
 	var snapshots []meta.Snapshot
 	if err == nil && t == nil {
 		if snapshots, err = expendable(c.v); err == nil && len(snapshots) > 0 {
@@ -141,12 +146,14 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 	if err == nil && t == nil && n.copies && len(c.order.held) > 0 {
 		t, err = c.chooseWithHeld(ctx, n, snapshots)
 	}
+
 	if t != nil {
 		t, err = c.spareSnapshots(ctx, t)
 	}
 	if err != nil || t == nil {
 		return choice{}, false, err
 	}
+
 	entries, err := c.helpful(t)
 	return choice{entries: entries, snapshots: t.snapshots, freed: t.Bytes}, true, err
 }
@@ -206,6 +213,7 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 	f, err := c.without(snapshots)
 	t := &trial{Freeing: f, goal: g, snapshots: snapshots}
 	asked := int64(0) // f.Size when the peers last said that it is too little
+
 	check := func() bool {
 		t.outcome = outcome{f.Bytes, f.Missing}
 		if g(t.outcome) {
@@ -215,9 +223,11 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 		}
 		return t.reached
 	}
+
 	if err != nil || check() {
 		return t, err
 	}
+
 	some := map[meta.Ino][]entry{} // a file goes with the last of its entries
 	unchecked := 0
 	t.depth, err = c.order.each(ctx, depth, func(e entry) (bool, error) {
@@ -225,15 +235,18 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 		if err != nil || !kept || c.open[e.ino] {
 			return true, err
 		}
+
 		some[e.ino] = append(some[e.ino], e)
 		if len(some[e.ino]) < int(st.TrashEntries()) {
 			return true, nil
 		}
+
 		t.entries = append(t.entries, some[e.ino]...)
 		delete(some, e.ino)
 		if err := f.File(st); err != nil {
 			return false, err
 		}
+
 		unchecked += int(min(st.Blocks, 1<<20))
 		if unchecked < len(f.Missing) { // a check takes that long
 			return true, nil
@@ -244,6 +257,7 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 		unchecked = 0
 		return !check(), nil
 	})
+
 	if !t.reached {
 		check()
 	}
@@ -271,6 +285,7 @@ func (c *chooser) spare(ctx context.Context, t *trial, depth int, among func(met
 	those := func(kind bool) []meta.Snapshot {
 		return slices.DeleteFunc(slices.Clone(t.snapshots), func(s meta.Snapshot) bool { return among(s) != kind })
 	}
+
 	enough := func(list []meta.Snapshot) bool {
 		list = append(those(false), list...)
 		slices.SortFunc(list, func(a, b meta.Snapshot) int { return cmp.Compare(a.Number, b.Number) })
@@ -280,8 +295,10 @@ func (c *chooser) spare(ctx context.Context, t *trial, depth int, among func(met
 		}
 		return t == fewer
 	}
+
 	list := those(true)
 	sort.Search(len(list), func(n int) bool { return enough(list[:n]) })
+
 	tried := map[meta.Ino]bool{}
 	for _, s := range those(true) {
 		if !tried[s.Dir] {
@@ -289,6 +306,7 @@ func (c *chooser) spare(ctx context.Context, t *trial, depth int, among func(met
 			enough(slices.DeleteFunc(those(true), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
 		}
 	}
+
 	list = those(true)
 	sort.Search(len(list), func(n int) bool { return enough(list[len(list)-n:]) })
 	return t, err
@@ -301,6 +319,7 @@ func (c *chooser) helpful(t *trial) (due []meta.Trashed, err error) {
 	if forMissing {
 		o.missing = t.Missing
 	}
+
 	var needy []cluster.PeerID
 	for _, p := range c.members.Peers {
 		o.freed[p.ID] = c.anyway.freed[p.ID]
@@ -309,6 +328,7 @@ func (c *chooser) helpful(t *trial) (due []meta.Trashed, err error) {
 			needy = append(needy, p.ID)
 		}
 	}
+
 	helps := false
 	for i, e := range t.entries {
 		if i == 0 || e.ino != t.entries[i-1].ino {

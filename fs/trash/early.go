@@ -33,13 +33,16 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 		pg.coming = nil
 		return false, nil
 	}
+
 	if pg.running < pg.nextLook || (pg.running < pg.restUntil && len(pg.wanted) == 0) {
 		return false, nil
 	}
+
 	o, err := pg.openOrder(ctx, t.Entries)
 	if err != nil {
 		return false, err
 	}
+
 	c := choice{}
 	cause := meta.GaveWay
 	vain := false
@@ -54,11 +57,13 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 		among := &chooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren, gain: pg.Gain}
 		c, vain, err = pg.look(ctx, among, needs, t)
 	}
+
 	var held int64
 	if err == nil {
 		held, err = o.v.Held(c.snapshots)
 	}
 	o.v.Close()
+
 	took := pg.Running() - pg.running
 	pg.nextLook = pg.running + took + reportedAfter
 	if vain || err != nil {
@@ -67,6 +72,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	if pg.restUntil > pg.nextLook && len(pg.wanted) == 0 && len(c.entries)+len(c.snapshots) == 0 {
 		pg.coming = nil // it will be outdated
 	}
+
 	if err != nil {
 		return false, err
 	}
@@ -77,6 +83,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	if c.farState != 0 {
 		return true, pg.dropFarState(ctx, c.farState)
 	}
+
 	if len(c.entries) > 0 && cause == meta.GaveWay {
 		pg.tellOfShortage(t, now, "space is short, so entries of the trash go early")
 	}
@@ -101,20 +108,24 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 	if err != nil {
 		return choice{}, false, err
 	}
+
 	snapshots, err := expendable(c.v)
 	nothingToDrop := t.Entries == 0 && len(snapshots) == 0 && farState == 0
 	if err != nil || (nothingToDrop && len(pg.wanted) == 0) { // a write still needs its denial
 		pg.coming = nil
 		return choice{}, false, err
 	}
+
 	pg.coming, err = c.begin(earlier)
 	if err != nil || earlier == nil {
 		return choice{}, false, err
 	}
+
 	c.surplus, err = c.order.surplus(ctx)
 	if err != nil {
 		return choice{}, false, err
 	}
+
 	space, err := pg.Size.space(c.v, c.members, nil)
 	if err != nil {
 		return choice{}, false, err
@@ -124,6 +135,7 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		return choice{}, false, err
 	}
 	c.order.excess = thin(versions, shareOfVersions(space))
+
 	denial := meta.DenyRoom{Seen: c.v.Index()}
 	for _, n := range needs {
 		chosen, ok, err := c.choose(ctx, n)
@@ -133,15 +145,18 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		if ok && farState != 0 {
 			return choice{farState: farState}, false, err
 		}
+
 		if err == nil && n.metadata && len(c.barren) == 0 {
 			chosen, err = pg.forMetadata(ctx, c, chosen, ok, t)
 		}
 		if err != nil {
 			return choice{}, false, err
 		}
+
 		if len(chosen.entries)+len(chosen.snapshots) == 0 {
 			continue
 		}
+
 		for _, p := range c.members.Peers {
 			if bytes := chosen.freed[p.ID] - c.anyway.freed[p.ID]; bytes > 0 {
 				pg.coming[p.ID] += bytes
@@ -152,6 +167,7 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 			pg.streak = min(pg.streak+1, streakMax)
 			pg.batchAt = pg.running
 		}
+
 		if n.metadata {
 			all, err := c.v.Snapshots()
 			if err != nil {
@@ -161,6 +177,7 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		}
 		return chosen, false, nil
 	}
+
 	if can, err := c.v.DeniesRoom(); err != nil || !can || c.order.passing {
 		return choice{}, true, err
 	}
@@ -177,6 +194,7 @@ func (pg *Purger) forMetadata(
 	if (enough && lack <= 0) || n > int(t.Entries) {
 		return byBlocks, nil
 	}
+
 	needed := n
 	if enough {
 		needed = 0

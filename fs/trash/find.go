@@ -16,11 +16,13 @@ func Find(ctx context.Context, v *meta.Image, who acl.Subject, id string) (*Bin,
 	if err != nil || e.Ino == 0 {
 		return b, Item{}, err
 	}
+
 	if dir, err := v.Stat(e.Dir); err != nil || dir.Nlink == 0 {
 		if b, err = Open(ctx, v, who); err != nil {
 			return b, Item{}, err
 		}
 	}
+
 	it, err := b.item(e)
 	if err != nil {
 		return b, Item{}, err
@@ -36,10 +38,12 @@ func entryWithID(v *meta.Image, id string) (none meta.Trashed, _ error) {
 	if err != nil {
 		return none, err
 	}
+
 	before := meta.TrashKey{Index: key.Index, Op: key.Op - 1}
 	if key.Op == 0 {
 		before = meta.TrashKey{Index: key.Index - 1, Op: math.MaxUint32}
 	}
+
 	keeps, err := v.TrashKeeps()
 	for _, keep := range keeps {
 		before.Keep = keep

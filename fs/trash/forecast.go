@@ -76,6 +76,7 @@ func (f *Forecast) Applied(e state.Applied) {
 		}
 	}
 	f.deleted = f.deleted[max(0, len(f.deleted)-promptFiles):]
+
 	f.turnPeriod(now)
 	for _, c := range e.Changes {
 		if change, is := c.What.(*meta.Change); is {
@@ -110,6 +111,7 @@ func (f *Forecast) Members(members cluster.View, v *meta.Image) (_ cluster.View,
 	if err != nil || v.Index() == 0 {
 		return members, false
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.turnPeriod(time.Now())
@@ -145,11 +147,13 @@ func (f *Forecast) holdings(members cluster.View, v *meta.Image) (_ *holdings, e
 	if h := f.last.Load(); h != nil && h.index == v.Index() && time.Since(h.at) < time.Second {
 		return h, nil
 	}
+
 	h := &holdings{index: v.Index(), at: time.Now(), dropping: bytesByPeer{}}
 	h.mapped, err = v.BlocksByPeer()
 	if err != nil {
 		return nil, err
 	}
+
 	within := reapedWithin
 	for _, p := range members.Peers {
 		if p.Seen != cluster.Alive {
@@ -162,6 +166,7 @@ func (f *Forecast) holdings(members cluster.View, v *meta.Image) (_ *holdings, e
 			return nil, err
 		}
 	}
+
 	h.deleted, err = freedBy(v, f.closedAndDeleted(within))
 	if err != nil {
 		return nil, err
@@ -180,6 +185,7 @@ func (f *Forecast) closedAndDeleted(within time.Duration) []meta.Ino {
 		}
 	}
 	f.mu.Unlock()
+
 	if len(files) > 0 && f.Open != nil {
 		for _, ino := range f.Open() {
 			delete(files, ino)
@@ -198,6 +204,7 @@ func freedBy(v *meta.Image, files []meta.Ino) (bytesByPeer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, ino := range files {
 		st, err := v.Stat(ino)
 		switch {

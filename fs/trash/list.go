@@ -66,6 +66,7 @@ func (b *Bin) List(ctx context.Context, q Query) (l Listing, err error) {
 			l.add(Row{Item: it}, q)
 			return nil
 		}
+
 		litter, err := b.litter(it)
 		switch {
 		case litter:
@@ -82,10 +83,12 @@ func (b *Bin) List(ctx context.Context, q Query) (l Listing, err error) {
 		}
 		return err
 	})
+
 	for _, row := range versions {
 		l.Older += row.Older
 		l.add(row, q)
 	}
+
 	l.keepNewest(q.Limit)
 	slices.Reverse(l.Rows)
 	return l, err

@@ -38,10 +38,12 @@ func (n *Near) find(ctx context.Context, v *meta.Image) (records []meta.VersionR
 	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < n.next {
 		return nil, *n, err
 	}
+
 	recordsOf, err := v.ToKeepNear()
 	if err != nil {
 		return nil, *n, err
 	}
+
 	after.next = v.Index() + 1
 	judge := func(e meta.Trashed) (bool, error) {
 		if !e.IsVersion() {
@@ -59,6 +61,7 @@ func (n *Near) find(ctx context.Context, v *meta.Image) (records []meta.VersionR
 		records = append(records, found...)
 		return true, err
 	}
+
 	for _, e := range n.waiting {
 		if _, err := judge(e); err != nil {
 			return nil, *n, err

@@ -76,9 +76,11 @@ func (pg *Purger) needs(members cluster.View) (list []need) {
 			return lackOfState(members, o.freed) <= 0
 		}})
 	}
+
 	if pg.running-pg.batchAt > streakFor {
 		pg.streak = 0
 	}
+
 	smallFirst := func(a, b meta.Want) int {
 		return cmp.Or(cmp.Compare(b.Loan, a.Loan), cmp.Compare(a.Layout.Unit(), b.Layout.Unit()))
 	}
@@ -90,9 +92,11 @@ func (pg *Purger) needs(members cluster.View) (list []need) {
 			list = append(list, n)
 		}
 	}
+
 	if pg.Stuck() && settled(members) { // otherwise the shortage may end by itself
 		list = append(list, needOfRepair(members))
 	}
+
 	for _, p := range members.Peers {
 		if p.Waits&cluster.DiskRemovalWaits != 0 && placement.Known(&p) && placement.Room(&p) < 0 {
 			list = append(list, needOfDiskRemoval(p))
@@ -135,6 +139,7 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) need {
 			return min(batch(p, streak), most)
 		})
 	}
+
 	n := need{goal: upTo(bytes)}
 	for most := int64(batchMax); most > bytes; most /= 2 {
 		n.ample = append(n.ample, upTo(most))
@@ -202,6 +207,7 @@ func lackOfState(members cluster.View, freed map[cluster.PeerID]int64) int64 {
 			lacks = append(lacks, lack)
 		}
 	}
+
 	slices.Sort(lacks)
 	return append(lacks, 0)[len(lacks)/2]
 }

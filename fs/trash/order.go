@@ -113,6 +113,7 @@ func (o *order) each(ctx context.Context, depth int, fn func(entry) (more bool, 
 	if depth == onlyExcess {
 		return 0, nil
 	}
+
 	going := true
 	count := func(e entry) (bool, error) {
 		further++
@@ -132,10 +133,12 @@ func (o *order) eachAfter(ctx context.Context, excess []entry, fn func(entry) (m
 	if err := o.findFirst(ctx); err != nil {
 		return err
 	}
+
 	passed := make(map[meta.TrashKey]bool, len(excess))
 	for _, e := range excess {
 		passed[e.key] = true
 	}
+
 	for _, e := range o.first {
 		if passed[e.key] {
 			continue
@@ -144,6 +147,7 @@ func (o *order) eachAfter(ctx context.Context, excess []entry, fn func(entry) (m
 			return err
 		}
 	}
+
 	offer := func(e entry) (bool, error) {
 		if o.fallbacks[e.key] || o.early[e.key] || passed[e.key] {
 			return true, nil
@@ -171,6 +175,7 @@ func (o *order) take(ctx context.Context, needed, n int, except map[meta.Ino]boo
 		}
 		return len(due) < n, nil
 	}
+
 	excess, err := o.beyondEntries(ctx)
 	for i := 0; err == nil && i < len(excess) && len(due) < n; i++ {
 		_, err = add(excess[i])
@@ -196,6 +201,7 @@ func (o *order) addBeyondQuotas(ctx context.Context) error {
 	}) {
 		return err
 	}
+
 	type file struct {
 		entry
 		tree  meta.Ino
@@ -217,6 +223,7 @@ func (o *order) addBeyondQuotas(ctx context.Context) error {
 		files = append(files, file{entry{e.Key, e.Ino}, st.Tree, bytesOf(st) / int64(st.TrashEntries())})
 		return true, err
 	})
+
 	// of the files that fit, by the quota
 	bytes := map[meta.Ino]int64{}
 	count := map[meta.Ino]int64{}
@@ -232,6 +239,7 @@ func (o *order) addBeyondQuotas(ctx context.Context) error {
 			count[q.Dir]++
 		}
 	}
+
 	for _, f := range files {
 		if o.early[f.key] {
 			o.first = append(o.first, f.entry)

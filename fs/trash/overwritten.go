@@ -43,6 +43,7 @@ func (b *Bin) FileOf(ctx context.Context, it Item) (meta.Inode, error) {
 	if err != nil || st.Document() == it.Document {
 		return st, err
 	}
+
 	if b.latest == nil {
 		latest := map[meta.Ino]meta.Ino{}
 		err := oldestFirst(ctx, b.v, 0, func(e meta.Trashed) (bool, error) {
@@ -70,6 +71,7 @@ func (b *Bin) MayRead(ctx context.Context, it Item) (bool, error) {
 	if ok, err := b.ownsOrMayTake(it); err != nil || !ok {
 		return false, err
 	}
+
 	version, err := b.v.Stat(it.Ino)
 	if err != nil {
 		return false, err
@@ -78,12 +80,14 @@ func (b *Bin) MayRead(ctx context.Context, it Item) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	if file.Nlink > 0 {
 		if ok, err := b.reaches(file); err != nil || !ok {
 			return false, err
 		}
 		return b.mayReadAll(version, file)
 	}
+
 	namesake, err := orNone(b.v.Lookup(it.Dir, it.Name))
 	if err != nil {
 		return false, err
@@ -132,6 +136,7 @@ func (b *Bin) filesAt(ctx context.Context, path string) (files []meta.Inode, err
 			return nil, err
 		}
 	}
+
 	switch st.Type {
 	case meta.Dir:
 		return nil, nil
@@ -144,6 +149,7 @@ func (b *Bin) filesAt(ctx context.Context, path string) (files []meta.Inode, err
 			files = append(files, st)
 		}
 	}
+
 	err = b.Each(ctx, path, func(it Item) error {
 		if it.Path != path || it.Type != meta.File || it.Successor != 0 {
 			return nil

@@ -33,9 +33,11 @@ func (pg *Purger) prolong(ctx context.Context, due []meta.Trashed) error {
 			next.judged = max(next.judged, e.Key.Index)
 		}
 	}
+
 	if !ripe && next == pg.pauses {
 		return nil
 	}
+
 	v, err := pg.View()
 	if err != nil {
 		return err
@@ -43,6 +45,7 @@ func (pg *Purger) prolong(ctx context.Context, due []meta.Trashed) error {
 	if ripe {
 		next = pauses{judged: max(next.judged, next.noted), noted: v.Index(), notedAt: pg.running}
 	}
+
 	last, err := lastBeforePauses(ctx, v, pg.pauses.judged, next.judged)
 	young, treesErr := youngInOldTrees(ctx, v, pg.pauses.trees)
 	next.trees = v.Index()
@@ -50,6 +53,7 @@ func (pg *Purger) prolong(ctx context.Context, due []meta.Trashed) error {
 	if err = cmp.Or(err, treesErr); err != nil {
 		return err
 	}
+
 	for some := range slices.Chunk(append(young, last...), meta.ProlongMax) {
 		var op meta.Prolong
 		for _, e := range some {
@@ -60,6 +64,7 @@ func (pg *Purger) prolong(ctx context.Context, due []meta.Trashed) error {
 			return err
 		}
 	}
+
 	pg.pauses = next
 	return nil
 }
@@ -70,10 +75,12 @@ func lastBeforePauses(ctx context.Context, v *meta.Image, after, upto uint64) (l
 	if can, err := v.ThinsVersions(); err != nil || !can {
 		return nil, err
 	}
+
 	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefKeep, Index: after, Op: math.MaxUint32}, 1)
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
+
 	open := map[meta.Ino]meta.Trashed{} // by document
 	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.Trashed) (bool, error) {
 		if before, follows := open[e.Document]; follows && e.IsVersion() {
@@ -87,6 +94,7 @@ func lastBeforePauses(ctx context.Context, v *meta.Image, after, upto uint64) (l
 		}
 		return e.Key.Index <= upto || len(open) > 0, nil
 	})
+
 	last = slices.AppendSeq(last, maps.Values(open))
 	slices.SortFunc(last, func(a, b meta.Trashed) int { return a.Key.Compare(b.Key) })
 	return last, err

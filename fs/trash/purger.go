@@ -79,6 +79,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	t, err := v.Trash()
 	if err == nil && !pg.knowsSeen {
 		pg.knowsSeen, err = v.DropsKnowSeen()
@@ -90,6 +91,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 		v.Close()
 		return false, err
 	}
+
 	pg.countUptime(t)
 	pg.noteWants(t, now)
 	var due []meta.Trashed
@@ -100,18 +102,21 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 		due = pg.withoutRescuable(v, due)
 	}
 	v.Close()
+
 	if err == nil && t.Entries > 0 {
 		err = pg.prolong(ctx, due)
 	}
 	if err == nil && pg.uptime-t.Uptime >= uptimeEvery {
 		_, err = pg.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: pg.uptime})
 	}
+
 	switch {
 	case err != nil:
 		return false, err
 	case len(due) > 0:
 		return true, pg.drop(ctx, due, meta.Expired, now)
 	}
+
 	if dropped, err = pg.giveWay(ctx, t, now); dropped || err != nil {
 		return dropped, err
 	}

@@ -32,6 +32,7 @@ type history struct {
 // items are the entries below that path.
 func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error) {
 	h = &history{Bin: b, chosen: map[uint32]bool{}}
+
 	known := map[meta.Ino]bool{}
 	var inside func(meta.Ino) bool
 	inside = func(dir meta.Ino) bool {
@@ -54,10 +55,12 @@ func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error)
 	if top.Ino != 0 && top.Type != meta.Dir {
 		return h, err
 	}
+
 	left := map[uint32]bool{top.Origin.Removal: true}
 	for _, it := range h.items {
 		left[it.Origin.Removal] = true
 	}
+
 	byDir := map[meta.Ino][]meta.Loss{}
 	err = cmp.Or(err, b.v.EachLoss(func(dir meta.Ino, l meta.Loss) {
 		_, removed := b.removed[dir]
@@ -66,6 +69,7 @@ func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error)
 			byDir[dir] = append(byDir[dir], l)
 		}
 	}))
+
 	for dir, list := range byDir {
 		if inside(dir) {
 			d, failed := b.directory(dir)
@@ -115,12 +119,14 @@ func (h *history) choose(e meta.Trashed) {
 			began[it.Origin.Removal] = &h.items[i].Trashed
 		}
 	}
+
 	include := func(removal uint32) {
 		h.chosen[removal] = true
 		if first := began[removal]; first != nil && first.Key.Compare(h.first.Key) < 0 {
 			h.first = *first
 		}
 	}
+
 	include(e.Origin.Removal)
 	for _, it := range slices.Backward(h.items) {
 		if deliberate(it) && it.Key.Compare(h.first.Key) >= 0 {
@@ -163,6 +169,7 @@ func (h *history) chooseLast(top Item) (err error) {
 	if err != nil || last.Ino == 0 {
 		return err
 	}
+
 	h.choose(last)
 	emptied := map[meta.Ino]bool{top.Ino: true}
 	for _, it := range h.items {
@@ -171,9 +178,11 @@ func (h *history) chooseLast(top Item) (err error) {
 		}
 		emptied[it.Ino] = it.Type == meta.Dir
 	}
+
 	if h.missing(false) > 0 || last.Type != meta.Dir {
 		return nil
 	}
+
 	// The removal took only directories, so another command has emptied them.
 	since := h.first.Time - sequelWithin
 	last, err = h.newest(func(it Item) bool { return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir] })
@@ -195,6 +204,7 @@ func (b *Bin) RemovalBegan(ctx context.Context, top Item) (meta.Time, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	h, err := b.historyOf(top, Ask{Path: top.Path}, items)
 	if err == nil {
 		err = h.chooseLast(top)
@@ -242,6 +252,7 @@ func (p *planner) choose(top Item, ask Ask, items []Item) error {
 	if err != nil {
 		return err
 	}
+
 	others := map[meta.Entry]Item{}
 	for _, it := range h.items {
 		switch wanted, err := h.wanted(it, ask); {
@@ -255,6 +266,7 @@ func (p *planner) choose(top Item, ask Ask, items []Item) error {
 			p.below[it.Dir][it.Name] = it
 		}
 	}
+
 	for _, it := range others {
 		if taken, err := p.taken(it); err != nil {
 			return err

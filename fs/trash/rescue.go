@@ -65,6 +65,7 @@ func (l *lateWrites) readWritten(ctx context.Context, v *meta.Image, staged *sta
 			sought[ino] = st
 		}
 	}
+
 	found := intruders{files: map[meta.Ino]intruder{}, index: l.index, staged: staged}
 	err := found.seek(ctx, v, sought)
 	for ino, file := range found.files {
@@ -85,12 +86,14 @@ func (pg *Purger) rescue(ctx context.Context) error {
 	if everything = everything || l.files == nil; !everything && len(written)+len(l.files) == 0 {
 		return nil
 	}
+
 	v, err := pg.View()
 	if err != nil {
 		l.files = nil
 		return err
 	}
 	defer v.Close()
+
 	if everything {
 		err = l.readAll(ctx, v, &pg.Changes.staged)
 	} else {
@@ -100,11 +103,13 @@ func (pg *Purger) rescue(ctx context.Context) error {
 	if err != nil {
 		l.files = nil
 	}
+
 	maps.DeleteFunc(l.files, func(_ meta.Ino, e meta.Trashed) bool {
 		at, refused := l.refused[e.Ino]
 		if refused && pg.Running()-at < quotaRetry {
 			return false
 		}
+
 		failure := pg.rescueFile(ctx, v, e)
 		if errors.Is(failure, fault.Quota) {
 			l.refused[e.Ino] = pg.Running()
@@ -113,6 +118,7 @@ func (pg *Purger) rescue(ctx context.Context) error {
 			}
 			return false
 		}
+
 		delete(l.refused, e.Ino)
 		err = cmp.Or(err, failure)
 		return failure == nil
@@ -126,10 +132,12 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.Image, e meta.Trashed)
 	if !written {
 		return err
 	}
+
 	dir, err := v.Stat(e.Dir)
 	if err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
+
 	r := restorer{pg, e}
 	apply := func(op meta.Op) (meta.Result, error) { return r.Apply(ctx, op) }
 	file := meta.Create{Dir: e.Dir, Name: asKnown(e).Name, Type: meta.File, UID: st.UID, GID: st.GID,
@@ -142,6 +150,7 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.Image, e meta.Trashed)
 			_, _, err = meta.CreateInLostFoundOf(top, file, r, apply)
 		}
 	}
+
 	if err == nil {
 		pg.Event("file rescued", "a machine that was away has written to a file that a synced folder had replaced or "+
 			"removed; its version is kept as a conflict copy, or in its owner's lost+found directory")
@@ -176,6 +185,7 @@ func (r restorer) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ er
 	if file.Type != meta.File {
 		return r.pg.Propose(ctx, op)
 	}
+
 	v, err := r.pg.View()
 	if err != nil {
 		return none, err
@@ -184,6 +194,7 @@ func (r restorer) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ er
 	if _, err := v.Lookup(file.Dir, file.Name); !errors.Is(err, fault.NotExist) {
 		return none, cmp.Or[error](err, fault.Exist)
 	}
+
 	for _, ino := range []meta.Ino{file.Dir, r.entry.Ino} {
 		st, err := v.Stat(ino)
 		if err == nil && st.DelegatedTo != 0 {
@@ -193,6 +204,7 @@ func (r restorer) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ er
 			return none, err
 		}
 	}
+
 	done, err := r.pg.Propose(ctx, meta.Restore{Time: file.Time,
 		Names: []meta.Restored{{Key: r.entry.Key, To: meta.Entry{Dir: file.Dir, Name: file.Name}}}})
 	if names, _ := done.Restored(); err == nil && names == 0 {

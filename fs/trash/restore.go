@@ -64,6 +64,7 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	var top Item
 	var items []Item
 	fromLive := false // something was removed from a directory that is still in the tree
+
 	err := b.Each(ctx, ask.Path, func(it Item) error {
 		switch {
 		case it.Time < ask.Since:
@@ -77,6 +78,7 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 		}
 		return nil
 	})
+
 	if err == nil {
 		err = b.checkReadable(ctx, top)
 	}
@@ -86,6 +88,7 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	if err == nil {
 		err = p.choose(top, ask, items)
 	}
+
 	switch {
 	case err != nil:
 	case top.Ino != 0:
@@ -167,6 +170,7 @@ func (p *planner) planEntry(it Item, to string) (err error) {
 	} else {
 		place, err = p.target(it, to)
 	}
+
 	if err == nil {
 		err = p.step(it, place, p.Path)
 	}
@@ -198,6 +202,7 @@ func (p *planner) wayTo(dir meta.Ino) (meta.Ino, error) {
 		}
 		return dir, nil
 	}
+
 	up, err := p.wayTo(e.Dir)
 	if err != nil {
 		return 0, err
@@ -207,6 +212,7 @@ func (p *planner) wayTo(dir meta.Ino) (meta.Ino, error) {
 			return st.Ino, err
 		}
 	}
+
 	it, err := p.item(e)
 	if err != nil {
 		return 0, err
@@ -236,6 +242,7 @@ func (p *planner) target(it Item, to string) (meta.Entry, error) {
 	place := meta.Entry{Dir: meta.Root, Name: it.Name}
 	names := strings.FieldsFunc(to, func(r rune) bool { return r == '/' })
 	p.Path = path.Join(to, it.Name)
+
 	for i, name := range names {
 		if d, err := p.directory(place.Dir); err != nil {
 			return place, err
@@ -265,6 +272,7 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 	if err != nil {
 		return err
 	}
+
 	ok, err := p.mayTake(it)
 	if ok && it.Type == meta.Dir && to.Dir != it.Dir { // as in a rename, because its ".." changes
 		var own *directory
@@ -274,10 +282,12 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 	if err != nil {
 		return err
 	}
+
 	if !ok || p.unreadable[it.Key] || !in.reached || !p.allowed(in.access, acl.MayWrite|acl.MaySearch) {
 		return fault.Advise(fault.New("restore", fault.Permission, "you may not put %q there", at),
 			"ask its owner, or an admin")
 	}
+
 	if in.live {
 		if _, err := p.v.Lookup(to.Dir, to.Name); err == nil {
 			return fault.Advise(fault.New("restore", fault.Exist, "never overwrites, and %q is taken", at),
@@ -286,6 +296,7 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 			return err
 		}
 	}
+
 	if err := p.checkBorder(it, to.Dir, at); err != nil {
 		return err
 	}
@@ -302,6 +313,7 @@ func (p *planner) checkBorder(it Item, dir meta.Ino, at string) error {
 	if folder == 0 && it.in.shared == 0 && it.Type != meta.Dir {
 		return nil
 	}
+
 	st, err := p.v.Stat(it.Ino)
 	if err != nil {
 		return err
@@ -310,6 +322,7 @@ func (p *planner) checkBorder(it Item, dir meta.Ino, at string) error {
 		return fault.Advise(fault.New("restore", fault.Permission, "%q has another name in a shared folder", at),
 			"restore it within that folder, and copy it from there")
 	}
+
 	want := uint32(acl.MayRead)
 	if st.Type == meta.Dir {
 		want = want | acl.MaySearch
@@ -318,6 +331,7 @@ func (p *planner) checkBorder(it Item, dir meta.Ino, at string) error {
 			p.shared[st.Ino] = st.Ino
 		}
 	}
+
 	f, err := p.v.Access(st)
 	if err == nil && folder != 0 && !p.allowed(f, want) {
 		err = fault.Advise(fault.New("restore", fault.Permission, "you may not read %q, so you cannot share it", at),

@@ -81,16 +81,19 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 		s.last.Store(nil)
 		return err
 	}
+
 	u, err := v.Usage()
 	snapshots, snapshotsErr := v.Snapshots()
 	if err = errors.Join(err, snapshotsErr); err != nil {
 		return err
 	}
+
 	now := totals{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}
 	last := s.last.Load()
 	if n := len(snapshots); n > 0 {
 		now.snapshots = [2]uint64{uint64(n), snapshots[n-1].Number}
 	}
+
 	var c *count
 	if last != nil && last.of.snapshots == now.snapshots && time.Since(last.whole) < recountAfter {
 		if last.of == now {
@@ -101,6 +104,7 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 	if err == nil && (c == nil || c.drift > t.Bytes()/driftShare) {
 		c, _, err = countFrom(ctx, v, now, 0)
 	}
+
 	if job.Count(ctx, err) == nil {
 		s.last.Store(c)
 	}
@@ -121,11 +125,13 @@ func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *c
 	if err != nil {
 		return nil, 0, err
 	}
+
 	c = &count{of: of, freed: f.Bytes, index: v.Index(), whole: time.Now(), began: time.Now()}
 	held, err := heldTexts(v)
 	if err != nil {
 		return nil, 0, err
 	}
+
 	shared := meta.SharedBlocks{}
 	err = eachKept(ctx, v, from, held, func(st meta.Inode) error {
 		again, err := shared.Add(v, st)
@@ -168,6 +174,7 @@ func (c *count) extended(ctx context.Context, v *meta.Image, of totals) (*count,
 	if err != nil {
 		return nil, err
 	}
+
 	was := inBytes(c.of.trash)
 	left := inBytes(of.trash) - added
 	part := min(1, float64(left)/float64(was))
@@ -176,10 +183,12 @@ func (c *count) extended(ctx context.Context, v *meta.Image, of totals) (*count,
 		next.freed[id] += int64(part * float64(bytes))
 		room += bytes
 	}
+
 	unknown := max(was-left, left-was)
 	if 0 < room && room < was { // snapshots or clones keep the rest, so a few files may have had all that room
 		unknown = min(unknown, room) * (was / room)
 	}
+
 	next.again += int64(part * float64(c.again))
 	next.whole = c.whole
 	next.shares = next.shares || c.shares
@@ -207,6 +216,7 @@ func (s *Size) Now(ctx context.Context, v *meta.Image) *Size {
 	if err != nil || t.Blocks == 0 {
 		return s
 	}
+
 	base := s.last.Load()
 	c := cmp.Or(base, &count{})
 	if p := s.prompt.Load(); p != nil && p.base == base {
@@ -215,6 +225,7 @@ func (s *Size) Now(ctx context.Context, v *meta.Image) *Size {
 	if t.Entries > c.of.entries+promptFiles {
 		return s
 	}
+
 	of := c.of
 	of.entries = t.Entries
 	of.trash = t.Blocks
@@ -226,9 +237,11 @@ func (s *Size) Now(ctx context.Context, v *meta.Image) *Size {
 	if err != nil {
 		return s
 	}
+
 	if base != nil { // otherwise nothing would tell when it is outdated
 		s.prompt.Store(&promptCount{base, c})
 	}
+
 	now := &Size{}
 	now.last.Store(c)
 	return now

@@ -31,6 +31,7 @@ func (o *order) surplus(ctx context.Context) ([]meta.Snapshot, error) {
 			}
 		}
 	}
+
 	over := map[uint64]bool{}
 	for q, list := range within {
 		n, err := o.tooMany(ctx, list, max(0, q.MaxBytes-q.Bytes))

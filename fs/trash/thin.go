@@ -97,10 +97,12 @@ func (o *order) measure(list []version, base baseline) error {
 	slices.SortFunc(largest, func(a, b *version) int {
 		return cmp.Or(cmp.Compare(b.weight, a.weight), a.key.Compare(b.key))
 	})
+
 	f, err := base(nil)
 	if err != nil {
 		return err
 	}
+
 	for _, v := range largest[:min(len(largest), measuredMax)] {
 		before := f.Size
 		st, kept, err := statKept(o.v, v.ino)

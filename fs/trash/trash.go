@@ -103,6 +103,7 @@ func Open(ctx context.Context, v *meta.Image, who acl.Subject) (*Bin, error) {
 func oldestFirst(ctx context.Context, v *meta.Image, from uint64, fn func(meta.Trashed) (more bool, err error)) error {
 	keeps, err := v.TrashKeeps()
 	var queues [][]meta.Trashed // for each Keep its next entries
+
 	read := func(after meta.TrashKey) {
 		var list []meta.Trashed
 		if list, err = v.TrashAfter(after, page); len(list) > 0 {
@@ -112,9 +113,11 @@ func oldestFirst(ctx context.Context, v *meta.Image, from uint64, fn func(meta.T
 			err = fault.Because("trash", fault.EndOf(ctx), ctx.Err())
 		}
 	}
+
 	for i := 0; i < len(keeps) && err == nil; i++ {
 		read(meta.TrashKey{Keep: keeps[i], Index: max(from, 1) - 1, Op: math.MaxUint32})
 	}
+
 	for err == nil && len(queues) > 0 {
 		first := 0
 		for i, q := range queues {
@@ -122,10 +125,12 @@ func oldestFirst(ctx context.Context, v *meta.Image, from uint64, fn func(meta.T
 				first = i
 			}
 		}
+
 		e := queues[first][0]
 		if more, err := fn(e); err != nil || !more {
 			return err
 		}
+
 		queues[first] = queues[first][1:]
 		if len(queues[first]) == 0 {
 			queues = slices.Delete(queues, first, first+1)
@@ -190,6 +195,7 @@ func (b *Bin) directory(ino meta.Ino) (_ *directory, err error) {
 		meta.Trashed
 		removed bool
 	}
+
 	var way []step // upwards, until a directory that is known or has no name
 	for at := ino; b.dirs[at] == nil && err == nil; {
 		s := step{directory: &directory{path: fmt.Sprintf("/(lost directory %d)", at), reached: b.who.UID == 0}}
@@ -201,6 +207,7 @@ func (b *Bin) directory(ino meta.Ino) (_ *directory, err error) {
 			at = s.Dir
 		}
 	}
+
 	for _, s := range slices.Backward(way) {
 		up := b.dirs[s.Dir]
 		s.up = up
@@ -229,6 +236,7 @@ func (b *Bin) read(ino meta.Ino, d *directory) (name meta.Entry, err error) {
 		d.access, err = b.v.Access(st)
 		d.shared = st.Shared
 	}
+
 	d.live = st.Nlink > 0
 	switch {
 	case err != nil:

@@ -18,14 +18,17 @@ func youngInOldTrees(ctx context.Context, v *meta.Image, after uint64) ([]meta.T
 	if can, err := v.ThinsVersions(); err != nil || !can {
 		return nil, err
 	}
+
 	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefKeep}, 1)
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
+
 	old, err := oldDirectories(ctx, v, max(after+1, first[0].Key.Index))
 	if err != nil || len(old) == 0 {
 		return nil, err
 	}
+
 	var young []meta.Trashed
 	dirs := map[meta.Ino]meta.Trashed{}
 	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.Trashed) (bool, error) {
@@ -37,6 +40,7 @@ func youngInOldTrees(ctx context.Context, v *meta.Image, after uint64) ([]meta.T
 		}
 		return true, nil
 	})
+
 	found := map[meta.TrashKey]meta.Trashed{}
 	for _, e := range young {
 		for _, step := range wayUp(e, dirs, old[e.Origin.Removal]) {

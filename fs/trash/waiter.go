@@ -77,6 +77,7 @@ func (w *Waiter) read() (t meta.Trash, s supply, err error) {
 	if t, err = Spare(v); err != nil {
 		return t, s, err
 	}
+
 	snapshots, err := expendable(v)
 	listed, listErr := v.Snapshots()
 	farState, farErr := unfinishedFarState(v)
@@ -126,11 +127,13 @@ func (w *Waiter) awaitSupply(ctx context.Context) bool {
 	default:
 		return false
 	}
+
 	if s != w.last || w.changed.IsZero() {
 		w.last = s
 		w.changed = now
 		w.settled = 0
 	}
+
 	if now.Sub(w.moved) > max(awaitIdle, w.patience) {
 		return w.giveUp(w.asked.Add(refusedFor))
 	}
@@ -140,6 +143,7 @@ func (w *Waiter) awaitSupply(ctx context.Context) bool {
 	if now.Sub(w.began) > awaitMax {
 		return false
 	}
+
 	if now.Sub(w.asked) >= wantEvery { // also if nothing is left, for the denial
 		w.asked = now
 		want := w.want().Layout

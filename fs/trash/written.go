@@ -73,12 +73,14 @@ func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*order, error)
 		s.files = nil
 		return nil, err
 	}
+
 	if everything || s.files == nil || uint64(len(changed)) > entries {
 		s.files = map[meta.Ino]intruder{}
 		err = s.readAll(ctx, v)
 	} else {
 		err = s.readChanged(ctx, v, changed)
 	}
+
 	s.index = v.Index()
 	if err != nil {
 		s.files = nil
@@ -116,6 +118,7 @@ func (s *intruders) readChanged(ctx context.Context, v *meta.Image, changed []me
 	for _, ino := range changed {
 		delete(s.files, ino)
 	}
+
 	sought := map[meta.Ino]meta.Inode{}
 	for _, ino := range slices.AppendSeq(changed, maps.Keys(s.files)) {
 		st, kept, err := statKept(v, ino)
@@ -148,6 +151,7 @@ func (s *intruders) seek(ctx context.Context, v *meta.Image, sought map[meta.Ino
 		if err != nil {
 			return err
 		}
+
 		for ino, entries := range found {
 			st, entries := sought[ino], append(entries, s.files[ino].entries...)
 			if !s.judge(st, entries) || len(entries) == int(st.TrashEntries()) {

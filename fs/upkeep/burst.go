@@ -39,6 +39,7 @@ func (u *Upkeep) followBurst(ctx context.Context) error {
 		if st.Began.Equal(saved.Began) {
 			unsaved -= saved.Ran
 		}
+
 		over := st.Ran == u.Burst.Hours.Length
 		if unsaved >= saveBurstEvery || (over && unsaved > 0) || (!running && unsaved >= job.BurstLook) {
 			u.saveProgress(burstFile, st)

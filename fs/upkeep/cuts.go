@@ -42,6 +42,7 @@ func (u *Upkeep) followOlderCuts(ctx context.Context) error {
 	for _, e := range news.Events {
 		due = due || e.Kind == filesShortened
 	}
+
 	if due {
 		inos, err := u.findOlderCuts(ctx)
 		if err != nil {
@@ -52,10 +53,12 @@ func (u *Upkeep) followOlderCuts(ctx context.Context) error {
 		c.entered = false
 		c.mu.Unlock()
 	}
+
 	c.heard = news.Next
 	if c.entered || u.Store.Machine.Level() < level.OnlyCopy {
 		return nil
 	}
+
 	for part := range slices.Chunk(c.get(), meta.ReportMax) {
 		if _, err := u.Store.Apply(ctx, meta.NoteCuts{Inos: part}); err != nil {
 			return err

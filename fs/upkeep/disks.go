@@ -90,6 +90,7 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		if !u.Started.Load() {
 			continue
 		}
+
 		u.takeBack(ctx)
 		if err := errors.Join(u.Blocks.NoteLost(), u.verifyReturned()); err != nil {
 			u.Log.Warn("cannot note whether a returned disk is verified", "err", err)
@@ -97,9 +98,11 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		if !u.Unverified() && u.Healer.Health().Waiting == 0 {
 			u.sound.forget()
 		}
+
 		if len(u.Blocks.Disks()) == 1 {
 			continue
 		}
+
 		members := u.Roster.View()
 		now := situation{changes: u.changes.Load()}
 		v, err := u.Store.NewestImage()
@@ -113,6 +116,7 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		if err != nil || now == last {
 			continue
 		}
+
 		var reclaimed, later int
 		if now.unreadable.Blocks > 0 {
 			reclaimed, later, err = u.reclaimUnread(ctx)
@@ -120,6 +124,7 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		if reclaimed > 0 || (err != nil && ctx.Err() == nil) {
 			u.Log.Warn("a returned disk may have the last copies of some data", "used again", reclaimed, "err", err)
 		}
+
 		if err == nil && later == 0 {
 			last = now
 		}
@@ -146,6 +151,7 @@ func (u *Upkeep) takeBack(ctx context.Context) {
 		if n > 0 || (err != nil && u.Blocks.Failed() == nil) {
 			moved = time.Now()
 		}
+
 		if (err == nil && surveyed && n+later == 0) || began.Sub(moved) > takeBackPatience {
 			u.Log.Info("the copies on a returned disk count again", "extents", total, "left", later, "err", err)
 			end()
@@ -169,6 +175,7 @@ func (u *Upkeep) AddDisks(ctx context.Context, settings []disks.Setting, wait bo
 			return
 		}
 	}
+
 	u.disksAdded.Do(func() {
 		if err := u.Blocks.Apply(settings); err != nil {
 			u.Log.Error("a disk of --disk is not used", "err", err, "next", fault.NextStep(err))
@@ -195,6 +202,7 @@ func (u *Upkeep) RemoveDisk(ctx context.Context, d disks.Info, force bool) error
 				"dfsctl fsck lists the files; bring the disk back, or give them up with --force-lost")
 		}
 	}
+
 	if force && !d.First {
 		if err := u.Store.CountLoss(ctx); err != nil {
 			return err
@@ -215,12 +223,14 @@ func (u *Upkeep) perhapsOnLostDisk(
 	held, next, done, err := v.Replicas(u.ID.ID(), at, repair.WalkStep)
 	old, oldErr := v.OnlyInFarStates()
 	held = slices.DeleteFunc(held, old)
+
 	below, _, _, belowErr := v.Repairs(at, repair.WalkStep)
 	for _, s := range below {
 		if l := s.Extent.Location; s.Have < s.Want && !l.Striped() && !slices.Contains(l.Peers, u.ID.ID()) {
 			held = append(held, meta.MapEntry{Ino: s.Ino, Extent: s.Extent})
 		}
 	}
+
 	held = slices.DeleteFunc(held, func(k meta.MapEntry) bool {
 		s := k.Extent.Span
 		has, err := u.Holds(ctx, u.ID.ID(), Examine{Extent: s.Extent, Quick: true})
@@ -244,6 +254,7 @@ func (u *Upkeep) DiskTrouble() string {
 	if len(out) == 0 {
 		return ""
 	}
+
 	more := ""
 	if len(out) > 1 {
 		more = fmt.Sprintf(" (and %d more)", len(out)-1)

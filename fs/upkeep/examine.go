@@ -75,16 +75,19 @@ func (u *Upkeep) examineHere(ctx context.Context, m Examine) (*Examined, error) 
 	if u.Started.Load() && u.Pool.Awaits(m.Extent, u.ID.ID()) {
 		u.storing.inARow.Store(0) // see Hurry
 	}
+
 	changes := u.changes.Load()
 	believed := m.Quick || (m.Once && u.sound.has(m.Extent, changes))
 	if believed && !u.Healer.Suspects(m.Extent) {
 		live, err := u.Blocks.Live(ctx, m.Extent)
 		return &Examined{Live: live}, err
 	}
+
 	if bad := u.Healer.Rotten(m.Extent); m.Once && len(bad) > 0 {
 		live, err := u.Blocks.Live(ctx, m.Extent)
 		return &Examined{live, bad}, err
 	}
+
 	u.Scrubber.GiveWay()
 	c, err := u.Blocks.Examine(ctx, m.Extent)
 	if c.Bad.Len() > 0 {
@@ -113,6 +116,7 @@ func (u *Upkeep) askStore(ctx context.Context, p cluster.PeerID, m Examine) (*Ex
 	if _, ok := u.Roster.Member(p); !ok {
 		return &Examined{}, nil // the replicas of a former member are gone
 	}
+
 	m.Once = m.Once && u.Store.Machine.Level() >= level.NoSurprises
 	var reply Examined
 	if err := u.callPatiently(ctx, p, &m, &reply); err != nil {

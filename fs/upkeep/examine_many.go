@@ -107,11 +107,13 @@ func (u *Upkeep) HoldsMany(ctx context.Context, p cluster.PeerID, ids []blocksto
 	if _, member := u.Roster.Member(p); !member || u.Store.Machine.Level() < level.Everyday {
 		return u.holdsSingly(ctx, p, ids[:min(len(ids), manySingly)])
 	}
+
 	ids = ids[:min(len(ids), manyExtents)]
 	waits := make([]bool, len(ids))
 	for i, id := range ids {
 		waits[i] = u.Pool.Awaits(id, p)
 	}
+
 	answers, err := u.askStoreMany(ctx, p, ids)
 	for i, has := range answers {
 		if waits[i] && has != nil && len(has.Live) == 0 {
@@ -148,6 +150,7 @@ func (u *Upkeep) holdsSingly(ctx context.Context, p cluster.PeerID, ids []blocks
 			return err
 		})
 	}
+
 	err := asked.Wait()
 	failed := slices.Index(answers, nil)
 	switch {

@@ -25,9 +25,11 @@ func (u *Upkeep) auditLeavers(ctx context.Context) error {
 			stop()
 		}
 	}()
+
 	concerns := func(p *cluster.Peer) bool {
 		return p != nil && p.State == cluster.Lost && (p.ID == u.ID.ID() || (u.Leading() && !member.VerifiesItself(p)))
 	}
+
 	holdings := drive.Holdings{Store: u.Store, Roster: u.Roster}
 	for range clock.Ticks(ctx, stage.CheckEvery) {
 		members := u.Roster.View()
@@ -37,6 +39,7 @@ func (u *Upkeep) auditLeavers(ctx context.Context) error {
 				delete(stops, id)
 			}
 		}
+
 		for i := range members.Peers {
 			if p := &members.Peers[i]; concerns(p) && stops[p.ID] == nil {
 				if all, there, err := holdings.Without(p.ID); err == nil && member.Copied(all, there) {
@@ -56,6 +59,7 @@ func (u *Upkeep) auditLeaver(ctx context.Context, id cluster.PeerID) (stop func(
 		return u.releases(id, held), next, done, err
 	}
 	u.audits.Store(id.String(), a)
+
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { _ = a.Run(ctx) }) // it fails only when ctx ends

@@ -91,19 +91,23 @@ func (l *Leftovers) run(ctx context.Context) error {
 			return nil
 		}
 	}
+
 	// The ordinary deletes come first. They usually leave nothing.
 	for at := l.u.Store.Applied.Index(); l.u.Dropped.Load() < at; {
 		if !clock.Sleep(ctx, leftoversEvery) {
 			return nil
 		}
 	}
+
 	l.mu.Lock()
 	spans := l.spans
 	l.spans = nil
 	l.mu.Unlock()
+
 	if len(recovery.Aside(l.u.Data.Path)) > 0 { // another history may name them
 		return nil
 	}
+
 	for part := range slices.Chunk(spans, leftoversStep) {
 		err := l.delete(ctx, part)
 		for errors.Is(err, fault.Busy) && clock.Sleep(ctx, leftoversEvery) {
@@ -127,6 +131,7 @@ func (l *Leftovers) delete(ctx context.Context, spans []blockstore.Span) error {
 	if len(spans) == 0 {
 		return nil
 	}
+
 	v, err := u.settled(ctx)
 	if err != nil {
 		return err
@@ -137,14 +142,17 @@ func (l *Leftovers) delete(ctx context.Context, spans []blockstore.Span) error {
 	if err != nil || len(unnamed) == 0 {
 		return err
 	}
+
 	for !u.stable(index) { // replaced blocks stay until the new ones are on disk
 		if !clock.Sleep(ctx, leftoversEvery) {
 			return ctx.Err()
 		}
 	}
+
 	if err := u.VerifyMaps(ctx); err != nil {
 		return err
 	}
+
 	u.Log.Info("deleting blocks that were freed while this peer was behind", "pieces", len(unnamed))
 	for part := range slices.Chunk(unnamed, repair.WalkStep) {
 		if err := u.Blocks.Delete(ctx, part...); err != nil {

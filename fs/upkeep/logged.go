@@ -47,9 +47,11 @@ func (u *Upkeep) storeLogged(ctx context.Context) (deletable uint64) {
 		}
 		return v.Index()
 	}
+
 	if since := time.Since(u.storing.confirmed); since < confirmEvery || (since < trickleEvery && u.trickles()) {
 		return u.storing.deletable
 	}
+
 	known := u.storer.Refused()
 	deletable, err := u.storer.Pass(ctx)
 	u.storing.deletable = deletable

@@ -40,15 +40,18 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 	defer next.Stop()
 	var due sweepSchedule
 	notBefore := u.resumeSweep(every)
+
 	for clock.Await(ctx, next.C) {
 		if err := u.VerifyMaps(ctx); err != nil {
 			next.Reset(every) // after damage the daemon ends
 			continue
 		}
+
 		if wait := time.Until(notBefore); wait > 0 {
 			next.Reset(wait)
 			continue
 		}
+
 		if !u.maySweep() {
 			due.idle++
 			if !u.awaitSweep(ctx, every) {
@@ -56,6 +59,7 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 				continue
 			}
 		}
+
 		aside := slices.Concat(recovery.Aside(u.Data.Path), disk.Asides(u.Data.At("log")),
 			disk.Asides(u.Data.At(datadir.CheckpointDir)))
 		if len(aside) > 0 {
@@ -64,6 +68,7 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 			next.Reset(every)
 			continue
 		}
+
 		if sessions, v, err := u.latest(ctx); err == nil {
 			index := v.Index()
 			v.Close()
@@ -72,6 +77,7 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 				continue
 			}
 		}
+
 		whole := u.sweeper.State.After == blockstore.ID{}
 		known := u.sweeper.State.Over
 		swept, err := u.sweeper.Pass(ctx)
@@ -79,11 +85,13 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 		if err == nil && whole {
 			due.passed()
 		}
+
 		for session := range u.sweeper.State.Over {
 			if !known[session] { // the next pass can delete its extents
 				due.owed = max(due.owed, 1)
 			}
 		}
+
 		if swept > 0 || (err != nil && ctx.Err() == nil) {
 			u.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
 		}
@@ -149,10 +157,12 @@ func (u *Upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, 
 	if err := u.Store.Applied.Wait(ctx, index); err != nil {
 		return nil, nil, err
 	}
+
 	all, err := u.Store.Sessions()
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if v, err = u.Store.NewestImage(); err != nil {
 		return nil, nil, err
 	}
@@ -161,6 +171,7 @@ func (u *Upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, 
 		v.Close()
 		return nil, nil, err
 	}
+
 	sessions = sessionIDs(all)
 	for _, j := range journals {
 		if _, member := u.Roster.Member(j.Peer); member {

@@ -35,6 +35,7 @@ func (u *Upkeep) ScrubLeft() cluster.ScrubLeft {
 	if !u.Unverified() {
 		return 0
 	}
+
 	st := u.Scrubber.State()
 	passes := u.scrubPace.passes.Load()
 	if u.Blocks.MayHaveChanged() {
@@ -46,11 +47,13 @@ func (u *Upkeep) ScrubLeft() cluster.ScrubLeft {
 	case st.Paused:
 		return cluster.ScrubPaused
 	}
+
 	stored := u.Blocks.Usage().Live
 	left := int64(passes-st.Passes) * stored
 	if st.Running {
 		left -= min(stored, st.Looked)
 	}
+
 	rate := u.scrubPace.rate.Load()
 	if rate == 0 {
 		rate, _, _ = u.Scrubber.Outlook(repair.ScrubState{Fast: true})
@@ -113,6 +116,7 @@ func (u *Upkeep) verifyReturned() error {
 	if err := u.Blocks.OrderScrub(u.noteUnverified); err != nil {
 		return err
 	}
+
 	n, _ := u.loadUnverified()
 	exists := u.scrubOwed.Load()
 	st := u.Scrubber.State()                                 // these three in this order
@@ -122,21 +126,25 @@ func (u *Upkeep) verifyReturned() error {
 	if exists && (damaged || (changes != u.steadyAt && st.Ever != n.settled)) {
 		return u.noteUnverified()
 	}
+
 	u.steadyAt = changes
 	if !exists {
 		return nil
 	}
+
 	u.scrubPace.passes.Store(n.passes)
 	u.scrubPace.measure(st)
 	if st.Passes < n.passes && !st.Paused && !(st.Running && st.Fast) {
 		u.StartScrub()
 	}
+
 	switch {
 	case !settled:
 		return nil
 	case st.Passes < n.passes:
 		return u.saveUnverified(unverified{n.passes, st.Ever})
 	}
+
 	err := disk.Remove(u.Data.At(unverifiedFile))
 	u.scrubOwed.Store(err != nil)
 	return err

@@ -114,9 +114,11 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	owed, unverified := u.loadUnverified()
 	u.scrubPace.passes.Store(owed.passes)
 	u.scrubOwed.Store(unverified)
+
 	u.Burst = u.newBurst()
 	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
 	u.Claims.Survey()
+
 	o.Outdated = u.outdated
 	o.Lost = u.lost
 	o.Expendable = u.expendable
@@ -128,11 +130,13 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	u.held.holding = !u.Blocks.Whole()
 	u.Pool.Started(u.ID.ID(), u.Blocks.Losses())
 	u.Gate = &repair.Gate{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexed, Confirm: confirmLoss}
 	u.Healer = u.newHealer()
 	u.Scrubber = u.newScrubber() // uses the healer
+
 	u.storer.Self = u.ID.ID()
 	u.storer.View = u.Store.NewestImage
 	u.storer.Store = u.Blocks
@@ -191,14 +195,17 @@ func (u *Upkeep) run(ctx context.Context) error {
 			verified = false
 			u.Healer.Retry()
 		}
+
 		if !verified {
 			verified = u.verify(ctx)
 		}
+
 		_, there := roster.Others(new(u.Roster.View()), u.ID.ID())
 		if len(there) > present {
 			u.Healer.Retry()
 		}
 		present = len(there)
+
 		deletable := u.storeLogged(ctx)
 		at := u.Store.Applied.Index()
 		if verified && u.lookAtClaims(ctx) {
@@ -207,6 +214,7 @@ func (u *Upkeep) run(ctx context.Context) error {
 				syncing = time.Now().Add(disownAgain)
 			}
 		}
+
 		if u.Blocks.Failed() != nil {
 			u.scrubStoppedStore()
 		} else if done, err := u.dropper.Pass(ctx, min(deletable, u.Store.Releases.Prefix())); err == nil {
@@ -227,6 +235,7 @@ func (u *Upkeep) verify(ctx context.Context) bool {
 		u.Log.Warn("cannot check the unsynced ends of files", "err", err)
 		return false
 	}
+
 	v := repair.Verifier{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply,
 		Damaged: u.damaged}
 	if !u.Blocks.Whole() { // the disk may come back with the last copy
@@ -235,6 +244,7 @@ func (u *Upkeep) verify(ctx context.Context) bool {
 			u.Log.Warn("cannot note that a disk is away", "err", err)
 		}
 	}
+
 	lost, damaged, err := v.Run(ctx)
 	if lost+damaged > 0 {
 		u.Log.Warn("extents that were not synced are gone", "copied again from others", lost, "damaged", damaged)
@@ -266,6 +276,7 @@ func (u *Upkeep) lookAtClaims(ctx context.Context) (done bool) {
 		return false
 	}
 	defer u.looking.Store(false)
+
 	lost := 0
 	err := error(nil)
 	for end := time.Now().Add(surveySlice); ; {
@@ -276,6 +287,7 @@ func (u *Upkeep) lookAtClaims(ctx context.Context) (done bool) {
 			break
 		}
 	}
+
 	if lost > 0 {
 		u.Log.Warn("the block store lacks extents; they are copied again from other peers", "extents", lost)
 	}
@@ -295,6 +307,7 @@ func (u *Upkeep) syncOwn(ctx context.Context, at uint64) bool {
 	if err != nil || missedErr != nil || (!waiting && len(missed) == 0) || at == u.Synced.Load() {
 		return true
 	}
+
 	if err := u.Blocks.SyncPatiently(ctx); err != nil && (u.Blocks.Failed() == nil || !u.dropUnsyncedReplicas(ctx)) {
 		return false // or until this peer ends, which does not change the disk
 	}

@@ -18,6 +18,7 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 			before = v
 		}
 	}
+
 	next := p.now // the first inode that had the path after that time
 	for _, v := range slices.Backward(p.kept) {
 		if v.Replaced <= at {
@@ -28,6 +29,7 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 			next = v
 		}
 	}
+
 	if next == p.now && next.Ino != 0 && next.Ctime <= at {
 		return next, nil
 	}
@@ -42,6 +44,7 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 	if before.Ino != 0 && (last.Ino == 0 || last.Replaced < before.Snapshot.Time) {
 		return h.fromEarlierSnapshot(before, next, at)
 	}
+
 	replaced := last.Ino != 0 && last.Entry.Origin.Replaced()
 	inherited, err := h.hadPredecessor(next)
 	if next.Ino != 0 && (next.Btime <= at || inherited || replaced) {

@@ -107,6 +107,7 @@ func (h *History) partnerOf(ctx context.Context, dir, p place, v Version) (strin
 		if strings.Trim(other, ".") == "" || len(other) > meta.NameMax {
 			continue
 		}
+
 		beside, err := h.child(dir, other)
 		if err != nil {
 			return "", err
@@ -117,6 +118,7 @@ func (h *History) partnerOf(ctx context.Context, dir, p place, v Version) (strin
 		if len(partners) == 0 {
 			continue
 		}
+
 		files := append(partners, p.now, v)
 		is, err := h.beginsWith(ctx, journalMagic, files...)
 		if err == nil && !is {

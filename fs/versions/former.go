@@ -130,11 +130,13 @@ func (h *History) dateBackups(dir place, p *place) error {
 	if !slices.ContainsFunc(p.kept, isBackup) {
 		return nil
 	}
+
 	last, err := h.lookup(dir.now, name)
 	var births []meta.Time
 	for _, v := range append(p.all(), last) {
 		births = append(births, v.Btime)
 	}
+
 	slices.Sort(births)
 	for i, v := range p.kept {
 		if next, _ := slices.BinarySearch(births, v.Btime+1); isBackup(v) && next < len(births) {

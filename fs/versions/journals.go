@@ -22,6 +22,7 @@ func (h *History) journalsRemovedWith(ctx context.Context, v Version) (list []me
 	if err != nil { // after trash.Find it knows only v
 		return nil, err
 	}
+
 	err = h.bin.Each(ctx, path.Dir(v.Entry.Path), func(it trash.Item) error {
 		suffix, related := strings.CutPrefix(it.Path, v.Entry.Path)
 		if !related || !slices.Contains(journalSuffixes, suffix) || it.Dir != v.dir || it.Origin != v.Entry.Origin {
@@ -82,6 +83,7 @@ func (pl *planner) withJournals(ctx context.Context, to place, database member, 
 	if err := pl.checkNoJournal(ctx, to, alone); err != nil {
 		return err
 	}
+
 	err := pl.planState(ctx, unitState{members: append([]member{database}, journals...)})
 	taken := func(s *Step) bool { return s.Over.Ino != 0 }
 	if err != nil || slices.ContainsFunc(pl.plan.Steps, taken) {

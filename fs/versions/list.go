@@ -29,9 +29,11 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 	if err := p.needFile(); err != nil {
 		return now, nil, err
 	}
+
 	all := p.all()
 	newestFirst := func(a, b Version) int { return cmp.Compare(b.lastSeen(), a.lastSeen()) }
 	slices.SortStableFunc(all, newestFirst)
+
 	var list []Version
 	bySave := map[save]int{}
 	byBlocks := map[blocks]int{}
@@ -43,6 +45,7 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 		if v.Type != meta.File || (!readable && v != p.now) {
 			continue
 		}
+
 		i, known := bySave[saveOf(v)]
 		if !known || v.Snapshot == nil {
 			sum, err := h.blocksOf(v)
@@ -58,12 +61,14 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 		if _, newer := bySave[saveOf(v)]; !newer {
 			bySave[saveOf(v)] = i
 		}
+
 		snapshot := cmp.Or(list[i].Snapshot, v.Snapshot)
 		if v.outlasts(list[i]) {
 			list[i] = v
 		}
 		list[i].Snapshot = snapshot
 	}
+
 	if p.now.Type == meta.File {
 		now = p.now
 		list = list[1:]
@@ -135,6 +140,7 @@ func (h *History) find(ctx context.Context, at, id string) (p place, v Version, 
 			}
 		}
 	}
+
 	if p, err = h.placeOf(at); err != nil {
 		return p, v, err
 	}
@@ -144,9 +150,11 @@ func (h *History) find(ctx context.Context, at, id string) (p place, v Version, 
 			return p, v, err
 		}
 	}
+
 	if p.isFolder() {
 		return p, v, p.needFile()
 	}
+
 	for _, v := range slices.Concat(p.kept, p.snapshots) {
 		if (v.Type != meta.File && v.Type != meta.Symlink) || v.ID() != id {
 			continue
@@ -178,6 +186,7 @@ func (h *History) blocksOf(v Version) (blocks, error) {
 	fmt.Fprintln(sum, v.Size)
 	var run extent.Extent // a later write in place splits the pieces that a snapshot shows, so they are joined
 	endRun := func() { fmt.Fprintln(sum, run.Off, run.Span.Extent[:], run.Span.First, run.Span.Count, run.Tail) }
+
 	for off := int64(0); ; {
 		pieces, err := h.View.ExtentsFrom(v.Ino, off, page)
 		for _, e := range pieces {

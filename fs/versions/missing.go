@@ -28,6 +28,7 @@ func (pl *planner) newest(ctx context.Context) error {
 	case v.Ino == 0:
 		return fault.Advise(fault.New("restore", fault.NotExist, "no snapshot has %q", p.path), "dfsctl snapshot list")
 	}
+
 	pl.At = v.Snapshot.Time
 	if v.Type == meta.Dir {
 		pl.Snapshots = nil
@@ -80,12 +81,14 @@ func (pl *planner) missingFolder(ctx context.Context, dir place, names []string,
 		}
 		return pl.skip(dir.path, pl.whole(ctx, unit, dir))
 	}
+
 	var refused error
 	for _, v := range versions {
 		if refused = pl.step(ctx, dir, v); refused == nil {
 			break
 		}
 	}
+
 	before := pl.plan.size()
 	done := map[string]bool{}
 	for _, name := range names {
@@ -96,6 +99,7 @@ func (pl *planner) missingFolder(ctx context.Context, dir place, names []string,
 		for _, p := range files {
 			done[path.Base(p.path)] = true
 		}
+
 		if len(files) > 0 {
 			err = pl.whole(ctx, Database, files...)
 		} else if err == nil {
@@ -105,6 +109,7 @@ func (pl *planner) missingFolder(ctx context.Context, dir place, names []string,
 			return err
 		}
 	}
+
 	if pl.plan.size() > before { // the files tell of the refusal
 		refused = nil
 	}

@@ -36,10 +36,12 @@ func (h *History) follow(p *place) error {
 	if dir == 0 {
 		return nil
 	}
+
 	byNumber := map[uint64]int{}
 	for i, v := range p.snapshots {
 		byNumber[v.Snapshot.Number] = i
 	}
+
 	for n := range h.Snapshots {
 		s := &h.Snapshots[n]
 		i, covers := byNumber[s.Number]
@@ -159,6 +161,7 @@ func (h *History) moveOf(ctx context.Context, n meta.Inode) (*Move, error) {
 			return nil
 		})
 	}
+
 	at, err := h.View.Path(n.Ino)
 	if err != nil || !within(h.Within, at) {
 		return m, err
@@ -183,6 +186,7 @@ func (pl *planner) noteMove(ctx context.Context, p place) (away bool, _ error) {
 	if err != nil || n.Ino == 0 {
 		return false, err
 	}
+
 	vacant := p.lastDirectory() == 0
 	late := n.Ctime > pl.At
 	away = vacant && (n.Nlink > 0 || !late)
@@ -192,6 +196,7 @@ func (pl *planner) noteMove(ctx context.Context, p place) (away bool, _ error) {
 	if withParent || (!late && !asked) {
 		return away, nil
 	}
+
 	m, err := pl.moveOf(ctx, n)
 	if err != nil {
 		return away, err

@@ -123,6 +123,7 @@ func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
 	if ask.Newest {
 		return &pl.plan, pl.newest(ctx)
 	}
+
 	if ask.ID != "" {
 		p, v, err := h.find(ctx, ask.Path, ask.ID)
 		if err != nil {
@@ -130,11 +131,13 @@ func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
 		}
 		return &pl.plan, pl.single(ctx, p, v)
 	}
+
 	h.Snapshots = nearest(h.Snapshots, ask.At, byCoverage)
 	p, err := h.load(ctx, ask.Path, ask.At)
 	if err != nil {
 		return nil, err
 	}
+
 	if p.isFolder() {
 		return &pl.plan, pl.top(ctx, p)
 	}
@@ -144,6 +147,7 @@ func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
 	if err := p.needFile(); err != nil {
 		return nil, err
 	}
+
 	v, err := h.chooseReadable(ctx, p, ask.At)
 	if err != nil {
 		return &pl.plan, pl.skip(p.path, err)
@@ -182,6 +186,7 @@ func (pl *planner) single(ctx context.Context, p place, v Version) error {
 	if err != nil {
 		return err
 	}
+
 	journals, err := pl.missingJournals(ctx, p, v)
 	if err != nil {
 		return err
@@ -189,12 +194,14 @@ func (pl *planner) single(ctx context.Context, p place, v Version) error {
 	if len(journals) > 0 {
 		return pl.withJournals(ctx, to, member{p, v}, journals)
 	}
+
 	if err := pl.checkNoJournal(ctx, to, v); err != nil {
 		return err
 	}
 	if stays, err := pl.stays(ctx, p, v); stays || err != nil {
 		return err
 	}
+
 	err = pl.step(ctx, p, v)
 	if err == nil && pl.To != "" {
 		return pl.copyJournal(ctx, p, v)
@@ -257,17 +264,20 @@ func (pl *planner) top(ctx context.Context, p place) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if _, err := pl.target(p); err != nil {
 		return err
 	}
 	if err := pl.checkInNoUnit(p); err != nil {
 		return pl.skip(p.path, err)
 	}
+
 	pl.losses = map[meta.Ino][]meta.Loss{}
 	err = pl.View.EachLoss(func(dir meta.Ino, l meta.Loss) { pl.losses[dir] = append(pl.losses[dir], l) })
 	if err != nil {
 		return err
 	}
+
 	if err := pl.folder(ctx, p); err != nil || p.now.Ino != 0 || pl.plan.size() > 0 {
 		return err
 	}
@@ -287,6 +297,7 @@ func (pl *planner) folder(ctx context.Context, dir place) error {
 	if err != nil {
 		return err
 	}
+
 	madeUp := pl.madeUp
 	if dir.now.Ino == 0 {
 		err = pl.missingFolder(ctx, dir, names, unit)
@@ -384,6 +395,7 @@ func (pl *planner) name(ctx context.Context, dir place, name string) error {
 	if p.onlyInSnapshots(pl.At) {
 		pl.madeUp++
 	}
+
 	if p.had(meta.Dir) {
 		if err := pl.folder(ctx, p); err != nil {
 			return err
@@ -397,6 +409,7 @@ func (pl *planner) file(ctx context.Context, dir, p place) error {
 	if pl.OnlyMissing && p.now.Ino != 0 {
 		return pl.checkNotTaken(ctx, p)
 	}
+
 	v, err := pl.version(ctx, p)
 	switch {
 	case v.Type == meta.Dir:
@@ -413,6 +426,7 @@ func (pl *planner) file(ctx context.Context, dir, p place) error {
 		}
 		return nil
 	}
+
 	if stays, err := pl.stays(ctx, p, v); stays || err != nil {
 		return err
 	}
@@ -422,6 +436,7 @@ func (pl *planner) file(ctx context.Context, dir, p place) error {
 		}
 		return Temporary
 	}
+
 	if err := pl.checkNoDatabase(ctx, dir, p, v); err != nil {
 		return err
 	}
@@ -457,6 +472,7 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 		s.Path = pl.copyOf(p.path)
 		s.Over = meta.Inode{}
 	}
+
 	readable, err := pl.mayRead(ctx, p, v)
 	switch {
 	case err != nil:
@@ -471,6 +487,7 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	case s.Over.Nlink > 1:
 		return HardLinks
 	}
+
 	way, err := pl.wayTo(v.dir, v.Snapshot)
 	if err != nil {
 		return err
@@ -479,9 +496,11 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	if err != nil {
 		return err
 	}
+
 	if !isCopy && !pl.Newest && s.Over.Ino == 0 && s.in.up == nil && v.hasOtherNames() {
 		return HardLinks
 	}
+
 	if s.Over.Ino != 0 {
 		s.movedHere = pl.ID == "" && p.movedHereAfter(pl.At)
 		s.attributes, err = pl.forReplacement(p.now, v, s.in.existing)
@@ -494,6 +513,7 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	if s.in.up != nil {
 		s.attributes.layout = s.in.attributes.layout
 	}
+
 	if err := pl.addNoReaders(ctx, p, s); err != nil {
 		return err
 	}
@@ -501,6 +521,7 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	if err != nil {
 		return err
 	}
+
 	pl.plan.Steps = append(pl.plan.Steps, s)
 	return nil
 }
@@ -518,6 +539,7 @@ func (pl *planner) directory(at string, models []meta.Inode) (*directory, error)
 	if d := pl.dirs[at]; d != nil {
 		return d, nil
 	}
+
 	p, err := pl.placeOf(at)
 	d := &directory{existing: p.now.Inode, ino: p.now.Ino, name: path.Base(at)}
 	switch {
@@ -533,6 +555,7 @@ func (pl *planner) directory(at string, models []meta.Inode) (*directory, error)
 			d.attributes, err = pl.forNew(models[0], d.existing, pl.To != "")
 		}
 	}
+
 	if err != nil {
 		return nil, err
 	}

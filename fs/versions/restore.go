@@ -53,11 +53,13 @@ func (r *Restorer) Review(ctx context.Context, p *Plan) error {
 	if err != nil {
 		return err
 	}
+
 	v, err := r.View()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
+
 	var replaced int64
 	for _, s := range p.Steps {
 		replaced += int64(s.Over.Blocks) * blockstore.Size
@@ -162,6 +164,7 @@ func (r *Restorer) Run(ctx context.Context, p *Plan) error {
 		if err := r.findWriters(ctx, steps, failures); err != nil {
 			return err
 		}
+
 		var running sync.WaitGroup
 		for i, s := range steps {
 			if failures[i] == nil {
@@ -175,6 +178,7 @@ func (r *Restorer) Run(ctx context.Context, p *Plan) error {
 				running.Go(func() { failures[i] = r.restore(ctx, s) })
 			}
 		}
+
 		running.Wait()
 		r.retrySingly(ctx, steps, failures)
 		return nil
@@ -229,6 +233,7 @@ func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a attributes
 	if n.Special&meta.HasAccessACL != 0 {
 		ops = append(ops, meta.RemoveXattr{Ino: n.Ino, Name: meta.AccessACL, Time: r.Now()})
 	}
+
 	set := meta.SetAttr{Ino: n.Ino, Mask: meta.SetMode | meta.SetGID | meta.SetFlags, Mode: a.Mode, GID: a.GID,
 		Flags: a.flags, Time: r.Now()}
 	if n.Layout != a.layout {
@@ -238,6 +243,7 @@ func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a attributes
 	if n.Mode != a.Mode || n.GID != a.GID || n.Flags != a.flags || n.Layout != a.layout {
 		ops = append(ops, set)
 	}
+
 	if a.List != nil {
 		list := a.List.Chmod(a.Mode)
 		ops = append(ops, meta.SetXattr{Ino: n.Ino, Name: meta.AccessACL, Value: list.Append(nil), Time: r.Now()})
@@ -247,6 +253,7 @@ func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a attributes
 		x.Time = r.Now()
 		ops = append(ops, x)
 	}
+
 	for _, op := range ops {
 		if _, err := r.Apply(ctx, op); err != nil {
 			return err
@@ -293,6 +300,7 @@ func (r *Restorer) restoreFile(ctx context.Context, s *Step) error {
 	if err := r.Undelegate(ctx, s.in.ino, meta.Live(s.From.Ino)); err != nil {
 		return err
 	}
+
 	a := s.attributes
 	file := meta.Create{Dir: s.in.ino, Mode: a.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}
 	prepare := func(draft meta.Inode) error { return r.setAttributes(ctx, draft, a) }
@@ -335,6 +343,7 @@ func (r *Restorer) replace(ctx context.Context, s *Step, draft meta.Ino) error {
 	if _, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: via, Time: r.Now()}, dir); err != nil {
 		return err
 	}
+
 	err := r.displace(ctx, s, func(now meta.Time) meta.Op {
 		op := meta.Rename{OldDir: dir, OldName: via, NewDir: dir, NewName: name, Ino: draft, Over: s.Over.Ino}
 		op.Time = now

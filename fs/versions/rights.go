@@ -128,6 +128,7 @@ func (h *History) forNew(was, dir meta.Inode, isCopy bool) (attributes, error) {
 	if was.Type != meta.Dir {
 		a.Mode &^= setIDs
 	}
+
 	switch {
 	case h.owns(was.UID):
 	case isCopy:

@@ -51,6 +51,7 @@ func (h *History) Sources(ctx context.Context, at string) (s Sources, _ error) {
 	if err != nil {
 		return s, err
 	}
+
 	s.Present = p.now.Inode
 	s.InSnapshot = p.newestInSnapshot()
 	if v := s.InSnapshot; v.Type == meta.Dir {
@@ -63,6 +64,7 @@ func (h *History) Sources(ctx context.Context, at string) (s Sources, _ error) {
 			s.PathThen = path.Join(v.Snapshot.Top, below)
 		}
 	}
+
 	for _, v := range p.kept {
 		if v.Entry.Path == at {
 			s.InTrash = v
@@ -74,11 +76,13 @@ func (h *History) Sources(ctx context.Context, at string) (s Sources, _ error) {
 			return s, err
 		}
 	}
+
 	journals, err := h.journalsRemovedWith(ctx, s.InTrash)
 	if err != nil {
 		return s, err
 	}
 	s.Journal = len(journals) > 0
+
 	if p.now.Type == meta.Dir {
 		s.Changes, err = h.changesBelow(ctx, at)
 	} else if p.now.Ino == 0 {

@@ -37,6 +37,7 @@ func (pl *planner) whole(ctx context.Context, cause Cause, tops ...place) error 
 	if err != nil {
 		return err
 	}
+
 	var refused error
 	for _, state := range states {
 		before := pl.plan
@@ -73,6 +74,7 @@ func (pl *planner) planState(ctx context.Context, state unitState) error {
 			madeUp++
 		}
 	}
+
 	pl.madeUp += madeUp
 	pl.plan.units = append(pl.plan.units, slices.Clone(pl.plan.Steps[first:]))
 	return nil
@@ -87,6 +89,7 @@ func (pl *planner) statesOf(tops []place) (states []unitState, _ error) {
 		}
 		states = append(states, removed.state())
 	}
+
 	for _, top := range slices.Backward(tops[0].snapshots) {
 		if top.Type != meta.Dir && top.Type != meta.File {
 			continue
@@ -100,6 +103,7 @@ func (pl *planner) statesOf(tops []place) (states []unitState, _ error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if s.Time > pl.At {
 			state.exact = !slices.ContainsFunc(state.members, func(m member) bool { return m.Ctime > pl.At })
 		} else {
@@ -107,6 +111,7 @@ func (pl *planner) statesOf(tops []place) (states []unitState, _ error) {
 		}
 		states = append(states, state)
 	}
+
 	var exact, others []unitState
 	for _, state := range states {
 		if state.exact {
@@ -142,6 +147,7 @@ func (pl *planner) addTree(state *unitState, top member) error {
 	if omitted, err := pl.omittedFrom(top.Version); err != nil || len(omitted) > 0 {
 		return cmp.Or[error](err, NoVersion)
 	}
+
 	names, err := pl.listNames(top.Version, top.path)
 	slices.Sort(names)
 	for _, name := range slices.DeleteFunc(names, trash.Internal) {
@@ -210,6 +216,7 @@ func (r *remains) add(m member) error {
 	if err := checkSize(len(r.last), m.place); err != nil || m.Type != meta.Dir {
 		return err
 	}
+
 	listable, err := r.may(m.Inode, acl.MayRead|acl.MaySearch)
 	if err != nil {
 		return err
@@ -218,6 +225,7 @@ func (r *remains) add(m member) error {
 	if err != nil {
 		return err
 	}
+
 	r.dirs = append(r.dirs, m.Ino)
 	r.unknown = r.unknown || !listable || keep == 0
 	for _, name := range slices.Sorted(maps.Keys(r.entries[m.path])) {
@@ -285,10 +293,12 @@ func (pl *planner) databaseAt(ctx context.Context, dir place, name string, names
 	if v.Type != meta.File || p.had(meta.Dir) {
 		return nil, nil
 	}
+
 	_, hasLog := slices.BinarySearch(names, name+"-wal")
 	if is, err := pl.isDatabase(ctx, name, v); err != nil || (!is && !hasLog) {
 		return nil, err
 	}
+
 	files = append(files, p)
 	for _, suffix := range journalSuffixes {
 		if _, has := slices.BinarySearch(names, name+suffix); !has {

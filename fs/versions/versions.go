@@ -117,6 +117,7 @@ func (h *History) load(ctx context.Context, at string, since meta.Time) (_ place
 	if err != nil {
 		return p, err
 	}
+
 	h.reached = logPosition{at: since}
 	err = h.bin.Each(ctx, h.Within, func(it trash.Item) error {
 		h.reached.advance(it)
@@ -163,6 +164,7 @@ func (h *History) placeOf(at string) (p place, err error) {
 	if err := h.addSnapshotsOf(&p); err != nil {
 		return p, err
 	}
+
 	for name := range strings.FieldsFuncSeq(at, isSlash) {
 		if p.now.Type == meta.Dir {
 			if err := h.need(p.now.Inode, acl.MaySearch, p.path); err != nil {
@@ -187,6 +189,7 @@ func (h *History) child(dir place, name string) (p place, err error) {
 	if err != nil {
 		return p, err
 	}
+
 	for _, then := range dir.snapshots {
 		if p.now.Type == meta.Dir && then.Snapshot.Omits(p.now.Ino) { // it says nothing about the files there
 			continue
@@ -197,6 +200,7 @@ func (h *History) child(dir place, name string) (p place, err error) {
 		}
 		p.snapshots = append(p.snapshots, v)
 	}
+
 	for _, t := range h.entries[dir.path][name] {
 		file, err := h.View.Stat(t.Ino)
 		if err != nil {
@@ -209,6 +213,7 @@ func (h *History) child(dir place, name string) (p place, err error) {
 		}
 		p.kept = append(p.kept, v)
 	}
+
 	if err := h.dateBackups(dir, &p); err != nil {
 		return p, err
 	}

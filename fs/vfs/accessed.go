@@ -49,6 +49,7 @@ func (a *accessed) forget(ctx context.Context, ino meta.Ino) error {
 	if !a.some.Load() {
 		return nil
 	}
+
 	a.mu.Lock()
 	delete(a.times, ino)
 	sent := a.sent
@@ -56,6 +57,7 @@ func (a *accessed) forget(ctx context.Context, ino meta.Ino) error {
 		sent = nil
 	}
 	a.mu.Unlock()
+
 	if sent == nil {
 		return nil
 	}
@@ -78,12 +80,14 @@ func (a *accessed) note(st *meta.Inode) {
 	if !accessCounts(st.Atime, st.Mtime, st.Ctime, now) || st.Ino.InSnapshot() || a.fs.Writable() != nil {
 		return
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t, there := a.times[st.Ino]
 	if (there && !accessCounts(t, st.Mtime, st.Ctime, now)) || (!there && len(a.times) >= accessMax) {
 		return
 	}
+
 	if a.times == nil {
 		a.times = map[meta.Ino]meta.Time{}
 	}
@@ -108,10 +112,12 @@ func (a *accessed) noteDirty(n *node) {
 	if noted {
 		return
 	}
+
 	st, err := a.fs.localAttrs(noWait, n)
 	if err != nil {
 		return
 	}
+
 	a.note(&st)
 	n.mu.Lock()
 	n.read = a.fs.now()
@@ -124,6 +130,7 @@ func (a *accessed) send() {
 	if ops == nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(a.fs.chores, a.fs.o.Stretch(a.fs.o.FlushTimeout))
 	defer cancel()
 	for _, op := range ops {
@@ -131,6 +138,8 @@ func (a *accessed) send() {
 			_, _ = a.fs.store.Apply(ctx, op) // a lost atime breaks no promise
 		}
 	}
+
+	// A time that a later read has replaced meanwhile stays, and is sent next time.
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, op := range ops {
@@ -141,6 +150,7 @@ func (a *accessed) send() {
 			}
 		}
 	}
+
 	a.some.Store(len(a.times) > 0)
 	close(a.sent)
 	a.sending = nil
@@ -152,6 +162,7 @@ func (a *accessed) takeOps() []meta.Accessed {
 	if !a.some.Load() || a.fs.o.CutOff() != nil {
 		return nil
 	}
+
 	taken := a.take()
 	ops := make([]meta.Accessed, 2)
 	for ino, t := range taken {
@@ -165,6 +176,7 @@ func (a *accessed) takeOps() []meta.Accessed {
 		op.Inos = append(op.Inos, ino)
 		op.Times = append(op.Times, t)
 	}
+
 	if taken == nil {
 		return nil
 	}
@@ -187,6 +199,7 @@ func (a *accessed) take() map[meta.Ino]meta.Time {
 	if a.sent != nil || len(a.times) == 0 {
 		return nil
 	}
+
 	taken := map[meta.Ino]meta.Time{}
 	a.sending = map[meta.Ino]bool{}
 	a.sent = make(chan struct{})

@@ -54,11 +54,13 @@ type sequence struct {
 func (s *sequence) ahead(off int64, n int) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	end := off + int64(n)
 	if !s.continuesLocked(off, end) {
 		s.restartLocked(off, end)
 		return 0
 	}
+
 	s.largest = max(s.largest, int64(n))
 	s.pace.add(time.Now(), max(0, end-s.next))
 	s.next = max(s.next, end)
@@ -66,13 +68,16 @@ func (s *sequence) ahead(off int64, n int) int64 {
 	if s.next <= s.behind {
 		return 0
 	}
+
 	if passed := s.next - s.start; s.start > 0 && passed < seekAhead && s.run >= max(seekProven, passed/2) {
 		s.until = s.start + seekAhead
 		return s.until - end
 	}
+
 	if s.run < provenBytes {
 		return 0
 	}
+
 	s.until = s.next + min(2*s.run, s.pace.distance())
 	if s.next-s.start <= headerBytes+2*s.largest {
 		s.until = min(s.until, headerAhead)
@@ -95,6 +100,7 @@ func (s *sequence) restartLocked(off, end int64) {
 	if off < s.start && s.run >= seekProven && s.next-off <= backBytes {
 		s.behind = s.next
 	}
+
 	s.start = off
 	s.next = end
 	s.run = 0
@@ -131,9 +137,11 @@ func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, near bool, then
 		}
 		return true
 	}
+
 	if s.until == s.start+seekAhead && e.Off < s.until { // the short step
 		e.Span.Count = min(e.Span.Count, uint32((s.until-e.Off)/blockstore.Size))
 	}
+
 	if from := max(e.Off, s.next, s.asked); from < e.End() {
 		s.asked = max(s.asked, a.want(ino, e, from, s.until, then))
 		return s.asked >= e.End()
@@ -212,6 +220,7 @@ func (a *ahead) begin(e extent.Extent, s step, span blockstore.Span, then afterF
 	if a.jobs >= aheadJobs {
 		return false
 	}
+
 	x := &fetched{step: s, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
 	started := a.tasks.start(func() {
 		ctx, cancel := progress.WithPatience(context.Background(), aheadWait)
@@ -223,6 +232,7 @@ func (a *ahead) begin(e extent.Extent, s step, span blockstore.Span, then afterF
 		if x.err == nil && then != nil {
 			then(e, x)
 		}
+
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.jobs--
@@ -235,6 +245,7 @@ func (a *ahead) begin(e extent.Extent, s step, span blockstore.Span, then afterF
 	if !started {
 		return false
 	}
+
 	a.steps[s] = a.order.PushFront(x)
 	a.bytes += span.Bytes()
 	a.jobs++
@@ -305,6 +316,7 @@ func (a *ahead) read(
 	if !a.some.Load() {
 		return 0, nil
 	}
+
 	pos := int64(e.Span.First)*blockstore.Size + off - e.Off // inside the extent
 	end := pos + int64(len(p))
 	var have []*fetched
@@ -326,6 +338,8 @@ func (a *ahead) read(
 	}
 	a.mu.Unlock()
 	defer a.leave(have)
+
+	// The references keep the steps' memory valid, so the wait and the copy need no lock.
 	for _, x := range have {
 		select {
 		case <-x.done:
@@ -335,6 +349,7 @@ func (a *ahead) read(
 		if x.err != nil {
 			break // the caller reads the extent itself, and gets the error
 		}
+
 		data := x.data[pos+int64(got)-int64(x.span.First)*blockstore.Size:]
 		data = data[:min(len(data), len(p)-got)]
 		if at := off + int64(got); loan != nil && len(data) >= lendMin && at+int64(len(data)) <= e.Shown() {
@@ -342,6 +357,7 @@ func (a *ahead) read(
 		} else {
 			copy(p[got:], data)
 		}
+
 		got += len(data)
 		a.taken(x, len(data))
 	}

@@ -32,6 +32,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 	if refs != nil && !f.coh.Clean(obj) {
 		waits++
 	}
+
 	for {
 		if waits == 1 {
 			if _, err := f.coh.Read(ctx, obj, func(meta.View) error { return nil }); err != nil {
@@ -53,6 +54,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			reading = noWait
 			add(refs, ino)
 		}
+
 		var st meta.Inode
 		var at uint64
 		mergeCount := f.merged.of(ino)
@@ -66,6 +68,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			}
 			return err
 		})
+
 		switch {
 		case addAfterRead:
 			add(refs, ino)
@@ -75,6 +78,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			waits++
 			continue
 		}
+
 		if err == nil && (!f.delegatedElsewhere(st) || errors.Is(f.o.CutOff(), fault.ReadOnly)) {
 			if f.delegatedElsewhere(st) {
 				until = 0
@@ -83,12 +87,14 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			if err == nil && mergeCount == f.merged.of(ino) {
 				return a, nil
 			}
+
 			drop(refs, ino)
 			if err != nil {
 				return Attr{}, err
 			}
 			continue
 		}
+
 		// Remove the inode from refs before the recall, to avoid the deadlock described above. The other mount answers
 		// the recall only when its last changes are released, so a recall waits for a release, too.
 		drop(refs, ino)
@@ -98,6 +104,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			}
 			return Attr{}, fault.Because("vfs stat", fault.Stale, err)
 		}
+
 		if err == nil {
 			err = ask.recall(ctx, f, st)
 		}
@@ -118,6 +125,7 @@ func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
 	if n == nil {
 		return Attr{}, false
 	}
+
 	defer f.files.unpin(n)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -158,25 +166,31 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 	if s.Mask&meta.SetSize != 0 && (s.Size < 0 || s.Size > meta.SizeMax) {
 		return Attr{}, fault.New("vfs truncate", fault.TooBig, "%d bytes", s.Size)
 	}
+
 	if err := f.changeable(ino); err != nil {
 		return Attr{}, err
 	}
+
 	// If ino is a directory, the kernel keeps it locked during this request. Hold tells fs/coherence of that lock, so
 	// that it can avoid a deadlock. For a file the call has no effect.
 	defer f.coh.Hold(true, ino)()
 	if err := f.locks.CheckChange(ctx, ino); err != nil {
 		return Attr{}, err
 	}
+
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)
 	if s.Mask&meta.SetMtime != 0 && s.Time != 0 {
 		s.Time = f.afterCtime(n, s.Time)
 	}
+
+	// The pending atime of an earlier read must not overwrite the new one.
 	if s.Mask&meta.SetAtime != 0 {
 		if err := f.accessed.forget(ctx, ino); err != nil {
 			return Attr{}, err
 		}
 	}
+
 	if s.Mask&meta.SetSize != 0 {
 		end, err := n.blockPushes(ctx)
 		if err != nil {
@@ -187,6 +201,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 			return Attr{}, err
 		}
 	}
+
 	if s.Mask != 0 && !f.setLocally(n, s) {
 		// The commit of buffered writes also sets attributes, such as the mtime. If that commit would overwrite the
 		// attributes in s, it must reach the log before s.
@@ -202,11 +217,14 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 			return Attr{}, asStale(err)
 		}
 	}
+
+	// No close will flush these changes, so they are queued or flushed now.
 	if f.pendingWithoutWriter(n) && !f.delayed.add(n) {
 		if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 			return Attr{}, err
 		}
 	}
+
 	a, err := f.Getattr(ctx, ino)
 	// Forbid caching. The kernel accepts the attributes in a SETATTR reply even if a newer change has invalidated them
 	// while the reply was on its way.
@@ -255,6 +273,7 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 		return 0, err
 	}
 	defer n.endTurn()
+
 	if s.Size == 0 {
 		n.emptying.Add(1)
 		defer n.emptying.Add(-1)
@@ -264,6 +283,7 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 		}
 		s.Mask |= mask
 	}
+
 	for {
 		at := f.lockNode(n)
 		fl := n.file.BeforeTruncate(s.Size)
@@ -282,11 +302,13 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 				fl = n.file.Take(writeback.How{})
 			}
 		}
+
 		cutTail := n.file.TailCutBy(s.Size)
 		f.unlockNode(n)
 		if fl == nil {
 			return f.truncate(ctx, n, h, s, cutTail)
 		}
+
 		if err := f.runFlush(ctx, n, fl); err != nil {
 			return f.truncateUnflushed(ctx, n, h, s, err)
 		}
@@ -317,17 +339,20 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 		return err
 	})
 	f.observe(n, st) // the op hides who has written last
+
 	var res meta.Result
 	if err == nil || errors.Is(err, fault.NotExist) { // if the file is gone, the op reports that
 		res, err = f.locks.ApplyLockedUnreleased(ctx, *s, h.forLocks())
 		err = asStale(err)
 	}
+
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
 	if err != nil {
 		n.file.NotTruncated()
 		return 0, err
 	}
+
 	n.file.Observe(res.Inode, writeback.Writers{})
 	n.file.Truncated(at, *s, cutTail)
 	s.Mask = 0
@@ -355,6 +380,7 @@ func (f *FS) localAttrs(ctx context.Context, n *node) (st meta.Inode, err error)
 		if err != nil {
 			return st, err
 		}
+
 		n.mu.Lock()
 		n.file.Stat(at, &st)
 		n.mu.Unlock()

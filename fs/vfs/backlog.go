@@ -51,6 +51,7 @@ func (b *backlog) add(n *node, bytes int64, now time.Time) *debt {
 	if now.Sub(b.measured) > backlogMemory {
 		b.limit = backlogFloor
 	}
+
 	d := &debt{bytes: bytes, closed: now, stored: b.stored}
 	b.debts = append(b.debts, d)
 	b.newest[n] = d
@@ -84,6 +85,7 @@ func (b *backlog) end(files []closedFile, now time.Time) {
 		}
 	}
 	b.debts = slices.DeleteFunc(b.debts, func(d *debt) bool { return d.ended })
+
 	first := files[0].debt
 	took := now.Sub(first.closed)
 	fits := fitsAim(b.stored-first.stored, took)
@@ -93,6 +95,7 @@ func (b *backlog) end(files []closedFile, now time.Time) {
 	if fits >= b.limit || took > backlogLate {
 		b.limit = min(max(fits, backlogFloor), backlogMax)
 	}
+
 	b.measured = now
 	b.shrunk.Send()
 }

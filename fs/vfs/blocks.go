@@ -14,26 +14,32 @@ func (f *FS) blocksOf(v meta.View, st meta.Inode) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	n := f.files.pinExisting(st.Ino)
 	if n == nil {
 		return held, nil
 	}
+
 	n.mu.Lock()
 	list := n.file.Blocks(v.Index(), st)
 	n.mu.Unlock()
 	f.files.unpin(n)
+
 	blocks := int64(held)
 	for len(list) > 0 {
 		k := 1
 		for k < len(list) && list[k].End-list[0].Off <= writeback.WindowBytes {
 			k++
 		}
+
 		var m extent.Map
 		if held > 0 {
 			if m, err = v.Extents(st.Ino, list[0].Off, list[k-1].End-list[0].Off); err != nil {
 				return 0, err
 			}
 		}
+
+		// Only the written blocks that the map does not have yet add to the count.
 		for _, s := range list[:k] {
 			blocks += (s.End - s.Off - m.Slice(s.Off, s.End-s.Off).Bytes()) / 512
 		}

@@ -17,6 +17,7 @@ func (f *FS) LogClosed(ctx context.Context) error {
 	if f.delegations == nil {
 		return nil // every close has committed its file
 	}
+
 	var owing []*node
 	for _, n := range f.files.pinAll() {
 		if n.owesFlush() { // it takes the node's lock, so a close that has missed WriteThrough has its slot by now
@@ -25,6 +26,7 @@ func (f *FS) LogClosed(ctx context.Context) error {
 			f.files.unpin(n)
 		}
 	}
+
 	f.FlushClosed()
 	err := f.delegations.WaitLogged(ctx) // this waits for most delayed flushes, which store many files together
 	for _, n := range owing {
@@ -33,6 +35,7 @@ func (f *FS) LogClosed(ctx context.Context) error {
 		}
 		f.files.unpin(n)
 	}
+
 	return cmp.Or(err, ctx.Err(), f.delegations.WaitLogged(ctx))
 }
 
@@ -55,5 +58,6 @@ func (f *FS) LogAll(ctx context.Context) error {
 			})
 		}
 	}
+
 	return cmp.Or(inParallel(flushes), f.LogClosed(ctx))
 }

@@ -69,14 +69,17 @@ func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.An
 	if !gone && !committed {
 		return answer
 	}
+
 	if gone && t.n.private { // the rescue must not count these bytes as stored
 		return writeback.Stopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", t.n.ino)}
 	}
+
 	c, err := f.copyIfRemoved(ctx, t)
 	deleted := gone || f.awaitsDeletion(t.n, proposed.Result.Inode)
 	if err == nil && (deleted || f.lateForNameless(t)) {
 		c, err = f.copyUnclosed(ctx, t, deleted)
 	}
+
 	switch {
 	case err == nil:
 	case !gone:
@@ -114,10 +117,12 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 	if t.rescued || !(f.removedByOthers(t.n.ino) || f.removedUnseen(t.n)) {
 		return nil, nil
 	}
+
 	size := f.labelOf(t.n.ino).Size
 	if size == meta.SizeMax {
 		size = 0
 	}
+
 	t.n.mu.Lock()
 	r := t.n.file.Changes(t.flush, size)
 	promised := t.flush.Promised() && !t.flush.Lost()
@@ -131,6 +136,7 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 			return c, err
 		}
 	}
+
 	t.rescued = true
 	return nil, nil
 }
@@ -139,6 +145,7 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool, done func()) {
 	c := &conflict{label: file, replayed: wait, done: done}
 	c.of = commits[0].Ino
+
 	var end int64
 	for _, op := range commits {
 		end = max(end, op.End)
@@ -149,6 +156,7 @@ func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Comm
 			c.pieces = append(c.pieces, versionPiece{off: e.Off, end: e.End(), extent: e, padded: padded})
 		}
 	}
+
 	f.dropIfOpen(c.of)
 	f.takeRestAlong(c, end)
 	if wait {
@@ -164,6 +172,7 @@ func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func
 	if err != nil {
 		return err
 	}
+
 	if !rights || f.awaitNewest(ctx, func(v meta.View) error {
 		st, err := v.Stat(r.Ino)
 		r = r.Over(st)
@@ -171,6 +180,7 @@ func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func
 	}) != nil {
 		r = r.WithoutAttrs()
 	}
+
 	c := f.conflictOf(r)
 	c.done = done
 	f.takeRestAlong(c, r.Commit(meta.Inode{}).End)
@@ -230,12 +240,14 @@ func (f *FS) Uncopied() map[meta.Ino]string {
 func (f *FS) copyConflict(ctx context.Context, c *conflict) (err error) {
 	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
+
 	if c.copy != 0 && !f.lostLastName(c.copy) {
 		err = f.storeVersion(ctx, c.copy, &c.version)
 	} else {
 		c.copy = 0
 		err = f.beginCopy(ctx, c)
 	}
+
 	if err == nil && c.copy != 0 && f.o.Rescued != nil && !c.more {
 		f.o.Rescued(c.copy, c.anyLost() || c.whole() < max(c.end(), c.label.Size))
 	}
@@ -259,12 +271,15 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	if err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
+
 	if len(names) > 0 {
 		err := f.beginCopyBeside(ctx, c, st, dir, names[0])
 		if !errors.Is(err, fault.Permission) && !errors.Is(err, fault.Quota) {
 			return err
 		}
 	}
+
+	// The original has no name, or the copy may not lie beside it. So the copy goes into lost+found.
 	l := c.label
 	if l.Name == "" && len(names) > 0 {
 		l.Name = names[0].Name
@@ -291,6 +306,7 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflict, st, dir meta.Inod
 		}
 		c.rightsSet = true
 	}
+
 	if len(c.pieces) == 0 {
 		return nil
 	}
@@ -299,9 +315,11 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflict, st, dir meta.Inod
 			return err
 		}
 	}
+
 	if dir.Shared != 0 && !st.Follows(&dir) {
 		return fault.New("conflict copy", fault.Permission, "it would be shared, unlike its original")
 	}
+
 	rights.On(&st)
 	return f.rescueBeside(ctx, &c.rescue, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.File,
 		Mode: st.Mode & 0o700, UID: st.UID, GID: st.GID, Time: f.now()})

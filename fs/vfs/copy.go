@@ -33,6 +33,7 @@ func (f *FS) CopyRange(
 	if err != nil {
 		return 0, err
 	}
+
 	size = min(size, copyMax)
 	switch {
 	case fromOff < 0 || toOff < 0 || size < 0:
@@ -42,6 +43,7 @@ func (f *FS) CopyRange(
 	case src.n == dst.n && max(fromOff-toOff, toOff-fromOff) < size:
 		return 0, fault.New("vfs copy", fault.Invalid, "the ranges overlap")
 	}
+
 	a, err := f.Getattr(ctx, src.n.ino)
 	if err != nil {
 		return 0, err
@@ -49,6 +51,7 @@ func (f *FS) CopyRange(
 	if size = min(size, a.Inode.Size-fromOff); size <= 0 {
 		return 0, nil
 	}
+
 	c := copying{f: f, from: from, to: to, src: src.n, dst: dst.n, killPriv: killPriv,
 		ends: []*locking.OpenFile{&src.locks, &dst.locks}}
 	n, err := c.copy(ctx, fromOff, toOff, size)
@@ -59,6 +62,7 @@ func (f *FS) CopyRange(
 	if err != nil { // the caller gets it when it copies the rest
 		f.o.Log.Debug("a copy ended early", "ino", dst.n.ino, "bytes", n, "err", err)
 	}
+
 	if dst.mode.Sync {
 		if err := f.Fsync(ctx, to); err != nil {
 			return 0, err
@@ -109,13 +113,17 @@ func (c *copying) copy(ctx context.Context, fromOff, toOff, size int64) (int64, 
 	if err != nil {
 		return 0, err
 	}
+
 	if !alike || size < c.f.o.CloneMin+blockstore.Size || (fromOff-toOff)%blockstore.Size != 0 {
 		return c.move(ctx, fromOff, toOff, min(size, copyBytes))
 	}
+
+	// Only whole blocks can be shared, so the bytes before the first block boundary go through memory.
 	done, err := c.move(ctx, fromOff, toOff, head)
 	if done < head || err != nil {
 		return done, err
 	}
+
 	n, err := c.clone(ctx, fromOff+head, toOff+head, size-head)
 	done += n
 	switch {
@@ -168,11 +176,13 @@ func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done i
 	if err := c.flushBoth(ctx); err != nil {
 		return 0, err
 	}
+
 	for try := 0; done < size; {
 		op, err := c.next(ctx, fromOff+done, toOff+done, size-done)
 		if err != nil || op.N == 0 {
 			return done, err
 		}
+
 		res, err := c.f.locks.ApplyLocked(ctx, op, c.ends...)
 		switch {
 		case err == nil:
@@ -211,6 +221,7 @@ func (c *copying) flushBoth(ctx context.Context) error {
 func (c *copying) next(ctx context.Context, fromOff, toOff, size int64) (op meta.Clone, err error) {
 	now := c.f.now()
 	op = meta.Clone{Src: c.src.ino, Dst: c.dst.ino, SrcOff: fromOff, DstOff: toOff, Mtime: now, Time: now}
+
 	err = c.f.awaitNewest(ctx, func(v meta.View) error {
 		src, err := v.Stat(op.Src)
 		if err != nil {
@@ -220,6 +231,7 @@ func (c *copying) next(ctx context.Context, fromOff, toOff, size int64) (op meta
 		if err != nil {
 			return err
 		}
+
 		op.N = min(size, src.Size-fromOff)
 		if dst.Size > toOff+op.N {
 			op.N = extent.Floor(op.N)
@@ -228,6 +240,7 @@ func (c *copying) next(ctx context.Context, fromOff, toOff, size int64) (op meta
 			op.N = 0
 			return nil
 		}
+
 		op.N, err = fitting(v, op)
 		return err
 	})
@@ -247,6 +260,7 @@ func fitting(v meta.View, op meta.Clone) (size int64, err error) {
 		if err != nil {
 			return 0, err
 		}
+
 		met += len(src) + len(dst)
 		if met > cloneMax && size > 0 {
 			break

@@ -17,6 +17,7 @@ func (f *FS) afterCtime(n *node, at meta.Time) meta.Time {
 		}) != nil {
 			return at // the change itself reports the error
 		}
+
 		n.mu.Lock()
 		n.file.Stat(index, &st)
 		dated := meta.Newer(max(st.Ctime, n.dated)+1, at)

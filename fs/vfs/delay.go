@@ -56,6 +56,7 @@ func (d *delayedFlushes) add(n *node) bool {
 		d.fs.nearlyFull(n.ino) {
 		return false
 	}
+
 	at := d.fs.lockNode(n)
 	overtakes := n.file.AtRisk() && d.backlog.overtakes(n.file.Cost()) // its close would have to wait anyway
 	delayed := d.off.Load() == 0 && !overtakes && n.file.Delay(at) && d.fs.writeRecords(n)
@@ -68,6 +69,7 @@ func (d *delayedFlushes) add(n *node) bool {
 		d.backlog.resize(n, n.file.Cost())
 	}
 	d.fs.unlockNode(n)
+
 	switch {
 	case !delayed:
 		return false // the journal lacks the changes, so the caller must flush them
@@ -76,15 +78,19 @@ func (d *delayedFlushes) add(n *node) bool {
 		// meanwhile, as after a lost lease.
 		return d.fs.inNewDir(n)
 	}
+
+	// The queue pins the node until a worker has flushed it.
 	d.fs.files.mu.Lock()
 	n.refs++
 	d.fs.files.mu.Unlock()
+
 	d.mu.Lock()
 	d.nodes = append(d.nodes, c)
 	d.mu.Unlock()
 	if d.pressed() {
 		d.flushDue()
 	}
+
 	return d.fs.inNewDir(n)
 }
 
@@ -121,6 +127,7 @@ func (d *delayedFlushes) startWorker(files int) bool {
 		d.workers++
 	}
 	d.mu.Unlock()
+
 	if start {
 		d.fs.tasks.run(d.work)
 	}
@@ -149,6 +156,7 @@ func (d *delayedFlushes) work() {
 		if len(files) == 0 {
 			return
 		}
+
 		d.fs.flushTogether(context.Background(), files) // FS.Run retries the flushes that fail
 		for _, c := range files {
 			d.fs.delegations.FreeSlot(c.ino, c.slot)
@@ -159,6 +167,7 @@ func (d *delayedFlushes) work() {
 			c.mu.Unlock()
 			d.fs.files.unpin(c.node)
 		}
+
 		d.backlog.end(files, d.fs.o.Now())
 	}
 }
@@ -168,11 +177,13 @@ func (d *delayedFlushes) work() {
 func (d *delayedFlushes) take() (files []closedFile) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	bytes := int64(0)
 	more := len(d.nodes) > 0 && d.due(d.nodes[0], delayAfter)
 	for more && len(files) < delayFiles {
 		c := d.nodes[0]
 		n := c.node
+
 		n.mu.Lock()
 		cost := n.file.Cost()
 		alone := d.backlog.oversized(cost) // files that are flushed together wait for the slowest
@@ -181,6 +192,7 @@ func (d *delayedFlushes) take() (files []closedFile) {
 			n.file.Dequeue()
 		}
 		n.mu.Unlock()
+
 		if !take {
 			break
 		}
@@ -190,6 +202,7 @@ func (d *delayedFlushes) take() (files []closedFile) {
 		// Also take files that have waited for half of the delay, to make the batch larger.
 		more = !alone && len(d.nodes) > 0 && d.due(d.nodes[0], delayAfter/2)
 	}
+
 	if len(files) == 0 {
 		d.workers--
 	}

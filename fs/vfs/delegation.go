@@ -99,6 +99,7 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 		return fault.New("vfs recall", fault.CutOff, "another mount has not given up inode %d after %v", st.Ino,
 			waited.Round(time.Second))
 	}
+
 	var moved atomic.Bool
 	patience := max(recallTry, (now-r.since)/8) // in the end long enough for the holder's reports
 	one, cancel := progress.WithPatience(progress.Observe(ctx, func() { moved.Store(true) }), patience)
@@ -107,9 +108,11 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	if moved.Load() {
 		r.since = f.o.Boot()
 	}
+
 	if err == nil && r.tries == 1 {
 		return nil
 	}
+
 	pause := recallPoll // after an error: the holder may not know of the delegation yet, or may be dead
 	if err == nil {     // the delegation has ended, but this peer has not applied that yet
 		pause = min(pause, time.Millisecond<<min(r.tries-2, recallLog))
@@ -118,6 +121,7 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 			return err
 		}
 	}
+
 	if err != nil && r.tries == recallLog {
 		f.o.Log.Info("recall of a file is slow; repeating it", "ino", st.Ino, "err", err)
 	}
@@ -139,6 +143,7 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 	if err := f.locks.Recall(ctx, ino); err != nil {
 		return err
 	}
+
 	n := f.files.pinExisting(ino)
 	if n != nil {
 		defer f.files.unpin(n)
@@ -146,6 +151,7 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 			return err
 		}
 	}
+
 	return f.giveUp(ctx, ino)
 }
 
@@ -162,6 +168,7 @@ func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 				return false, f.endIfStuck(ctx, n, err)
 			}
 		}
+
 		f.lockNode(n)
 		ended = delegated && !n.file.Delegated()
 		done := !n.file.Delegated() || !n.file.Unflushed()
@@ -182,9 +189,11 @@ func (f *FS) endIfStuck(ctx context.Context, n *node, err error) error {
 	if !errors.Is(err, fault.NoSpace) && !n.isStuck() {
 		return err
 	}
+
 	if serr := f.sendPending(ctx, n); serr != nil {
 		return serr
 	}
+
 	f.lockNode(n)
 	defer f.unlockNode(n)
 	n.file.EndDelegation()
@@ -225,9 +234,12 @@ func (f *FS) queueEnd(n *node) {
 	if !leaves {
 		return
 	}
+
+	// The queue pins the node until sendDelegationEnds has dealt with it.
 	f.files.mu.Lock()
 	n.refs++
 	f.files.mu.Unlock()
+
 	f.endings.mu.Lock()
 	f.endings.ends = append(f.endings.ends, n)
 	full := len(f.endings.ends) >= endsMax
@@ -243,6 +255,7 @@ func (f *FS) sendEnds() {
 	nodes := f.endings.ends
 	f.endings.ends = nil
 	f.endings.mu.Unlock()
+
 	var inos []meta.Ino
 	for _, n := range nodes {
 		n.mu.Lock()
@@ -251,6 +264,7 @@ func (f *FS) sendEnds() {
 		}
 		n.mu.Unlock()
 	}
+
 	if len(inos) > 0 {
 		ctx, cancel := context.WithTimeout(f.chores, f.o.Stretch(f.o.FlushTimeout))
 		defer cancel()
@@ -258,6 +272,7 @@ func (f *FS) sendEnds() {
 			f.o.Log.Warn("cannot give up delegations; other mounts will recall them", "files", len(inos), "err", err)
 		}
 	}
+
 	for _, n := range nodes {
 		f.files.unpin(n)
 	}

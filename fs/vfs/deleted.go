@@ -92,9 +92,11 @@ func (f *FS) copyUnclosed(ctx context.Context, t *flushRun, deleted bool) (*conf
 	if !r.HasBytes() || t.copied {
 		return nil, nil
 	}
+
 	if deleted {
 		f.breakHandles(t.n.ino)
 	}
+
 	c := f.conflictOf(r)
 	if known := t.n.known.Load(); known != nil {
 		c.label = known.Label

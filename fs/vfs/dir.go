@@ -42,10 +42,12 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 	if err != nil {
 		return d, err
 	}
+
 	st := &a.Inode
 	if st.Type != meta.Dir {
 		return d, fault.New("vfs opendir", fault.NotDir, "inode %d", ino)
 	}
+
 	d.Handle = f.files.newHandle(&handle{dir: ino})
 	f.origins.Lists(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
 	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
@@ -67,6 +69,7 @@ func (f *FS) Readdir(
 	if err != nil {
 		return nil, err
 	}
+
 	ino := h.dir
 	var ds []meta.Dentry
 	var st meta.Inode
@@ -75,6 +78,7 @@ func (f *FS) Readdir(
 	if after != 0 {
 		names = coherence.Rest(ino, h.listed.Load())
 	}
+
 	lease := f.coh.Lease()
 	until, err := f.read(ctx, names, func(v meta.View) (err error) {
 		at = v.Index()
@@ -87,8 +91,10 @@ func (f *FS) Readdir(
 	if err != nil {
 		return nil, asStale(err)
 	}
+
 	h.listed.Store(at)
 	f.accessed.note(&st)
+
 	out := make([]Listed, len(ds))
 	for i, d := range ds {
 		out[i] = Listed{Name: d.Name, Cursor: d.Cursor, Entry: Entry{Inode: d.Inode}}
@@ -118,6 +124,7 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, le
 		before[i] = clean(&ls[i])
 		mergeCount[i] = f.merged.of(ls[i].Inode.Ino)
 	}
+
 	names := coherence.List(dir.Ino)
 	ok := f.coh.Clean(names)
 	err := f.newest(func(v meta.View) error {
@@ -132,10 +139,12 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, le
 			return nil
 		})
 	})
+
 	for i := range ls {
 		l := &ls[i]
 		l.Full = l.Full && before[i] && clean(l) && mergeCount[i] == f.merged.of(l.Inode.Ino)
 	}
+
 	// Ask for the validity again, as late as possible. The daemon may have been frozen meanwhile, and an expiry of all
 	// names does not cover a listing that is on its way.
 	ok = ok && err == nil && f.coh.Clean(names)
@@ -144,6 +153,7 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, le
 		until = min(until, again)
 	}
 	ok = ok && f.coh.Lease() == lease
+
 	for i := range ls {
 		l := &ls[i]
 		l.EntryUntil = until
@@ -165,6 +175,7 @@ func statListed(v meta.View, dir *meta.Inode, ls []Listed, fn func(*Listed, meta
 	if now.Changed == dir.Changed && !dir.Ino.InSnapshot() {
 		return statAll(v, ls, fn)
 	}
+
 	for i := range ls {
 		st, err := v.Lookup(dir.Ino, ls[i].Name)
 		if err == nil && st.Ino == ls[i].Inode.Ino {
@@ -222,10 +233,12 @@ func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
 	if f.delegations != nil { // otherwise every operation has waited for the log
 		err = f.delegations.WaitLogged(ctx)
 	}
+
 	h, bad := f.files.handle(id)
 	if bad != nil {
 		return bad
 	}
+
 	if err == nil {
 		err = f.secureNames(ctx, h.dir)
 	}

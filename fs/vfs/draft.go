@@ -21,11 +21,13 @@ func (f *FS) Draft(
 	if err != nil {
 		return err
 	}
+
 	draft := created.Inode
 	defer f.files.unpin(f.files.pin(draft.Ino))
 	if err := prepare(draft); err != nil {
 		return err
 	}
+
 	err = f.cloneWhole(ctx, src, draft.Ino)
 	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.TooManyLinks) {
 		err = f.copyWhole(ctx, src, draft.Ino)
@@ -33,12 +35,14 @@ func (f *FS) Draft(
 	if err != nil {
 		return err
 	}
+
 	if err := f.syncCommitted(ctx, draft.Ino); err != nil {
 		return err
 	}
 	if err := f.checkUnchanged(ctx, src); err != nil {
 		return err
 	}
+
 	return finish(draft)
 }
 
@@ -55,6 +59,7 @@ func (f *FS) cloneWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error
 		if err != nil {
 			return err
 		}
+
 		if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
 			return err
 		}
@@ -75,6 +80,7 @@ func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error 
 	if err != nil {
 		return err
 	}
+
 	if err := f.storeVersion(ctx, dst, &whole); err != nil {
 		return err
 	}

@@ -33,6 +33,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 	if err != nil {
 		return err
 	}
+
 	n := h.n
 	switch {
 	case n == nil || !h.mode.Write:
@@ -44,6 +45,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 	case h.loss.Failed():
 		return locking.RevokedError(n.ino)
 	}
+
 	f.coh.Wake(ctx)
 	if err := f.Writable(); err != nil {
 		return err
@@ -51,6 +53,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 	if err := f.locks.CheckWrite(ctx, &h.locks); err != nil {
 		return err
 	}
+
 	if what != Punch {
 		if _, err := f.charges.checkQuotas(ctx, n, off, size, false); err != nil {
 			f.noteWrite(ctx, h, err)
@@ -61,9 +64,11 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 			return err
 		}
 	}
+
 	if err := f.killPriv(ctx, n, killPriv); err != nil {
 		return err
 	}
+
 	if what != Allocate {
 		err = f.zero(ctx, h, off, off+size)
 	}
@@ -110,6 +115,7 @@ func (f *FS) grow(ctx context.Context, h *handle, end int64, keep bool) error {
 	if err := f.change(ctx, h, func(at writeback.EventContext) bool { return n.file.Grow(at, end, keep) }); err != nil {
 		return err
 	}
+
 	n.mu.Lock()
 	delegated := n.file.Delegated()
 	n.mu.Unlock()
@@ -125,6 +131,7 @@ func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
 	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil { // then the map has all bytes
 		return err
 	}
+
 	edges, err := f.partialBlocks(ctx, n.ino, off, end)
 	if err != nil {
 		return err
@@ -136,12 +143,15 @@ func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
 			return err
 		}
 	}
+
 	from, to := extent.Ceil(off), extent.Floor(end)
 	if len(edges) > 0 || from >= to { // in a hole only the times change
 		if err := f.grow(ctx, h, 0, true); err != nil {
 			return err
 		}
 	}
+
+	// One op removes only a bounded part of the map, so it is repeated until nothing is left.
 	for more := from < to; more; {
 		res, err := f.locks.ApplyLocked(ctx, meta.Punch{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(),
 			Time: f.now()}, h.forLocks())
@@ -159,6 +169,7 @@ func (f *FS) partialBlocks(ctx context.Context, ino meta.Ino, off, end int64) (e
 		{Off: off, End: min(extent.Ceil(off), end)},
 		{Off: max(extent.Floor(end), extent.Ceil(off)), End: end},
 	}
+
 	err = f.awaitNewest(ctx, func(v meta.View) error {
 		st, err := v.Stat(ino)
 		if err != nil {
@@ -169,6 +180,7 @@ func (f *FS) partialBlocks(ctx context.Context, ino meta.Ino, off, end int64) (e
 			if p.Off >= p.End {
 				continue
 			}
+
 			m, err := v.Extents(ino, extent.Floor(p.Off), blockstore.Size)
 			if err != nil {
 				return err

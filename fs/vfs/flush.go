@@ -25,6 +25,8 @@ func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
 	if ctx.Done() == nil {
 		return f.flushNow(work, n, opts)
 	}
+
+	// The flush may outlive this call, so it needs a pin of its own.
 	f.files.mu.Lock()
 	n.refs++
 	f.files.mu.Unlock()
@@ -33,6 +35,7 @@ func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
 		defer f.files.unpin(n)
 		done <- f.flushNow(work, n, opts)
 	})
+
 	select {
 	case err := <-done:
 		return err
@@ -50,6 +53,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 			return err
 		}
 	}
+
 	for more := true; more; {
 		if err := n.takeTurn(ctx); err != nil {
 			return err
@@ -60,6 +64,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 		more = fl != nil && n.file.Pending()
 		f.unlockNode(n)
 		n.endTurn()
+
 		var err error
 		if fl != nil {
 			err = f.runFlush(ctx, n, fl)
@@ -70,6 +75,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 			return err
 		}
 	}
+
 	if opts.skipRelease {
 		return nil
 	}
@@ -116,6 +122,7 @@ func (f *FS) forgetReleased(n *node) {
 		if oldest == 0 || f.proposer.Released(noWait, oldest) != nil {
 			return
 		}
+
 		n.mu.Lock()
 		// A reader with an older view would miss the bytes once the overlay is dropped. Readers check f.merged after
 		// their read, and read again if it has changed.
@@ -134,6 +141,7 @@ func (f *FS) flushFull(n *node) {
 	if waits && f.inNewDir(n) {
 		return
 	}
+
 	for n.tryTurn() {
 		f.lockNode(n)
 		fl := n.file.TakeFull(f.o.FileBytes)
@@ -142,6 +150,7 @@ func (f *FS) flushFull(n *node) {
 		}
 		f.unlockNode(n)
 		n.endTurn()
+
 		if fl == nil {
 			return
 		}
@@ -170,9 +179,11 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 	if fits, err := f.awaitWindows(ctx, n, bytes); fits || err != nil {
 		return err
 	}
+
 	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 		return err
 	}
+
 	for f.buffered()+bytes > f.o.DirtyBytes {
 		before := f.buffered()
 		found, err := f.flushLargest(ctx)
@@ -215,12 +226,14 @@ func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 			f.files.unpin(n)
 		}
 	}()
+
 	left := slices.Clone(nodes)
 	for {
 		i := largest(left)
 		if i < 0 {
 			return found, err
 		}
+
 		found = true
 		err = f.flushNode(ctx, left[i], flushOptions{skipRelease: true})
 		if left[i].waitsForRoom() { // its bytes have left the count of the buffers

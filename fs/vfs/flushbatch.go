@@ -27,6 +27,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 			})
 			continue
 		}
+
 		f.lockNode(n)
 		fl := n.file.Take(writeback.How{Together: true})
 		f.unlockNode(n)
@@ -34,6 +35,8 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 		if fl == nil {
 			continue
 		}
+
+		// Each flush stops before its first request to a peer, so that the files can share their requests.
 		t := f.start(n, fl)
 		if _, look := t.next.(writeback.Look); look {
 			f.step(&t, f.do(ctx, &t))
@@ -45,8 +48,10 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 		}
 		all = append(all, &t)
 	}
+
 	f.placeTogether(ctx, all)
 	f.syncTogether(ctx, all)
+
 	for _, t := range all {
 		land := func() error {
 			_ = f.finish(ctx, t) // if it fails, the file's next close or fsync reports the error
@@ -58,6 +63,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 			slow = append(slow, land)
 		}
 	}
+
 	_ = inParallel(slow)
 }
 
@@ -70,6 +76,7 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 		flushes []*flushRun
 		bytes   int64
 	}
+
 	var puts []func() error
 	filling := map[placement.Layout]*request{}
 	for _, t := range all {
@@ -77,6 +84,7 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 		if !ok {
 			continue
 		}
+
 		r := filling[p.Layout]
 		bytes := p.Size
 		if len(p.Payloads) > 1 {
@@ -90,6 +98,7 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 		r.flushes = append(r.flushes, t)
 		r.bytes = r.bytes + bytes
 	}
+
 	_ = inParallel(puts)
 }
 
@@ -100,6 +109,7 @@ func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.La
 		f.step(some[0], f.do(ctx, some[0]))
 		return
 	}
+
 	since := f.blocks.Moment()
 	data := make([][]byte, len(some))
 	notes := make([]blockstore.Note, len(some))
@@ -108,10 +118,12 @@ func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.La
 		data[i] = p.Payloads[0].Bytes()
 		notes[i] = f.note(t.n.ino, p.Payloads[0], p.Session)
 	}
+
 	placed, err := f.blocks.WriteAll(ctx, data, notes, layout)
 	if err != nil {
 		return
 	}
+
 	for i, t := range some {
 		f.step(t, writeback.Placed{Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1], Since: since})
 	}
@@ -130,6 +142,7 @@ func (f *FS) syncTogether(ctx context.Context, all []*flushRun) {
 	if len(waiting) == 0 {
 		return
 	}
+
 	if synced, ok := f.do(ctx, &flushRun{next: sum}).(writeback.Synced); ok {
 		for _, t := range waiting {
 			f.step(t, synced)

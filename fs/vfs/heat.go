@@ -33,6 +33,7 @@ func (h *heat[S]) read(s S, hot int) bool {
 		h.reads = map[S]*list.Element{}
 		h.order = list.New()
 	}
+
 	el := h.reads[s]
 	if el == nil {
 		el = h.order.PushFront(&readCount[S]{step: s})
@@ -41,12 +42,14 @@ func (h *heat[S]) read(s S, hot int) bool {
 			delete(h.reads, h.order.Remove(h.order.Back()).(*readCount[S]).step)
 		}
 	}
+
 	h.order.MoveToFront(el)
 	w := el.Value.(*readCount[S])
 	w.reads++
 	if w.reads < hot {
 		return false
 	}
+
 	h.order.Remove(el)
 	delete(h.reads, s)
 	return true
@@ -62,12 +65,14 @@ func (f *FS) missed(ino meta.Ino, e extent.Extent, off int64, n int) {
 	if !f.small(n) || slices.Contains(e.Holders(), f.o.Self) {
 		return
 	}
+
 	at := e.Span.First + uint32((off-e.Off)/blockstore.Size)
 	k := at / stepBlocks
 	first, end := max(e.Span.First, k*stepBlocks), min(e.Span.First+e.Span.Count, (k+1)*stepBlocks)
 	if int64(end-first)*blockstore.Size < hotSmall {
 		return
 	}
+
 	s := step{ino, e.Span.Extent, k}
 	f.ahead.mu.Lock()
 	hot := f.ahead.heat.read(s, hotReads)

@@ -85,13 +85,16 @@ func (f *FS) inherit() {
 		f.inherited.fresh = make(chan struct{})
 		f.inherited.allFresh = make(chan struct{})
 	}
+
 	for r, e := range l.All(ledger.Handle) {
 		f.inheritHandle(r, e)
 	}
+
 	f.inherited.spools = map[meta.Ino]*ledger.Record{}
 	for r, e := range l.All(ledger.File) {
 		f.inheritFile(r, e)
 	}
+
 	for r, e := range l.All(ledger.Orphan) {
 		h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), Mode{PID: uint32(e.Count)})
 		h.record = r
@@ -99,6 +102,7 @@ func (f *FS) inherit() {
 		f.files.handles[Handle(e.ID)] = h
 		f.losses.Open(&h.loss, r, ledger.Entry{Ino: e.Ino})
 	}
+
 	for r, e := range l.All(ledger.Append) {
 		if e.Count == 0 {
 			f.files.failHandles([]Handle{Handle(e.ID)})
@@ -177,6 +181,7 @@ func (f *FS) Settle(ctx context.Context) error {
 	if f.o.CutOff() == nil {
 		err = cmp.Or(f.LogAll(ctx), f.locks.RecallAll(ctx))
 	}
+
 	if f.AnyUnflushed() || len(f.Uncopied()) > 0 {
 		return fault.New("flush", fault.Busy, "written bytes are not stored yet")
 	}

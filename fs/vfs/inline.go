@@ -25,6 +25,7 @@ func (f *FS) inline(ino meta.Ino, a writeback.Place) (p writeback.Placed, ok boo
 	if len(a.Payloads) != 1 || !f.inlines(a.Size, a.Layout) {
 		return p, false
 	}
+
 	e := extent.InInode(rand.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
 	p.Payloads = [][]extent.Extent{{e}}
 	p.Notes = []blockstore.Note{f.note(ino, a.Payloads[0], a.Session)}
@@ -41,6 +42,7 @@ func (f *FS) flushesInline(n *node) (yes bool) {
 	if !tiny {
 		return false
 	}
+
 	err := f.newest(func(v meta.View) error {
 		st, err := v.Stat(n.ino)
 		yes = f.inlines(st.Size, st.Layout)

@@ -22,6 +22,7 @@ func (f *FS) writeRecords(n *node) (ok bool) {
 		if f.o.Journal != nil {
 			t, err = f.o.Journal.Append(r.Kind, r.Parts...)
 		}
+
 		switch {
 		case err != nil && r.Kind == writeback.KindChanges:
 			n.file.Unrecorded(r.Number) // so the close must flush
@@ -57,6 +58,7 @@ func Revoked(lefts []journal.Leftover, v meta.View) (func(journal.Record) bool, 
 			if err != nil {
 				continue
 			}
+
 			obsolete := r.Kind == writeback.KindRevoke
 			switch r.Kind {
 			case writeback.KindIntent:
@@ -66,6 +68,7 @@ func Revoked(lefts []journal.Leftover, v meta.View) (func(journal.Record) bool, 
 				st, err = v.Stat(ino)
 				obsolete = err == nil && writeback.Completed(st, number)
 			}
+
 			if err != nil && !errors.Is(err, fault.NotExist) {
 				return nil, err
 			}
@@ -74,6 +77,7 @@ func Revoked(lefts []journal.Leftover, v meta.View) (func(journal.Record) bool, 
 			}
 		}
 	}
+
 	return func(r journal.Record) bool {
 		ino, number, err := writeback.ReadNumbers(r.Body)
 		return err == nil && number <= taken[ino]
@@ -114,6 +118,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	if err != nil {
 		return fault.Because("journal", fault.Corrupt, err)
 	}
+
 	var st meta.Inode
 	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Stat(r.Ino)
@@ -127,6 +132,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	} else if err != nil {
 		return err
 	}
+
 	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) {
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", r.Ino)
 	}
@@ -134,15 +140,19 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	if changed {
 		r = r.AfterOthers(st, sessions)
 	}
+
 	n := f.files.pin(r.Ino)
 	defer f.files.unpin(n)
 	kept, err := f.replay(ctx, n, r)
 	if err != nil || (kept && f.delayed.stuck.Load()) {
 		return err
 	}
+
 	if err = f.flushNode(ctx, n, flushOptions{skipRelease: true}); err == nil || ctx.Err() != nil {
 		return err
 	}
+
+	// From now on the replay does not wait for flushes, which would probably fail in the same way.
 	f.delayed.stuck.Store(true)
 	if !kept && f.o.Journal != nil { // the old record is the only copy on a disk
 		f.o.Journal.KeepForRescue()

@@ -51,6 +51,7 @@ func (f *FS) hear(cs []meta.Change) {
 			}
 		}
 	}
+
 	if f.heard.to.Load() == 0 {
 		f.heard.from.Store(index - 1)
 	}
@@ -104,12 +105,14 @@ func (f *FS) takeRestAlong(c *conflict, end int64) {
 	if len(c.pieces) == 0 || f.removedByOthers(c.of) || f.gone(c.of) {
 		return
 	}
+
 	f.losses.Record(c.of, loss.NextSync, nil)
 	n := f.files.pinExisting(c.of)
 	if n == nil {
 		return
 	}
 	defer f.files.unpin(n)
+
 	copied := make(chan struct{})
 	done := c.done
 	to := &writeback.Copy{After: copied}
@@ -118,6 +121,7 @@ func (f *FS) takeRestAlong(c *conflict, end int64) {
 		close(copied)
 		done()
 	}
+
 	f.lockNode(n)
 	defer f.unlockNode(n)
 	c.grows = n.file.FollowRefused(to, end)
@@ -130,6 +134,7 @@ func (f *FS) divert(ctx context.Context, n *node, a writeback.Divert) writeback.
 			return writeback.Stopped{Err: err}
 		}
 	}
+
 	c := f.conflictOf(a.Changes)
 	if known := n.known.Load(); known != nil && c.label.Name == "" {
 		c.label = known.Label
@@ -137,6 +142,7 @@ func (f *FS) divert(ctx context.Context, n *node, a writeback.Divert) writeback.
 	c.copy = a.To.Ino
 	c.more = a.More
 	c.grows = a.More
+
 	err := f.copyConflict(ctx, c)
 	a.To.Ino = c.copy
 	if err != nil {

@@ -26,6 +26,7 @@ func (l *Loan) add(a *ahead, x *fetched, off int64, data []byte) {
 	a.mu.Lock()
 	x.users++
 	a.mu.Unlock()
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ahead = a

@@ -50,11 +50,13 @@ func (d lockData) DropUnclosed(ino meta.Ino) {
 		return
 	}
 	defer f.files.unpin(n)
+
 	f.lockNode(n)
 	if !n.file.Unclosed() {
 		f.unlockNode(n)
 		return
 	}
+
 	hasClosed := n.file.Recorded()
 	if hasClosed {
 		n.file.MarkOvertaken()
@@ -64,6 +66,7 @@ func (d lockData) DropUnclosed(ino meta.Ino) {
 	f.losses.Record(ino, loss.NextSync, nil)
 	n.progress.Send()
 	f.unlockNode(n)
+
 	f.breakHandles(ino)
 	if !hasClosed {
 		f.reportDropped(ino, "the locks under which they were written have ended")

@@ -26,11 +26,13 @@ func (f *FS) carry(n *node, a writeback.Place) (p writeback.Placed, ok bool) {
 	if !a.MayLog {
 		return p, false
 	}
+
 	note := f.note(n.ino, a.Payloads[0], a.Session)
 	x, e := f.o.Carrier.Seal(a.Payloads[0].Bytes(), note, a.Layout)
 	if x == nil {
 		return p, false
 	}
+
 	n.logged.Store(&a.Layout)
 	return writeback.Placed{
 		Payloads: [][]extent.Extent{{e}}, Notes: []blockstore.Note{note}, Since: f.blocks.Moment(), Logged: x,

@@ -44,6 +44,7 @@ func (n *node) adoptPages(st meta.Inode) bool {
 	if n.maps.adopted {
 		return true
 	}
+
 	n.maps.adopted = true
 	if hasHoles(st) {
 		return false
@@ -68,6 +69,7 @@ func (f *FS) countDirtyPages(n *node, a *Attr) {
 	if n.maps.handles == 0 || !hasHoles(a.Inode) {
 		return
 	}
+
 	var bytes int64
 	for off, end := range f.mayBeDirty(n).Within(0, a.Inode.Size) {
 		bytes += end - off

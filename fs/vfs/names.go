@@ -26,6 +26,7 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 			st, err = v.Lookup(dir, name)
 			return err
 		})
+
 		if meta.IsShelfName(dir, name) {
 			until = 0
 		}
@@ -35,6 +36,7 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 		if err != nil {
 			return Entry{}, err
 		}
+
 		// While f.stat waits, the mount may lose its lease and miss a change of the name. So if the lease is no longer
 		// the same afterwards, the kernel must not cache the name.
 		a, err := f.stat(ctx, st.Ino, refs, nil)
@@ -62,6 +64,7 @@ func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
 	if e.EntryUntil == 0 {
 		return e
 	}
+
 	until, err := f.read(noWait, coherence.Attr(st.Ino), func(v meta.View) (err error) {
 		st, err = v.Stat(st.Ino)
 		return err
@@ -108,11 +111,13 @@ func (f *FS) Create(
 	if name == meta.Nameless {
 		return Entry{}, Opened{}, fault.New("vfs create", fault.Invalid, "%q", name)
 	}
+
 	defer f.coh.Hold(true, dir)()
 	if err := f.beginOpen(ctx, m); err != nil {
 		return Entry{}, Opened{}, err
 	}
 	defer f.endOpen(m)
+
 	for try := 0; ; try++ {
 		f.endings.beginCreate()
 		res, err := f.locks.ApplyCreate(ctx, m.Excl, meta.Create{
@@ -124,6 +129,7 @@ func (f *FS) Create(
 			f.origins.Writes(threadOf(ctx), uint64(o.Handle), res.Inode.Ino, dir, true)
 			return f.made(dir, name, res.Inode), o, nil
 		}
+
 		f.endings.endCreate(0)
 		if m.Excl || !errors.Is(err, fault.Exist) {
 			return Entry{}, Opened{}, err
@@ -145,6 +151,7 @@ func (f *FS) Tmpfile(
 		return Entry{}, Opened{}, err
 	}
 	defer f.endOpen(m)
+
 	f.endings.beginCreate()
 	res, err := f.locks.Apply(ctx, meta.Create{
 		Dir: dir, Name: meta.Nameless, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
@@ -166,6 +173,7 @@ func (f *FS) openNew(st meta.Inode, name string, m Mode, refs Refs) Opened {
 		f.rememberName(n, st, name)
 	}
 	f.charges.inheritQuotas(n, st)
+
 	recalled := f.endings.endCreate(st.Ino)
 	n.mu.Lock()
 	if st.DelegatedTo != 0 && st.DelegatedTo == f.session.Load() && !recalled {
@@ -186,6 +194,7 @@ func (f *FS) openExisting(
 	if err != nil {
 		return Entry{}, Opened{}, err
 	}
+
 	switch {
 	case e.Inode.Ino == 0:
 		return Entry{}, Opened{}, fault.New("vfs create", fault.NotExist, "%q", name)
@@ -194,15 +203,18 @@ func (f *FS) openExisting(
 	case e.Inode.Type != meta.File || !ownerMay(c, e.Inode, m):
 		return Entry{}, Opened{}, fault.New("vfs create", fault.Stale, "%q has been made by somebody else", name)
 	}
+
 	o, err := f.Open(ctx, e.Inode.Ino, m)
 	if err != nil {
 		return Entry{}, Opened{}, err
 	}
+
 	a, err := f.stat(ctx, e.Inode.Ino, refs, nil)
 	if err != nil {
 		f.Release(o.Handle)
 		return Entry{}, Opened{}, err
 	}
+
 	if f.coh.Lease() != lease {
 		e.EntryUntil = 0
 	}
@@ -279,6 +291,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 	if err := f.charges.flushBeforeCrossing(ctx, ino, dir); err != nil {
 		return Entry{}, err
 	}
+
 	f.beforeNewName(ctx, ino)
 	add(refs, ino)
 	res, err := f.locks.Apply(ctx, meta.Link{Ino: ino, Dir: dir, Name: name, Time: f.now()})
@@ -286,6 +299,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 		drop(refs, ino)
 		return Entry{}, err
 	}
+
 	f.charges.named(ino)
 	lease := f.coh.Lease()
 	e := f.named(dir, name, res.Inode)
@@ -311,6 +325,7 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 		f.removedHere(res.Inode.Ino)
 		f.unlinks.made.Add(1)
 	}
+
 	done(err)
 	return err
 }
@@ -322,6 +337,7 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 		st, err = v.Lookup(dir, name)
 		return err
 	})
+
 	defer f.coh.Hold(true, alsoDir([]meta.Ino{dir}, st)...)()
 	o, done := f.removing(ctx, origin.Name{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
 	_, err := f.locks.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
@@ -361,6 +377,7 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	if op.NewDir != op.OldDir {
 		held = append(held, op.NewDir)
 	}
+
 	var source, target meta.Inode
 	_ = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if source, err = v.Lookup(op.OldDir, op.OldName); err == nil {
@@ -368,16 +385,19 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		}
 		return err
 	})
+
 	held = alsoDir(alsoDir(held, source), target)
 	defer f.coh.Hold(true, held...)()
 	if err := f.Writable(); err != nil {
 		return err
 	}
+
 	if op.OldDir != op.NewDir {
 		if err := f.charges.flushBeforeCrossing(ctx, source.Ino, op.NewDir); err != nil {
 			return err
 		}
 	}
+
 	if target.Ino == 0 {
 		f.beforeNewName(ctx, source.Ino)
 	} else {
@@ -389,6 +409,7 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 			return err
 		}
 	}
+
 	op.Time = f.now()
 	f.removals.Add(1)
 	defer f.removals.Add(-1)

@@ -33,6 +33,7 @@ func (f *FS) distant(st *meta.Inode) bool {
 	if st.Size < distantBytes {
 		return false
 	}
+
 	var m extent.Map
 	err := f.newest(func(v meta.View) (err error) {
 		m, err = v.ExtentsFrom(st.Ino, st.Size/2, 1)
@@ -41,6 +42,7 @@ func (f *FS) distant(st *meta.Inode) bool {
 	if err != nil || len(m) == 0 || !f.elsewhere(m[0]) {
 		return false
 	}
+
 	var trips []time.Duration
 	for _, p := range m[0].Holders() {
 		if trip := f.o.Distance(p); trip > 0 {
@@ -67,6 +69,7 @@ func (ps *pushing) pushStep(h *handle, e extent.Extent, x *fetched) {
 	if to-from < hotSmall {
 		return
 	}
+
 	var given int64
 	ps.pushWith(x.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		if same, err := ps.stillHas(ctx, n, e, from, to); err != nil || !same {
@@ -76,6 +79,7 @@ func (ps *pushing) pushStep(h *handle, e extent.Extent, x *fetched) {
 		h.seq.pushed(given)
 		return from, x.data[from-off : to-off], nil
 	})
+
 	ps.fs.ahead.taken(x, int(given))
 }
 
@@ -92,12 +96,14 @@ func (ps *pushing) stillHas(ctx context.Context, n *node, e extent.Extent, from,
 		}
 		return err
 	})
+
 	if err != nil || len(m) != 1 || st.Size < to || m[0].Off > from || m[0].Shown() < to {
 		return false, err
 	}
 	if m[0].Block(from) != e.Block(from) {
 		return false, nil
 	}
+
 	// The file has no unflushed bytes during a push, but the view may still lack a commit.
 	over, err := ps.fs.overlayOf(ctx, n, at, st, from, to-from)
 	return len(over.Committed) == 0 && mergeCount == ps.fs.merged.of(n.ino), err

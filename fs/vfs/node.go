@@ -124,11 +124,14 @@ func (f *FS) unlockNode(n *node) {
 		n.mu.Unlock()
 		return
 	}
+
 	if err := n.file.TakeError(); err != nil {
 		f.losses.Record(n.ino, loss.Once, err)
 	}
+
 	f.writeRecords(n)
 	f.recordFile(n)
+
 	now := usageOf(&n.file)
 	f.dirty.Add(now.dirty - n.charged.dirty)
 	f.locks.BufferResized(n.ino, n.charged.dirty, now.dirty)
@@ -208,6 +211,7 @@ func (n *node) takeTurnAndDrain(ctx context.Context) error {
 	if err := n.takeTurn(ctx); err != nil {
 		return err
 	}
+
 	n.mu.Lock()
 	n.hurryLocked()
 	n.mu.Unlock()

@@ -48,11 +48,13 @@ func (f *FS) beginOpen(ctx context.Context, m Mode) error {
 	if !m.Write {
 		return nil
 	}
+
 	p := &f.noWriters
 	p.opening.Add(1)
 	if !p.given.Load() {
 		return nil
 	}
+
 	f.coh.Wake(ctx)
 	err := p.inTurn(ctx, func() (err error) {
 		if p.given.Load() {

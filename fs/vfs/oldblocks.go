@@ -35,6 +35,7 @@ func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writebac
 			return err
 		})
 	}
+
 	if err := inParallel(reads); err != nil {
 		return writeback.Stopped{Err: fault.Wrap("vfs complete a block", err)}
 	}
@@ -74,6 +75,7 @@ func (f *FS) readNear(ctx context.Context, ino meta.Ino, near []writeback.Old) (
 			return nil, nil
 		}
 	}
+
 	for _, b := range near {
 		err := f.readOld(ctx, ino, b)
 		if errors.Is(err, fault.Conflict) {
@@ -97,9 +99,11 @@ func (f *FS) readOld(ctx context.Context, ino meta.Ino, b writeback.Old) error {
 		case again, !errors.Is(err, fault.NotExist):
 			return err
 		}
+
 		if late := f.upToDate(ctx); late != nil { // an older state may still have the extent
 			return late
 		}
+
 		var now extent.Extent
 		if err := f.awaitNewest(ctx, func(v meta.View) error {
 			m, err := v.Extents(ino, b.Off, blockstore.Size)

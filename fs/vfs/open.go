@@ -84,10 +84,12 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 			return Opened{}, err
 		}
 	}
+
 	if err := f.beginOpen(ctx, m); err != nil {
 		return Opened{}, err
 	}
 	defer f.endOpen(m)
+
 	// Pin before reading the attributes. If the file loses its last name meanwhile, the pin protects it from deletion
 	// (see OpenOrphans).
 	n := f.files.pin(ino)
@@ -98,6 +100,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 			f.findName(v, n)
 		}
 	})
+
 	if err == nil && m.Write {
 		err = f.locks.CheckOpen(ctx, ino)
 	}
@@ -111,6 +114,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		f.files.unpin(n)
 		return Opened{}, err
 	}
+
 	if m.Trunc && !f.locks.SkipsTruncation(ctx, a.Inode) {
 		n.emptying.Add(1)
 		defer n.emptying.Add(-1)
@@ -123,6 +127,8 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 			return Opened{}, err
 		}
 	}
+
+	// A push could replace pages that the new writer changes, so none may run until its handle is counted.
 	if m.Write {
 		end, err := n.blockPushes(ctx)
 		if err != nil {
@@ -131,18 +137,21 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		}
 		defer end()
 	}
+
 	// Reads bypass the kernel's cache if another mount will probably change the file soon, or has recently changed a
 	// file that was ever truncated. The kernel may have an old size of such a file, because it ignores the attributes
 	// in a reply if an invalidation arrives first. If that size is too large, cached reads would end in zeros. If it is
 	// too small, they would miss appended bytes.
 	bypass := !m.Write && (m.Changing || (m.RecentlyChanged && a.Inode.TruncGen > 0))
 	m.Uncached = m.Uncached || bypass
+
 	o := f.opened(n, m)
 	if m.Write {
 		f.origins.Writes(threadOf(ctx), uint64(o.Handle), ino, a.Inode.FirstDir(), false)
 	}
 	o.Direct = o.Direct || bypass
 	o.Distant = m.Read && f.distant(&a.Inode)
+
 	// The kernel may keep its cached pages of the file if it may cache the attributes. These pages are current, because
 	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
@@ -150,6 +159,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	o.KeepCache = !o.Direct && !m.Trunc && f.coh.Clean(coherence.Bytes(ino)) &&
 		(f.Remaining(a.Until) > 0 || f.onlyAttrsChange(a.Inode, at)) &&
 		!f.losses.StalePages() && !pending(f.inherited.allFresh)
+
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
 	o.KeepCache = o.KeepCache && (a.Inode.Atime >= a.Inode.Btime || ino.InSnapshot())
@@ -204,29 +214,35 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if err != nil || h.n == nil {
 		return err
 	}
+
 	n := h.n
 	report := func(err error) error { return f.losses.Report(loss.Close, n.ino, &h.loss, err) }
 	if h.loss.Broken() {
 		return loss.OfBytes(n.ino)
 	}
+
 	if h.mode.Write {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
 	}
+
 	if h.mode.Write && f.changedBesideLock(n) {
 		return report(f.flushToLog(ctx, h))
 	}
 	if h.mode.Write && f.delayed.add(n) {
 		return report(f.delayed.awaitBacklog(ctx, n))
 	}
+
 	clean := !n.unflushed()
 	if !h.mode.Write && (clean || n.isStuck()) {
 		return nil
 	}
+
 	if f.inNewDir(n) {
 		// Do not wait for the release. No other mount has the file in its cache, and another mount must recall the
 		// delegation before it can look at the file.
 		return report(f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 	}
+
 	if f.inOldDir(n) {
 		// Keep the delegation. The commit of a delegated file needs no release. flushNode learns that from the result
 		// of the op, and does not wait.
@@ -235,6 +251,8 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		}
 		return report(err)
 	}
+
+	// A file without changes has no commit that could end its delegation.
 	if clean {
 		f.queueEnd(n)
 	}
@@ -268,10 +286,12 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if err != nil || h.n == nil {
 		return err
 	}
+
 	f.coh.Wake(ctx)
 	if f.delegations != nil {
 		defer f.delegations.Syncing()()
 	}
+
 	err = f.syncNode(ctx, h.n)
 	if err == nil && f.delegations != nil {
 		err = f.delegations.WaitLogged(ctx)
@@ -285,6 +305,7 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if err == nil {
 		err = f.locks.CheckAck(ctx, &h.locks)
 	}
+
 	return f.losses.Report(loss.Sync, h.n.ino, &h.loss, err)
 }
 
@@ -299,6 +320,7 @@ func (f *FS) Release(id Handle) {
 	if h == nil {
 		return
 	}
+
 	f.locks.Unfence(id)
 	f.losses.Release(&h.loss)
 	f.o.Ledger.Remove(h.record)
@@ -306,6 +328,7 @@ func (f *FS) Release(id Handle) {
 	if n == nil {
 		return
 	}
+
 	defer f.files.unpin(n)
 	n.opens.Add(-1)
 	if h.sibling.Load() {
@@ -314,6 +337,7 @@ func (f *FS) Release(id Handle) {
 	if h.mode.mappable() {
 		f.releaseMappable(n)
 	}
+
 	f.locks.Release(id, &h.locks)
 	if h.mode.Write {
 		n.mu.Lock()
@@ -324,6 +348,7 @@ func (f *FS) Release(id Handle) {
 			return
 		}
 	}
+
 	newDir := f.inNewDir(n)
 	oldDir := f.inOldDir(n)
 	n.mu.Lock()
@@ -367,6 +392,7 @@ func (f *FS) OpenOrphans() []meta.Ino {
 		}
 		return nil
 	})
+
 	for _, n := range nodes {
 		if err != nil { // the state is unreadable, so protect every inode that is in use
 			out = append(out, n.ino)

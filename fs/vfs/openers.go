@@ -25,6 +25,7 @@ func (f *FS) Openers(ino meta.Ino) (all []Opener) {
 		}
 	}
 	f.files.mu.Unlock()
+
 	for i := range all {
 		if all[i].PID != 0 {
 			all[i].PID = cmp.Or(origin.Describe(all[i].PID).ID, all[i].PID)

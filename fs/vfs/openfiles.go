@@ -67,6 +67,7 @@ func (of *openFiles) unpin(n *node) {
 	if n.refs > 0 {
 		return
 	}
+
 	of.fs.ahead.forget(n.ino)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -107,6 +108,7 @@ func (of *openFiles) pinAll() []*node {
 func (of *openFiles) newHandle(h *handle) Handle {
 	of.mu.Lock()
 	defer of.mu.Unlock()
+
 	of.last++
 	e := h.entry(of.last)
 	of.handles[of.last] = h

@@ -149,6 +149,7 @@ func (o *Options) missing() (names []string) {
 		"Fragmented":   o.Fragmented != nil,
 		"LayoutSet":    o.LayoutSet != nil,
 	}
+
 	for name, ok := range present {
 		if !ok {
 			names = append(names, name)
@@ -168,6 +169,7 @@ func (o *Options) setDefaults() {
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, time.Minute)
 	o.RecallWait = cmp.Or(o.RecallWait, o.FlushTimeout)
 	o.FragmentsMax = cmp.Or(o.FragmentsMax, 1024)
+
 	if o.Now == nil {
 		o.Now = time.Now
 	}

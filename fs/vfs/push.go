@@ -75,6 +75,7 @@ func (ps *pushing) noteScattered(h *handle, off int64, size int) {
 	if ps.fs.o.Pusher == nil || h.mode.Uncached || !ps.fs.small(size) || h.seq.proven() {
 		return
 	}
+
 	s := stretch{h.n.ino, off / pushBytes}
 	ps.mu.Lock()
 	hot := ps.heat.read(s, pushReads)
@@ -104,11 +105,13 @@ func (ps *pushing) push(s stretch) {
 func (ps *pushing) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error)) {
 	n := ps.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
 	defer ps.fs.files.unpin(n)
+
 	wanted, ok := n.beginPush(true)
 	if !ok {
 		return
 	}
 	defer n.endPush()
+
 	ctx, cancel := progress.WithPatience(wanted, aheadWait)
 	defer cancel()
 	err := ps.fs.o.Pusher.Push(ino, func() (int64, []byte, error) {
@@ -145,11 +148,13 @@ func (f *FS) pushSize(ctx context.Context, n *node) error {
 	if _, err := f.Getattr(ctx, n.ino); err != nil {
 		return err
 	}
+
 	wanted, ok := n.beginPush(false)
 	if !ok { // an open or a truncation is under way, for which the kernel gets the size anyway
 		return nil
 	}
 	defer n.endPush()
+
 	defer context.AfterFunc(wanted, cancel)()
 	return f.o.Pusher.Push(n.ino, func() (int64, []byte, error) {
 		a, err := f.Getattr(ctx, n.ino)
@@ -175,6 +180,7 @@ func (n *node) beginPush(pages bool) (wanted context.Context, ok bool) {
 	if p.blocked > 0 || (pages && (n.writers > 0 || n.file.Unflushed())) {
 		return nil, false
 	}
+
 	p.active++
 	if p.active == 1 {
 		p.done = make(chan struct{})
@@ -202,6 +208,7 @@ func (n *node) blockPushes(ctx context.Context) (end func(), err error) {
 		defer n.mu.Unlock()
 		n.pushed.blocked--
 	}
+
 	n.mu.Lock()
 	n.pushed.blocked++
 	on := n.pushed.active
@@ -211,6 +218,7 @@ func (n *node) blockPushes(ctx context.Context) (end func(), err error) {
 	if on == 0 {
 		return end, nil
 	}
+
 	stop()
 	select {
 	case <-done:

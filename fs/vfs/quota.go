@@ -86,6 +86,7 @@ func (c *charges) add(ino meta.Ino, quotas []meta.Quota, bytes int64) {
 		file = &charge{}
 		c.files[ino] = file
 	}
+
 	before := file.bytes
 	c.change(file, -before) // the file may have been moved
 	file.quotas = quotas
@@ -133,6 +134,7 @@ func (c *charges) checkQuotas(ctx context.Context, n *node, off, size int64, wri
 	if off == AtEnd {
 		need = extent.Ceil(size)
 	}
+
 	exact := off == AtEnd // need cannot be lowered
 	for full, crowded := 0, 0; ; {
 		seen := c.settled.Load()
@@ -140,6 +142,7 @@ func (c *charges) checkQuotas(ctx context.Context, n *node, off, size int64, wri
 		if err != nil || len(quotas) == 0 {
 			return 0, err
 		}
+
 		c.mu.Lock()
 		stale := seen != c.settled.Load() // the usage may lack bytes that are no longer charged
 		over := c.exceeded(quotas, need)
@@ -150,6 +153,7 @@ func (c *charges) checkQuotas(ctx context.Context, n *node, off, size int64, wri
 			charged = need
 		}
 		c.mu.Unlock()
+
 		switch {
 		case ok:
 			return charged, nil
@@ -202,6 +206,7 @@ func (c *charges) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota,
 	if known != nil && known.index == index && (known.unlogged == unlogged || len(known.list) == 0) {
 		return known.list, nil
 	}
+
 	var st meta.Inode
 	err = c.fs.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err == nil {
@@ -210,6 +215,7 @@ func (c *charges) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota,
 		quotas = slices.DeleteFunc(quotas, func(q meta.Quota) bool { return q.MaxBytes == meta.NoLimit })
 		return err
 	})
+
 	if len(quotas) > 0 && st.Nlink == 0 {
 		err = c.noteNameless(st, quotas)
 	} else if len(quotas) > 0 {
@@ -218,6 +224,7 @@ func (c *charges) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota,
 	if err != nil && !errors.Is(err, fault.NotExist) { // the flush reports a file that is gone
 		return nil, err
 	}
+
 	known = &knownQuotas{index, unlogged, st.Tree, quotas}
 	n.quotas.Store(known)
 	if st.Nlink > 0 {
@@ -249,11 +256,13 @@ func (c *charges) settle(ctx context.Context, flush func(*charge) bool) (failed 
 	case <-ctx.Done():
 		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
 	}
+
 	type refund struct {
 		ino   meta.Ino
 		bytes int64
 		flush bool
 	}
+
 	c.mu.Lock()
 	refunds := make([]refund, 0, len(c.files))
 	for ino, file := range c.files {
@@ -261,6 +270,7 @@ func (c *charges) settle(ctx context.Context, flush func(*charge) bool) (failed 
 	}
 	c.fresh = 0
 	c.mu.Unlock()
+
 	if flush != nil {
 		c.fs.FlushClosed() // many at a time
 	}
@@ -275,6 +285,8 @@ func (c *charges) settle(ctx context.Context, flush func(*charge) bool) (failed 
 		refunds[i].bytes -= min(r.bytes, c.growth(n))
 		c.fs.files.unpin(n)
 	}
+
+	// The charges may fall only when the state counts the bytes, so the queued ops must reach the log first.
 	news := c.namelessNews(true)
 	if c.fs.delegations != nil {
 		if err := c.fs.delegations.WaitLogged(ctx); err != nil {
@@ -284,6 +296,7 @@ func (c *charges) settle(ctx context.Context, flush func(*charge) bool) (failed 
 	if err := c.countNameless(ctx, news); err != nil {
 		return err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range refunds {
@@ -302,6 +315,7 @@ func (c *charges) growth(n *node) (bytes int64) {
 	if !n.unflushed() {
 		return 0
 	}
+
 	merges := c.fs.merged.of(n.ino)
 	err := c.fs.newest(func(v meta.View) error {
 		st, err := v.Stat(n.ino)
@@ -330,6 +344,7 @@ func (c *charges) flushBeforeCrossing(ctx context.Context, ino, dir meta.Ino) er
 		return nil
 	}
 	defer c.fs.files.unpin(n)
+
 	crosses := false
 	if n.unflushed() {
 		_ = c.fs.newest(func(v meta.View) error { // the op reports errors

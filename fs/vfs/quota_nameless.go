@@ -36,6 +36,7 @@ func (c *charges) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
 		})
 		again = merges != c.fs.merged.of(st.Ino)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if known := c.nameless[st.Ino]; known == nil && err == nil {
@@ -64,8 +65,10 @@ func (c *charges) namelessNews(again bool) (op meta.CountNameless) {
 	if len(files) == 0 {
 		return op
 	}
+
 	open := c.fs.Opened()
 	slices.Sort(open)
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, ino := range files {
@@ -92,11 +95,13 @@ func (c *charges) countNameless(ctx context.Context, news meta.CountNameless) er
 			Closed: news.Closed[:min(len(news.Closed), meta.NamelessMax)]}
 		news.Open = news.Open[len(op.Open):]
 		news.Closed = news.Closed[len(op.Closed):]
+
 		_, err := c.fs.store.Apply(ctx, op)
 		refused := errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission)
 		if err != nil && !refused {
 			return err
 		}
+
 		c.mu.Lock()
 		for _, g := range op.Open {
 			if file := c.nameless[g.Ino]; file != nil {

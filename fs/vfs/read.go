@@ -33,6 +33,7 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 	if err != nil {
 		return 0, err
 	}
+
 	n := h.n
 	if n == nil || !h.mode.Read {
 		return 0, fault.New("vfs read", fault.Invalid, "handle %d is not open for reading", id)
@@ -43,12 +44,14 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 	if off < 0 || len(p) == 0 || off > meta.SizeMax {
 		return 0, nil
 	}
+
 	if done, err := f.readDirty(ctx, n, off, p); done || err != nil {
 		if err == nil && !h.mode.NoAtime {
 			f.accessed.noteDirty(n)
 		}
 		return len(p), err
 	}
+
 	f.pushing.noteScattered(h, off, len(p))
 	return f.readUnder(ctx, h, off, p, loan)
 }
@@ -77,6 +80,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 	far := h.seq.ahead(off, len(p))
 	var last extent.Map
 	var unreachable error // why last could not be read, if this mount has caught up since
+
 	for try := 0; ; {
 		var m extent.Map
 		var st meta.Inode
@@ -94,29 +98,36 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		if err != nil {
 			return 0, asStale(err)
 		}
+
 		if err := f.locks.CheckRead(ctx, &h.locks, &st); err != nil {
 			return 0, err
 		}
+
 		over, err := f.overlayOf(ctx, n, at, st, off, int64(len(p)))
 		if err != nil {
 			return 0, err
 		}
+
+		// A commit may have moved bytes from the overlay into a state that is newer than the view.
 		if mergeCount != f.merged.of(n.ino) {
 			continue // read a newer view
 		}
 		if over.End > 0 && (f.observe(n, st) || h.loss.Broken()) {
 			return 0, loss.OfBytes(n.ino)
 		}
+
 		mayBeHealed := errors.Is(unreachable, fault.Corrupt) || errors.Is(unreachable, fault.NotExist)
 		if unreachable != nil && !mayBeHealed && len(m) > 0 && slices.EqualFunc(m, last, extent.Extent.Same) {
 			f.logReadError(ctx, n, unreachable)
 			return 0, fault.Wrap("vfs read", unreachable)
 		}
+
 		got := int(max(0, min(max(st.Size, over.End)-off, int64(len(p)))))
 		loan.Return()
 		if !over.Empty() || st.Size < off+int64(got) {
 			loan = nil // some of the map's bytes are replaced below
 		}
+
 		// The kernel drops a file's pages after each write, so editors often read their own bytes again.
 		old := over.Trim(meta.Range{Off: off, End: off + int64(got)})
 		if err = f.fillInTurn(ctx, h, &st, m, old.Off, p[old.Off-off:old.End-off], loan); err == nil {
@@ -125,17 +136,20 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 			}
 			err = f.applyOverlay(ctx, n.ino, over, off, p[:got])
 		}
+
 		if err == nil {
 			if !h.mode.NoAtime {
 				f.accessed.noteFile(n, st, at)
 			}
 			return got, nil
 		}
+
 		if errors.Is(err, fault.Unreachable) && unreachable == nil && f.o.CatchUp(ctx) == nil {
 			last = m
 			unreachable = err
 			continue
 		}
+
 		gone := errors.Is(err, fault.NotExist) || errors.Is(err, fault.Damaged)
 		if !gone || try >= rereadsMax || (try > 0 && m.SameSpans(last)) {
 			f.logReadError(ctx, n, err)
@@ -191,17 +205,20 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 	var reads []func() error
 	at := off
 	full := false
+
 	steady, narrow := h.seq.steady()
 	var then afterFetch
 	if narrow && f.o.Pusher != nil && !h.mode.Uncached {
 		then = func(e extent.Extent, x *fetched) { f.pushing.pushStep(h, e, x) }
 	}
+
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
 	readAhead := func(e extent.Extent) {
 		if local := slices.Contains(e.Holders(), f.o.Self); e.Inline == "" && (steady || !local) {
 			full = !h.seq.want(f.ahead, h.n.ino, e, local && !narrow, then)
 		}
 	}
+
 	for _, e := range m {
 		if e.Off >= end {
 			if full {
@@ -210,6 +227,7 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 			readAhead(e)
 			continue
 		}
+
 		from, to := max(e.Off, off), min(e.End(), end)
 		if from >= to {
 			continue
@@ -224,6 +242,7 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 			readAhead(e)
 		}
 	}
+
 	clear(p[at-off:])
 	if len(reads) == 1 {
 		return reads[0]()
@@ -270,6 +289,7 @@ func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 		e.CopyInline(off, p)
 		return nil
 	}
+
 	got, err := f.ahead.read(ctx, ino, e, off, p, loan)
 	if got == 0 && err == nil {
 		got, err = f.siblings.cache.read(ctx, ino, e, off, p, nil)
@@ -278,19 +298,24 @@ func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 	if err != nil || got == len(p) {
 		return err
 	}
+
 	off = off + int64(got)
 	p = p[got:]
 	f.missed(ino, e, off, len(p))
+
+	// Stores read only whole blocks.
 	from, to := extent.Floor(off), extent.Ceil(off+int64(len(p)))
 	s := blockstore.Span{
 		Extent: e.Span.Extent,
 		First:  e.Span.First + uint32((from-e.Off)/blockstore.Size),
 		Count:  uint32((to - from) / blockstore.Size),
 	}
+
 	buf := p
 	if from != off || to != off+int64(len(p)) {
 		buf = make([]byte, to-from)
 	}
+
 	if err := f.blocks.Read(ctx, s, e.Location, buf); err != nil {
 		return err
 	}

@@ -52,6 +52,7 @@ func (f *FS) rescueAs(ctx context.Context, r *rescue, file meta.Create) error {
 		st, err = v.Lookup(file.Dir, file.Name)
 		return err
 	})
+
 	switch {
 	case errors.Is(err, fault.NotExist):
 		return f.draftAndName(ctx, r, file)
@@ -62,6 +63,7 @@ func (f *FS) rescueAs(ctx context.Context, r *rescue, file meta.Create) error {
 	case st.Ino == r.of || st.DelegatedTo != 0: // the view may show queued commits, even the refused ones of r
 		return fault.Exist
 	}
+
 	has, err := f.hasVersion(ctx, st.Ino, &r.version)
 	if err != nil {
 		return err
@@ -81,10 +83,12 @@ func (f *FS) draftAndName(ctx context.Context, r *rescue, file meta.Create) erro
 	if err != nil {
 		return err
 	}
+
 	defer f.files.unpin(f.files.pin(draft.Inode.Ino)) // see OpenOrphans
 	if err := f.storeVersion(ctx, draft.Inode.Ino, &r.version); err != nil {
 		return err
 	}
+
 	link.Ino = draft.Inode.Ino
 	link.Time = f.now()
 	linked, err := f.proposer.ApplyUnder(ctx, session, link)
@@ -106,6 +110,7 @@ func (f *FS) storeVersion(ctx context.Context, ino meta.Ino, v *version) error {
 		if err != nil {
 			return err
 		}
+
 		at := f.lockNode(n)
 		n.file.Adopt(at, writeback.ReplayOf(p.off, data, v.mtime))
 		full := n.file.Cost() >= writeback.WindowBytes
@@ -116,11 +121,13 @@ func (f *FS) storeVersion(ctx context.Context, ino meta.Ino, v *version) error {
 			}
 		}
 	}
+
 	if v.whole() < v.end() {
 		at := f.lockNode(n)
 		n.file.Grow(at, v.end(), false)
 		f.unlockNode(n)
 	}
+
 	if err := f.flushNow(ctx, n, flushOptions{sync: true, skipRelease: true}); err != nil {
 		return err
 	}

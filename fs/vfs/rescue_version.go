@@ -64,11 +64,13 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *versionPiece) ([]by
 	if p.data != nil {
 		return p.data[:p.end-p.off], nil
 	}
+
 	data := make([]byte, p.end-p.off)
 	err := f.readExtent(ctx, ino, p.extent, p.off, data)
 	if goneForGood(err) && f.o.DiskAway(p.extent.Location) {
 		return nil, fault.New("vfs rescue", fault.Unreachable, "a disk that may have the bytes is away")
 	}
+
 	p.lost = goneForGood(err)
 	if p.lost {
 		return nil, nil
@@ -76,6 +78,7 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *versionPiece) ([]by
 	if err != nil {
 		return nil, err
 	}
+
 	certain := int64(len(data)) - p.padded
 	data = data[:certain+int64(len(bytes.TrimRight(data[certain:], "\x00")))]
 	p.end = p.off + int64(len(data))
@@ -101,10 +104,12 @@ func (f *FS) hasVersion(ctx context.Context, ino meta.Ino, v *version) (bool, er
 		if len(want) == 0 {
 			continue
 		}
+
 		got, err := f.readCommitted(ctx, ino, p.off, p.end)
 		if err != nil {
 			return false, nil // a second copy is better than none
 		}
+
 		for _, later := range v.pieces[i+1:] { // these bytes have been compared
 			if from, to := max(later.off, p.off)-p.off, min(later.end, p.end)-p.off; from < to && !later.lost {
 				copy(got[from:to], want[from:to])
@@ -124,6 +129,7 @@ func (f *FS) readCommitted(ctx context.Context, ino meta.Ino, off, end int64) ([
 		m, err = v.Extents(ino, off, end-off)
 		return err
 	})
+
 	data := make([]byte, end-off)
 	for _, e := range m {
 		if from, to := max(e.Off, off), min(e.End(), end); from < to && err == nil {

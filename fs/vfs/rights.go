@@ -18,6 +18,7 @@ func (f *FS) Access(ctx context.Context, ino meta.Ino) (st meta.Inode, list acl.
 	if st, err = f.localAttrs(ctx, n); err != nil || st.Special&meta.HasAccessACL == 0 {
 		return st, nil, asStale(err)
 	}
+
 	var value []byte
 	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		value, err = v.Xattr(ino, meta.AccessACL)

@@ -55,12 +55,14 @@ func (f *FS) needRoom(ctx context.Context, h *handle, off, size int64) (claimed 
 	if !refused && !f.shortage.some.Load() {
 		return 0, nil
 	}
+
 	w := f.layoutOf(n.ino)
 	need := roomFor(size)
 	ample := func(ctx context.Context) bool { return !f.o.Room.Scarce(ctx, w, f.claimed()) }
 	if !refused && f.claims.grantIf(need, func() bool { return ample(ctx) }) {
 		return need, nil
 	}
+
 	st, err := f.localAttrs(ctx, n)
 	if err != nil {
 		return 0, asStale(err)
@@ -68,10 +70,13 @@ func (f *FS) needRoom(ctx context.Context, h *handle, off, size int64) (claimed 
 	if off == AtEnd {
 		off = st.Size
 	}
+
+	// Bytes that fit into the inode need no room on the peers.
 	end := max(st.Size, off+size)
 	if !refused && f.inlines(end, w) {
 		return 0, nil
 	}
+
 	asking := ctx
 	s := h.save.Load()
 	if s != nil {
@@ -85,6 +90,7 @@ func (f *FS) needRoom(ctx context.Context, h *handle, off, size int64) (claimed 
 			return 0, err
 		}
 	}
+
 	if s != nil {
 		s.admitted.Store(max(end, s.admitted.Load()))
 	}
@@ -111,6 +117,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, w placement.Layout, need in
 	c.waiting.Add(need)
 	defer c.waiting.Add(-need)
 	flushing := blockstore.WithLoan(ctx, 0) // each flush finds its own loan
+
 	for {
 		turn := c.turns.Load()
 		unbuffered := c.granted.Load()
@@ -125,6 +132,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, w placement.Layout, need in
 		if err := f.o.Room.AwaitRoom(ctx, w, need); err != nil {
 			return err
 		}
+
 		fits := func() bool {
 			if f.o.Room.Scarce(ctx, w, f.accepted()) {
 				return unbuffered == 0 && c.turns.CompareAndSwap(turn, turn+1)
@@ -132,6 +140,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, w placement.Layout, need in
 			c.turns.Add(1)
 			return true
 		}
+
 		if c.grantIf(need, fits) {
 			return nil
 		}

@@ -76,6 +76,7 @@ func (r *row) list(v meta.View) error {
 	for i := range files {
 		r.inos[i] = files[i].ino
 	}
+
 	r.orders = [...]fileOrder{
 		orderBy(len(files), func(i int32) meta.Cursor { return files[i].cursor }), // tar, find, grep -r
 		orderBy(len(files), func(i int32) meta.Ino { return files[i].ino }),       // cp -r
@@ -106,6 +107,7 @@ func (r *row) next(before, ino meta.Ino) []int32 {
 		r.reads = 0
 		return nil
 	}
+
 	if r.marks[to] == consumed { // the directory is read once more
 		clear(r.marks)
 	}
@@ -116,6 +118,7 @@ func (r *row) next(before, ino meta.Ino) []int32 {
 			return nil
 		}
 	}
+
 	o := r.orders[r.order]
 	rest := o.files[o.places[to]+1:]
 	return rest[:min(len(rest), rowReach)]

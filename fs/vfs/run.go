@@ -21,10 +21,12 @@ const choresWaitMax = 2 * time.Second
 func (f *FS) Run(ctx context.Context) error {
 	f.tasks.begin()
 	f.checkSpace()
+
 	ends := clock.NewTicker(ctx, endsEvery)
 	defer ends.Stop()
 	idle := clock.NewTicker(ctx, f.o.Idle/4)
 	defer idle.Stop()
+
 	for {
 		select {
 		case <-ends.C:
@@ -87,6 +89,7 @@ func (f *FS) FlushAll(ctx context.Context) {
 		_ = f.flushNode(ctx, n, flushOptions{endDelegation: !f.inNewDir(n) && !f.inOldDir(n)})
 		f.files.unpin(n)
 	}
+
 	f.FlushClosed()
 	var open sync.WaitGroup
 	var others []*node
@@ -97,10 +100,12 @@ func (f *FS) FlushAll(ctx context.Context) {
 			others = append(others, n)
 		}
 	}
+
 	for _, n := range others {
 		flush(n)
 	}
 	open.Wait()
+
 	f.sendEnds()
 	f.accessed.send()
 	if f.delegations != nil {

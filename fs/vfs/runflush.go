@@ -76,6 +76,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
 	case writeback.Place:
 		return f.place(ctx, t.n, a)
 	}
+
 	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
 	switch a := t.next.(type) {
@@ -132,8 +133,11 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 			f.o.Fragmented(n.ino, off)
 		}
 	}()
+
+	// The deferred call above runs after the unlock, so Options.Fragmented is not called under the node's lock.
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
+
 	proposed, ok := answer.(writeback.Proposed)
 	if ok && proposed.Err == nil {
 		if proposed.Visible {
@@ -145,12 +149,14 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 			fragmented = n.countFragmentsLocked(p.Op.Extents, f.o.FragmentsMax)
 		}
 	}
+
 	_, waited := t.next.(writeback.Await)
 	t.next = n.file.Step(at, t.flush, answer)
 	_, ended := t.next.(writeback.End)
 	if p, _ := t.next.(writeback.Propose); ok || ended || (p.Op.Append && n.file.Appending()) {
 		f.renewSpool(n)
 	}
+
 	switch a := t.next.(type) {
 	case writeback.Await:
 		if !waited { // the flush before this one may be gathering
@@ -176,6 +182,7 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 	for _, s := range e.Discard {
 		f.blocks.Discard(s.Span, s.Note, s.Location.Peers)
 	}
+
 	f.forgetReleased(n)
 	switch {
 	case e.Dropped:
@@ -197,6 +204,7 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 		if err != nil {
 			return err
 		}
+
 		l.Level = f.store.Level()
 		l.Writers, err = f.writersOf(l.Inode)
 		if err != nil {
@@ -206,6 +214,7 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 		if err != nil {
 			return err
 		}
+
 		for _, off := range a.Partial(l.Inode.Size) {
 			m, err := v.Extents(ino, off, blockstore.Size)
 			if err != nil {
@@ -216,6 +225,7 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 		}
 		return nil
 	})
+
 	switch {
 	case errors.Is(err, fault.NotExist):
 		return writeback.Stopped{Err: fault.Because("vfs flush", fault.Stale, err), Gone: true}
@@ -234,10 +244,12 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.Place) writeback.An
 	if p, ok := f.carry(n, a); ok {
 		return p
 	}
+
 	p := writeback.Placed{
 		Payloads: make([][]extent.Extent, len(a.Payloads)), Notes: make([]blockstore.Note, len(a.Payloads)),
 		Since: f.blocks.Moment(),
 	}
+
 	puts := make([]func() error, len(a.Payloads))
 	for i, l := range a.Payloads {
 		p.Notes[i] = f.note(n.ino, l, a.Session)
@@ -246,6 +258,7 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.Place) writeback.An
 			return err
 		}
 	}
+
 	if len(puts) == 1 {
 		p.Err = puts[0]()
 	} else {

@@ -47,6 +47,7 @@ func (f *FS) noteWrite(ctx context.Context, h *handle, err error) {
 	if errors.Is(err, fault.Canceled) || s.refused.Swap(true) || f.o.CutOff() != nil {
 		return // a program repeats an interrupted write
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, queueWithin)
 	defer cancel()
 	_ = f.reportRefusal(ctx, h.n.ino, s) // endSaves repeats it
@@ -57,9 +58,11 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *save) error {
 	if !s.logged || s.reported.Load() || f.store.Level() < level.WayBack {
 		return nil
 	}
+
 	if err := f.delegations.WaitLogged(ctx); err != nil {
 		return err
 	}
+
 	seen := f.o.Applied() // first, as in endSaves
 	if f.saves.of(ino) != s {
 		return nil
@@ -180,19 +183,23 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, er
 		}
 		return 0, f.saveAgain(ctx, n, h)
 	}
+
 	if f.keepsVersion(ctx, n) {
 		mask = meta.KeepOld
 		f.flushLastSave(ctx, n)
 	}
+
 	if !borrows {
 		return mask, nil
 	}
+
 	last := f.saves.of(n.ino)
 	if mask != 0 && (last == nil || !last.failed.Load()) {
 		if err := f.storeStuckText(ctx, n); err != nil {
 			return 0, err
 		}
 	}
+
 	st, fallback, err := f.fallbackOf(n.ino)
 	oldSize := min(st.Size, int64(st.Blocks)*blockstore.Size)
 	switch {
@@ -215,11 +222,14 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, er
 			oldSize = fallback.Bytes
 		}
 	}
+
+	// The truncation must go through the log, because its op marks the fallback.
 	if mask&meta.Saving != 0 {
 		n.mu.Lock()
 		n.file.MustLogEmptying()
 		n.mu.Unlock()
 	}
+
 	s := &save{logged: mask&meta.Saving != 0 || (last != nil && last.logged)}
 	s.oldSize.Store(oldSize)
 	f.saves.set(n.ino, s)
@@ -241,6 +251,7 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *handle) error {
 	if s == nil && (st.Size == 0 || st.Size > meta.FallbackMax) {
 		return nil
 	}
+
 	switch {
 	case s == nil:
 		s = &save{}
@@ -250,6 +261,7 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *handle) error {
 		s.failed.Store(true)
 		s.doubtful.Store(false)
 	}
+
 	if st.Size <= meta.FallbackMax {
 		s.oldSize.Store(max(st.Size, s.oldSize.Load()))
 	}
@@ -278,6 +290,7 @@ func (f *FS) storeStuckText(ctx context.Context, n *node) error {
 	if st, err := f.localAttrs(ctx, n); err != nil || st.Size > meta.FallbackMax {
 		return asStale(err)
 	}
+
 	ctx = blockstore.WithLoan(ctx, placement.WholeAllowance)
 	for {
 		var fl *writeback.Flush
@@ -323,9 +336,11 @@ func (f *FS) endSaves() {
 		return
 	}
 	defer f.saves.ending.Store(false)
+
 	if f.saves.inherits.Load() && f.inheritSaves() == nil {
 		f.saves.inherits.Store(false)
 	}
+
 	var ended []meta.EndedSave
 	all := f.saves.all()
 	for ino, s := range all {
@@ -336,6 +351,7 @@ func (f *FS) endSaves() {
 				return
 			}
 		}
+
 		switch {
 		case !over:
 		case s.logged:
@@ -344,9 +360,12 @@ func (f *FS) endSaves() {
 			f.saves.replace(ino, s, nil)
 		}
 	}
+
+	// The log must have the bytes of these saves before it learns of their end.
 	if len(ended) == 0 || f.delegations.WaitLogged(f.chores) != nil {
 		return
 	}
+
 	seen := f.o.Applied() // first, so that a save which the next line misses has a later index
 	ended = slices.DeleteFunc(ended, func(e meta.EndedSave) bool { return f.saves.of(e.File) != all[e.File] })
 	for part := range slices.Chunk(ended, meta.EndSavesMax) {
@@ -383,6 +402,7 @@ func (f *FS) inheritSave(old *meta.Fallback) {
 	if !f.saves.replace(old.File, nil, s) {
 		return
 	}
+
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
 	for _, h := range f.files.handles {

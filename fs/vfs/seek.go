@@ -27,19 +27,24 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 	if off < 0 {
 		return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
 	}
+
 	h.n.mu.Lock()
 	dirty := f.mayBeDirty(h.n) // before the flush, which then has the pages that have left this set
 	h.n.mu.Unlock()
+
 	stuck := h.n.isStuck()
 	if !stuck {
 		err = f.flushNode(ctx, h.n, flushOptions{})
 	}
+
+	// The map lacks stuck bytes, so it cannot tell where the holes are.
 	if stuck || (err != nil && h.n.isStuck()) {
 		return f.seekWithoutHoles(ctx, h.n.ino, off, hole)
 	}
 	if err != nil {
 		return 0, err
 	}
+
 	for at := off; ; {
 		var st meta.Inode
 		var m extent.Map
@@ -54,12 +59,14 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 		if err != nil {
 			return 0, asStale(err)
 		}
+
 		if at >= st.Size {
 			if hole && off < st.Size {
 				return st.Size, nil
 			}
 			return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
 		}
+
 		if found, ok := find(dataOf(m, dirty, at, end), at, end, hole); ok {
 			return found, nil
 		}

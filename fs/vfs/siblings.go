@@ -70,6 +70,7 @@ func (s *siblings) follow(v meta.View, st *meta.Inode, fetched bool) error {
 		}
 		dir = names[0].Dir
 	}
+
 	r, proven := s.takeRow(dir)
 	if fetched {
 		s.earn(3 * (fetchCost + st.Size))
@@ -78,6 +79,7 @@ func (s *siblings) follow(v meta.View, st *meta.Inode, fetched bool) error {
 		return nil
 	}
 	defer s.returnRow(r)
+
 	before := r.last
 	if before == st.Ino {
 		return nil
@@ -87,6 +89,7 @@ func (s *siblings) follow(v meta.View, st *meta.Inode, fetched bool) error {
 	if before == 0 && !proven {
 		return nil
 	}
+
 	if r.inos == nil {
 		d, err := v.Stat(dir)
 		if err != nil || d.Size > min(entriesMax, int64(r.reads)*entriesPerRead) {
@@ -96,10 +99,12 @@ func (s *siblings) follow(v meta.View, st *meta.Inode, fetched bool) error {
 			return err
 		}
 	}
+
 	next := r.next(before, st.Ino)
 	if len(next) > 0 && !fetched {
 		s.earn((fetchCost + st.Size) / 8)
 	}
+
 	for _, file := range next {
 		if r.marks[file] == untouched {
 			if !s.fetch(v, r.inos[file]) {
@@ -116,10 +121,12 @@ func (s *siblings) fetch(v meta.View, ino meta.Ino) bool {
 	if s.earn(0) <= 0 || s.waiting.Load() > 0 || s.cache.busy(siblingsBusy) {
 		return false
 	}
+
 	st, err := v.Stat(ino)
 	if err != nil || st.Size > siblingMax || s.fs.delegatedElsewhere(st) {
 		return true
 	}
+
 	m, _ := v.Extents(ino, 0, st.Size) // a program's read reports the error
 	if m = slices.DeleteFunc(m, func(e extent.Extent) bool { return !s.fs.elsewhere(e) }); len(m) > 0 {
 		s.earn(-fetchCost - st.Size)

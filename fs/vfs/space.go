@@ -35,6 +35,7 @@ func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (Space, error) {
 		s.Free = 0
 		s.Writable = 0
 	}
+
 	err := f.newest(func(v meta.View) error {
 		u, err := v.Usage()
 		if err != nil {
@@ -71,6 +72,7 @@ func (f *FS) awaitQueue(ctx context.Context) {
 	if !matters || f.delegations == nil || f.o.CutOff() != nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, queueWithin)
 	defer cancel()
 	_ = f.delegations.WaitLogged(ctx) // refused ops are reported to their files
@@ -107,6 +109,7 @@ func (f *FS) nearlyFull(ino meta.Ino) bool {
 	if !f.shortage.some.Load() {
 		return false
 	}
+
 	w := f.layoutOf(ino)
 	short, known := f.shortage.layouts.Load(w)
 	if !known {
@@ -126,6 +129,7 @@ func (f *FS) write(
 	if f.saves.of(n.ino).mayBorrow(extent.Floor(note.Off) + int64(len(data))) {
 		ctx = blockstore.WithLoan(ctx, placement.WholeAllowance)
 	}
+
 	stored, full := f.blocks.Write(ctx, data, note, w, a.Hard)
 	err := full
 	for a.Promised && errors.Is(err, fault.NoSpace) && w.Replicas() != 1 {
@@ -136,6 +140,7 @@ func (f *FS) write(
 		}
 		stored, err = f.blocks.Write(ctx, data, note, w, a.Hard)
 	}
+
 	if full != nil && err == nil {
 		f.o.Log.Warn("the drive is full; a closed file has fewer copies than its layout asks for", "ino", n.ino)
 		n.mu.Lock()

@@ -38,6 +38,7 @@ func (f *FS) copyWrite(n *node, applied uint64, off int64, p []byte) {
 	if s.Len() == 0 && !s.lacking {
 		s.since = applied
 	}
+
 	switch {
 	case s.lacking || !f.spooling.Load():
 	case len(p) > spoolWrite:
@@ -105,9 +106,12 @@ func (f *FS) repeatSpools(ctx context.Context) {
 	if !l.Valid() { // the writes may build on a lost change
 		return
 	}
+
+	// Without this flag, a crash during the repetition counts as a loss of the writes.
 	for _, r := range f.inherited.spools {
 		r.Mark(spooled, false)
 	}
+
 	spools := l.TakeSpools()
 	f.spooling.Store(true)
 	for ino, r := range f.inherited.spools {
@@ -125,15 +129,18 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 	if len(spool) < pairBytes {
 		return nil
 	}
+
 	pair := func() (a, b uint64) {
 		a, b = binary.NativeEndian.Uint64(spool), binary.NativeEndian.Uint64(spool[pairBytes/2:])
 		spool = spool[pairBytes:]
 		return a, b
 	}
 	session, since := pair()
+
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)
 	droppedBefore := f.losses.Owes(ino)
+
 	var st meta.Inode
 	var index uint64
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
@@ -141,6 +148,7 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 		st, err = v.Stat(ino)
 		return err
 	})
+
 	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && f.foreign(st.Writer)
 	f.observe(n, st)
 	for h := newFileHandle(n, Mode{}); err == nil && len(spool) >= pairBytes; {
@@ -155,6 +163,7 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 			return n.file.Repeat(at, int64(off), p, overtaken)
 		})
 	}
+
 	f.lockNode(n)
 	n.spool.since = index
 	f.fillSpool(n, spoolBytes)
@@ -162,6 +171,7 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 	if err == nil {
 		_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // Run retries it, and the handles get the error
 	}
+
 	if f.losses.Owes(ino) && !droppedBefore {
 		return loss.OfBytes(ino)
 	}

@@ -59,16 +59,19 @@ func (f *FS) Rescue(
 	}); err != nil && !errors.Is(err, fault.NotExist) {
 		return 0, false, err
 	}
+
 	s := strandedOf(st, label, changes)
 	s.of = ino
 	if len(s.pieces) == 0 {
 		return 0, false, nil
 	}
+
 	if st.Size >= s.size {
 		if has, err := f.hasVersion(ctx, ino, &s.version); err != nil || (has && !s.anyLost()) {
 			return 0, false, err
 		}
 	}
+
 	if err := f.rescueInLostFound(ctx, &s.rescue, s.label); err != nil {
 		return 0, false, err
 	}

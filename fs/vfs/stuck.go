@@ -109,16 +109,19 @@ func (f *FS) discard(n *node) bool {
 	if err != nil || st.Nlink > 0 || f.removedByOthers(n.ino) {
 		return false
 	}
+
 	n.mu.Lock()
 	failing := n.file.Failing()
 	stuck := n.file.Stuck()
 	confirmed := n.file.Recorded()
 	n.mu.Unlock()
+
 	mayBeOwn := f.removals.Load() > 0          // must be read before n.known
 	unseen := failing && n.known.Load() != nil // another mount has removed the file, or a call that is still running
 	if (unseen && (mayBeOwn || confirmed || !stuck)) || (st.InTrash() && !stuck) {
 		return false
 	}
+
 	if !f.dropIfClosed(n) {
 		return false
 	}

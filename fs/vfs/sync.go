@@ -30,15 +30,19 @@ type fsyncs struct {
 func (f *FS) syncNode(ctx context.Context, n *node) error {
 	s := &n.fsyncs
 	before := s.begun.Load()
+
 	select {
 	case s.turn <- struct{}{}:
 	case <-ctx.Done():
 		return fault.Because("wait for an fsync", fault.EndOf(ctx), ctx.Err())
 	}
 	defer func() { <-s.turn }()
+
+	// A run that began after this call has already covered its bytes.
 	if s.done > before {
 		return nil
 	}
+
 	run := s.begun.Add(1)
 	err := f.flushNode(ctx, n, flushOptions{sync: true})
 	if err == nil {
@@ -113,6 +117,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 		}
 		return err
 	})
+
 	var failed []cluster.PeerID
 	if len(peers) > 0 {
 		var none error
@@ -120,10 +125,12 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 			failed = peers
 		}
 	}
+
 	marksEnds := f.store.Level() >= level.Programs
 	if err == nil && (end != meta.EndFirm || (len(peers) > 0 && (!marksEnds || ino.InSnapshot()))) {
 		err = f.findExtents(ctx, st, failed)
 	}
+
 	for r := (meta.Result{More: end != meta.EndFirm}); r.More && err == nil; {
 		r, err = f.proposer.ApplyUnreleased(ctx, meta.Fsynced{Ino: ino, Size: st.Size})
 	}
@@ -143,6 +150,7 @@ func (f *FS) findExtents(ctx context.Context, st meta.Inode, failed []cluster.Pe
 			m, off, err = mapFrom(v, st.Ino, off, st.Size)
 			return err
 		})
+
 		var reads []func() error
 		for _, e := range m {
 			if !seen[e.Span.Extent] && !e.Location.Striped() && e.Inline == "" {
@@ -164,10 +172,12 @@ func (f *FS) findExtent(ctx context.Context, ino meta.Ino, e extent.Extent, fail
 	if len(at.Peers) == 0 {
 		return fault.New("vfs sync", fault.Unreachable, "no holder of inode %d at %d has synced", ino, e.Off)
 	}
+
 	missing := f.blocks.Read(ctx, one, at, make([]byte, blockstore.Size))
 	if !errors.Is(missing, fault.NotExist) && !errors.Is(missing, fault.Damaged) {
 		return missing
 	}
+
 	return f.awaitNewest(ctx, func(v meta.View) error {
 		m, err := v.Extents(ino, e.Off, blockstore.Size)
 		now, _ := blockAt(m, e.Off)

@@ -19,6 +19,7 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.o.Now()) && !f.nearlyFull(n.ino) {
 		return false
 	}
+
 	var st meta.Inode
 	var keep meta.Keep
 	err := f.newest(func(v meta.View) (err error) {
@@ -30,11 +31,13 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	if err != nil || keep == 0 {
 		return false
 	}
+
 	need := roomFor(int64(st.Blocks) * blockstore.Size)
 	scarce := func() bool { return f.o.Room.Scarce(ctx, st.Layout, need) }
 	if st.Size > meta.FallbackMax { // without room for both texts, the save would only wait until the old one goes
 		return !f.o.Cramped() && (!scarce() || f.o.WithoutTrash(st.Layout).Writable >= need)
 	}
+
 	if !f.o.Cramped() {
 		return true
 	}
@@ -72,6 +75,7 @@ func (bs *bursts) admit(ino meta.Ino, now time.Time) bool {
 	if b.ino != ino || now.Sub(b.last).Abs() > delayAfter {
 		*b = burst{ino: ino}
 	}
+
 	b.count++
 	b.last = now
 	if b.count > burstMax && now.Sub(b.kept) < burstSample {

@@ -258,26 +258,31 @@ func New(m Store, b Blocks, c Coherence, o Options) *FS {
 	if names := o.missing(); len(names) > 0 {
 		panic("vfs: the options lack " + strings.Join(names, ", "))
 	}
+
 	o.setDefaults()
 	f := &FS{
 		store: m, proposer: o.Proposer, delegations: o.Delegations, blocks: b, coh: c, o: o,
 		origins: origin.New(time.Now, origin.Describe),
 	}
+
 	f.chores, f.endChores = context.WithCancel(context.Background())
 	f.accessed.fs = f
 	f.delayed.fs = f
 	f.pushing.fs = f
 	f.files = newOpenFiles(f)
 	f.charges = newCharges(f)
+
 	f.sessions.Store(o.Session, nil)
 	f.session.Store(o.Session)
 	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons
+
 	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)
 	f.siblings.fs = f
 	f.siblings.cache = newAhead(b, siblingsBytes, &f.tasks)
 	f.saves.files = map[meta.Ino]*save{}
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.noWriters.turn = make(chan struct{}, 1)
+
 	f.losses = openLosses(&f.o)
 	f.inherit()
 	f.locks = f.newLockManager()

@@ -55,6 +55,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	if n == len(p) {
 		return n, err
 	}
+
 	h, _ := f.files.handle(id)
 	if h != nil && h.n != nil && (!h.loss.Broken() || slices.Contains(f.files.openForWriting(), h.n.ino)) {
 		f.reportDropped(h.n.ino, fmt.Sprintf("mapped pages cannot be written (%v)", fault.KindOf(err)))
@@ -90,6 +91,7 @@ func (f *FS) writeTo(
 	if h.loss.Failed() {
 		return 0, locking.RevokedError(n.ino)
 	}
+
 	if h.mode.Append {
 		off = AtEnd
 	}
@@ -99,10 +101,12 @@ func (f *FS) writeTo(
 	if len(p) == 0 {
 		return 0, nil
 	}
+
 	h.locks.Wrote.Store(true)
 	if off != AtEnd {
 		h.locks.Overwrites.Store(true)
 	}
+
 	f.coh.Wake(ctx)
 	if err := f.o.CutOff(); err != nil {
 		return 0, err
@@ -110,6 +114,8 @@ func (f *FS) writeTo(
 	if err := f.locks.CheckWrite(ctx, &h.locks); err != nil {
 		return 0, err
 	}
+
+	// Mapped pages skip the check for room, because the kernel would drop them after an error.
 	if !mapped {
 		claimed, err := f.needRoom(ctx, h, off, int64(len(p)))
 		if err != nil {
@@ -119,11 +125,14 @@ func (f *FS) writeTo(
 			defer f.claims.granted.Add(-claimed)
 		}
 	}
+
+	// An append bypasses the page cache, so the kernel has not removed the file's capabilities.
 	if killPriv || off == AtEnd {
 		if err := f.killPriv(ctx, n, killPriv); err != nil {
 			return 0, err
 		}
 	}
+
 	for at := 0; at < len(p); {
 		// A write that is larger than half of the file's buffer is split.
 		part := p[at:min(int64(len(p)), int64(at)+max(f.o.FileBytes/2, 1))]
@@ -131,6 +140,7 @@ func (f *FS) writeTo(
 		if off != AtEnd {
 			place += int64(at)
 		}
+
 		if err := f.put(ctx, h, place, part, mapped); err != nil {
 			if at > 0 {
 				return at, nil
@@ -139,6 +149,7 @@ func (f *FS) writeTo(
 		}
 		at += len(part)
 	}
+
 	if h.mode.Sync {
 		if err := f.Fsync(ctx, id); err != nil {
 			return 0, err
@@ -156,14 +167,17 @@ func (f *FS) put(ctx context.Context, h *handle, off int64, p []byte, mapped boo
 			return err
 		}
 	}
+
 	charged, err := f.charges.chargeWrite(ctx, n, off, int64(len(p)))
 	if err != nil {
 		return err
 	}
 	defer f.charges.written(n.ino, charged)
+
 	if err := f.locks.CheckChange(ctx, n.ino); err != nil { // a lock may have ended during these waits
 		return err
 	}
+
 	if err := f.buffer(ctx, h, off, p); err != nil {
 		return err
 	}
@@ -200,12 +214,14 @@ func (f *FS) change(ctx context.Context, h *handle, fn func(writeback.EventConte
 			f.unlockNode(n)
 			return locking.RevokedError(n.ino)
 		}
+
 		f.locks.Stamp(&n.stamp, author, n.file.Idle())
 		done := fn(at)
 		f.unlockNode(n)
 		if done {
 			return nil
 		}
+
 		if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 			return err
 		}
@@ -221,12 +237,14 @@ func (f *FS) killPriv(ctx context.Context, n *node, clearSetID bool) error {
 	if err != nil {
 		return err
 	}
+
 	if st.Special&meta.HasCapability != 0 {
 		_, err := f.proposer.ApplyUnreleased(ctx, meta.RemoveXattr{Ino: n.ino, Name: meta.Capability, Time: f.now()})
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return err
 		}
 	}
+
 	if !clearSetID {
 		return nil
 	}

@@ -33,6 +33,7 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 	if name == meta.IdentityXattr && f.hasIdentities() {
 		return f.identityOf(ctx, ino)
 	}
+
 	var value []byte
 	var missing error
 	a, err := f.stat(ctx, ino, nil, func(v meta.View) { value, missing = v.Xattr(ino, name) })
@@ -42,12 +43,14 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 	if meta.IsACL(name) && a.Until == 0 {
 		f.coh.InvalidateAttrs(ino) // the kernel caches ACLs until it is told to drop them
 	}
+
 	switch {
 	case name == Layout && a.Inode.Type == meta.Dir:
 		return []byte(a.Inode.Layout.String()), nil
 	case missing != nil || name != meta.AccessACL:
 		return value, missing
 	}
+
 	list, err := acl.Parse(value)
 	if err != nil {
 		return nil, err
@@ -131,23 +134,28 @@ func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now met
 	if err := f.Writable(); err != nil {
 		return err
 	}
+
 	defer f.coh.Hold(true, ino)() // the kernel has locked a directory meanwhile; for files this has no effect
 	if err := f.locks.CheckChange(ctx, ino); err != nil {
 		return err
 	}
+
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)
 	if set, ok := op.(meta.SetXattr); ok && f.setModeLocally(ctx, n, set) {
 		return nil
 	}
+
 	if name == meta.AccessACL || name == meta.Capability { // earlier changes of mode and owner must be committed first
 		if err := f.sendPending(ctx, n); err != nil {
 			return err
 		}
 	}
+
 	if _, err := f.locks.Apply(ctx, op); err != nil {
 		return err
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.file.Changed(now)
@@ -164,10 +172,12 @@ func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool
 	if err != nil || !list.Trivial() {
 		return false
 	}
+
 	a, err := f.localAttrs(ctx, n)
 	if err != nil || a.Special&meta.HasAccessACL != 0 {
 		return false
 	}
+
 	mode := a.Mode&^0o777 | list.Mode()
 	if op.KillSetgid {
 		mode &^= 0o2000
@@ -180,6 +190,7 @@ func (f *FS) sendPending(ctx context.Context, n *node) error {
 	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return err
 	}
+
 	n.mu.Lock()
 	s := n.file.Attrs()
 	stuck := s.Mask != 0 && n.file.Recorded() && !n.file.Recordable()
@@ -188,6 +199,7 @@ func (f *FS) sendPending(ctx context.Context, n *node) error {
 		n.endTurn()
 		return f.flushNode(ctx, n, flushOptions{skipRelease: true})
 	}
+
 	defer n.endTurn()
 	if s.Mask == 0 {
 		return nil
@@ -195,6 +207,7 @@ func (f *FS) sendPending(ctx context.Context, n *node) error {
 	if _, err := f.store.Apply(ctx, s); err != nil {
 		return asStale(err)
 	}
+
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
 	n.file.AttrsCommitted(at, s)
@@ -212,6 +225,7 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	case c.UID != 0 && c.UID != a.Inode.UID:
 		return fault.New("layout", fault.Refused, "inode %d does not belong to user %d", ino, c.UID)
 	}
+
 	rule, text, err := trash.CutRule(ino, text)
 	w := a.Inode.Layout
 	if err == nil && (rule == nil || text != "") {
@@ -220,6 +234,7 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	if err != nil {
 		return err
 	}
+
 	if err := f.Writable(); err != nil {
 		return err
 	}
@@ -227,6 +242,7 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	if err := f.locks.CheckChange(ctx, ino); err != nil {
 		return err
 	}
+
 	if err := f.giveUp(ctx, ino); err != nil { // directories with commit=close are not delegated
 		return err
 	}

@@ -42,6 +42,7 @@ const (
 func (f Filter) Page(ctx context.Context, v *meta.Image, events []Logged) (page []Event, next uint64, err error) {
 	s := selection{Filter: f, past: newPast(v, events)}
 	s.top = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })
+
 	for i, e := range events {
 		if s.bytes >= pageBytes && e.Index != events[i-1].Index {
 			return s.page, e.Index, nil
@@ -49,6 +50,7 @@ func (f Filter) Page(ctx context.Context, v *meta.Image, events []Logged) (page 
 		if ctx.Err() != nil {
 			return nil, 0, fault.Because("watch", fault.Canceled, ctx.Err())
 		}
+
 		switch e.Kind {
 		case meta.EventReplace:
 		case meta.EventChange:
@@ -59,6 +61,7 @@ func (f Filter) Page(ctx context.Context, v *meta.Image, events []Logged) (page 
 		if err != nil {
 			return nil, 0, err
 		}
+
 		s.past.pass(i)
 	}
 	return s.page, v.Index() + 1, nil
@@ -104,10 +107,12 @@ func (s *selection) changed(e Logged) error {
 	if e.Ino == meta.Root && len(s.top) == 0 {
 		s.add(e, e.Kind, "/", "")
 	}
+
 	n, err := s.past.inode(e.Ino)
 	if err != nil {
 		return err
 	}
+
 	var paths []string
 	for _, name := range n.names {
 		path, depth, err := s.seen(name)
@@ -118,6 +123,7 @@ func (s *selection) changed(e Logged) error {
 			paths = append(paths, path)
 		}
 	}
+
 	slices.Sort(paths)
 	for _, path := range paths[:min(len(paths), linksMax)] {
 		s.add(e, e.Kind, path, "")
@@ -130,6 +136,7 @@ func (s *selection) named(e Logged) error {
 	if err != nil {
 		return err
 	}
+
 	to, _, err := s.seen(e.To)
 	switch {
 	case err != nil:

@@ -63,6 +63,7 @@ func (p *past) inode(ino meta.Ino) (*inode, error) {
 	if n := p.known[ino]; n != nil {
 		return n, nil
 	}
+
 	n := &inode{access: []acl.File{{}}}
 	st, err := p.v.Stat(ino)
 	if err == nil && st.Type == meta.Dir {
@@ -74,6 +75,8 @@ func (p *past) inode(ino meta.Ino) (*inode, error) {
 	if err != nil && !errors.Is(err, fault.NotExist) {
 		return nil, err
 	}
+
+	// Undo the later events, newest first.
 	for _, i := range slices.Backward(p.ahead[ino]) {
 		e := p.events[i]
 		n.rename(e.To, e.From)
@@ -82,6 +85,7 @@ func (p *past) inode(ino meta.Ino) (*inode, error) {
 		}
 	}
 	slices.Reverse(n.access)
+
 	p.known[ino] = n
 	return n, nil
 }

@@ -35,6 +35,7 @@ func (b *buffer) divide(list []Range) (outside buffer, inside []byte) {
 		for len(list) > 0 && list[0].End <= at {
 			list = list[1:]
 		}
+
 		for _, a := range list {
 			if a.Off >= r.end() {
 				break
@@ -46,6 +47,7 @@ func (b *buffer) divide(list []Range) (outside buffer, inside []byte) {
 			inside = append(inside, x.data...)
 			at = x.end()
 		}
+
 		if rest, ok := r.clip(at, r.end()); ok {
 			outside.write(rest.off, rest.data)
 		}
@@ -68,6 +70,7 @@ func (c *change) divide() (first change) {
 	c.tail = append(c.tail, tail...)
 	c.bytes = buffer{}
 	c.appends = nil
+
 	if first.bytes.empty() {
 		return change{}
 	}

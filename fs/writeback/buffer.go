@@ -56,6 +56,7 @@ func (b *buffer) writeWindow(w, off int64, p []byte) {
 	if b.windows == nil {
 		b.windows = map[int64][]run{}
 	}
+
 	runs := b.windows[w]
 	i := sort.Search(len(runs), func(i int) bool { return runs[i].end() >= off })
 	if i < len(runs) && runs[i].off <= off {
@@ -71,6 +72,7 @@ func (b *buffer) writeWindow(w, off int64, p []byte) {
 		runs = slices.Insert(runs, i, run{off: off, data: append(data, p...)})
 		b.cost += int64(len(p)) + RunCost
 	}
+
 	// Drop the later runs that p has overwritten completely, and cut the overwritten start off the next one.
 	end := runs[i].end()
 	next := i + 1
@@ -84,6 +86,7 @@ func (b *buffer) writeWindow(w, off int64, p []byte) {
 		r.data = r.data[end-r.off:]
 		r.off = end
 	}
+
 	b.windows[w] = slices.Delete(runs, i+1, next)
 }
 
@@ -116,6 +119,7 @@ func (b *buffer) truncate(size int64) {
 				b.cost += int64(len(c.data)) + RunCost
 			}
 		}
+
 		if len(keep) == 0 {
 			delete(b.windows, w)
 		} else {

@@ -18,6 +18,7 @@ func (f *File) propose(at EventContext, fl *Flush) Action {
 		t.most = extentsMax
 		t.chunks = chunks(fl.parts, t.most)
 	}
+
 	p := &proposal{over: t.base.index}
 	extents := 0
 	for p.chunks < len(t.chunks) {
@@ -28,12 +29,14 @@ func (f *File) propose(at EventContext, fl *Flush) Action {
 		extents += next
 		p.chunks++
 	}
+
 	all := p.chunks == len(t.chunks)
 	p.last = all && len(fl.moved) == 0
 	p.op, p.from = f.op(at, fl, t.chunks[:p.chunks], all, p.last)
 	if k := len(p.op.Extents); p.last && fl.record > 0 && k > 0 && !at.Numbered {
 		f.journal = append(f.journal, intentRecord(f.Ino, fl.record, p.op.Extents[k-1]))
 	}
+
 	t.proposal = p
 	f.maxLogSize = max(f.maxLogSize, p.op.End)
 	return Propose{*p.op, t.base.session}
@@ -53,6 +56,7 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 			op.Time = at.time()
 		}
 	}
+
 	for _, c := range some {
 		op.Extents = append(op.Extents, c.extents...)
 		op.Edges = append(op.Edges, c.edges...)
@@ -66,11 +70,13 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		// program has asked for a sync, so avoid that wait.
 		op.Synced = false
 	}
+
 	from = infinity
 	if !all {
 		from = op.Extents[len(op.Extents)-1].End()
 		op.End = min(fl.end, from)
 	}
+
 	switch {
 	case len(fl.tail) > 0:
 		size := t.base.inode.Size
@@ -83,6 +89,7 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		// So for an empty file, set Append to force the check.
 		op.Append = op.AppendAt == 0
 	}
+
 	f.yield(fl, op)
 	fl.describe(op, from)
 	if last {
@@ -95,6 +102,7 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 			op.Attrs.Mask &= meta.KillPriv
 		}
 	}
+
 	if at.Numbered && f.Recorded() {
 		op.Record = fl.record
 		if !last || fl.record == 0 {
@@ -102,6 +110,7 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 			op.Partial = true
 		}
 	}
+
 	if op.Attrs.Mask != 0 {
 		op.Attrs.Ino = ino
 		op.Attrs.Time = max(op.Attrs.Time, fl.mtime)
@@ -116,6 +125,7 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 	err := a.Err
 	t.proposal = nil
 	t.maybeApplied = p.op
+
 	var unknown *meta.UnknownOutcome
 	switch {
 	case err == nil:
@@ -123,6 +133,7 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 		if p.last {
 			return f.end(fl, nil, false)
 		}
+
 		fl.keep(p.op.Extents)
 		for _, c := range t.chunks[:p.chunks] {
 			c.part.committed = c.part.committed || c.last
@@ -153,6 +164,7 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 		unplaceAll(fl.parts)
 		err = fault.Because("vfs flush", fault.Conflict, err)
 	}
+
 	return f.fail(at, fl, err, a.Gone)
 }
 
@@ -177,6 +189,7 @@ func (fl *Flush) unused(err error) (unused []Stored) {
 			used[e.Span.Extent] = true
 		}
 	}
+
 	if err == nil {
 		for _, x := range fl.parts {
 			use(x.extents)
@@ -184,6 +197,7 @@ func (fl *Flush) unused(err error) (unused []Stored) {
 	} else if op := fl.try.maybeApplied; op != nil && !errors.Is(err, fault.Stale) {
 		use(op.Extents)
 	}
+
 	for _, s := range fl.stored {
 		if !used[s.Span.Extent] {
 			unused = append(unused, s)

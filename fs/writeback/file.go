@@ -198,6 +198,7 @@ func (f *File) Append(at EventContext, p []byte) bool {
 	default:
 		return false
 	}
+
 	f.touch(at)
 	return true
 }
@@ -345,11 +346,13 @@ func (f *File) Truncate(at EventContext, size int64) bool {
 	if f.resizing {
 		return false
 	}
+
 	f.cut(size)
 	f.date(at)
 	if size > max(f.committedSize, f.uncommittedEnd()) {
 		f.buffered.extend = size
 	}
+
 	f.touch(at)
 	f.renewRecord(at)
 	return true
@@ -365,10 +368,12 @@ func (f *File) Truncated(at EventContext, op meta.SetAttr, cutTail int) {
 	size := op.Size
 	cutTail = min(cutTail, len(f.buffered.tail)) // the tail is dropped if the mount loses its locks meanwhile
 	f.buffered.tail = f.buffered.tail[cutTail:]
+
 	f.buffered.attrs = afterTruncation(f.Attrs(), op)
 	f.buffered.leading = afterTruncation(f.buffered.leading, op)
 	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.cut(size)
+
 	// remaining appended bytes now count as ordinary writes
 	f.resizing = false
 	f.buffered.appends = nil
@@ -453,6 +458,7 @@ func (f *File) LoseLocks(why error) bool {
 	if !f.Unflushed() {
 		return false
 	}
+
 	f.drop()
 	for _, fl := range f.flushes {
 		fl.lost = why

@@ -164,6 +164,7 @@ func (f *File) Take(h How) *Flush {
 	if c.empty() {
 		return nil
 	}
+
 	fl := &Flush{syncAsked: h.Sync, together: h.Together}
 	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
 		fl.change = change{
@@ -174,6 +175,7 @@ func (f *File) Take(h How) *Flush {
 		c.unknown = nil
 		return f.start(fl)
 	}
+
 	fl.change = *c
 	if len(f.retries) > 0 {
 		fl.record = f.recordUpTo(fl.covers)
@@ -183,6 +185,7 @@ func (f *File) Take(h How) *Flush {
 		}
 		return f.start(fl)
 	}
+
 	f.buffered = change{}
 	f.first = time.Time{}
 	fl.endDelegation = h.EndDelegation && f.delegated
@@ -208,6 +211,7 @@ func (f *File) TakeFull(maxBytes int64) *Flush {
 		fl.gathers = f.Cost()-f.buffered.cost()+WindowBytes < maxBytes // the next window must have room
 		return fl
 	}
+
 	scattered := len(f.buffered.bytes.windows) > 2*flushesMax // more windows than writers usually fill together
 	if len(f.flushes) < 2 && f.buffered.bytes.cost > maxBytes/8 && scattered {
 		return f.Take(How{})
@@ -224,6 +228,7 @@ func (f *File) takeWindow(w int64) *Flush {
 	fl.promised = c.promised
 	fl.age = c.age
 	fl.takeLeadingAttrs(c)
+
 	if c.bytes.empty() {
 		c.mtime = 0
 		c.promised = false
@@ -251,13 +256,17 @@ func (f *File) start(fl *Flush) *Flush {
 	for _, earlier := range f.flushes {
 		fl.size = max(fl.size, earlier.end)
 	}
+
 	runs := fl.bytes.all()
 	fl.parts = newParts(cut(runs))
+
+	// A flush that copies old bytes from a block must wait for the last earlier flush that may change that block.
 	for i := len(f.flushes) - 1; i >= 0 && fl.after == nil; i-- {
 		if f.flushes[i].changesBaseOf(fl.parts) {
 			fl.after = f.flushes[i]
 		}
 	}
+
 	f.flushes = append(f.flushes, fl)
 	return fl
 }
@@ -300,6 +309,7 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 	if gone {
 		err = nil // no retry can succeed; the caller has copied the bytes that are still wanted
 	}
+
 	fl.ended = true
 	fl.err = err
 	fl.after = nil
@@ -326,6 +336,7 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 		f.failures++
 		f.MarkLate()
 	}
+
 	f.requeueFailed()
 	return end
 }
@@ -340,12 +351,14 @@ func (f *File) requeueFailed() {
 	if len(f.flushes) == 0 || f.Flushing() {
 		return
 	}
+
 	newer := f.buffered
 	failed := f.flushes
 	f.buffered = change{}
 	f.flushes = nil
 	waiting := f.retries
 	f.retries = nil
+
 	for _, fl := range failed {
 		if fl.lost == nil { // otherwise the bytes are dropped; the open handles already have the error
 			covers := fl.covers
@@ -357,6 +370,7 @@ func (f *File) requeueFailed() {
 			f.buffered.covers = max(f.buffered.covers, covers)
 		}
 	}
+
 	for _, c := range append(waiting, newer) {
 		f.add(c, 0)
 	}
@@ -377,17 +391,20 @@ func (f *File) add(c change, from int64) {
 			f.add(first, 0)
 		}
 	}
+
 	o := &f.buffered
 	apart := !o.empty() && (o.copy != c.copy || o.unmergeable() || c.unmergeable())
 	if apart || (len(c.tail) > 0 && (!o.bytes.empty() || o.extend > 0)) {
 		f.retries = append(f.retries, *o)
 		*o = change{}
 	}
+
 	if !o.hasData() {
 		o.age = c.age
 	} else if c.hasData() {
 		o.age = o.with(c.age)
 	}
+
 	for _, r := range c.bytes.from(from) {
 		o.bytes.write(r.off, r.data)
 	}
@@ -409,6 +426,7 @@ func (c *change) addAttrs(newer *change) {
 		c.follows = cmp.Or(newer.follows, c.follows)
 		c.leading.Mask &^= meta.SetMtime
 	}
+
 	switch {
 	case newer.attrs.Mask&meta.SetMtime != 0:
 		c.mtime = 0
@@ -426,6 +444,7 @@ func (f *File) handleOutcome(fl *Flush, t Asked) error {
 	if t.Err != nil && !errors.Is(t.Err, fault.Ended) {
 		return t.Err
 	}
+
 	u := fl.unknown
 	fl.unknown = nil
 	switch {
@@ -447,6 +466,7 @@ func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
 	f.grown(u.op)
 	fl.size = max(fl.size, u.op.End)
 	f.maxLogSize = max(f.maxLogSize, f.committedSize)
+
 	fl.done = u.last
 	if fl.done {
 		fl.endDelegation = fl.endDelegation || u.op.EndDelegation

@@ -47,6 +47,7 @@ func (f *File) gather(at EventContext, fl *Flush) Action {
 	if fl.gatherUntil.IsZero() {
 		fl.gatherUntil = at.Now.Add(gatherMax)
 	}
+
 	if len(f.flushes) > 1 {
 		next := f.flushes[1]
 		if !next.joinable() || !next.continues(fl) {
@@ -57,6 +58,7 @@ func (f *File) gather(at EventContext, fl *Flush) Action {
 			return End{}
 		}
 	}
+
 	if left := fl.gatherUntil.Sub(at.Now); left > 0 {
 		return Gather{min(left, gatherMax)}
 	}
@@ -90,9 +92,11 @@ func (f *File) join(fl, next *Flush) {
 	if next.hasData() {
 		c.age = c.with(next.age)
 	}
+
 	next.try.base.under = append(fl.try.base.under, next.try.base.under...)
 	next.try.contended = next.try.contended && fl.try.contended
 	next.try.base.inode.DataGen = min(next.try.base.inode.DataGen, fl.try.base.inode.DataGen)
+
 	c.addAttrs(&next.change)
 	next.change = c
 	next.size = fl.size
@@ -101,6 +105,7 @@ func (f *File) join(fl, next *Flush) {
 	next.stored = append(fl.stored, next.stored...)
 	next.shared = next.shared || fl.shared
 	next.gatherUntil = fl.gatherUntil
+
 	for _, later := range f.flushes {
 		if later.after == fl {
 			later.after = next

@@ -86,6 +86,7 @@ func (f *File) record(at EventContext) bool {
 	if !f.Recordable() {
 		return false
 	}
+
 	runs := f.buffered.bytes.all()
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), at.Record)
 	head = wire.AppendUint(head, at.Session)
@@ -98,6 +99,7 @@ func (f *File) record(at EventContext) bool {
 		parts = append(parts, r.data)
 	}
 	parts[0] = head
+
 	f.journal = append(f.journal, Record{Kind: KindChanges, Parts: parts, Number: at.Record})
 	f.records = append(f.records, at.Record)
 	f.recorded = true
@@ -136,6 +138,7 @@ func (f *File) revoke(number uint64) {
 	if k == 0 {
 		return
 	}
+
 	last := f.records[k-1]
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), last)
 	f.journal = append(f.journal, Record{Kind: KindRevoke, Parts: [][]byte{head}, Number: last})
@@ -198,6 +201,7 @@ func ReadReplay(body []byte) (r Replay, err error) {
 	r.Writer = d.Uint()
 	r.change.extend = d.Int()
 	r.change.mtime = meta.Time(d.Int())
+
 	op, err := meta.Decode(d.Bytes(1 << 16))
 	if err != nil {
 		return r, err
@@ -207,6 +211,7 @@ func ReadReplay(body []byte) (r Replay, err error) {
 		return r, fault.New("journal", fault.Corrupt, "a record with %T", op)
 	}
 	r.change.attrs = attrs
+
 	var runs []run
 	var sizes []int
 	for range d.Count(recordRuns) {
@@ -253,6 +258,7 @@ func (f *File) Adopt(at EventContext, r Replay) {
 	rewritten := f.rewritten
 	f.touch(at)
 	f.rewritten = rewritten // the record stands for a close
+
 	r.change.promised = true
 	r.change.age = age{index: at.Applied, truncGen: f.truncGen}
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes

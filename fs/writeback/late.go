@@ -165,6 +165,7 @@ func (f *File) condemn(to *Copy) {
 	for c := range f.uncommitted() {
 		c.copy = to
 	}
+
 	f.delegated = false
 	f.endQueued = false
 	f.setAside()
@@ -200,6 +201,7 @@ func (l Look) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
 	if !l.flush.try.contended {
 		return nil, nil
 	}
+
 	read := func(off, n int64) {
 		m, failed := v.Extents(st.Ino, off, n)
 		under = append(under, m.Slice(off, n)...)
@@ -209,6 +211,7 @@ func (l Look) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
 		read(extent.Floor(st.Size), extent.Ceil(st.Size)-extent.Floor(st.Size))
 		return under, err
 	}
+
 	for _, x := range l.flush.parts {
 		if !x.committed {
 			read(x.off, x.n)
@@ -229,10 +232,12 @@ func (f *File) yield(fl *Flush, op *meta.Commit) {
 		f.yieldAtOldLevel(fl, op)
 		return
 	}
+
 	op.YieldsFrom = t.base.inode.DataGen + 1
 	if t.base.inode.DataGen > t.base.index { // a queued op has no index yet
 		op.YieldsFrom = fl.index + 1
 	}
+
 	switch {
 	case t.n < yieldTries || fl.isLate():
 	case t.base.level >= level.OnlyCopy:

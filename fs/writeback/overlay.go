@@ -161,6 +161,7 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok
 	if f.ambiguous(st.DataGen) {
 		return Overlay{}, false
 	}
+
 	l.End = f.uncommittedEnd()
 	has := st.Size
 	for _, o := range f.overlays {
@@ -170,15 +171,18 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok
 			has = max(has, o.end)
 		}
 	}
+
 	for _, fl := range f.flushes {
 		fl.bytes.overlap(max(off, fl.from), off+size, func(r run) {
 			l.uncommitted = append(l.uncommitted, r) // a flush's bytes never change, so the reader needs no copy
 			fl.shared = true
 		})
 	}
+
 	if f.failures > 0 { // flushes fail, so show the appended bytes without an offset at the file's current end
 		l.End = f.placeTails(st, has, func(tail run) { l.uncommitted = append(l.uncommitted, tail) })
 	}
+
 	for _, c := range f.pendingChanges() {
 		c.bytes.overlap(off, off+size, func(r run) {
 			l.uncommitted = append(l.uncommitted, run{r.off, slices.Clone(r.data)})
@@ -197,6 +201,7 @@ func (f *File) placeTails(st meta.Inode, size int64, fn func(tail run)) int64 {
 			size += int64(len(tail))
 		}
 	}
+
 	for _, fl := range f.flushes {
 		size = max(size, fl.end)
 		add(&fl.change)
@@ -261,9 +266,11 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 		}
 		setAttrs(st, o.attrs, o.mtime)
 	}
+
 	if !f.Unflushed() {
 		return changed
 	}
+
 	st.Size = f.placeTails(was, st.Size, func(run) {})
 	for _, fl := range f.flushes {
 		setAttrs(st, fl.attrs, fl.mtime)
@@ -296,6 +303,7 @@ func (f *File) Blocks(at uint64, st meta.Inode) []Range {
 	var list []Range
 	size := st.Size
 	add := func(off, end int64) { list = append(list, Range{Off: extent.Floor(off), End: extent.Ceil(end)}) }
+
 	for _, o := range f.overlays {
 		if o.index <= at {
 			continue
@@ -305,6 +313,7 @@ func (f *File) Blocks(at uint64, st meta.Inode) []Range {
 		}
 		size = max(size, o.end)
 	}
+
 	for _, fl := range f.flushes {
 		for _, r := range fl.bytes.from(fl.from) {
 			add(r.off, r.end())

@@ -56,6 +56,7 @@ func payloads(parts []*part) []Payload {
 		if x.extents != nil {
 			continue
 		}
+
 		small := x.n < gatherBelow
 		if small && open >= 0 && out[open].size+x.n <= WindowBytes {
 			out[open].parts = append(out[open].parts, x)
@@ -76,6 +77,7 @@ func (l Payload) Bytes() []byte {
 	if len(l.parts) == 1 {
 		return l.parts[0].fill(l.parts[0].old)
 	}
+
 	data := make([]byte, l.size)
 	at := int64(0)
 	for _, x := range l.parts {
@@ -103,6 +105,7 @@ func (l Payload) placed(es []extent.Extent, session, since uint64) {
 		x.session = session
 		x.since = since
 		x.extents = make([]extent.Extent, 0, 1)
+
 		end := from + x.n
 		for len(es) > 0 {
 			if c, ok := es[0].Clip(from, end); ok {
@@ -153,11 +156,13 @@ func (x *part) build(size int64) (read []Old) {
 	x.oldBlocks = make([]oldBlock, len(x.now))
 	x.edges = nil
 	x.old = map[int64][]byte{}
+
 	for i, e := range x.now {
 		off := x.blocks[i]
 		u := oldBlockAt(e, x.blocks[i], size)
 		x.edges = append(x.edges, meta.Edge{Off: off, Span: e.Span})
 		x.oldBlocks[i] = u
+
 		if e.Span.Count == 0 || x.covers(off, u.shown) {
 			continue
 		}
@@ -165,6 +170,7 @@ func (x *part) build(size int64) (read []Old) {
 			x.old[off] = had[off]
 			continue
 		}
+
 		block := make([]byte, blockstore.Size)
 		x.old[off] = block
 		if e.Inline != "" {
@@ -271,6 +277,7 @@ func split(cs []chunk, maxExtents int) []chunk {
 func halve(cs []chunk) []chunk {
 	cs = slices.Clone(cs)
 	c := &cs[slices.IndexFunc(cs, func(c chunk) bool { return len(c.extents) > 0 })]
+
 	e := c.extents[0]
 	middle := extent.Floor(e.Off + e.Span.Bytes()/2)
 	front, _ := e.Clip(e.Off, middle)

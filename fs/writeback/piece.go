@@ -47,6 +47,7 @@ func (p piece) partial() []int64 {
 			out = append(out, block)
 		}
 	}
+
 	at := p.off // the bytes before this offset have been checked
 	for _, r := range p.runs {
 		if r.off > at {

@@ -44,6 +44,7 @@ func (f *File) Writes(write func(off int64, p []byte)) {
 			write(c.extend, nil)
 		}
 	}
+
 	for _, fl := range f.flushes {
 		if p := fl.try.proposal; p != nil {
 			each(&fl.change, p.op.AppendAt)
@@ -65,6 +66,7 @@ func (f *File) Repeat(at EventContext, off int64, p []byte, othersWrote bool) (d
 	default:
 		done = f.Write(at, off, p)
 	}
+
 	if done {
 		othersWrote = othersWrote || f.otherWrote > at.Applied
 		f.buffered.late = true

@@ -207,6 +207,7 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 	case Proposed:
 		return f.answered(at, fl, a)
 	}
+
 	if err != nil {
 		return f.fail(at, fl, err, false)
 	}
@@ -219,6 +220,7 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 func (f *File) next(at EventContext, fl *Flush) Action {
 	t := &fl.try
 	before := f.before(fl)
+
 	if fl.lost != nil {
 		return f.end(fl, fl.lost, false)
 	}
@@ -228,6 +230,7 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	if fl.done {
 		return f.end(fl, nil, false)
 	}
+
 	if fl.unknown == nil && (fl.copy != nil || f.conflicts()) {
 		switch {
 		case before != nil:
@@ -237,6 +240,7 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		}
 		return f.divert(fl)
 	}
+
 	if !t.built {
 		switch {
 		case before != nil && (len(fl.tail) > 0 || t.n > 0 || slices.Contains(f.flushes, fl.after)):
@@ -248,9 +252,11 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		t.contended = f.otherWrote != 0
 		return Look{fl}
 	}
+
 	if len(t.old) > 0 {
 		return Fetch{t.old}
 	}
+
 	shares := fl.gathers || (before != nil && before.gathers) // flushes that share a commit also share its sync
 	if ls := payloads(fl.parts); len(ls) > 0 {
 		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
@@ -260,6 +266,7 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		mayLog := t.hard && small && (fl.syncAsked || t.base.inode.DelegatedTo == 0)
 		return Place{ls, t.base.inode.Layout, t.hard, t.base.session, size, fl.promised, mayLog}
 	}
+
 	if shares {
 		t.ready = true
 		if before != nil {
@@ -270,6 +277,8 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		}
 		fl.gathers = false
 	}
+
+	// The commit may name only extents that at least one peer has synced.
 	if !t.syncDone {
 		if at := fl.locations(); len(at) > 0 {
 			return Sync{at, fl.since()}
@@ -277,6 +286,7 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		t.syncDone = true
 		fl.synced = fl.syncAsked
 	}
+
 	if before != nil {
 		return Await{}
 	}
@@ -312,6 +322,7 @@ func (l Look) Partial(size int64) (blocks []int64) {
 		}
 		return blocks
 	}
+
 	for _, x := range fl.parts {
 		if !x.committed {
 			blocks = append(blocks, x.blocks...)
@@ -330,12 +341,14 @@ func (fl *Flush) look(at EventContext, l Looked) {
 		fl.move() // fl.try.built stays false, so the next action is another Look
 		return
 	}
+
 	t.built = true
 	t.base = base{l.Index, l.Inode, at.Session, l.Level, l.Under}
 	unplaceExpired(fl.parts, at.Session, fl.from)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutAt(size, fl.tail))...)
 	}
+
 	for _, x := range fl.parts {
 		if x.committed {
 			continue
@@ -359,11 +372,13 @@ func (fl *Flush) fetched(a Fetched) error {
 	for _, off := range a.Missed {
 		missed[off] = true
 	}
+
 	for _, x := range fl.parts {
 		for i := range x.oldBlocks {
 			x.oldBlocks[i].read = x.oldBlocks[i].read || !missed[x.blocks[i]]
 		}
 	}
+
 	if len(missed) > 0 {
 		return fault.New("vfs flush", fault.Conflict, "%d blocks have moved", len(missed))
 	}
@@ -377,9 +392,11 @@ func (fl *Flush) place(p Placed) error {
 	for _, x := range fl.parts {
 		again = again || x.extents != nil
 	}
+
 	if p.Logged != nil {
 		fl.logged = p.Logged
 	}
+
 	ls := payloads(fl.parts)
 	for i, es := range p.Payloads {
 		if es == nil {
@@ -395,6 +412,7 @@ func (fl *Flush) place(p Placed) error {
 		}
 		ls[i].placed(es, t.base.session, p.Since)
 	}
+
 	// Place.Hard syncs the new extents, but not those that an earlier try has stored.
 	fl.synced = p.Err == nil && t.hard && (fl.synced || !again)
 	t.syncDone = fl.synced

@@ -50,6 +50,7 @@ func (w *world) appended(a *applied) {
 		a.failed = true
 		return
 	}
+
 	now := append(old[:c.at:c.at], c.records...) // a copy
 	if len(now) < len(old) {
 		now = append(now, old[len(now):]...)
@@ -58,6 +59,7 @@ func (w *world) appended(a *applied) {
 		r.index = index
 	}
 	w.order = append(w.order, c.records...)
+
 	last := w.writer[logIno]
 	a.did.Data = append(a.did.Data, meta.Data{Ino: logIno, Merged: !w.kept || (last != 0 && last != c.session)})
 	a.did.Attrs = append(a.did.Attrs, logIno)
@@ -97,6 +99,7 @@ func (p *peer) flushTail() (a *applied) {
 	if len(t.records) == 0 {
 		return nil
 	}
+
 	t.busy = true
 	records := t.records
 	t.records = nil
@@ -106,6 +109,7 @@ func (p *peer) flushTail() (a *applied) {
 			kind: opAppend, ino: logIno, at: end, records: records, blind: p.s.o.Break == BlindAppend,
 		})
 	}
+
 	t.busy = false
 	p.s.open(&t.done)
 	return a
@@ -118,6 +122,7 @@ func (c *client) append() {
 	n := c.k.inodes[logIno]
 	c.orders++
 	r := &record{number: c.orders}
+
 	k.travel()
 	k.p.append(r)
 	k.travel()
@@ -127,6 +132,7 @@ func (c *client) append() {
 	if c.chance(3) {
 		c.sleep(c.between(0, 5*time.Millisecond))
 	}
+
 	k.travel()
 	did := k.p.flushTail()
 	k.travel()
@@ -150,6 +156,7 @@ func (c *client) readLog() {
 		c.floors.fail("%v: %d records and then zeros up to %d", l, len(text), size)
 		size = len(text)
 	}
+
 	seen := map[uint64]bool{}
 	for i, r := range text[:size] {
 		if i >= len(order) || order[i] != r || seen[r.number] {
@@ -158,6 +165,7 @@ func (c *client) readLog() {
 		}
 		seen[r.number] = true
 	}
+
 	if size > 0 {
 		l.saw = append(l.saw, sight{logBytes, text[size-1].index, nil})
 		if size < len(order) && order[size].index == text[size-1].index {

@@ -106,6 +106,7 @@ func (f *floors) end(l *call, mount int, begun, committed uint64, saw []sight, c
 			f.fail("%v: %v shows version %d, which is not committed", l, name(s.key), s.index)
 		}
 	}
+
 	f.moment++
 	f.told[index] = true
 	for _, s := range saw {

@@ -69,6 +69,7 @@ func (c *client) end(l *call, did *applied) {
 			}
 		}
 	}
+
 	c.note("%v saw %v", l, l.saw)
 	c.floors.end(l, c.k.p.n, l.begun, uint64(len(c.world.log)), l.saw, changed, index)
 	c.calls++
@@ -93,9 +94,11 @@ func (c *client) one() {
 		}
 		return
 	}
+
 	dir := directories[c.rng.IntN(len(directories))]
 	at := place{dir, names[c.rng.IntN(len(names))]}
 	other := place{directories[c.rng.IntN(len(directories))], names[c.rng.IntN(len(names))]}
+
 	sum := 0
 	for _, w := range c.habits {
 		sum += w
@@ -106,6 +109,7 @@ func (c *client) one() {
 		n -= c.habits[what]
 		what++
 	}
+
 	if c.n == 0 && changes[what] {
 		what = 7 // the first program only reads, so it continues while changes wait
 	}
@@ -115,6 +119,7 @@ func (c *client) one() {
 	if c.o.Listings && c.chance(6) {
 		what = 9
 	}
+
 	switch what {
 	case 0, 1:
 		c.create(at)
@@ -139,6 +144,7 @@ func (c *client) one() {
 	case 11:
 		c.read(at)
 	}
+
 	if c.chance(c.memory) {
 		if inos := c.known(); len(inos) > 0 {
 			c.k.evict(inos[c.rng.IntN(len(inos))])
@@ -229,6 +235,7 @@ func (c *client) link(from, at place) {
 		c.end(l, nil)
 		return
 	}
+
 	k.permit(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *applied
@@ -274,6 +281,7 @@ func (c *client) rename(from, to place) {
 func (c *client) renamed(l *call, from, to place) (did *applied) {
 	k := c.k
 	k.permit(from.dir, to.dir)
+
 	cross := from.dir != to.dir
 	if cross {
 		k.lock(&k.renames, true)
@@ -286,11 +294,13 @@ func (c *client) renamed(l *call, from, to place) (did *applied) {
 		k.lock(k.dirs[second], true)
 		defer k.unlock(k.dirs[second], true)
 	}
+
 	old := k.walk(from.dir, from.name, renaming)
 	if n := k.inodes[old.ino]; n != nil { // the inode of a name in use stays in the cache
 		n.used++
 		defer func() { n.used-- }()
 	}
+
 	if old.ino == 0 {
 		l.saw = append(l.saw, entrySight(from, old.version))
 	} else if there := k.walk(to.dir, to.name, renaming); there.ino != old.ino {
@@ -374,6 +384,7 @@ func (c *client) write(at place) {
 		c.end(l, nil)
 		return
 	}
+
 	defer n.open()()
 	c.k.attr(ino) // an open checks the mode
 	var mine []*write
@@ -387,10 +398,12 @@ func (c *client) write(at place) {
 			c.sleep(c.between(0, 5*time.Millisecond))
 		}
 	}
+
 	c.k.travel()
 	did := c.k.p.flush(ino)
 	c.k.travel()
 	c.end(l, did)
+
 	for _, w := range mine {
 		if w = w.last(); w.index == 0 {
 			if did != nil || c.k.p.files[ino] == nil {

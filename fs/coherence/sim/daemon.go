@@ -91,6 +91,7 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 	if p.s.o.Break == IgnoreLease {
 		return now + 10*time.Second, true
 	}
+
 	if !p.held || now >= p.until {
 		return 0, false
 	}
@@ -100,10 +101,12 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 	if (obj.IsAttr() && p.hasOldPages(obj.Ino())) || p.closed(obj) {
 		return 0, true
 	}
+
 	until = p.until
 	if p.s.o.Guard && (!nameless(obj) || p.s.o.Break == NoGuard) {
 		until = max(until, now+coherence.Validity(obj, now, p.until, true))
 	}
+
 	if dir, ok := dirOf(obj); ok {
 		may := p.mount.MayCacheNames(dir)
 		if !may && p.s.o.Break != CacheContended {
@@ -119,6 +122,7 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 			p.mount.Listed(dir, now)
 		}
 	}
+
 	if p.s.o.Break == LongValidity {
 		until += 5 * time.Second
 	}
@@ -160,6 +164,7 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 	p.pass()
 	p.mount.BeginLookup(dir)
 	defer p.mount.EndLookup(dir, p.clock)
+
 	var v version
 	lease := p.leases
 	changes := p.mount.NameChanges()
@@ -180,12 +185,14 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 			p.count[r.ino]++
 		}
 	}
+
 	if p.s.o.Break != ValidTooEarly {
 		r.valid = p.leftOf(lease, until)
 	}
 	if p.mayWaitForPages(r.ino) {
 		r.valid = 0
 	}
+
 	// With a count of one, the kernel knows no other name of the inode.
 	if r.ino != 0 && w == renaming && asked < max(p.moved[0], p.moved[r.ino]) && p.count[r.ino] > 1 {
 		p.count[r.ino]--
@@ -194,6 +201,7 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 		r.valid = 0
 		p.count[r.ino]++
 	}
+
 	p.lengthen(&r, place{dir, name}, changes)
 	return r
 }
@@ -238,6 +246,7 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 			}
 		}
 	})
+
 	// Of a changing or long name the kernel gets only the name.
 	r.entries = slices.DeleteFunc(r.entries, func(e listEntry) bool {
 		return p.marks.Has(e.ino) || !p.mount.Clean(coherence.List(dir)) || !p.mount.Clean(coherence.Entry(dir, e.name))
@@ -245,17 +254,20 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 	for i := range r.entries {
 		p.count[r.entries[i].ino]++
 	}
+
 	if p.s.o.Straddle && until > 0 && len(r.entries) > 0 {
 		p.s.note("peer %d will need a snapshot", p.n)
 		p.behind = true
 		p.rest(p.s.between(0, coherence.DeliverySlack))
 	}
+
 	for i := range r.entries {
 		r.entries[i].attr = p.attrs(r.entries[i].ino, false)
 	}
 	for i := range r.entries {
 		r.entries[i].valid = p.leftOf(lease, until)
 	}
+
 	r.entries = slices.DeleteFunc(r.entries, func(e listEntry) bool {
 		open := p.mayWaitForPages(e.ino)
 		if open {
@@ -316,6 +328,7 @@ func (p *peer) flush(ino meta.Ino) *applied {
 	if f.dirty == [blocks]*write{} {
 		return nil
 	}
+
 	f.busy = true
 	f.flushing = f.dirty
 	f.dirty = [blocks]*write{}
@@ -325,10 +338,12 @@ func (p *peer) flush(ino meta.Ino) *applied {
 			c.writes = append(c.writes, w)
 		}
 	}
+
 	a := p.propose(c)
 	if p.s.o.Break == OverlayLong {
 		p.rest(20 * time.Millisecond)
 	}
+
 	f.busy = false
 	f.flushing = [blocks]*write{}
 	if f.dirty == [blocks]*write{} {
@@ -362,6 +377,7 @@ func (p *peer) alter(c *change) (r nameReply) {
 	case c.ino < firstIno:
 		held = []meta.Ino{c.ino}
 	}
+
 	defer p.hold(held...)()
 	p.mount.Request(c.requested()...)
 	defer p.mount.Replied(c.requested()...)
@@ -370,6 +386,7 @@ func (p *peer) alter(c *change) (r nameReply) {
 			return nameReply{failed: true, did: &applied{change: c, failed: true, seen: []sight{{here, v.index, nil}}}}
 		}
 	}
+
 	a := p.propose(c)
 	r.did = a
 	r.failed = a.failed
@@ -379,6 +396,7 @@ func (p *peer) alter(c *change) (r nameReply) {
 	if names := c.requested(); c.kind == opRename {
 		p.marks.Renamed(names[0], names[1], false)
 	}
+
 	var until time.Duration
 	if c.kind == opCreate || c.kind == opLink {
 		here := coherence.Entry(c.dir, c.name)
@@ -389,6 +407,7 @@ func (p *peer) alter(c *change) (r nameReply) {
 			until = p.keep(here)
 		}
 	}
+
 	if a.ino != 0 || c.kind == opChmod {
 		v := p.s.world.at(coherence.Attr(max(a.ino, c.ino)), a.did.Index)
 		r.attr = attrReply{version: v.index, mtime: v.mtime}
@@ -426,6 +445,7 @@ func (p *peer) propose(c *change) *applied {
 	for other := range p.calls {
 		c.low = min(c.low, other)
 	}
+
 	again := p.s.now
 	for {
 		a := p.calls[seq]

@@ -111,6 +111,7 @@ func (k *kernel) walk(dir meta.Ino, name string, w purpose) *dentry {
 	if d := k.revalidate(at, w); d != nil {
 		return d
 	}
+
 	if w == along {
 		k.lock(k.dirs[dir], false)
 		defer k.unlock(k.dirs[dir], false)
@@ -127,6 +128,7 @@ func (k *kernel) walk(dir meta.Ino, name string, w purpose) *dentry {
 			break
 		}
 	}
+
 	g := &gate{}
 	k.looking[at] = g
 	epoch := k.epoch
@@ -137,6 +139,7 @@ func (k *kernel) walk(dir meta.Ino, name string, w purpose) *dentry {
 	if r.ino != 0 {
 		k.get(r.ino, r.attr, asked)
 	}
+
 	d := &dentry{ino: r.ino, version: r.version, until: k.p.clock() + r.valid, epoch: epoch}
 	k.names[at] = d
 	delete(k.looking, at)
@@ -162,6 +165,7 @@ func (k *kernel) revalidate(at place, w purpose) *dentry {
 		k.drop(at, d)
 		return nil
 	}
+
 	asked := k.stamp()
 	k.travel()
 	r := k.p.lookup(at.dir, at.name, w)
@@ -173,6 +177,7 @@ func (k *kernel) revalidate(at place, w purpose) *dentry {
 		k.drop(at, d)
 		return nil
 	}
+
 	k.get(r.ino, r.attr, asked)
 	d.until = k.p.clock() + r.valid
 	if k.names[at] != d { // a rename has moved it meanwhile
@@ -276,6 +281,7 @@ func (k *kernel) attr(ino meta.Ino) (uint64, bool) {
 	if !n.invalid && k.p.clock() < n.until {
 		return n.version, true
 	}
+
 	n.used++
 	defer func() { n.used-- }()
 	asked := k.stamp()
@@ -299,6 +305,7 @@ func (k *kernel) read(ino meta.Ino) (page, bool) {
 	if n.page != nil {
 		return *n.page, true
 	}
+
 	k.lock(&n.folio, true)
 	if n.page == nil {
 		k.travel()

@@ -51,12 +51,14 @@ func (s *sim) elect(p *peer) {
 	if p.box.frozen || !s.majority(p, term) {
 		return
 	}
+
 	s.term = term
 	for _, q := range s.peers {
 		if q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n) && !q.box.frozen) {
 			q.hear(term, -1)
 		}
 	}
+
 	var members []cluster.PeerID
 	for _, q := range s.peers {
 		members = append(members, q.id)
@@ -66,6 +68,7 @@ func (s *sim) elect(p *peer) {
 	if s.o.Break == NoHoldOff {
 		l.table = lease.NewTable(p.clock(), nil, false)
 	}
+
 	p.leads = l
 	p.hear(term, p.n)
 	s.note("peer %d leads term %d", p.n, term)
@@ -82,6 +85,7 @@ func (s *sim) append(l *leader, c *change) {
 		}
 		l.taken[id] = true
 	}
+
 	l.busy = max(l.busy, s.now) + s.between(200*time.Microsecond, s.commitSlow)
 	// The entry is on the disks of a majority before any peer knows that.
 	at := l.busy
@@ -90,6 +94,7 @@ func (s *sim) append(l *leader, c *change) {
 		lead = s.between(200*time.Microsecond, s.commitSlow)
 		l.busy += lead
 	}
+
 	s.after(at-s.now, func() {
 		if l.term != s.term || !s.majority(l.p, l.term) || l.p.box.frozen {
 			delete(l.taken, id)
@@ -99,6 +104,7 @@ func (s *sim) append(l *leader, c *change) {
 			}
 			return
 		}
+
 		if c.kind != opNone {
 			s.done[id] = true
 		}
@@ -110,6 +116,7 @@ func (s *sim) append(l *leader, c *change) {
 		if s.o.Machine {
 			delete(l.taken, id)
 		}
+
 		index := a.did.Index
 		s.note("%d: %v by %d, failed %v", index, c, c.session, a.failed)
 		if !s.o.Prepare {
@@ -173,6 +180,7 @@ func (l *leader) run() {
 		l.table.Tick(l.p.clock())
 		l.varyLeases()
 		l.act()
+
 		if s.now >= beat {
 			beat = s.now + heartbeat
 			commit := s.committed
@@ -226,6 +234,7 @@ func (l *leader) round(n uint64) {
 		l.table.Confirmed(l.p.clock(), n, commit)
 		return
 	}
+
 	yes := 1
 	for _, q := range s.peers {
 		if q == l.p {

@@ -36,6 +36,7 @@ func (c *client) listOpen(dir meta.Ino) {
 	if !keep {
 		k.inodes[dir].list.pages = [listParts]*uint64{}
 	}
+
 	for range 1 + c.rng.IntN(3) {
 		if c.chance(2) {
 			c.sleep(c.between(0, 30*time.Millisecond))
@@ -48,6 +49,7 @@ func (c *client) listOpen(dir meta.Ino) {
 		}
 		c.end(l, nil)
 	}
+
 	c.start(func() {
 		k.travel()
 		k.p.pass()
@@ -64,6 +66,7 @@ func (k *kernel) getdents(h *openDir, part int) (version uint64) {
 	if part == 0 {
 		k.attr(h.dir) // AUTO_INVAL_DATA
 	}
+
 	cache := &k.inodes[h.dir].list
 	if h.claim != nil && cache.whole {
 		if part == listParts {
@@ -76,6 +79,7 @@ func (k *kernel) getdents(h *openDir, part int) (version uint64) {
 		cache.filled = 0
 		cache.whole = false
 	}
+
 	k.travel()
 	version = k.p.readdir(h, part)
 	k.travel()
@@ -97,6 +101,7 @@ func (p *peer) opendir(dir meta.Ino) (h *openDir, keep bool) {
 	if p.s.o.Break != ClaimLate {
 		h.claim = p.kernel.listings.Claim(dir)
 	}
+
 	state := coherence.DirState{Lease: uint64(p.leases)}
 	until := p.see(coherence.Attr(dir), func(at uint64) {
 		state.Ctime = meta.Time(p.s.world.at(coherence.Attr(dir), at).index)
@@ -105,6 +110,7 @@ func (p *peer) opendir(dir meta.Ino) (h *openDir, keep bool) {
 		p.rest(p.s.between(0, 30*time.Millisecond))
 		h.claim = p.kernel.listings.Claim(dir)
 	}
+
 	if h.claim == nil {
 		return h, true
 	}
@@ -127,6 +133,7 @@ func (p *peer) readdir(h *openDir, part int) (version uint64) {
 	if part != listParts || h.claim == nil {
 		return version
 	}
+
 	drop := h.claim.End()
 	if !drop && p.s.o.OldFiles {
 		h.claim.Keep(p.clock() + coherence.LongValidity)

@@ -44,6 +44,7 @@ func newMachine(sessions int, appends bool) (*machine, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	m.Subscribe(m)
 	bodies := [][]byte{meta.Encode(meta.Format{Mode: 0o755}),
 		meta.Encode(meta.Create{Dir: meta.Root, Name: "2", Type: meta.Dir, Mode: 0o755})}
@@ -51,6 +52,7 @@ func newMachine(sessions int, appends bool) (*machine, error) {
 		bodies = append(bodies, meta.Encode(meta.Create{Dir: meta.Root, Name: "log", Type: meta.File, Mode: 0o644}))
 	}
 	bodies = append(bodies, state.Encode(state.Genesis{First: statetest.Member(0)})) // extents are placed on members
+
 	for n := range sessions {
 		open := state.Encode(state.OpenSession{Peer: cluster.PeerID{byte(n + 1)}})
 		if _, err := m.put(raft.Proposal{Session: uint64(n + 1), Seq: 1, Body: open}); err != nil {
@@ -101,6 +103,7 @@ func (m *machine) op(c *change) meta.Op {
 	case opAppend:
 		return m.appendOp(c, now)
 	}
+
 	op := meta.Commit{Ino: c.ino, Mtime: now, Time: now}
 	for b := range blocks {
 		for _, w := range c.writes {
@@ -127,6 +130,7 @@ func (m *machine) play(a *applied) error {
 		_, err := m.Apply(m.index, nil)
 		return err
 	}
+
 	res, err := m.put(raft.Proposal{
 		Session: c.session, Seq: c.seq + seqsUsed, Low: c.low + seqsUsed, Body: meta.Encode(m.op(c)),
 	})
@@ -140,6 +144,7 @@ func (m *machine) play(a *applied) error {
 		}
 		return nil
 	}
+
 	idle := err == nil && a.failed && c.kind == opRename // renaming between two names of one file does nothing
 	if (err != nil) != a.failed && !idle {
 		return fmt.Errorf("%v: %v, expected failure: %v", c, err, a.failed)
@@ -155,6 +160,7 @@ func (m *machine) play(a *applied) error {
 		res.Inode.Size != size {
 		return fmt.Errorf("%v: the file ends at %d, expected %d", c, res.Inode.Size, size)
 	}
+
 	index := a.did.Index
 	a.did = meta.ChangeOf(m.did)
 	a.did.Index = index

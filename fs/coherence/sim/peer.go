@@ -160,6 +160,7 @@ func (p *peer) follow() {
 			p.s.wait(&p.news)
 			p.pass()
 		}
+
 		p.step()
 		if p.behind && p.known > p.applied+1 {
 			p.install()
@@ -167,6 +168,7 @@ func (p *peer) follow() {
 		if p.applied >= p.known {
 			continue
 		}
+
 		a := p.s.world.log[p.applied]
 		if p.prepared != nil && p.prepared != a {
 			p.mount.Unprepare()
@@ -175,6 +177,7 @@ func (p *peer) follow() {
 		p.prepared = nil
 		p.applied++
 		p.answer(a)
+
 		if p.mount != nil {
 			did := a.did
 			did.ShowsEarlier = did.ShowsEarlier && p.s.o.Break != AnswerRefusals
@@ -184,6 +187,7 @@ func (p *peer) follow() {
 			p.s.note("mount %d applies %d, acknowledged %v", p.n, p.applied, p.mount.Acked())
 			p.mount.Apply(did)
 		}
+
 		p.s.open(&p.look)
 		p.s.open(&p.work)
 	}
@@ -326,6 +330,7 @@ func (p *peer) run() {
 	for {
 		p.s.waitFor(&p.work, 20*time.Millisecond)
 		p.pass()
+
 		now := p.clock()
 		seen := lease.NewSeen(p.applied, nil)
 		if p.mount != nil {
@@ -349,10 +354,12 @@ func (p *peer) run() {
 			seen = p.mount.Acked()
 			p.tellPrepared()
 		}
+
 		if seen.Prefix != told.Prefix || !slices.Equal(seen.Above, told.Above) {
 			told = seen
 			p.holder.Acked(seen, nil)
 		}
+
 		p.takeShortcut()
 		if p.leader < 0 {
 			continue
@@ -392,6 +399,7 @@ func (p *peer) notify(n coherence.Notify) {
 		p.s.open(&p.work)
 		return
 	}
+
 	p.sent[n.ID] = n
 	p.s.note("mount %d: notify %v", p.n, n)
 	p.tell(n)
@@ -426,6 +434,7 @@ func (p *peer) dropCaches() {
 	if !p.drop || p.clock() < p.dropAt {
 		return
 	}
+
 	if !p.s.o.OldKernel {
 		p.kernel.epoch++
 	}
@@ -433,6 +442,7 @@ func (p *peer) dropCaches() {
 	for _, ino := range inos {
 		p.kernel.invalInode(ino, false)
 	}
+
 	p.oldPages = append(p.oldPages, inos...)
 	p.s.start(func() {
 		for _, ino := range inos {
@@ -443,6 +453,7 @@ func (p *peer) dropCaches() {
 			p.oldPages = slices.Delete(p.oldPages, i, i+1)
 		}
 	})
+
 	p.drop = false
 	p.mount.Dropped()
 	p.holder.State(p.clock())

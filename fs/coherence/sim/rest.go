@@ -109,6 +109,7 @@ func (p *peer) watchUse() {
 	if r.emptying {
 		return
 	}
+
 	if r.used || frozen || len(p.calls) > 0 || p.usesFile() {
 		r.used = false
 		r.since = now
@@ -124,6 +125,7 @@ func (p *peer) beginRest() {
 	r := &p.rests
 	broken := p.s.o.Break
 	defer func() { r.emptying = false }()
+
 	inos := slices.Concat(directories, slices.Collect(maps.Keys(p.count)))
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
@@ -133,10 +135,12 @@ func (p *peer) beginRest() {
 			return
 		}
 	}
+
 	p.step()
 	if (r.used && broken != RestDespiteUse) || !p.held || p.clock() >= p.until {
 		return
 	}
+
 	p.s.note("mount %d rests", p.n)
 	r.count++
 	p.leases++

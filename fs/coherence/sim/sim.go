@@ -179,6 +179,7 @@ func Run(o Options) Report {
 	s.network = network{queue: newQueue(o.Seed), cut: map[way]bool{}, last: map[way]time.Duration{}}
 	s.trace = o.Trace
 	s.heard = func(to int) *inbox { return &s.peers[to].box }
+
 	length := o.Length
 	if length == 0 {
 		length = calmLength
@@ -186,6 +187,7 @@ func Run(o Options) Report {
 			length = roughLength
 		}
 	}
+
 	for i, w := range habits {
 		s.habits = append(s.habits, w*(s.rng.IntN(4)+i%2))
 	}
@@ -196,6 +198,7 @@ func Run(o Options) Report {
 		}
 		s.world.real = m
 	}
+
 	s.slow = s.between(300*time.Microsecond, 8*time.Millisecond)
 	s.lag = s.between(300*time.Microsecond, 12*time.Millisecond)
 	s.commitSlow = s.between(500*time.Microsecond, 8*time.Millisecond)
@@ -204,6 +207,7 @@ func Run(o Options) Report {
 	if mounts == 0 {
 		mounts = 2 + s.rng.IntN(2)
 	}
+
 	for n := range mountsMax + o.Crowd {
 		s.peers = append(s.peers, newPeer(s, n, n < mounts || n >= mountsMax))
 	}
@@ -217,6 +221,7 @@ func Run(o Options) Report {
 			s.start(p.guard)
 		}
 	}
+
 	s.elect(s.peers[s.rng.IntN(len(s.peers))])
 	s.start(s.watchLeader)
 	s.after(300*time.Millisecond, func() {
@@ -235,8 +240,10 @@ func Run(o Options) Report {
 	if o.Rough && o.script == nil {
 		s.start(func() { s.storm(length) })
 	}
+
 	s.play(length)
 	s.end()
+
 	r := Report{
 		Faults: s.floors.faults, Hash: s.hash, Calls: s.calls, Shown: s.floors.shown,
 		Commits: len(s.world.log), Terms: s.term, Longest: s.longest, Cached: s.fromCache, Long: s.longNames,
@@ -245,6 +252,7 @@ func Run(o Options) Report {
 		r.Losses += p.losses
 		r.Rests += p.rests.count
 	}
+
 	if !o.Rough {
 		if r.Losses > 0 {
 			r.Faults = append(r.Faults, fmt.Sprintf("%d leases lost without a fault", r.Losses))
@@ -300,11 +308,13 @@ func (s *sim) storm(length time.Duration) {
 			p.behind = true
 			last = s.between(50*time.Millisecond, time.Second)
 		}
+
 		if s.chance(3) {
 			q := s.peers[s.rng.IntN(len(s.peers))]
 			s.sleep(s.between(0, last/2))
 			s.elect(q)
 		}
+
 		s.sleep(min(last, max(0, length-s.now)))
 		s.note("all faults are repaired")
 		s.cut = map[way]bool{}

@@ -172,12 +172,14 @@ func (w *world) change(a *applied) {
 	index := a.did.Index
 	here := coherence.Entry(c.dir, c.name)
 	old := w.at(here, index)
+
 	switch c.kind {
 	case opCreate, opLink:
 		if old.ino != 0 {
 			a.fail(here, old)
 			break
 		}
+
 		a.ino = c.ino
 		if c.kind == opCreate {
 			a.ino = w.nextIno
@@ -186,6 +188,7 @@ func (w *world) change(a *applied) {
 			a.fail(coherence.Attr(c.ino), gone)
 			break
 		}
+
 		w.links[a.ino]++
 		w.name(a, c.dir, c.name, a.ino)
 		w.attr(a, a.ino)
@@ -211,6 +214,7 @@ func (w *world) change(a *applied) {
 			a.failed = true
 			break
 		}
+
 		w.name(a, c.dir, c.name, 0)
 		w.name(a, c.dir2, c.name2, old.ino)
 		w.attr(a, old.ino)
@@ -227,10 +231,12 @@ func (w *world) change(a *applied) {
 		a.did.Data = append(a.did.Data, meta.Data{Ino: c.ino, Merged: last != 0 && last != c.session})
 		w.writer[c.ino] = c.session
 		a.objects = append(a.objects, coherence.Bytes(c.ino))
+
 		for _, one := range c.writes {
 			one.index = index
 			w.put(blockKey{c.ino, one.block}, version{index: index, w: one})
 		}
+
 		mtime := index
 		if w.dull {
 			mtime = 1

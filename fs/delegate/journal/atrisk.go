@@ -30,6 +30,7 @@ func (j *Journal) AtRisk() (map[uint64]string, error) {
 		if !is || err != nil {
 			continue
 		}
+
 		text, _ := os.ReadFile(j.atRiskPath(ino))
 		if j.o.Cipher.On() {
 			text, _ = j.o.Cipher.Open(nil, text, []byte(atRiskPrefix))

@@ -22,6 +22,7 @@ func (j *Journal) MarkDropped(ino uint64, on bool) error {
 	if !on {
 		return disk.RemoveAll(path)
 	}
+
 	f, err := disk.OpenFile(path, os.O_WRONLY|os.O_CREATE)
 	if err != nil {
 		return err

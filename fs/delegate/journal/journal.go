@@ -133,12 +133,14 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 	if o.Boot == nil {
 		o.Boot = disk.BootOf
 	}
+
 	j := &Journal{dir: dir, o: o, boot: o.Boot(dir), session: session, unsealed: map[string]uint64{},
 		sessions: map[string]uint64{}}
 	names, err := j.names()
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var left []Leftover
 	for _, n := range names {
 		path := j.path(n)
@@ -148,6 +150,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		if err = cmp.Or(err, serr); err != nil {
 			return nil, nil, fault.Because("journal", fault.KindOf(err), err)
 		}
+
 		s, boot, rs, ok := parse(b)
 		valid := ok && (boot == closed || (j.boot != disk.UnknownBoot && boot == bootSum(j.boot)))
 		if (!ok && len(bytes.TrimRight(b, "\x00")) > headLen) || (valid && endsInDamage(b, rs)) {
@@ -159,9 +162,11 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		if !ok {
 			continue
 		}
+
 		if slices.Contains(j.old, path) {
 			j.unsealed[path] = s
 		}
+
 		gaps := false
 		if valid {
 			j.valid = append(j.valid, path)
@@ -171,6 +176,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		if err := j.decrypt(s, rs); err != nil {
 			return nil, nil, err
 		}
+
 		if k := len(left); k > 0 && left[k-1].Session == s {
 			left[k-1].Records = append(left[k-1].Records, rs...)
 			left[k-1].Ended = info.ModTime()
@@ -179,6 +185,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 			left = append(left, Leftover{s, rs, info.ModTime(), gaps})
 		}
 	}
+
 	for i, l := range left {
 		if l.Gaps {
 			left[i].Records = nil // the power may have failed when only the newest files were sealed
@@ -214,6 +221,7 @@ func parse(b []byte) (session, boot uint64, rs []Record, ok bool) {
 		binary.LittleEndian.Uint32(b[sum:]) != crc32.Checksum(b[:sum], castagnoli) {
 		return 0, 0, nil, false
 	}
+
 	session = binary.LittleEndian.Uint64(b[5:])
 	boot = binary.LittleEndian.Uint64(b[13:])
 	for b = b[headLen:]; len(b) >= recordLen; {
@@ -311,6 +319,7 @@ func (j *Journal) Forget() error {
 func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	n := 0
 	for _, p := range parts {
 		n += len(p)
@@ -318,6 +327,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	if j.disabled {
 		return Ticket{}, fault.New("journal", fault.ReadOnly, "its disk has failed")
 	}
+
 	f, err := j.current()
 	if err != nil {
 		return Ticket{}, err
@@ -325,11 +335,13 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	if n > bodyMax || (n > smallMax && j.size+int64(n) > j.o.Max) {
 		return Ticket{}, fault.New("journal", fault.NoSpace, "%d bytes wait for the log", j.size)
 	}
+
 	b := j.encode(kind, parts)
 	if err := cmp.Or(f.f.WriteAll(f.size, b), j.syncIfSealed(f.f)); err != nil {
 		_ = f.f.Truncate(f.size) // if this fails, the next record overwrites it
 		return Ticket{}, fault.Because("journal", kindOf(err), err)
 	}
+
 	f.size += int64(len(b))
 	j.size += int64(len(b))
 	f.live++
@@ -355,9 +367,11 @@ func (j *Journal) encode(kind byte, parts [][]byte) []byte {
 			b = append(b, p...)
 		}
 	}
+
 	if cap(b) <= bufferMax {
 		j.buf = b
 	}
+
 	binary.LittleEndian.PutUint32(b, uint32(len(b)-recordLen))
 	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
 	return b
@@ -383,11 +397,13 @@ func (j *Journal) current() (*file, error) {
 			return f, nil
 		}
 	}
+
 	path := j.path(j.next)
 	f, err := disk.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR)
 	if err != nil {
 		return nil, fault.Because("journal", kindOf(err), err)
 	}
+
 	boot := bootSum(j.boot)
 	if j.sealed {
 		boot = closed
@@ -397,6 +413,7 @@ func (j *Journal) current() (*file, error) {
 		disk.Remove(path)
 		return nil, fault.Because("journal", kindOf(err), err)
 	}
+
 	j.next++
 	j.size += headLen
 	n := &file{f: f, path: path, size: headLen}
@@ -423,6 +440,7 @@ func (j *Journal) Purge() (left bool, err error) {
 	if waiting, err := j.Unsealed(); err != nil || len(waiting) > 0 {
 		return true, err
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if len(j.files) == 1 && j.files[0].plain && j.files[0].live == 0 && !j.sealed {
@@ -460,6 +478,7 @@ func (j *Journal) Disable() {
 	if j.o.Disabling != nil {
 		j.o.Disabling()
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.disabled = true
@@ -516,6 +535,7 @@ func markClosed(dir string, paths []string) error {
 	if err := disk.Dir(dir).Sync(); err != nil {
 		return err
 	}
+
 	for _, path := range slices.Backward(paths) {
 		f, err := disk.OpenFile(path, os.O_RDWR)
 		if err != nil {
@@ -533,10 +553,13 @@ func markFile(f disk.File) error {
 	if _, err := f.ReadAt(head, 0); err != nil {
 		return err
 	}
+
 	session, boot, _, ok := parse(head)
 	if !ok || boot == closed {
 		return nil
 	}
+
+	// The records must be on the disk before the header declares them valid.
 	if err := f.Sync(); err != nil {
 		return err
 	}

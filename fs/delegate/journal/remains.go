@@ -19,11 +19,13 @@ func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, er
 	if err != nil {
 		return nil, false, err
 	}
+
 	slices.Sort(names)
 	for _, name := range names {
 		if !strings.HasPrefix(name, "journal.") {
 			continue
 		}
+
 		info, err := os.Stat(filepath.Join(dir, name))
 		if err != nil {
 			return nil, false, err
@@ -32,15 +34,18 @@ func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, er
 		if err != nil {
 			return nil, false, err
 		}
+
 		session, boot, rs, ok := parse(b)
 		read := headLen
 		for _, r := range rs {
 			read += recordLen + len(r.Body)
 		}
 		damaged = read < len(b)
+
 		if err := j.decrypt(session, rs); err != nil {
 			return nil, false, err
 		}
+
 		if ok {
 			if len(left) == 0 || left[len(left)-1].Session != session {
 				left = append(left, Leftover{Session: session})
@@ -50,6 +55,7 @@ func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, er
 			l.Ended = info.ModTime()
 			l.Gaps = l.Gaps || damaged || (boot != closed && (j.boot == disk.UnknownBoot || boot != bootSum(j.boot)))
 		}
+
 		if damaged {
 			for i := range left {
 				left[i].Gaps = true
@@ -57,6 +63,7 @@ func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, er
 			break
 		}
 	}
+
 	return left, damaged, nil
 }
 

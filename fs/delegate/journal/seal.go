@@ -54,6 +54,7 @@ func (j *Journal) Sync() error {
 	j.mu.Lock()
 	paths := j.paths()
 	j.mu.Unlock()
+
 	errs := []error{disk.Dir(j.dir).Sync()}
 	for _, path := range paths {
 		if f, err := disk.OpenFile(path, os.O_RDWR); err == nil {

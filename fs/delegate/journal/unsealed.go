@@ -49,6 +49,7 @@ func (j *Journal) Unsealed() (sessions []uint64, err error) {
 	j.mu.Lock()
 	sessions = slices.Compact(slices.Sorted(maps.Values(j.unsealed)))
 	j.mu.Unlock()
+
 	entries, err := os.ReadDir(j.dir)
 	for _, e := range entries {
 		var s uint64
@@ -80,6 +81,7 @@ func (j *Journal) ReadUnsealed(session uint64) (Leftover, error) {
 	if err = errors.Join(moved, err); err != nil {
 		return left, err
 	}
+
 	for _, path := range paths {
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -97,9 +99,11 @@ func (j *Journal) RescueOnce(session uint64, key int, rescue func() error) error
 	if _, err := os.Stat(mark); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	if err := rescue(); err != nil {
 		return err
 	}
+
 	f, err := disk.OpenFile(mark, os.O_WRONLY|os.O_CREATE)
 	if err != nil {
 		return err

@@ -83,6 +83,7 @@ func (c *Caller) Repeat(ctx context.Context, s Step) error {
 	if err := c.start(ctx); err != nil {
 		return fault.Wrap("start "+processName, err)
 	}
+
 	t := &Turn{Step: s, Token: rand.Uint64() | 1<<62, Ended: make(chan struct{}), thread: c.process.thread}
 	defer close(t.Ended)
 	c.turn.Store(t)
@@ -92,6 +93,7 @@ func (c *Caller) Repeat(ctx context.Context, s Step) error {
 		c.stop()
 		return fault.Wrap(processName, err)
 	}
+
 	t.Lock()
 	defer t.Unlock()
 	switch no := unix.Errno(no); no {
@@ -119,6 +121,7 @@ func (c *Caller) start(ctx context.Context) error {
 	if c.process != nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	wait := startEvery - time.Since(c.started)
 	if wait > 0 && c.failure != nil {
 		return c.failure
@@ -126,6 +129,7 @@ func (c *Caller) start(ctx context.Context) error {
 	if wait > 0 && !clock.Sleep(ctx, wait) {
 		return ctx.Err()
 	}
+
 	c.started = time.Now()
 	c.failure = c.launch(ctx)
 	if c.failure != nil {
@@ -139,6 +143,7 @@ func (c *Caller) launch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	_ = unix.SetNonblock(pair[0], true) // for deadlines; it cannot fail on a new socket
 	ours, theirs := os.NewFile(uintptr(pair[0]), "line"), os.NewFile(uintptr(pair[1]), "line")
 	cmd := exec.Command(c.Program[0], c.Program[1:]...)
@@ -148,11 +153,13 @@ func (c *Caller) launch(ctx context.Context) error {
 	cmd.Stdout = theirs
 	cmd.Env = []string{"GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"} // each signal would cause an INTERRUPT
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+
 	err = cmd.Start()
 	theirs.Close()
 	if err != nil {
 		return errors.Join(err, ours.Close())
 	}
+
 	p := &process{cmd: cmd, line: ours, orders: gob.NewEncoder(ours), answers: gob.NewDecoder(ours)}
 	c.process = p
 	var recorded thread
@@ -160,6 +167,7 @@ func (c *Caller) launch(ctx context.Context) error {
 	if err == nil {
 		recorded, err = c.Threads.add(p.thread)
 	}
+
 	go func() { // ends with the process
 		_ = cmd.Wait()
 		c.Threads.remove(recorded)

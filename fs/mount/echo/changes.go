@@ -27,11 +27,13 @@ func (r *Replayer) replayChanges(ctx context.Context, items []item) {
 			r.againIn(2 * passEvery)
 			continue
 		}
+
 		n, names, err := r.read(it.ino)
 		if err != nil {
 			r.settle(it, err)
 			continue
 		}
+
 		names, v := r.watchedNames(it, names)
 		switch c := (change{it, n.DataGen, Closable(&n), names}); {
 		case !r.ready(ctx, it, v):
@@ -44,6 +46,7 @@ func (r *Replayer) replayChanges(ctx context.Context, items []item) {
 			written[it.writer] = append(written[it.writer], c)
 		}
 	}
+
 	for w, files := range written {
 		r.replayCloses(ctx, w, files)
 	}
@@ -89,6 +92,7 @@ func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []change) {
 	for i, c := range files {
 		inos[i] = c.ino
 	}
+
 	closed, redone, unknown := r.Writers.Closed(ctx, w, inos)
 	for _, c := range files {
 		switch {

@@ -24,6 +24,7 @@ func Search(device string) (map[meta.Ino]bool, time.Duration) {
 	if _, err := fmt.Sscanf(device, "%d:%d", &major, &minor); err != nil {
 		return nil, 0
 	}
+
 	processes, _ := os.ReadDir("/proc")
 	for _, p := range processes {
 		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {

@@ -20,9 +20,11 @@ func (r *Replayer) replayNames(ctx context.Context, items []item) {
 		if it.typ == meta.Dir && to == unknown {
 			r.undecided[it.ino] = true
 		}
+
 		if !r.ready(ctx, it, max(from, to)) {
 			continue
 		}
+
 		err := r.replayName(ctx, it)
 		if err == Busy {
 			r.awaitVacancy(ctx, it)
@@ -84,6 +86,7 @@ func (r *Replayer) replayName(ctx context.Context, it item) (err error) {
 			return err
 		}
 	}
+
 	if it.from.Dir != 0 {
 		if err = r.repeat(ctx, Remove, it.event, it.from, meta.Entry{}, 0); needsTouch(err) {
 			return r.withhold(ctx, it)
@@ -92,6 +95,7 @@ func (r *Replayer) replayName(ctx context.Context, it item) (err error) {
 	if it.to.Dir == 0 || transient(err) {
 		return err
 	}
+
 	if err = r.repeat(ctx, Create, it.event, meta.Entry{}, it.to, 0); needsTouch(err) {
 		err = r.withhold(ctx, it)
 	}

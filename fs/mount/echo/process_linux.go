@@ -29,6 +29,7 @@ func Main() error {
 	if err := Check(); err != nil {
 		return err
 	}
+
 	orders, answers := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
 	for err := answers.Encode(uint32(unix.Gettid())); err == nil; {
 		var o order
@@ -47,6 +48,7 @@ func (o *order) run() error {
 		return err
 	}
 	defer unix.Close(root)
+
 	paths := []string{cmp.Or(o.From.Path, o.To.Path)}
 	switch o.Call {
 	case Move:
@@ -54,6 +56,7 @@ func (o *order) run() error {
 	case Touch, Close:
 		paths[0] += "/" + o.To.Name
 	}
+
 	fds := make([]int, len(paths))
 	for i, path := range paths {
 		fds[i], err = openBelow(root, path)
@@ -62,6 +65,7 @@ func (o *order) run() error {
 		}
 		defer unix.Close(fds[i])
 	}
+
 	var proof unix.Statfs_t
 	if err := unix.Fstatfs(fds[0], &proof); err != nil {
 		return err
@@ -69,6 +73,7 @@ func (o *order) run() error {
 	if proof.Type != unix.FUSE_SUPER_MAGIC || proof.Files != o.Token { // an overlay passes the token on
 		return unix.EXDEV
 	}
+
 	if err = o.call(fds); err == nil && o.Dir && (o.Call == Create || o.Call == Move) {
 		// A look-up restores the kernel's entry. The daemon refuses it if there was none.
 		if fd, err := openBelow(fds[len(fds)-1], o.To.Name); err == nil {
@@ -96,10 +101,12 @@ func (o *order) call(fds []int) error {
 	case o.Call == Move:
 		return unix.Renameat2(fd, o.From.Name, fds[1], o.To.Name, unix.RENAME_NOREPLACE)
 	}
+
 	file := "/proc/self/fd/" + strconv.Itoa(fds[0])
 	if o.Call == Touch {
 		return unix.Removexattr(file, Attribute)
 	}
+
 	fd, err := unix.Open(file, unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0) // it must not wait for a lease
 	if err != nil {
 		return err

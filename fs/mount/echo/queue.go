@@ -83,6 +83,7 @@ func (q *Queue) Add(c *meta.Change) {
 	if !q.open {
 		return
 	}
+
 	now := time.Now()
 	for _, e := range c.Events {
 		switch e.Kind {
@@ -94,6 +95,7 @@ func (q *Queue) Add(c *meta.Change) {
 				latest: news{index: c.Index, at: now, writer: Writer{Session: c.Session, Others: true}}})
 		}
 	}
+
 	for _, d := range c.Data {
 		if e := q.changed[d.Ino]; e != nil && e.latest.index == c.Index {
 			e.latest.written(c.Session)
@@ -127,6 +129,7 @@ func (q *Queue) appendLocked(e *event) {
 		q.lost = true
 		return
 	}
+
 	q.events = append(q.events, e)
 	if e.ofName() {
 		q.countLocked(e, 1)
@@ -140,6 +143,7 @@ func (q *Queue) countLocked(e *event, more int) {
 	if q.named[e.ino] == 0 {
 		delete(q.named, e.ino)
 	}
+
 	for _, entry := range []meta.Entry{e.from, e.to} {
 		n := q.names[entry]
 		n.events += more

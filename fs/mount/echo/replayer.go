@@ -111,6 +111,7 @@ func (r *Replayer) pass(ctx context.Context) {
 	if len(r.watches.announced) > 0 {
 		r.watches.search()
 	}
+
 	for chunk := range slices.Chunk(events, chunkSize) {
 		began := time.Now()
 		repeated := r.Counts.Repeated.Load()
@@ -123,6 +124,7 @@ func (r *Replayer) pass(ctx context.Context) {
 			return
 		}
 	}
+
 	if !r.gap.IsZero() {
 		r.tellGap(ctx)
 	}
@@ -201,6 +203,7 @@ func (r *Replayer) settle(it item, err error) {
 	} else if needsTouch(err) {
 		r.Counts.addGap()
 	}
+
 	it.tries = 0
 	r.Queue.finish(it.event, it.news)
 }
@@ -256,6 +259,7 @@ func (r *Replayer) tellGap(ctx context.Context) {
 		r.againIn(retryAfter)
 		return
 	}
+
 	inos := slices.Collect(maps.Keys(r.watches.marks))
 	if r.All {
 		inos = r.Mount.Remembered()
@@ -264,6 +268,7 @@ func (r *Replayer) tellGap(ctx context.Context) {
 	if len(inos) > 0 {
 		r.Counts.addGap()
 	}
+
 	for _, ino := range inos {
 		if n, _, err := r.read(ino); err == nil && n.Type == meta.Dir && ctx.Err() == nil {
 			_ = r.touchDir(ctx, ino) // the gap is counted

@@ -78,6 +78,7 @@ func (ts *Threads) add(id uint32) (thread, error) {
 	if err != nil {
 		return thread{}, err
 	}
+
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	ts.ledger.RequireEchoes(true)

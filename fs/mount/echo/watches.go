@@ -55,6 +55,7 @@ func (w *watches) search() {
 	if w.paid.Sub(now) > searchShare*searchBurst {
 		return
 	}
+
 	var took time.Duration
 	if !w.all {
 		w.marks, took = w.mount.Watches()

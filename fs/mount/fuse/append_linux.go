@@ -36,6 +36,7 @@ func sendCounted(device int, reply []byte, r *ledger.Record) bool {
 		}
 		f = os.NewFile(uintptr(fd), "dfs-reply")
 	}
+
 	defer replyFiles.Put(f)
 	if _, err := f.WriteAt(reply, 0); err != nil {
 		return false

@@ -46,6 +46,7 @@ func (r *raw) fillAttr(a *fuse.Attr, st *meta.Inode) {
 	a.Gid = r.ids.Groups.Here(st.GID)
 	a.Rdev = st.Rdev
 	a.Blksize = ioSize
+
 	switch st.Type {
 	case meta.Dir:
 		// The C library reads a directory in steps of its block size, and the kernel allocates as much for
@@ -90,6 +91,7 @@ func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
 	if r.mayWaitForPages(e.Inode.Ino) {
 		e.EntryUntil = 0
 	}
+
 	r.ledger.NameCached(e.EntryUntil)
 	out.SetEntryTimeout(r.remaining(e.EntryUntil))
 	if e.Inode.Ino != 0 {
@@ -112,6 +114,7 @@ func (r *raw) fillAttrOut(to requester, out *fuse.AttrOut, a *vfs.Attr) {
 func (r *raw) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 	t := meta.Time(now.UnixNano())
 	s := meta.SetAttr{Time: t}
+
 	if in.Valid&fuse.FATTR_MODE != 0 {
 		s.Mask |= meta.SetMode
 		s.Mode = in.Mode & 07777
@@ -128,6 +131,7 @@ func (r *raw) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 		s.Mask |= meta.SetSize
 		s.Size = int64(in.Size)
 	}
+
 	if in.Valid&fuse.FATTR_ATIME != 0 {
 		s.Mask |= meta.SetAtime
 		s.Atime = join(in.Atime, in.Atimensec)
@@ -146,6 +150,7 @@ func (r *raw) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 		s.Mask |= meta.SetCtime
 		s.Ctime = join(in.Ctime, in.Ctimensec)
 	}
+
 	if in.Valid&fuse.FATTR_KILL_SUIDGID != 0 {
 		s.Mask |= meta.KillPriv
 	}
@@ -155,12 +160,14 @@ func (r *raw) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 func (r *raw) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 	var a fuse.Attr
 	r.fillAttr(&a, st)
+
 	stamp := func(t meta.Time) (x fuse.SxTime) {
 		sec, nsec := split(t)
 		x.Sec = sec
 		x.Nsec = nsec
 		return x
 	}
+
 	out.Mask = unix.STATX_BASIC_STATS | unix.STATX_BTIME
 	out.Blksize = a.Blksize
 	out.Nlink = a.Nlink

@@ -141,15 +141,18 @@ func dying(pid uint32) bool {
 	if pid == 0 {
 		return false
 	}
+
 	dir := "/proc/" + strconv.FormatUint(uint64(pid), 10)
 	status, err := os.ReadFile(dir + "/status")
 	if err != nil {
 		return false
 	}
+
 	killed, ending := dyingStatus(string(status))
 	if killed || !ending {
 		return killed
 	}
+
 	// Read stat only for an ending process. For a process in execve, that read blocks, and the execve may be waiting
 	// for this daemon.
 	stat, err := os.ReadFile(dir + "/stat")
@@ -162,6 +165,7 @@ func dyingStatus(text string) (killed, ending bool) {
 	var pending uint64
 	memory := false
 	kernel := false
+
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		value = strings.TrimSpace(value)

@@ -23,11 +23,13 @@ func (l *loop) drainCloses(ctx context.Context, ino meta.Ino) {
 		for l.halted.Load() == nil && busy() && clock.Sleep(ctx, closesPoll) {
 		}
 	}
+
 	before := l.readers.total()
 	while(func() (queued bool) {
 		_ = l.control(func(int) error { queued = l.pending(); return nil }) // fails if the loop has ended
 		return queued && l.readers.total()-before < queuedMax
 	})
+
 	if l.ledger == nil {
 		clock.Sleep(ctx, closesPause)
 		return

@@ -72,6 +72,7 @@ func (r *raw) list(
 	if l == nil {
 		return r.fill(ctx, in, each, plus, dot, add)
 	}
+
 	sent := func(e fuse.DirEntry, fits bool) bool {
 		if fits {
 			l.sent(e)
@@ -81,6 +82,7 @@ func (r *raw) list(
 		}
 		return fits
 	}
+
 	st := r.fill(ctx, in, each, plus,
 		func(e fuse.DirEntry) bool { return sent(e, dot(e)) },
 		func(e fuse.DirEntry, x *vfs.Listed) bool { return sent(e, add(e, x)) })
@@ -100,6 +102,7 @@ func (r *raw) fill(
 	addDot := func(name string, ino meta.Ino, off uint64) bool {
 		return dot(fuse.DirEntry{Name: name, Ino: r.fs.Shown(ctx, ino), Mode: formats[meta.Dir], Off: off})
 	}
+
 	if at < afterDot && !addDot(".", dir, afterDot) {
 		return fuse.OK
 	}
@@ -113,9 +116,11 @@ func (r *raw) fill(
 		}
 		at = 0
 	}
+
 	if at <= afterDotDot {
 		at = 0
 	}
+
 	room := min(int(in.Size), listBytes)
 	for room > 0 {
 		want := room/each + 1
@@ -123,6 +128,7 @@ func (r *raw) fill(
 		if err != nil {
 			return r.status(err)
 		}
+
 		for i := range ls {
 			l := &ls[i]
 			e := fuse.DirEntry{

@@ -40,6 +40,7 @@ func (s *Server) intercept(x *exchange) (reply []byte) {
 	if !s.caller.Threads.Has(h.Pid) || harmless(x) {
 		return nil
 	}
+
 	body := []byte(nil)
 	err := error(unix.EAGAIN)
 	if t := s.caller.TurnOf(h.Pid); t != nil {
@@ -51,6 +52,7 @@ func (s *Server) intercept(x *exchange) (reply []byte) {
 			t.Refusal = err
 		}
 	}
+
 	out := fuse.OutHeader{Unique: h.Unique}
 	if err != nil {
 		body = nil
@@ -99,6 +101,7 @@ func (r replay) answer(x *exchange) ([]byte, error) {
 	h := as[fuse.InHeader](x)
 	node := meta.Ino(h.NodeId)
 	op := h.Opcode
+
 	switch {
 	case op == opLookup && !r.Agreed:
 		return r.walk(h, entryOf(x))
@@ -136,6 +139,7 @@ func (r replay) walk(h *fuse.InHeader, e meta.Entry) ([]byte, error) {
 	if waits, seen := r.s.raw.events.Has(e); waits && !seen && !r.Insist && e != r.To.Entry {
 		return nil, echo.Early // the name would count as seen, which may cost its own event
 	}
+
 	var out fuse.EntryOut
 	if st := r.s.raw.Lookup(nil, h, e.Name, &out); !st.Ok() {
 		return nil, unix.Errno(st)
@@ -155,6 +159,7 @@ func (r replay) agree(opened meta.Ino) ([]byte, error) {
 	if opened != want {
 		return nil, unix.EAGAIN
 	}
+
 	if r.Call == echo.Close || (r.Call != echo.Touch && r.To.Dir != 0 && r.s.raw.fs.InUse(r.Ino)) {
 		if err := r.examine(); err != nil {
 			return nil, err
@@ -165,11 +170,13 @@ func (r replay) agree(opened meta.Ino) ([]byte, error) {
 			return nil, err
 		}
 	}
+
 	if r.From.Dir != 0 { // if a program here has used the name again, it is cached, and no look-up follows
 		if n, err := r.s.raw.fs.Entry(r.ctx, r.From.Dir, r.From.Name); err != nil || n.Ino != 0 {
 			return nil, cmp.Or[error](err, echo.Outdated)
 		}
 	}
+
 	r.Agreed = true
 	return bytesOf(&fuse.StatfsOut{Files: r.Token}), nil
 }
@@ -195,6 +202,7 @@ func (r replay) lookup(e meta.Entry) ([]byte, error) {
 	if r.Call == echo.Touch || r.Call == echo.Close || (e != r.From.Entry && e != r.To.Entry) {
 		return nil, unix.EAGAIN
 	}
+
 	n, err := r.s.raw.fs.Entry(r.ctx, e.Dir, e.Name)
 	switch {
 	case err != nil:
@@ -205,6 +213,7 @@ func (r replay) lookup(e meta.Entry) ([]byte, error) {
 	case e == r.From.Entry || n.Ino != r.Ino:
 		return nil, echo.Outdated
 	}
+
 	if err := r.checkUnused(&n); err != nil {
 		return nil, err
 	}
@@ -229,6 +238,7 @@ func (r replay) examine() error {
 	if err != nil || !echo.Executable(&n) {
 		return nil // the later checks report the error
 	}
+
 	o, err := fs.Open(r.ctx, r.Ino, vfs.Mode{Read: true, NoAtime: true})
 	if err != nil {
 		return err

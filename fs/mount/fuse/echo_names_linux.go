@@ -39,16 +39,19 @@ func (r *raw) lookupName(ctx *call, name meta.Entry) (vfs.Entry, error) {
 		if err != nil || !r.events.See(name) {
 			return e, err
 		}
+
 		e.EntryUntil = 0
 		if e.Inode.Type != meta.Dir {
 			return e, nil
 		}
+
 		_, hidden := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))
 		r.events.Visit(name, ctx.thread, hidden != nil)
 		t := r.dirUsers.barred.Load()
 		if t == nil || t.To.Entry != name {
 			return e, nil
 		}
+
 		r.refs.Drop(e.Inode.Ino)
 		select {
 		case <-t.Ended:
@@ -96,6 +99,7 @@ func (r replay) checkVacant() error {
 	if r.occupied() { // without the wait below, which would slow that program at each try
 		return echo.Busy
 	}
+
 	for thread, at := range visits.Recent {
 		if !clock.Sleep(r.ctx, time.Until(at.Add(enterWithin))) || runnable(thread) || r.hasCwdOf(fmt.Sprint(thread)) {
 			return echo.Busy
@@ -104,6 +108,7 @@ func (r replay) checkVacant() error {
 	if anyProcess(r.hasDescriptorOf) || r.occupied() || r.s.raw.dirUsers.barred.Load() != r.Turn {
 		return echo.Busy
 	}
+
 	r.Dropped = true
 	return nil
 }
@@ -136,6 +141,7 @@ func (r replay) contains(link string) bool {
 	if path, _ := os.Readlink(link); !strings.Contains(path+"/", "/"+r.To.Name+"/") {
 		return false
 	}
+
 	var st unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_INO|unix.STATX_TYPE, &st) != nil {
 		return true
@@ -143,6 +149,7 @@ func (r replay) contains(link string) bool {
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR || fmt.Sprintf("%d:%d", st.Dev_major, st.Dev_minor) != r.s.device {
 		return false
 	}
+
 	for dir := meta.Ino(st.Ino); dir != r.Ino; {
 		n, _, err := r.s.raw.fs.Access(r.ctx, dir)
 		if err != nil || n.Parent == 0 || n.Parent == dir {

@@ -86,12 +86,14 @@ func (x *exchange) read(device int, l *ledger.Ledger) error {
 	for err == unix.EINTR || err == unix.ENOENT { // ENOENT: the request's program was killed
 		n, err = readThrough(device, inbox, b[:])
 	}
+
 	if err == nil && (closes(b[:]) || writesPages(b[:]) || unlocks(b[:])) {
 		x.ledger = l
 		x.loan = loan
 	} else {
 		l.Return(loan)
 	}
+
 	if err == nil && n > smallBytes {
 		x.request = b[:n]
 		x.large = b
@@ -167,6 +169,7 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 		defer mediumBuffers.Put(b)
 		out = b[:]
 	}
+
 	x.aliasRoot()
 	n, st := protocol.HandleRequest([][]byte{x.request}, [][]byte{out})
 	if !st.Ok() { // without a reply, the program would wait for ever
@@ -174,15 +177,18 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 		*h = fuse.OutHeader{Length: uint32(unsafe.Sizeof(*h)), Status: -int32(st), Unique: as[fuse.InHeader](x).Unique}
 		n = int(h.Length)
 	}
+
 	var lent *loan
 	if as[fuse.InHeader](x).Opcode == opRead {
 		lent = takeLoan(out)
 	}
+
 	if setsLock(x.request) { // until its reply, an unlock can still fail in a crash
 		defer x.dropRequest()
 	} else {
 		x.dropRequest()
 	}
+
 	if lent != nil {
 		defer lent.Return()
 		if n > outHeaderBytes {

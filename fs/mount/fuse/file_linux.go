@@ -15,6 +15,7 @@ import (
 func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	m := modeOf(in.Flags)
 	m.KillPriv = in.OpenFlags&fuse.OPEN_KILL_SUIDGID != 0
 	m.PID = in.Pid
@@ -23,6 +24,7 @@ func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fus
 	if err != nil {
 		return r.nameChangeStatus(err, entry{in.NodeId, name})
 	}
+
 	r.fillEntry(ctx.requester, &out.EntryOut, &e)
 	r.fillOpen(&out.OpenOut, o, m, in.Flags)
 	return fuse.OK
@@ -32,6 +34,7 @@ func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fus
 func (r *raw) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	m := modeOf(in.Flags)
 	m.PID = in.Pid
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
@@ -39,6 +42,7 @@ func (r *raw) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut)
 	if err != nil {
 		return r.status(err)
 	}
+
 	r.fillEntry(ctx.requester, &out.EntryOut, &e)
 	r.fillOpen(&out.OpenOut, o, m, in.Flags)
 	return fuse.OK
@@ -47,6 +51,7 @@ func (r *raw) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut)
 func (r *raw) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	m := modeOf(in.Flags)
 	m.KillPriv = in.Mode&fuse.OPEN_KILL_SUIDGID != 0
 	m.PID = in.Pid
@@ -55,6 +60,7 @@ func (r *raw) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.S
 		m.RecentlyChanged = ago < busyFor
 		m.Changing = ago < changingFor
 	}
+
 	o, err := r.fs.Open(ctx, meta.Ino(in.NodeId), m)
 	if err != nil {
 		return r.status(err)
@@ -84,11 +90,13 @@ func (r *raw) fillOpen(out *fuse.OpenOut, o vfs.Opened, m vfs.Mode, flags uint32
 func (r *raw) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	l := &loan{off: int64(in.Offset)}
 	if in.ReadFlags&fuse.READ_LOCKOWNER == 0 { // it fills cached pages
 		r.fs.PagesFilled(ctx.node, l.off, l.off+min(int64(in.Size), math.MaxInt64-l.off))
 		defer r.fs.Refills(ctx.node).Reading(in.Pid, l.off, int(in.Size))()
 	}
+
 	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), l.off, buf[:min(len(buf), int(in.Size))], &l.Loan)
 	if !l.Empty() {
 		loans.Store(&buf[0], l)
@@ -96,6 +104,7 @@ func (r *raw) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadRes
 	if err != nil {
 		return nil, r.status(err)
 	}
+
 	if n == 0 && in.Flags&syscall.O_DIRECT == 0 && r.pastEnd(in) {
 		return nil, fuse.EINTR
 	}
@@ -117,6 +126,7 @@ func (r *raw) pastEnd(in *fuse.ReadIn) bool {
 func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint32, _ fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	off := int64(in.Offset)
 	write := r.fs.Write
 	appends := in.Flags&syscall.O_APPEND != 0
@@ -132,6 +142,7 @@ func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint
 		end := r.fs.Refills(ctx.node).Writing(ctx, w, ctx.dropRange)
 		defer func() { end(int(written)) }()
 	}
+
 	if appends {
 		off = vfs.AtEnd
 	}
@@ -139,6 +150,7 @@ func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint
 	if err != nil && n == 0 {
 		return 0, r.status(err)
 	}
+
 	r.meter.Wrote(n)
 	return uint32(n), fuse.OK
 }

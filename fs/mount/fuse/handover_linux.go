@@ -32,12 +32,14 @@ func (s *Server) HandOver(ctx context.Context, settle func(context.Context) erro
 		if err != nil {
 			return fault.Because("stop reading requests", fault.Other, err)
 		}
+
 		if err = s.quiesce(ctx, h, within, settle); err == nil {
 			s.handedOver.Store(true)
 			// Only waits for locks are open. Before Linux 6.9 they fail when this process ends.
 			_ = s.loop.control(func(device int) error { return mount.Device(device).Resend() })
 			return nil
 		}
+
 		s.loop.proceed(h)
 		if fault.KindOf(err) != fault.Busy || !clock.Sleep(ctx, quietPause) {
 			return err
@@ -54,6 +56,7 @@ func (s *Server) quiesce(ctx context.Context, h *halt, within time.Duration, set
 		}
 		return true
 	}
+
 	if !soon(func() bool {
 		s.endReplays()
 		workers := s.loop.readers.count()
@@ -61,9 +64,11 @@ func (s *Server) quiesce(ctx context.Context, h *halt, within time.Duration, set
 	}) {
 		return fault.New("mount", fault.Busy, "calls of programs are still waiting for the drive")
 	}
+
 	if err := settle(ctx); err != nil {
 		return err
 	}
+
 	s.dropAttributes() // the kernel now answers nothing by itself, so it needs no notifies
 	if err := s.endLongNames(); err != nil {
 		return err

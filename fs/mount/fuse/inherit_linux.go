@@ -32,6 +32,7 @@ func (s *Server) entrust(t ledger.Terms, ended *ledger.Ledger) error {
 	if !s.cloned {
 		return errors.New("this user cannot clone the device /dev/fuse")
 	}
+
 	fd, err := ledger.Create()
 	if err != nil {
 		return err
@@ -41,6 +42,7 @@ func (s *Server) entrust(t ledger.Terms, ended *ledger.Ledger) error {
 	if err != nil {
 		return err
 	}
+
 	l := ledger.New(memory, t)
 	l.BeginReading()
 	unserved := l.Add(ledger.Entry{Kind: ledger.Unserved})
@@ -48,6 +50,7 @@ func (s *Server) entrust(t ledger.Terms, ended *ledger.Ledger) error {
 		unserved.SetCount(1)
 		vfs.Bequeath(ended, l)
 	}
+
 	if !s.o.Holder.Hold(holder.Mount{Device: s.dup, Ledger: fd, Below: s.below.Descriptor()}) {
 		return errors.New("dfsd up did not get its descriptors")
 	}
@@ -83,6 +86,7 @@ func findPredecessor(point string, o Options) (p predecessor) {
 	if held == nil {
 		return p
 	}
+
 	defer unix.Close(held.Ledger)
 	p = predecessor{device: held.Device, waited: waited, below: mount.CoveredFrom(held.Below, point)}
 	var err error
@@ -90,6 +94,7 @@ func findPredecessor(point string, o Options) (p predecessor) {
 	if err != nil {
 		o.Log.Warn("cannot read the ledger of the last daemon", "err", err)
 	}
+
 	p.ledger = ledger.Open(p.memory)
 	if p.ledger != nil {
 		emptyInboxes(p.ledger)
@@ -108,6 +113,7 @@ func (p predecessor) takeOver(point string, fs *vfs.FS, o Options) *Server {
 	if p.device == 0 {
 		return nil
 	}
+
 	s := newServer(point, p.device, fs, o)
 	err := s.inherit(p.ledger)
 	if err == nil {
@@ -115,6 +121,7 @@ func (p predecessor) takeOver(point string, fs *vfs.FS, o Options) *Server {
 		o.Log.Info("took over the mount of the last daemon", "point", point, "inodes", s.Inodes())
 		return s
 	}
+
 	o.Log.Warn("cannot take over the mount of the last daemon; programs that were using it get errors", "why", err)
 	for _, e := range p.ledger.All(ledger.Inode) { // or the kernel would go on answering from its cache
 		s.drop(meta.Ino(e.Ino), -1)
@@ -122,6 +129,7 @@ func (p predecessor) takeOver(point string, fs *vfs.FS, o Options) *Server {
 	s.drop(meta.Root, -1)
 	s.closeUnused()
 	o.Holder.Drop()
+
 	for end := time.Now().Add(endWait); s.device != "" && time.Now().Before(end); time.Sleep(quietPoll) {
 		if dead, _ := mount.Dead(point, Subtype); dead { // the last guard had the device, too
 			break
@@ -139,13 +147,16 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 	case !l.Valid():
 		return errors.New("its ledger was given up, or has another format")
 	}
+
 	if err := s.openLoop(); err != nil {
 		return err
 	}
+
 	terms := l.Terms()
 	if reply, err := s.initialize(terms.Init); err != nil || !s.cloned || s.sum(terms.Init[:], reply) != terms.Sum {
 		return errors.Join(err, errors.New("the mount or its options have changed"))
 	}
+
 	s.useLedger(l)
 	s.raw.refs.inherit()
 	s.raw.overlays.inherit(&s.raw.refs)
@@ -184,6 +195,7 @@ func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 	if r.gates != nil {
 		defer r.gates.InheritListings(vfs.OpenDirs(r.ledger))
 	}
+
 	dropped := make(chan struct{})
 	all := s.Remembered()
 	background.Go(func() {
@@ -194,6 +206,7 @@ func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 		s.dropPages(ctx, all, 1)
 		r.fs.AllPagesDropped()
 	})
+
 	background.Go(func() {
 		if clock.Sleep(ctx, coherence.GuardedValidity) { // by then the kernel has seen the last daemon's replies
 			for _, ino := range open {
@@ -201,10 +214,12 @@ func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 			}
 		}
 	})
+
 	select {
 	case <-dropped:
 	case <-time.After(dropWait):
 	}
+
 	if !s.namesExpired {
 		clock.Sleep(ctx, min(r.ledger.NamesUntil()-clock.Boot(), coherence.GuardedValidity)+coherence.DeliverySlack)
 	}
@@ -233,6 +248,7 @@ func (r *raw) inheritHandles() (open []meta.Ino) {
 		}
 		r.inherited[ino] = append(r.inherited[ino], e.ID)
 	}
+
 	for record, e := range r.ledger.All(ledger.Direct) {
 		r.direct.Store(e.ID, record)
 	}

@@ -31,5 +31,6 @@ func (r *raw) lookupStatus(name string, err error) fuse.Status {
 			return fuse.EINTR
 		}
 	}
+
 	return r.counted(status(err))
 }

@@ -40,16 +40,19 @@ func dropsAtOpen(minor uint32) bool { return minor != 40 && minor != 41 }
 func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	l := r.claimListing(meta.Ino(in.NodeId))
 	var claim *coherence.Listing
 	if l != nil {
 		claim = l.Listing
 	}
+
 	d, err := r.fs.OpendirCached(ctx, meta.Ino(in.NodeId), claim)
 	out.Fh = uint64(d.Handle)
 	if r.events != nil && err == nil {
 		r.dirUsers.open.Store(out.Fh, ctx.node)
 	}
+
 	if d.UseCache {
 		out.OpenFlags |= fuse.FOPEN_CACHE_DIR
 		l.record = r.ledger.Add(ledger.Entry{Kind: ledger.Listing, ID: out.Fh, Ino: in.NodeId})
@@ -57,6 +60,7 @@ func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fus
 	} else if l != nil {
 		l.close()
 	}
+
 	if d.KeepCache || !d.UseCache { // the pages may belong to another handle
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
 	}
@@ -69,10 +73,12 @@ func (r *raw) claimListing(dir meta.Ino) *listing {
 	if !r.cachesListings {
 		return nil
 	}
+
 	claim := r.listings.Claim(dir)
 	if claim == nil {
 		return nil
 	}
+
 	l := &listing{Listing: claim, listed: r.listed.Add(uint64(dir))}
 	if l.listed == nil || r.ending.Load() {
 		l.close()
@@ -165,6 +171,7 @@ func (s *Server) expireListings() error {
 func (s *Server) dropListing(l *coherence.Listing, dir meta.Ino) error {
 	done := make(chan error, 1)
 	go func() { done <- s.invalInode(dir, 0, 0) }()
+
 	limit := time.NewTimer(installMax)
 	defer limit.Stop()
 	select {

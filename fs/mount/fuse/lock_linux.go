@@ -44,10 +44,12 @@ func lockOf(in *fuse.LkIn) (l lock.Lock, ok bool) {
 func (r *raw) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	l, ok := lockOf(in)
 	if !ok {
 		return fuse.EINVAL
 	}
+
 	held, locked, err := r.fs.Locks().TestLock(ctx, vfs.Handle(in.Fh), l)
 	switch {
 	case err != nil:
@@ -74,6 +76,7 @@ func (r *raw) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
 func (r *raw) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	interrupt := make(chan struct{})
 	ended := ctx.Done()
 	go func() {
@@ -95,6 +98,7 @@ func (r *raw) setLock(ctx *call, in *fuse.LkIn, wait bool, interrupt <-chan stru
 	case in.Lk.Typ == syscall.F_UNLCK:
 		return r.status(r.fs.Locks().Unlock(ctx, vfs.Handle(in.Fh), l))
 	}
+
 	err := r.fs.Locks().Lock(ctx, vfs.Handle(in.Fh), l, wait, interrupt)
 	if err == nil {
 		r.pushSizes(ctx)

@@ -137,12 +137,14 @@ func (s *Server) endLongNames() error {
 	if !marks.Any() {
 		return nil
 	}
+
 	if s.Nested() { // the driver ends them one by one
 		return fault.New("mount", fault.Busy, "a file system has just been mounted inside the drive")
 	}
 	if err := s.ExpireNames(); err != nil {
 		return err
 	}
+
 	for _, ino := range marks.All() {
 		marks.Forget(ino)
 	}

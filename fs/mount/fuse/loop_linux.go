@@ -72,12 +72,14 @@ func (l *loop) work() {
 	growStack()
 	x := newExchange()
 	defer x.release()
+
 	for next := stepRead; next != stepEnd; {
 		// A request that is there at once says nothing about the use of polls. Its program may have run on this
 		// processor, where a poll would have kept it waiting.
 		if next == stepPoll && !l.pending() {
 			l.readers.polled(l.poll())
 		}
+
 		l.park()
 		if err := x.read(l.device, l.ledger); err == unix.EAGAIN { // halted
 			continue
@@ -85,11 +87,13 @@ func (l *loop) work() {
 			l.fail(err)
 			return
 		}
+
 		if l.cut.Load() {
 			noteUndone(l.ledger, x.request)
 			_ = x.refuse(l.device) // it fails if the connection has ended, and then so does the next read
 			continue
 		}
+
 		from := x.origin()
 		opcode := as[fuse.InHeader](x).Opcode
 		l.start(l.readers.received(from))
@@ -108,6 +112,7 @@ func (l *loop) answer(x *exchange) error {
 			return writeReply(l.device, reply)
 		}
 	}
+
 	x.appending = noteAppend(l.ledger, x)
 	err := x.answer(l.device, l.protocol)
 	l.ledger.Remove(x.appending) // not deferred, because a panic must leave the record

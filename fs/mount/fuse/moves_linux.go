@@ -49,12 +49,14 @@ func (s *Server) Moved(ino meta.Ino) {
 	m := &s.raw.moves
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	now := time.Now()
 	m.until = now.Add(movesFor)
 	m.some.Store(true)
 	if len(m.of) >= movesMax {
 		maps.DeleteFunc(m.of, func(_ meta.Ino, until time.Time) bool { return now.After(until.Add(answerMax)) })
 	}
+
 	switch {
 	case ino == 0 || len(m.of) >= movesMax:
 		m.all = m.until
@@ -91,6 +93,7 @@ func (r *raw) fakeInode(e *vfs.Entry, thread uint32, asked time.Time) bool {
 	if !r.moves.moved(ino, asked) || !renames(thread) {
 		return false
 	}
+
 	e.Inode.Ino = meta.Ino(fakeBit | r.moves.last.Add(1))
 	e.EntryUntil = 0
 	r.refs.Add(e.Inode.Ino)

@@ -63,6 +63,7 @@ func (s *Server) InvalAttrNow(ino meta.Ino) bool {
 	if s.raw.refs.skipNotify(ino) {
 		return !listed
 	}
+
 	counted := s.raw.refs.expected(ino)
 	switch err := s.notifier.inode(ino, -1, 0); err {
 	case unix.ENOENT:
@@ -90,6 +91,7 @@ func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
 		}
 		return s.invalInode(ino, off, n)
 	}
+
 	s.raw.refs.changed(ino)
 	err := s.invalInode(ino, off, n)
 	if err == nil {
@@ -112,6 +114,7 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 		if err := s.notifier.inode(ino, off, n); err != unix.ENOENT {
 			return s.notified("invalidate inode", err)
 		}
+
 		if !counted || (waited >= inheritedMax && s.raw.refs.doubt(ino)) {
 			return nil
 		}
@@ -119,6 +122,7 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 			return fault.New("invalidate inode", fault.Timeout,
 				"the kernel was given inode %d and does not know it", ino)
 		}
+
 		time.Sleep(pause)
 		waited += pause
 		pause = min(max(2*pause, 10*time.Microsecond), time.Millisecond)

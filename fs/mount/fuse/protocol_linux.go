@@ -23,11 +23,13 @@ func Protocol() string {
 	in := fuse.InitIn{Major: 7, Minor: math.MaxUint16, Flags: math.MaxUint32, Flags2: math.MaxUint32}
 	in.Opcode = opInit
 	in.Length = uint32(unsafe.Sizeof(in))
+
 	var s Server
 	s.o.setDefaults()
 	reply := make([]byte, smallBytes)
 	fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), s.options()).HandleRequest(
 		[][]byte{bytesOf(&in)}, [][]byte{reply})
+
 	var out fuse.InitOut
 	copy(bytesOf(&out), reply[outHeaderBytes:])
 	return fmt.Sprintf("%d.%d, capabilities %#x, writes of %d", out.Major, out.Minor, out.Flags64(), out.MaxWrite)
@@ -46,11 +48,13 @@ func withoutTuning(request, reply []byte) []byte {
 	var out fuse.InitOut
 	copy(bytesOf(&in), request)
 	copy(bytesOf(&out), reply[outHeaderBytes:])
+
 	fixed := fuse.InitOut{
 		Major: out.Major, Minor: out.Minor, Flags: out.Flags, Flags2: out.Flags2,
 		MaxWrite: out.MaxWrite, MaxPages: out.MaxPages,
 		MaxReadAhead: in.MaxReadAhead, MaxBackground: 64, CongestionThreshold: 48, MaxStackDepth: 1,
 	}
+
 	reply = slices.Clone(reply)
 	copy(reply[outHeaderBytes:], bytesOf(&fixed))
 	return reply

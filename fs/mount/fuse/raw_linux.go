@@ -120,22 +120,26 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 func (r *raw) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *request) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
+
 	dir := meta.Ino(h.NodeId)
 	if name == "." || name == ".." {
 		return r.lookupDot(ctx, dir, name, out)
 	}
+
 	at := meta.Entry{Dir: dir, Name: name}
 	changes := r.nameChanges()
 	e, err := r.lookupName(ctx, at)
 	if err != nil {
 		return r.lookupStatus(name, err)
 	}
+
 	faked := r.fakeInode(&e, h.Pid, ctx.began)
 	long := r.lengthen(at, &e, changes, user)
 	r.fillEntry(ctx.requester, out, &e)
 	if long && out.EntryTimeout() > 0 {
 		out.SetEntryTimeout(r.longLeft(e.Inode.Ino))
 	}
+
 	if faked {
 		// This look-up is part of a rename that races with a rename on another mount, so the reply has a fake inode
 		// number (moves_linux.go explains why). No such inode exists. A long validity keeps the kernel from asking for
@@ -154,6 +158,7 @@ func (r *raw) lookupDot(ctx *call, dir meta.Ino, name string, out *fuse.EntryOut
 			return r.status(err)
 		}
 	}
+
 	r.refs.Add(ino)
 	a, err := r.fs.Getattr(ctx, ino)
 	if err == nil && a.Inode.Nlink == 0 { // the file is deleted, though still open somewhere
@@ -206,11 +211,13 @@ func (r *raw) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fus
 func (r *raw) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	s := r.changes(in, time.Now())
 	a, err := r.setattr(ctx, in, s)
 	if err != nil {
 		return r.status(err)
 	}
+
 	if s.Mask&meta.SetSize != 0 {
 		r.fs.PagesDiscarded(ctx.node, a.Inode.Size, meta.SizeMax)
 	}
@@ -229,6 +236,7 @@ func (r *raw) setattr(ctx context.Context, in *fuse.SetAttrIn, s meta.SetAttr) (
 func (r *raw) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	t := typeOf(in.Mode)
 	if t == 0 || t == meta.Dir || t == meta.Symlink {
 		return fuse.EINVAL
@@ -284,6 +292,7 @@ func (r *raw) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Statu
 func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	from := meta.Entry{Dir: ctx.node, Name: oldName}
 	to := meta.Entry{Dir: meta.Ino(in.Newdir), Name: newName}
 	defer r.changing(from, to)()
@@ -296,6 +305,7 @@ func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName stri
 	default:
 		err = r.fs.RenameAs(ctx, r.callerOf(&in.InHeader), from.Dir, oldName, to.Dir, newName, in.Flags)
 	}
+
 	if err == nil {
 		r.refs.marks.Renamed(from, to, in.Flags&meta.RenameExchange != 0)
 	}
@@ -310,6 +320,7 @@ func (r *raw) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) f
 	if err != nil {
 		return r.status(err)
 	}
+
 	const block = 4096
 	out.Bsize = block
 	out.Frsize = block

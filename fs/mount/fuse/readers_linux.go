@@ -96,6 +96,7 @@ func (r *readers) streakOf(thread uint32) *streak {
 func (r *readers) received(from origin) (another, check bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.reading--
 	r.requests++
 	switch {
@@ -105,6 +106,7 @@ func (r *readers) received(from origin) (another, check bool) {
 		r.serial = r.streakOf(from.thread).quick >= serialAfter && (from.thread == r.thread || !r.overloaded)
 		r.thread = from.thread
 	}
+
 	switch {
 	case r.reading > 0:
 		return false, false
@@ -112,6 +114,7 @@ func (r *readers) received(from origin) (another, check bool) {
 		r.addWorker()
 		return true, false
 	}
+
 	check = !r.checking
 	r.checking = true
 	return false, check
@@ -137,6 +140,7 @@ func (r *readers) check() (another, check bool) {
 		r.checked = r.requests
 		return false, true
 	}
+
 	r.checking = false
 	if r.reading > 0 || r.workers == 0 {
 		return false, false
@@ -153,11 +157,13 @@ func (r *readers) check() (another, check bool) {
 func (r *readers) answered(from origin, began, now time.Time) step {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.measure(from, now.Sub(began), now)
 	if r.reading >= r.most || (r.reading > 0 && r.serial) {
 		r.workers-- // not the last one, because another worker reads
 		return stepEnd
 	}
+
 	r.reading++
 	switch {
 	case !r.serial || !r.mayPoll:
@@ -182,6 +188,7 @@ func (r *readers) measure(from origin, took time.Duration, now time.Time) {
 			s.quick = 0
 		}
 	}
+
 	// The kernel sends the changes of one directory one at a time, so further workers would not help with them.
 	if from.locks == 0 || from.locks != r.locked {
 		r.answering += took

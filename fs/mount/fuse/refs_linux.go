@@ -54,6 +54,7 @@ func (r *refs) Add(ino meta.Ino) {
 	if s.counts == nil {
 		s.counts = map[meta.Ino]ref{}
 	}
+
 	c := s.counts[ino]
 	c.n = c.n + 1
 	c.added = true
@@ -80,6 +81,7 @@ func (r *refs) forget(ino meta.Ino, n uint64) {
 		r.oldSizes.remove(ino)
 		return
 	}
+
 	c.n -= n
 	if c.n < c.surplus { // its FORGET was only late
 		c.surplus = 0
@@ -147,6 +149,7 @@ func (r *refs) changed(ino meta.Ino) {
 	if !there {
 		return
 	}
+
 	if c.change == nil {
 		c.change = &change{}
 		s.counts[ino] = c

@@ -56,6 +56,7 @@ func refuseAll(ctx context.Context, device int, l *ledger.Ledger) error {
 		return err
 	}
 	defer unix.SetNonblock(device, false)
+
 	x := newExchange()
 	defer x.release()
 	for ctx.Err() == nil {
@@ -86,6 +87,7 @@ func refuseOne(device int, request []byte) error {
 	case opForget, opInterrupt, opNotifyReply, opBatchForget:
 		return nil
 	}
+
 	var answer [16]byte
 	binary.NativeEndian.PutUint32(answer[0:], uint32(len(answer)))
 	no := -int32(unix.EIO)

@@ -119,9 +119,11 @@ func (r *raw) attrsLeft(to requester, st *meta.Inode, until time.Duration) time.
 			}
 		})
 	}
+
 	if left == 0 { // the size may be about to change
 		return 0
 	}
+
 	left = r.lengthenAttrs(st, left)
 	r.refs.resized(st.Ino, func(z *resize) {
 		if st.Type != meta.File {

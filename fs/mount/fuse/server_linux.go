@@ -74,11 +74,13 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server,
 			return nil, err
 		}
 	}
+
 	if os.Geteuid() == 0 && s.device != "" {
 		if err := s.raw.window.begin(s.device, o.Readahead); err != nil {
 			o.Log.Warn("the kernel reads ahead only 128 KiB", "err", err)
 		}
 	}
+
 	s.beginGuard(ctx)
 	if o.Patience > 0 {
 		s.refuser = newRefuser(s.loop.device, o.Patience-waited, s.raw.ledger, o.Log)
@@ -96,6 +98,7 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 			return nil, err
 		}
 	}
+
 	root := os.Geteuid() == 0
 	fd, below, err := attach(point, dead, last.below, mount.Options{
 		Source: o.Source, Subtype: Subtype, AllowOther: o.AllowOther || root, MaxRead: requestBytes,
@@ -103,6 +106,7 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 	if err != nil {
 		return nil, err
 	}
+
 	s := newServer(point, fd, fs, o)
 	s.below = below
 	terms, err := s.connect()
@@ -111,6 +115,7 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 		_ = mount.Detach(point, true)
 		return nil, fault.Because("mount "+point, fault.Other, err)
 	}
+
 	if o.Holder != nil {
 		if err := s.entrust(terms, last.ledger); err != nil {
 			o.Log.Warn("the mount will end with this daemon", "why", err)
@@ -122,6 +127,7 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 // newServer takes over the descriptor of a device that is mounted at point.
 func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
 	s := &Server{point: point, o: o, raw: newRaw(fs), dup: device, file: os.NewFile(uintptr(device), "/dev/fuse")}
+
 	s.notifier.device, _ = s.file.SyscallConn() // fails only for a nil file
 	s.raw.ids = o.IDs
 	s.raw.oldFiles = o.OldFiles
@@ -132,10 +138,12 @@ func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
 	s.raw.notifier = &s.notifier
 	s.raw.forgetName = s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
+
 	s.kernel = mount.Device(device)
 	if o.link != nil {
 		s.kernel = o.link(s.kernel)
 	}
+
 	if at, err := mount.At(point); err == nil && at != nil {
 		s.device = at.Device
 	}
@@ -161,6 +169,7 @@ func (s *Server) openLoop() error {
 			return err
 		}
 	}
+
 	var answers fuse.RawFileSystem = s.raw
 	if s.o.Squash != nil {
 		answers = &squash{s.raw, s.o.Squash}
@@ -176,6 +185,7 @@ func (s *Server) connect() (t ledger.Terms, err error) {
 	if err := s.openLoop(); err != nil {
 		return t, err
 	}
+
 	x := newExchange()
 	defer x.release()
 	if err := x.read(s.loop.device, nil); err != nil {
@@ -183,6 +193,7 @@ func (s *Server) connect() (t ledger.Terms, err error) {
 	}
 	copy(t.Init[:], x.request)
 	x.dropRequest()
+
 	reply, err := s.initialize(t.Init)
 	if err == nil {
 		t.Sum = s.sum(t.Init[:], reply)
@@ -200,6 +211,7 @@ func (s *Server) initialize(request [256]byte) (reply []byte, err error) {
 	if !st.Ok() || n <= outHeaderBytes {
 		return nil, fault.New("init", fault.Unsupported, "the kernel's protocol is %d.%d", in.Major, in.Minor)
 	}
+
 	s.minor = in.Minor
 	s.raw.setxattrExt = in.Flags64()&fuse.CAP_SETXATTR_EXT != 0
 	s.raw.mapsDirect = in.Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
@@ -232,6 +244,7 @@ func (s *Server) beginGuard(ctx context.Context) {
 	if len(s.o.Guard) == 0 {
 		return
 	}
+
 	g, err := guard.New(guard.Mount{Device: s.dup, Point: s.point, Number: s.device, Names: s.canExpire,
 		Held: s.raw.ledger != nil}, s.o.Log, s.o.Guard...)
 	if err != nil {
@@ -285,12 +298,14 @@ func (l lines) Write(p []byte) (int, error) {
 // last request has been answered.
 func (s *Server) Run(ctx context.Context) error {
 	s.refuser.end()
+
 	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var looks sync.WaitGroup
 	if s.raw.ledger.Inherited() {
 		s.resume(looking, &s.raw.forgetting)
 	}
 	s.raw.fs.Locks().SetCloseDrain(s.loop.drainCloses)
+
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
@@ -300,12 +315,14 @@ func (s *Server) Run(ctx context.Context) error {
 	looks.Go(func() { s.raw.calls.run(looking) })
 	looks.Go(func() { s.caller.Threads.Run(looking) })
 	defer s.caller.Close()
+
 	guarded, unguard := context.WithCancel(context.WithoutCancel(ctx))
 	defer unguard()
 	var guards sync.WaitGroup
 	if s.guard != nil {
 		guards.Go(func() { s.guard.Run(guarded) })
 	}
+
 	var err error
 	select {
 	case <-served:
@@ -318,19 +335,24 @@ func (s *Server) Run(ctx context.Context) error {
 			err = s.leave(served)
 		}
 	}
+
 	stop()
 	looks.Wait()
 	if err == nil { // after an error, a notify may be blocked for ever
 		s.raw.forgetting.Wait()
 	}
+
 	if !s.handedOver.Load() {
 		// Expire the names even if another process has ended the connection. That works on kernels before Linux 7.
 		s.forgetNames()
 		s.raw.ledger.Void()
 		s.o.Holder.Drop()
 	}
+
+	// The guard ends last, because it must cover the kernel's caches until the names are expired.
 	unguard()
 	guards.Wait()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.file.Close()
@@ -350,10 +372,12 @@ const (
 // leave unmounts. If programs stay inside for busyWait, it cuts the connection.
 func (s *Server) leave(served <-chan struct{}) error {
 	s.raw.ending.Store(true)
+
 	try := time.NewTicker(50 * time.Millisecond)
 	defer try.Stop()
 	end := time.NewTimer(busyWait)
 	defer end.Stop()
+
 	for err := s.unmount(false); err != nil; err = s.unmount(false) {
 		select {
 		case <-served:
@@ -362,12 +386,14 @@ func (s *Server) leave(served <-chan struct{}) error {
 			continue
 		case <-end.C:
 		}
+
 		s.o.Log.Warn("cannot unmount; cutting the mount off", "point", s.point, "err", err)
 		if err := s.Unmount(); err != nil {
 			return err
 		}
 		break
 	}
+
 	if !s.ended() {
 		s.prepareEnd()
 		s.abort()
@@ -419,6 +445,7 @@ func (s *Server) forgetNames() {
 	for _, ino := range s.raw.refs.marks.All() {
 		s.drop(ino, -1)
 	}
+
 	err := s.expireListings()
 	if s.canExpire {
 		err = errors.Join(err, s.ExpireNames())

@@ -14,6 +14,7 @@ import (
 func (r *raw) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
+
 	what, known := map[uint32]vfs.Alloc{
 		0:                         vfs.Allocate,
 		unix.FALLOC_FL_PUNCH_HOLE: vfs.Punch,
@@ -26,11 +27,13 @@ func (r *raw) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	case in.Offset > 1<<63-1 || in.Length > 1<<63-1:
 		return fuse.Status(unix.EFBIG)
 	}
+
 	off := int64(in.Offset)
 	bytes := int64(in.Length)
 	if what != vfs.Allocate {
 		ctx.dropSplitPages(off, off+bytes)
 	}
+
 	err := r.fs.Fallocate(ctx, vfs.Handle(in.Fh), what, off, bytes, keep, in.Uid != 0)
 	if err == nil && what != vfs.Allocate {
 		r.fs.PagesDiscarded(ctx.node, off, off+bytes)
@@ -64,6 +67,7 @@ func (r *raw) CopyFileRange(_ <-chan struct{}, in *fuse.CopyFileRangeIn) (uint32
 	if in.OffIn > 1<<63-1 || in.OffOut > 1<<63-1 {
 		return 0, fuse.Status(unix.EOVERFLOW)
 	}
+
 	size := int64(min(in.Len, 1<<30)) // the reply has 32 bits
 	n, err := r.fs.CopyRange(ctx, vfs.Handle(in.FhIn), int64(in.OffIn), vfs.Handle(in.FhOut), int64(in.OffOut), size,
 		in.Uid != 0)

@@ -53,6 +53,7 @@ func (s *squash) check(h *fuse.InHeader) *request {
 	if !s.on() {
 		return nil
 	}
+
 	r := &request{fs: s.fs, ctx: &call{raw: s.raw, requester: requester{thread: h.Pid}}}
 	if h.Uid == 0 {
 		// root could have chosen any group
@@ -63,6 +64,7 @@ func (s *squash) check(h *fuse.InHeader) *request {
 	if h.Gid == 0 {
 		h.Gid = nobody
 	}
+
 	gid := h.Gid
 	r.who = acl.Subject{UID: s.ids.Users.Drive(h.Uid), In: func(g uint32) bool {
 		g = s.ids.Groups.Here(g)
@@ -135,14 +137,17 @@ func (r *request) leave(dir uint64, name string, move bool) fuse.Status {
 	if r == nil {
 		return fuse.OK
 	}
+
 	if st := r.enter(dir); !st.Ok() {
 		return st
 	}
+
 	d, _, st := r.on(dir)
 	sticky := d.Mode&stickyBit != 0 && d.UID != r.who.UID
 	if !st.Ok() || (!sticky && !move) {
 		return st
 	}
+
 	e, err := r.fs.Entry(r.ctx, meta.Ino(dir), name)
 	switch {
 	case err != nil:
@@ -346,14 +351,17 @@ func (r *request) set(in *fuse.SetAttrIn) fuse.Status {
 	if r == nil {
 		return fuse.OK
 	}
+
 	i, f, st := r.on(in.NodeId)
 	if !st.Ok() {
 		return st
 	}
+
 	owner := i.UID == r.who.UID
 	if _, open := in.GetFh(); in.Valid&fuse.FATTR_SIZE != 0 && !open && !f.May(r.who, mayWrite) {
 		return fuse.EACCES
 	}
+
 	uid := r.ctx.raw.ids.Users.Drive(in.Uid)
 	gid := r.ctx.raw.ids.Groups.Drive(in.Gid)
 	const now = fuse.FATTR_ATIME_NOW | fuse.FATTR_MTIME_NOW

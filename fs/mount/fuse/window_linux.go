@@ -37,6 +37,7 @@ func (w *window) prepare(distant bool) {
 	if w.device == "" || distant == w.distant {
 		return
 	}
+
 	bytes := w.usual
 	if distant {
 		bytes = min(bytes, distantBytes)

@@ -40,15 +40,19 @@ func fill(dest, data []byte) (uint32, fuse.Status) {
 func (r *raw) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
 	ctx := r.call(h)
 	defer ctx.end()
+
 	if name == meta.Capability {
 		defer r.fs.Refills(ctx.node).AboutToWrite(ctx.thread)
 	}
+
 	if asked, ok := strings.CutPrefix(name, spellingXattr); ok {
 		return r.spelling(ctx, meta.Ino(h.NodeId), asked, dest)
 	}
+
 	if meta.IsACL(name) { // the kernel caches it until a notify
 		r.refs.settle(meta.Ino(h.NodeId))
 	}
+
 	value, err := r.fs.Getxattr(ctx, meta.Ino(h.NodeId), name)
 	if err != nil {
 		return 0, xattrStatus(err)
@@ -63,6 +67,7 @@ func (r *raw) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uint3
 	if err != nil {
 		return 0, xattrStatus(err)
 	}
+
 	var list strings.Builder
 	for _, name := range names {
 		list.WriteString(name)

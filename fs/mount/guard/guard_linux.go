@@ -70,6 +70,7 @@ func New(m Mount, log *slog.Logger, program ...string) (*Guard, error) {
 	if err != nil {
 		return nil, fault.Wrap("prepare guard", err)
 	}
+
 	memory, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fault.Wrap("prepare guard", err)
@@ -79,6 +80,7 @@ func New(m Mount, log *slog.Logger, program ...string) (*Guard, error) {
 	if err != nil {
 		return nil, fault.Wrap("prepare guard", errors.Join(err, shared.Close()))
 	}
+
 	copy(page[wardAt:listedAt], about)
 	return &Guard{
 		mount: m, program: program, log: log, shared: shared,
@@ -154,12 +156,14 @@ func (g *Guard) Run(ctx context.Context) {
 			case <-ctx.Done():
 			case <-p.gone:
 			}
+
 			g.pid.Store(0)
 			p.life.Close()
 			g.process = nil
 			if ctx.Err() != nil || mount.Device(g.mount.Device).Ended() {
 				return
 			}
+
 			if time.Since(p.began) >= calm {
 				pause = pauseMin
 			}
@@ -167,10 +171,12 @@ func (g *Guard) Run(ctx context.Context) {
 				"mount", g.mount.Point, "why", p.why, "in", pause)
 			told = true
 		}
+
 		if !clock.Sleep(ctx, pause) {
 			return
 		}
 		pause = min(2*pause, pauseMax)
+
 		switch err := g.Begin(ctx); {
 		case err == nil:
 			g.log.Info("the mount has a guard again", "mount", g.mount.Point, "pid", g.process.pid)
@@ -188,18 +194,22 @@ func (g *Guard) launch(ctx context.Context) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ours, theirs := os.NewFile(uintptr(pair[0]), "life"), os.NewFile(uintptr(pair[1]), "life")
 	defer theirs.Close()
 	p := &process{life: ours, began: time.Now(), gone: make(chan struct{})}
 	g.life.Store(ours)
+
 	if err := g.spawn(ctx, theirs); err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
 	theirs.Close() // with this end open, the end of the process would go unnoticed here
+
 	p.pid, err = atWork(ctx, ours)
 	if err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
+
 	go func() { // ends with the process, or when life is closed
 		defer close(p.gone)
 		why, _ := io.ReadAll(io.LimitReader(ours, whyMax))

@@ -115,16 +115,19 @@ func guard() error {
 	if err != nil {
 		return fmt.Errorf("map the shared page: %w", err)
 	}
+
 	var w ward
 	if err := json.Unmarshal(bytes.TrimRight(page[wardAt:listedAt], "\x00"), &w); err != nil {
 		return fmt.Errorf("read the shared page: %w", err)
 	}
+
 	_ = os.WriteFile("/proc/self/comm", []byte(name), 0) // only for people who read ps
 	// Stopping a service sends a signal to all its processes. The guard must end last.
 	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP)
 	if _, err := unix.Write(lifeFD, binary.NativeEndian.AppendUint32(nil, uint32(os.Getpid()))); err != nil {
 		return fmt.Errorf("report to the daemon: %w", err)
 	}
+
 	return watch(leaseIn(page), w, lifeFD, device{deviceFD, w.Mount, listedIn(page), markedIn(page)})
 }
 
@@ -142,6 +145,7 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 		if err != nil {
 			return err
 		}
+
 		expire := false
 		wait := checkEvery
 		if w.Names {
@@ -157,6 +161,7 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 				}
 				wait -= lookAhead
 			}
+
 			wait = min(wait, checkEvery)
 			if !expire && now > end { // the daemon wakes this process for the next lease
 				wait = checkEvery
@@ -164,6 +169,7 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 					wait = restEvery
 				}
 			}
+
 			if expire && nested != end && last != end {
 				last = end
 				if c.Nested(coherence.GuardMargin / 3) {
@@ -172,6 +178,8 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 			}
 			expire = expire && nested != end
 		}
+
+		// A killed daemon may be unable to end until its connection is aborted.
 		if killed == 0 && dying(w.PID) {
 			killed = now
 		}
@@ -183,6 +191,7 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 				return fmt.Errorf("expire names: %w", err)
 			}
 		}
+
 		if end := time.Duration(lease.Load()); marked != end && (stuck || coherence.MarksDue(now, end)) {
 			marked = end
 			c.ExpireMarked()
@@ -190,6 +199,7 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 		if stuck {
 			_ = c.Abort() // if this is not permitted, the users of the mount must end the connection
 		}
+
 		woken, ended, err := await(life, wait)
 		if err != nil {
 			return err
@@ -214,6 +224,7 @@ func dying(pid int) bool {
 	if err != nil {
 		return false
 	}
+
 	// proc_pid_stat(5) counts the first of these fields as 3.
 	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(f) < 29 {

@@ -44,14 +44,17 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 		h.Drop()
 		return func() {}
 	}
+
 	cmd.Env = append(cmd.Environ(), fmt.Sprint(variable, "=", 3+len(cmd.ExtraFiles)))
 	cmd.ExtraFiles = append(cmd.ExtraFiles, theirs)
 	var running sync.WaitGroup
 	running.Go(func() { l.run(func(m message) { h.answer(l, m) }) })
+
 	return func() {
 		theirs.Close()
 		l.conn.Close()
 		running.Wait()
+
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.daemon == nil && cmd.ProcessState != nil && cmd.ProcessState.Exited() { // an older version
@@ -78,6 +81,7 @@ func newPair() (ours *line, theirs *os.File, err error) {
 func (h *Holder) answer(l *line, m message) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	var reply message
 	switch m.Ask {
 	case askHello:
@@ -100,6 +104,7 @@ func (h *Holder) answer(l *line, m message) {
 	default:
 		reply = unknown(m)
 	}
+
 	reply.Holds = h.mount != nil
 	l.send(reply) // under the lock, which keeps the descriptors open; one message always fits into the socket
 }
@@ -110,6 +115,7 @@ func (h *Holder) awaitDaemonLocked() {
 	if h.unserved.IsZero() {
 		h.unserved = time.Now()
 	}
+
 	since := h.unserved
 	time.AfterFunc(h.patience-time.Since(since), func() {
 		h.mu.Lock()
@@ -186,6 +192,7 @@ func (h *Holder) ask(what string) error {
 	h.mu.Lock()
 	l := h.daemon
 	h.mu.Unlock()
+
 	if l == nil {
 		return errStarting
 	}

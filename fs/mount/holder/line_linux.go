@@ -63,6 +63,7 @@ func newLine(socket int) (*line, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	conn, ok := c.(*net.UnixConn)
 	if !ok {
 		c.Close()
@@ -96,6 +97,7 @@ func mountIn(rights []byte, ended bool) *Mount {
 	if len(all) != 1 {
 		return nil
 	}
+
 	fds, _ := unix.ParseUnixRights(&all[0])
 	fields := fds
 	if ended {
@@ -107,6 +109,7 @@ func mountIn(rights []byte, ended bool) *Mount {
 	case 3:
 		return &Mount{fields[0], fields[1], fields[2]}
 	}
+
 	for _, fd := range fds { // this process has too many open files
 		unix.Close(fd)
 	}
@@ -120,6 +123,7 @@ func (l *line) send(m message) {
 		rights = unix.UnixRights(m.mount.Descriptors()...)
 		m.Ended = m.mount.Device == 0
 	}
+
 	text, err := json.Marshal(m)
 	if err == nil {
 		_, _, err = l.conn.WriteMsgUnix(text, rights, nil)
@@ -133,6 +137,7 @@ func (l *line) send(m message) {
 func (l *line) ask(m message) (message, error) {
 	l.asking.Lock()
 	defer l.asking.Unlock()
+
 	l.send(m)
 	reply, ok := <-l.replies
 	switch {

@@ -24,6 +24,7 @@ func Dial() *Link {
 	if err != nil {
 		return nil
 	}
+
 	os.Unsetenv(variable)
 	l := &Link{}
 	l.line, err = newLine(socket)

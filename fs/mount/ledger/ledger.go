@@ -173,15 +173,18 @@ func Open(memory []byte) *Ledger {
 	if len(memory) < Bytes(1) {
 		return nil
 	}
+
 	l := in(memory)
 	if !Readable(int(l.format.Load()&^void)) || l.used.Load() > uint64(len(l.records)) {
 		return nil
 	}
+
 	for r, e := range l.All(Reader) {
 		if e.ID >= l.FirstNumber() { // no daemon of 0.4.0 has followed it
 			r.id = l.FirstNumber() + numbersEach
 		}
 	}
+
 	l.daemons.Add(1)
 	l.findFreeChunks()
 	for r := range l.All(0) {
@@ -237,6 +240,7 @@ func (l *Ledger) Add(e Entry) *Record {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	var r *Record
 	switch last := len(l.free) - 1; {
 	case last >= 0:
@@ -247,10 +251,13 @@ func (l *Ledger) Add(e Entry) *Record {
 		l.Void()
 		return nil
 	}
+
 	r.ino = e.Ino
 	r.id = e.ID
 	r.end = e.End
 	r.count.Store(e.Count)
+
+	// The store of the head makes the record valid, so it comes last.
 	r.head.Store(uint64(e.PID)<<32 | uint64(e.Kind)<<16 | uint64(e.Flags))
 	return r
 }

@@ -58,6 +58,7 @@ func (l *Ledger) Append(s *Spool, ino uint64, p []byte) bool {
 		if at == 0 && !l.addPart(s, ino) {
 			return false
 		}
+
 		r := s.parts[len(s.parts)-1]
 		n := copy(l.chunkOf(r)[at:], p)
 		r.SetCount(uint64(at + n))
@@ -105,6 +106,7 @@ func (l *Ledger) TakeSpools() map[uint64][]byte {
 	for _, r := range all.parts {
 		spools[r.ino] = append(spools[r.ino], l.chunkOf(r)[:r.count.Load()]...)
 	}
+
 	l.Clear(&all)
 	return spools
 }

@@ -19,10 +19,12 @@ func (o *Options) descriptor() string {
 	if len(o.Users) > 0 {
 		owner = o.Users[0]
 	}
+
 	allowed := append([]string{system, administrators}, o.Users...)
 	if o.AllowOther {
 		allowed = append(allowed, loggedIn)
 	}
+
 	text := "O:" + owner + "G:" + administrators + "D:P"
 	for _, sid := range allowed {
 		text += "(A;;FA;;;" + sid + ")"
@@ -50,6 +52,7 @@ func (t *tree) permit(st *meta.Inode, need uint32) error {
 	if t.person != nil {
 		return t.may(st, need)
 	}
+
 	have := st.Mode
 	if st.GID != 0 {
 		have |= st.Mode >> 3
@@ -76,6 +79,7 @@ func (t *tree) deletable(path string) error {
 	if err := t.fs.Writable(); err != nil {
 		return err
 	}
+
 	p, err := t.existing(cmp.Or(t.driverPath(), path))
 	switch {
 	case errors.Is(err, fault.NotExist): // another machine may have renamed a directory above the open file
@@ -100,6 +104,7 @@ func (t *tree) owner(c vfs.Caller, p place) vfs.Caller {
 	if t.person != nil {
 		return vfs.Caller{UID: t.person.UID, GID: t.person.Groups[0], Umask: othersWrite}
 	}
+
 	c = vfs.Caller{UID: p.dir.UID, GID: p.dir.GID}
 	if t.squashed() {
 		if c.UID == 0 {
@@ -155,6 +160,7 @@ func (t *tree) setFlags(path string, flags meta.Flags) error {
 	if err != nil {
 		return err
 	}
+
 	s := meta.SetAttr{Mask: meta.SetFlags, Flags: flags, Time: now()}
 	if st := &a.Inode; t.windows && protected(st) {
 		if flags&meta.ReadOnly == 0 {
@@ -164,6 +170,7 @@ func (t *tree) setFlags(path string, flags meta.Flags) error {
 			s.Flags &^= meta.ReadOnly // the mode says so already, and a chmod elsewhere must end it
 		}
 	}
+
 	err = t.maySet(ino, s)
 	if err == nil {
 		_, err = t.fs.Setattr(t.ctx, ino, s)

@@ -28,6 +28,7 @@ func (t *tree) normalized(path string, open bool) (string, error) {
 		if p.node.Ino == 0 {
 			return "", fault.New("walk", fault.NotExist, "%s", path)
 		}
+
 		name = t.shown(p.name)
 		if big := strings.Map(upper, name); big != name && p.node.Type == meta.Dir && (open || i < len(names)-1) {
 			// Windows builds further paths from this one, so it must not lead to another spelling's directory.

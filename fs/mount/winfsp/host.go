@@ -72,10 +72,12 @@ func (h *host) Statfs(_ string, out *fuse.Statfs_t) int {
 		*out = fuse.Statfs_t{Bsize: blockBytes, Frsize: blockBytes, Namemax: meta.NameMax}
 		return 0
 	}
+
 	s, err := h.fs.Statfs(h.ctx, meta.Root)
 	if err != nil {
 		return errc(err)
 	}
+
 	free := uint64(max(0, s.Writable)) / blockBytes
 	files := s.FreeInodes
 	*out = fuse.Statfs_t{
@@ -159,6 +161,7 @@ func (h *host) Chown3(path string, uid, gid uint32, fh uint64) int {
 	if h.windows {
 		return 0
 	}
+
 	var s meta.SetAttr
 	if uid != ^uint32(0) {
 		s.Mask = s.Mask | meta.SetUID
@@ -183,6 +186,7 @@ func (h *host) Utimens3(path string, ts []fuse.Timespec, fh uint64) int {
 		s.Mask = s.Mask | meta.SetMtime
 		s.Mtime = t
 	}
+
 	if s.Mask == 0 {
 		return 0
 	}
@@ -329,11 +333,13 @@ func (h *host) fill(out *fuse.Stat_t, st *meta.Inode) {
 		Size: st.Size, Blocks: int64(st.Blocks), Blksize: ioSize,
 		Atim: split(st.Atime), Mtim: split(st.Mtime), Ctim: split(st.Ctime), Birthtim: split(st.Btime),
 	}
+
 	for _, f := range dosFlags {
 		if h.flags(st)&f.flag != 0 {
 			out.Flags |= f.bit
 		}
 	}
+
 	switch st.Type {
 	case meta.Dir:
 		out.Size = blockBytes

@@ -38,6 +38,7 @@ func fromWindows(shown string) (name string, ok bool) {
 		}
 		i += n
 	}
+
 	name = string(b)
 	if strings.ContainsAny(name, "/\x00") {
 		return "", false
@@ -53,6 +54,7 @@ func escape(s string, own bool) string {
 	if plain(s) {
 		return s
 	}
+
 	var b strings.Builder
 	last := len(s) - 1
 	dev := device(s)
@@ -102,10 +104,12 @@ func device(name string) bool {
 	if len(stem) < 3 || len(stem) > 7 {
 		return false
 	}
+
 	stem = strings.ToLower(stem)
 	if devices[stem] {
 		return true
 	}
+
 	port, numbered := strings.CutPrefix(stem, "com")
 	if !numbered {
 		port, numbered = strings.CutPrefix(stem, "lpt")

@@ -151,6 +151,7 @@ func (t *notifier) handle(ctx context.Context, e event) {
 	if !ok {
 		return
 	}
+
 	if e.name == "" {
 		t.tell(at, changed)
 		return
@@ -158,6 +159,7 @@ func (t *notifier) handle(ctx context.Context, e event) {
 	if t.tree.mayList(e.ino) != nil { // a watcher of a directory above would learn the name
 		return
 	}
+
 	at = path.Join(at, t.tree.shown(e.name))
 	now, err := t.tree.fs.Lookup(ctx, e.ino, e.name, nil)
 	switch {

@@ -37,6 +37,7 @@ func (t *tree) opened(h vfs.Handle, path string, p place, l limits) uint64 {
 	if p.node.Type == meta.File && !l.readOnly {
 		t.written.put(f.ino, true)
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.opens[uint64(h)] = f
@@ -85,12 +86,14 @@ func (t *tree) meant(path string) (p place, moved bool, err error) {
 	isOpen := func(p place) bool {
 		return slices.ContainsFunc(open, func(f openFile) bool { return f.ino == p.node.Ino })
 	}
+
 	present := t.driverPath()
 	if present != "" && len(open) > 0 {
 		if p, err = t.existing(present); (err == nil && isOpen(p)) || (err != nil && !errors.Is(err, fault.NotExist)) {
 			return p, false, err
 		}
 	}
+
 	p, err = t.existing(path)
 	switch {
 	case !t.windows, len(open) == 0, err != nil && !errors.Is(err, fault.NotExist):
@@ -100,6 +103,7 @@ func (t *tree) meant(path string) (p place, moved bool, err error) {
 	case present == "" && isOpen(p):
 		return p, false, nil
 	}
+
 	f := open[0]
 	if slices.ContainsFunc(open, func(g openFile) bool { return g.ino != f.ino }) {
 		return place{}, false, fault.New("walk", fault.Stale, "several files were opened as %s", path)
@@ -133,6 +137,7 @@ func (t *tree) named(path string) (place, error) {
 	if !moved {
 		return p, err
 	}
+
 	e, err := t.fs.Lookup(t.ctx, p.dir.Ino, p.name, nil)
 	if err == nil && e.Inode.Ino != p.node.Ino {
 		err = fault.New("walk", fault.Stale, "%s was renamed or replaced while it was open", path)
@@ -140,6 +145,7 @@ func (t *tree) named(path string) (place, error) {
 	if err != nil {
 		return p, err
 	}
+
 	dir, err := t.fs.Getattr(t.ctx, p.dir.Ino)
 	p.dir = dir.Inode
 	p.node = e.Inode

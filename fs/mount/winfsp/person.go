@@ -30,6 +30,7 @@ func (t *tree) may(st *meta.Inode, need uint32) error {
 	if t.person == nil {
 		return nil
 	}
+
 	f, err := t.rightsOf(st)
 	if f.Mode&0o070 == 0 { // Linux ignores an ACL with an empty mask
 		f.List = nil
@@ -118,6 +119,7 @@ func (t *tree) clearHere(path string, kept meta.Flags) bool {
 	if err != nil || p.node.Ino.InSnapshot() || t.mayName(p) != nil {
 		return false
 	}
+
 	all := t.flagsOnDrive(&p.node)
 	if kept&^all != 0 {
 		return false

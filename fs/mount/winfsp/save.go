@@ -144,6 +144,7 @@ func (t *tree) noteCreated(p place, born time.Time) error {
 	if err != nil {
 		return err
 	}
+
 	file := &newFile{first, p.dir.Ino, born}
 	v := t.vacancyAt(p, born)
 	follows := v.renamed && v.rights != nil
@@ -157,9 +158,11 @@ func (t *tree) noteCreated(p place, born time.Time) error {
 		}
 		file = &newFile{acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}, 0, born}
 	}
+
 	if follows {
 		t.addXattrs(p.node.Ino, t.userXattrs(v.ino))
 	}
+
 	t.created.put(p.node.Ino, file)
 	return nil
 }
@@ -171,6 +174,7 @@ func (t *tree) save(from, to place, rename func() error) error {
 	if first == nil || from.node.Nlink != 1 {
 		return rename()
 	}
+
 	present, err := t.rightsOf(&from.node)
 	v := t.vacancyAt(to, first.born)
 	document := v.ino
@@ -182,10 +186,12 @@ func (t *tree) save(from, to place, rename func() error) error {
 	if err != nil {
 		return err
 	}
+
 	if wanted == nil || !sameRights(present, first.rights) ||
 		(first.usualIn != to.dir.Ino && !sameRights(present, *wanted) && mayAddReaders(present, *wanted)) {
 		return rename()
 	}
+
 	xattrs := t.userXattrs(document)
 	differ := !sameRights(present, *wanted)
 	if differ {
@@ -194,6 +200,7 @@ func (t *tree) save(from, to place, rename func() error) error {
 	if err == nil {
 		err = rename()
 	}
+
 	if err == nil {
 		t.addXattrs(from.node.Ino, xattrs)
 	} else if differ {
@@ -249,12 +256,14 @@ func (t *tree) setRights(ino meta.Ino, present, wanted acl.File) error {
 	if t.squashed() {
 		wanted = withoutRoot(present, wanted)
 	}
+
 	s := meta.SetAttr{Mask: meta.SetUID | meta.SetGID | meta.SetMode, UID: wanted.UID, GID: wanted.GID,
 		Mode: wanted.Mode, Time: now()}
 	hasList := present.List != nil || wanted.List != nil
 	if hasList {
 		s.Mode &= 0o700 // with the wrong ACL, the other bits would let the wrong people in
 	}
+
 	if _, err := t.fs.Setattr(t.ctx, ino, s); err != nil || !hasList {
 		return err
 	}
@@ -279,6 +288,7 @@ func withoutRoot(present, wanted acl.File) acl.File {
 	if got.UID == wanted.UID && got.GID == wanted.GID {
 		return wanted
 	}
+
 	owner, mask, others := uint16(wanted.Mode>>6&7), uint16(wanted.Mode>>3&7), uint16(wanted.Mode&7)
 	got.List = acl.ACL{{Tag: acl.User, ID: wanted.UID, Perm: owner}, {Tag: acl.Mask, ID: acl.NoID, Perm: mask | owner}}
 	for _, e := range listOf(wanted) {
@@ -292,6 +302,7 @@ func withoutRoot(present, wanted acl.File) acl.File {
 		}
 		got.List = append(got.List, e)
 	}
+
 	slices.SortFunc(got.List, func(a, b acl.Entry) int {
 		return cmp.Or(cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.ID, b.ID))
 	})

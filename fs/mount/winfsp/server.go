@@ -68,6 +68,7 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options)
 	s.tree.driverReads = func(typ meta.Type) bool { return currentRequest().reads(typ) }
 	s.tree.driverPath = func() string { return currentRequest().path() }
 	s.notifier = newNotifier(s.tree, s.tell)
+
 	up := make(chan struct{})
 	s.host = &metered{meter: mount.Meter{Names: requestNames}, host: &host{
 		tree: s.tree,
@@ -77,12 +78,14 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options)
 		},
 		down: func() { s.alive(false) },
 	}}
+
 	s.fuse = fuse.NewFileSystemHost(strict{s.host, o.Log})
 	s.fuse.SetCapCaseInsensitive(o.Windows)
 	s.fuse.SetCapReaddirPlus(true)
 	s.fuse.SetCapDeleteAccess(true)
 	s.fuse.SetCapOpenTrunc(true)
 	s.fuse.SetUseIno(true)
+
 	go s.serve(spelling) // Run waits for its end
 	select {
 	case <-up: // before that there is nothing to unmount
@@ -92,6 +95,7 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options)
 		s.leave()
 	case <-s.ended:
 	}
+
 	giveUp()
 	return nil, cmp.Or(s.err, fault.Because("mount "+point, fault.Canceled, ctx.Err()),
 		fault.New("mount "+point, fault.Other, "the driver removed the drive at once"))
@@ -144,11 +148,13 @@ func (s *Server) Run(ctx context.Context) error {
 	telling, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var tells sync.WaitGroup
 	tells.Go(func() { s.notifier.run(telling) })
+
 	select {
 	case <-s.ended:
 	case <-ctx.Done():
 		s.leave()
 	}
+
 	stop()
 	s.giveUp()
 	tells.Wait()

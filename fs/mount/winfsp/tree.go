@@ -64,6 +64,7 @@ func (t *tree) walk(path string) (place, error) {
 	if err != nil {
 		return place{}, err
 	}
+
 	p := place{node: a.Inode}
 	t.seen.add(meta.Root, "/")
 	for _, name := range strings.Split(path, "/") {
@@ -74,6 +75,7 @@ func (t *tree) walk(path string) (place, error) {
 			return place{}, err
 		}
 	}
+
 	p.shown = cmp.Or(p.shown, "/")
 	if p.node.Ino != 0 {
 		t.seen.add(p.node.Ino, p.shown)
@@ -92,9 +94,11 @@ func (t *tree) step(p place, name string) (place, error) {
 	case p.node.Type != meta.Dir:
 		return place{}, fault.New("walk", fault.NotDir, "%s", p.shown)
 	}
+
 	if err := t.permit(&p.node, mayEnter); err != nil {
 		return place{}, err
 	}
+
 	next := place{dir: p.node, name: name, asked: name}
 	if t.windows {
 		real, ok := fromWindows(name)
@@ -106,6 +110,7 @@ func (t *tree) step(p place, name string) (place, error) {
 		next.name = real
 		next.asked = real
 	}
+
 	err := t.find(&next)
 	t.spareTwin(&next)
 	next.shown = p.shown + "/" + t.shown(next.name)
@@ -130,6 +135,7 @@ func (t *tree) find(p *place) error {
 		if err != nil || e.Inode.Ino != 0 || !t.windows {
 			return err
 		}
+
 		p.name = p.asked
 		real, err := t.fs.Spelling(t.ctx, p.dir.Ino, p.asked)
 		switch {
@@ -235,6 +241,7 @@ func (t *tree) rename(c vfs.Caller, from, to string, flags uint32) error {
 	if err != nil {
 		return err
 	}
+
 	b, err := t.walk(to)
 	switch {
 	case err != nil:
@@ -244,15 +251,19 @@ func (t *tree) rename(c vfs.Caller, from, to string, flags uint32) error {
 	case a.dir.Ino == 0 || b.dir.Ino == 0:
 		return fault.New("rename", fault.Busy, "the root")
 	}
+
+	// Both paths lead to one name, so the rename can only change its spelling.
 	if a.dir.Ino == b.dir.Ino && a.name == b.name {
 		b.name = b.asked
 		if t.windows && a.name == b.name {
 			return nil
 		}
 	}
+
 	if err := t.mayMove(a, b); err != nil {
 		return err
 	}
+
 	c = t.owner(c, b) // a document keeps its identity only if the same user moves it aside and fills its name
 	rename := func() error { return t.fs.RenameAs(t.ctx, c, a.dir.Ino, a.name, b.dir.Ino, b.name, flags) }
 	if flags&meta.RenameExchange == 0 {
@@ -260,6 +271,7 @@ func (t *tree) rename(c vfs.Caller, from, to string, flags uint32) error {
 	} else if err = t.mayMove(b, a); err == nil {
 		err = rename()
 	}
+
 	if err == nil {
 		t.renamed(from, a.node.Ino, b)
 	}
@@ -286,6 +298,7 @@ func (t *tree) symlink(c vfs.Caller, target, path string) error {
 	if err != nil {
 		return err
 	}
+
 	if t.windows {
 		names := strings.Split(target, "/")
 		for i, name := range names {
@@ -297,6 +310,7 @@ func (t *tree) symlink(c vfs.Caller, target, path string) error {
 		}
 		target = strings.Join(names, "/")
 	}
+
 	_, err = t.fs.Symlink(t.ctx, t.owner(c, p), p.dir.Ino, p.name, target, nil)
 	return err
 }
@@ -306,10 +320,12 @@ func (t *tree) readlink(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	target, err := t.fs.Readlink(t.ctx, p.node.Ino)
 	if err != nil || !t.windows {
 		return target, err
 	}
+
 	names := strings.Split(target, "/")
 	for i, name := range names {
 		if name != "." && name != ".." {
@@ -329,6 +345,7 @@ func (t *tree) set(path string, fh uint64, s meta.SetAttr) error {
 	if err != nil {
 		return err
 	}
+
 	s.Time = now()
 	if s.Mask&meta.SetSize != 0 && t.file(fh) != nil { // the handle tells a save from the reuse of a journal
 		_, err = t.fs.Fsetattr(t.ctx, vfs.Handle(fh), s)
@@ -364,6 +381,7 @@ func (t *tree) truncate(path string, fh uint64, size int64, killPriv bool) error
 	if killPriv {
 		s.Mask |= meta.KillPriv
 	}
+
 	if fh == noHandle {
 		p, err := t.existing(path)
 		if err != nil {
@@ -373,6 +391,7 @@ func (t *tree) truncate(path string, fh uint64, size int64, killPriv bool) error
 			return fault.New("truncate", fault.IsDir, "%s", path)
 		}
 	}
+
 	if f := t.file(fh); f == nil || f.readOnly { // WinFsp overwrites a file through any handle
 		ino, err := t.inode(path, fh)
 		if err == nil {
@@ -401,6 +420,7 @@ func (t *tree) create(c vfs.Caller, path string, mode uint32, m vfs.Mode) (uint6
 	case p.node.Ino != 0 && t.person != nil:
 		return t.open(path, m)
 	}
+
 	if err := t.mayName(p); err != nil {
 		return noHandle, vfs.Opened{}, err
 	}
@@ -408,6 +428,7 @@ func (t *tree) create(c vfs.Caller, path string, mode uint32, m vfs.Mode) (uint6
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
 	}
+
 	isNew := p.node.Ino == 0
 	p.node = e.Inode
 	if isNew {
@@ -424,6 +445,7 @@ func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
 	if err == nil && p.node.Type == meta.Dir && m.Write {
 		err = fault.New("open", fault.IsDir, "%s", path)
 	}
+
 	l := limits{readOnly: !m.Write}
 	switch writes := m.Write || m.Trunc; {
 	case err != nil:
@@ -434,9 +456,11 @@ func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
 	case m.Read:
 		l.unreadable, err = t.permitReading(&p.node)
 	}
+
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
 	}
+
 	o, err := t.fs.Open(t.ctx, p.node.Ino, m)
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
@@ -503,21 +527,25 @@ func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st 
 	if dir.unreadable {
 		return errDenied
 	}
+
 	err := t.mayUse(dir.ino, mayEnter)
 	onlyNames := errors.Is(err, fault.Permission)
 	if err != nil && !onlyNames {
 		return err
 	}
+
 	if at < afterDotDot {
 		self, above := t.dots(dir.ino)
 		if (at < afterDot && !fill(".", self, afterDot)) || !fill("..", above, afterDotDot) {
 			return nil
 		}
 	}
+
 	after := meta.Cursor(0)
 	if at > afterDotDot {
 		after = meta.Cursor(at)
 	}
+
 	for {
 		ls, err := t.fs.Readdir(t.ctx, vfs.Handle(fh), after, listStep, true, nil)
 		if err != nil {
@@ -531,6 +559,7 @@ func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st 
 			} else if !l.Full && t.windows {
 				st = nil
 			}
+
 			name := t.shown(l.Name)
 			if !fill(name, st, int64(l.Cursor)) {
 				return nil

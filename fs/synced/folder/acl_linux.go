@@ -24,10 +24,12 @@ func (t *tree) Denied(name string) (bits uint16, err error) {
 	if err != nil || len(value) == 0 {
 		return 0, err
 	}
+
 	list, err := acl.Parse(value)
 	if err != nil {
 		return 0o077, nil // a disk may hold lists that the drive refuses
 	}
+
 	mask := uint16(list.Mode()) >> 3
 	for _, e := range list {
 		switch lacks := 0o7 &^ (e.Perm & mask); e.Tag {

@@ -22,6 +22,7 @@ func (t *tree) Create(name string, as synced.Info, replaces string, content io.R
 		if err != nil {
 			return err
 		}
+
 		switch as.Kind {
 		case synced.Dir:
 			if err := unix.Mkdirat(dir, base, g.perm|0o700); err != nil || g.group < 0 {
@@ -38,6 +39,7 @@ func (t *tree) Create(name string, as synced.Info, replaces string, content io.R
 			}
 			return setMtime(dir, base, as.Mtime)
 		}
+
 		if replaces != "" {
 			g.perm = 0o600 // until it has the rights of the old file
 		}
@@ -45,6 +47,7 @@ func (t *tree) Create(name string, as synced.Info, replaces string, content io.R
 		if err != nil {
 			return err
 		}
+
 		return useFile(fd, name, func(f *os.File) error {
 			if replaces == "" {
 				err = g.complete(f)
@@ -54,6 +57,7 @@ func (t *tree) Create(name string, as synced.Info, replaces string, content io.R
 			if err != nil {
 				return err
 			}
+
 			if err := fill(f, as.Size, content); err != nil {
 				return err
 			}
@@ -82,6 +86,7 @@ func (t *tree) inherit(f *os.File, dir int, replaces string, as synced.Info) err
 	if err != nil {
 		return err
 	}
+
 	return t.withFile(replaces, unix.O_RDONLY, func(old *os.File) error {
 		info, err := old.Stat()
 		if err == nil {

@@ -21,11 +21,13 @@ func (t *tree) grantIn(dir int, as synced.Info) (grant, error) {
 	err := again(func() error {
 		return unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID|unix.STATX_MODE, &st)
 	})
+
 	g := grant{perm: uint32(as.Perm | 0o400), group: -1}
 	given := uint32(os.Getegid())
 	if st.Mode&unix.S_ISGID != 0 {
 		given = st.Gid
 	}
+
 	special := g.perm & 0o070 &^ (g.perm << 3)
 	if st.Mode&(0o020|unix.S_ISVTX) == 0o020 && (t.joinsGroup || given == st.Gid) && special&0o050 == 0 {
 		// The directory's group may replace the file anyway, so the umask or the ACL decides whether it may write.
@@ -34,6 +36,7 @@ func (t *tree) grantIn(dir int, as synced.Info) (grant, error) {
 			g.perm |= 0o020
 		}
 	}
+
 	switch {
 	case special != 0 && given != as.Group:
 		g.perm = g.perm &^ special

@@ -50,10 +50,12 @@ func Drive(dir string, d Daemon) synced.Side {
 		if err != nil {
 			return nil, err
 		}
+
 		t, err := openTree(ctx, dir)
 		if err != nil {
 			return nil, err
 		}
+
 		var st unix.Statfs_t
 		if err = unix.Fstatfs(t.root, &st); err == nil && st.Type != unix.FUSE_SUPER_MAGIC {
 			err = fault.Advise(fmt.Errorf("the drive is not mounted at %s", dir), "see dfsctl status")
@@ -62,6 +64,7 @@ func Drive(dir string, d Daemon) synced.Side {
 			t.Close()
 			return nil, err
 		}
+
 		t.joinsGroup = true
 		return driveTree{t, d, dir, era}, nil
 	}
@@ -126,11 +129,13 @@ func Check(dir string) error {
 		return err
 	}
 	defer os.RemoveAll(probe)
+
 	t, err := Local(probe)(context.Background())
 	if err != nil {
 		return err
 	}
 	defer t.Close()
+
 	unfit := func(why string) error {
 		return fault.Advise(fmt.Errorf("the file system of %s %s", dir, why), "choose a folder on ext4, XFS or Btrfs")
 	}
@@ -144,6 +149,7 @@ func Check(dir string) error {
 			return err
 		}
 	}
+
 	if t.Rename("a", "A", synced.Exchange) != nil {
 		return unfit("cannot exchange two files")
 	}

@@ -36,6 +36,7 @@ func openTree(ctx context.Context, dir string) (*tree, error) {
 	if err != nil {
 		return nil, failed("open", dir, err)
 	}
+
 	var st unix.Stat_t
 	if err := again(func() error { return unix.Fstat(t.root, &st) }); err != nil {
 		t.Close()
@@ -68,11 +69,13 @@ func (t *tree) open(name string, flags int) (fd int, err error) {
 	if err := context.Cause(t.ctx); err != nil {
 		return -1, err
 	}
+
 	how := unix.OpenHow{Flags: uint64(flags | unix.O_CLOEXEC),
 		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV}
 	if flags&unix.O_PATH == 0 {
 		how.Flags |= unix.O_LARGEFILE
 	}
+
 	err = again(func() (err error) {
 		fd, err = unix.Openat2(t.root, name, &how)
 		return err
@@ -133,6 +136,7 @@ func (t *tree) statAt(dir int, base string) (synced.Info, error) {
 	}); err != nil {
 		return synced.Info{Kind: synced.Unknown}, err
 	}
+
 	info := synced.Info{Ino: st.Ino, Size: int64(st.Size), Perm: st.Mode & 0o777, Group: st.Gid,
 		Foreign: t.uid != 0 && st.Uid != t.uid,
 		Mtime:   st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec), Ctime: st.Ctime.Sec*1e9 + int64(st.Ctime.Nsec)}
@@ -190,6 +194,7 @@ func (t *tree) Read(name string, use func(io.Reader) error) error {
 	if opened || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	return t.at("readlink", name, func(dir int, base string) error {
 		target := make([]byte, unix.PathMax)
 		n, err := unix.Readlinkat(dir, base, target)

@@ -87,6 +87,7 @@ func (t *Tracker) Writes(thread uint32, id uint64, ino, dir meta.Ino, created bo
 	if !created {
 		return
 	}
+
 	for _, r := range t.recent {
 		next := len(r.line) > 1 && (r.line[1].ID == p.id || (r.line[1].ID == p.parent && p.first.After(r.last)))
 		if (r == p.removal || next) && r.has(dir) && r.dirs[dir].direct { // the remover, its shell or its next command
@@ -182,6 +183,7 @@ func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error
 		defer t.mu.Lock()
 		fn()
 	}
+
 	p.refused = 0
 	o.Kind = meta.Deliberate
 	var ino meta.Ino
@@ -192,6 +194,7 @@ func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error
 			return o, func(error) {}
 		}
 	}
+
 	var way []meta.Ino
 	var line []Process
 	if r := p.removal; r == nil {
@@ -202,9 +205,11 @@ func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error
 	} else if !r.has(n.Dir) || !r.busy(now) {
 		unlocked(func() { way = n.Way() })
 	}
+
 	if p.removal == nil || !p.removal.lasts(p, way, p.removal.names >= series, now) {
 		p.removal = t.join(line, way, n.IsDir, now)
 	}
+
 	r := p.removal
 	o.Removal = r.id
 	return o, func(err error) {
@@ -229,6 +234,7 @@ func (t *Tracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time
 			break
 		}
 	}
+
 	r.line = line
 	if len(line) > 0 && !rmdir {
 		r.program = line[0].Name
@@ -243,6 +249,7 @@ func (t *Tracker) continues(r *removal, line []Process, way []meta.Ino, rmdir bo
 	if up == 0 || (!rmdir && r.program != "" && r.program != line[0].Name) {
 		return false
 	}
+
 	driver := &process{}
 	for i, member := range line[:up+1] {
 		p := t.processes[member.ID]
@@ -258,6 +265,7 @@ func (t *Tracker) continues(r *removal, line []Process, way []meta.Ino, rmdir bo
 			driver = p
 		}
 	}
+
 	list := driver.listed.of[way[0]]
 	loop := list != nil && list.within(shortPause, r.began)
 	return r.lasts(driver, way, loop || r.processes >= series, now)
@@ -297,9 +305,11 @@ func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
 	r.names = r.names + 1
 	r.last = now
 	r.unsynced = true
+
 	if len(r.dirs) >= dirsMax {
 		maps.DeleteFunc(r.dirs, func(ino meta.Ino, _ *reached) bool { return !slices.Contains(way, ino) })
 	}
+
 	var up *reached
 	for _, ino := range slices.Backward(way) {
 		if !r.has(ino) {
@@ -307,6 +317,7 @@ func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
 		}
 		up = r.dirs[ino]
 	}
+
 	own := r.dirs[dir]
 	for d := own; d != nil; d = d.up {
 		d.names = d.names + 1

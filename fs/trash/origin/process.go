@@ -81,11 +81,13 @@ func (t *Tracker) lock(id uint32) (*process, time.Time) {
 		t.mu.Lock()
 		t.threads[id] = th
 	}
+
 	if now.Sub(t.swept) > longPause {
 		t.swept = now
 		maps.DeleteFunc(t.threads, func(_ uint32, th thread) bool { return now.Sub(th.read) > shortPause })
 		maps.DeleteFunc(t.processes, func(_ uint32, p *process) bool { return p.idle(now) })
 	}
+
 	p := t.processes[th.ID]
 	if p == nil {
 		p = &process{id: th.ID, first: now, open: map[*use]bool{}}

@@ -21,13 +21,16 @@ func Describe(thread uint32) (p Process) {
 	if !ownNumbers() {
 		return p
 	}
+
 	fd, err := syscall.Open("/proc/"+strconv.FormatUint(uint64(thread), 10)+"/status", syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return p
 	}
 	defer syscall.Close(fd)
+
 	var head [384]byte
 	n, _ := syscall.Read(fd, head[:])
+
 	number := func(text string) uint32 {
 		id, _ := strconv.ParseUint(text, 10, 32)
 		return uint32(id)

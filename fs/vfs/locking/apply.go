@@ -53,6 +53,7 @@ func (m *Manager) applyEdit(ctx context.Context, op meta.Op, e edit, through []*
 		if err := m.awaitConfirmed(ctx); err != nil {
 			return meta.Result{}, err
 		}
+
 		for _, h := range through {
 			if h != nil && h.Health.Failed() {
 				return meta.Result{}, RevokedError(h.Ino)
@@ -62,6 +63,7 @@ func (m *Manager) applyEdit(ctx context.Context, op meta.Op, e edit, through []*
 		if refusal != nil {
 			return meta.Result{}, refusal
 		}
+
 		began := fences.now()
 		if res, err = m.mount.ApplyUnder(ctx, session, op); err == nil {
 			fences.confirm(began)

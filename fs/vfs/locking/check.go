@@ -62,6 +62,7 @@ func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) er
 			}
 		}
 	}
+
 	if h.Health.Failed() {
 		return RevokedError(st.Ino)
 	}
@@ -80,6 +81,7 @@ func (m *Manager) CheckAck(ctx context.Context, h *OpenFile) error {
 	if wrote && h.Health.Failed() {
 		return RevokedError(h.Ino)
 	}
+
 	return m.fences.admit(ctx, edit{ino: h.Ino, acknowledges: true})
 }
 

@@ -46,6 +46,7 @@ func (m *Manager) openBlockers(ctx context.Context, ino meta.Ino, l lock.Lock) (
 		if err != nil || len(list) == 0 {
 			return list, err
 		}
+
 		owner := list[0].Owner
 		if asked[owner.Session] || owner.ID == lock.Reservation || !m.drainClosesOf(ctx, owner.Session, ino) {
 			return list, nil

@@ -29,12 +29,14 @@ func (m *Manager) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, 
 		t, err = v.Locks(ino)
 		return err
 	})
+
 	t.Held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
 		return m.mount.OwnSession(l.Owner.Session)
 	})
 	for i := range t.Held {
 		t.Held[i].PID = 0
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, x := range m.files[ino] {
@@ -53,12 +55,14 @@ func (m *Manager) lockOffline(a *lockRequest) error {
 	if len(blockers) > 0 {
 		return fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
 	}
+
 	writers := m.mount.Writers()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if a.session != m.sessions {
 		return errLockAgain
 	}
+
 	if u := m.unconfirmLocked(writers); u.shown[a.ino] == 0 {
 		u.shown[a.ino] = index
 	}

@@ -34,6 +34,7 @@ func (m *Manager) LockedIn(dir meta.Ino) bool {
 	if !d.some.Load() {
 		return false
 	}
+
 	d.mu.Lock()
 	stale := maps.Clone(d.stale)
 	d.mu.Unlock()
@@ -47,6 +48,7 @@ func (m *Manager) LockedIn(dir meta.Ino) bool {
 			return true
 		}
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.counts[dir] > 0
@@ -72,6 +74,7 @@ func (m *Manager) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
 			dirs = []meta.Ino{st.FirstDir()}
 			return nil
 		}
+
 		names, _, err := v.Names(ino)
 		for _, n := range names {
 			dirs = append(dirs, n.Dir)
@@ -91,6 +94,7 @@ func (d *lockedDirs) set(ino meta.Ino, locked bool) {
 	if _, was := d.files[ino]; was == locked {
 		return
 	}
+
 	d.moveLocked(ino, nil)
 	if locked {
 		d.markLocked(ino)

@@ -106,6 +106,7 @@ func (fc *fences) prepare(id Handle, h *OpenFile) {
 		s.dir = fc.manager.dirOf(h.Ino)
 		s.opener = processOf(h.Opener)
 	}
+
 	s.asked = fc.mount.Boot()
 	fc.mu.Lock()
 	defer fc.mu.Unlock()
@@ -126,6 +127,7 @@ func (fc *fences) raise(ino meta.Ino, owner *lockOwner, index uint64) (raised []
 	if i < 0 {
 		return nil
 	}
+
 	fc.mu.Lock()
 	defer fc.mu.Unlock()
 	for id := range owner.through {
@@ -133,6 +135,7 @@ func (fc *fences) raise(ino meta.Ino, owner *lockOwner, index uint64) (raised []
 		if !there || slices.ContainsFunc(fc.all, func(x *fence) bool { return x.handle == id }) {
 			continue
 		}
+
 		x := &fence{stake: s, handle: id, ino: ino, locker: owner.table.Held[i].PID,
 			since: moment{max(index, fc.confirmed.index), fc.confirmed.time}}
 		x.enter(fc.mount.Ledger)
@@ -170,6 +173,7 @@ func (fc *fences) stopWriters(raised []*fence) {
 			if !fc.covers(x, cmp.Or(h.writer.Load(), h.Opener)) {
 				continue
 			}
+
 			removed := m.mount.NamelessInLog(h.Ino) || m.dirOf(h.Ino) == 0
 			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
 				m.data.FailFile(h.Ino)
@@ -188,6 +192,7 @@ func (m *Manager) Unfence(id Handle) {
 	if !fc.armed.Load() {
 		return
 	}
+
 	fc.mu.Lock()
 	defer fc.mu.Unlock()
 	delete(fc.stakes, id)
@@ -200,6 +205,7 @@ func (m *Manager) Unfence(id Handle) {
 		x.notes = nil
 		fc.all = slices.Delete(slices.Clone(fc.all), i, i+1)
 	}
+
 	fc.armed.Store(len(fc.stakes)+len(fc.all) > 0)
 }
 

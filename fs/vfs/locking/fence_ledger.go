@@ -25,6 +25,7 @@ func (fc *fences) note(x *fence, kind ledger.Flags, id, value uint64) {
 		}
 		n.record = fc.mount.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(x.handle), Ino: id})
 	}
+
 	n.record.SetCount(value)
 	x.notes[noteKey{kind, id}] = note{value, n.record}
 }
@@ -55,11 +56,13 @@ func (fc *fences) inherit(l *ledger.Ledger) {
 			l.Remove(r)
 			continue
 		}
+
 		byHandle[e.ID] = &fence{handle: Handle(e.ID), ino: meta.Ino(e.Ino), locker: e.PID, record: r,
 			since: moment{e.Count, meta.Time(e.End)}, notes: map[noteKey]note{}}
 		fc.all = append(fc.all, byHandle[e.ID])
 		fc.armed.Store(true)
 	}
+
 	for r, e := range l.All(ledger.FenceNote) {
 		x := byHandle[e.ID]
 		if x == nil {
@@ -83,6 +86,7 @@ func adoptFences(ended, next *ledger.Ledger) {
 		fences[old] = e
 		next.Add(e)
 	}
+
 	for _, e := range ended.All(ledger.FenceNote) {
 		x, there := fences[e.ID]
 		if !there {

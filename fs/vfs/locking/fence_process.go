@@ -54,18 +54,21 @@ func (fc *fences) keeperOf(x *fence, thread uint32, cached bool) (keeper uint32)
 			keeper = known
 			break
 		}
+
 		asked = append(asked, thread)
 		p := origin.Describe(thread)
 		process := cmp.Or(p.ID, thread)
 		if at, there := fc.noted(x, notedRelocked, uint64(process)); there && fc.ranAt(process, time.Duration(at)) {
 			break
 		}
+
 		if fc.keepsOpen(x, thread, process) {
 			keeper = process
 			break
 		}
 		thread = p.Parent
 	}
+
 	fc.mu.Lock()
 	defer fc.mu.Unlock()
 	for _, thread := range asked {
@@ -124,6 +127,7 @@ func (fc *fences) keepsOpen(x *fence, thread, process uint32) bool {
 	if system == nil {
 		return holder
 	}
+
 	open, known := system.HasOpen(thread, uint64(x.ino))
 	switch {
 	case !known:
@@ -146,6 +150,7 @@ func (fc *fences) inherits(x *fence, process uint32) bool {
 			alone = false
 		}
 	}
+
 	for i := 0; !alone && i < ancestorsMax && process != 0 && !others[process]; i++ {
 		if process = origin.Describe(process).Parent; process != 0 && process == x.opener {
 			return true

@@ -67,6 +67,7 @@ func (e edit) inodes(v meta.View) (subjects, dirs []meta.Inode, failed error) {
 		}
 		return nil
 	}
+
 	if e.ino != 0 {
 		subjects = found(v.Stat(e.ino))
 	}
@@ -87,12 +88,14 @@ func (fc *fences) judge(x *fence, e edit) (j judgement, err error) {
 	if e.opens && e.ino == x.ino { // the program may want to read, or to ask for the lock
 		return j, nil
 	}
+
 	err = fc.mount.Newest(func(v meta.View) error {
 		subjects, dirs, err := e.inodes(v)
 		exempt := e.exclusive || (len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
 			_, created := fc.noted(x, notedCreated, uint64(st.Ino))
 			return !created
 		}))
+
 		for _, st := range append(subjects, dirs...) {
 			inside, below, failed := locate(v, st, x.dir)
 			err = cmp.Or(err, failed)
@@ -118,6 +121,7 @@ func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err e
 	case st.Nlink > 1:
 		names, _, err = v.Names(st.Ino)
 	}
+
 	for _, n := range names {
 		dir := n.Dir
 		for ; err == nil && dir != top && dir != meta.Root && dir != 0 && !dir.InSnapshot(); dir = st.Parent {
@@ -134,6 +138,7 @@ func (fc *fences) changedByOthers(x *fence, st meta.Inode) bool {
 	ctime, own := fc.noted(x, notedChanged, uint64(st.Ino))
 	_, writtenHere := fc.noted(x, notedSession, st.Writer)
 	written := st.Type == meta.File && st.DataGen > x.since.index
+
 	switch {
 	case own && st.Type == meta.File:
 		return written && !writtenHere && st.Writer != 0 && st.Writer != fc.mount.Session()
@@ -188,6 +193,7 @@ func (fc *fences) check(ctx context.Context, thread uint32, e edit) (p permit, e
 			p[x] = j.below
 		}
 	}
+
 	return p, nil
 }
 
@@ -223,6 +229,7 @@ func (fc *fences) admitFor(ctx context.Context, thread uint32, e edit) error {
 	if err := fc.manager.awaitConfirmed(ctx); err != nil {
 		return err
 	}
+
 	p, err := fc.check(ctx, thread, e)
 	if e.changes() {
 		fc.done(p, e, 0)

@@ -52,6 +52,7 @@ func (m *Manager) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.F
 	if !p.joinByProcess(uses) || !m.joinByDirectory(p, uses) {
 		return [][]meta.FileLocks{c.Files}, nil
 	}
+
 	sets := map[member][]meta.FileLocks{}
 	locked := map[member]bool{}
 	for _, u := range uses {
@@ -59,6 +60,7 @@ func (m *Manager) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.F
 			locked[p.find(member{ino: u.ino})] = true
 		}
 	}
+
 	for _, file := range c.Files {
 		if set := p.find(member{ino: file.Ino}); locked[set] {
 			sets[set] = append(sets[set], file)
@@ -78,6 +80,7 @@ func (m *Manager) uses(c *attempt) (all []fileUse) {
 		left := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
 		all = append(all, fileUse{ino: h.Ino, threads: []uint32{opener, writer}, over: err != nil || left})
 	}
+
 	for _, owner := range c.owners {
 		u := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, over: true}
 		for _, id := range owner.handles {
@@ -113,6 +116,7 @@ func (p partition) joinByProcess(uses []fileUse) bool {
 			return false
 		}
 	}
+
 	for _, u := range uses {
 		for _, thread := range u.threads {
 			for _, process := range lines[thread] {
@@ -138,6 +142,7 @@ func (m *Manager) joinByDirectory(p partition, uses []fileUse) bool {
 			}
 		}
 	}
+
 	for _, database := range m.mappedDatabases() { // others may have moved some of its files
 		for _, ino := range database[1:] {
 			p.join(member{ino: ino}, member{ino: database[0]})

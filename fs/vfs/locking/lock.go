@@ -34,6 +34,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 	if err != nil {
 		return err
 	}
+
 	m.mount.Wake(ctx)
 	if err := m.mount.AwaitOldPages(ctx); err != nil {
 		return err
@@ -42,6 +43,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 	if l.Write && l.PID != 0 {
 		m.fences.prepare(id, h)
 	}
+
 	if o := (ownerOf{l.Owner.ID, l.Whole}); !l.Write && m.has(h.Ino, o) { // it becomes shared: others may read
 		if err := m.publishFor(ctx, h.Ino, o, l.End); err != nil {
 			return err
@@ -50,12 +52,14 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 			return err
 		}
 	}
+
 	for try := 0; ; try++ {
 		began := m.fences.now()
 		a, err := m.newRequest(ctx, h, id, l, interrupt)
 		if err != nil {
 			return err
 		}
+
 		if try == 0 && !a.offline {
 			err = m.commitClosed(ctx, h.Ino, l)
 		}
@@ -68,9 +72,11 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		if m.retired.Load() {
 			return await(ctx, nil)
 		}
+
 		if kept := m.end(a, err == nil); !kept && err == nil {
 			err = errLockAgain // the session that got the lock has ended
 		}
+
 		if err == nil && l.Write {
 			m.fences.confirm(began)
 			m.fences.relocked(a.ino, id, l.PID)
@@ -81,6 +87,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		if err == nil && l.Write && !h.Health.Failed() && m.brokenMap(a.ino, l) {
 			m.brokenMaps.Delete(a.ino)
 		}
+
 		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first
 			_ = m.unlock(ctx, h.Ino, ownerOf{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
 		}
@@ -111,6 +118,7 @@ func (m *Manager) commitClosed(ctx context.Context, ino meta.Ino, l lock.Lock) e
 			}
 		}
 	}
+
 	file := m.mount.Status(ino)
 	endangered := file.Stuck && l.Write && !m.anyHolds(ino, func(lock.Lock) bool { return true })
 	if !file.Journaled && !endangered {
@@ -126,9 +134,11 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
+
 	defer func() { // SQLite trusts a map whose holder has a shared lock, so report it as exclusive
 		held.Write = held.Write || (locked && m.brokenMap(h.Ino, l))
 	}()
+
 	held, locked, here := m.reserved.locked(h.Ino, l)
 	if locked {
 		m.DrainCloses(ctx, h.Ino)
@@ -137,6 +147,7 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 	if here {
 		return held, locked, nil
 	}
+
 	if err = m.awaitConfirmed(ctx); err == nil && !m.grantsOffline() {
 		err = m.mount.Barrier(ctx)
 	}
@@ -145,6 +156,7 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 			return rival, found, err
 		}
 	}
+
 	if m.grantsOffline() {
 		list, _, err := m.blockersOffline(h.Ino, l)
 		if err != nil || len(list) == 0 {
@@ -155,10 +167,12 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
+
 	list, err := m.openBlockers(ctx, h.Ino, l)
 	if err != nil || len(list) == 0 {
 		return lock.Lock{}, false, err
 	}
+
 	if held = list[0]; held.Owner.Session != m.mount.Session() {
 		held.PID = 0
 	}
@@ -187,6 +201,7 @@ func (m *Manager) newRequest(
 		if h.Health.Failed() {
 			return nil, RevokedError(h.Ino)
 		}
+
 		if err == nil && m.unlockQueued(h.Ino, l) {
 			err = m.sendUnlocks(ctx)
 		}
@@ -194,6 +209,7 @@ func (m *Manager) newRequest(
 		if err != nil && !offline {
 			return nil, err
 		}
+
 		a, before := m.begin(h.Ino, id, l, offline)
 		if a != nil {
 			a.under = session
@@ -216,6 +232,7 @@ func (m *Manager) request(ctx context.Context, a *lockRequest, wait bool, interr
 	if a.offline {
 		return m.lockOffline(a)
 	}
+
 	res, here, err := m.decide(ctx, a, wait)
 	for range lockRepeats {
 		if !errors.Is(err, fault.Locked) || !m.freeAfterRecall(ctx, a) {
@@ -226,6 +243,7 @@ func (m *Manager) request(ctx context.Context, a *lockRequest, wait bool, interr
 	if here || err != nil {
 		return err
 	}
+
 	index := res.Index
 	if res.More {
 		if !a.lock.Whole { // if this recall fails, the holder of a reservation learns of the request from the log
@@ -235,6 +253,7 @@ func (m *Manager) request(ctx context.Context, a *lockRequest, wait bool, interr
 			return err
 		}
 	}
+
 	if err := m.caughtUp(ctx, a.ino, index); err != nil {
 		m.cancel(a)
 		return err
@@ -268,6 +287,7 @@ func (m *Manager) propose(ctx context.Context, a *lockRequest, wait bool) (meta.
 			return l.Owner != mine || l.Whole || l.End <= a.lock.From || a.lock.End <= l.From
 		})
 	}
+
 	res, err := m.mount.ApplyUnder(ctx, a.under, meta.Lock{Ino: a.ino, Lock: a.lock, Wait: wait, ID: a.id})
 	if errors.Is(err, fault.Conflict) {
 		return res, errLockAgain
@@ -291,6 +311,7 @@ func refused(err error) bool {
 func (m *Manager) await(ctx context.Context, a *lockRequest, interrupt <-chan struct{}) (index uint64, err error) {
 	m.queued.Add(1)
 	defer m.queued.Add(-1)
+
 	var over <-chan struct{}
 	if interrupt == nil {
 		over = ctx.Done() // with interrupt, ctx need not be watched, which is expensive
@@ -306,6 +327,7 @@ func (m *Manager) await(ctx context.Context, a *lockRequest, interrupt <-chan st
 	case <-over:
 		err = fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
 	}
+
 	if interrupt == nil { // otherwise the end of ctx asks for an answer at once, and Tick withdraws the request
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -389,6 +411,7 @@ func (m *Manager) Reset() {
 	for _, k := range m.reserved.kinds() {
 		m.reserved.contend(k) // another mount may have begun to wait
 	}
+
 	for _, a := range m.allRequests() {
 		t, err := m.Table(a.ino)
 		if err != nil {

@@ -84,6 +84,7 @@ func New(mount Mount, data Data, o Options) *Manager {
 	if o.MayReserve == nil {
 		o.MayReserve = func() bool { return false }
 	}
+
 	m := &Manager{locks: newLocks(), o: o, mount: mount, data: data}
 	m.ledger = mount.Ledger
 	m.reserved = newReservations(m)

@@ -26,6 +26,7 @@ func (m *Manager) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival
 		}
 		return err
 	}
+
 	err = m.mount.Newest(look)
 	if found && !m.grantsOffline() {
 		if err = m.mount.Barrier(ctx); err == nil { // the rival may just have left
@@ -35,6 +36,7 @@ func (m *Manager) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival
 	if err != nil || !found {
 		return lock.Lock{}, false, err
 	}
+
 	if m.o.DatabaseInUse != nil {
 		m.o.DatabaseInUse(ino, rival)
 	}
@@ -70,6 +72,7 @@ func (m *Manager) rememberData(ino meta.Ino) {
 	if err != nil {
 		return // mappedDatabases goes by the later names
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(data) > 0 && len(m.files[ino]) > 0 {
@@ -156,6 +159,7 @@ func (m *Manager) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 	if l.Write && wait {
 		return nil
 	}
+
 	_, found, err := m.rivalOf(ctx, ino, l)
 	if found && l.Write {
 		m.metRival.Store(id, nil)
@@ -176,6 +180,7 @@ func (m *Manager) breakMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle 
 			files = append(files, database...)
 		}
 	}
+
 	handles := map[meta.Ino][]Handle{}
 	for id, h := range m.mount.Writers() {
 		if slices.Contains(files, h.Ino) {
@@ -191,6 +196,7 @@ func (m *Manager) mappedDatabases() (all [][]meta.Ino) {
 	locked := slices.Collect(maps.Keys(m.files))
 	remembered := maps.Clone(m.dataFiles)
 	m.mu.Unlock()
+
 	for _, ino := range locked {
 		data, err := m.mappedData(ino)
 		if err != nil {

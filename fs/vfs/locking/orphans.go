@@ -33,6 +33,7 @@ func AdoptOrphans(ended, next *ledger.Ledger) {
 		if adopted[holderOf(e)] {
 			continue
 		}
+
 		id := firstOrphan + uint64(len(adopted))
 		kind := e.Flags & wholeFile
 		adopted[holderOf(e)] = true
@@ -54,11 +55,13 @@ func lockOpeners(l *ledger.Ledger) map[holder]uint32 {
 	for _, e := range l.All(ledger.Orphan) {
 		threads[e.ID] = uint32(e.Count)
 	}
+
 	for _, e := range l.All(ledger.Closed) {
 		if e.Flags == 0 { // a RELEASE
 			delete(threads, e.ID)
 		}
 	}
+
 	for _, e := range l.All(ledger.Locker) {
 		if thread, open := threads[e.Count]; open {
 			openers[holderOf(e)] = thread
@@ -87,6 +90,7 @@ func (m *Manager) endOrphans(over func(ledger.Entry) bool) {
 	if len(m.recovery.liveOrphans()) == 0 {
 		return
 	}
+
 	m.recovery.ending.Lock() // a second caller must not return before the locks are free
 	defer m.recovery.ending.Unlock()
 	for _, e := range m.recovery.liveOrphans() {

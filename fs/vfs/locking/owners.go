@@ -140,14 +140,17 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, offline bool) (a *lo
 	if e := k.unlocking[holder{ino, o}]; e != nil {
 		return nil, e.over
 	}
+
 	k.last++
 	a = &lockRequest{id: k.last, session: k.sessions, offline: offline, ino: ino, lock: l,
 		granted: make(chan uint64, 1)}
 	k.requests[a.id] = a
+
 	if !l.Whole && !k.allRangeLocked {
 		k.rangeLocked[ino] = struct{}{}
 		k.allRangeLocked = len(k.rangeLocked) > rangeLockedMax
 	}
+
 	if k.files[ino] == nil {
 		k.files[ino] = map[ownerOf]*lockOwner{}
 	}
@@ -156,16 +159,19 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, offline bool) (a *lo
 		x = &lockOwner{through: map[Handle]*ledger.Record{}}
 		k.files[ino][o] = x
 	}
+
 	x.requests++
 	x.logged = x.logged || !offline
 	if _, known := x.through[id]; !known {
 		x.through[id] = k.ledger.Add(ledger.Entry{Kind: ledger.Locker, Flags: wholeFile.If(o.whole), Ino: uint64(ino),
 			ID: o.id, Count: uint64(id)})
 	}
+
 	x.converting = l.Whole && !x.table.Empty() && x.table.Held[0].Write != l.Write
 	if x.converting {
 		k.record(ino, x)
 	}
+
 	a.hadLocks = x.holds
 	return a, nil
 }
@@ -198,6 +204,7 @@ func (k *locks) end(a *lockRequest, granted bool) bool {
 	if a.session != k.sessions {
 		return false
 	}
+
 	x := k.files[a.ino][o]
 	x.requests--
 	if granted {
@@ -213,6 +220,7 @@ func (k *locks) end(a *lockRequest, granted bool) bool {
 		x.converting = false
 		k.record(a.ino, x)
 	}
+
 	k.forget(a.ino, o)
 	return true
 }
@@ -226,6 +234,7 @@ func (k *locks) release(ino meta.Ino, o ownerOf, from, end uint64) (logged bool)
 	if x == nil {
 		return false
 	}
+
 	x.table.Release(lock.Owner{ID: o.id}, o.whole, from, end)
 	k.record(ino, x)
 	if !x.logged && x.table.Empty() {
@@ -251,6 +260,7 @@ func (k *locks) forget(ino meta.Ino, o ownerOf) {
 	if x := k.files[ino][o]; x.holds || x.requests > 0 {
 		return
 	}
+
 	k.unrecord(k.files[ino][o])
 	delete(k.files[ino], o)
 	if len(k.files[ino]) == 0 {

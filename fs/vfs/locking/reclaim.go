@@ -67,6 +67,7 @@ func (m *Manager) SessionEnded(session uint64) {
 		return
 	}
 	m.reserved.lose()
+
 	writers := m.mount.Writers()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -83,6 +84,7 @@ func (m *Manager) awaitConfirmed(ctx context.Context) error {
 	if u == nil {
 		return nil
 	}
+
 	tick := clock.NewTicker(ctx, statePoll)
 	defer tick.Stop()
 	for {
@@ -154,6 +156,7 @@ func (k *locks) attempt() (c attempt, ok bool) {
 		k.decideLocked()
 		return c, false
 	}
+
 	c.Since = math.MaxUint64
 	c.ended = slices.Clone(u.ended)
 	c.changes = u.changes
@@ -161,6 +164,7 @@ func (k *locks) attempt() (c attempt, ok bool) {
 	for _, index := range u.shown {
 		c.Since = min(c.Since, index)
 	}
+
 	inos := slices.AppendSeq(slices.Clone(u.written), maps.Keys(k.files))
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
@@ -176,6 +180,7 @@ func (k *locks) attempt() (c attempt, ok bool) {
 		}
 		c.Files = append(c.Files, file)
 	}
+
 	return c, true
 }
 
@@ -185,10 +190,12 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 	if m.unconfirmed.Load() == nil || m.mount.CutOff() != nil {
 		return Revocation{}
 	}
+
 	c, ok := m.attempt()
 	if !ok {
 		return Revocation{}
 	}
+
 	if err := m.reclaim(ctx, &c); err != nil {
 		m.mount.Log.Info("cannot regain the locks yet", "err", err)
 		return c.loss
@@ -196,6 +203,7 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 	if c.loss.Why == nil {
 		m.mount.Log.Info("regained the locks of this machine's programs", "files", len(c.Files))
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if u := m.unconfirmed.Load(); u != nil && u.changes == c.changes {
@@ -219,11 +227,13 @@ func (m *Manager) reclaim(ctx context.Context, c *attempt) error {
 		c.Since = min(c.Since, max(index, 1)-1)
 		evicted = evicted || !silent
 	}
+
 	if evicted {
 		why := fault.New("regain locks", fault.Locked, "the session was evicted, or ended long ago or before an update")
 		m.revokeGroup(c, c.Files, why)
 		return nil
 	}
+
 	for _, k := range m.reserved.kinds() {
 		if err := m.reserved.handOver(ctx, k); err != nil {
 			return err
@@ -232,9 +242,12 @@ func (m *Manager) reclaim(ctx context.Context, c *attempt) error {
 	if err := m.sendUnlocks(ctx); err != nil {
 		return err
 	}
+
 	if err := m.proposeReclaim(ctx, c.Since, c.Files); !cannotReclaim(err) {
 		return err
 	}
+
+	// The log refused the locks as a whole, so each group gets its own chance.
 	groups, others := m.groups(c)
 	m.stopOvertaken(others, c.Since)
 	return m.reclaimGroups(ctx, c, groups)
@@ -250,6 +263,7 @@ func (m *Manager) reclaimGroups(ctx context.Context, c *attempt, groups [][]meta
 		m.revokeGroup(c, slices.Concat(groups...), err)
 		return nil
 	}
+
 	half := len(groups) / 2
 	if err := m.reclaimGroups(ctx, c, groups[:half]); err != nil {
 		return err
@@ -309,6 +323,7 @@ func (m *Manager) stopOvertaken(files []meta.FileLocks, since uint64) {
 			st, err = v.Stat(h.Ino)
 			return err
 		})
+
 		own := m.mount.OwnSession(st.Writer)
 		if err == nil && !own && st.DataGen > since && listed(st.Ino) && h.Overwrites.Load() {
 			m.mount.Log.Warn("an open file fails: another machine has changed it during an absence", "ino", st.Ino)
@@ -334,6 +349,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 			m.reserved.forget(k)
 		}
 	}
+
 	failing := m.breakMaps(selected)
 	dropping := slices.Collect(maps.Keys(failing))
 	var raised []*fence
@@ -357,6 +373,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 		}
 	}
 	m.mu.Unlock()
+
 	for _, handles := range failing {
 		m.data.FailHandles(handles)
 	}
@@ -364,6 +381,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 		m.data.DropUnclosed(ino)
 	}
 	m.fences.stopWriters(raised)
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.restartRequestsLocked()

@@ -65,11 +65,13 @@ func (k *locks) record(ino meta.Ino, x *lockOwner) {
 	if k.ledger == nil {
 		return
 	}
+
 	held := x.table.Held
 	old := x.records
 	if x.converting {
 		held = nil
 	}
+
 	x.records = make(map[lock.Lock]*ledger.Record, len(held))
 	for _, l := range held {
 		r, there := old[l]
@@ -80,6 +82,7 @@ func (k *locks) record(ino meta.Ino, x *lockOwner) {
 		}
 		x.records[l] = r
 	}
+
 	for _, r := range old {
 		k.ledger.Remove(r)
 	}
@@ -116,6 +119,7 @@ func (m *Manager) recorded() map[holder]*lockOwner {
 		}
 		owners[holderOf(e)].through[Handle(e.Count)] = r
 	}
+
 	for r, e := range m.mount.Ledger.All(ledger.Lock) {
 		l := lock.Lock{Owner: lock.Owner{ID: e.ID}, PID: e.PID, Whole: e.Has(wholeFile), Write: e.Has(exclusive),
 			From: e.Count, End: e.End}
@@ -126,6 +130,7 @@ func (m *Manager) recorded() map[holder]*lockOwner {
 			m.mount.Ledger.Remove(r)
 		}
 	}
+
 	for h, x := range owners {
 		if !x.holds {
 			m.unrecord(x)
@@ -161,12 +166,14 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	defer m.recovery.mu.Unlock()
 	owners := m.recovery.locks
 	m.recovery.locks = nil
+
 	for h, x := range owners {
 		for id := range x.through {
 			if open, err := m.mount.OpenFile(id); err == nil && slices.ContainsFunc(x.table.Held, isExclusive) {
 				m.fences.prepare(id, open)
 			}
 		}
+
 		if !covered(x.table.Held, logged[h.ino], true) {
 			m.fences.raise(h.ino, x, 0)
 		}
@@ -179,10 +186,12 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		if !covered(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancel
 			m.data.FailHandles(slices.Collect(maps.Keys(x.through)))
 		}
+
 		m.adopt(h, x)
 		if slices.ContainsFunc(x.table.Held, meta.MayBePresence) {
 			m.rememberData(h.ino)
 		}
+
 		m.inheritRelocks(h.ino, x)
 		if m.anyBroken(m.handlesOf(h.ino, h.ownerOf)) {
 			m.fenceHolders(h.ino)
@@ -191,6 +200,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			}
 		}
 	}
+
 	m.fences.confirm(m.fences.now())
 	for ino, held := range logged {
 		for _, l := range held {
@@ -198,6 +208,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 				m.reserved.inherit(lockKind{ino, l.Whole}, owners)
 				continue
 			}
+
 			var wanted []lock.Lock
 			if x := owners[holder{ino, ownerOf{l.Owner.ID, l.Whole}}]; x != nil {
 				wanted = x.table.Held
@@ -265,6 +276,7 @@ func (rs *reservations) inherit(k lockKind, owners map[holder]*lockOwner) {
 			}
 		}
 	}
+
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.all[k] = r
@@ -282,6 +294,7 @@ func (m *Manager) CheckHandover() error {
 		}
 	}
 	k.mu.Unlock()
+
 	switch {
 	case n == 0:
 		return nil
@@ -309,6 +322,7 @@ func (m *Manager) lockingPrograms() string {
 		}
 	}
 	m.mu.Unlock()
+
 	var names []string
 	for locker, handles := range lockers {
 		p := origin.Describe(locker)
@@ -321,6 +335,7 @@ func (m *Manager) lockingPrograms() string {
 			names = append(names, fmt.Sprintf("%q (process %d)", p.Name, p.ID))
 		}
 	}
+
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if len(names) > shown {

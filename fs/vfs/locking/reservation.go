@@ -95,9 +95,11 @@ func (rs *reservations) unlessReserved(k lockKind, send func()) (called bool) {
 		rs.mu.Unlock()
 		return false
 	}
+
 	rs.sending[k]++
 	rs.mu.Unlock()
 	send()
+
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.sending[k]--
@@ -154,6 +156,7 @@ func (rs *reservations) make(k lockKind, session uint64, tied bool) *reservation
 	if rs.mount.Now().Sub(rs.contended[k]) < contendedFor || rs.all[k] != nil || len(rs.all) >= reservedMax {
 		return nil
 	}
+
 	x := &reservation{session: session, tied: tied, unprotected: unprotected, changing: make(chan struct{})}
 	rs.all[k] = x
 	return x
@@ -252,9 +255,11 @@ func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (de
 			return false, nil
 		}
 	}
+
 	if err := rs.manager.caughtUp(ctx, a.ino, x.index); err != nil {
 		return true, err
 	}
+
 	l := a.lock
 	granted := false
 	l.Owner.Session = 0
@@ -266,6 +271,7 @@ func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (de
 			}
 		})
 	}
+
 	switch {
 	case granted:
 		a.reservation = x
@@ -275,6 +281,7 @@ func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (de
 	case decided:
 		rs.contend(k)
 	}
+
 	err = rs.handOver(ctx, k)
 	return err != nil, err
 }
@@ -285,10 +292,12 @@ func (rs *reservations) reserve(ctx context.Context, k lockKind, a *lockRequest,
 	if !tied && !rs.usable(k, false) {
 		return nil
 	}
+
 	x := rs.make(k, a.under, tied)
 	if x == nil {
 		return nil
 	}
+
 	done := rs.awaitSent(ctx, k) && ((tied && rs.tie(ctx, k, x, a, wait)) || (!tied && rs.reserveUnlocked(ctx, k, a)))
 	rs.end(k, x, done, rs.mount.Now())
 	if !done {
@@ -305,6 +314,7 @@ func (rs *reservations) reserveUnlocked(ctx context.Context, k lockKind, a *lock
 	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || rs.manager.unlockQueued(k.ino, l) {
 		return false // locks of the file are in the log
 	}
+
 	_, err = rs.mount.ApplyUnder(ctx, a.under, meta.Lock{Ino: k.ino, Lock: l, ID: rs.manager.number()})
 	if err != nil && !refused(err) {
 		rs.manager.queueUnlock(unreserve(k))
@@ -331,6 +341,7 @@ func (rs *reservations) handOver(ctx context.Context, k lockKind) error {
 		if rs.leave(k, x) == nil {
 			continue // somebody else replaces it
 		}
+
 		if err = rs.replace(ctx, k, x); errors.Is(err, fault.Conflict) {
 			err = nil // the reservation has ended with its session
 		}
@@ -351,6 +362,7 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation)
 	if err := rs.manager.flushReserved(ctx, k.ino, x); err != nil {
 		return err
 	}
+
 	session := x.session
 	held := x.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
@@ -360,6 +372,7 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation)
 			return err
 		}
 	}
+
 	if shared {
 		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: rs.manager.number()}
 		if _, err := rs.mount.ApplyUnder(ctx, session, op); err != nil && !refused(err) {
@@ -368,6 +381,7 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation)
 	} else if _, err := rs.mount.ApplyUnder(ctx, session, unreserve(k)); err != nil && !refused(err) {
 		return err
 	}
+
 	for _, l := range held {
 		_, err := rs.mount.ApplyUnder(ctx, session, meta.Lock{Ino: k.ino, Lock: l, ID: rs.manager.number()})
 		switch {
@@ -379,6 +393,7 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation)
 			return err
 		}
 	}
+
 	if !shared {
 		return nil
 	}
@@ -422,6 +437,7 @@ func (rs *reservations) unlock(ctx context.Context, op meta.Unlock) (done bool, 
 	if _, err := rs.get(ctx, k); err != nil {
 		return false, err
 	}
+
 	done = rs.change(k, func(x *reservation) {
 		x.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
 		x.used = rs.mount.Now()
@@ -456,6 +472,7 @@ func (rs *reservations) over(k lockKind) bool {
 	if x == nil || x.changing != nil {
 		return false
 	}
+
 	unused := rs.mount.Now().Sub(x.used) >= reservedFor
 	if x.tied {
 		return x.leaving || x.loose() || (unused && !x.presence.Valid())

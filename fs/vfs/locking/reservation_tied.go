@@ -40,6 +40,7 @@ func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *
 		}
 		return err
 	})
+
 	op := meta.ReserveLocks{Ino: k.ino, PID: a.lock.PID, Held: t.Ranges()}
 	l := a.lock
 	if presence.Valid() {
@@ -48,23 +49,27 @@ func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *
 	if err != nil || len(op.Held) == 0 {
 		return false
 	}
+
 	l.Owner.Session = x.session
 	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedMax || (wait && len(t.Blockers(l)) > 0) ||
 		rs.manager.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
 		rs.contend(k)
 		return false
 	}
+
 	rs.mu.Lock()
 	for _, l := range op.Held {
 		l.Owner.Session = 0
 		x.Take(l)
 	}
 	rs.mu.Unlock()
+
 	res, err := rs.mount.ApplyUnder(ctx, x.session, op)
 	if refused(err) || errors.Is(err, fault.Conflict) {
 		rs.contend(k)
 		return false
 	}
+
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	x.presence = presence

@@ -98,6 +98,7 @@ func (m *Manager) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s sectio
 	if i < 0 {
 		return s
 	}
+
 	s = section{number: x.section, holders: processSet{x.table.Held[i].PID}, unprotected: x.unprotected}
 	for id := range x.through {
 		if opener := m.fences.stakeOf(id).opener; opener != 0 {
@@ -114,6 +115,7 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerOf, fro
 	if s.none() {
 		return nil
 	}
+
 	s.holders.add(m.mount.Process(ctx, s.holders[0]))
 	if m.reserved.change(lockKind{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
 		return nil
@@ -146,6 +148,7 @@ func (m *Manager) flushSection(locked meta.Ino, s section) <-chan struct{} {
 	if m.mount.CutOff() != nil {
 		return nil
 	}
+
 	var changed []meta.Ino
 	for _, file := range m.mount.DirtyFiles() {
 		if file.Ino != locked && m.changedIn(file, s) {
@@ -155,6 +158,7 @@ func (m *Manager) flushSection(locked meta.Ino, s section) <-chan struct{} {
 	if len(changed) == 0 {
 		return nil
 	}
+
 	done := make(chan struct{})
 	m.mount.Go(func() {
 		defer close(done)

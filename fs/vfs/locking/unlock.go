@@ -19,6 +19,7 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 	if err != nil {
 		return err
 	}
+
 	o := ownerOf{l.Owner.ID, l.Whole}
 	onlyReads := m.grantsOffline() && !m.holdsAny(h.Ino, o, isExclusive)
 	err = m.unlock(ctx, h.Ino, o, l.From, l.End)
@@ -47,6 +48,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end
 	if !has {
 		return nil
 	}
+
 	data, flushErr := m.flushMappedData(ctx, ino, o, from, end)
 	flushErr = cmp.Or(flushErr, m.publishFor(ctx, ino, o, end))
 	unfinished := cmp.Or(m.leaveSection(ctx, ino, o, from, end), flushErr)
@@ -60,9 +62,11 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end
 		})
 		return flushErr
 	}
+
 	if flushErr != nil && m.holdsAny(ino, o, isExclusive) {
 		m.data.DropUnclosed(ino)
 	}
+
 	op := meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, From: from, End: end}
 	logged := m.release(ino, o, from, end)
 	if flushErr != nil && len(data) > 0 && !m.present(ino) {
@@ -73,6 +77,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end
 	if !logged {
 		return flushErr
 	}
+
 	err := m.awaitConfirmed(ctx) // a Regain that is on its way may have these locks
 	if err == nil {
 		err = m.applyUnlock(ctx, op)
@@ -87,6 +92,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end
 		}
 		return flushErr
 	}
+
 	t, err := m.Table(ino)
 	if err == nil && !t.Holds(lock.Owner{Session: m.mount.Session(), ID: o.id}, o.whole) {
 		m.holdsNothing(ino, o, seen)
@@ -133,6 +139,7 @@ func (m *Manager) cancel(a *lockRequest) {
 		m.failOwner(holder{a.ino, ownerOf{a.lock.Owner.ID, a.lock.Whole}})
 		keep = nil
 	}
+
 	giveUp := func(from, end uint64) {
 		if from < end {
 			m.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, From: from, End: end})
@@ -170,6 +177,7 @@ func (m *Manager) sendUnlocks(ctx context.Context) error {
 	case <-ctx.Done():
 		return fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
 	}
+
 	for {
 		m.mu.Lock()
 		if len(m.unlocks) == 0 {
@@ -178,12 +186,14 @@ func (m *Manager) sendUnlocks(ctx context.Context) error {
 		}
 		op := m.unlocks[0]
 		m.mu.Unlock()
+
 		ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockTry))
 		err := m.applyUnlock(ctx, op)
 		cancel()
 		if err != nil && !refused(err) {
 			return err
 		}
+
 		m.mu.Lock()
 		m.unlocks = m.unlocks[1:]
 		m.mu.Unlock()

@@ -70,6 +70,7 @@ type Handle struct {
 func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported bool)) *Book {
 	b := &Book{ledger: l, store: store, open: map[*Handle]meta.Ino{}, unreported: map[meta.Ino]*ledger.Record{},
 		dirs: map[meta.Ino]error{}}
+
 	counts := map[uint64]uint64{} // 0.5.0 counts the errors of each file, and those that each handle has reported
 	for r, e := range l.All(ledger.File) {
 		counts[e.Ino] = max(counts[e.Ino], e.Count)
@@ -77,6 +78,7 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 			b.keep(meta.Ino(e.Ino), r)
 		}
 	}
+
 	for r, e := range l.All(ledger.Handle) {
 		if e.Has(untold) || e.Count < counts[e.Ino] { // the daemon may have died before it broke the handle
 			r.Mark(untold|(failed|broken).If(b.Owes(meta.Ino(e.Ino))), true)
@@ -85,6 +87,7 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 	for r := range l.All(ledger.File) {
 		r.SetCount(0)
 	}
+
 	for _, ino := range stored {
 		b.keep(meta.Ino(ino), nil)
 	}
@@ -98,6 +101,7 @@ func (b *Book) Open(h *Handle, r *ledger.Record, e ledger.Entry) {
 	if e.Has(untold) {
 		h.untold = fault.New("vfs", fault.Ended, "a change of inode %d failed under an earlier daemon", e.Ino)
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.open[h] = meta.Ino(e.Ino)
@@ -119,6 +123,7 @@ func (b *Book) Record(ino meta.Ino, effect Effect, err error) {
 	if effect&NextSync != 0 {
 		b.keep(ino, b.ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: Unreported}))
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if effect&DirSync != 0 {
@@ -127,6 +132,7 @@ func (b *Book) Record(ino meta.Ino, effect Effect, err error) {
 		}
 		b.dirs[ino] = err
 	}
+
 	for h, of := range b.open {
 		if of == ino && effect&Once != 0 {
 			h.untold = err
@@ -157,19 +163,23 @@ func (b *Book) Report(call Call, ino meta.Ino, h *Handle, err error) error {
 		h.untold = nil
 		h.record.Mark(untold, false)
 	}
+
 	if call == SyncDir {
 		err = cmp.Or(b.dirs[ino], err)
 		delete(b.dirs, ino)
 	}
+
 	r, owed := b.unreported[ino]
 	if owed = owed && call == Sync; owed {
 		delete(b.unreported, ino)
 	}
 	b.mu.Unlock()
+
 	if owed {
 		b.ledger.Remove(r)
 		b.store(ino, false)
 	}
+
 	if owed || (h != nil && h.Broken() && (call == Sync || err == nil)) {
 		return OfBytes(ino)
 	}

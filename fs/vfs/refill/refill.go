@@ -76,6 +76,7 @@ func (f *File) Reading(thread uint32, off int64, bytes int) (end func()) {
 	if f == nil {
 		return func() {}
 	}
+
 	r := &read{span: spanOf(off, bytes), safeFor: thread}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -199,12 +200,14 @@ func (f *File) toDrop(w *Write) (parts []part) {
 	lastPage := (all.end - 1) / pageBytes * pageBytes
 	front := span{all.from, lastPage}
 	last := span{max(all.from, lastPage), all.end}
+
 	if f.refilled(w, front) {
 		parts = append(parts, part{front, longWait})
 	}
 	if !f.refilled(w, last) {
 		return parts
 	}
+
 	// If a read has had the page's lock during the write, the write does not have it.
 	readMeanwhile := slices.ContainsFunc(f.reads, func(r *read) bool {
 		return !r.endedFirst && !r.within(last).empty()
@@ -230,6 +233,7 @@ func (f *File) WritingMapped(off int64, p []byte) (end func()) {
 		from := max(off, w.Off)
 		copy(p[from-off:], w.Data[from-w.Off:])
 	}
+
 	if f.mapped == nil {
 		f.mapped = map[chan struct{}]span{}
 	}

@@ -49,15 +49,18 @@ func NewMatesWith(t *testing.T, alone func(*Mates) vfs.Delegations) *Mates {
 	am.Machine().Subscribe(m)
 	m.MetaB, err = am.Join(SessionOfB, 1)
 	Must(t, err)
+
 	blocks := fstest.NewBlocks()
 	blocks.Peer = am.Peers()[0]
 	m.Blocks = blocks
+
 	recall := func(fs **vfs.FS) func(context.Context, uint64, meta.Ino) error {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
 	m.A = fstest.NewFS(am.Machine(), am, blocks, coherencetest.SingleMount{Store: am},
 		vfs.Options{Session: am.Session(), Recall: recall(&m.B), Locks: locking.Options{MayReserve: m.Tying.Load},
 			Now: func() time.Time { return time.Now().Add(time.Duration(m.Skipped.Load())) }})
+
 	o := vfs.Options{Session: SessionOfB, Recall: recall(&m.A), Locks: locking.Options{MayReserve: m.Tying.Load}}
 	if alone != nil {
 		o.Delegations = alone(m)

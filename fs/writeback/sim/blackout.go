@@ -45,11 +45,13 @@ func (m *mount) blackout() {
 		each.journal = nil
 		each.kill()
 	}
+
 	m.look()
 	committed, _ := m.read()
 	if !m.o.Older {
 		m.model.syncedSize = committed.size
 	}
+
 	m.disk.syncSome(m.r.Uint64() & m.r.Uint64())
 	m.disk.cut()
 	ends := repair.EndChecker{Self: onlyPeer[0], Store: m.disk, Whole: func() bool { return true },
@@ -59,6 +61,7 @@ func (m *mount) blackout() {
 	}
 	shortened, err := ends.Continue(bg)
 	m.report.Shortened += len(shortened)
+
 	m.look()
 	got, _ := m.read()
 	if err != nil || got.size < m.model.syncedSize || got != committed.truncate(min(got.size, committed.size)) {

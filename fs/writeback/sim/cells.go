@@ -313,6 +313,7 @@ func (s *sim) settleShared() {
 			break
 		}
 	}
+
 	for i := range s.cells {
 		s.cells[i].floor = s.cells[i].newest
 	}

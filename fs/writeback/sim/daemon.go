@@ -287,6 +287,7 @@ func (d *daemon) commit(x *flight, a writeback.Propose) writeback.Answer {
 			x.proposal.giveUp = m.now + m.cluster.Between(0, 50*time.Millisecond)
 		}
 	}
+
 	p := x.proposal
 	if !p.done && m.now < p.giveUp {
 		return nil
@@ -296,6 +297,7 @@ func (d *daemon) commit(x *flight, a writeback.Propose) writeback.Answer {
 		m.report.Unknown++
 		return writeback.Proposed{Err: d.unknownOutcome(p, a.Op)}
 	}
+
 	res, err := meta.ResultOf(p.result)
 	switch {
 	case errors.Is(err, fault.Ended) && p.skips != d.skips:

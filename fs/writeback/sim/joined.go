@@ -30,6 +30,7 @@ func (s *sim) runJoined() {
 	s.calm = true
 	s.beginJoined()
 	s.calm = false
+
 	if s.o.Crashes {
 		s.cluster.After(s.cluster.Between(0, time.Second), s.cluster.Disturb)
 	}
@@ -39,6 +40,7 @@ func (s *sim) runJoined() {
 	if s.o.Long {
 		s.cluster.VaryDelays()
 	}
+
 	for step := 0; step < s.o.Steps && s.fault == ""; step++ {
 		s.stepJoined(func(m *mount) {
 			if m.daemon.program == nil {
@@ -50,6 +52,7 @@ func (s *sim) runJoined() {
 			s.endSession()
 		}
 	}
+
 	s.calm = true
 	s.cluster.Calm()
 	s.settleJoined()
@@ -75,6 +78,7 @@ func (s *sim) beginJoined() {
 	if s.o.Late {
 		peers++
 	}
+
 	for n := range peers {
 		m := &mount{sim: s, n: n}
 		m.daemon = &daemon{m: m}
@@ -85,6 +89,7 @@ func (s *sim) beginJoined() {
 		s.mounts = append(s.mounts, m)
 		m.daemon.Start()
 	}
+
 	first := s.mounts[0]
 	d := first.daemon
 	s.await("the first session", nil, d.hasSession)
@@ -98,6 +103,7 @@ func (s *sim) beginJoined() {
 	if _, err := d.Core.SetMembers(d.Clock(), ids[:voters], ids[voters:]); err != nil {
 		s.fail("set members: %v", err)
 	}
+
 	apply := func(body []byte) []byte {
 		p := d.propose(body)
 		s.await("an op of the beginning", nil, func() bool { return p.done })
@@ -106,6 +112,7 @@ func (s *sim) beginJoined() {
 		}
 		return p.result
 	}
+
 	token := state.Token{ID: state.TokenID{1}, Uses: raftPeers + 1}
 	apply(state.Encode(state.Genesis{First: statetest.Member(0)}))
 	apply(state.Encode(state.TokenCreate{Token: token}))
@@ -114,6 +121,7 @@ func (s *sim) beginJoined() {
 	}
 	apply(meta.Encode(meta.Format{Mode: 0o755, Time: 1}))
 	res, _ := meta.ResultOf(apply(meta.Encode(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1})))
+
 	s.ino = res.Inode.Ino
 	s.region.End = 2 << 10
 	if s.o.Tiny {
@@ -128,6 +136,7 @@ func (s *sim) beginJoined() {
 		s.cells = make([]cell, s.size()/cellBytes)
 		first.file.Write(s.moment(first), 0, make([]byte, s.size()))
 	}
+
 	s.commitAll()
 	for _, m := range s.mounts {
 		s.await("the first lease", nil, func() bool { return m.daemon.leaseUntil > 0 })
@@ -138,6 +147,7 @@ func (s *sim) beginJoined() {
 func (s *sim) stepJoined(program func(*mount)) {
 	s.cluster.Until(s.now + s.cluster.Between(0, 3*time.Millisecond))
 	s.now = s.cluster.Now
+
 	for _, m := range s.mounts {
 		d := m.daemon
 		if d.Core == nil || s.fault != "" {
@@ -203,6 +213,7 @@ func (s *sim) settleJoined() {
 		s.await("the first read of a daemon", nil, func() bool { return !s.killed || s.turn.resume() })
 		s.model.promise(s.model.number())
 	}
+
 	var sessions []uint64
 	for _, m := range s.mounts {
 		read := m.observe()
@@ -218,6 +229,7 @@ func (s *sim) settleJoined() {
 		}
 		sessions = append(sessions, m.session)
 	}
+
 	if n := s.disk.orphans(sessions...); n > 0 {
 		s.fail("%d extents are stored that no file needs", n)
 	}

@@ -117,6 +117,7 @@ func (m *mount) carry(x *flight) {
 			return
 		}
 	}
+
 	x.begun = true
 	if _, is := x.answer.(writeback.Fenced); is {
 		m.fenced()
@@ -128,6 +129,7 @@ func (m *mount) carry(x *flight) {
 	if a, is := x.action.(writeback.Propose); is && m.o.Rivals {
 		m.excuseIfStarved(x, a.Op)
 	}
+
 	end, ok := x.action.(writeback.End)
 	if !ok {
 		return
@@ -232,6 +234,7 @@ func (m *mount) place(a writeback.Place) writeback.Answer {
 		m.report.Inline++
 		return p
 	}
+
 	if m.o.Logs && a.MayLog && !m.chance(4) {
 		var e extent.Extent
 		p.Logged, e = m.disk.seal(a.Payloads[0].Bytes())
@@ -239,6 +242,7 @@ func (m *mount) place(a writeback.Place) writeback.Answer {
 		p.Notes = make([]blockstore.Note, 1)
 		return p
 	}
+
 	for _, l := range a.Payloads {
 		p.Notes = append(p.Notes, blockstore.Note{Off: l.Off()})
 		if m.unlucky(8) {
@@ -265,6 +269,7 @@ func (m *mount) propose(a writeback.Propose) writeback.Answer {
 	if a.Session != m.session && m.o.Break != KeepPlaces {
 		return writeback.Proposed{Err: fault.Conflict}
 	}
+
 	switch {
 	case len(a.Op.Extents) > 1 && !a.Op.Append && !m.o.Crashes &&
 		m.unlucky(4): // after a crash, a series of ops may be incomplete
@@ -275,6 +280,7 @@ func (m *mount) propose(a writeback.Propose) writeback.Answer {
 	case m.unlucky(12):
 		return m.lose(a.Op)
 	}
+
 	res, err := m.apply(a.Op)
 	return writeback.Proposed{Result: res, Err: err}
 }
@@ -305,6 +311,7 @@ func (s *sim) committed(op meta.Commit) {
 // lose loses the answer of an op.
 func (m *mount) lose(op meta.Commit) writeback.Answer {
 	m.disk.note(op, func(x *stored) { x.unknown = true })
+
 	happened := false
 	index := uint64(0)
 	happen := func() {
@@ -316,6 +323,7 @@ func (m *mount) lose(op meta.Commit) writeback.Answer {
 	} else if !op.Appends() {
 		m.late = happen
 	}
+
 	lost := fault.New("propose", fault.Timeout, "the answer is lost")
 	if op.Appends() && m.o.Break == AppendTwice {
 		return writeback.Proposed{Err: lost}
@@ -347,22 +355,26 @@ func (m *mount) kill() {
 	if m.late != nil && m.chance(2) {
 		m.late()
 	}
+
 	m.renew()
 	m.restart()
 	old := m.journal
 	m.journal = nil
+
 	v, _ := m.log.At(0)
 	st, err := v.Stat(m.ino)
 	v.Close()
 	if err != nil {
 		m.fail("stat: %v", err)
 	}
+
 	revoked := uint64(0)
 	for _, e := range old {
 		if e.kind == writeback.KindRevoke || (m.o.Break != ForgetRevoke && writeback.Completed(st, e.number)) {
 			revoked = max(revoked, e.number)
 		}
 	}
+
 	for _, e := range old {
 		if e.kind != writeback.KindChanges || e.number <= revoked {
 			continue
@@ -422,6 +434,7 @@ func (m *mount) read() (c content, ok bool) {
 	if !ok {
 		return c, false
 	}
+
 	data := make([]byte, m.size())
 	list, _ := m.view.Extents(m.ino, m.region.Off, m.size())
 	for _, e := range list {
@@ -430,6 +443,7 @@ func (m *mount) read() (c content, ok bool) {
 	for _, p := range over.Committed {
 		m.show(data, p)
 	}
+
 	over.Copy(m.region.Off, data)
 	m.file.Stat(m.view.Index(), &st)
 	m.report.Reads++

@@ -35,6 +35,7 @@ func (s *sim) writer() func() {
 // next chooses the next system call on m.
 func (s *sim) next(m *mount) call {
 	m.appendedInPlace = m.appendedInPlace && m.file.Unflushed()
+
 	off := s.r.Int64N(s.size())
 	if end := extent.Ceil(s.model.newest().size); s.o.Blackouts && end < s.size() && s.chance(2) {
 		off = end
@@ -44,6 +45,7 @@ func (s *sim) next(m *mount) call {
 	}
 	base := s.region.Off
 	p := []byte(strings.Repeat(string(rune('a'+s.r.IntN(26))), 1+s.r.IntN(int(min(1500, s.size()-off)))))
+
 	switch k := s.r.IntN(20); {
 	case k < 6:
 		return m.change(func(at writeback.EventContext) bool { return m.file.Write(at, base+off, p) },
@@ -149,6 +151,7 @@ func (m *mount) change(event func(writeback.EventContext) bool, fn func(content)
 			first = m.flushAll()
 			return false
 		}
+
 		m.writeJournal()
 		m.model.change(fn)
 		m.unclosed = true
@@ -181,6 +184,7 @@ func (m *mount) truncate(size, off int64) call {
 			m.note("mount %d: truncated here: %v", m.n, m.model.newest())
 			return true
 		}
+
 		cutTail := m.file.TailCutBy(size)
 		op := meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: size, Time: 1}
 		_, err := m.setattr(op)
@@ -191,6 +195,7 @@ func (m *mount) truncate(size, off int64) call {
 		if err != nil {
 			m.fail("truncate: %v", err)
 		}
+
 		m.model.syncedSize = min(m.model.syncedSize, off)
 		m.file.Truncated(m.moment(m), op, cutTail)
 		m.writeJournal()
@@ -238,6 +243,7 @@ func (m *mount) chmod(mode uint32) call {
 			first = m.flushAll()
 			return false
 		}
+
 		_, err := m.setattr(op)
 		if errors.Is(err, errKilled) {
 			m.model.mayCommit(fn)
@@ -265,6 +271,7 @@ func (m *mount) close(delayed bool) call {
 		m.note("mount %d: closed, state %d is in the journal", m.n, state)
 		return nil
 	}
+
 	x := m.flush(writeback.How{Sync: m.chance(3)})
 	if x == nil && len(m.flights) > 0 {
 		x = m.flights[len(m.flights)-1]
@@ -351,6 +358,7 @@ func (s *sim) appender(m *mount) func() {
 			now = m.writeHeader()
 			return
 		}
+
 		text := fmt.Sprintf("<%d %d %s>", m.n, len(s.model.records[m.n])+1, strings.Repeat("x", s.r.IntN(700)))
 		now = m.untilDone(func() bool {
 			done := m.file.Append(m.moment(m), []byte(text))
@@ -397,11 +405,13 @@ func (s *sim) compareRecords(m *mount) {
 	for _, e := range list {
 		copy(data[e.Off:min(e.Shown(), st.Size)], s.disk.bytesOf(e))
 	}
+
 	got, headed := strings.CutPrefix(string(data), s.model.header)
 	if !headed {
 		s.fail("the file begins with %.12q, want %.12q", got, s.model.header)
 		return
 	}
+
 	want := 0
 	for n, records := range s.model.records {
 		at := 0
@@ -418,6 +428,7 @@ func (s *sim) compareRecords(m *mount) {
 			want += len(r.text)
 		}
 	}
+
 	if len(got) != want {
 		s.fail("the file has %d bytes, the records have %d", len(got), want)
 	}

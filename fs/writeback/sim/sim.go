@@ -148,6 +148,7 @@ func Run(o Options) Report {
 			o.Steps = raftSteps
 		}
 	}
+
 	s := &sim{o: o, r: rand.New(rand.NewPCG(o.Seed, 0x5eed)), disk: newDisk()}
 	h := fnv.New64a()
 	s.hash = func(line string) { h.Write([]byte(line)) }
@@ -168,6 +169,7 @@ func (s *sim) run() {
 	if err := s.begin(); err != nil {
 		s.fail("begin: %v", err)
 	}
+
 	var programs []func()
 	switch {
 	case o.Shared:
@@ -183,9 +185,11 @@ func (s *sim) run() {
 	default:
 		programs = append(programs, s.writer())
 	}
+
 	for step := 0; step < o.Steps && s.fault == ""; step++ {
 		s.step(programs)
 	}
+
 	s.calm = true
 	if o.Shared {
 		s.settleShared()
@@ -203,11 +207,13 @@ func (s *sim) begin() error {
 	if _, err := l.Propose(state.Encode(state.SetLevel{Level: level.Newest})); err != nil {
 		return err
 	}
+
 	second, err := l.Join(2, 1)
 	if err != nil {
 		return err
 	}
 	s.mounts = []*mount{{sim: s, n: 0, log: l, session: 1}, {sim: s, n: 1, log: second, session: 2}}
+
 	res, err := l.Apply(bg, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644, Time: 1,
 		Delegate: !s.o.Appends && !s.o.Shared && !s.o.Rivals})
 	if err != nil {
@@ -217,10 +223,12 @@ func (s *sim) begin() error {
 	for _, m := range s.mounts {
 		m.restart()
 	}
+
 	l.Machine().Subscribe(listener{s})
 	if !s.o.Shared && !s.o.Rivals && (!s.o.Appends || s.o.Seed%2 == 1) {
 		s.mounts[0].file.Delegate(0)
 	}
+
 	s.region.End = 8 << 10
 	if s.o.Tiny {
 		s.region.End = 600
@@ -228,6 +236,7 @@ func (s *sim) begin() error {
 		s.region.Off = writeback.WindowBytes - s.region.End/2
 		s.region.End += s.region.Off
 	}
+
 	s.model = newModel(s.size(), res.Inode.Mode)
 	if s.o.Shared {
 		s.share()
@@ -271,6 +280,7 @@ func (s *sim) defragment() {
 	if old.Inline != "" {
 		return
 	}
+
 	now := s.disk.put(s.disk.bytesOf(old), 0, true)[0]
 	now.Off, now.Tail = old.Off, old.Tail
 	if _, err := l.Apply(bg, meta.Replace{Ino: s.ino, Old: extent.Map{old}, New: extent.Map{now}}); err != nil {
@@ -293,6 +303,7 @@ func (s *sim) settle() {
 			s.step([]func(){func() {}})
 		}
 	}
+
 	for _, m := range s.mounts {
 		m.look()
 	}
@@ -307,6 +318,7 @@ func (s *sim) settle() {
 		s.compareRecords(s.mounts[0])
 		return
 	}
+
 	for _, m := range s.mounts {
 		if got, ok := m.read(); !ok || got != s.model.newest() {
 			s.fail("at the end mount %d reads %v, want %v", m.n, got, s.model.newest())
@@ -315,6 +327,7 @@ func (s *sim) settle() {
 			s.fail("mount %d has committed everything and holds %d bytes", m.n, cost)
 		}
 	}
+
 	if n := s.disk.orphans(s.mounts[0].session, s.mounts[1].session); n > 0 {
 		s.fail("%d extents are stored that no file needs", n)
 	}
