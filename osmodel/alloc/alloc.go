@@ -77,6 +77,7 @@ func Measure(blocks []Block) (s Stats) {
 		s.Holes++
 		s.LargestHole = max(s.LargestHole, b.Size)
 	}
+
 	if s.Free > 0 {
 		s.External = 1 - float64(s.LargestHole)/float64(s.Free)
 	}

@@ -33,6 +33,7 @@ func (b *buddySystem) Allocate(size int64) (Grant, error) {
 	if err := check(size, b.limit); err != nil {
 		return Grant{}, err
 	}
+
 	order := bits.Len64(uint64(size - 1))
 	k := order
 	for k < len(b.free) && len(b.free[k]) == 0 {
@@ -41,6 +42,7 @@ func (b *buddySystem) Allocate(size int64) (Grant, error) {
 	if k == len(b.free) {
 		return Grant{}, ErrNoSpace
 	}
+
 	g := Grant{Address: b.free[k][0], Hole: 1 << k, Block: 1 << order}
 	b.free[k] = b.free[k][1:]
 	for k > order {
@@ -48,6 +50,7 @@ func (b *buddySystem) Allocate(size int64) (Grant, error) {
 		g.Splits = append(g.Splits, 1<<k)
 		b.insert(k, g.Address+1<<k)
 	}
+
 	b.grant(g.Address, Block{Start: g.Address, Size: g.Block, Requested: size})
 	return g, nil
 }
@@ -58,6 +61,7 @@ func (b *buddySystem) Free(address int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	k := bits.Len64(uint64(used.Size)) - 1
 	for ; k < len(b.free)-1; k++ {
 		buddy := address ^ 1<<k
@@ -68,6 +72,7 @@ func (b *buddySystem) Free(address int64) (int64, error) {
 		b.free[k] = slices.Delete(b.free[k], i, i+1)
 		address = min(address, buddy)
 	}
+
 	b.insert(k, address)
 	return used.Size, nil
 }

@@ -37,6 +37,7 @@ func NewFit(n Name, regions []int64, o Options) (*Fit, error) {
 	if o.Header < 0 || o.Header > MaxSize {
 		return nil, fmt.Errorf("alloc: a header of %d", o.Header)
 	}
+
 	f := &Fit{name: n, o: o, ledger: newLedger()}
 	var at int64
 	for _, size := range regions {
@@ -94,10 +95,12 @@ func (f *Fit) Allocate(size int64) (Grant, error) {
 	if err := check(size, limit); err != nil {
 		return Grant{}, err
 	}
+
 	i := f.choose(size)
 	if i < 0 {
 		return Grant{}, ErrNoSpace
 	}
+
 	h := f.holes[i]
 	start, need, _ := f.place(h, size)
 	var rest []Block
@@ -108,6 +111,7 @@ func (f *Fit) Allocate(size int64) (Grant, error) {
 		rest = append(rest, Block{Start: start + need, Size: h.End() - start - need})
 	}
 	f.holes = slices.Replace(f.holes, i, i+1, rest...)
+
 	f.rover = start + need
 	f.grant(start+f.o.Header, Block{Start: start, Size: need, Requested: size})
 	return Grant{Address: start + f.o.Header, Hole: h.Size, Block: need}, nil
@@ -119,6 +123,7 @@ func (f *Fit) Free(address int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	size := b.Size
 	hole := Block{Start: b.Start, Size: b.Size}
 	i, _ := slices.BinarySearchFunc(f.holes, hole.Start, func(h Block, at int64) int {
@@ -134,6 +139,7 @@ func (f *Fit) Free(address int64) (int64, error) {
 		hole.Size += f.holes[i].Size
 		high++
 	}
+
 	f.holes = slices.Replace(f.holes, low, high, hole)
 	return size, nil
 }
@@ -152,6 +158,7 @@ func (f *Fit) Compact() []Move {
 	f.holes = nil
 	f.freed = map[int64]bool{}
 	f.rover = 0
+
 	for _, r := range f.regions {
 		at := r.Start
 		for _, b := range blocks {
@@ -172,6 +179,7 @@ func (f *Fit) Compact() []Move {
 			}
 			at = b.End()
 		}
+
 		if at < r.End() {
 			f.holes = append(f.holes, Block{Start: at, Size: r.End() - at})
 		}

@@ -71,6 +71,7 @@ func allocations(text string) (all []trace.Line) {
 	add := func(l trace.Line, name, size string) {
 		all = append(all, trace.Line{Number: l.Number, Words: []string{"allocate", name, size}})
 	}
+
 	lines := sizeList.Read(text)
 	if len(lines) == 1 || slices.ContainsFunc(lines, func(l trace.Line) bool { return len(l.Words) != 2 }) {
 		if numbered(lines) {
@@ -83,6 +84,7 @@ func allocations(text string) (all []trace.Line) {
 		}
 		return all
 	}
+
 	lines, _ = trace.Lines(strings.NewReader(text))
 	for i, l := range lines {
 		name := strings.TrimSuffix(l.Words[0], ":")
@@ -126,6 +128,7 @@ func opsOf(t trace.Table) (_ []Op, err error) {
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no request in it: a line is allocate NAME SIZE or free NAME")
 	}
+
 	ops := make([]Op, 0, len(lines))
 	for _, l := range lines {
 		op := Op{Verb: strings.ToLower(l.Words[0])}
@@ -139,6 +142,7 @@ func opsOf(t trace.Table) (_ []Op, err error) {
 		if want == 0 || len(l.Words) != want {
 			return nil, l.Errorf("want allocate NAME SIZE, free NAME or compact")
 		}
+
 		if want > 1 {
 			op.Name, err = l.Name(l.Words[1], "NAME")
 			if err != nil {
@@ -151,6 +155,7 @@ func opsOf(t trace.Table) (_ []Op, err error) {
 				return nil, err
 			}
 		}
+
 		ops = append(ops, op)
 	}
 	return ops, nil
@@ -203,6 +208,7 @@ func (r *Replay) Do(op Op) Step {
 			s.Err = ErrNameInUse
 			return s
 		}
+
 		s.Grant, s.Err = r.a.Allocate(op.Size)
 		if s.Err != nil {
 			r.stats.failed++
@@ -211,9 +217,11 @@ func (r *Replay) Do(op Op) Step {
 			}
 			return s
 		}
+
 		s.Address = s.Grant.Address
 		r.names[op.Name] = held{address: s.Address, size: op.Size}
 		r.owner[s.Address] = op.Name
+
 	case "free":
 		switch {
 		case !known:
@@ -230,12 +238,14 @@ func (r *Replay) Do(op Op) Step {
 				delete(r.owner, h.address)
 			}
 		}
+
 	case "compact":
 		f, ok := r.a.(*Fit)
 		if !ok {
 			s.Err = ErrFixed
 			return s
 		}
+
 		s.Moves = f.Compact()
 		moved := map[int64]string{}
 		for _, m := range s.Moves {
@@ -307,6 +317,7 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 	shown := min(len(ops), rowsMax)
 	p := &draw.Picture{Width: left + chart + 40, Height: float64(top + row*(shown+1) + 50)}
 	p.Text(left, 28, "start", 15, draw.Ink, title)
+
 	start := r.Blocks()
 	end := float64(start[len(start)-1].End())
 	colours := map[string]int{}
@@ -331,6 +342,7 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 			}
 		}
 	}
+
 	line(0, "empty", draw.Ink)
 	for i, op := range ops[:shown] {
 		s := r.Do(op)
@@ -345,6 +357,7 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 		}
 		line(i+1, words, colour)
 	}
+
 	s := r.Stats()
 	p.Text(left, p.Height-16, "start", 12, draw.Ink,
 		fmt.Sprintf("free %s, holes %d, largest %s; external fragmentation %.1f%%, internal %.1f%%",

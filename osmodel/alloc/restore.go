@@ -14,6 +14,7 @@ func Restore(n Name, size int64, used []Block, rover int64) (Allocator, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	used = slices.Clone(used)
 	slices.SortFunc(used, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
 	at := int64(0)
@@ -23,6 +24,7 @@ func Restore(n Name, size int64, used []Block, rover int64) (Allocator, error) {
 		}
 		at = b.End()
 	}
+
 	switch a := a.(type) {
 	case *Fit:
 		a.holes = gaps(used, size)
@@ -68,6 +70,7 @@ func (t *twoLevel) restore(used []Block) {
 	t.pieces = map[int64]*piece{}
 	all := append(slices.Clone(used), gaps(used, t.size)...)
 	slices.SortFunc(all, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
+
 	var below *piece
 	for _, b := range all {
 		p := &piece{Block: Block{Start: b.Start, Size: b.Size}, below: below}
@@ -91,6 +94,7 @@ func (b *buddySystem) take(used Block) bool {
 	if used.Size != 1<<order || used.Start&(used.Size-1) != 0 {
 		return false
 	}
+
 	for k := order; k < len(b.free); k++ {
 		at := used.Start &^ (1<<k - 1)
 		i, free := slices.BinarySearch(b.free[k], at)

@@ -55,6 +55,7 @@ func (s *Slab) Allocate(size int64) (Grant, error) {
 	if err := check(size, s.object); err != nil {
 		return Grant{}, err
 	}
+
 	chosen := -1
 	for i, sl := range s.slabs {
 		if sl.gone || sl.count == s.perSlab {
@@ -69,6 +70,7 @@ func (s *Slab) Allocate(size int64) (Grant, error) {
 			return Grant{}, ErrNoSpace
 		}
 	}
+
 	sl := &s.slabs[chosen]
 	k := 0
 	for sl.inUse[k] {
@@ -76,6 +78,7 @@ func (s *Slab) Allocate(size int64) (Grant, error) {
 	}
 	sl.inUse[k] = true
 	sl.count++
+
 	at := sl.start + int64(k)*s.object
 	s.grant(at, Block{Start: at, Size: s.object, Requested: size})
 	return Grant{Address: at, Hole: s.object, Block: s.object}, nil
@@ -89,6 +92,7 @@ func (s *Slab) grow() int {
 			return i
 		}
 	}
+
 	bytes := s.object * int64(s.perSlab)
 	start := bytes * int64(len(s.slabs))
 	if start+bytes > s.memory {
@@ -140,6 +144,7 @@ func (s *Slab) Blocks() []Block {
 			}
 		}
 	}
+
 	if end := bytes * int64(len(s.slabs)); end < s.memory {
 		holes = append(holes, Block{Start: end, Size: s.memory - end})
 	}

@@ -106,6 +106,7 @@ func (t *twoLevel) Allocate(size int64) (Grant, error) {
 	if p == nil {
 		return Grant{}, ErrNoSpace
 	}
+
 	hole := p.Size
 	t.remove(p)
 	if p.Size > size {
@@ -118,6 +119,7 @@ func (t *twoLevel) Allocate(size int64) (Grant, error) {
 		t.pieces[rest.Start] = rest
 		t.insert(rest)
 	}
+
 	p.Used = true
 	t.grant(p.Start, Block{Start: p.Start, Size: size, Requested: size})
 	return Grant{Address: p.Start, Hole: hole, Block: size}, nil
@@ -129,6 +131,7 @@ func (t *twoLevel) Free(address int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	p := t.pieces[address]
 	if o := p.above; o != nil && !o.Used {
 		t.remove(o)
@@ -139,6 +142,7 @@ func (t *twoLevel) Free(address int64) (int64, error) {
 		t.join(o, p)
 		p = o
 	}
+
 	t.insert(p)
 	return b.Size, nil
 }

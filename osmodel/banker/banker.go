@@ -150,6 +150,7 @@ func (b *Bank) Request(id string, want []int64) (Outcome, error) {
 	case !b.try(i, want):
 		return Denied, nil
 	}
+
 	b.overtook(i, want, len(b.waiting))
 	return Granted, nil
 }
@@ -301,6 +302,7 @@ func (b *Bank) Verify(order []string) error {
 		seen[id] = true
 		add(work, b.processes[i].Allocated)
 	}
+
 	if len(order) != len(b.processes) {
 		return fmt.Errorf("banker: %d of %d processes are in the sequence", len(order), len(b.processes))
 	}

@@ -25,6 +25,7 @@ func Detect(available []int64, holders []Holder) (deadlocked, finished []string)
 			finished = append(finished, h.ID)
 		}
 	}
+
 	for progress := true; progress; {
 		progress = false
 		for i, h := range holders {
@@ -36,6 +37,7 @@ func Detect(available []int64, holders []Holder) (deadlocked, finished []string)
 			}
 		}
 	}
+
 	for i, h := range holders {
 		if !done[i] {
 			deadlocked = append(deadlocked, h.ID)
@@ -54,12 +56,14 @@ func Recover(available []int64, holders []Holder) (victims []string) {
 		if len(deadlocked) == 0 {
 			return victims
 		}
+
 		worst := -1
 		for i, h := range rest {
 			if slices.Contains(deadlocked, h.ID) && (worst < 0 || sooner(h, rest[worst])) {
 				worst = i
 			}
 		}
+
 		victims = append(victims, rest[worst].ID)
 		add(work, rest[worst].Allocated)
 		rest = slices.Delete(rest, worst, worst+1)

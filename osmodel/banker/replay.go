@@ -44,10 +44,12 @@ func ReadTrace(r io.Reader) (Problem, error) {
 	if err != nil {
 		return Problem{}, err
 	}
+
 	p, wrong := problemOf(lines)
 	if wrong == nil {
 		return p, nil
 	}
+
 	lines, err = tableLines(text)
 	if err != nil {
 		return Problem{}, err
@@ -65,6 +67,7 @@ func problemOf(lines []trace.Line) (p Problem, err error) {
 		if (verb == "total") != (p.Total == nil) {
 			return Problem{}, l.Errorf("the total of each type comes first, and once")
 		}
+
 		if verb == "total" {
 			if len(rest) == 0 || len(rest) > MaxTypes {
 				return Problem{}, l.Errorf("%d types of resources, want 1 to %d", len(rest), MaxTypes)
@@ -75,12 +78,14 @@ func problemOf(lines []trace.Line) (p Problem, err error) {
 			}
 			continue
 		}
+
 		op, err := operation(l, verb, rest, len(p.Total))
 		if err != nil {
 			return Problem{}, err
 		}
 		p.Ops = append(p.Ops, op)
 	}
+
 	if p.Total == nil {
 		return Problem{}, trace.Errorf("no total in it: the first line is total R1 R2 ...")
 	}
@@ -109,6 +114,7 @@ func operation(l trace.Line, verb string, rest []string, m int) (op Op, err erro
 		return op, err
 	}
 	rest = rest[1:]
+
 	switch verb {
 	case "process":
 		if len(rest) != 2*m+2 || !strings.EqualFold(rest[0], "max") || !strings.EqualFold(rest[m+1], "allocated") {
@@ -167,6 +173,7 @@ func (b *Bank) Do(op Op) Step {
 	case "exit":
 		woken, s.Err = b.Exit(op.ID)
 	}
+
 	for _, r := range woken {
 		s.Woken = append(s.Woken, r.ID)
 	}

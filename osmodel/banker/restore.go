@@ -10,11 +10,13 @@ func Restore(total []int64, processes []Process, waiting []Request) (*Bank, erro
 	if err != nil {
 		return nil, err
 	}
+
 	for _, p := range processes {
 		if err := b.Register(p.ID, p.Max, p.Allocated); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, r := range waiting {
 		i := b.find(r.ID)
 		switch {

@@ -38,6 +38,7 @@ func snapshotOf(lines []trace.Line) (Snapshot, error) {
 			return s, err
 		}
 	}
+
 	s.Available = slices.Clone(s.Total)
 	for _, l := range lines {
 		if l.Words[1] == "has" {
@@ -47,6 +48,7 @@ func snapshotOf(lines []trace.Line) (Snapshot, error) {
 			return s, err
 		}
 	}
+
 	if len(s.Holders) == 0 {
 		return s, trace.Errorf("no process in it: a line is PROCESS holds RESOURCE or PROCESS wants RESOURCE")
 	}
@@ -59,6 +61,7 @@ func (s *Snapshot) resource(l trace.Line) error {
 		(l.Words[1] == "has" && len(l.Words) != 3) {
 		return l.Errorf("want RESOURCE has N, PROCESS holds RESOURCE [N] or PROCESS wants RESOURCE [N]")
 	}
+
 	has := l.Words[1] == "has"
 	name := l.Words[2]
 	if has {
@@ -67,6 +70,7 @@ func (s *Snapshot) resource(l trace.Line) error {
 	if _, err := l.Name(name, "RESOURCE"); err != nil {
 		return err
 	}
+
 	k := slices.Index(s.Resources, name)
 	if k < 0 {
 		if len(s.Resources) == MaxTypes {
@@ -76,6 +80,7 @@ func (s *Snapshot) resource(l trace.Line) error {
 		s.Resources = append(s.Resources, name)
 		s.Total = append(s.Total, 1)
 	}
+
 	if !has {
 		return nil
 	}
@@ -106,6 +111,7 @@ func (s *Snapshot) fact(l trace.Line) error {
 		s.Holders = append(s.Holders, Holder{ID: l.Words[0], Allocated: none, Request: slices.Clone(none),
 			Started: int64(i)})
 	}
+
 	k := slices.Index(s.Resources, l.Words[2])
 	if l.Words[1] == "wants" {
 		if s.Holders[i].Request[k] > trace.MaxNumber-n {
@@ -114,6 +120,7 @@ func (s *Snapshot) fact(l trace.Line) error {
 		s.Holders[i].Request[k] += n
 		return nil
 	}
+
 	if n > s.Available[k] {
 		return l.Errorf("of %s there is %d, and %d free", l.Words[2], s.Total[k], s.Available[k])
 	}
@@ -133,6 +140,7 @@ func (s Snapshot) Analyse() (deadlocked, behind, finish []string) {
 			waiting = append(waiting, h)
 		}
 	}
+
 	for _, id := range done {
 		i := slices.IndexFunc(s.Holders, func(h Holder) bool { return h.ID == id })
 		if !zero(s.Holders[i].Allocated) {
@@ -140,6 +148,7 @@ func (s Snapshot) Analyse() (deadlocked, behind, finish []string) {
 			finish = append(finish, id)
 		}
 	}
+
 	for _, h := range waiting {
 		if atMost(h.Request, work) {
 			finish = append(finish, h.ID)

@@ -21,12 +21,14 @@ func TableFacts(text string) ([]trace.Line, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	lines, err := t.lines(func(l trace.Line, allocated []int64) ([]int64, error) {
 		return cell(l, amountColumn, allocated) // there are no claims, but each row needs a request
 	})
 	if err != nil {
 		return nil, err
 	}
+
 	facts, err := t.facts(lines)
 	if err != nil {
 		return nil, err
@@ -41,12 +43,14 @@ func (t table) facts(lines []trace.Line) (facts []trace.Line, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	names := t.resourceNames(len(p.Total))
 	known := map[string]bool{}
 	say := func(l trace.Line, words ...string) { facts = append(facts, trace.Line{Number: l.Number, Words: words}) }
 	for k, n := range p.Total {
 		say(lines[0], names[k], "has", fmt.Sprint(n))
 	}
+
 	for i, op := range p.Ops {
 		l := lines[i+1]
 		verb := "wants"
@@ -64,6 +68,7 @@ func (t table) facts(lines []trace.Line) (facts []trace.Line, err error) {
 		case op.Verb != "request" || !known[op.ID]:
 			return nil, l.Errorf("want a request by a process of the table")
 		}
+
 		for k, n := range units {
 			if n > 0 {
 				say(l, op.ID, verb, names[k], fmt.Sprint(n))

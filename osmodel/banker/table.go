@@ -69,6 +69,7 @@ func readTable(text string) (t table, err error) {
 	if text, t.beside, err = separate(text); err != nil {
 		return t, err
 	}
+
 	t.Table, err = form.ReadTable(strings.NewReader(text))
 	if t.Header.Words != nil && len(t.Lines) > 0 && namesResources(t.Lines[0]) {
 		line := strings.Split(text, "\n")[t.Lines[0].Number-1]
@@ -112,6 +113,7 @@ func (t table) lines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.
 			return nil, err
 		}
 	}
+
 	s.lines = append(s.lines, s.requests...)
 	for _, l := range t.beside {
 		s.add(l, verbOf(l.Words[0]), strings.Join(l.Words[1:], " "))
@@ -180,6 +182,7 @@ func (s *sheet) add(l trace.Line, verb, rest string) {
 func (s *sheet) row(l trace.Line) error {
 	s.add(l, "total", l.Word(totalColumn))
 	s.add(l, "available", l.Word(availableColumn))
+
 	id := l.Word(idColumn)
 	amount := elements(l.Word(amountColumn))
 	switch verb := verbOf(l.Word(verbColumn)); verb {
@@ -191,9 +194,11 @@ func (s *sheet) row(l trace.Line) error {
 		s.lines = append(s.lines, trace.Line{Number: l.Number, Words: append([]string{verb, id}, amount...)})
 		return nil
 	}
+
 	if id+l.Word(maxColumn)+l.Word(allocatedColumn)+l.Word(needColumn)+l.Word(amountColumn) == "" {
 		return nil // the row has only the total or what is available
 	}
+
 	allocated, err := cell(l, allocatedColumn, nil)
 	if err != nil {
 		return err
@@ -202,6 +207,7 @@ func (s *sheet) row(l trace.Line) error {
 	if err != nil {
 		return err
 	}
+
 	if s.allocated == nil {
 		s.allocated = make([]int64, len(allocated))
 	}
@@ -211,6 +217,7 @@ func (s *sheet) row(l trace.Line) error {
 	for k, n := range allocated {
 		s.allocated[k] = min(s.allocated[k]+n, trace.MaxNumber+1) // too large for a total, and no overflow
 	}
+
 	s.lines = append(s.lines, trace.Line{Number: l.Number, Words: slices.Concat([]string{"process", id, "max"},
 		wordsOf(claim), []string{"allocated"}, wordsOf(allocated))})
 	if len(amount) > 0 {
@@ -261,6 +268,7 @@ func (s *sheet) totalLine(header trace.Line) (trace.Line, error) {
 		if err != nil {
 			return total, err
 		}
+
 		sum := plus(available, s.allocated)
 		if given, _ := numbers(total, total.Words, len(sum)); total.Words != nil && !slices.Equal(given, sum) {
 			return total, total.Errorf("the total is not available plus allocated, %v: delete one of the two", sum)

@@ -85,6 +85,7 @@ func (c Comparison) SVG(title string) *draw.Picture {
 	if cpus == 0 {
 		return p
 	}
+
 	p.Text(left+chart+10, 42, "start", 11, draw.Faint, "mean waiting")
 	start := c.Entries[0].Result.Gantt[0].Start
 	end := int64(0)
@@ -96,6 +97,7 @@ func (c Comparison) SVG(title string) *draw.Picture {
 	for i, t := range c.Entries[0].Result.Processes {
 		rows[t.ID] = i
 	}
+
 	for i, e := range c.Entries {
 		y := float64(top + row*i*cpus)
 		p.Text(left-8, y+18, "end", 12, draw.Ink, string(e.Name))
@@ -108,6 +110,7 @@ func (c Comparison) SVG(title string) *draw.Picture {
 		}
 		p.Text(left+chart+10, y+18, "start", 12, draw.Ink, fmt.Sprintf("%.4g", e.Result.Mean.Waiting))
 	}
+
 	axis(p, []Span{{Start: start, End: end}}, c.Entries[0].Result.Decimals, x, bottom)
 	return p
 }
@@ -133,6 +136,7 @@ func (c Comparison) WriteRows(w io.Writer, width int, mark func(process int) byt
 			index[p.ID] = i
 		}
 	}
+
 	for _, e := range c.Entries {
 		rows := make([][]byte, c.cpus())
 		for i := range rows {
@@ -146,6 +150,7 @@ func (c Comparison) WriteRows(w io.Writer, width int, mark func(process int) byt
 				rows[s.CPU][i] = mark(index[s.ID])
 			}
 		}
+
 		for i, r := range rows {
 			name := string(e.Name)
 			if i > 0 {

@@ -113,6 +113,7 @@ func schedule(processes []Process, o Options, see func(Moment) bool) (Result, er
 	if err != nil {
 		return Result{}, err
 	}
+
 	m := newMachine(processes, o, q)
 	m.see = see
 	for m.left > 0 {
@@ -138,6 +139,7 @@ func Validate(processes []Process, o Options) error {
 			return fmt.Errorf("cpu: an option is %d, want 0 to %d", n, int64(MaxTicks))
 		}
 	}
+
 	seen := make(map[string]bool, len(processes))
 	var total int64
 	for _, p := range processes {
@@ -148,6 +150,7 @@ func Validate(processes []Process, o Options) error {
 		if p.Arrival < 0 || p.Arrival > MaxTicks {
 			return fmt.Errorf("cpu: %s arrives at %d, want 0 to %d", p.ID, p.Arrival, int64(MaxTicks))
 		}
+
 		if len(p.Bursts)%2 == 0 {
 			return fmt.Errorf("cpu: %s has %d bursts: a process begins and ends with a CPU burst", p.ID, len(p.Bursts))
 		}
@@ -160,6 +163,7 @@ func Validate(processes []Process, o Options) error {
 				return fmt.Errorf("cpu: all bursts together exceed %d ticks", int64(MaxTicks))
 			}
 		}
+
 		if err := discipline.Validate(o.Name, discipline.Item{ID: p.ID, Priority: p.Priority}); err != nil {
 			return fmt.Errorf("cpu: %w", err)
 		}

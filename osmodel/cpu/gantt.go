@@ -54,11 +54,13 @@ func (r Result) SVG(title string) *draw.Picture {
 	if len(r.Gantt) == 0 {
 		return p
 	}
+
 	start := r.Gantt[0].Start
 	span := float64(max(r.Makespan, 1))
 	x := func(t int64) float64 { return left + float64(t-start)/span*chart }
 	axis(p, r.Gantt, r.Decimals, x, bottom)
 	p.Text(left-8, top+18, "end", 12, draw.Faint, "CPU")
+
 	rows := map[string]int{}
 	for i, t := range r.Processes {
 		rows[t.ID] = i
@@ -66,6 +68,7 @@ func (r Result) SVG(title string) *draw.Picture {
 		p.Text(left-8, y+18, "end", 12, draw.Ink, draw.Short(t.ID, left-16))
 		p.Line(x(t.Completion-t.Turnaround), y+row/2, x(t.Completion), y+row/2, draw.Faint, 1.5)
 	}
+
 	for _, s := range r.Away[:min(len(r.Away), drawnMax)] {
 		p.Box(x(s.Start), float64(top+row*(rows[s.ID]+1)+7), x(s.End)-x(s.Start), row-14, draw.Empty,
 			within("I/O", x(s.End)-x(s.Start)))
@@ -76,6 +79,7 @@ func (r Result) SVG(title string) *draw.Picture {
 			s.box(p, x, float64(top+row*(rows[s.ID]+1)), rows, true)
 		}
 	}
+
 	if len(r.Gantt) > drawnMax {
 		p.Text(left+chart, 28, "end", 12, draw.Alarm, fmt.Sprintf("the first %d of %d slices", drawnMax, len(r.Gantt)))
 	}
@@ -150,6 +154,7 @@ func axis(p *draw.Picture, gantt []Span, d Decimals, x func(int64) float64, bott
 			p.Text(x(t), bottom+20, "middle", 11, draw.Ink, words)
 		}
 	}
+
 	at(gantt[0].Start)
 	for _, s := range gantt {
 		at(s.End)

@@ -79,6 +79,7 @@ func newMachine(processes []Process, o Options, q *discipline.Queue) *machine {
 		m.r.Processes[i].ID = p.ID
 		m.events = append(m.events, event{p.Arrival, i})
 	}
+
 	for i := range m.cores {
 		m.cores[i].number = i
 	}
@@ -94,6 +95,7 @@ func (m *machine) step() {
 	for len(m.events) > 0 && m.events[0].at <= m.now {
 		m.wake(heap.Pop(&m.events).(event).task)
 	}
+
 	for _, idle := range []bool{true, false} { // idle CPUs first: no process is preempted while a CPU is free
 		for i := range m.cores {
 			c := &m.cores[i]
@@ -107,6 +109,7 @@ func (m *machine) step() {
 			}
 		}
 	}
+
 	m.pass()
 }
 
@@ -130,6 +133,7 @@ func (m *machine) giveUp(c *core) {
 	if c.running < 0 {
 		return
 	}
+
 	i := c.running
 	t := &m.all[i]
 	switch {
@@ -146,6 +150,7 @@ func (m *machine) giveUp(c *core) {
 		m.left--
 		t.done = true
 		m.note("%s is done", t.ID)
+
 	case t.rest == 0:
 		c.running = -1
 		m.q.Leave(m.now, t.ID, true)
@@ -156,12 +161,14 @@ func (m *machine) giveUp(c *core) {
 		t.burst += 2
 		t.rest = t.Bursts[t.burst]
 		m.note("%s waits for I/O", t.ID)
+
 	case c.sliceEnd > 0 && m.now >= c.sliceEnd:
 		c.running = -1
 		m.q.Return(m.now, t.ID)
 		if m.q.Len() > 1 {
 			m.note("the slice of %s is over", t.ID)
 		}
+
 	case m.q.Preempts(m.now, t.ID):
 		c.running = -1
 		m.q.Return(m.now, t.ID)
@@ -175,6 +182,7 @@ func (m *machine) dispatch(c *core) {
 	if !ok {
 		return
 	}
+
 	i := it.Seq
 	if c.last >= 0 && c.last != i {
 		m.r.Switches++
@@ -186,6 +194,7 @@ func (m *machine) dispatch(c *core) {
 	if c.last != i || m.idled(c) {
 		m.noteRun(i)
 	}
+
 	c.running = i
 	c.last = i
 	c.sliceEnd = 0
@@ -206,6 +215,7 @@ func (m *machine) pass() {
 			next = at
 		}
 	}
+
 	if len(m.events) > 0 {
 		sooner(max(m.events[0].at, m.now)) // an event may have come during a context switch
 	}
@@ -223,6 +233,7 @@ func (m *machine) pass() {
 	if at := m.q.Next(m.now); busy && at > m.now {
 		sooner(at)
 	}
+
 	ticks := next - m.now
 	if ticks <= 0 {
 		return
@@ -230,6 +241,7 @@ func (m *machine) pass() {
 	for i := range m.cores {
 		m.run(&m.cores[i], ticks)
 	}
+
 	m.now = next
 	for _, c := range m.cores {
 		if c.running >= 0 {
@@ -288,6 +300,7 @@ func (m *machine) record(event string, running int) {
 	for _, it := range m.q.Waiting() {
 		s.Ready = append(s.Ready, it.ID)
 	}
+
 	if m.o.Trace {
 		m.r.Steps = append(m.r.Steps, s)
 	}
@@ -302,6 +315,7 @@ func (m *machine) result() Result {
 	if len(r.Processes) == 0 {
 		return r
 	}
+
 	first := m.all[0].Arrival
 	for i, p := range r.Processes {
 		first = min(first, m.all[i].Arrival)
@@ -309,6 +323,7 @@ func (m *machine) result() Result {
 		r.Mean.Turnaround += float64(p.Turnaround)
 		r.Mean.Response += float64(p.Response)
 	}
+
 	n := float64(len(r.Processes))
 	unit := r.Decimals.Unit()
 	r.Mean.Waiting /= n * unit

@@ -69,6 +69,7 @@ func ReadProblem(r io.Reader, least Decimals) (Problem, error) {
 	if err == nil {
 		return p, nil
 	}
+
 	times := timeWithUnit.FindAllStringSubmatch(text, -1)
 	for _, m := range times {
 		if m[2] != times[0][2] {
@@ -143,6 +144,7 @@ func processesOf(lines []trace.Line, d Decimals) ([]Process, error) {
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no process in it: a line is ID ARRIVAL BURST [PRIORITY]")
 	}
+
 	processes := make([]Process, 0, len(lines))
 	seen := map[string]bool{}
 	for _, l := range lines {
@@ -163,6 +165,7 @@ func process(l trace.Line, d Decimals) (p Process, err error) {
 	if len(l.Words) < 3 || len(l.Words) > 4 {
 		return p, l.Errorf("%d words, want ID ARRIVAL BURST [PRIORITY]", len(l.Words))
 	}
+
 	p.ID, err = l.Name(l.Words[0], "ID")
 	if err != nil {
 		return p, err
@@ -171,6 +174,7 @@ func process(l trace.Line, d Decimals) (p Process, err error) {
 	if err != nil {
 		return p, err
 	}
+
 	bursts := strings.Split(l.Words[2], ",")
 	if strings.Count(bursts[0], " ") > 1 {
 		return p, l.Errorf("BURST %q can be one number or several: write it without spaces, or with commas", bursts[0])
@@ -178,6 +182,7 @@ func process(l trace.Line, d Decimals) (p Process, err error) {
 	if trace.Decimal(l.Words[2]) { // 24,0 is no list: it would end with I/O that takes no time
 		bursts = []string{l.Words[2]}
 	}
+
 	for _, word := range bursts {
 		b, err := d.ticks(l, word, "BURST", 1)
 		if err != nil {
@@ -188,6 +193,7 @@ func process(l trace.Line, d Decimals) (p Process, err error) {
 	if len(p.Bursts)%2 == 0 {
 		return p, l.Errorf("BURST %s ends with I/O: it goes CPU, I/O, CPU, and a fraction has a point", l.Words[2])
 	}
+
 	if len(l.Words) == 4 {
 		n, err := l.Number64(l.Words[3], "PRIORITY", math.MinInt32)
 		if err != nil {

@@ -45,6 +45,7 @@ func (m *machine) moment(s Step) Moment {
 	for _, id := range s.Ready {
 		ready[id] = true
 	}
+
 	all := make([]Progress, len(m.all))
 	for i, t := range m.all {
 		p := Progress{State: InIO, Left: t.rest, Standing: standings[t.ID]}

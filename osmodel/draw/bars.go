@@ -30,6 +30,7 @@ func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) er
 	if len(bars) == 0 {
 		return nil
 	}
+
 	width = max(width, 20)
 	full := float64(width) / float64(max(1, bars[len(bars)-1].End-bars[0].Start))
 	scale := full
@@ -39,6 +40,7 @@ func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) er
 			break
 		}
 	}
+
 	var b strings.Builder
 	for rest := bars; len(rest) > 0; {
 		n := row(rest, scale, width, place, &b)
@@ -58,6 +60,7 @@ func row(bars []Bar, scale float64, width int, place func(int64) string, b *stri
 			line, places = line+" |", places+strings.Repeat(" ",
 				max(1, utf8.RuneCountInString(line)+1-len(places)))+place(s.Start)
 		}
+
 		label := s.Label
 		end := place(s.End)
 		at := utf8.RuneCountInString(line)
@@ -65,6 +68,7 @@ func row(bars []Bar, scale float64, width int, place func(int64) string, b *stri
 		if b != nil && n > 0 && at+cells+1 > width {
 			break
 		}
+
 		if s.Fill {
 			label = strings.Repeat(label, max(1, cells-2))
 		}
@@ -76,6 +80,7 @@ func row(bars []Bar, scale float64, width int, place func(int64) string, b *stri
 			break // it is too long for any row
 		}
 	}
+
 	if b == nil {
 		return max(utf8.RuneCountInString(line), len(places))
 	}

@@ -151,10 +151,12 @@ func bank(b *strings.Builder, r *rand.Rand) {
 		}
 		total[k] += most
 	}
+
 	fmt.Fprintf(b, "total %s\n", words(total[:]))
 	for i := range n {
 		fmt.Fprintf(b, "process P%d max %s allocated %s\n", i, words(claim[i][:]), words(held[i][:]))
 	}
+
 	for range 4 {
 		i := r.IntN(n)
 		var want [m]int

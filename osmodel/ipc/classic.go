@@ -11,6 +11,7 @@ func Philosophers(n, rounds int, ordered bool) *Stage {
 	for i := range forks {
 		forks[i] = &Semaphore{value: 1, limit: 1}
 	}
+
 	s := &Stage{}
 	fork := func(i int) string { return fmt.Sprintf("fork %d", i+1) }
 	for i := range n {
@@ -44,16 +45,19 @@ func Buffer(makers, goods, places int, wrong bool) *Stage {
 		shelf = append(shelf, fmt.Sprintf("%d", made))
 		s.Say("%s puts %d", who, made)
 	})
+
 	first, second := s.wait(free, "a free place"), s.wait(lock, "the lock")
 	if wrong {
 		first, second = second, first
 	}
+
 	for i := range makers {
 		s.actors = append(s.actors, &player{Actor: Actor{
 			Name:   fmt.Sprintf("maker%d", i+1),
 			Script: repeat(goods, first, second, put, s.post(lock, "the lock"), s.post(full, "a full place")),
 		}})
 	}
+
 	s.actors = append(s.actors, &player{Actor: Actor{
 		Name: "consumer",
 		Script: repeat(goods*makers, s.wait(full, "a full place"), s.wait(lock, "the lock"), s.act(func(who string) {
@@ -71,6 +75,7 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 	lock := NewRWLock(p)
 	s := &Stage{}
 	text := 0
+
 	ask := func(how func(string) (bool, error), what string) Line {
 		return func(who string) (Next, []Wake) {
 			s.doing = "wants " + what
@@ -86,6 +91,7 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 		wakes, _ := lock.Release(who)
 		return Goes, wakes
 	}
+
 	for i := range readers {
 		s.actors = append(s.actors, &player{Actor: Actor{
 			Name: fmt.Sprintf("reader%d", i+1),
@@ -94,6 +100,7 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 			}), release),
 		}})
 	}
+
 	for i := range writers {
 		write := []Line{s.act(func(who string) { text++; s.Say("%s writes %d", who, text) }), release}
 		script := append([]Line{ask(lock.Write, "the lock to write")}, write...)
@@ -116,6 +123,7 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 		limit: 1}
 	seated := 0
 	s := &Stage{}
+
 	first, second := s.wait(waiting, "a customer"), s.wait(lock, "the lock")
 	if wrong {
 		first, second = second, first
@@ -128,6 +136,7 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 		}), s.post(ready, "a haircut"), s.post(lock, "the lock")},
 		Endless: true,
 	}})
+
 	for i := range customers {
 		s.actors = append(s.actors, &player{Actor: Actor{Name: fmt.Sprintf("customer%d", i+1)}})
 		me := s.actors[i+1]

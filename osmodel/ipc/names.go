@@ -31,6 +31,7 @@ func (n *Names) Open(name string, create, exclusive bool, messages, bytes int) (
 	if len(name) < 2 || len(name) > MaxName || name[0] != '/' || strings.Contains(name[1:], "/") {
 		return nil, fmt.Errorf("%w: name %.20q", ErrInvalid, name)
 	}
+
 	q, there := n.queues[name]
 	switch {
 	case there && create && exclusive:
@@ -45,6 +46,7 @@ func (n *Names) Open(name string, create, exclusive bool, messages, bytes int) (
 		q = &named{Queue: fresh}
 		n.queues[name] = q
 	}
+
 	q.opens++
 	return &Handle{Queue: q.Queue, n: q}, nil
 }

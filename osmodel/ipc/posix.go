@@ -55,12 +55,14 @@ func (q *Queue) TrySend(m Message) (wakes []Wake, notify string, err error) {
 	if len(q.messages) == q.maxMessages {
 		return nil, "", ErrAgain
 	}
+
 	m.Body = slices.Clone(m.Body)
 	if len(q.receivers) > 0 { // a waiting receiver takes it, so there is no notification
 		who := q.receivers[0].who
 		q.receivers = q.receivers[1:]
 		return []Wake{{Who: who, Message: m}}, "", nil
 	}
+
 	q.insert(m)
 	if len(q.messages) == 1 {
 		notify = q.notify

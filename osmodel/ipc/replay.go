@@ -136,6 +136,7 @@ func (q posix) Do(c Call) Step {
 	if c.Buffer < 0 {
 		c.Buffer = q.maxBytes
 	}
+
 	var got Message
 	switch {
 	case c.Verb == "send" && c.Try:
@@ -153,6 +154,7 @@ func (q posix) Do(c Call) Step {
 	default:
 		s.Err = ErrInvalid
 	}
+
 	if c.Verb == "receive" && !s.Blocked && s.Err == nil {
 		s.Message = &got
 	}
@@ -172,6 +174,7 @@ func (q systemV) Do(c Call) Step {
 	if c.Buffer < 0 {
 		c.Buffer = q.capacity
 	}
+
 	switch c.Verb {
 	case "send":
 		s.Blocked, s.Wakes, s.Err = q.Send(c.Who, Message{Body: []byte(c.Text), Type: c.Number}, c.Try)

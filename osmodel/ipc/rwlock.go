@@ -113,6 +113,7 @@ func (l *RWLock) next() int {
 	if i := slices.IndexFunc(l.waiting, func(w waiter[access]) bool { return w.want == upgrade && l.can(w) }); i >= 0 {
 		return i
 	}
+
 	first := func(want access) int {
 		return slices.IndexFunc(l.waiting, func(w waiter[access]) bool { return w.want == want })
 	}
@@ -128,6 +129,7 @@ func (l *RWLock) next() int {
 			order[0] = first(read)
 		}
 	}
+
 	for _, i := range order {
 		if i >= 0 && l.can(l.waiting[i]) {
 			return i

@@ -44,6 +44,7 @@ func (s *Set) try(who string, ops []SetOp) (bool, error) {
 		}
 		next[op.Number] += op.Delta
 	}
+
 	s.values = next
 	for _, op := range ops {
 		if op.Undo {
@@ -68,6 +69,7 @@ func (s *Set) Op(who string, ops []SetOp, noWait bool) (blocked bool, wakes []Wa
 	}):
 		return false, nil, ErrInvalid
 	}
+
 	done, err := s.try(who, ops)
 	switch {
 	case err != nil:

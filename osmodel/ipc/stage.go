@@ -78,6 +78,7 @@ func (s *Stage) Play(random *rand.Rand, limit int) (o Outcome) {
 		if len(ready) == 0 {
 			break
 		}
+
 		k := turn % len(s.actors)
 		if random != nil {
 			k = ready[random.IntN(len(ready))]
@@ -86,10 +87,12 @@ func (s *Stage) Play(random *rand.Rand, limit int) (o Outcome) {
 				k = (k + 1) % len(s.actors)
 			}
 		}
+
 		turn = k + 1
 		s.line(s.actors[k])
 		o.Lines++
 	}
+
 	stuck := false
 	for _, p := range s.actors {
 		if p.blocked && p.at < len(p.Script) {
@@ -121,6 +124,7 @@ func (s *Stage) line(p *player) {
 	s.doing = ""
 	next, wakes := p.Script[p.at](p.Name)
 	s.Moves = append(s.Moves, Move{p.Name, strings.TrimPrefix(s.doing, p.Name+" "), next != Goes, names(wakes)})
+
 	if next != Again {
 		p.at++
 	}
@@ -128,6 +132,7 @@ func (s *Stage) line(p *player) {
 		p.at %= len(p.Script)
 	}
 	p.blocked = next != Goes
+
 	for _, w := range wakes {
 		for _, o := range s.actors {
 			if o.Name == w.Who {

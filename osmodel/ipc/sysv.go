@@ -50,6 +50,7 @@ func (q *TypedQueue) Send(who string, m Message, noWait bool) (blocked bool, wak
 	case m.Type < 1 || len(m.Body) > q.capacity:
 		return false, nil, ErrInvalid
 	}
+
 	m.Body = slices.Clone(m.Body)
 	switch {
 	case q.full(m) && noWait:
@@ -110,6 +111,7 @@ func (q *TypedQueue) Receive(who string, kind int64, buffer int, truncate, noWai
 	case buffer < 0:
 		return Message{}, false, nil, ErrInvalid
 	}
+
 	s := selection{kind, buffer, truncate}
 	m, err = q.take(s)
 	if err == ErrNoMsg && !noWait {
@@ -132,6 +134,7 @@ func (q *TypedQueue) settle() (wakes []Wake) {
 			q.senders = q.senders[1:]
 			again = true
 		}
+
 		for i := 0; i < len(q.receivers); i++ {
 			m, err := q.take(q.receivers[i].want)
 			if err == ErrNoMsg {

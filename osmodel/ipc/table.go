@@ -75,6 +75,7 @@ func arguments(header, l trace.Line, object string) ([]string, error) {
 		if object == SystemVObject && text+number == "" {
 			words = []string{cmp.Or(l.Word(typeColumn), "0")}
 		}
+
 		words = append(words, l.Word(bufferColumn))
 		if slices.Contains([]string{"truncate", "yes", "true", "x", "1"}, strings.ToLower(l.Word(truncateColumn))) {
 			if l.Word(bufferColumn) == "" {
@@ -82,6 +83,7 @@ func arguments(header, l trace.Line, object string) ([]string, error) {
 			}
 			words = append(words, "truncate")
 		}
+
 	case "send", "wait", "signal", "broadcast":
 		if header.Word(textColumn) == "" {
 			column := form.Columns[textColumn]
@@ -93,6 +95,7 @@ func arguments(header, l trace.Line, object string) ([]string, error) {
 		if text == "" {
 			return nil, l.Errorf("%s is missing", header.Word(textColumn))
 		}
+
 		switch object {
 		case POSIXObject:
 			words[1] = cmp.Or(l.Word(priorityColumn), number)

@@ -33,6 +33,7 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 	if want == "" {
 		return nil, ErrInvalid
 	}
+
 	lines, err := readLines(r, object)
 	if err != nil {
 		return nil, err
@@ -40,16 +41,19 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no call in it: a line is %s", want)
 	}
+
 	calls := make([]Call, len(lines))
 	for i, l := range lines {
 		if len(l.Words) < 2 {
 			return nil, l.Errorf("want %s", want)
 		}
+
 		c := Call{Buffer: -1}
 		c.Who, err = l.Name(l.Words[0], "WHO")
 		if err != nil {
 			return nil, err
 		}
+
 		c.Verb, c.Try = strings.CutPrefix(l.Words[1], "try-")
 		rest := l.Words[2:]
 		switch {
@@ -101,6 +105,7 @@ func (c *Call) receive(l trace.Line, rest []string, object string) (err error) {
 		}
 		rest = rest[1:]
 	}
+
 	if len(rest) > 0 {
 		n, err := l.Number64(rest[0], "BUFFER", 0)
 		if err != nil {
@@ -109,6 +114,7 @@ func (c *Call) receive(l trace.Line, rest []string, object string) (err error) {
 		c.Buffer = int(n)
 		rest = rest[1:]
 	}
+
 	c.Truncate = object == SystemVObject && len(rest) == 1 && strings.EqualFold(rest[0], "truncate")
 	if c.Truncate {
 		rest = nil

@@ -109,6 +109,7 @@ func Run(m Memory, t Txn, revision uint64) (o Outcome) {
 		e, ok := m.Load(c.Key)
 		o.Held = o.Held && c.Holds(e, ok)
 	}
+
 	steps := t.Then
 	if !o.Held {
 		steps = t.Else
@@ -120,6 +121,7 @@ func Run(m Memory, t Txn, revision uint64) (o Outcome) {
 			found = &old
 		}
 		o.Found = append(o.Found, found)
+
 		switch {
 		case s.Do == Set:
 			e := Entry{Key: s.Key, Value: s.Value, Created: revision, Modified: revision, Version: 1, Lease: s.Lease}
@@ -147,6 +149,7 @@ func (c Condition) Holds(e Entry, there bool) bool {
 	if c.Field == Value && (c.Absent || !there) {
 		return (c.Absent && !there) == (c.Is == Equal)
 	}
+
 	var sign int
 	switch c.Field {
 	case Created:
@@ -158,6 +161,7 @@ func (c Condition) Holds(e Entry, there bool) bool {
 	default:
 		sign = bytes.Compare(e.Value, c.Value)
 	}
+
 	switch c.Is {
 	case Equal:
 		return sign == 0

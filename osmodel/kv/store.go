@@ -84,6 +84,7 @@ func (s *Store) Commit(t Txn) (Outcome, error) {
 			return Outcome{}, err
 		}
 	}
+
 	before := maps.Clone(s.entries)
 	size := s.bytes
 	o := Run(s, t, s.revision+1)

@@ -44,6 +44,7 @@ func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []i
 	if err != nil {
 		return nil, nil, err
 	}
+
 	all := make([]Translated, len(r.Steps))
 	for i, step := range r.Steps {
 		logical := addresses[i].Page
@@ -62,6 +63,7 @@ func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []i
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: %d", err, logical)
 		}
+
 		all[i] = Translated{Step: step, Logical: logical, Physical: w.Address, Offset: w.Offset,
 			Indices: s.indices(w.Page), TLBHit: w.TLBHit, Accesses: w.Accesses}
 		see(s)

@@ -15,12 +15,14 @@ func (r Result) WriteTable(w io.Writer, width int) error {
 	for _, s := range r.Steps {
 		cell = max(cell, len(r.Labels.Text(s.Page))+1)
 	}
+
 	label := len(fmt.Sprintf("frame %d", r.Frames-1))
 	perRow := max(1, (width-label)/cell)
 	rows := min(r.Frames, shownMax)
 	pages := make([]int64, r.Frames)
 	ok := make([]bool, r.Frames)
 	var b strings.Builder
+
 	for from := 0; from < len(r.Steps); from += perRow {
 		steps := r.Steps[from:min(from+perRow, len(r.Steps))]
 		lines := make([]strings.Builder, rows+2)
@@ -29,6 +31,7 @@ func (r Result) WriteTable(w io.Writer, width int) error {
 			fmt.Fprintf(&lines[f+1], "%-*s", label, fmt.Sprintf("frame %d", f))
 		}
 		fmt.Fprintf(&lines[rows+1], "%-*s", label, "fault")
+
 		for _, s := range steps {
 			pages[s.Frame] = s.Page
 			ok[s.Frame] = true
@@ -46,6 +49,7 @@ func (r Result) WriteTable(w io.Writer, width int) error {
 			}
 			fmt.Fprintf(&lines[rows+1], "%*s", cell, mark)
 		}
+
 		if from > 0 {
 			b.WriteByte('\n')
 		}
@@ -69,6 +73,7 @@ func (r Result) SVG(title string) *draw.Picture {
 	for _, s := range r.Steps {
 		cell = max(cell, float64(8*len(r.Labels.Text(s.Page))+8))
 	}
+
 	const left, top, height = 80, 60, 24
 	columns := min(len(r.Steps), columnsMax)
 	rows := min(r.Frames, shownMax)
@@ -78,6 +83,7 @@ func (r Result) SVG(title string) *draw.Picture {
 	for f := range rows {
 		p.Text(left-8, float64(top+height*f+16), "end", 12, draw.Ink, fmt.Sprintf("frame %d", f))
 	}
+
 	pages := make([]int64, r.Frames)
 	ok := make([]bool, r.Frames)
 	for i, s := range r.Steps[:columns] {
@@ -87,6 +93,7 @@ func (r Result) SVG(title string) *draw.Picture {
 			page += "w"
 		}
 		p.Text(x+cell/2, top-8, "middle", 12, draw.Ink, page)
+
 		pages[s.Frame] = s.Page
 		ok[s.Frame] = true
 		for f := range rows {
@@ -105,6 +112,7 @@ func (r Result) SVG(title string) *draw.Picture {
 			p.Box(x, float64(top+height*f), cell, height, fill, words)
 		}
 	}
+
 	p.Text(left, p.Height-18, "start", 12, draw.Ink,
 		fmt.Sprintf("%d faults (red), %d hits (green); dirty pages written back: %d", r.Faults, r.Hits, r.WriteBacks))
 	if columns < len(r.Steps) || rows < r.Frames {

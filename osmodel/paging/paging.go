@@ -101,10 +101,12 @@ func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result,
 	if len(refs) > MaxRefs {
 		return Result{}, fmt.Errorf("paging: %d references, at most %d", len(refs), MaxRefs)
 	}
+
 	p, err := newPolicy(n, refs, frames)
 	if err != nil {
 		return Result{}, err
 	}
+
 	r := Result{Policy: n, Frames: frames, Steps: make([]Step, len(refs))}
 	where := map[int64]int{}
 	var inFrame []int64
@@ -138,6 +140,7 @@ func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result,
 			dirty[f] = false
 			p.fill(i, f, ref.Page)
 		}
+
 		where[ref.Page] = f
 		dirty[f] = dirty[f] || ref.Write
 		s.Frame = f

@@ -69,6 +69,7 @@ func ReadProblem(r io.Reader) (p Problem, err error) {
 	if err != nil {
 		return p, err
 	}
+
 	p.Notes = notes
 	if first := &lines[0]; len(lines) == 1 && len(first.Words) == 1 && unseparated.MatchString(first.Words[0]) {
 		first.Words = strings.Split(first.Words[0], "")
@@ -78,10 +79,12 @@ func ReadProblem(r io.Reader) (p Problem, err error) {
 		p.Notes = append(p.Notes, fmt.Sprintf("line %d: a number that begins with 0 is read as one page; "+
 			"if it is several, put spaces between them", lines[i].Number))
 	}
+
 	if !pageName.MatchString(lines[0].Word(0)) {
 		p.Refs, err = refsOf(lines, pageNumber)
 		return p, err
 	}
+
 	numbers := map[string]int64{}
 	p.Refs, err = refsOf(lines, func(l trace.Line, name string) (int64, error) {
 		unlike := len(p.Labels) > 0 && (len(name) == 1) != (len(p.Labels[0]) == 1) // Q1 above letters is no page
@@ -92,6 +95,7 @@ func ReadProblem(r io.Reader) (p Problem, err error) {
 			return 0, l.Errorf("pages %s and %s begin with different letters: a read of page 1 is 1, and a write is 1w",
 				p.Labels[0], name)
 		}
+
 		if _, known := numbers[name]; !known {
 			numbers[name] = int64(len(p.Labels))
 			p.Labels = append(p.Labels, name)
@@ -120,6 +124,7 @@ func readLines(r io.Reader) (_ []trace.Line, notes []string, _ error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	t, err := form.ReadTable(strings.NewReader(text))
 	if err == nil && t.Header.Words != nil {
 		for i, l := range t.Lines {
@@ -132,6 +137,7 @@ func readLines(r io.Reader) (_ []trace.Line, notes []string, _ error) {
 			return lines, tableNotes(t), nil
 		}
 	}
+
 	if err == nil && len(t.Lines) == 0 {
 		err = trace.Errorf("no page number in it")
 	}

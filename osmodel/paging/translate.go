@@ -78,6 +78,7 @@ func (s *Space) Map(page, frame int64) error {
 	if page < 0 || page >= 1<<s.pageBits() || frame < 0 || frame > MaxAddress>>s.offsetBits {
 		return ErrAddress
 	}
+
 	s.forget(page)
 	t := s.root
 	at := s.indices(page)
@@ -91,6 +92,7 @@ func (s *Space) Map(page, frame int64) error {
 		}
 		t = t.below[i]
 	}
+
 	if t.frames == nil {
 		t.frames = map[int64]int64{}
 	}
@@ -132,6 +134,7 @@ func (s *Space) Translate(logical int64) (Walk, error) {
 	if logical < 0 || logical >= 1<<(s.pageBits()+s.offsetBits) {
 		return Walk{}, ErrAddress
 	}
+
 	w := Walk{Page: logical >> s.offsetBits, Offset: logical & (1<<s.offsetBits - 1)}
 	for i, e := range s.tlb {
 		if e.page == w.Page {
@@ -142,6 +145,7 @@ func (s *Space) Translate(logical int64) (Walk, error) {
 			return w, nil
 		}
 	}
+
 	w.Indices = s.indices(w.Page)
 	t := s.root
 	for _, i := range w.Indices[:len(w.Indices)-1] {
@@ -150,6 +154,7 @@ func (s *Space) Translate(logical int64) (Walk, error) {
 			return w, ErrNotMapped
 		}
 	}
+
 	w.Accesses++
 	frame, ok := t.frames[w.Indices[len(w.Indices)-1]]
 	if !ok {
@@ -157,6 +162,7 @@ func (s *Space) Translate(logical int64) (Walk, error) {
 	}
 	w.Accesses++
 	w.Address = frame<<s.offsetBits | w.Offset
+
 	if s.tlbSize > 0 {
 		if len(s.tlb) == s.tlbSize {
 			s.tlb = s.tlb[1:]

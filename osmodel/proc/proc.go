@@ -171,6 +171,7 @@ func (t *Table) Fork(parent PID, node, name string) (PID, error) {
 	if _, there := t.inits[node]; !there {
 		return 0, ErrNode
 	}
+
 	c, err := t.add(p, node, name)
 	if err != nil {
 		return 0, err
@@ -308,6 +309,7 @@ func (t *Table) Terminate(pid PID) ([]PID, error) {
 	case t.isInit(p):
 		return nil, ErrInit
 	}
+
 	var ended []PID
 	var down func(p *Process)
 	down = func(p *Process) {
@@ -329,6 +331,7 @@ func (t *Table) RemoveNode(node string) ([]PID, error) {
 	if _, there := t.inits[node]; !there {
 		return nil, ErrNode
 	}
+
 	delete(t.inits, node)
 	var gone []PID
 	for _, id := range t.pids() {
@@ -336,6 +339,7 @@ func (t *Table) RemoveNode(node string) ([]PID, error) {
 			gone = append(gone, id)
 		}
 	}
+
 	for _, id := range gone {
 		p := t.procs[id]
 		for _, child := range p.Children {
@@ -351,6 +355,7 @@ func (t *Table) RemoveNode(node string) ([]PID, error) {
 		p.Stopped = false
 		p.Pending = nil
 	}
+
 	for _, id := range gone {
 		p := t.procs[id]
 		if parent := t.procs[p.Parent]; parent == nil || !parent.Alive() || t.isInit(parent) {

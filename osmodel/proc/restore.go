@@ -16,10 +16,12 @@ func (t *Table) Next() PID { return t.next }
 func Restore(o Options, next PID, processes []Process) (*Table, error) {
 	t := NewTable(o)
 	t.next = next
+
 	for _, p := range processes {
 		if p.PID <= 0 || p.PID >= next || t.procs[p.PID] != nil || p.State < New || p.State > Terminated {
 			return nil, ErrTable
 		}
+
 		c := p
 		c.Children = slices.Clone(p.Children)
 		c.Pending = slices.Clone(p.Pending)
@@ -36,6 +38,7 @@ func Restore(o Options, next PID, processes []Process) (*Table, error) {
 		}
 		t.live++
 	}
+
 	for _, p := range t.procs {
 		for _, id := range p.Children {
 			if c := t.procs[id]; c == nil || c.Parent != p.PID {
@@ -43,6 +46,7 @@ func Restore(o Options, next PID, processes []Process) (*Table, error) {
 			}
 		}
 	}
+
 	slices.Sort(t.dead)
 	return t, nil
 }

@@ -44,11 +44,13 @@ func (t *Table) deliver(p *Process, s Signal) error {
 		if p.State == Running {
 			p.State = Ready
 		}
+
 	case Cont:
 		p.Stopped = false
 		if slices.Contains(p.Pending, Term) && !p.Catches {
 			t.end(p, StatusTerm)
 		}
+
 	case Term:
 		switch {
 		case p.Stopped || p.Catches:
@@ -58,6 +60,7 @@ func (t *Table) deliver(p *Process, s Signal) error {
 		default:
 			t.end(p, StatusTerm)
 		}
+
 	case Kill:
 		t.end(p, StatusKill)
 	default:

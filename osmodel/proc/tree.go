@@ -25,6 +25,7 @@ func (t *Table) WriteTree(w io.Writer) error {
 			b.WriteString(" stopped")
 		}
 		b.WriteByte('\n')
+
 		for i, id := range p.Children {
 			if i == len(p.Children)-1 {
 				draw(t.procs[id], rest+"└─ ", rest+"   ")
@@ -33,11 +34,13 @@ func (t *Table) WriteTree(w io.Writer) error {
 			}
 		}
 	}
+
 	for _, id := range t.pids() {
 		if p := t.procs[id]; p.Parent == 0 && p.State != Terminated {
 			draw(p, "", "")
 		}
 	}
+
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -19,6 +19,7 @@ func unwrapCells(text string) string {
 	if !strings.Contains(text, `"`) {
 		return text
 	}
+
 	var b strings.Builder
 	breaks := 0
 	comment := false
@@ -28,10 +29,12 @@ func unwrapCells(text string) string {
 			breaks = breaks + strings.Count(m[1], "\n")
 			text = text[len(m[1]):]
 		}
+
 		end := strings.IndexAny(text, ",;\t\n")
 		if end < 0 {
 			break
 		}
+
 		b.WriteString(text[:end+1])
 		if text[end] == '\n' {
 			b.WriteString(strings.Repeat("#\n", breaks))

@@ -13,6 +13,7 @@ func (n names) fillCorner(cells []string, indent int, below []row, sep rune) ([]
 	if k < 0 || len(below) == 0 {
 		return cells, indent
 	}
+
 	h := n.locate(cells)
 	name := n.columns[k].Names[:1]
 	if h.at[k] != nil || h.columns() == 0 {
@@ -24,6 +25,7 @@ func (n names) fillCorner(cells []string, indent int, below []row, sep rune) ([]
 	if h.named+h.ignored < len(cells) {
 		return cells, indent
 	}
+
 	last := split(below[len(below)-1].text, sep)
 	fits := len(last) == len(cells)+1
 	if slices.ContainsFunc(n.columns, func(c Column) bool { return c.Vector }) { // such rows differ in width
@@ -31,6 +33,7 @@ func (n names) fillCorner(cells []string, indent int, below []row, sep rune) ([]
 		named := len(last) > 0 && strings.ContainsFunc(last[0], unicode.IsLetter)
 		fits = h.columns() > 1 && n.columns[first.column].Vector && (named || indent > 0)
 	}
+
 	if !fits {
 		return cells, indent
 	}

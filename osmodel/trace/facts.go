@@ -39,6 +39,7 @@ func Facts(r io.Reader, verbs ...string) ([]Line, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f := Form{
 		Columns: factColumns,
 		Data:    func(words []string) bool { return len(words) > 1 && Like(words[1], verbs...) },
@@ -51,6 +52,7 @@ func Facts(r io.Reader, verbs ...string) ([]Line, error) {
 			return factsOf(wide.Lines), err
 		}
 	}
+
 	for i, l := range t.Lines {
 		if len(l.Words) > 1 {
 			l.Words[1] = strings.ToLower(l.Words[1])

@@ -68,10 +68,12 @@ func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 	if err != nil {
 		return t, err
 	}
+
 	rows, sep, err := rowsOf(text)
 	if err != nil {
 		return t, err
 	}
+
 	switch h, i := f.findHeader(rows, sep); {
 	case i < 0:
 		titles := f.titles(rows, sep)
@@ -90,6 +92,7 @@ func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 	default: // over a list: its lines may have any number of words
 		rows = h.takeUnits(rows[i+1:])
 	}
+
 	t.Lines, err = f.list(rows, sep)
 	return t, err
 }
@@ -110,6 +113,7 @@ func (f Form) list(rows []row, sep rune) ([]Line, error) {
 		return nil, Line{Number: rows[0].number}.Errorf("%s can be one number or two: write it without a comma",
 			rows[0].text)
 	}
+
 	var lines []Line
 	for i, row := range rows {
 		words := split(row.text, sep)
@@ -144,15 +148,18 @@ func rowsOf(text string) (rows []row, sep rune, err error) {
 		if len(rows) < headerWithin {
 			line = numberSign.ReplaceAllString(line, "$1$2")
 		}
+
 		data, comment, commented := strings.Cut(line, "#")
 		data = strings.TrimSpace(data)
 		if e := cellError.FindString(comment); e != "" {
 			return nil, 0, Line{Number: number}.Errorf("#%s is an error in a cell of the spreadsheet", e)
 		}
+
 		piped := len(data) > 1 && data[0] == '|' && data[len(data)-1] == '|'
 		if piped {
 			data = strings.TrimSpace(strings.ReplaceAll(data[1:len(data)-1], "|", ";"))
 		}
+
 		switch {
 		case data == "" && commented, strings.HasPrefix(data, "```"), piped && strings.Trim(data, "-:; ") == "":
 		case strings.Trim(data, "\",; \t") == "":
@@ -208,6 +215,7 @@ func (f Form) table(above []row, h header, below []row) (lines []Line, err error
 			return nil, Line{Number: r.number}.Errorf("data above the header: begin a title with #")
 		}
 	}
+
 	for _, r := range below {
 		cells := h.cellsOf(r)
 		l := Line{Number: r.number}
@@ -218,6 +226,7 @@ func (f Form) table(above []row, h header, below []row) (lines []Line, err error
 		if err := all.sums(); err != nil && (f.Data == nil || !f.Data(cells)) {
 			return nil, err
 		}
+
 		for _, at := range h.at {
 			var parts []string
 			for _, i := range at {
@@ -232,6 +241,7 @@ func (f Form) table(above []row, h header, below []row) (lines []Line, err error
 		if !slices.ContainsFunc(l.Words, func(w string) bool { return w != "" }) {
 			continue
 		}
+
 		for k, c := range f.Columns {
 			if h.at[k] == nil {
 				l.Words[k] = c.Default

@@ -99,6 +99,7 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 		if s == space && ok && best.fitsRows(below) {
 			break
 		}
+
 		cells := split(text, s)
 		if slices.ContainsFunc(cells, numeric.MatchString) {
 			continue
@@ -107,12 +108,14 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 		if s == space {
 			ways = [][]string{join(cells, func(name string) bool { return n.literal(name) >= 0 }), join(cells, n.known)}
 		}
+
 		for _, cells := range ways {
 			cells, indent := n.fillCorner(cells, top.indent, below, s)
 			h := n.locate(cells)
 			if h.named+h.ignored == 0 {
 				continue
 			}
+
 			h.sep = s
 			for _, r := range below[:min(len(below), headerWithin)] {
 				h.width = max(h.width, len(h.cellsOf(row{text: r.text})))
@@ -120,12 +123,14 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 			if s == '\t' && slices.Contains(cells, "") && alignedByHand(h, below) {
 				continue
 			}
+
 			width := h.width
 			if s == '\t' && indent > 0 && width == indent+len(cells) { // the first columns have no name
 				h = n.locate(append(make([]string, indent), cells...))
 				indent = 0
 				h.width = width
 			}
+
 			h = n.widen(h, s)
 			h.sep = s
 			h.indent = indent
@@ -163,6 +168,7 @@ func (n names) locate(cells []string) header {
 	ranks := make([]int, len(n.columns))
 	elements := make([]string, len(cells))
 	vector := -1 // the Vector column of the cell before
+
 	for i, cell := range cells {
 		m, ok := n.find(cell)
 		if cell == "" && vector >= 0 { // merged cells are saved as empty ones
@@ -176,6 +182,7 @@ func (n names) locate(cells []string) header {
 			}
 			continue
 		}
+
 		h.named++
 		switch k := m.column; {
 		case n.columns[k].Vector:
@@ -187,6 +194,7 @@ func (n names) locate(cells []string) header {
 			ranks[k] = m.rank
 		}
 	}
+
 	for k, c := range n.columns {
 		inOrder(h.at[k], elements)
 		if !c.Optional && (h.at[k] == nil || ranks[k] > 0) {
@@ -225,10 +233,12 @@ func (n names) widen(h header, sep rune) header {
 			vectors++
 		}
 	}
+
 	more := h.width - len(h.cells)
 	if vectors == 0 || more <= 0 || more > headerBytes {
 		return h
 	}
+
 	var cells []string
 	for i, cell := range h.cells {
 		cells = append(cells, cell)
@@ -240,6 +250,7 @@ func (n names) widen(h header, sep rune) header {
 			cells = append(cells, make([]string, more)...)
 		}
 	}
+
 	wide := n.locate(cells)
 	wide.width = h.width
 	return wide
@@ -253,6 +264,7 @@ func (f Form) isTitleOrData(h header) bool {
 	narrow := len(h.cells) < h.width
 	onlyColumns := h.named == len(h.cells)
 	unknown := h.named+h.ignored < len(h.cells)
+
 	switch {
 	case h.literal:
 		return prose && narrow
@@ -300,6 +312,7 @@ func (f Form) guess(h header, line int, below []row) (notes []string) {
 	if !h.inPlace() || len(h.cells) > len(f.Columns) {
 		return nil
 	}
+
 	n := namesOf(f.Columns)
 	for k, c := range f.Columns[:len(h.cells)] {
 		if h.at[k] != nil || !numeric.MatchString(c.Default) || (n.known(h.cells[k]) && key(h.cells[k]) != "time") {
@@ -311,6 +324,7 @@ func (f Form) guess(h header, line int, below []row) (notes []string) {
 		}) {
 			continue
 		}
+
 		h.at[k] = []int{k}
 		notes = append(notes, fmt.Sprintf("line %d: column %q is read as %s because of its place; to ignore it, add a "+
 			"column %[3]s", line, h.cells[k], c.Names[0]))

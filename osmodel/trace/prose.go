@@ -33,6 +33,7 @@ func WithoutFullStops(text string) string {
 			}
 		}
 	}
+
 	for i, line := range lines {
 		if !strings.Contains(line, ".") {
 			continue
@@ -59,12 +60,14 @@ func (f List) Read(text string) []Line {
 		if groupedDigits.MatchString(data) && strings.Contains(data, ", ") { // "1,200, 300"
 			return nil
 		}
+
 		if at := strings.IndexAny(data, ":="); at >= 0 && labelled == 0 {
 			if f.Label.MatchString(strings.TrimSpace(data[:at])) {
 				data = data[at+1:]
 				labelled = i + 1
 			}
 		}
+
 		data = strings.Trim(data, " \t()[]{}") // not those within, as in "(a) 7 0 1"
 		separator := " "
 		if strings.Contains(data, ",") {
@@ -72,10 +75,12 @@ func (f List) Read(text string) []Line {
 		}
 		texts[i] = conjunction.ReplaceAllString(arrows.Replace(data), separator) + "#" + comment
 	}
+
 	lines, _ := Lines(strings.NewReader(strings.Join(texts, "\n"))) // there are none after an error
 	for len(lines) > 0 && lines[0].Number != labelled && f.isTitle(lines[0]) {
 		lines = lines[1:]
 	}
+
 	if len(lines) == 0 || lines[0].Number < labelled {
 		return nil
 	}

@@ -22,6 +22,7 @@ func Text(r io.Reader) (string, error) {
 	if bytes.HasPrefix(data, []byte("PK\x03\x04")) { // xlsx and ods are zip archives
 		return "", Errorf("this is a workbook: save the sheet as CSV or text")
 	}
+
 	text := string(data)
 	if order := utf16Order(data); order != nil {
 		text = fromUTF16(data, order)
@@ -39,6 +40,7 @@ func utf16Order(data []byte) binary.ByteOrder {
 	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
 		return binary.BigEndian
 	}
+
 	var zeros [2]int
 	head := data[:min(len(data), 1000)&^1]
 	for i, b := range head {
@@ -46,6 +48,7 @@ func utf16Order(data []byte) binary.ByteOrder {
 			zeros[i%2]++
 		}
 	}
+
 	switch most := len(head) / 4; {
 	case zeros[1] > most && zeros[0] == 0:
 		return binary.LittleEndian

@@ -68,6 +68,7 @@ func (l Line) Number64(word, what string, low int64) (int64, error) {
 	if err != nil {
 		n, err = spreadsheet(word)
 	}
+
 	switch {
 	case word == "":
 		return 0, l.Errorf("%s is missing", what)

@@ -50,15 +50,18 @@ func (h header) takeUnits(below []row) []row {
 	if len(below) < 2 {
 		return below
 	}
+
 	cells := h.cellsOf(below[0])
 	other := func(cell string) bool { return cell != "" && cell != "-" && !unitCell.MatchString(cell) }
 	if len(cells) > len(h.cells) || slices.ContainsFunc(cells, other) {
 		return below
 	}
+
 	next := h.cellsOf(below[1])
 	if !slices.ContainsFunc(next, func(cell string) bool { return numeric.MatchString(ungrouped(cell)) }) {
 		return below
 	}
+
 	for i, cell := range cells {
 		// Between spaces, a short row does not tell which columns have no unit.
 		if unit := unitCell.FindStringSubmatch(cell); unit != nil && (h.sep != space || len(cells) == len(h.cells)) {

@@ -30,6 +30,7 @@ func split(line string, sep rune) []string {
 		words = cut(line, sep)
 		all = true
 	}
+
 	for i, w := range words {
 		w = strings.TrimSpace(w)
 		if quoted(w) && (all || strings.ContainsFunc(w, unicode.IsSpace)) {
@@ -37,6 +38,7 @@ func split(line string, sep rune) []string {
 		}
 		words[i] = w
 	}
+
 	for len(words) > 0 && words[len(words)-1] == "" {
 		words = words[:len(words)-1]
 	}
@@ -58,6 +60,7 @@ func cut(line string, sep rune) []string {
 	if strings.Count(line, `"`)%2 != 0 { // a quote without an end is an ordinary character
 		at = func(r rune) bool { return r == sep || (sep == space && unicode.IsSpace(r)) }
 	}
+
 	if sep == space {
 		return strings.FieldsFunc(line, at)
 	}

@@ -62,12 +62,14 @@ func (s *Sites) Deliver() (p Probe, ok bool) {
 	if len(s.queue) == 0 {
 		return Probe{}, false
 	}
+
 	p = s.queue[0]
 	s.queue = s.queue[1:]
 	told := s.dependent[p.Initiator]
 	if _, before := told[p.To]; before || len(s.waits[p.To]) == 0 {
 		return p, true
 	}
+
 	told[p.To] = p
 	if p.To == p.Initiator {
 		s.declared = append(s.declared, p.Initiator)

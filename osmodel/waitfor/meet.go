@@ -33,6 +33,7 @@ func (g *Graph) WatchPrevention(rule func(requester, holder Stamp) Verdict, see 
 			m.held = append(m.held, r)
 		}
 	}
+
 	for _, p := range g.processes {
 		for _, r := range g.wants[p] {
 			if !slices.Contains(m.RolledBack, p) && m.holder[r] != p {
@@ -40,6 +41,7 @@ func (g *Graph) WatchPrevention(rule func(requester, holder Stamp) Verdict, see 
 			}
 		}
 	}
+
 	for _, w := range m.waits {
 		m.Waiting = append(m.Waiting, Edge{w.From, m.holder[w.Over], w.Over})
 	}
@@ -65,6 +67,7 @@ func (m *meetings) show() {
 	if m.see == nil {
 		return
 	}
+
 	g := NewGraph()
 	for _, p := range m.processes {
 		g.meet(p)
@@ -79,6 +82,7 @@ func (m *meetings) show() {
 			g.Wants(w.From, w.Over)
 		}
 	}
+
 	if !m.see(m.Meetings[len(m.Meetings)-1], g) {
 		m.see = nil
 	}
@@ -93,6 +97,7 @@ func (m *meetings) meet(process, resource string) {
 		m.show()
 		return
 	}
+
 	v := m.rule(m.age[process], m.age[h])
 	m.Meetings = append(m.Meetings, Meeting{process, resource, h, v})
 	switch v {
@@ -137,6 +142,7 @@ func (m *meetings) pass(resource string) {
 		}
 		return w.Over == resource
 	})
+
 	m.again = append(m.again, line...)
 	for _, w := range line {
 		m.again = slices.DeleteFunc(m.again, func(o Edge) bool { return o == w })

@@ -29,6 +29,7 @@ func ReadTrace(r io.Reader) (*Graph, error) {
 	if len(lines) == 0 {
 		return nil, trace.Errorf("nothing in it: a line is PROCESS holds RESOURCE or PROCESS wants RESOURCE")
 	}
+
 	g := NewGraph()
 	for _, l := range lines {
 		if len(l.Words) != 3 || (l.Words[1] != "holds" && l.Words[1] != "wants") {
@@ -39,6 +40,7 @@ func ReadTrace(r io.Reader) (*Graph, error) {
 				return nil, err
 			}
 		}
+
 		if l.Words[1] == "wants" {
 			g.Wants(l.Words[0], l.Words[2])
 		} else if err := g.Holds(l.Words[0], l.Words[2]); err != nil {
@@ -54,6 +56,7 @@ func (g *Graph) WriteDOT(w io.Writer) error {
 	report := g.Analyse()
 	var b strings.Builder
 	b.WriteString("digraph deadlock {\n")
+
 	for _, p := range g.processes {
 		colour := "black"
 		switch {
@@ -64,6 +67,7 @@ func (g *Graph) WriteDOT(w io.Writer) error {
 		}
 		fmt.Fprintf(&b, "  %s [label=%s, color=%s];\n", quote("p:"+p), quote(p), colour)
 	}
+
 	seen := map[string]bool{}
 	resource := func(r string) string {
 		if !seen[r] {
@@ -72,6 +76,7 @@ func (g *Graph) WriteDOT(w io.Writer) error {
 		}
 		return quote("r:" + r)
 	}
+
 	for _, p := range g.processes {
 		for _, r := range g.holds[p] {
 			fmt.Fprintf(&b, "  %s -> %s;\n", resource(r), quote("p:"+p))
@@ -80,6 +85,7 @@ func (g *Graph) WriteDOT(w io.Writer) error {
 			fmt.Fprintf(&b, "  %s -> %s [style=dashed];\n", quote("p:"+p), resource(r))
 		}
 	}
+
 	b.WriteString("}\n")
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -100,18 +106,21 @@ func (g *Graph) SVG(title string) *draw.Picture {
 	const r, margin, top = 22, 110, 40
 	p := &draw.Picture{Width: max(2*radius+2*margin, 460), Height: 2*radius + margin + top}
 	p.Text(20, 28, "start", 15, draw.Ink, title)
+
 	cx, cy := p.Width/2, top+margin/2+5+radius
 	at := map[string][2]float64{}
 	for i, id := range shown {
 		a := 2*math.Pi*float64(i)/float64(len(shown)) - math.Pi/2
 		at[id] = [2]float64{cx + radius*math.Cos(a), cy + radius*math.Sin(a)}
 	}
+
 	for _, e := range g.Edges() {
 		a, okA := at[e.From]
 		b, okB := at[e.To]
 		if !okA || !okB {
 			continue
 		}
+
 		colour := draw.Faint
 		if slices.Contains(report.Deadlocked, e.From) && slices.Contains(report.Deadlocked, e.To) {
 			colour = draw.Alarm
@@ -120,6 +129,7 @@ func (g *Graph) SVG(title string) *draw.Picture {
 			itself(p, (a[0]-cx)/radius, (a[1]-cy)/radius, a, r, colour, e.Over)
 			continue
 		}
+
 		dx, dy := b[0]-a[0], b[1]-a[1]
 		d := math.Hypot(dx, dy)
 		ux, uy := dx/d, dy/d
@@ -127,6 +137,7 @@ func (g *Graph) SVG(title string) *draw.Picture {
 		p.Arrow(a[0]+ux*r+sx, a[1]+uy*r+sy, b[0]-ux*(r+2)+sx, b[1]-uy*(r+2)+sy, colour, 1.5)
 		p.Label(a[0]+dx*0.36+sx, a[1]+dy*0.36+sy, draw.Short(e.Over, 84))
 	}
+
 	for _, id := range shown {
 		fill := draw.Empty
 		switch {
@@ -137,6 +148,7 @@ func (g *Graph) SVG(title string) *draw.Picture {
 		}
 		p.Circle(at[id][0], at[id][1], r, fill, id)
 	}
+
 	words := fmt.Sprintf("%d deadlocked (red), %d blocked behind them (orange)", len(report.Deadlocked),
 		len(report.BlockedBehind))
 	if len(shown) < len(g.processes) {

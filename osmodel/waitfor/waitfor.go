@@ -29,6 +29,7 @@ func Analyse(processes []string, edges []Edge) (r Report) {
 	for i := range processes {
 		cyclic[i] = size[group[i]] > 1 || slices.Contains(g.out[i], i)
 	}
+
 	behind := g.reaching(cyclic)
 	shown := map[int]bool{}
 	for i, id := range processes {
@@ -92,6 +93,8 @@ func (g digraph) groups() (group []int, size []int) {
 	colour := make([]byte, n)
 	next := make([]int, n)
 	finished := make([]int, 0, n)
+
+	// The first search lists the nodes in the order in which they finish.
 	for root := range n {
 		stack := []int{root}
 		for len(stack) > 0 {
@@ -114,6 +117,8 @@ func (g digraph) groups() (group []int, size []int) {
 			stack = stack[:len(stack)-1]
 		}
 	}
+
+	// The second search follows the edges backwards, starting from the node that finished last.
 	group = make([]int, n)
 	for i := range group {
 		group[i] = -1
@@ -122,6 +127,7 @@ func (g digraph) groups() (group []int, size []int) {
 		if group[finished[k]] >= 0 {
 			continue
 		}
+
 		number := len(size)
 		size = append(size, 0)
 		stack := []int{finished[k]}
@@ -150,6 +156,7 @@ func (g digraph) reaching(marked []bool) []bool {
 			stack = append(stack, i)
 		}
 	}
+
 	for len(stack) > 0 {
 		v := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]

@@ -123,6 +123,7 @@ func newRule(o *Options) (rule, error) {
 	if o.Levels > levelsMax {
 		return nil, fmt.Errorf("discipline: %d levels, at most %d", o.Levels, levelsMax)
 	}
+
 	quantum := max(o.Quantum, 1)
 	switch o.Name {
 	case FCFS, "":
@@ -169,6 +170,7 @@ func (q *Queue) Push(now int64, it Item) {
 	if q.find(it.ID) >= 0 || q.running[it.ID] != nil {
 		return
 	}
+
 	e, again := q.away[it.ID]
 	if again {
 		delete(q.away, it.ID)
@@ -176,6 +178,7 @@ func (q *Queue) Push(now int64, it Item) {
 	} else {
 		e = &entity{Item: it}
 	}
+
 	e.since = now
 	e.raised = 0
 	q.rule.join(e, q.present, again)

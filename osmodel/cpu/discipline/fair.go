@@ -103,6 +103,7 @@ func mean(items func(func(*entity) bool)) (int64, bool) {
 	for e := range items {
 		low = min(low, e.vruntime)
 	}
+
 	var high, sum, total uint64
 	for e := range items {
 		w := uint64(Weight(e.Priority))
@@ -115,6 +116,7 @@ func mean(items func(func(*entity) bool)) (int64, bool) {
 	if total == 0 {
 		return 0, false
 	}
+
 	quotient, _ := bits.Div64(high, sum, total)
 	return low + int64(quotient), true
 }

@@ -26,6 +26,7 @@ func (q *Queue) standing(now int64, e *entity) Standing {
 		} else if r.aging > 0 && q.away[e.ID] == nil {
 			raised = (now - e.since) / r.aging
 		}
+
 		if r.lowerFirst {
 			raised = -raised
 		}
