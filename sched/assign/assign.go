@@ -47,6 +47,7 @@ func Peers(r plane.Reply) (peers []Peer) {
 			running[a.Peer]++
 		}
 	}
+
 	for _, w := range r.Reports {
 		if r.Schedule.TimeSliced() {
 			w.Capacity = tasksPerSlot * w.Slots
@@ -71,10 +72,12 @@ func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
 		if t.OnlyPeer != "" && t.OnlyPeer != p.Peer && !yield("the task is for "+t.OnlyPeer+" alone") {
 			return
 		}
+
 		if !p.Available {
 			yield("it does not answer, is being emptied, or its control plane takes no tasks")
 			return
 		}
+
 		if why := p.Lacks(t); why != "" && !yield(why) {
 			return
 		}
@@ -82,6 +85,7 @@ func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
 			!yield(fmt.Sprintf("it has %d MiB of memory free, the task may need %d", p.Memory>>20, t.Memory>>20)) {
 			return
 		}
+
 		if t.Terminal && p.Terminals >= terminalsMax {
 			yield(fmt.Sprintf("it has %d tasks at terminals, and room for %d", p.Terminals, terminalsMax))
 		} else if !t.Terminal && p.Running >= p.Capacity {
@@ -131,8 +135,10 @@ func Plan(tasks []plane.Ready, peers []Peer, freeResources map[string]int64, tur
 		return len(UnmetClaims(t, freeResources)) == 0 &&
 			slices.ContainsFunc(peers, func(p Peer) bool { return !p.Refuses(t) })
 	}
+
 	waiting := newQueues(tasks, turns)
 	for t := waiting.next(fits); t != nil; t = waiting.next(fits) {
+		// The task fits, so at least one peer accepts it.
 		best := -1
 		able := 0
 		for i := range peers {
@@ -144,9 +150,11 @@ func Plan(tasks []plane.Ready, peers []Peer, freeResources map[string]int64, tur
 				best = i
 			}
 		}
+
 		for _, c := range t.Claims {
 			freeResources[c.Resource] -= c.N
 		}
+
 		p := &peers[best]
 		plan = append(plan, Choice{t.ID, p.Peer, why(p, t, able)})
 		p.AddTask(*t)
@@ -170,6 +178,7 @@ func better(a, b *Peer, t *plane.Ready) bool {
 			return sa > sb
 		}
 	}
+
 	if la != lb {
 		return la < lb
 	}

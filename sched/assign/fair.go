@@ -34,6 +34,7 @@ func newQueues(tasks []plane.Ready, turns []plane.Task) *queues {
 		}
 		q.waiting = append(q.waiting, i)
 	}
+
 	for _, t := range turns {
 		switch q := all.members[plane.OwnerName(t.Owner)]; {
 		case q == nil:
@@ -60,12 +61,14 @@ func (all *queues) next(fits func(plane.Ready) bool) *plane.Ready {
 			first = q
 		}
 	}
+
 	if q := &all.others; all.advance(q, fits) && q.waiting[0] < earliest {
 		first = q
 	}
 	if first == nil {
 		return nil
 	}
+
 	t := &all.tasks[first.waiting[0]]
 	first.waiting = first.waiting[1:]
 	if !t.Terminal {

@@ -86,12 +86,14 @@ func (c *Client) Ask(ctx context.Context, kind string, f Fields, answer any) err
 	if err != nil {
 		return err
 	}
+
 	select {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	if len(text) > firstMax && !c.known {
 		login, err := c.message("GET_MEM", Fields{"key": "login"}) // any small message shows the token
 		if err == nil {
@@ -101,6 +103,7 @@ func (c *Client) Ask(ctx context.Context, kind string, f Fields, answer any) err
 			return err
 		}
 	}
+
 	said, err := c.accepted(ctx, text)
 	if err != nil || answer == nil {
 		return err
@@ -123,12 +126,14 @@ func (c *Client) accepted(ctx context.Context, text []byte) ([]byte, error) {
 	if c.lost != nil {
 		return nil, c.lost
 	}
+
 	said, err := c.exchange(ctx, text)
 	if err != nil {
 		c.lost = fmt.Errorf("the connection has ended: %w", errors.Join(ctx.Err(), err))
 		c.conn.Close()
 		return nil, c.lost
 	}
+
 	var is struct{ Type string }
 	if err := json.Unmarshal(said, &is); err != nil {
 		return nil, err
@@ -140,6 +145,7 @@ func (c *Client) accepted(ctx context.Context, text []byte) ([]byte, error) {
 		}
 		return nil, refusal
 	}
+
 	c.known = true
 	return said, nil
 }
@@ -150,6 +156,7 @@ func (c *Client) exchange(ctx context.Context, text []byte) ([]byte, error) {
 	if _, err := c.conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...)); err != nil {
 		return nil, err
 	}
+
 	var head [4]byte
 	if _, err := io.ReadFull(c.conn, head[:]); err != nil {
 		return nil, err
@@ -158,6 +165,7 @@ func (c *Client) exchange(ctx context.Context, text []byte) ([]byte, error) {
 	if size > answerMax {
 		return nil, fmt.Errorf("an answer of %d bytes", size)
 	}
+
 	said := make([]byte, size)
 	_, err := io.ReadFull(c.conn, said)
 	return said, err

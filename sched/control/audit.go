@@ -33,6 +33,7 @@ func (a *audit) record(ctx context.Context, what, on string, result error) {
 	if id := identityOf(ctx); id != nil {
 		who = admin.UserName(int(id.UID))
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordWithin)
 	defer cancel()
 	if err := a.acts.Record(ctx, admin.Act{Who: who, What: what, On: on, Result: admin.ResultOf(result)}); err != nil {

@@ -103,6 +103,7 @@ func (b *bank) register(ctx context.Context, a BankAsk) (BankDone, error) {
 			return BankDone{}, err
 		}
 	}
+
 	_, err := b.log.propose(ctx, op)
 	return BankDone{Schema: Schema, Process: a.Process, Outcome: "done"}, err
 }
@@ -114,6 +115,7 @@ func (b *bank) request(ctx context.Context, a BankAsk) (BankDone, error) {
 	if err != nil {
 		return doc, err
 	}
+
 	switch res.Outcome {
 	case plane.Denied:
 		err := fault.New("bank request", fault.Refused,
@@ -124,6 +126,7 @@ func (b *bank) request(ctx context.Context, a BankAsk) (BankDone, error) {
 		defer cancel()
 		err = b.await(bound, a.Process)
 	}
+
 	if err == nil || (!outcomeUnknown(err) && fault.KindOf(err) != fault.Canceled) {
 		return doc, err
 	}
@@ -152,6 +155,7 @@ func (b *bank) giveUp(ctx context.Context, process string, why error) error {
 	if err == nil && res.Outcome == plane.Empty && ctx.Err() == nil {
 		return nil
 	}
+
 	if fault.KindOf(why) == fault.Timeout {
 		return fault.Advise(fault.New("bank request", fault.Timeout, "%s still waited", process), "dfsctl bank state")
 	}
@@ -172,10 +176,12 @@ func (b *bank) state(ctx context.Context, _ BankAsk) (BankState, error) {
 	if err != nil || len(r.Bank.Types) == 0 {
 		return doc, err
 	}
+
 	model, err := r.Bank.Model()
 	if err != nil {
 		return doc, err
 	}
+
 	available := model.Available()
 	named := func(v []int64) map[string]int64 {
 		m := map[string]int64{}
@@ -184,6 +190,7 @@ func (b *bank) state(ctx context.Context, _ BankAsk) (BankState, error) {
 		}
 		return m
 	}
+
 	for i, name := range r.Bank.Types {
 		doc.Resources = append(doc.Resources, Resource{name, r.Bank.Total[i], available[i]})
 	}
@@ -193,6 +200,7 @@ func (b *bank) state(ctx context.Context, _ BankAsk) (BankState, error) {
 	for _, w := range r.Bank.Waiting {
 		doc.Waiting = append(doc.Waiting, BankWait{w.Name, named(w.Want)})
 	}
+
 	if order, safe := model.Safe(); safe {
 		doc.SafeSequence = order
 	} else {

@@ -28,6 +28,7 @@ func dial(ctx context.Context, data string, wasMember *atomic.Bool) (net.Conn, e
 	if !errors.Is(err, fault.Permission) {
 		return c, err
 	}
+
 	dir, name := filepath.Split(MemberSocket(data))
 	c, second := localrpc.Dial(ctx, dir, name)
 	if second != nil && !wasMember.Load() {

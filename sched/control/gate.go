@@ -64,9 +64,11 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { l.Close() })
 	defer stop()
+
 	var conns sync.WaitGroup
 	defer conns.Wait()
 	defer cancel()
+
 	in := &connTable{}
 	for {
 		conn, err := l.Accept()
@@ -76,6 +78,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 		if err != nil {
 			return fault.Because("plane protocol", fault.Other, err)
 		}
+
 		c, out := in.enter(conn)
 		if out != nil {
 			out.conn.Close() // this ends its talk
@@ -85,6 +88,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 			conn.Close()
 			continue
 		}
+
 		conns.Go(func() {
 			defer in.leave(c)
 			g.talk(ctx, conn, func() { in.markAdmitted(c) })
@@ -99,6 +103,7 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	defer stop()
 	defer raw.Close()
+
 	conn, who, err := g.greet(ctx, raw)
 	if conn == nil {
 		return
@@ -108,11 +113,13 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 		_ = write(conn, refusal(nil, err), false) // the client may have gone
 		return
 	}
+
 	in := bufio.NewReader(conn)
 	box := &inbox{conn: conn, in: in, large: g.large}
 	own := map[string]string{}
 	from := g.callers.enter(raw.RemoteAddr().String(), raw.LocalAddr().String())
 	defer from.leave()
+
 	for {
 		x, err := box.read(who.known || !who.peer.IsZero(), from.holds())
 		if err != nil {
@@ -121,6 +128,7 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 			}
 			return
 		}
+
 		var answer map[string]any
 		f := &fields{m: x.m, body: x.body, own: own, from: from}
 		if err = x.bad; err == nil { // the error of a malformed message needs no token
@@ -133,6 +141,7 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 		if err != nil {
 			answer = refusal(x.m, err)
 		}
+
 		if id, there := x.m["request_id"]; there {
 			answer["request_id"] = id
 		}
@@ -155,6 +164,7 @@ func (g *Gate) answerWhile(ctx context.Context, box *inbox, f *fields) (map[stri
 	if !slices.Contains(waiting, f.kind()) || len(box.next) > 0 {
 		return g.answer(ctx, f)
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	box.conn.SetReadDeadline(time.Time{})
@@ -167,10 +177,12 @@ func (g *Gate) answerWhile(ctx context.Context, box *inbox, f *fields) (map[stri
 			cancel()
 		}
 	}()
+
 	answer, err := g.answer(ctx, f)
 	cancel()
 	box.conn.SetReadDeadline(time.Now()) // ends gone
 	<-heard
+
 	// A client that closed only its sending half reads this. A proposal that is cancelled has timed out.
 	if kind := fault.KindOf(err); left && (kind == fault.Canceled || kind == fault.Timeout) {
 		err = fault.New("plane", fault.Canceled, "the client closed the connection before it had the answer")

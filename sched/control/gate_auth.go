@@ -40,10 +40,12 @@ func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, 
 	if err != nil {
 		return nil, nil, fault.Because("plane", fault.Other, err)
 	}
+
 	conn := net.Conn(peeked{raw, in})
 	if first[0] != tlsHello {
 		return conn, who, nil
 	}
+
 	// Each time anew, because certificates are renewed.
 	self, err := identity.Dir{Path: filepath.Join(g.data, "identity"), Lock: g.Lock}.Load(nil)
 	if err != nil {
@@ -53,11 +55,13 @@ func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, 
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{*self.Certificate()},
 		ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true,
 	})
+
 	bound, cancel := context.WithTimeout(ctx, greetWithin)
 	defer cancel()
 	if err := secure.HandshakeContext(bound); err != nil {
 		return nil, nil, fault.Because("plane", fault.Other, err)
 	}
+
 	if chain := secure.ConnectionState().PeerCertificates; len(chain) > 0 && !who.known {
 		who.peer, err = self.Verify(chain)
 		if err == nil {
@@ -95,6 +99,7 @@ func (g *Gate) recheck(ctx context.Context, who *clientAuth) error {
 	if time.Since(who.member) < memberFor {
 		return nil
 	}
+
 	members, err := g.members(ctx)
 	if err != nil {
 		return err

@@ -33,10 +33,12 @@ func (p *processes) pause(ctx context.Context, find func(plane.Process) bool) ui
 	if !clock.Sleep(ctx, pauseAfter) {
 		return 0
 	}
+
 	r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, false)
 	if err != nil {
 		return 0
 	}
+
 	for _, x := range r.Processes {
 		if !x.Alive() || !find(x) {
 			continue

@@ -73,6 +73,7 @@ func (x *connState) callerNamed(name string) (*callerState, error) {
 	if len(x.named) >= namedMax {
 		return nil, fault.New("plane", fault.Quota, "at most %d processes on one connection", namedMax)
 	}
+
 	x.all.mu.Lock()
 	defer x.all.mu.Unlock()
 	p := x.all.named[name]
@@ -91,6 +92,7 @@ func (x *connState) session(ctx context.Context, name string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	if err := p.opening.lock(ctx); err != nil {
 		return 0, err
 	}
@@ -98,12 +100,14 @@ func (x *connState) session(ctx context.Context, name string) (uint64, error) {
 	if p.session != 0 && x.all.sessions.isRenewed(p.session) {
 		return p.session, nil
 	}
+
 	ctx, cancel := withinOrDefault(ctx, 0)
 	defer cancel()
 	if p == x.self {
 		p.session, _, err = x.all.sessions.session(ctx, Hold{PID: os.Getpid(), Owner: p.name})
 		return p.session, err
 	}
+
 	p.session, err = x.all.find(ctx, name)
 	if err != nil {
 		return 0, err
@@ -118,6 +122,7 @@ func (v *callerTable) find(ctx context.Context, name string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	for _, s := range r.Sessions {
 		if s.Home != namedHome || s.Owner != name {
 			continue
@@ -127,6 +132,7 @@ func (v *callerTable) find(ctx context.Context, name string) (uint64, error) {
 			return s.ID, err
 		}
 	}
+
 	res, err := v.log.Propose(ctx, &plane.Open{TTL: int64(namedTTL), Owner: name, Home: namedHome})
 	return res.ID, err
 }
@@ -146,6 +152,7 @@ func (x *connState) leave() {
 		}
 	}
 	x.all.mu.Unlock()
+
 	if id := x.self.session; id != 0 {
 		x.all.sessions.forget(id)
 		x.all.log.cleanUp(&plane.Close{Session: id})

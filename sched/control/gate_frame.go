@@ -15,16 +15,19 @@ func write(conn net.Conn, answer map[string]any, plain bool) error {
 	if !plain {
 		text.Write(make([]byte, 4))
 	}
+
 	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false)
 	if err := e.Encode(answer); err != nil { // ends with a line break
 		return err
 	}
+
 	b := text.Bytes()
 	if !plain {
 		b = b[:len(b)-1]
 		binary.BigEndian.PutUint32(b, uint32(len(b)-4))
 	}
+
 	for part := range slices.Chunk(b, partBytes) {
 		conn.SetWriteDeadline(time.Now().Add(partWithin))
 		if _, err := conn.Write(part); err != nil {

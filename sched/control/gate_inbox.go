@@ -50,6 +50,7 @@ func (b *inbox) read(known, holds bool) (inMessage, error) {
 		b.next = b.next[1:]
 		return x, nil
 	}
+
 	b.conn.SetReadDeadline(time.Now().Add(idleGate))
 	if holds {
 		b.conn.SetReadDeadline(time.Time{})
@@ -58,11 +59,13 @@ func (b *inbox) read(known, holds bool) (inMessage, error) {
 	if err != nil {
 		return inMessage{}, fault.Because("plane", fault.Other, err)
 	}
+
 	if !b.begun {
 		const noText = 0xF5 // no UTF-8 text has this byte, or one above it
 		b.begun = true
 		b.plain = first[0] > frameMax>>24 && first[0] < noText
 	}
+
 	most := int64(frameMax)
 	if !known {
 		most = unauthenticatedMax
@@ -70,6 +73,7 @@ func (b *inbox) read(known, holds bool) (inMessage, error) {
 	if b.plain {
 		return b.readText(int(most))
 	}
+
 	body, err := b.readFrame(most)
 	if err != nil {
 		return inMessage{}, err
@@ -85,6 +89,7 @@ func (b *inbox) readFrame(most int64) ([]byte, error) {
 	if _, err := io.ReadFull(b.in, head[:]); err != nil {
 		return nil, fault.Because("plane", fault.Other, err)
 	}
+
 	size := int64(binary.BigEndian.Uint32(head[:]))
 	switch reversed := binary.LittleEndian.Uint32(head[:]); {
 	case size > frameMax, size > most && reversed <= unauthenticatedMax: // probably no length, or a reversed one
@@ -92,6 +97,7 @@ func (b *inbox) readFrame(most int64) ([]byte, error) {
 	case size > most:
 		return nil, tooLong(size, most)
 	}
+
 	if size > askMax {
 		b.large <- struct{}{}
 		defer func() { <-b.large }()
@@ -127,6 +133,7 @@ func (b *inbox) readText(most int) (inMessage, error) {
 	if err := b.skip(); err != nil {
 		return inMessage{}, fault.Because("plane", fault.Other, err)
 	}
+
 	parts := 0
 	body, err := readObject(b.in, most, func() {
 		b.conn.SetReadDeadline(time.Now().Add(partWithin))
@@ -138,6 +145,7 @@ func (b *inbox) readText(most int) (inMessage, error) {
 	if parts > 1 {
 		defer func() { <-b.large }()
 	}
+
 	switch {
 	case errors.Is(err, errNoObject):
 		return inMessage{}, fault.Advise(fault.New("plane", fault.Unsupported, "%v", err),
@@ -183,6 +191,7 @@ func readObject(in io.ByteReader, limit int, part func()) (body []byte, err erro
 	depth := 0
 	quoted := false
 	escaped := false
+
 	for {
 		if len(body)%partBytes == 0 {
 			part()
@@ -197,6 +206,7 @@ func readObject(in io.ByteReader, limit int, part func()) (body []byte, err erro
 		if len(body) == limit {
 			return nil, errTooLong
 		}
+
 		body = append(body, c)
 		switch {
 		case escaped:
@@ -222,6 +232,7 @@ func parse(body []byte) (all []inMessage) {
 	if !utf8.Valid(body) {
 		return []inMessage{{bad: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
 	}
+
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber() // a float64 cannot hold all numbers
 	for {
@@ -234,6 +245,7 @@ func parse(body []byte) (all []inMessage) {
 		case err != nil || m == nil:
 			return []inMessage{{bad: noObject(err)}}
 		}
+
 		x := inMessage{m: m}
 		if end := d.InputOffset(); end-begin <= askMax { // the fields of larger messages are no small values
 			x.body = body[begin:end]
@@ -275,6 +287,7 @@ func (b *inbox) gone(ctx context.Context) bool {
 	if err := b.skip(); err != io.EOF {
 		return err != nil
 	}
+
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
 	for clock.Await(ctx, tick.C) {

@@ -71,6 +71,7 @@ func (n *names) find(ctx context.Context, name string) (uint64, error) {
 		n.next = 0
 		n.ids = nil
 	}
+
 	ids := map[string]uint64{}
 	next := n.next
 	err := n.tasks.each(ctx, next, func(t plane.Task) {
@@ -82,6 +83,7 @@ func (n *names) find(ctx context.Context, name string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	n.next = next
 	if n.ids == nil {
 		n.ids = ids

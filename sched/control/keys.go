@@ -69,6 +69,7 @@ func (k *keys) routes(mux *http.ServeMux) {
 func (k *keys) ask(ctx context.Context, q KVAsk, a plane.Ask) (Entries, plane.Reply, error) {
 	ctx, cancel := withinOrDefault(ctx, q.Timeout)
 	defer cancel()
+
 	var r plane.Reply
 	var age time.Duration
 	var err error
@@ -77,6 +78,7 @@ func (k *keys) ask(ctx context.Context, q KVAsk, a plane.Ask) (Entries, plane.Re
 	} else {
 		r, age, err = k.log.Ask(ctx, a, !q.Stale)
 	}
+
 	doc := Entries{Schema: Schema, Revision: r.Revision, More: r.More, Entries: []Entry{}}
 	if q.Stale {
 		doc.AgeNS = int64(age)
@@ -103,6 +105,7 @@ func (k *keys) watch(ctx context.Context, q KVAsk) (doc Entries, err error) {
 		return doc, fault.New("kv watch", fault.Unsupported,
 			"the memory of a single peer cannot be watched: kv get, or kv list")
 	}
+
 	next := q.From
 	if next == 0 {
 		now, _, err := k.ask(ctx, KVAsk{}, plane.Ask{What: plane.AskList, Limit: 1})
@@ -111,6 +114,7 @@ func (k *keys) watch(ctx context.Context, q KVAsk) (doc Entries, err error) {
 		}
 		next = now.Revision + 1
 	}
+
 	bound, cancel := within(ctx, q.Timeout)
 	defer cancel()
 	err = k.topics.until(bound, plane.TopicKeys, func(ctx context.Context) (bool, error) {
@@ -133,6 +137,7 @@ func (k *keys) watch(ctx context.Context, q KVAsk) (doc Entries, err error) {
 			}
 		}
 	})
+
 	if fault.KindOf(err) == fault.Timeout { // no change: the client asks again from Next
 		doc = Entries{Schema: Schema, Entries: []Entry{}}
 		err = nil

@@ -38,11 +38,13 @@ func (s *Service) Members(group string) http.Handler {
 	for _, verb := range memberVerbs {
 		handleRaw(allowed, "task/"+verb, all.ServeHTTP)
 	}
+
 	handle(allowed, "proc/list", s.processes.listOwn)
 	handle(allowed, "proc/signal", s.processes.signalOwn)
 	allowed.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		localrpc.Refuse(w, fault.Advise(notForMembers("anything but their own tasks"), "the same command with sudo"))
 	})
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id := identityOf(r.Context())
 		if err := checkGroup(id, group); err != nil {
@@ -60,11 +62,13 @@ func checkGroup(id *plane.Identity, group string) error {
 	if g, err := nss.LookupGroup(group); err == nil {
 		number = g.Gid
 	}
+
 	gid, err := strconv.ParseUint(number, 10, 32)
 	if err != nil {
 		return fault.Advise(fault.New("task-group", fault.Permission, "this machine has no group %q", group),
 			"sudo dfsd config set task-group GROUP")
 	}
+
 	if id == nil || id.UID == 0 || (id.GID != uint32(gid) && !slices.Contains(id.Groups, uint32(gid))) {
 		return fault.Advise(fault.New("task-group", fault.Permission, "only members of %s may run tasks here", group),
 			"sudo usermod -aG %s $USER, then log in again", group)
@@ -118,6 +122,7 @@ func (s *submitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error) {
 	case a.Priority > 0:
 		return a, fault.Advise(notForMembers("priorities above 0"), "the same command without --priority")
 	}
+
 	if spawned := a.Owner == memberOf(ctx); !spawned { // no client can send such an owner
 		// A drive at a place of the member's choice could cover the system's files in the sandbox.
 		a.Owner = memberOf(ctx)
@@ -127,6 +132,7 @@ func (s *submitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error) {
 	if a.Key != "" {
 		a.Key = hex.EncodeToString(scoped(a.Owner, a.Key))
 	}
+
 	for _, name := range a.Inputs {
 		if !path.IsAbs(name) || path.Clean(name) != name {
 			return a, fault.New("task input", fault.Invalid, "%q is not an absolute path on the drive", name)
@@ -159,9 +165,11 @@ func (p *processes) listOwn(ctx context.Context, _ struct{}) (ProcessList, error
 	if err != nil {
 		return doc, err
 	}
+
 	own := map[string]bool{}
 	err = p.tasks.each(ctx, 0, func(t plane.Task) { own[taskID(t.ID)] = true })
 	doc.Processes = slices.DeleteFunc(doc.Processes, func(x ProcessInfo) bool { return !own[x.Task] })
+
 	doc.Tree = ""
 	for _, x := range doc.Processes {
 		doc.Tree += fmt.Sprintf("%d %s\n", x.PID, x.Name)

@@ -140,10 +140,12 @@ func arenaInfo(a plane.Arena) (ArenaInfo, error) {
 	if err != nil {
 		return doc, err
 	}
+
 	names := map[int64]string{}
 	for _, b := range a.Blocks {
 		names[b.Start] = b.Name
 	}
+
 	blocks := model.Blocks()
 	for _, b := range blocks {
 		x := ArenaBlock{Address: b.Start, Size: b.Size}
@@ -153,6 +155,7 @@ func arenaInfo(a plane.Arena) (ArenaInfo, error) {
 		}
 		doc.Blocks = append(doc.Blocks, x)
 	}
+
 	st := alloc.Measure(blocks)
 	f := &doc.Fragmentation
 	f.External = st.External

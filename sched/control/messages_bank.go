@@ -36,9 +36,11 @@ func (b bankMessages) request(ctx context.Context, f *fields) (map[string]any, e
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	if !a.Try {
 		defer f.waits(ctx, process)()
 	}
+
 	doc, err := b.bank.request(ctx, a)
 	if fault.KindOf(err) == fault.NotExist {
 		if f.m["process"] == nil {
@@ -52,6 +54,7 @@ func (b bankMessages) request(ctx context.Context, f *fields) (map[string]any, e
 			doc, err = b.bank.request(ctx, a)
 		}
 	}
+
 	answer := map[string]any{
 		"type": "REQUEST_RESOURCE", "process": process, "resource": resource, "granted": err == nil,
 		"outcome": doc.Outcome,

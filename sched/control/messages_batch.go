@@ -25,6 +25,7 @@ func (t *taskMessages) batch(ctx context.Context, f *fields) (map[string]any, er
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	var b Batch
 	var each []*fields
 	for i, text := range all {
@@ -41,10 +42,12 @@ func (t *taskMessages) batch(ctx context.Context, f *fields) (map[string]any, er
 		}
 		each = append(each, one)
 	}
+
 	doc, err := t.submitter.batch(ctx, b)
 	if err != nil {
 		return nil, err
 	}
+
 	results := []map[string]any{}
 	for i, id := range doc.IDs {
 		each[i].remember(b.Tasks[i].Name, id)
@@ -52,6 +55,7 @@ func (t *taskMessages) batch(ctx context.Context, f *fields) (map[string]any, er
 			results = append(results, each[i].named(pending(id)))
 			continue
 		}
+
 		x, err := t.tasks.wait(ctx, TaskName{ID: id})
 		if err != nil {
 			for _, id := range slices.Backward(doc.IDs[i:]) { // so that none gets the slot of a cancelled one
@@ -82,6 +86,7 @@ func (t *taskMessages) history(ctx context.Context, f *fields) (map[string]any, 
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	doc, err := t.tasks.history(ctx, a)
 	all := []map[string]any{}
 	for _, x := range doc.Tasks {

@@ -82,6 +82,7 @@ func (d fileMessages) put(ctx context.Context, f *fields) (map[string]any, error
 		return nil, fault.New("plane file", fault.TooBig,
 			"%d bytes, at most %d in a message: write it on a mount", len(data), FileMax)
 	}
+
 	name, err := fileName(f)
 	if err != nil {
 		return nil, err
@@ -105,6 +106,7 @@ func putMounted(ctx context.Context, mount, name string, data []byte) error {
 		return fault.Because("plane file", fault.Unreachable, err)
 	}
 	defer root.Close()
+
 	if dir := path.Dir(name); dir != "." {
 		if err := root.MkdirAll(dir, 0o755); err != nil {
 			return fileError(name, err)
@@ -113,6 +115,7 @@ func putMounted(ctx context.Context, mount, name string, data []byte) error {
 	if info, err := root.Stat(name); err == nil && !info.Mode().IsRegular() {
 		return fault.New("plane file", fault.Invalid, "%s exists and is not a regular file", name)
 	}
+
 	o := drafts.Options{Mode: 0o644, Size: int64(len(data)), Replace: true, BestEffort: true, UseUmask: true}
 	if _, err := drafts.Store(ctx, root, name, bytes.NewReader(data), o); err != nil {
 		return fileError(name, err)
@@ -146,6 +149,7 @@ func getMounted(mount, name string) ([]byte, error) {
 		return nil, fault.Because("plane file", fault.Unreachable, err)
 	}
 	defer root.Close()
+
 	info, err := root.Stat(name)
 	if err != nil {
 		return nil, fileError(name, err)
@@ -156,6 +160,7 @@ func getMounted(mount, name string) ([]byte, error) {
 	if info.Size() > FileMax {
 		return nil, tooBigToGet(name, info.Size())
 	}
+
 	data, err := root.ReadFile(name)
 	if err != nil {
 		return nil, fileError(name, err)

@@ -55,6 +55,7 @@ func (m memoryMessages) allocate(ctx context.Context, f *fields) (map[string]any
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	res, err := m.place(ctx, op)
 	if fault.KindOf(err) == fault.NotExist {
 		if _, err = m.log.propose(ctx, create); err == nil || fault.KindOf(err) == fault.Exist {
@@ -64,6 +65,7 @@ func (m memoryMessages) allocate(ctx context.Context, f *fields) (map[string]any
 	if err != nil {
 		return nil, aboutSize(op.Arena, err)
 	}
+
 	doc, err := m.memories.show(ctx, ArenaAsk{Name: op.Arena})
 	if err == nil && res.Outcome == plane.Empty {
 		err = fault.New("memory", fault.Refused,
@@ -101,6 +103,7 @@ func (m memoryMessages) free(ctx context.Context, f *fields) (map[string]any, er
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	freed, err := m.memories.free(ctx, a)
 	if err != nil {
 		return nil, err

@@ -46,6 +46,7 @@ func (p presenceMessages) updateLoad(ctx context.Context, f *fields) (map[string
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	for {
 		var before kv.Entry
 		r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskEntry, Name: registered + name})
@@ -54,12 +55,14 @@ func (p presenceMessages) updateLoad(ctx context.Context, f *fields) (map[string
 		} else if fault.KindOf(err) != fault.NotExist {
 			return nil, err
 		}
+
 		about := maps.Clone(f.m)
 		if old := object(before.Value); old != nil {
 			delete(about, "type")
 			maps.Copy(old, about)
 			about = old
 		}
+
 		unchanged := kv.Condition{Key: registered + name, Field: kv.Modified, Number: before.Modified}
 		done, err := p.present(ctx, name, about, unchanged)
 		if done || err != nil {
@@ -75,10 +78,12 @@ func (p presenceMessages) present(ctx context.Context, name string, about map[st
 	delete(about, "token")
 	delete(about, "request_id")
 	b, _ := json.Marshal(about) // it was parsed from JSON
+
 	open, err := p.log.propose(ctx, &plane.Open{TTL: int64(registeredFor)})
 	if err != nil {
 		return false, err
 	}
+
 	set := []kv.Step{{Do: kv.Set, Key: registered + name, Value: b, Lease: open.ID}}
 	res, err := p.log.propose(ctx, &plane.Commit{User: protocolUser, Txn: kv.Txn{If: conditions, Then: set}})
 	return err == nil && res.KV.Held, err
@@ -104,11 +109,13 @@ func (p presenceMessages) requestCPU(ctx context.Context, f *fields) (map[string
 	if err != nil {
 		return nil, err
 	}
+
 	answer := map[string]any{"type": "CPU_RESPONSE", "peer": nil, "address": f.from.addr}
 	if plan := assign.Plan([]plane.Ready{{Runtime: "auto"}}, assign.Peers(r), nil); len(plan) > 0 {
 		answer["peer"] = plan[0].Peer
 		answer["reason"] = plan[0].Why
 	}
+
 	doc, err := p.keys.list(ctx, KVAsk{Prefix: registered})
 	others := []any{}
 	for _, e := range doc.Entries {

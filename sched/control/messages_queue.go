@@ -62,6 +62,7 @@ func (q queueMessages) send(ctx context.Context, f *fields) (map[string]any, err
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	if f.m["receiver"] == everybody {
 		return q.broadcast(ctx, name, own, body)
 	}
@@ -89,6 +90,7 @@ func (q queueMessages) broadcast(ctx context.Context, name string, all bool, bod
 			}
 		}
 	}
+
 	copies := int64(0)
 	for _, name := range to {
 		doc, err := q.queues.broadcast(ctx, QueueAsk{Name: name, Body: body})
@@ -112,11 +114,13 @@ func (q queueMessages) receive(ctx context.Context, f *fields) (map[string]any, 
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	if own {
 		if err := q.mailbox(ctx, name); err != nil {
 			return nil, err
 		}
 	}
+
 	a := QueueAsk{Name: name, Timeout: -1}
 	if f.from.subscribed[caller+"\x00"+name] {
 		a.session, _ = f.from.session(ctx, caller) // an error: it hears no broadcasts this time
@@ -137,6 +141,7 @@ func (q queueMessages) receive(ctx context.Context, f *fields) (map[string]any, 
 			m, err = q.queues.receive(ctx, a)
 		}
 	}
+
 	answer := map[string]any{"type": "RECEIVE_MESSAGE", "queue": name, "message": nil}
 	if fault.KindOf(err) == fault.Timeout {
 		return answer, nil
@@ -144,6 +149,7 @@ func (q queueMessages) receive(ctx context.Context, f *fields) (map[string]any, 
 	if err != nil {
 		return nil, err
 	}
+
 	answerValue(answer, "message", m.stored)
 	answer["number"] = m.Number
 	f.written = func(ok bool) {

@@ -42,12 +42,14 @@ func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any,
 	if err != nil {
 		return nil, err
 	}
+
 	done := f.waits(ctx, caller)
 	grant, err := s.semaphores.wait(ctx, a)
 	done()
 	if err != nil {
 		return nil, err
 	}
+
 	giveBack := &plane.Signal{Name: a.Name, Token: grant.Token}
 	if a.Consume {
 		giveBack = &plane.Signal{Name: a.Name, Permits: 1}
@@ -68,6 +70,7 @@ func (s semaphoreMessages) signal(ctx context.Context, f *fields) (map[string]an
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	var res plane.Result
 	var err error
 	if grant != 0 {
@@ -86,6 +89,7 @@ func (s semaphoreMessages) signalAs(ctx context.Context, name, caller string) (i
 		if err != nil {
 			return 0, err
 		}
+
 		op := &plane.Signal{Name: name, Token: info.signalled(caller)}
 		if op.Token == 0 && info.Binary && info.Permits > 0 {
 			return int64(info.Free), nil
@@ -93,6 +97,7 @@ func (s semaphoreMessages) signalAs(ctx context.Context, name, caller string) (i
 		if op.Token == 0 {
 			op.Permits = 1
 		}
+
 		res, err := s.log.propose(ctx, op)
 		if kind := fault.KindOf(err); kind != fault.Stale && (kind != fault.Quota || !info.Binary) {
 			return res.Count, err

@@ -23,6 +23,7 @@ func (s statusMessages) status(ctx context.Context, f *fields) (map[string]any, 
 		"type": "STATUS", "peer": s.schedule.log.Self(), "address": f.from.addr, "health": "unknown",
 		"discipline": doc.Discipline, "pending": doc.Pending, "running": doc.Running, "peers": doc.Peers,
 	}
+
 	bound, cancel := context.WithTimeout(ctx, greetWithin)
 	defer cancel()
 	if st, err := s.daemon.Status(bound); err == nil {

@@ -55,15 +55,18 @@ func (t *taskMessages) submit(ctx context.Context, f *fields) (map[string]any, e
 	if f.err != nil {
 		return nil, f.err
 	}
+
 	doc, err := t.submitTo(ctx, a, peer)
 	if err != nil {
 		return nil, err
 	}
+
 	id := doc.IDs[0]
 	f.remember(a.Name, id)
 	if !wait {
 		return f.named(pending(id)), nil
 	}
+
 	x, err := t.tasks.wait(ctx, TaskName{ID: id})
 	if err != nil {
 		t.cancel(ctx, id)
@@ -81,16 +84,19 @@ func (t *taskMessages) submitTo(ctx context.Context, a TaskAsk, peer string) (Su
 		return Submitted{}, fault.New("task", fault.Refused, "a confidential task runs on %s, not on %s",
 			t.log.Self(), peer)
 	}
+
 	peer, err := t.log.findMember(ctx, "task", peer)
 	if err != nil {
 		return Submitted{}, err
 	}
+
 	languages := t.submitter.chooser()
 	languages.onlyPeer = peer
 	op, err := t.submitter.op(ctx, a, languages)
 	if err != nil {
 		return Submitted{}, err
 	}
+
 	res, err := t.log.propose(ctx, &plane.SubmitTo{Submit: *op, Peer: peer})
 	return Submitted{Schema: Schema, IDs: []string{taskID(res.ID)}}, err
 }
@@ -124,6 +130,7 @@ func (t *taskMessages) resultOf(ctx context.Context, x TaskInfo) map[string]any 
 	if x.ExitCode == nil || (len(x.Result) > 0 && string(x.Result) != "null") {
 		return a
 	}
+
 	output, errors := t.printed(ctx, x.ID)
 	if len(x.Result) == 0 || (output != nil && output != "") { // a function that returned nothing may print nothing
 		a["output"] = output
@@ -144,6 +151,7 @@ func summary(x TaskInfo) map[string]any {
 	if x.WhyStarlark != "" {
 		a["why_starlark"] = x.WhyStarlark
 	}
+
 	switch {
 	case x.State != "failed" && x.State != "cancelled":
 	case x.Error == "" && x.Cause == plane.Exited && x.ExitCode != nil:
@@ -196,10 +204,12 @@ func (t *taskMessages) find(ctx context.Context, f *fields) (TaskInfo, error) {
 	if f.err != nil {
 		return TaskInfo{}, f.err
 	}
+
 	name := f.taskName()
 	if own := f.own[name]; own != "" {
 		return t.exactly(ctx, f, own)
 	}
+
 	named, err := t.names.find(ctx, name)
 	switch {
 	case err != nil:

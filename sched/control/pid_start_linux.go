@@ -14,6 +14,7 @@ func started(pid int) string {
 	if err != nil {
 		return "gone"
 	}
+
 	var rest []byte // after the program's name, which may contain anything
 	if i := bytes.LastIndex(stat, []byte(") ")); i >= 0 {
 		rest = stat[i+2:]
@@ -22,6 +23,7 @@ func started(pid int) string {
 	if len(fields) < 20 || fields[0][0] == 'Z' || fields[0][0] == 'X' {
 		return "gone"
 	}
+
 	if pid == 1 {
 		boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // without it, a restart within seconds goes unnoticed
 		return string(bytes.TrimSpace(boot)) + "-" + string(fields[19])

@@ -103,6 +103,7 @@ func (p *processes) change(ctx context.Context, do uint8, a ProcessAsk) (Process
 	if a.PID >= pendingPID {
 		return p.cancelPending(ctx, do, op)
 	}
+
 	res, err := p.log.propose(ctx, op)
 	doc := ProcessDone{Schema: Schema, PID: a.PID, PIDs: res.Gone}
 	if do == plane.ProcessCreate {
@@ -114,12 +115,14 @@ func (p *processes) change(ctx context.Context, do uint8, a ProcessAsk) (Process
 	if err != nil || (do != plane.ProcessTerminate && op.Signal != string(proc.Kill)) {
 		return doc, err
 	}
+
 	bound, cancel := withinOrDefault(ctx, a.Timeout)
 	defer cancel()
 	r, err := p.log.askFresh(bound, plane.Ask{What: plane.AskProcesses})
 	r.Processes = slices.DeleteFunc(r.Processes, func(x plane.Process) bool {
 		return x.Task == 0 || !slices.Contains(res.Gone, uint64(x.PID))
 	})
+
 	for _, x := range r.Processes {
 		p.signals.setGrace(bound, x.Task, 0) // KILL leaves no time
 	}
@@ -135,6 +138,7 @@ func (p *processes) change(ctx context.Context, do uint8, a ProcessAsk) (Process
 func (p *processes) wait(ctx context.Context, a ProcessAsk) (doc ProcessDone, err error) {
 	bound, cancel := within(ctx, a.Timeout)
 	defer cancel()
+
 	asked := false
 	err = p.topics.until(bound, plane.TopicProcesses, func(ctx context.Context) (bool, error) {
 		r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, false)
@@ -146,6 +150,7 @@ func (p *processes) wait(ctx context.Context, a ProcessAsk) (doc ProcessDone, er
 		doc = ProcessDone{Schema: Schema, PID: res.ID, Status: res.Count}
 		return err == nil && res.Outcome != plane.Waits, err
 	})
+
 	if fault.KindOf(err) == fault.Timeout {
 		err = fault.Advise(fault.New("proc wait", fault.Timeout, "no child of %d has ended", a.PID), "dfsctl proc tree")
 	}
@@ -183,14 +188,17 @@ func (p *processes) list(ctx context.Context, _ struct{}) (ProcessList, error) {
 	if err != nil {
 		return doc, err
 	}
+
 	pending, err := p.pending(ctx)
 	if err != nil {
 		return doc, err
 	}
+
 	r.Processes = withoutDead(withPending(r.Processes, pending), p.deadPeers(ctx))
 	for _, x := range r.Processes {
 		doc.Processes = append(doc.Processes, processInfo(x))
 	}
+
 	table, err := r.Table()
 	if err != nil {
 		return doc, err

@@ -34,6 +34,7 @@ func (p *processes) bind(ctx context.Context) {
 	if p.session() != 0 {
 		return
 	}
+
 	id, _, err := p.sessions.session(ctx, p.machine())
 	if err == nil {
 		_, err = p.log.propose(ctx, &plane.Processes{Do: plane.ProcessBind, Other: id, Node: p.log.Self()})
@@ -55,6 +56,7 @@ func (p *processes) unbind(id uint64) {
 	if _, err := p.log.Propose(bound, op); err != nil && fault.KindOf(err) != fault.Unsupported {
 		return // it is tried again
 	}
+
 	p.sessions.forget(id)
 	p.log.cleanUp(&plane.Close{Session: id})
 }
@@ -97,12 +99,14 @@ func (p *processes) deadPeers(ctx context.Context) (names []string) {
 	if p.peers == nil {
 		return nil
 	}
+
 	bound, cancel := context.WithTimeout(ctx, greetWithin)
 	defer cancel()
 	s, err := p.peers.Status(bound)
 	if err != nil {
 		p.log.logger.Debug("nobody says which peers are dead", "err", err)
 	}
+
 	for _, x := range s.Peers {
 		if x.State == cluster.Dead.String() {
 			names = append(names, x.Name)

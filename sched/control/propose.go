@@ -65,6 +65,7 @@ func (l planeLog) findMember(ctx context.Context, op, name string) (string, erro
 	if err != nil {
 		return "", err
 	}
+
 	var names, similar []string
 	for _, w := range r.Reports {
 		if w.Peer == name {
@@ -75,6 +76,7 @@ func (l planeLog) findMember(ctx context.Context, op, name string) (string, erro
 			similar = append(similar, w.Peer)
 		}
 	}
+
 	if len(similar) == 1 {
 		return similar[0], nil
 	}

@@ -137,6 +137,7 @@ func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
 		return Message{}, fault.New("queue receive", fault.Invalid,
 			"a subscription, or a wait for a named sender, needs the process that it belongs to")
 	}
+
 	if a.Hold != nil {
 		open, cancel := withinOrDefault(ctx, 0)
 		defer cancel()
@@ -151,6 +152,7 @@ func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
 			}
 		}
 	}
+
 	res, err := q.log.propose(ctx, op)
 	if err == nil && res.Outcome == plane.Empty && a.Timeout >= 0 {
 		bound, cancel := within(ctx, a.Timeout)
@@ -161,6 +163,7 @@ func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
 			res, err = q.await(bound, op)
 		}
 	}
+
 	switch {
 	case (err == nil && res.Outcome == plane.Empty) || fault.KindOf(err) == fault.Timeout:
 		err = fault.New("queue receive", fault.Timeout, "%s has nothing to receive", a.Name)
@@ -171,6 +174,7 @@ func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
 		q.log.cleanUp(&plane.Settle{Name: a.Name, Receipt: res.ID, How: plane.Back})
 		return Message{}, waitError(ctx)
 	}
+
 	m := messageOf(*res.Message)
 	m.Schema = Schema
 	return m, nil
@@ -201,10 +205,12 @@ func (q *queues) await(ctx context.Context, op *plane.Receive) (plane.Result, er
 	if op.Own {
 		return q.awaitOn(ctx, plane.TopicCopies(op.Session), op)
 	}
+
 	first, leave := q.lines.join(op.Name)
 	defer leave()
 	copies, off := q.topics.on(plane.TopicCopies(op.Session))
 	defer off()
+
 	for {
 		if op.Session != 0 {
 			own := *op
@@ -240,6 +246,7 @@ func (q *queues) take(ctx context.Context, op *plane.Receive) (res plane.Result,
 	if err != nil || !r.Ready {
 		return res, false, err
 	}
+
 	// The op continues when its client goes: a message received with an unknown outcome would be stuck until its
 	// visibility time is over.
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), opWithin)

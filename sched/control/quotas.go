@@ -65,6 +65,7 @@ func (q *quotas) set(ctx context.Context, a QuotaAsk) (Quota, error) {
 			op.Limits = append(op.Limits, plane.Limit{Of: of, Most: l.Most, Within: int64(l.Within)})
 		}
 	}
+
 	_, err := q.log.propose(ctx, op)
 	q.audit.record(ctx, "quota set "+limitsText(a.Limits), a.Account, err)
 	if err != nil {
@@ -99,6 +100,7 @@ func (q *quotas) get(ctx context.Context, a QuotaAsk) (Quota, error) {
 	if err != nil {
 		return Quota{}, err
 	}
+
 	account := plane.Account{Name: a.Account}
 	for _, x := range r.Accounts {
 		if x.Name == a.Account {
@@ -126,6 +128,7 @@ func quotaOf(a plane.Account, all []plane.Account) Quota {
 			anybody = x
 		}
 	}
+
 	q := Quota{Account: a.Name, Limits: map[string]QuotaLimit{}, Keys: a.Keys, Bytes: a.Bytes}
 	for _, of := range []string{plane.OfTasks, plane.OfKeys, plane.OfBytes} {
 		l, ok := a.Limit(of, &anybody)
@@ -149,6 +152,7 @@ func (l accounted) Propose(ctx context.Context, op plane.Op) (plane.Result, erro
 	if c, ok := op.(*plane.Commit); ok {
 		c.Peer = l.Self()
 	}
+
 	res, err := l.State.Propose(ctx, op)
 	if e, ok := errors.AsType[*fault.Error](err); ok && strings.HasPrefix(e.Op, plane.QuotaOp) {
 		whose := strings.TrimPrefix(e.Op, plane.QuotaOp)

@@ -26,10 +26,12 @@ func askRemote[A, D any](ctx context.Context, log planeLog, peer, verb string, a
 	if peer == log.Self() {
 		return serveHere(ctx, a)
 	}
+
 	ask, err := json.Marshal(a)
 	if err != nil {
 		return doc, fault.Because("task "+verb, fault.Invalid, err)
 	}
+
 	answer, err := log.Relay(ctx, peer, link.SidecarVerb+verb, ask)
 	if err == nil {
 		err = json.Unmarshal(answer, &doc)

@@ -31,6 +31,7 @@ func (o *peerRuntimes) runtime(ctx context.Context, a TaskAsk) (string, error) {
 	if need == "auto" {
 		return need, nil
 	}
+
 	answers := false
 	for _, w := range o.reports(ctx) {
 		if w.Available && w.Has(need) {
@@ -38,6 +39,7 @@ func (o *peerRuntimes) runtime(ctx context.Context, a TaskAsk) (string, error) {
 		}
 		answers = answers || w.Available
 	}
+
 	if need == neededRuntime(TaskAsk{Program: a.Program, Columns: a.Columns}) {
 		return "auto", nil
 	}
@@ -69,10 +71,12 @@ func (o *peerRuntimes) reports(ctx context.Context) []plane.Report {
 		return o.workers
 	}
 	o.mu.Unlock()
+
 	r, _, err := o.log.Ask(ctx, plane.Ask{What: plane.AskWork}, false)
 	if err != nil {
 		return nil
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.at = time.Now()

@@ -103,9 +103,11 @@ func (s *schedule) queue(ctx context.Context, _ struct{}) (RunQueue, error) {
 		Schema: Schema, Discipline: r.Schedule.Discipline, Pending: r.Schedule.Pending, Running: r.Schedule.Running,
 		Next: []string{}, Peers: []WorkingPeer{},
 	}
+
 	for _, t := range r.Work {
 		doc.Next = append(doc.Next, taskID(t.ID))
 	}
+
 	for _, w := range r.Reports {
 		p := WorkingPeer{
 			Peer: w.Peer, Here: w.Available, Slots: w.Slots, Running: []string{}, Busy: float64(w.OtherLoad) / 1000,

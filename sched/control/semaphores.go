@@ -88,12 +88,14 @@ func (s *semaphores) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
 	if g.Process == "" && a.Hold.PID != 0 {
 		g.Process = processName(s.log.Self(), a.Hold.PID)
 	}
+
 	open, cancel := withinOrDefault(ctx, 0)
 	id, renewed, err := s.sessions.session(open, a.Hold)
 	cancel()
 	if err != nil {
 		return g, err
 	}
+
 	g.Session = id
 	op := &plane.Wait{
 		Name: a.Name, Session: id, Ask: rand.Uint64(), Permits: max(a.Permits, 1), Try: a.Try, Avoid: a.Avoid,
@@ -105,6 +107,7 @@ func (s *semaphores) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
 	if ctx.Err() != nil || (err != nil && (pending || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled)) {
 		g.Token, err = s.giveUp(ctx, op, err)
 	}
+
 	if err == nil && a.Consume {
 		err = s.consume(ctx, op, g.Token)
 	}
@@ -125,6 +128,7 @@ func (s *semaphores) consume(ctx context.Context, op *plane.Wait, token uint64) 
 			err = nil
 		}
 	}
+
 	switch {
 	case err != nil:
 		s.log.cleanUp(&plane.Signal{Name: op.Name, Token: token})
@@ -147,6 +151,7 @@ func (s *semaphores) grant(ctx context.Context, op *plane.Wait) (token uint64, p
 	if err != nil || res.Outcome != plane.Waits {
 		return res.ID, pending, err
 	}
+
 	err = s.topics.until(ctx, plane.TopicSemaphore(op.Name), func(ctx context.Context) (bool, error) {
 		ask := plane.Ask{What: plane.AskSemaphore, Name: op.Name}
 		r, err := s.reads.ask(ctx, plane.TopicSemaphore(op.Name), ask)
@@ -195,6 +200,7 @@ func (s *semaphores) signal(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo,
 		if err != nil {
 			return info, err
 		}
+
 		me := a.Hold.Owner
 		if me == "" {
 			me = processName(s.log.Self(), a.Hold.PID)
@@ -209,6 +215,7 @@ func (s *semaphores) signal(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo,
 			return info, fault.Advise(err, "dfsctl sem signal %s --token TOKEN, or --add to add a permit", a.Name)
 		}
 	}
+
 	if _, err := s.log.propose(ctx, op); err != nil {
 		return SemaphoreInfo{}, err
 	}

@@ -45,8 +45,10 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
+
 	l := planeLog{ownTasks{accounted{daemon}}, logger}
 	s := &Service{log: l, topics: newTopics(), sessions: newSessions(l), audit: &audit{logger: logger}}
+
 	s.keys = &keys{l, s.topics, s.sessions}
 	s.semaphores = &semaphores{l, s.topics, s.sessions, newSharedReads(l)}
 	s.queues = &queues{l, s.topics, s.sessions, newLines()}
@@ -55,11 +57,13 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	s.deadlocks = &deadlocks{l, s.audit}
 	s.schedule = &schedule{l, s.audit}
 	s.quotas = &quotas{l, s.audit}
+
 	s.signals = &signals{log: l}
 	s.tasks = &tasks{log: l, topics: s.topics, signals: s.signals}
 	s.processes = &processes{
 		log: l, topics: s.topics, sessions: s.sessions, tasks: s.tasks, binding: newCtxMutex(), signals: s.signals,
 	}
+
 	s.submitter = &submitter{log: l, tasks: s.tasks, runtimes: &peerRuntimes{log: l}}
 	s.outputs = &outputs{log: l, topics: s.topics, tasks: s.tasks}
 	s.feeder = &feeder{log: l, topics: s.topics}

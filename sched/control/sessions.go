@@ -126,12 +126,14 @@ func (s *sessions) session(ctx context.Context, h Hold) (id uint64, renewed bool
 		res, err := s.log.Propose(ctx, &plane.Open{TTL: int64(ttl), Owner: h.Owner})
 		return res.ID, false, err
 	}
+
 	peer := s.log.Self()
 	owner := h.Owner
 	if owner == "" {
 		owner = processName(peer, h.PID)
 	}
 	home := home(peer, h.PID, owner)
+
 	s.mu.Lock()
 	id, ok := s.open[home]
 	s.mu.Unlock()
@@ -140,10 +142,12 @@ func (s *sessions) session(ctx context.Context, h Hold) (id uint64, renewed bool
 			return id, true, nil
 		}
 	}
+
 	res, err := s.log.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: owner, Home: home})
 	if err != nil {
 		return 0, false, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open[home] = res.ID
@@ -163,6 +167,7 @@ func (s *sessions) runUntilNone(ctx context.Context, adopted bool) {
 	renew := time.NewTicker(renewEvery)
 	defer look.Stop()
 	defer renew.Stop()
+
 	for {
 		if !adopted {
 			adopted = s.adopt(ctx)
@@ -173,6 +178,7 @@ func (s *sessions) runUntilNone(ctx context.Context, adopted bool) {
 		if adopted && none {
 			return
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -190,10 +196,12 @@ func (s *sessions) adopt(ctx context.Context) bool {
 	if peer == "" {
 		return false
 	}
+
 	r, _, err := s.log.Ask(ctx, plane.Ask{What: plane.AskSessions}, true)
 	if err != nil {
 		return false
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range r.Sessions {
@@ -213,6 +221,7 @@ func (s *sessions) closeEnded(ctx context.Context) {
 	s.mu.Lock()
 	open := maps.Clone(s.open)
 	s.mu.Unlock()
+
 	now := map[int]string{} // read each start time once, because one process may have a thousand sessions
 	for home, id := range open {
 		pid, start, mine := processOf(home, peer)
@@ -222,12 +231,14 @@ func (s *sessions) closeEnded(ctx context.Context) {
 		if mine && now[pid] == start {
 			continue
 		}
+
 		bound, cancel := context.WithTimeout(ctx, endWithin)
 		_, err := s.log.Propose(bound, &plane.Close{Session: id})
 		cancel()
 		if err != nil {
 			s.log.logger.Warn("cannot close a session: left to expire", "session", id, "err", err)
 		}
+
 		s.mu.Lock()
 		delete(s.open, home)
 		s.mu.Unlock()
@@ -239,6 +250,7 @@ func (s *sessions) renew(ctx context.Context) {
 	s.mu.Lock()
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(s.extra)), maps.Values(s.open))
 	s.mu.Unlock()
+
 	for chunk := range slices.Chunk(ids, renewedAtOnce) {
 		bound, cancel := context.WithTimeout(ctx, renewEvery)
 		res, err := s.log.Propose(bound, &plane.Renew{Sessions: chunk})
@@ -247,6 +259,7 @@ func (s *sessions) renew(ctx context.Context) {
 			s.log.logger.Warn("cannot renew sessions", "sessions", len(chunk), "err", err)
 			continue
 		}
+
 		s.mu.Lock()
 		maps.DeleteFunc(s.open, func(_ string, id uint64) bool { return slices.Contains(res.Gone, id) })
 		maps.DeleteFunc(s.extra, func(id uint64, _ struct{}) bool { return slices.Contains(res.Gone, id) })

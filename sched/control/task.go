@@ -145,12 +145,14 @@ func describe(t plane.Task) TaskInfo {
 		CPU:       time.Duration(t.Used).Seconds(), Expected: time.Duration(t.Expected).Seconds(), Memory: t.Peak,
 		Reasons: []string{}, Runtime: t.PlainRuntime(), WhyStarlark: options.WhyStarlark,
 	}
+
 	if t.ResultFrom != 0 {
 		doc.Of = taskID(t.ResultFrom)
 	}
 	if t.Why != "" {
 		doc.Reasons = []string{t.Peer + ": " + t.Why}
 	}
+
 	now := time.Now().UnixNano()
 	between := func(a, b int64) float64 { // not negative, although the times come from the clocks of several machines
 		return max(0, time.Duration(b-a).Seconds())

@@ -28,6 +28,7 @@ func (t *tasks) attach(w http.ResponseWriter, r *http.Request) {
 		localrpc.Refuse(w, err)
 		return
 	}
+
 	start := started(a.PID)
 	w.WriteHeader(http.StatusContinue)
 	<-r.Context().Done()

@@ -41,6 +41,7 @@ func (s *submitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 	if err != nil {
 		return all, err
 	}
+
 	for _, op := range ops {
 		all.Notes = withLanguageNotes(all.Notes, op.Submit)
 		propose := s.propose
@@ -68,6 +69,7 @@ func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission,
 		if t.File != "" && len(t.Program) == 0 {
 			t.Program = b.Programs[t.File]
 		}
+
 		op, err := s.op(ctx, t.TaskAsk, languages)
 		if err != nil {
 			return nil, fault.Wrap(fmt.Sprintf("task %d of the batch", i+1), err)
@@ -76,6 +78,7 @@ func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission,
 		if count > plane.TasksMax && memberOf(ctx) != "" {
 			return nil, fault.New("task batch", fault.Quota, "at most %d tasks", plane.TasksMax)
 		}
+
 		next := submission{
 			Submit: op, confidential: t.Confidential, alone: t.Confidential || t.Array != nil || t.Key != "",
 			size: len(plane.Encode(&plane.Submit{Tasks: op.Tasks})),

@@ -40,6 +40,7 @@ func cacheKey(a TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]byte
 		return nil, fault.New("task submit", fault.Invalid,
 			"a result can be used again only if it depends on program, arguments and inputs alone")
 	}
+
 	parts := []string{
 		string(a.Program), a.Function, string(a.Args), a.Runtime, fmt.Sprint(len(a.Command), len(a.Env)),
 		a.Owner, fmt.Sprint(options.As),
@@ -48,6 +49,7 @@ func cacheKey(a TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]byte
 	if a.Cached != nil && a.Owner != protocolUser { // in the JSON protocol, the name is a task_id
 		parts = append(parts, a.Name, options.Script) // equal scripts have other modules beside them
 	}
+
 	for i, in := range inputs {
 		if in.Dir {
 			return nil, fault.New("task submit", fault.Invalid,
@@ -58,6 +60,7 @@ func cacheKey(a TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]byte
 	if a.Peer != "" {
 		parts = append(parts, "on "+a.Peer)
 	}
+
 	sum := digest(parts...)
 	return sum[:], nil
 }

@@ -34,12 +34,14 @@ func (t *tasks) history(ctx context.Context, f TaskFilter) (Tasks, error) {
 		return doc, fault.New("task history", fault.Invalid, "%q is not the state of an ended task: %s",
 			f.State, strings.Join(states[1:], ", "))
 	}
+
 	most := int(min(cmp.Or(f.Limit, historyDefault), plane.TasksRemembered))
 	for ask := (plane.Ask{What: plane.AskEnded}); ; {
 		r, err := t.log.askFresh(ctx, ask)
 		if err != nil {
 			return doc, err
 		}
+
 		for _, ended := range slices.Backward(r.Tasks) {
 			if x := t.describe(ended); len(doc.Tasks) < most && visible(ctx, &ended) && f.selects(&x) {
 				if f.Brief {

@@ -88,9 +88,11 @@ func (h *Host) call(ctx context.Context, name string, a hostAsk) (any, error) {
 		}
 		ctx = asMember(ctx, owner)
 	}
+
 	if name == "queue.receive" || name == "sem.wait" {
 		defer h.s.processes.showWaiting(ctx, func(p plane.Process) bool { return uint64(p.PID) == h.job.Task.PID })()
 	}
+
 	switch name {
 	case "kv.get", "kv.set", "kv.cas", "kv.delete", "kv.list":
 		return h.kv(ctx, name, a)
@@ -181,9 +183,11 @@ func (h *Host) kv(ctx context.Context, name string, a hostAsk) (any, error) {
 		op.If = []kv.Condition{is}
 		op.Then = []kv.Step{{Do: kv.Set, Key: a.Key, Value: plain(a.New)}}
 	}
+
 	if err := h.s.keys.asStored(ctx, op.If); err != nil {
 		return nil, err
 	}
+
 	res, err := h.s.log.propose(ctx, op)
 	if name != "kv.cas" || err != nil {
 		return nil, err
@@ -201,6 +205,7 @@ func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 		ask.Timeout = most
 		ask.CPU = time.Duration(t.CPU)
 	}
+
 	orders, _ := t.RunOptions()
 	languages := h.s.submitter.chooser()
 	if a.Program == "" {
@@ -210,6 +215,7 @@ func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 		ask.Name = fmt.Sprintf("child of %d", t.ID)
 		orders.Script = ""
 	}
+
 	ask.Grace = orders.Grace
 	ask.Env = plane.RunOptions{Umask: orders.Umask, Script: orders.Script}.Variables(nil)
 	ctx = h.s.withTrust(ctx, h.job.Trusted)

@@ -39,6 +39,7 @@ func (c *chooser) choose(ctx context.Context, a TaskAsk) (language, error) {
 	if c.inherited != nil {
 		return *c.inherited, nil
 	}
+
 	a.Runtime = runtimeName(a.Runtime)
 	if strings.HasSuffix(a.Runtime, plane.ForTrusting) {
 		return language{}, fault.New("task submit", fault.Invalid, "the runtime must be one of %v", plane.Runtimes)
@@ -46,9 +47,11 @@ func (c *chooser) choose(ctx context.Context, a TaskAsk) (language, error) {
 	if a.Runtime == plane.Python && len(a.Program) == 0 {
 		return language{}, fault.New("task submit", fault.Invalid, "python3 runs a program, no command line")
 	}
+
 	if !mayBePython(a) {
 		return c.byType(ctx, a)
 	}
+
 	if err := c.askMembers(ctx); err != nil {
 		return language{}, err
 	}
@@ -82,6 +85,7 @@ func (c *chooser) forScript(ctx context.Context, a TaskAsk) (language, error) {
 			return language{"starlark", "it uses " + name + ", which Python lacks"}, nil
 		}
 	}
+
 	switch {
 	case c.someoneRuns(a, c.runtimeFor(ctx, plane.Python)):
 		return language{runtime: plane.Python}, nil
@@ -136,6 +140,7 @@ func (c *chooser) askMembers(ctx context.Context) error {
 	if c.members != nil {
 		return nil
 	}
+
 	ask := plane.Ask{What: plane.AskAbilities}
 	r, _, err := c.log.Ask(ctx, ask, false)
 	if err != nil || !r.Ready { // this peer's state may be from before the level has risen
@@ -144,6 +149,7 @@ func (c *chooser) askMembers(ctx context.Context) error {
 	if err != nil && fault.KindOf(err) != fault.Invalid { // a daemon of an earlier version does not know the question
 		return err
 	}
+
 	self := c.log.Self()
 	for i, w := range r.Reports {
 		if w.Peer == self && c.abilities != nil { // a sidecar that has just started is not in the state yet

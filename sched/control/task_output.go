@@ -86,6 +86,7 @@ func (o *outputs) local(ctx context.Context, a remoteAsk) (doc remoteOutput, err
 	if o.attempts == nil {
 		return doc, fault.New("task output", fault.NotExist, "this peer runs no tasks")
 	}
+
 	bound, cancel := context.WithTimeout(ctx, outputWithin/2)
 	defer cancel()
 	if a.Now {
@@ -104,11 +105,13 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 	if err != nil {
 		return doc, err
 	}
+
 	if a.Now {
 		doc, _, err = o.fetch(ctx, t, a)
 		doc.Schema = Schema
 		return doc, err
 	}
+
 	bound, cancel := context.WithTimeout(ctx, outputWithin)
 	defer cancel()
 	err = o.topics.until(bound, plane.TopicTask(t.ID), func(bound context.Context) (bool, error) {
@@ -117,6 +120,7 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 			if err != nil {
 				return false, err
 			}
+
 			t = r.Tasks[0]
 			var retryIn time.Duration
 			// The transfer may outlast bound. The daemon ends it if no bytes move.
@@ -128,6 +132,7 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 			}
 		}
 	})
+
 	if fault.KindOf(err) == fault.Timeout {
 		err = nil
 	}
@@ -155,12 +160,14 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 	if t.Attempt == a.Attempt {
 		doc.Next = a.From
 	}
+
 	ended := func() {
 		if t.State.Ended() {
 			x := o.tasks.describe(t)
 			doc.Task = &x
 		}
 	}
+
 	// A task may reuse the result of an identical earlier task instead of running (t.ResultFrom). That happens by
 	// default if the earlier task had no effects and printed nothing. With --cached the earlier task may have printed
 	// something, and that output is shown.
@@ -174,6 +181,7 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 		ended()
 		return doc, 0, nil
 	}
+
 	ask := remoteAsk{Task: cmp.Or(t.ResultFrom, t.ID), Attempt: t.Attempt, From: doc.Next, Now: a.Now}
 	reply, err := askRemote(ctx, o.log, t.Peer, "output", ask, o.local)
 	switch {

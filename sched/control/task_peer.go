@@ -11,6 +11,7 @@ func (c *chooser) chosenPeer(ctx context.Context, a TaskAsk) (name string, err e
 	if a.Peer == "" {
 		return "", nil
 	}
+
 	name, known := c.peers[a.Peer]
 	if !known {
 		if name, err = c.log.findMember(ctx, "task submit", a.Peer); err != nil {
@@ -18,6 +19,7 @@ func (c *chooser) chosenPeer(ctx context.Context, a TaskAsk) (name string, err e
 		}
 		c.peers[a.Peer] = name
 	}
+
 	if self := c.log.Self(); a.Confidential && name != self {
 		return "", fault.Advise(
 			fault.New("task submit", fault.Refused, "a confidential task runs on %s, not on %s", self, name),

@@ -38,6 +38,7 @@ func withPending(all []plane.Process, tasks []plane.Task) []plane.Process {
 			all[i].State = proc.Running
 		}
 	}
+
 	for _, t := range tasks {
 		x := plane.Process{Process: proc.Process{
 			PID: proc.PID(pendingPID + t.ID), Node: t.Home, Name: t.Name, State: proc.New,
@@ -46,6 +47,7 @@ func withPending(all []plane.Process, tasks []plane.Task) []plane.Process {
 		if t.Waits == plane.ForPeer {
 			x.State = proc.Ready
 		}
+
 		parent := slices.IndexFunc(all, func(p plane.Process) bool {
 			if t.Parent != 0 {
 				return p.Alive() && uint64(p.PID) == t.Parent
@@ -55,6 +57,7 @@ func withPending(all []plane.Process, tasks []plane.Task) []plane.Process {
 		if parent < 0 {
 			continue // there is no first process yet
 		}
+
 		x.Parent = all[parent].PID
 		all[parent].Children = append(all[parent].Children, x.PID)
 		all = append(all, x)

@@ -18,15 +18,18 @@ func (t *tasks) reasons(ctx context.Context, x plane.Task) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil {
 		return nil, err
 	}
 	reasons = append(reasons, missingResources(x.Ready(), r.Bank)...)
+
 	able := "it is about to take it, or another that is before it"
 	if len(reasons) > 0 {
 		able = "it could run it"
 	}
+
 	peers := assign.Peers(r)
 	if x.ChosenPeer() != "" {
 		peers = slices.DeleteFunc(peers, func(p assign.Peer) bool { return p.Peer != x.OnlyPeer })
@@ -35,6 +38,7 @@ func (t *tasks) reasons(ctx context.Context, x plane.Task) ([]string, error) {
 				x.ID))
 		}
 	}
+
 	for _, p := range peers {
 		if p.Available && x.OnDrive() && p.Runtimes&plane.Unmounted != 0 {
 			reasons = append(reasons, p.Peer+": it has not mounted the drive, on which the task works")

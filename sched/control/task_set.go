@@ -63,11 +63,13 @@ func (t *tasks) lookup(ctx context.Context, texts []string, fresh bool) (found [
 			ids = append(ids, id)
 		}
 	}
+
 	for slices.Sort(ids); len(ids) > 0; fresh = false {
 		run := 1 // of consecutive ids, which one question covers
 		for run < len(ids) && ids[run] == ids[run-1]+1 {
 			run++
 		}
+
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTasks, From: ids[0], Limit: uint64(run)}, fresh)
 		if err != nil || len(r.Tasks) == 0 {
 			return found, err
@@ -77,6 +79,7 @@ func (t *tasks) lookup(ctx context.Context, texts []string, fresh bool) (found [
 				found = append(found, x)
 			}
 		}
+
 		next, _ := slices.BinarySearch(ids, r.Tasks[len(r.Tasks)-1].ID+1)
 		ids = ids[next:]
 	}
@@ -89,6 +92,7 @@ func (t *tasks) endedOf(ctx context.Context, a TaskSet) (Ended, error) {
 	defer off()
 	bound, cancel := context.WithTimeout(ctx, endedWithin)
 	defer cancel()
+
 	for {
 		doc, err := t.endedNow(ctx, a.IDs, false)
 		if len(doc.Forgotten) > 0 { // or this replica lags
@@ -107,6 +111,7 @@ func (t *tasks) endedNow(ctx context.Context, ids []string, fresh bool) (Ended, 
 	if err != nil {
 		return doc, err
 	}
+
 	known := map[string]bool{}
 	for _, x := range found {
 		known[taskID(x.ID)] = true
@@ -127,6 +132,7 @@ func (t *tasks) siblings(ctx context.Context, a TaskName) (Siblings, error) {
 	if err != nil {
 		return doc, err
 	}
+
 	wanted := batchOf(one.Owner, t.specOf(one))
 	done := map[uint64]bool{}
 	err = t.each(ctx, 0, func(x plane.Task) {
@@ -141,6 +147,7 @@ func (t *tasks) siblings(ctx context.Context, a TaskName) (Siblings, error) {
 		}
 		doc.Tasks = append(doc.Tasks, sibling)
 	})
+
 	doc.Size = max(wanted.name.Size, len(doc.Tasks))
 	return doc, err
 }
@@ -170,6 +177,7 @@ func (t *tasks) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
 	if err != nil {
 		return Done{}, err
 	}
+
 	var pending, running []uint64
 	for _, x := range slices.Backward(found) { // the end of an array waits for its beginning
 		switch x.State {
@@ -179,11 +187,13 @@ func (t *tasks) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
 			running = append(running, x.ID)
 		}
 	}
+
 	// If several ops are needed, the running tasks keep their slots until no other task can get one.
 	err = t.cancelTogether(ctx, slices.Concat(pending, running))
 	if fault.KindOf(err) == fault.Unsupported { // a peer has not been updated
 		err = cmp.Or(t.cancelSingly(ctx, pending), t.cancelSingly(ctx, running))
 	}
+
 	if a.Grace != nil {
 		for _, id := range running {
 			t.signals.setGrace(ctx, id, *a.Grace)

@@ -55,6 +55,7 @@ func (s *signals) ask(ctx context.Context, a remoteSignal) error {
 	if err != nil {
 		return err
 	}
+
 	t := first(r.Tasks)
 	if t.State != plane.TaskRunning {
 		return aboutTask(t.ID, fault.New("signal", fault.Conflict, "task %d is %s", t.ID, t.State))
@@ -77,6 +78,7 @@ func (p *processes) signal(ctx context.Context, a ProcessAsk, group bool) (Proce
 	if group {
 		do = plane.ProcessSignalAll
 	}
+
 	if a.PID >= pendingPID {
 		return p.change(ctx, do, a)
 	}
@@ -87,6 +89,7 @@ func (p *processes) signal(ctx context.Context, a ProcessAsk, group bool) (Proce
 		}
 		return p.change(ctx, do, a)
 	}
+
 	members, err := p.members(ctx, a.PID, group)
 	doc := ProcessDone{Schema: Schema, PID: a.PID}
 	for _, x := range members {

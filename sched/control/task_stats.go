@@ -69,6 +69,7 @@ func (t *tasks) stats(ctx context.Context, _ struct{}) (TaskStats, error) {
 		Schema: Schema, Pending: q.Pending, Running: q.Running, Done: q.Done, Failed: q.Failed, Cancelled: q.Canceled,
 		Hits: q.Hits, Misses: q.Misses, All: PeerStats{Peer: "all"}, Peers: []PeerStats{},
 	}
+
 	for _, ended := range r.Tasks {
 		if ended.Attempt == 0 || ended.ResultFrom != 0 {
 			continue
@@ -82,6 +83,7 @@ func (t *tasks) stats(ctx context.Context, _ struct{}) (TaskStats, error) {
 		}
 		doc.Peers[i].add(ended, x)
 	}
+
 	doc.All.mean()
 	for i := range doc.Peers {
 		doc.Peers[i].mean()

@@ -71,6 +71,7 @@ func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 	if err != nil {
 		return doc, fault.New("task feed", fault.Invalid, "%q is not the id of a task", a.ID)
 	}
+
 	if registry := trustOf(ctx); registry != nil {
 		end, err := registry.Lend(ctx, remoteFeed{id, a.Food}.mark())
 		if err != nil {
@@ -78,6 +79,7 @@ func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 		}
 		defer end()
 	}
+
 	bound, cancel := context.WithTimeout(ctx, outputWithin)
 	defer cancel()
 	err = f.topics.until(bound, plane.TopicTask(id), func(bound context.Context) (bool, error) {
@@ -86,11 +88,13 @@ func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 			if err != nil {
 				return false, err
 			}
+
 			t := r.Tasks[0]
 			doc = Fed{Schema: Schema, State: t.State.String(), Next: a.From}
 			if t.State != plane.TaskRunning {
 				return t.State.Ended(), nil
 			}
+
 			// The transfer may outlast bound. The daemon ends it if no bytes move.
 			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeed{t.ID, a.Food}, f.local)
 			switch fault.KindOf(err) {
@@ -104,6 +108,7 @@ func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 			return true, err
 		}
 	})
+
 	if fault.KindOf(err) == fault.Timeout {
 		err = nil
 	}

@@ -45,6 +45,7 @@ func (s *submitter) submitWith(ctx context.Context, a TaskAsk, languages *choose
 	if err != nil {
 		return Submitted{}, err
 	}
+
 	notes := withLanguageNotes(nil, op)
 	propose := s.propose
 	if a.Confidential {
@@ -65,10 +66,12 @@ func (s *submitter) op(ctx context.Context, a TaskAsk, languages *chooser) (op *
 			return nil, err
 		}
 	}
+
 	a.Peer, err = languages.chosenPeer(ctx, a)
 	if err != nil {
 		return nil, err
 	}
+
 	spec, err := s.spec(ctx, a, languages)
 	if err != nil {
 		return nil, err
@@ -76,6 +79,7 @@ func (s *submitter) op(ctx context.Context, a TaskAsk, languages *chooser) (op *
 	if member != "" {
 		separate(&spec, member)
 	}
+
 	op = &plane.Submit{Owner: a.Owner, Key: a.Key, Program: a.Program, Tasks: []plane.Spec{spec}}
 	if a.Array != nil {
 		if a.Array.Last < a.Array.First || a.Array.Last-a.Array.First >= plane.TasksAtOnce {
@@ -90,6 +94,7 @@ func (s *submitter) op(ctx context.Context, a TaskAsk, languages *chooser) (op *
 			op.Tasks = append(op.Tasks, spec)
 		}
 	}
+
 	if a.Confidential && member == "" {
 		return op, nil // proposeConfidential rewrites op first; the daemon checks it when it is proposed
 	}
@@ -103,6 +108,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (pl
 	if err != nil {
 		return plane.Spec{}, err
 	}
+
 	var options plane.RunOptions
 	options, a.Env = plane.SplitOptions(a.Env) // the client may set options, but never the user
 	options.As = identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive)
@@ -110,6 +116,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (pl
 	a.Runtime = chosen.runtime
 	options.WhyStarlark = chosen.whyStarlark
 	options.Peer = a.Peer
+
 	x := plane.Spec{
 		Name: a.Name, Runtime: s.runtimeFor(ctx, a.Runtime), Function: a.Function, Args: a.Args, Command: a.Command,
 		Dir: a.Dir, Mount: a.Mount, Out: a.Out,
@@ -119,28 +126,34 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (pl
 		Fed: a.Fed, Columns: uint64(a.Columns), Rows: uint64(a.Rows), Home: s.log.Self(), Parent: a.Parent,
 		Claims: amounts(a.Claims), Like: similarityHashes(a), TrustCache: a.Cached != nil && *a.Cached,
 	}
+
 	if a.Fed && (a.Retries > 0 || a.Array != nil) {
 		return x, fault.New("task submit", fault.Invalid,
 			"a task with standard input can have neither retries nor an array")
 	}
+
 	if x.Name == "" && len(a.Command) > 0 {
 		x.Name = a.Command[0]
 	}
 	x.Name = cmp.Or(printable(x.Name), "program")
+
 	inputs, err := s.inputs(ctx, a)
 	if err != nil {
 		return x, err
 	}
+
 	if x.Mount == "" && s.mount != nil {
 		x.Mount = s.mount()
 	}
 	x.Mount = plane.SeenAs(x.Mount)
+
 	x.Near, x.Input = plane.Nearest(inputs)
 	x.Reads = readDirs(a, inputs)
 	x.Same, err = cacheKey(a, options, inputs)
 	if err != nil {
 		return x, err
 	}
+
 	for _, id := range a.After {
 		t, err := s.tasks.find(ctx, id)
 		if err != nil {
@@ -178,6 +191,7 @@ func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitte
 		}
 		return s.log.Propose(bound, op)
 	})
+
 	doc = Submitted{Schema: Schema, IDs: []string{}, Again: res.Outcome == plane.Repeat, first: res.ID}
 	for i := range uint64(res.Count) {
 		doc.IDs = append(doc.IDs, taskID(res.ID+i))
@@ -214,6 +228,7 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 		return doc, fault.New("task submit", fault.Refused,
 			"this peer runs no tasks, and no other peer may run a confidential one")
 	}
+
 	var names []string
 	for i, spec := range op.Tasks {
 		if len(spec.Claims) > 0 {
@@ -230,6 +245,7 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 			Once: spec.Once, After: spec.After, Network: spec.Network && plane.IsMember(op.Owner),
 		}
 	}
+
 	op.Program = nil
 	doc, err = s.propose(ctx, op)
 	if doc.Again && err == nil {
@@ -241,6 +257,7 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 		r, err = s.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: doc.first})
 		doc.Again = err == nil && first(r.Tasks).Private != names[0]
 	}
+
 	if doc.Again || (err != nil && !outcomeUnknown(err)) { // this request has created no tasks
 		for _, n := range names {
 			s.secrets.DeleteSecret(n)

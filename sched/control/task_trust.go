@@ -46,6 +46,7 @@ func recordOrigin(ctx context.Context, op *plane.Submit,
 	if registry == nil {
 		return propose()
 	}
+
 	err = registry.Grant(ctx, func() (_ []trust.Mark, err error) {
 		if res, err = propose(); err != nil || res.Outcome == plane.Repeat { // anybody may have used the key
 			return nil, err
@@ -65,10 +66,12 @@ func (f *feeder) checkOrigin(ctx context.Context, a remoteFeed) error {
 	if own, err := f.trust.Has(ctx, a.mark()); own || err != nil {
 		return err
 	}
+
 	r, _, err := f.log.Ask(ctx, plane.AskTaskWithProgram(a.Task), false)
 	if err != nil {
 		return err
 	}
+
 	trusted, err := f.trust.Has(ctx, trust.OfTasks(a.Task, r.Program, r.Tasks[0].Spec)[0])
 	if trusted {
 		return fault.New("task feed", fault.Permission, "task %d takes input only from the user of dfsd dev", a.Task)

@@ -55,10 +55,12 @@ func (t *tasks) find(ctx context.Context, text string) (plane.Task, error) {
 	if err != nil {
 		return plane.Task{}, fault.New("task", fault.Invalid, "%q is not the id of a task", text)
 	}
+
 	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
 	if err == nil || fault.KindOf(err) != fault.NotExist {
 		return first(r.Tasks), err
 	}
+
 	var found []plane.Task
 	if err := t.each(ctx, 0, func(x plane.Task) {
 		if strings.HasPrefix(taskID(x.ID), text) {
@@ -67,6 +69,7 @@ func (t *tasks) find(ctx context.Context, text string) (plane.Task, error) {
 	}); err != nil {
 		return plane.Task{}, err
 	}
+
 	switch len(found) {
 	case 1:
 		return found[0], nil
@@ -151,6 +154,7 @@ func (t *tasks) list(ctx context.Context, a TaskPage) (Tasks, error) {
 func (t *tasks) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
 	bound, cancel := within(ctx, a.Timeout)
 	defer cancel()
+
 	id, err := strconv.ParseUint(a.ID, 10, 64)
 	var x plane.Task
 	if err == nil {
@@ -162,6 +166,7 @@ func (t *tasks) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
 		}
 		x, err = t.ended(bound, x.ID)
 	}
+
 	if fault.KindOf(err) == fault.Timeout {
 		err = fault.Advise(fault.New("task wait", fault.Timeout, "%s has not ended", a.ID), "dfsctl task why %s", a.ID)
 	}
@@ -207,23 +212,27 @@ func (t *tasks) cancel(ctx context.Context, a TaskName) (TaskInfo, error) {
 	if err != nil {
 		return TaskInfo{}, err
 	}
+
 	patience := a.Timeout
 	if a.Grace != nil && x.State == plane.TaskRunning {
 		t.signals.setGrace(ctx, x.ID, *a.Grace)
 		patience = max(patience, *a.Grace+opWithin)
 	}
+
 	bound, cancel := withinOrDefault(ctx, patience)
 	defer cancel()
 	res, err := t.log.proposeUntilKnown(bound, &plane.Cancel{ID: x.ID})
 	if err != nil {
 		return TaskInfo{}, err
 	}
+
 	if x.State.Ended() {
 		return TaskInfo{}, hadEnded(x)
 	}
 	if a.Now {
 		return t.document(x), nil
 	}
+
 	x, err = t.until(bound, x.ID, plane.TaskState.Ended)
 	// Repeat means that the task ended after find, or that an earlier try of this op cancelled it.
 	if err == nil && res.Outcome == plane.Repeat && x.State != plane.TaskCancelled {

@@ -62,6 +62,7 @@ func (k *keys) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
 	if err != nil {
 		return doc, err
 	}
+
 	bound, cancel := withinOrDefault(ctx, q.Timeout)
 	defer cancel()
 	doc.Schema = Schema
@@ -72,9 +73,11 @@ func (k *keys) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
 		res, err := k.log.ProposeAt(bound, *q.Peer, op)
 		return doc.with(res), err
 	}
+
 	if err := k.asStored(bound, op.If); err != nil {
 		return doc, err
 	}
+
 	doc.Lease, err = k.lease(bound, q)
 	if err != nil {
 		return doc, err
@@ -86,6 +89,7 @@ func (k *keys) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
 			}
 		}
 	}
+
 	res, err := k.log.Propose(bound, op)
 	if doc.Lease != 0 && q.TTL > 0 && !outcomeUnknown(err) && (err != nil || !res.KV.Held) {
 		k.log.cleanUp(&plane.Close{Session: doc.Lease}) // no key is bound to it
@@ -148,6 +152,7 @@ func (q KVTxn) op() (op *plane.Commit, err error) {
 			Key: c.Key, Field: field, Is: is, Number: c.Number, Value: c.Value, Absent: c.Absent,
 		})
 	}
+
 	op.Then, err = stepsOf(q.Then)
 	if err != nil {
 		return nil, err
@@ -156,6 +161,7 @@ func (q KVTxn) op() (op *plane.Commit, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, f := range q.Fences {
 		op.Fences = append(op.Fences, plane.Fence{Semaphore: f.Semaphore, Token: f.Token})
 	}

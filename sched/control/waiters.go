@@ -32,6 +32,7 @@ func (l *lines) join(name string) (its ctxMutex, leave func()) {
 		x = &line{ctxMutex: newCtxMutex()}
 		l.all[name] = x
 	}
+
 	x.members++
 	return x.ctxMutex, func() {
 		l.mu.Lock()
@@ -73,6 +74,7 @@ func (q *sharedReads) ask(ctx context.Context, topic string, a plane.Ask) (plane
 		go q.run(context.WithoutCancel(ctx), topic, a, x, before) // it ends within opWithin after the one before
 	}
 	q.mu.Unlock()
+
 	select {
 	case <-x.ended:
 		return x.reply, x.err
@@ -85,13 +87,16 @@ func (q *sharedReads) run(ctx context.Context, topic string, a plane.Ask, x, bef
 	if before != nil {
 		<-before.ended
 	}
+
 	q.mu.Lock()
 	close(x.begun)
 	q.mu.Unlock()
+
 	ctx, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
 	x.reply, _, x.err = q.log.Ask(ctx, a, false)
 	close(x.ended)
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.last[topic] == x {

@@ -58,6 +58,7 @@ func (s *Launcher) Runtimes() (names []string) {
 			names = append(names, a.Runtime)
 		}
 	}
+
 	if !slices.Contains(names, runner.Native) { // python3 needs the same sandbox
 		if s.Trusting {
 			names = append(names, runner.Native+plane.ForTrusting)
@@ -79,12 +80,14 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 	if t.OnDrive() && j.Mount == "" {
 		return nil, fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
 	}
+
 	options, env := t.RunOptions()
 	// A program without namespaces uses the submitter's mount itself. While that peer stops or starts, its mount point
 	// is a directory of the local disk.
 	if j.Trusted && s.runner.Bare() && !isMounted(t.Mount) {
 		j.Task.Mount = ""
 	}
+
 	host := s.service.NewHost(j)
 	job := runner.Job{
 		ID: j.ID, User: t.Owner, Runtime: t.PlainRuntime(), Trusted: j.Trusted, Command: t.Command,
@@ -95,6 +98,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 			Output: t.Output},
 		Stdout: j.Output.Writer(worker.Stdout), Stderr: j.Output.Writer(worker.Stderr),
 	}
+
 	job.Umask = options.Umask
 	job.Notes = options.Notes
 	job.Path = scriptPath(job.View, options.Script)
@@ -108,6 +112,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 	if t.Columns > 0 {
 		job.Terminal = &runner.Size{Columns: uint16(t.Columns), Rows: uint16(t.Rows)}
 	}
+
 	p, err := s.runner.Start(ctx, job)
 	if fault.KindOf(err) == fault.Unsupported && s.needsTrust(j, runner.Native) {
 		return nil, fmt.Errorf("%w; %s", err, plane.OnlyForOwnTasks)
@@ -115,6 +120,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 	if err != nil {
 		return nil, err
 	}
+
 	if job.Terminal != nil && j.Feed != nil {
 		// Resize fails only if the program has ended.
 		j.Feed.Resized(func(columns, rows uint16) { _ = p.Resize(runner.Size{Columns: columns, Rows: rows}) })
@@ -144,6 +150,7 @@ func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 	t := j.Task
 	v := runner.View{Env: append([]string{"DFS_PEER=" + t.Peer}, env...), As: (*runner.Identity)(as),
 		Hostname: hostname(t.Peer, t.Token), Serial: t.Token}
+
 	// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the drive,
 	// the path is this peer's mount point.
 	root := cmp.Or(t.Mount, plane.SeenAs(j.Mount))
@@ -157,6 +164,7 @@ func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 			v.Drive = &drive
 		}
 	}
+
 	// The program starts in the task's working directory. A task without a working directory starts in the directory of
 	// its first input. If it has no inputs either, it starts in the directory for its output files.
 	switch {
@@ -167,6 +175,7 @@ func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 	case j.Out != "":
 		v.Dir = bytetext.Text(path.Join(root, j.Out))
 	}
+
 	if j.Out != "" {
 		v.Env = append(slices.Clip(v.Env), "DFS_OUT="+path.Join(root, j.Out))
 	}
@@ -235,6 +244,7 @@ func (p process) Wait() plane.Ending {
 	if o.Cause == runner.Exited && o.Err != "" {
 		o.Err = p.advice + o.Err
 	}
+
 	return plane.Ending{Cause: o.Cause.String(), ExitCode: int64(o.ExitCode), Result: o.Result, Error: o.Err,
 		Used: int64(o.CPU), Peak: o.MemoryPeak, Repeatable: o.Repeatable}
 }

@@ -77,10 +77,12 @@ func (o *CreateArena) apply(m *machine) (Result, error) {
 	if m.load(key(keyArena, o.Name), &a) {
 		return Result{}, fault.New("memory", fault.Exist, "%s", o.Name)
 	}
+
 	c := m.counters()
 	if c.Arenas >= ArenasMax {
 		return Result{}, overLimit("memory", ArenasMax, "memories")
 	}
+
 	c.Arenas++
 	m.save(key(keyArena, o.Name), &Arena{Name: o.Name, Fit: o.Fit, Size: o.Size})
 	return Result{}, nil
@@ -154,6 +156,7 @@ func (o *Free) apply(m *machine) (Result, error) {
 		return Result{}, fault.New("memory", fault.NotExist, "%s in %s: never allocated, or freed already", o.Name,
 			o.Arena)
 	}
+
 	size := a.Blocks[i].Size
 	a.Blocks = slices.Delete(a.Blocks, i, i+1)
 	m.save(key(keyArena, a.Name), &a)
@@ -172,6 +175,7 @@ func (o *Compact) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	model, err := a.Model()
 	if err != nil {
 		return Result{}, err
@@ -180,6 +184,7 @@ func (o *Compact) apply(m *machine) (Result, error) {
 	if !ok {
 		return Result{}, fault.New("memory", fault.Unsupported, "%s blocks stay where they are", a.Fit)
 	}
+
 	moves := fit.Compact()
 	for i, b := range a.Blocks {
 		for _, mv := range moves {
@@ -188,6 +193,7 @@ func (o *Compact) apply(m *machine) (Result, error) {
 			}
 		}
 	}
+
 	a.Rover = alloc.Rover(model)
 	m.save(key(keyArena, a.Name), &a)
 	return Result{Count: int64(len(moves))}, nil

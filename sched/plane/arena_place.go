@@ -51,6 +51,7 @@ func (a *Arena) allocate(m *machine, name string, size int64, fit string) (Resul
 	if len(a.Blocks) >= BlocksMax {
 		return Result{}, overLimit("memory", BlocksMax, "blocks in one memory")
 	}
+
 	by := *a
 	if fit != "" && fit != a.Fit {
 		if divided(a.Fit) || divided(fit) {
@@ -60,10 +61,12 @@ func (a *Arena) allocate(m *machine, name string, size int64, fit string) (Resul
 		}
 		by.Fit = fit
 	}
+
 	model, err := by.Model()
 	if err != nil {
 		return Result{}, err
 	}
+
 	g, err := model.Allocate(size)
 	switch {
 	case errors.Is(err, alloc.ErrNoSpace):
@@ -75,6 +78,7 @@ func (a *Arena) allocate(m *machine, name string, size int64, fit string) (Resul
 	case err != nil:
 		return Result{}, fault.New("memory", fault.Invalid, "%d units: %v", size, err)
 	}
+
 	a.Blocks = append(a.Blocks, ArenaBlock{name, g.Address, g.Block, size})
 	a.Rover = alloc.Rover(model)
 	m.save(key(keyArena, a.Name), a)
@@ -104,6 +108,7 @@ func (o *Vacate) apply(m *machine) (res Result, err error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	other := ""
 	a.Blocks = slices.DeleteFunc(a.Blocks, func(b ArenaBlock) bool {
 		if !o.All && b.Start == o.Address && b.Name != o.Process {
@@ -115,6 +120,7 @@ func (o *Vacate) apply(m *machine) (res Result, err error) {
 		res.Count += b.Size
 		return true
 	})
+
 	switch {
 	case other != "":
 		return Result{}, fault.New("memory", fault.Refused, "the block at %d of %s belongs to %s", o.Address, o.Arena,

@@ -114,6 +114,7 @@ func (r *Reply) fields(f *wire.Fields) {
 	wire.List(f, &r.Queues, QueuesMax, func(q *Queue) { q.fields(f) })
 	wire.List(f, &r.Messages, replyMax, func(m *Message) { m.fields(f) })
 	wire.List(f, &r.InFlight, replyMax, func(m *Message) { m.fields(f) })
+
 	r.Bank.fields(f)
 	wire.List(f, &r.Arenas, ArenasMax, func(a *Arena) { a.fields(f) })
 	wire.List(f, &r.Locks, replyMax, func(l *Lock) {
@@ -163,6 +164,7 @@ func (v View) Answer(a Ask) (r Reply, err error) {
 		}
 		return r, err
 	}
+
 	switch a.What {
 	case AskEntry, AskList, AskSince:
 		return v.answerKeys(a)
@@ -242,6 +244,7 @@ func (v View) answerQueue(a Ask) (r Reply, err error) {
 	if err != nil {
 		return r, err
 	}
+
 	r.Queues = []Queue{q}
 	if a.What == AskReady {
 		r.Ready, err = v.HasCopy(a.Name, a.Number)
@@ -258,6 +261,7 @@ func (v View) answerQueue(a Ask) (r Reply, err error) {
 		return r, err
 	}
 	r.Messages, r.More = cut(r.Messages, a.limit(), size)
+
 	r.InFlight, err = v.InFlight(q, a.limit())
 	if err != nil {
 		return r, err
@@ -271,14 +275,17 @@ func (v View) answerGraph() (r Reply, err error) {
 	if err != nil {
 		return r, err
 	}
+
 	r.Semaphores, err = v.Semaphores()
 	if err != nil {
 		return r, err
 	}
+
 	r.Listeners, err = v.listeners(r.Sessions)
 	if err != nil {
 		return r, err
 	}
+
 	r.Bank, err = v.Bank()
 	return r, err
 }
@@ -290,6 +297,7 @@ func (r Reply) Graph() *Graph {
 		names[s.ID] = s.Process()
 	}
 	owner := func(id uint64) string { return names[id] }
+
 	g := NewGraph()
 	for _, s := range r.Semaphores {
 		g.addSemaphore(s, owner)
@@ -298,6 +306,7 @@ func (r Reply) Graph() *Graph {
 	for _, l := range r.Listeners {
 		g.addListener(l, owner(l.Session))
 	}
+
 	for _, l := range r.Locks {
 		if l.Waits {
 			g.Wants(l.Process, l.Resource, 1, 0)

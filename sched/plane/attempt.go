@@ -41,6 +41,7 @@ func (o *Take) apply(m *machine) (Result, error) {
 	if _, err := m.session(o.Session); err != nil {
 		return Result{}, err
 	}
+
 	s := m.schedule()
 	ps := m.processes()
 	res := Result{Tokens: make([]uint64, len(o.IDs))}
@@ -53,9 +54,11 @@ func (o *Take) apply(m *machine) (Result, error) {
 		if err := m.own(o.Session, keyTask, idName(id)); err != nil {
 			return Result{}, err
 		}
+
 		m.removeReady(&t)
 		s.Pending--
 		s.Running++
+
 		t.State = TaskRunning
 		t.Token = m.token()
 		t.Session = o.Session
@@ -66,12 +69,14 @@ func (o *Take) apply(m *machine) (Result, error) {
 		t.Ended = 0
 		t.Ending = Ending{}
 		t.Stopped = false
+
 		ps.addProcessOf(&t)
 		m.noteTurn(&t)
 		m.saveTask(&t)
 		m.saveAttempt(&t)
 		res.Tokens[i] = t.Token
 	}
+
 	if ps.added {
 		m.saveProcesses(ps)
 	}
@@ -122,11 +127,13 @@ func (o *Finish) record(m *machine, s *Schedule) error {
 	if err != nil {
 		return err
 	}
+
 	t.Ending = o.Ending
 	if t.Private != "" {
 		t.Result = nil
 		t.Error = ""
 	}
+
 	m.endAttempt(s, &t)
 	switch {
 	case o.OK():
@@ -214,14 +221,17 @@ func (m *machine) loseTask(id uint64) {
 	if !m.load(key(keyTask, id), &t) || t.State != TaskRunning {
 		panic(fmt.Sprintf("task %d is held and does not run", id))
 	}
+
 	s := m.schedule()
 	if !m.excused(t.Session) {
 		t.Lost++
 	}
+
 	m.endAttempt(s, &t)
 	if t.OnlyPeer == t.Peer && !m.waitsForItsPeer(&t) {
 		t.OnlyPeer = "" // the task was bound to the lost peer; now any peer may run it
 	}
+
 	t.Ending = Ending{Cause: "lost", Error: t.Peer + " was gone before it had ended"}
 	switch {
 	case t.Cancelled:
@@ -235,6 +245,7 @@ func (m *machine) loseTask(id uint64) {
 		m.makeReady(s, &t)
 		m.saveTask(&t)
 	}
+
 	m.saveSchedule(s)
 }
 
@@ -260,6 +271,7 @@ func (o *Cancel) apply(m *machine) (Result, error) {
 		m.saveAttempt(&t)
 		return Result{Outcome: Waits}, nil
 	}
+
 	s := m.schedule()
 	m.removePending(s, &t)
 	m.end(s, &t, TaskCancelled)
@@ -315,6 +327,7 @@ func (o *Move) apply(m *machine) (Result, error) {
 		return Result{}, fault.New("task move", fault.Refused,
 			"%d has read some of its standard input, which another would lack", o.ID)
 	}
+
 	if t.State == TaskPending && t.Waits == ForPeer {
 		m.removeReady(&t)
 		t.OnlyPeer = o.Peer
@@ -322,6 +335,7 @@ func (o *Move) apply(m *machine) (Result, error) {
 	} else {
 		t.OnlyPeer = o.Peer
 	}
+
 	if t.State == TaskRunning {
 		t.Moving = true
 		m.saveAttempt(&t)
@@ -344,15 +358,18 @@ func (o *Retry) apply(m *machine) (Result, error) {
 	if t.State != TaskFailed && t.State != TaskCancelled {
 		return Result{}, fault.New("task retry", fault.Conflict, "%d is %s", o.ID, t.State)
 	}
+
 	s := m.schedule()
 	if s.Pending+s.Running >= TasksMax {
 		return Result{}, overLimit("task retry", TasksMax, "tasks that have not ended")
 	}
+
 	var b Batch
 	m.load(key(keyBatch, t.Batch), &b)
 	m.delete(key(keyEnded, t.end, t.ID))
 	s.Remembered--
 	s.Pending++
+
 	t.State = TaskPending
 	t.Cancelled = false
 	t.Moving = false
@@ -364,6 +381,7 @@ func (o *Retry) apply(m *machine) (Result, error) {
 	if !m.waitsForItsPeer(&t) {
 		t.OnlyPeer = ""
 	}
+
 	// When t ended, an alarm was set to cancel the tasks that wait for t (--after). Remove that alarm. Tasks that it
 	// has already cancelled stay cancelled, and the others now wait for the new attempt.
 	m.disarm(t.ID)

@@ -126,6 +126,7 @@ func (o *SetResource) apply(m *machine) (Result, error) {
 		i = len(b.Types)
 		b.grow(o.Name)
 	}
+
 	b.Total[i] = o.Total
 	if _, err := b.Model(); err != nil {
 		return Result{}, fault.New("bank", fault.Conflict, "%d %s is less than is claimed or held", o.Total, o.Name)
@@ -183,6 +184,7 @@ func (o *Register) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	if len(b.Processes) >= BankersMax {
 		return Result{}, overLimit("bank", BankersMax, "processes")
 	}
@@ -191,6 +193,7 @@ func (o *Register) apply(m *machine) (Result, error) {
 			return Result{}, err
 		}
 	}
+
 	b.Processes = append(b.Processes, Banker{Name: o.Name, Session: o.Session, Claim: claim,
 		Allocated: make([]int64, len(claim))})
 	if _, err := b.Model(); err != nil {
@@ -221,10 +224,12 @@ func (o *RequestUnits) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	model, err := b.Model()
 	if err != nil {
 		return Result{}, bankError(o.Name, err)
 	}
+
 	outcome, err := model.Request(o.Name, want)
 	if err != nil {
 		return Result{}, bankError(o.Name, err)
@@ -232,6 +237,7 @@ func (o *RequestUnits) apply(m *machine) (Result, error) {
 	if outcome == banker.Waits && o.Try {
 		return Result{}, fault.New("bank", fault.Refused, "%s would have to wait", o.Name)
 	}
+
 	b.take(model)
 	res, err := m.bankResult(b, nil)
 	switch outcome {
@@ -265,10 +271,12 @@ func (o *ReleaseUnits) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	model, err := b.Model()
 	if err != nil {
 		return Result{}, bankError(o.Name, err)
 	}
+
 	var granted []banker.Request
 	if o.All {
 		granted, err = model.Exit(o.Name)
@@ -278,6 +286,7 @@ func (o *ReleaseUnits) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, bankError(o.Name, err)
 	}
+
 	if o.All {
 		m.disown(b.session(o.Name), keyBank, o.Name)
 	}
@@ -298,6 +307,7 @@ func (o *CancelRequest) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, bankError(o.Name, err)
 	}
+
 	granted, err := model.Cancel(o.Name)
 	if err != nil {
 		return Result{Outcome: Empty}, nil
@@ -314,6 +324,7 @@ func (m *machine) leaveBank(name string) {
 		m.fail(err)
 		return
 	}
+
 	if _, err := model.Exit(name); err == nil {
 		b.take(model)
 		m.save(key(keyBank), b)
@@ -352,6 +363,7 @@ func (b *Bank) take(model *banker.Bank) {
 	for _, p := range model.Processes() {
 		ps = append(ps, Banker{Name: p.ID, Session: b.session(p.ID), Claim: p.Max, Allocated: p.Allocated})
 	}
+
 	b.Processes = ps
 	b.Waiting = nil
 	for _, r := range model.Waiting() {

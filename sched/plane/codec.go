@@ -113,6 +113,7 @@ func decodeOp(b []byte) (Op, error) {
 	if int(b[0]) >= len(verbs) || verbs[b[0]] == nil {
 		return nil, state.Newer("op %d of the control plane", b[0])
 	}
+
 	op := verbs[b[0]]()
 	d := wire.NewReader(b[1:])
 	op.fields(d.Fields())
@@ -127,6 +128,7 @@ func verbOf(op Op) byte {
 	if n, known := numbers.Load(kind); known {
 		return n.(byte)
 	}
+
 	for n, fresh := range verbs {
 		if fresh != nil && reflect.TypeOf(fresh()) == kind {
 			numbers.Store(kind, byte(n))

@@ -91,6 +91,7 @@ func (g *Graph) Check() (d Deadlock) {
 	if len(d.Deadlocked) == 0 {
 		return d
 	}
+
 	d.Victims = g.victims(stuck)
 	for _, p := range g.processes {
 		if p.lacks(free) && !slices.Contains(d.Deadlocked, p.name) {
@@ -113,6 +114,7 @@ func (g *Graph) stuck() (left []int, free []int64) {
 			left = append(left, i)
 		}
 	}
+
 	for {
 		n := len(left)
 		left = slices.DeleteFunc(left, func(i int) bool {
@@ -146,6 +148,7 @@ func (g *Graph) edges(among []int) (edges []waitfor.Edge) {
 			holders[h.resource] = append(holders[h.resource], i)
 		}
 	}
+
 	for _, i := range among {
 		p := &g.processes[i]
 		for _, w := range p.wants {
@@ -180,6 +183,7 @@ func (g *Graph) victims(stuck []int) []string {
 			}
 		}
 	}
+
 	for i, p := range g.processes {
 		if slices.Contains(stuck, i) {
 			continue
@@ -190,6 +194,7 @@ func (g *Graph) victims(stuck []int) []string {
 			}
 		}
 	}
+
 	row := func(us []units) []int64 {
 		v := make([]int64, len(free))
 		for _, u := range us {
@@ -199,6 +204,7 @@ func (g *Graph) victims(stuck []int) []string {
 		}
 		return v
 	}
+
 	var holders []banker.Holder
 	for _, i := range stuck {
 		p := &g.processes[i]
@@ -223,6 +229,7 @@ func (g *Graph) DOT() string {
 	d := g.Check()
 	var b strings.Builder
 	b.WriteString("digraph deadlock {\n")
+
 	for _, p := range g.processes {
 		colour := "black"
 		if slices.Contains(d.Deadlocked, p.name) {
@@ -232,9 +239,11 @@ func (g *Graph) DOT() string {
 		}
 		fmt.Fprintf(&b, "  %s [label=%s, color=%s];\n", quoted("p:"+p.name), quoted(p.name), colour)
 	}
+
 	for _, r := range g.resources {
 		fmt.Fprintf(&b, "  %s [label=%s, shape=box];\n", quoted("r:"+r), quoted(r))
 	}
+
 	for _, p := range g.processes {
 		for _, h := range p.holds {
 			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\"];\n", quoted("r:"+g.resources[h.resource]), quoted("p:"+p.name),
@@ -245,6 +254,7 @@ func (g *Graph) DOT() string {
 				quoted("r:"+g.resources[w.resource]), w.n)
 		}
 	}
+
 	b.WriteString("}\n")
 	return b.String()
 }
@@ -284,6 +294,7 @@ func (g *Graph) addBank(b Bank, owner func(uint64) string) {
 		}
 		return p, 0
 	}
+
 	for i, r := range b.Types {
 		free := b.Total[i]
 		for _, p := range b.Processes {
@@ -310,10 +321,12 @@ func (m *machine) cycleOf(session uint64) []string {
 		m.fail(err)
 		return nil
 	}
+
 	s, err := m.session(session)
 	if err != nil {
 		return nil
 	}
+
 	g := r.Graph()
 	stuck, _ := g.stuck()
 	_, circles := g.cycles(stuck)

@@ -62,6 +62,7 @@ func isRunOption(v string) bool {
 // cannot choose another identity with --env.
 func (o RunOptions) Variables(env []string) []string {
 	env = slices.DeleteFunc(slices.Clone(env), isRunOption)
+
 	if o.As != nil {
 		numbers := fmt.Sprintf("%d:%d", o.As.UID, o.As.GID)
 		for _, g := range o.As.Groups[:min(len(o.As.Groups), GroupsMax)] {
@@ -69,6 +70,7 @@ func (o RunOptions) Variables(env []string) []string {
 		}
 		env = append(env, optionAs+numbers)
 	}
+
 	if o.Peer != "" {
 		env = append(env, optionPeer+o.Peer)
 	}
@@ -78,6 +80,7 @@ func (o RunOptions) Variables(env []string) []string {
 	if o.Umask != nil {
 		env = append(env, fmt.Sprintf("%s%o", optionUmask, *o.Umask))
 	}
+
 	if o.Batch.Size > 0 {
 		env = append(env, fmt.Sprintf("%s%x/%d", optionBatch, o.Batch.Random, o.Batch.Size))
 	}
@@ -90,6 +93,7 @@ func (o RunOptions) Variables(env []string) []string {
 	if o.Notes {
 		env = append(env, optionNotes)
 	}
+
 	return env
 }
 
@@ -134,6 +138,7 @@ func identity(text string) *Identity {
 		}
 		numbers = append(numbers, uint32(n))
 	}
+
 	if len(numbers) < 2 || len(numbers) > 2+GroupsMax {
 		return &Identity{UID: nobody, GID: nobody}
 	}

@@ -83,6 +83,7 @@ func (o *Commit) check() error {
 	if len(o.If) > StepsMax || len(o.Then) > StepsMax || len(o.Else) > StepsMax || len(o.Fences) > StepsMax {
 		return overLimit("kv", StepsMax, "conditions and steps of a transaction")
 	}
+
 	for _, c := range o.If {
 		if err := checkKV(c.Key, c.Value); err != nil {
 			return err
@@ -91,6 +92,7 @@ func (o *Commit) check() error {
 			return fault.New("kv", fault.Invalid, "a condition of no known kind")
 		}
 	}
+
 	for _, s := range slices.Concat(o.Then, o.Else) {
 		if err := checkKV(s.Key, s.Value); err != nil {
 			return err
@@ -115,6 +117,7 @@ func checkKV(k string, v []byte) error {
 func (o *Commit) apply(m *machine) (Result, error) {
 	c := m.counters()
 	before := *c
+
 	t := o.Txn
 	for _, fence := range o.Fences {
 		if !m.holds(fence.Semaphore, fence.Token) {
@@ -122,15 +125,18 @@ func (o *Commit) apply(m *machine) (Result, error) {
 			t = kv.Txn{If: []kv.Condition{{Key: "\x00", Field: kv.Version, Number: ^uint64(0)}}, Else: o.Else}
 		}
 	}
+
 	var had []Account
 	for _, name := range accountsOf(o.User, o.Peer) {
 		had = append(had, *m.account(name))
 	}
+
 	mem := &memory{m: m, user: o.User, peer: o.Peer}
 	out := kv.Run(mem, t, c.Revision+1)
 	if mem.refused != nil {
 		return Result{}, mem.refused
 	}
+
 	if err := m.checkMemory(had); err != nil {
 		return Result{}, err
 	}
@@ -140,6 +146,7 @@ func (o *Commit) apply(m *machine) (Result, error) {
 	if c.KeyBytes > KeyBytes && c.KeyBytes > before.KeyBytes {
 		return Result{}, overLimit("kv", KeyBytes, "bytes of keys and values")
 	}
+
 	m.record(out.Events)
 	out.Events = nil
 	out.Found = shown(t, out)
@@ -189,11 +196,13 @@ func (x *memory) Store(e kv.Entry) {
 			x.m.disown(old.Lease, keyEntry, e.Key)
 		}
 	}
+
 	if e.Lease != 0 {
 		if err := x.m.own(e.Lease, keyEntry, e.Key); err != nil && x.refused == nil {
 			x.refused = err
 		}
 	}
+
 	now := owned{entry(e), x.user, x.peer}
 	x.count(now, 1)
 	x.m.save(key(keyEntry, e.Key), &now)
@@ -239,6 +248,7 @@ func (m *machine) record(events []kv.Event) {
 	if len(events) == 0 {
 		return
 	}
+
 	c := m.counters()
 	c.Revision++
 	for i, e := range events {
@@ -247,6 +257,7 @@ func (m *machine) record(events []kv.Event) {
 		c.Events++
 		c.EventLen += uint64(len(b))
 	}
+
 	m.topic(TopicKeys)
 	for m.err == nil && (c.Events > HistoryMax || c.EventLen > HistoryLen) {
 		m.forgetRevision()

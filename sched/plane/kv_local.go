@@ -28,12 +28,14 @@ func (l *Local) Do(o *Commit) (Result, error) {
 			return Result{}, fault.New("kv", fault.Unsupported, "a peer's own memory knows no leases and no fences")
 		}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out, err := l.store.Commit(o.Txn)
 	if err != nil {
 		return Result{}, fault.New("kv", fault.Quota, "%v", err)
 	}
+
 	out.Events = nil
 	out.Found = shown(o.Txn, out)
 	return Result{KV: &out, Revision: l.store.Revision()}, nil
@@ -44,6 +46,7 @@ func (l *Local) Answer(a Ask) (r Reply, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r.Revision = l.store.Revision()
+
 	switch a.What {
 	case AskEntry:
 		e, ok := l.store.Get(a.Name)

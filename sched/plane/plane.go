@@ -108,11 +108,13 @@ func (p Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, err
 	if err := permit(c.Role, op); err != nil {
 		return nil, nil, err
 	}
+
 	if _, ok := op.(*Resume); !ok {
 		if why, stopped, err := stoppedWhy(tx); err != nil || stopped {
 			return nil, nil, errors.Join(err, stoppedError(why))
 		}
 	}
+
 	m := &machine{c: c}
 	var res Result
 	err = state.Try(tx, func(tx state.Tx) (err error) {
@@ -123,12 +125,14 @@ func (p Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, err
 		}
 		return err
 	})
+
 	if bug, ok := errors.AsType[*state.Panic](err); ok {
 		return p.stop(tx, op, bug)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
+
 	res.Index = c.Index
 	answer := encode(&res)
 	if len(answer) > answerMax {

@@ -74,6 +74,7 @@ func (m *machine) processes() *processes {
 	}); err != nil {
 		m.fail(err)
 	}
+
 	next := count(1)
 	m.load(key(keyNextProcess), &next)
 	table, err := proc.Restore(proc.Options{Max: ProcessesMax, Keep: ProcessesKept}, proc.PID(next), all)
@@ -93,6 +94,7 @@ func (c *count) fields(f *wire.Fields) { wire.Uints(f, (*uint64)(c)) }
 func (m *machine) saveProcesses(ps *processes) {
 	next := count(ps.Next())
 	m.save(key(keyNextProcess), &next)
+
 	for _, p := range ps.List() {
 		if is := (Process{p, ps.tasks[p.PID]}); !is.equal(ps.stored[p.PID]) {
 			changed := is // copy here, so that only changed processes are allocated
@@ -100,9 +102,11 @@ func (m *machine) saveProcesses(ps *processes) {
 		}
 		delete(ps.stored, p.PID)
 	}
+
 	for pid := range ps.stored { // in any order: each has a key of its own
 		m.delete(key(keyProcess, uint64(pid)))
 	}
+
 	m.topic(TopicProcesses)
 }
 
@@ -125,11 +129,13 @@ func (ps *processes) addProcessOf(t *Task) {
 	if p, err := ps.Find(proc.PID(t.Parent)); err == nil && p.Alive() {
 		parent = p.PID
 	}
+
 	pid, err := ps.Fork(parent, t.Peer, t.Name)
 	if err != nil {
 		t.PID = 0
 		return
 	}
+
 	t.PID = uint64(pid)
 	ps.tasks[pid] = t.ID
 	_ = ps.Move(pid, proc.Ready) // a new process can become ready
@@ -220,6 +226,7 @@ func (o *Processes) do(m *machine, ps *processes) (res Result, err error) {
 	pid := proc.PID(o.PID)
 	signal := proc.Signal(o.Signal)
 	var hit []proc.PID
+
 	switch o.Do {
 	case ProcessCreate:
 		return o.create(ps)
@@ -255,6 +262,7 @@ func (o *Processes) do(m *machine, ps *processes) (res Result, err error) {
 	default:
 		err = fault.New("process", fault.Invalid, "no such request")
 	}
+
 	for _, p := range hit {
 		res.Gone = append(res.Gone, uint64(p))
 		if err == nil {
@@ -296,6 +304,7 @@ func (m *machine) loseNode(node string) {
 			}
 		}
 	}
+
 	if !left {
 		_, _ = ps.RemoveNode(node) // an error: it has no processes
 	}
@@ -311,6 +320,7 @@ func (o *Processes) create(ps *processes) (Result, error) {
 	if parent == 0 {
 		parent = init
 	}
+
 	pid, err := ps.Fork(parent, o.Node, o.Name)
 	if err == nil {
 		err = errors.Join(ps.Move(pid, proc.Ready), ps.Move(pid, proc.Running))
@@ -332,6 +342,7 @@ func (m *machine) signalTask(id uint64, s proc.Signal) {
 	case proc.Term, proc.Kill:
 		t.Cancelled = true
 	}
+
 	m.saveTask(&t)
 	m.saveAttempt(&t)
 }

@@ -121,17 +121,20 @@ func (o *CreateQueue) apply(m *machine) (Result, error) {
 	if there && q.Ending {
 		return Result{}, fault.New("queue", fault.Conflict, "%s is being deleted", o.Name)
 	}
+
 	if c := m.counters(); !there {
 		if c.Queues >= QueuesMax {
 			return Result{}, overLimit("queue", QueuesMax, "queues")
 		}
 		c.Queues++
 	}
+
 	if o.Dead != "" {
 		if _, err := m.queue(o.Dead); err != nil {
 			return Result{}, err
 		}
 	}
+
 	q.Name = o.Name
 	q.TriesMax = o.TriesMax
 	q.Dead = o.Dead
@@ -143,6 +146,7 @@ func (o *CreateQueue) apply(m *machine) (Result, error) {
 	if q.Visible == 0 {
 		q.Visible = ttl(VisibleDefault)
 	}
+
 	m.saveQueue(&q)
 	if there {
 		return Result{Outcome: Repeat}, nil
@@ -172,6 +176,7 @@ func (o *DeleteQueue) apply(m *machine) (Result, error) {
 	if q.Ready+q.InFlight > 0 && !o.Force && !q.Ending {
 		return Result{}, fault.New("queue", fault.Conflict, "%s has %d messages", o.Name, q.Ready+q.InFlight)
 	}
+
 	q.Ending = true
 	left := deletedAtOnce
 	for _, kind := range []byte{keyMessage, keyFlight, keyRepeat, keyRepeated} {
@@ -184,11 +189,13 @@ func (o *DeleteQueue) apply(m *machine) (Result, error) {
 			}
 		}
 	}
+
 	m.topic(TopicQueue(o.Name))
 	if left == 0 {
 		m.saveQueue(&q)
 		return Result{Outcome: More}, nil
 	}
+
 	for _, s := range q.Subscribers {
 		m.disown(s, keyQueue, o.Name)
 	}

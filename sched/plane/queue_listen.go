@@ -70,6 +70,7 @@ func (o *Listen) apply(m *machine) (Result, error) {
 				return Result{}, invalid // earlier releases refuse the op, so it must change nothing
 			}
 		}
+
 		m.recordCancelledWait(o.Session, o.Ask)
 		var l Listener
 		if m.load(key(keyListener, o.Name, end, o.Session), &l) && l.Ask == o.Ask {
@@ -77,9 +78,11 @@ func (o *Listen) apply(m *machine) (Result, error) {
 		}
 		return Result{}, nil
 	}
+
 	if _, err := m.queue(o.Name); err != nil {
 		return Result{}, err
 	}
+
 	s, err := m.session(o.Session)
 	if err != nil {
 		return Result{}, err
@@ -87,6 +90,7 @@ func (o *Listen) apply(m *machine) (Result, error) {
 	if slices.Contains(s.CancelledWaits, o.Ask) {
 		return Result{}, fault.New("queue", fault.Stale, "the wait for a message of %s was taken back", o.Name)
 	}
+
 	if err := m.own(o.Session, keyListener, o.Name); err != nil {
 		return Result{}, err
 	}
@@ -120,15 +124,18 @@ func (v View) addHolders(l *Listener, sessions []Session) error {
 	if err != nil {
 		return err
 	}
+
 	l.Open = !there || q.Ready > 0
 	if l.Open {
 		return nil
 	}
+
 	flying, err := v.InFlight(q, askedMax+1)
 	l.Open = len(flying) > askedMax
 	if l.Open {
 		return err // there are too many to list
 	}
+
 	for _, msg := range flying {
 		i, known := slices.BinarySearchFunc(sessions, msg.Holder, func(s Session, id uint64) int {
 			return cmp.Compare(s.ID, id)

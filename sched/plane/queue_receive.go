@@ -40,10 +40,12 @@ func (o *Receive) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	k, msg, ok := m.next(&q, o)
 	if !ok {
 		return Result{Outcome: Empty}, nil
 	}
+
 	m.delete(k)
 	msg.Receipt = m.token()
 	msg.Holder = o.Session
@@ -54,9 +56,11 @@ func (o *Receive) apply(m *machine) (Result, error) {
 			return Result{}, err
 		}
 	}
+
 	m.save(key(keyFlight, o.Name, end, msg.Receipt), &msg)
 	after := cmp.Or(o.Visible, q.Visible)
 	m.arm(Alarm{ID: msg.Receipt, After: after, Queue: o.Name})
+
 	q.Ready--
 	q.InFlight++
 	m.saveQueue(&q)
@@ -73,6 +77,7 @@ func (m *machine) next(q *Queue, o *Receive) (k []byte, msg Message, ok bool) {
 	if o.Own {
 		return nil, msg, false
 	}
+
 	any := key(keyMessage, q.Name, end, uint64(0))
 	ks, vs := m.keys(any, key(keyMessage, q.Name, end, uint64(0), q.Low), 1)
 	if len(ks) == 0 {
@@ -129,12 +134,14 @@ func (o *Settle) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	var msg Message
 	k := key(keyFlight, o.Name, end, o.Receipt)
 	if !m.load(k, &msg) {
 		return Result{}, fault.New("queue", fault.Stale,
 			"receipt %d of %s: the message was settled, or is another's by now", o.Receipt, o.Name)
 	}
+
 	switch o.How {
 	case Extend:
 		after := cmp.Or(o.Visible, q.Visible)
@@ -160,6 +167,7 @@ func (m *machine) requeue(name string, receipt uint64) {
 	if err != nil || !m.load(k, &msg) {
 		return
 	}
+
 	m.delete(k)
 	m.disarm(receipt)
 	m.disown(msg.Holder, keyFlight, flightName(name, receipt))
@@ -167,6 +175,7 @@ func (m *machine) requeue(name string, receipt uint64) {
 	q.Bytes -= uint64(len(msg.Body))
 	msg.Receipt = 0
 	msg.Holder = 0
+
 	if msg.For != 0 && !slices.Contains(q.Subscribers, msg.For) {
 		m.saveQueue(&q) // its only receiver has gone
 		return
@@ -185,10 +194,12 @@ func (m *machine) deadLetter(dead string, msg Message, from string) bool {
 	if err != nil || q.room(len(msg.Body), 1) != nil {
 		return false
 	}
+
 	msg.Number = m.token()
 	msg.From = from
 	msg.Tries = 0
 	msg.For = 0
+
 	m.ready(&q, msg)
 	q.Sent++
 	m.saveQueue(&q)

@@ -39,6 +39,7 @@ func (o *Send) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	var old Message // only its number is needed
 	if o.Key != "" && m.load(key(keyRepeat, o.Name, end, o.Key), &old) {
 		return Result{ID: old.Number, Outcome: Repeat}, nil
@@ -46,6 +47,7 @@ func (o *Send) apply(m *machine) (Result, error) {
 	if err := q.room(len(o.Body), 1); err != nil {
 		return Result{}, err
 	}
+
 	msg := Message{Number: m.token(), Body: o.Body, Sent: m.c.Time, Key: o.Key}
 	m.ready(&q, msg)
 	q.Sent++
@@ -81,6 +83,7 @@ func (m *machine) remember(q *Queue, k string, number uint64) {
 	if q.Repeats <= RepeatsKept {
 		return
 	}
+
 	ks, vs := m.keys(key(keyRepeated, q.Name, end), key(keyRepeated, q.Name, end, q.FirstRepeat), 2)
 	if len(ks) < 2 {
 		return

@@ -114,6 +114,7 @@ func (o *SetQuota) check() error {
 			return fault.New("quota", fault.Invalid, "a number of tasks within %v to %v", time.Second, TTLMax)
 		}
 	}
+
 	all := append(o.things(), o.Lift...)
 	for i, of := range all {
 		if (of != OfTasks && of != OfKeys && of != OfBytes) || slices.Contains(all[:i], of) {
@@ -208,10 +209,12 @@ func (m *machine) chargeTasks(user, peer string, tasks uint64) error {
 			a.Tasks = 0
 			continue
 		}
+
 		a.Tasks = a.Submitted(l, m.c.Time)
 		if a.Tasks == 0 {
 			a.Since = m.c.Time
 		}
+
 		if a.Tasks+tasks > l.Most {
 			left := time.Duration(a.Since + l.Within - m.c.Time).Round(time.Second)
 			return overQuota(a, l, "at most %d within %v, and it has submitted %d; the count begins anew in %v", l.Most,

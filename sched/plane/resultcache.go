@@ -43,12 +43,14 @@ func (m *machine) cacheResult(s *Schedule, t *Task) {
 	if len(t.Same) == 0 || s.Results == 0 || (!t.TrustCache && !t.Repeatable) {
 		return
 	}
+
 	var old cachedResult
 	if m.load(key(keyCached, string(t.Same)), &old) {
 		m.delete(key(keyCachedOrder, old.Number))
 	} else {
 		s.cached++
 	}
+
 	x := cachedResult{Task: t.ID, At: m.c.Time, Number: m.token()}
 	m.save(key(keyCached, string(t.Same)), &x)
 	m.put(key(keyCachedOrder, x.Number), t.Same)
@@ -75,6 +77,7 @@ func (m *machine) reuseResult(s *Schedule, t *Task) bool {
 	if len(t.Same) == 0 || s.Results == 0 {
 		return false
 	}
+
 	var x cachedResult
 	var was Task
 	if !m.load(key(keyCached, string(t.Same)), &x) || !m.fresh(x, s) || !m.load(key(keyTask, x.Task), &was) ||
@@ -82,6 +85,7 @@ func (m *machine) reuseResult(s *Schedule, t *Task) bool {
 		s.Misses++
 		return false
 	}
+
 	s.Hits++
 	t.ResultFrom = was.ID
 	t.Peer = was.Peer

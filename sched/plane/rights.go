@@ -18,10 +18,12 @@ func permit(role cluster.Role, op Op) error {
 	case role != cluster.User:
 		return fault.New("plane", fault.ReadOnly, "this machine has the role %s", role)
 	}
+
 	switch op.(type) {
 	case *Resume, *Ring, *SetDiscipline, *SetQuota, *SetResults:
 		return fault.New("plane", fault.Permission, "this machine has the role %s, and only an admin may do that", role)
 	}
+
 	for _, s := range specsOf(op) {
 		if o, _ := s.RunOptions(); !o.As.plain() {
 			return fault.New("plane", fault.Permission, "tasks of this machine never run as root")
@@ -42,6 +44,7 @@ func Squash(op Op) {
 		if o.As.plain() {
 			continue
 		}
+
 		as := Identity{UID: nobody, GID: nobody}
 		if o.As != nil && o.As.UID != 0 {
 			as = *o.As
@@ -50,6 +53,7 @@ func Squash(op Op) {
 				as.GID = nobody
 			}
 		}
+
 		o.As = &as
 		s.Env = o.Variables(env)
 	}

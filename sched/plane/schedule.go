@@ -114,6 +114,7 @@ func (m *machine) makeReady(s *Schedule, t *Task) {
 	t.order = s.order
 	t.rank = s.rankOf(t)
 	r := t.Ready()
+
 	list, earlier := t.readyLists()
 	if list != earlier && !m.reached(level.Everyday) {
 		list = earlier
@@ -121,6 +122,7 @@ func (m *machine) makeReady(s *Schedule, t *Task) {
 			r.Runtime = t.Runtime
 		}
 	}
+
 	m.save(t.readyKey(list), &r)
 	m.topic(TopicTasks)
 }
@@ -177,6 +179,7 @@ func (o *SetDiscipline) apply(m *machine) (Result, error) {
 	if o.Aging != 0 {
 		next.Aging = max(o.Aging, 0)
 	}
+
 	changed := next.Discipline != s.Discipline || next.Quantum != s.Quantum || next.Aging != s.Aging
 	if changed && s.oldest == s.order {
 		s.Discipline = next.Discipline
@@ -185,9 +188,11 @@ func (o *SetDiscipline) apply(m *machine) (Result, error) {
 		s.order++
 		changed = false
 	}
+
 	if s.oldest < s.order && m.reorder(s) {
 		s.oldest = s.order
 	}
+
 	m.saveSchedule(s)
 	m.topic(TopicTasks)
 	if changed || s.oldest < s.order {
@@ -210,6 +215,7 @@ func (m *machine) reorder(s *Schedule) bool {
 		if !m.load(key(keyTask, binary.BigEndian.Uint64(k[len(k)-8:])), &t) {
 			panic(fmt.Sprintf("%x is ready and no task", k))
 		}
+
 		m.removeReady(&t)
 		m.makeReady(s, &t)
 		b := encode(&t)

@@ -82,6 +82,7 @@ func (o *CreateSemaphore) apply(m *machine) (Result, error) {
 		}
 		return Result{}, fault.New("semaphore", fault.Exist, "%s, with %d permits", o.Name, s.Permits)
 	}
+
 	c := m.counters()
 	if c.Semaphores >= SemaphoresMax {
 		return Result{}, overLimit("semaphore", SemaphoresMax, "semaphores")
@@ -113,6 +114,7 @@ func (o *DeleteSemaphore) apply(m *machine) (Result, error) {
 		return Result{}, fault.New("semaphore", fault.Conflict, "%s is held by %d and waited for by %d", o.Name,
 			len(s.Holders), len(s.Waiters))
 	}
+
 	for _, c := range slices.Concat(s.Holders, s.Waiters) {
 		m.disown(c.Session, keySemaphore, o.Name)
 	}
@@ -154,12 +156,14 @@ func (o *Wait) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	if i := find(s.Holders, o.Session, o.Ask); i >= 0 {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
 	if find(s.Waiters, o.Session, o.Ask) >= 0 {
 		return Result{Outcome: Waits}, nil
 	}
+
 	session, err := m.session(o.Session)
 	if err != nil {
 		return Result{}, err
@@ -167,6 +171,7 @@ func (o *Wait) apply(m *machine) (Result, error) {
 	if slices.Contains(session.CancelledWaits, o.Ask) {
 		return Result{}, fault.New("semaphore", fault.Stale, "the wait for %s was taken back", o.Name)
 	}
+
 	if o.Permits > s.Permits && s.Binary {
 		return Result{}, fault.New("semaphore", fault.Refused, "%s is binary: it never has %d permits", o.Name,
 			o.Permits)
@@ -174,20 +179,25 @@ func (o *Wait) apply(m *machine) (Result, error) {
 	if len(s.Holders) >= HoldersMax || len(s.Waiters) >= HoldersMax {
 		return Result{}, overLimit("semaphore", HoldersMax, "who hold one semaphore, and as many who wait")
 	}
+
 	free := len(s.Waiters) == 0 && o.Permits <= s.Free()
 	if !free && o.Try {
 		return Result{}, fault.New("semaphore", fault.Refused, "%s has %d free permits, and %d wait", o.Name, s.Free(),
 			len(s.Waiters))
 	}
+
 	if err := m.own(o.Session, keySemaphore, o.Name); err != nil {
 		return Result{}, err
 	}
+
+	// Every request joins the queue first, so it cannot overtake earlier waiters.
 	s.Waiters = append(s.Waiters, Claimant{Session: o.Session, Ask: o.Ask, Permits: o.Permits})
 	m.admit(&s)
 	m.saveSemaphore(&s)
 	if i := find(s.Holders, o.Session, o.Ask); i >= 0 {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
+
 	if o.Avoid {
 		if circle := m.cycleOf(o.Session); len(circle) > 0 {
 			return Result{}, deadlockError(circle)
@@ -219,6 +229,7 @@ func (o *CancelWait) apply(m *machine) (Result, error) {
 	if i := find(s.Holders, o.Session, o.Ask); i >= 0 {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
+
 	m.recordCancelledWait(o.Session, o.Ask)
 	if i := find(s.Waiters, o.Session, o.Ask); i >= 0 {
 		s.Waiters = slices.Delete(s.Waiters, i, i+1)
@@ -253,6 +264,7 @@ func (o *Signal) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	if o.Token == 0 {
 		if (s.Binary && s.Permits+o.Permits > 1) || s.Permits+o.Permits > PermitsMax {
 			return Result{}, fault.New("semaphore", fault.Quota, "%s has %d permits, and takes no more", o.Name,
@@ -266,6 +278,7 @@ func (o *Signal) apply(m *machine) (Result, error) {
 	if i < 0 {
 		return Result{}, fault.New("semaphore", fault.Stale, "the grant %d of %s is over", o.Token, o.Name)
 	}
+
 	session := s.Holders[i].Session
 	s.Holders = slices.Delete(s.Holders, i, i+1)
 	m.settle(&s, session)
@@ -296,6 +309,7 @@ func (o *UseUp) apply(m *machine) (Result, error) {
 	if i < 0 {
 		return Result{}, fault.New("semaphore", fault.Stale, "the grant %d of %s is over", o.Token, o.Name)
 	}
+
 	c := s.Holders[i]
 	s.Permits -= c.Permits
 	s.Holders = slices.Delete(s.Holders, i, i+1)

@@ -132,6 +132,7 @@ func (m *machine) own(id uint64, kind byte, name string) error {
 	if err != nil {
 		return err
 	}
+
 	k := key(keyOwned, id, kind, name)
 	if _, ok, err := m.tx.Get(k); err != nil || ok {
 		return err
@@ -139,6 +140,7 @@ func (m *machine) own(id uint64, kind byte, name string) error {
 	if s.Owned >= OwnedMax {
 		return overLimit("session", OwnedMax, "things of one session")
 	}
+
 	s.Owned++
 	m.save(key(keySession, id), &s)
 	m.put(k, nil)
@@ -156,6 +158,7 @@ func (m *machine) disown(id uint64, kind byte, name string) {
 	if !ok || !m.load(key(keySession, id), &s) {
 		return
 	}
+
 	s.Owned--
 	m.save(key(keySession, id), &s)
 	m.delete(k)
@@ -167,11 +170,13 @@ func (m *machine) endSession(id uint64) {
 	if !m.load(key(keySession, id), &s) {
 		return
 	}
+
 	prefix := key(keyOwned, id)
 	ks, _ := m.keys(prefix, nil, OwnedMax)
 	m.delete(key(keySession, id))
 	m.disarm(id)
 	m.counters().Sessions--
+
 	var bound []string
 	for _, k := range ks {
 		m.delete(k)
@@ -195,6 +200,7 @@ func (m *machine) endSession(id uint64) {
 			m.loseNode(name)
 		}
 	}
+
 	if m.excused(id) {
 		m.delete(key(keyExcused, id))
 	}

@@ -50,6 +50,7 @@ func (o *Submit) check() error {
 	if len(o.Program) > ProgramMax {
 		return fault.New("task submit", fault.TooBig, "a program in the log has at most %d bytes", ProgramMax)
 	}
+
 	for i := range o.Tasks {
 		s := &o.Tasks[i]
 		if err := s.check(); err != nil {
@@ -76,6 +77,7 @@ func (o *Submit) apply(m *machine) (Result, error) {
 			return Result{ID: b.First, Count: int64(b.Size), Outcome: Repeat}, nil
 		}
 	}
+
 	if err := m.checkClaims(o.Tasks); err != nil {
 		return Result{}, err
 	}
@@ -85,6 +87,7 @@ func (o *Submit) apply(m *machine) (Result, error) {
 	if s.Pending+s.Running+uint64(len(o.Tasks)) > TasksMax {
 		return Result{}, overLimit("task submit", TasksMax, "tasks that have not ended")
 	}
+
 	b := Batch{Key: o.Key, AtOnce: o.AtOnce}
 	// A task that reuses the cached result of an earlier task never runs, and is ended by this op. Such tasks are
 	// collected here, and ended after all ids have been given out. Ending a task draws a number from the counter that
@@ -95,16 +98,19 @@ func (o *Submit) apply(m *machine) (Result, error) {
 		if m.waitsForItsPeer(&t) {
 			t.OnlyPeer = t.ChosenPeer()
 		}
+
 		if b.First == 0 {
 			b.First = t.ID
 		}
 		t.Batch = b.First
 		b.Stored++
 		b.Size++
+
 		if m.reuseResult(s, &t) {
 			reused = append(reused, t)
 			continue
 		}
+
 		s.Pending++
 		if err := m.awaitDependencies(&t); err != nil {
 			return Result{}, err
@@ -114,6 +120,7 @@ func (o *Submit) apply(m *machine) (Result, error) {
 		}
 		m.save(key(keyTask, t.ID), &t)
 	}
+
 	m.save(key(keyBatch, b.First), &b)
 	if len(o.Program) > 0 {
 		m.put(key(keyProgram, b.First), o.Program)
@@ -121,9 +128,11 @@ func (o *Submit) apply(m *machine) (Result, error) {
 	if b.Key != "" {
 		m.save(key(keySubmitted, b.Key), &b)
 	}
+
 	for i := range reused {
 		m.end(s, &reused[i], TaskDone)
 	}
+
 	m.saveSchedule(s)
 	m.topic(TopicTasks)
 	return Result{ID: b.First, Count: int64(b.Size)}, nil

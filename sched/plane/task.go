@@ -144,6 +144,7 @@ func (s *Spec) fields(f *wire.Fields) {
 	wire.String(f, &s.Out, KeyMax)
 	wire.List(f, &s.Reads, ReadsMax, func(p *string) { wire.String(f, p, KeyMax) })
 	wire.List(f, &s.Env, WordsMax, func(w *string) { wire.String(f, w, ArgsMax) })
+
 	wire.Ints(f, &s.Priority)
 	wire.Ints(f, &s.Estimate)
 	wire.Uints(f, &s.Retries)
@@ -155,6 +156,7 @@ func (s *Spec) fields(f *wire.Fields) {
 	wire.Uints(f, &s.Columns)
 	wire.Uints(f, &s.Rows)
 	wire.Bools(f, &s.Once)
+
 	wire.String(f, &s.Home, OwnerMax)
 	wire.String(f, &s.Private, NameMax)
 	wire.List(f, &s.After, AfterMax, func(v *uint64) { wire.Uints(f, v) })
@@ -164,6 +166,7 @@ func (s *Spec) fields(f *wire.Fields) {
 	wire.OwnBytes(f, &s.Same, sameMax)
 	wire.Bools(f, &s.TrustCache)
 	wire.List(f, &s.Like, likeMax, func(v *uint64) { wire.Uints(f, v) })
+
 	wire.Uints(f, &s.Input)
 	peerBlocksList(f, &s.Near)
 }
@@ -182,6 +185,7 @@ func (s *Spec) check() error {
 	if s.Home == "" {
 		return fault.New("task", fault.Invalid, "the submitting peer is missing")
 	}
+
 	if s.Private != "" {
 		if s.Name+s.Runtime+s.Function+s.Dir+s.Mount+s.Out != "" ||
 			len(s.Args)+len(s.Command)+len(s.Env)+len(s.Reads)+len(s.Near)+len(s.Same)+len(s.Like) > 0 {
@@ -189,6 +193,7 @@ func (s *Spec) check() error {
 		}
 		return checkName("task", s.Private)
 	}
+
 	if len(s.Args) > ArgsMax {
 		err := fault.New("task", fault.TooBig, "the arguments have %d bytes, and may have at most %d", len(s.Args),
 			ArgsMax)
@@ -204,6 +209,7 @@ func (s *Spec) check() error {
 			return fault.New("task", fault.Invalid, "the arguments must be a JSON array, such as '[5]'")
 		}
 	}
+
 	words := 0
 	for _, w := range append(s.Command, s.Env...) {
 		words += len(w)
@@ -211,6 +217,7 @@ func (s *Spec) check() error {
 	if words > ArgsMax {
 		return fault.New("task", fault.TooBig, "the command line and its variables exceed %d bytes", ArgsMax)
 	}
+
 	if !slices.Contains(Runtimes, s.PlainRuntime()) {
 		return fault.New("task", fault.Invalid, "the runtime must be one of %v", Runtimes)
 	}
@@ -305,6 +312,7 @@ func (t *Task) fields(f *wire.Fields) {
 	for _, v := range []*uint64{&t.Attempt, &t.Failures, &t.Lost, &t.Token, &t.Session, &t.order, &t.rank, &t.end} {
 		wire.Uints(f, v)
 	}
+
 	wire.String(f, &t.Peer, OwnerMax)
 	wire.String(f, &t.Why, WhyMax)
 	wire.Bools(f, &t.Cancelled, &t.Stopped, &t.Moving)

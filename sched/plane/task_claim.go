@@ -15,11 +15,13 @@ func (m *machine) claim(t *Task) bool {
 	if len(t.Claims) == 0 {
 		return true
 	}
+
 	b := m.bank()
 	want, err := b.vector(t.Claims)
 	if err != nil || len(b.Processes) >= BankersMax {
 		return false
 	}
+
 	model, err := b.Model()
 	if err != nil {
 		return false
@@ -30,6 +32,7 @@ func (m *machine) claim(t *Task) bool {
 	if outcome, err := model.Request(bankName(t.ID), want); err != nil || outcome != banker.Granted {
 		return false
 	}
+
 	b.take(model)
 	m.save(key(keyBank), b)
 	m.topic(TopicBank)

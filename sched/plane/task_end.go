@@ -20,10 +20,12 @@ func (m *machine) end(s *Schedule, t *Task, how TaskState) {
 	case TaskCancelled:
 		s.Canceled++
 	}
+
 	m.delete(key(keyCheckpoint, t.ID))
 	m.put(key(keyEnded, t.end, t.ID), nil)
 	m.saveTask(t)
 	s.Remembered++
+
 	if active {
 		m.nextOfBatch(s, t.Batch)
 	}
@@ -70,6 +72,7 @@ func (m *machine) updateDependents(s *Schedule, t *Task) {
 		m.arm(Alarm{ID: t.ID})
 		return
 	}
+
 	ks, _ := m.keys(key(keyDependent, t.ID), nil, dependentsAtOnce)
 	for _, k := range ks {
 		m.delete(k)
@@ -78,6 +81,7 @@ func (m *machine) updateDependents(s *Schedule, t *Task) {
 			m.updateDependent(s, t, &f)
 		}
 	}
+
 	if len(ks) == dependentsAtOnce {
 		m.arm(Alarm{ID: t.ID})
 	} else {
@@ -95,6 +99,7 @@ func (m *machine) updateDependent(s *Schedule, t, f *Task) {
 	if m.hasOpenDependency(f) {
 		return
 	}
+
 	var b Batch
 	m.load(key(keyBatch, f.Batch), &b)
 	m.admitTask(s, &b, f)
@@ -117,6 +122,7 @@ func (m *machine) pruneEnded(s *Schedule) {
 	if s.Remembered <= TasksRemembered {
 		return
 	}
+
 	ks, _ := m.keys(key(keyEnded), nil, int(s.Remembered-TasksRemembered))
 	for _, k := range ks {
 		var t Task
@@ -124,6 +130,7 @@ func (m *machine) pruneEnded(s *Schedule) {
 		m.delete(k)
 		m.delete(key(keyTask, t.ID))
 		s.Remembered--
+
 		var b Batch
 		if !m.load(key(keyBatch, t.Batch), &b) {
 			continue
@@ -133,6 +140,7 @@ func (m *machine) pruneEnded(s *Schedule) {
 			m.save(key(keyBatch, b.First), &b)
 			continue
 		}
+
 		m.delete(key(keyBatch, b.First))
 		m.delete(key(keyProgram, b.First))
 		if b.Key != "" {

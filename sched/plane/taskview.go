@@ -13,6 +13,7 @@ func (v View) answerTasks(a Ask) (r Reply, err error) {
 	if err != nil {
 		return r, err
 	}
+
 	switch a.What {
 	case AskTask:
 		r.Tasks = make([]Task, 1)
@@ -80,6 +81,7 @@ func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error)
 	}); err != nil {
 		return nil, false, err
 	}
+
 	size := 0
 	for _, id := range slices.Backward(ids) {
 		if len(all) == limit || size > askedBytes {
@@ -93,6 +95,7 @@ func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error)
 		all = append(all, t)
 		size += taskSize(t)
 	}
+
 	slices.Reverse(all)
 	return all, more, nil
 }
@@ -123,6 +126,7 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 				more = true
 				return false
 			}
+
 			var r Ready
 			if err = decode(b, &r); err != nil {
 				return false
@@ -137,10 +141,12 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 			} else {
 				n++
 			}
+
 			r.sortKey = bytes.Clone(append(k[2:10:10], k[len(k)-16:]...))
 			all = append(all, r)
 			return true
 		})
+
 		if err != nil {
 			return nil, false, err
 		}

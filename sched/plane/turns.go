@@ -32,6 +32,7 @@ func (v View) membersTurns(work []Ready, attempts []Attempt) (all []Task, err er
 	if len(waiting) < 2 {
 		return nil, nil
 	}
+
 	for _, member := range slices.Sorted(maps.Keys(waiting)) {
 		var last count
 		if _, err := load(v.r, key(keyTurn, member), &last); err != nil {
@@ -39,6 +40,7 @@ func (v View) membersTurns(work []Ready, attempts []Attempt) (all []Task, err er
 		}
 		all = append(all, Task{Owner: memberMark + member, Token: uint64(last)})
 	}
+
 	for _, a := range attempts {
 		t, err := v.Task(a.ID)
 		if err != nil {

@@ -52,6 +52,7 @@ func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
 	if from <= c.Compacted && c.Compacted > 0 {
 		return nil, fault.New("kv watch", fault.Stale, "revision %d: the history begins at %d", from, c.Compacted+1)
 	}
+
 	size := 0
 	full := false
 	err = each(v.r, key(keyEvent), key(keyEvent, from), unbounded, func(e *event) bool {
@@ -173,6 +174,7 @@ func each[T any, P interface {
 			return false
 		}
 		limit--
+
 		x := P(new(T))
 		if bad = decode(v, x); bad != nil {
 			bad = fault.Because("plane read", fault.Corrupt, bad)

@@ -21,6 +21,7 @@ func (r *Runner) judgeTrusted() string {
 	if lack.Problem == "" {
 		return ""
 	}
+
 	r.bare = jail.SandboxMissing(r.o.Binary, true).Problem != ""
 	if r.bare {
 		return "with little or no sandbox: " + lack.Problem
@@ -45,6 +46,7 @@ func newOwnDir(s *jail.Spec) (ownDir, error) {
 	if err != nil {
 		return "", err
 	}
+
 	d := ownDir(s.Bare)
 	for _, dir := range []string{d.home(), d.program("")} {
 		if err == nil {
@@ -58,6 +60,7 @@ func newOwnDir(s *jail.Spec) (ownDir, error) {
 		d.remove()
 		return "", fmt.Errorf("prepare the task's directory: %w", err)
 	}
+
 	if s.Dir == "/tmp" {
 		s.Dir = bytetext.Text(d.home())
 	}

@@ -58,6 +58,7 @@ func (p *Process) input() (json.RawMessage, error) {
 	if p.job.Stdin == nil {
 		return json.RawMessage(`""`), nil
 	}
+
 	type piece struct {
 		bytes []byte
 		err   error
@@ -68,6 +69,7 @@ func (p *Process) input() (json.RawMessage, error) {
 		n, err := p.job.Stdin.Read(b)
 		read <- piece{b[:n], err}
 	}()
+
 	select {
 	case <-p.calls.Done():
 		return nil, p.calls.Err()
@@ -90,6 +92,7 @@ func (p *Process) outcome(d protocol.Done) Outcome {
 	case protocol.Refused:
 		out.Cause = Refused
 	}
+
 	if int64(len(d.Result)) > p.job.Limits.Output {
 		return Outcome{Cause: TooMuchOutput, ExitCode: 1,
 			Err: fmt.Sprintf("a result of more than %d bytes: --output allows more", p.job.Limits.Output)}

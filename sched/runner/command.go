@@ -57,21 +57,25 @@ func executableCommand(program []byte, copied, original string) (argv, env []str
 	if !isScript || !strings.Contains(line, "/") || strings.ContainsAny(line, "\r\x00") {
 		return []string{copied}, nil
 	}
+
 	// The kernel splits the line only once.
 	interpreter := line
 	option := ""
 	if i := strings.IndexAny(line, " \t"); i >= 0 {
 		interpreter, option = line[:i], strings.TrimLeft(line[i:], " \t")
 	}
+
 	argv = []string{interpreter}
 	if option == "-" || option == "--" { // it would make -c a file
 		line = interpreter
 	} else if option != "" {
 		argv = append(argv, option)
 	}
+
 	if original == path.Base(original) {
 		original = "./" + original // as in a shell, so that the script can start itself
 	}
+
 	known := knownLine.FindStringSubmatch(line)
 	switch {
 	case known != nil && strings.HasPrefix(known[1], "python"):

@@ -29,10 +29,12 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	if j.Umask != nil {
 		rights += fmt.Sprint(" umask ", *j.Umask)
 	}
+
 	w, err := r.pool.take(key{j.User, rights, j.Limits.Memory, fmt.Sprint(j.Binds)})
 	if err != nil {
 		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: fault.Text(err), Runtime: runtime}}
 	}
+
 	w.begin(p)
 	order := j.runMessage()
 	order.Runtime = runtime
@@ -41,6 +43,7 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	order.Binds = j.Binds
 	order.Steps = j.Limits.Steps
 	err = w.conn.Write(protocol.Message{Run: order})
+
 	var done protocol.Done
 	if !errors.Is(err, fault.Invalid) {
 		done, err = p.serveCalls(w.conn) // also after a failed write: the worker may say why it gave up
@@ -49,11 +52,13 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 		w.Kill()
 		<-w.exited
 	}
+
 	whole := w.end(p)
 	out := p.outcome(done)
 	if err != nil {
 		out = w.whyDied(err)
 	}
+
 	if whole && out.Cause == Exited && w.tasks < tasksMax {
 		r.pool.give(w)
 	} else {
@@ -64,6 +69,7 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 		// again with another worker.
 		return r.inWorker(p, runtime)
 	}
+
 	out.Runtime = runtime
 	out.Repeatable = done.Same && out.Cause == Exited
 	out.MemoryPeak = max(done.Peak, w.peak())
@@ -98,6 +104,7 @@ func startInterpreter(binary string) (*interpreter, error) {
 	if err != nil {
 		return nil, errors.Join(err, inside.Close(), to.Close())
 	}
+
 	w := &interpreter{pipes: [2]*os.File{to, from}, conn: protocol.New(from, to, protocol.ToRunnerMax), stderr: &head{},
 		exited: make(chan struct{})}
 	w.cmd = exec.Command(binary)
@@ -106,6 +113,7 @@ func startInterpreter(binary string) (*interpreter, error) {
 	w.cmd.Stdin = inside
 	w.cmd.Stdout = outside
 	w.cmd.Stderr = w.stderr
+
 	w.limits, err = jail.StartWorker(w.cmd)
 	inside.Close()
 	outside.Close()
@@ -114,6 +122,7 @@ func startInterpreter(binary string) (*interpreter, error) {
 		from.Close()
 		return nil, fault.Because("worker", fault.Unsupported, err)
 	}
+
 	go func() { // it ends with the process, which quit ends
 		w.cmd.Wait()
 		close(w.exited)
@@ -189,6 +198,7 @@ func (w *interpreter) whyDied(err error) Outcome {
 	if broken, ok := protocolError(err); ok {
 		return broken
 	}
+
 	text := w.stderr.String()
 	code := w.cmd.ProcessState.ExitCode()
 	if slices.ContainsFunc(outOfMemoryTexts, func(word string) bool { return strings.Contains(text, word) }) {

@@ -138,6 +138,7 @@ func (j Job) complete(d Limits) (Job, error) {
 	if os.Getuid() != 0 || (j.As != nil && j.As.UID == 0) {
 		j.As = nil
 	}
+
 	if len(j.Args) == 0 {
 		j.Args = json.RawMessage("[]")
 	}
@@ -149,6 +150,7 @@ func (j Job) complete(d Limits) (Job, error) {
 		j.Dir = "/tmp"
 	}
 	j.Runtime = cmp.Or(j.Runtime, Auto)
+
 	var args []json.RawMessage
 	switch {
 	case j.ID == "":
@@ -169,6 +171,7 @@ func (j Job) complete(d Limits) (Job, error) {
 	case l.Time < 0 || l.CPU < 0 || l.Memory < 0 || l.Output < 0 || l.Processes < 0:
 		return j, fault.New(op, fault.Invalid, "a negative limit")
 	}
+
 	for _, b := range j.Binds {
 		if !path.IsAbs(b.Inside) || path.Clean(b.Inside) != b.Inside || b.Inside == "/" {
 			return j, fault.New(op, fault.Invalid, "a program cannot see a directory as %q", b.Inside)

@@ -18,12 +18,14 @@ func nameLimits(out *Outcome, spec *jail.Spec, end jail.End, lastOutput string) 
 	said := func(signs ...string) bool {
 		return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(words, sign) })
 	}
+
 	add := func(format string, args ...any) {
 		if out.Err != "" && !strings.HasSuffix(out.Err, "\n") {
 			out.Err += "\n"
 		}
 		out.Err += fmt.Sprintf(format, args...)
 	}
+
 	switch {
 	case end.RlimitOnly && said("memoryerror", "cannot allocate", "out of memory", "bad_alloc", "start new thread"):
 		add("without control groups, each process may reserve %s of memory, with the stacks of its threads: "+
@@ -31,6 +33,7 @@ func nameLimits(out *Outcome, spec *jail.Spec, end jail.End, lastOutput string) 
 	case out.Cause == OutOfMemory && !end.OutOfMemory:
 		add("%s", outOfMemory(spec.Memory).Err)
 	}
+
 	if end.OutOfProcesses || (end.RlimitOnly && said("cannot fork", "fork: retry")) {
 		add("a task may have %d processes and threads at once: start fewer, as with --env OMP_NUM_THREADS=1, "+
 			"or divide the work among tasks", end.Processes)

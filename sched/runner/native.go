@@ -52,6 +52,7 @@ func isExecutable(program []byte) bool {
 func (r *Runner) native(p *Process) Outcome {
 	j := &p.job
 	refused := func(why string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: why, Runtime: Native} }
+
 	spec := jail.Spec{
 		Argv: j.Command, View: j.View, Network: j.Network, Terminal: j.Terminal != nil, Weaker: j.Weaker,
 		Memory: j.Limits.Memory, Scratch: j.Limits.Memory / 2, Processes: j.Limits.Processes,
@@ -60,6 +61,7 @@ func (r *Runner) native(p *Process) Outcome {
 	if r.o.Further != nil {
 		spec.Further = r.o.Further()
 	}
+
 	spec.Name = fileName(j.Name)
 	spec.Program = j.Program
 	home := "/tmp"
@@ -73,9 +75,11 @@ func (r *Runner) native(p *Process) Outcome {
 		home = own.home()
 		copied = own.program(spec.Name)
 	}
+
 	if j.Trusted && r.trusted != "" {
 		j.note("this task runs " + r.trusted)
 	}
+
 	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=" + home, "LANG=C.UTF-8", "TMPDIR=" + home,
 		"DFS_TASK=" + j.ID}, j.Env...)
 	switch {
@@ -90,17 +94,20 @@ func (r *Runner) native(p *Process) Outcome {
 		spec.Talk = true
 		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copied, j.Path), j.Command...)
 	}
+
 	s := &stdio{p: p}
 	defer s.close()
 	pipes, conn, err := s.open(spec.Talk)
 	if err != nil {
 		return refused(fault.Text(err))
 	}
+
 	box, err := jail.Start(r.o.Binary, spec, pipes)
 	s.started()
 	if err != nil {
 		return refused(fault.Text(err))
 	}
+
 	p.attach(sandbox{box})
 	var done *protocol.Done
 	if conn != nil {
@@ -109,9 +116,11 @@ func (r *Runner) native(p *Process) Outcome {
 			box.Kill()
 		}
 	}
+
 	end := box.Wait()
 	p.detach()
 	s.drain()
+
 	out := sandboxOutcome(p, end, done)
 	if end.OutOfMemory && out.Cause == Exited && out.Err == "" {
 		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %d MiB of memory; "+
@@ -120,6 +129,7 @@ func (r *Runner) native(p *Process) Outcome {
 	if out.ExitCode != 0 && out.Cause != Refused {
 		nameLimits(&out, &spec, end, string(p.lastOutput))
 	}
+
 	if spec.Bare != "" && string(spec.Dir) == home {
 		end.LeftFiles = ownDir(spec.Bare).hasFiles()
 	}
@@ -127,6 +137,7 @@ func (r *Runner) native(p *Process) Outcome {
 		j.note("the task worked in a temporary directory, so the files that it left there are gone; " +
 			"to keep them, start it from a directory of the drive")
 	}
+
 	if broken, ok := protocolError(err); ok {
 		out = broken
 	}
@@ -172,9 +183,11 @@ func (p *Process) python(conn *protocol.Conn) (*protocol.Done, error) {
 	if p.job.Reusable && p.job.Function != "" {
 		order.Checker = checker
 	}
+
 	if err := conn.Write(protocol.Message{Run: order}); err != nil {
 		return nil, err
 	}
+
 	done, err := p.serveCalls(conn)
 	if err != nil {
 		return nil, err

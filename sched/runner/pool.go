@@ -49,6 +49,7 @@ func (p *pool) run(ctx context.Context) {
 			}
 			p.give(w)
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-p.wake:
@@ -106,15 +107,18 @@ func (p *pool) choose(k key) (*interpreter, error) {
 			best = i
 		}
 	}
+
 	var w *interpreter
 	if best >= 0 {
 		w = p.idle[best]
 		p.idle = slices.Delete(p.idle, best, best+1)
 	}
 	p.mu.Unlock()
+
 	if w != nil && w.tasks > 0 {
 		return w, nil
 	}
+
 	clock.Wake(p.wake)
 	if w == nil {
 		var err error
@@ -144,6 +148,7 @@ func (p *pool) give(w *interpreter) {
 		p.idle = slices.Delete(p.idle, used, used+1)
 	}
 	p.mu.Unlock()
+
 	if surplus != nil {
 		surplus.quit()
 	}
@@ -161,6 +166,7 @@ func (p *pool) expire(now time.Time) {
 	}
 	p.idle = kept
 	p.mu.Unlock()
+
 	for _, w := range old {
 		w.quit()
 	}

@@ -73,10 +73,12 @@ func (p *Process) run(begin engine) Outcome {
 	watched := make(chan struct{})
 	over := make(chan struct{})
 	go func() { defer close(watched); p.watch(over) }()
+
 	out := begin(p)
 	stop()
 	close(over)
 	<-watched
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -93,6 +95,7 @@ func (p *Process) run(begin engine) Outcome {
 		out.Err = p.asked.why
 		out.Result = nil
 	}
+
 	if p.asked != nil {
 		p.asked.kill.Stop()
 	}
@@ -131,6 +134,7 @@ func (p *Process) setFrozen(frozen bool) error {
 	if p.frozen == frozen || p.cause != Exited {
 		return nil
 	}
+
 	p.frozen = frozen
 	if frozen {
 		p.ran += time.Since(p.since)
@@ -138,6 +142,7 @@ func (p *Process) setFrozen(frozen bool) error {
 		p.since = time.Now()
 	}
 	clock.Wake(p.changed)
+
 	if p.body == nil {
 		return nil
 	}
@@ -158,12 +163,14 @@ func (p *Process) Signal(s Signal) error {
 		p.end(Killed, "killed")
 		return nil
 	}
+
 	p.mu.Lock()
 	err := errNoSignals
 	if p.body != nil {
 		err = p.body.Signal(s.String())
 	}
 	p.mu.Unlock()
+
 	if err == errNoSignals {
 		p.end(Killed, "ended by SIG"+s.String())
 		return nil
@@ -186,6 +193,7 @@ func (p *Process) stop(cause Cause, why string, grace time.Duration) {
 		p.mu.Unlock()
 		return
 	}
+
 	deaf := p.body == nil || grace <= 0 || p.body.Signal(TERM.String()) != nil
 	if !deaf {
 		p.asked = &request{cause, why, time.Now().Add(grace), time.AfterFunc(grace, func() { p.end(cause, why) })}
@@ -277,6 +285,7 @@ func (p *Process) watch(over <-chan struct{}) {
 		}
 		wait, cause := due(p.job.Limits, ran, p.cpuLocked(), p.frozen)
 		p.mu.Unlock()
+
 		switch cause {
 		case TimedOut:
 			p.stop(cause, fmt.Sprintf("not done after %v: --timeout gives it more time", p.job.Limits.Time),
@@ -286,6 +295,7 @@ func (p *Process) watch(over <-chan struct{}) {
 			p.end(cause, fmt.Sprintf("used %v of CPU time: --cpu gives it more", p.job.Limits.CPU))
 			return
 		}
+
 		t := time.NewTimer(wait)
 		select {
 		case <-over:
@@ -321,10 +331,12 @@ func (p *Process) write(w io.Writer, b []byte) {
 	if int64(len(b)) < room {
 		room = int64(len(b))
 	}
+
 	p.output += room
 	p.lastOutput = append(p.lastOutput, b[max(0, len(b)-lastOutputMax):]...)
 	p.lastOutput = p.lastOutput[max(0, len(p.lastOutput)-lastOutputMax):]
 	p.mu.Unlock()
+
 	if w != nil && room > 0 {
 		w.Write(b[:room]) // errors of a reader that has gone do not matter
 	}

@@ -70,14 +70,17 @@ func New(o Options) (*Runner, error) {
 		}
 		o.Binary = self
 	}
+
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Warm = cmp.Or(o.Warm, 2)
 	r := &Runner{o: o, pool: newPool(o), running: map[string]*Process{}}
+
 	worker := jail.WorkerMissing()
 	sandbox := jail.SandboxMissing(o.Binary, o.Weaker)
 	if sandbox.Problem != "" || o.Weaker {
 		r.trusted = r.judgeTrusted()
 	}
+
 	python := Ability{Runtime: Python}
 	if runtime.GOOS != "linux" {
 		python.Missing = "python3 programs need Linux"
@@ -89,6 +92,7 @@ func New(o Options) (*Runner, error) {
 			python.Fix = "install the package python3"
 		}
 	}
+
 	r.abilities = []Ability{
 		{Runtime: Starlark, Missing: worker}, {Runtime: Wasm, Missing: worker},
 		{Runtime: Native, Missing: sandbox.Problem, Fix: sandbox.Fix, Trusted: r.trusted}, python,
@@ -100,10 +104,12 @@ func New(o Options) (*Runner, error) {
 // returns when they are gone.
 func (r *Runner) Run(ctx context.Context) error {
 	r.pool.run(ctx)
+
 	r.mu.Lock()
 	r.closed = true
 	left := slices.Collect(maps.Values(r.running))
 	r.mu.Unlock()
+
 	for _, p := range left {
 		p.end(Killed, "the runner ended")
 	}
@@ -144,10 +150,12 @@ func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	begin, err := r.begin(j)
 	if err != nil {
 		return nil, err
 	}
+
 	p := newProcess(ctx, j)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -157,6 +165,7 @@ func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 	if r.running[j.ID] != nil {
 		return nil, fault.New("runner", fault.Exist, "%s", j.ID)
 	}
+
 	r.running[j.ID] = p
 	r.ended.Add(1)
 	go func() { // this goroutine ends with the attempt; at shutdown, Run waits for it
@@ -199,6 +208,7 @@ func (r *Runner) begin(j Job) (engine, error) {
 		return nil, fault.New("runner", fault.Invalid, "runtime %q: auto, python3, starlark, native or wasm",
 			j.Runtime)
 	}
+
 	if missing := r.missing(name); missing != "" && !(name == Native && j.Weaker) {
 		return nil, fault.New("runner", fault.Unsupported, "%s: %s", name, missing)
 	}
@@ -216,6 +226,7 @@ func (r *Runner) auto(p *Process) Outcome {
 	if !first.tryPython || first.Cause != Exited || p.ctx.Err() != nil {
 		return first.Outcome
 	}
+
 	second := r.native(p)
 	if second.Cause == Refused {
 		first.Err += "\n(python3 could not try: " + second.Err + ")"

@@ -28,6 +28,7 @@ func (s *stdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 		}
 		s.theirs = append(s.theirs, in)
 		s.ours = append(s.ours, to)
+
 		from, out, err := os.Pipe()
 		if err != nil {
 			return p, nil, err
@@ -38,6 +39,7 @@ func (s *stdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 		p.TalkOut = out
 		conn = protocol.New(from, to, protocol.ToRunnerMax)
 	}
+
 	j := &s.p.job
 	if j.Terminal != nil {
 		t, err := s.terminal(*j.Terminal)
@@ -46,15 +48,18 @@ func (s *stdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 		p.Stderr = t
 		return p, conn, err
 	}
+
 	var err error
 	p.Stdin, err = s.input(j.Stdin)
 	if err != nil {
 		return p, nil, err
 	}
+
 	p.Stdout, err = s.output(j.Stdout)
 	if err != nil {
 		return p, nil, err
 	}
+
 	p.Stderr = p.Stdout
 	if !same(j.Stderr, j.Stdout) {
 		p.Stderr, err = s.output(j.Stderr)
@@ -68,6 +73,7 @@ func (s *stdio) terminal(size Size) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s.theirs = append(s.theirs, theirs)
 	s.ours = append(s.ours, ours)
 	s.p.setTerminal(ours)
@@ -92,6 +98,7 @@ func (s *stdio) input(r io.Reader) (*os.File, error) {
 		s.theirs = append(s.theirs, null)
 		return null, err
 	}
+
 	inside, to, err := os.Pipe()
 	if err != nil {
 		return nil, err

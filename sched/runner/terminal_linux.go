@@ -16,6 +16,7 @@ func openTerminal(size Size) (ours, theirs *os.File, err error) {
 	if err != nil {
 		return nil, nil, fault.Because("terminal", fault.Unsupported, err)
 	}
+
 	var number int
 	err = control(ours, func(fd int) (err error) {
 		if err = unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err == nil {
@@ -23,6 +24,7 @@ func openTerminal(size Size) (ours, theirs *os.File, err error) {
 		}
 		return err
 	})
+
 	if err == nil {
 		err = resizeTerminal(ours, size)
 	}

@@ -61,6 +61,7 @@ func New(o Options) (*Queue, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+
 	q, err := discipline.New(o.Discipline)
 	if err != nil {
 		return nil, fault.Because("queue", fault.Invalid, err)
@@ -84,15 +85,18 @@ func (q *Queue) Push(t Task) error {
 	case len(q.tasks) >= q.o.Max:
 		return fault.New("queue push", fault.Quota, "%d tasks wait or run", len(q.tasks))
 	}
+
 	burst := int64(unknown)
 	if t.Estimate > 0 {
 		burst = q.ticks(t.Estimate)
 	}
+
 	now := q.nowLocked()
 	it := discipline.Item{ID: t.ID, Seq: q.seq, Arrival: now, Burst: burst, Priority: t.Priority}
 	if err := discipline.Validate(q.o.Discipline.Name, it); err != nil {
 		return fault.Because("queue push", fault.Invalid, err)
 	}
+
 	q.seq++
 	q.tasks[t.ID] = &entry{Item: it}
 	q.q.Push(now, it)
@@ -173,11 +177,13 @@ func (q *Queue) Switch(o discipline.Options) error {
 	if err != nil {
 		return fault.Because("queue switch", fault.Invalid, err)
 	}
+
 	for _, e := range q.tasks {
 		if err := discipline.Validate(o.Name, e.Item); err != nil {
 			return fault.Because("queue switch", fault.Invalid, fmt.Errorf("%s: %w", o.Name, err))
 		}
 	}
+
 	// Running tasks pass through the new queue first. It is empty then, so each is popped at once.
 	now := q.nowLocked()
 	for _, e := range q.orderLocked() {
@@ -186,9 +192,11 @@ func (q *Queue) Switch(o discipline.Options) error {
 			next.Pop(now)
 		}
 	}
+
 	for _, it := range q.q.Waiting() {
 		next.Push(now, it)
 	}
+
 	q.q = next
 	q.o.Discipline = o
 	return nil

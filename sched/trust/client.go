@@ -51,6 +51,7 @@ func (c *Client) Grant(ctx context.Context, submit func() ([]Mark, error)) error
 	if _, err := x.send(announce); err != nil {
 		return err
 	}
+
 	marks, err := submit()
 	if err == nil {
 		_, _ = x.send(grant, marks...) // the tasks exist anyway, and then fail with an explanation
@@ -87,6 +88,7 @@ func dial(ctx context.Context, data string) (*call, error) {
 		conn.Close()
 		return nil, fault.New("dfsd dev", fault.Permission, "another user runs it")
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { conn.Close() })
 	return &call{conn, json.NewDecoder(conn), cancel}, nil

@@ -48,10 +48,12 @@ func (r *Registry) Admit(data string) error {
 	if err != nil {
 		return err
 	}
+
 	r.serving.Go(func() {
 		<-r.ctx.Done()
 		l.Close()
 	})
+
 	r.serving.Go(func() {
 		for {
 			switch conn, err := l.Accept(); {
@@ -73,11 +75,13 @@ func (r *Registry) serve(conn net.Conn) {
 	if !SameUser(conn) {
 		return
 	}
+
 	for in := json.NewDecoder(conn); ; {
 		var q request
 		if in.Decode(&q) != nil {
 			return
 		}
+
 		answer := true
 		switch {
 		case q.Verb == announce:
@@ -92,6 +96,7 @@ func (r *Registry) serve(conn net.Conn) {
 		default:
 			return
 		}
+
 		if json.NewEncoder(conn).Encode(answer) != nil {
 			return
 		}

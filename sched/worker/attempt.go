@@ -56,6 +56,7 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate
 		}
 		w.turns.freeze(jobID(a.ID, a.Token), a.Stopped && !a.Cancelled)
 	}
+
 	for token, a := range w.attempts {
 		switch {
 		case known[token], a.reporting.Load() && !a.isDone(): // listed, or just reporting its end: leave it alone
@@ -73,12 +74,14 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate
 
 func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 	a := &attempt{Attempt: x, done: make(chan struct{})}
+
 	// The end of the worker's context must not kill the program at once: at shutdown, Worker.Run sends it SIGTERM
 	// first.
 	ctx, a.abandon = context.WithCancel(context.WithoutCancel(ctx))
 	program, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
 	w.attempts[x.Token] = a
+
 	w.ended.Go(func() {
 		defer w.requestStep()
 		defer close(a.done)
@@ -105,6 +108,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	if err != nil {
 		return refused(op, err)
 	}
+
 	j := Job{ID: jobID(a.ID, a.Token), Task: r.Tasks[0], Program: r.Program, Restored: r.Checkpoint, Mount: w.o.Mount()}
 	private := j.Task.Private
 	j.SaveCheckpoint = func(ctx context.Context, state []byte) error {
@@ -115,12 +119,14 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		_, err := w.o.Daemon.Propose(ctx, op)
 		return err
 	}
+
 	if w.o.Trust != nil {
 		j.Trusted, err = w.o.Trust.Has(ctx, trust.OfTasks(a.ID, j.Program, j.Task.Spec)[0])
 		if err != nil {
 			return w.redact(private, refused(op, err))
 		}
 	}
+
 	if private != "" {
 		if err := w.loadSecret(&j); err != nil {
 			return refused(op, err)
@@ -129,9 +135,11 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	if err := w.checkMember(&j.Task); err != nil {
 		return w.redact(private, refused(op, err))
 	}
+
 	options, env := j.Task.RunOptions()
 	options.As = options.As.Renumbered(w.o.IDs.Users.Here, w.o.IDs.Groups.Here)
 	j.Task.Env = options.Variables(env)
+
 	turn, err := w.turns.join(ctx, j.ID, j.Task)
 	if err != nil {
 		return refused(op, err)
@@ -144,6 +152,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		op.GiveBack = true
 		return op
 	}
+
 	j.Output = w.outputs.create(a.ID, j.Task.Attempt)
 	defer j.Output.Close()
 	if j.Task.Fed {
@@ -151,9 +160,11 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		defer done()
 		j.Feed = feed
 	}
+
 	if err := w.prepareOutDir(&j, a.Token); err != nil {
 		return w.redact(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
+
 	// If the session is about to expire, another peer may soon take the task, so wait for a renewal before starting the
 	// program. The wait fails only if ctx has ended. That needs no check, because Start kills a program whose context
 	// has ended.
@@ -161,11 +172,13 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	if !w.launch(a, &j.Task) {
 		return refused(op, context.Canceled)
 	}
+
 	began := w.clock()
 	p, err := w.o.Launcher.Start(ctx, j)
 	if err != nil {
 		return w.redact(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
+
 	turn.started(p)
 	w.mu.Lock()
 	if a.grace == nil && options.Grace != 0 {
@@ -176,11 +189,13 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		w.stopLocked(a)
 	}
 	w.mu.Unlock()
+
 	op.Ending = p.Wait()
 	if x, ok := p.(RuntimeReporter); ok && x.LackedRuntime() && private == "" &&
 		w.missingRuntime.recordFirst(a.ID, w.clock()) {
 		return &plane.Finish{ID: a.ID, Token: a.Token, GiveBack: true}
 	}
+
 	if op.Cause == refusedCause {
 		op.Error = w.o.Daemon.Self() + ": " + op.Error
 	}
@@ -191,6 +206,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	if !a.Terminal {
 		w.recordDuration(time.Duration(op.Ran))
 	}
+
 	w.publish(ctx, a, &j, op)
 	return w.redact(private, op)
 }
@@ -245,6 +261,7 @@ func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
 		op.NoRetry = true
 		op.Error = fmt.Sprintf("a result has at most %d bytes: write it into a file on the drive", plane.ResultMax)
 	}
+
 	for ctx.Err() == nil {
 		bound, cancel := context.WithTimeout(ctx, opWithin)
 		_, err := w.o.Daemon.Propose(bound, op)

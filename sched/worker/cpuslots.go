@@ -58,6 +58,7 @@ func (t *turns) setDiscipline(s plane.Schedule) error {
 	if t.schedule.Discipline == s.Discipline && t.schedule.Quantum == s.Quantum && t.schedule.Aging == s.Aging {
 		return nil
 	}
+
 	ms := int64(time.Millisecond) // a tick of the queue
 	o := discipline.Options{Name: discipline.Name(s.Discipline), Aging: s.Aging / ms}
 	if s.TimeSliced() { // other disciplines get no quantum, or tasks of equal priority would take turns
@@ -67,6 +68,7 @@ func (t *turns) setDiscipline(s plane.Schedule) error {
 	if err := t.q.Switch(o); err != nil {
 		return err
 	}
+
 	t.schedule = s
 	t.notifyLocked()
 	return nil
@@ -87,12 +89,14 @@ func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error
 	e := &turn{begin: make(chan struct{}), done: make(chan struct{})}
 	t.mu.Lock()
 	e.halted = t.halted
+
 	if x.HasTerminal() { // a task with a terminal needs no slot, and runs at once
 		t.all[id] = e
 		t.mu.Unlock()
 		e.resume()
 		return e, nil
 	}
+
 	if err := t.q.Push(runqueue.Task{ID: id, Priority: int(x.Priority),
 		Estimate: time.Duration(cmp.Or(x.Estimate, x.Expected))}); err != nil {
 		t.mu.Unlock()
@@ -102,6 +106,7 @@ func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error
 	shared := t.schedule.TimeSliced()
 	t.notifyLocked()
 	t.mu.Unlock()
+
 	patience := time.NewTimer(giveBackAfter)
 	defer patience.Stop()
 	select {
@@ -111,6 +116,7 @@ func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error
 		return e, nil
 	case <-patience.C:
 	}
+
 	if !shared && e.giveUp() {
 		return e, nil
 	}
@@ -160,6 +166,7 @@ func (t *turns) letFinish(id string) {
 	if e == nil {
 		return
 	}
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.ending = true
@@ -189,9 +196,11 @@ func (t *turns) haltAll(halted bool) {
 		t.mu.Unlock()
 		return
 	}
+
 	t.halted = halted
 	all := slices.Collect(maps.Values(t.all))
 	t.mu.Unlock()
+
 	var done sync.WaitGroup
 	for _, e := range all {
 		// In parallel, because a process inside a system call is slow to freeze.
@@ -215,6 +224,7 @@ func (t *turns) runSlot(ctx context.Context) {
 			}
 			continue
 		}
+
 		if e == nil {
 			continue // the attempt has just ended
 		}
@@ -234,6 +244,7 @@ func (t *turns) awaitTurnEnd(ctx context.Context, id string, e *turn, slice time
 		defer timer.Stop()
 		end = timer.C
 	}
+
 	for {
 		t.mu.Lock()
 		changed := t.changed.C()
@@ -308,10 +319,12 @@ func (e *turn) suspend() time.Duration {
 	if e.proc == nil {
 		return 0
 	}
+
 	e.hasSlot = false
 	if !e.ending {
 		_ = e.proc.Freeze() // an attempt that cannot be frozen gets more than its share
 	}
+
 	used := e.proc.CPU()
 	d := used - e.used
 	e.used = used

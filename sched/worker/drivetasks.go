@@ -33,6 +33,7 @@ func (w *Worker) dropDriveTasks(ctx context.Context, mine []assign.Choice) ([]as
 	if len(w.needDrive) > needDriveMax {
 		clear(w.needDrive)
 	}
+
 	var able []assign.Choice
 	for _, c := range mine {
 		r, _, err := w.o.Daemon.Ask(ctx, plane.Ask{What: plane.AskTask, Number: c.Task}, false)

@@ -73,6 +73,7 @@ func (s *emptyOutputs) rewriteLocked() error {
 	if text != "" {
 		text += "\n"
 	}
+
 	err := os.WriteFile(fresh, []byte(text), 0o600)
 	if err == nil {
 		err = os.Rename(fresh, s.path)
@@ -80,10 +81,12 @@ func (s *emptyOutputs) rewriteLocked() error {
 	if err != nil {
 		return fault.Because("task output", fault.NoSpace, err)
 	}
+
 	f, err := os.OpenFile(s.path, os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fault.Because("task output", fault.Other, err)
 	}
+
 	if s.file != nil {
 		s.file.Close()
 	}

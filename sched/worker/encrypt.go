@@ -39,12 +39,14 @@ func (w *Worker) encryptOlder(ctx context.Context) {
 	if _, err := os.Stat(done); err == nil {
 		return
 	}
+
 	for pause := time.Duration(0); clock.Sleep(ctx, pause); {
 		pause = encryptEvery
 		cipher, err := w.o.Cipher(ctx)
 		if err != nil || !cipher.On() {
 			continue // the daemon is not there yet, or does not encrypt
 		}
+
 		left, err := w.outputs.encryptAll(ctx, cipher)
 		if err = errors.Join(err, w.encryptSecrets(cipher)); err == nil && left == 0 {
 			if err = os.WriteFile(done, nil, 0o600); err == nil {
@@ -66,6 +68,7 @@ func (o *outputs) encryptAll(ctx context.Context, cipher *crypt.Local) (left int
 	for _, out := range live {
 		out.Lost() // waits for a write that began before the encryption
 	}
+
 	entries, err := os.ReadDir(o.dir)
 	for _, e := range entries {
 		if ctx.Err() != nil {
@@ -87,6 +90,7 @@ func (o *outputs) encrypt(name string, cipher *crypt.Local) (running bool, err e
 	o.mu.Lock()
 	running = o.live[name] != nil
 	o.mu.Unlock()
+
 	path := filepath.Join(o.dir, name)
 	fresh := o.dir + ".new"
 	old, err := os.Open(path)
@@ -94,21 +98,25 @@ func (o *outputs) encrypt(name string, cipher *crypt.Local) (running bool, err e
 		return false, err
 	}
 	defer old.Close()
+
 	if first, err := firstByte(old); err != nil || first == 0 || first&encrypted != 0 {
 		return false, err
 	}
 	if running {
 		return true, nil
 	}
+
 	info, err := old.Stat()
 	if err != nil {
 		return false, err
 	}
+
 	f, err := os.OpenFile(fresh, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return false, err
 	}
 	defer os.Remove(fresh)
+
 	if err := errors.Join(convert(f, old, name, cipher), f.Sync(), f.Close(), old.Close()); err != nil {
 		return false, err
 	}
@@ -138,6 +146,7 @@ func convert(to io.Writer, from io.ReaderAt, name string, cipher *crypt.Local) e
 		if n == 0 {
 			return nil
 		}
+
 		sealed = cipher.Seal(sealed, plain[:n], chunkAssocData(name, chunk))
 		if _, err := to.Write(sealed); err != nil {
 			return err
@@ -160,6 +169,7 @@ func (o *outputs) readAt(f io.ReaderAt, name string, b []byte, from int64) (n in
 		}
 		return fault.Because("task output", fault.Other, err)
 	}
+
 	first, err := firstByte(f)
 	if err != nil {
 		return 0, failed(err)
@@ -168,6 +178,7 @@ func (o *outputs) readAt(f io.ReaderAt, name string, b []byte, from int64) (n in
 		n, err = f.ReadAt(b, from)
 		return n, failed(err)
 	}
+
 	for chunk, skip := from/chunkBytes, int(from%chunkBytes); n < len(b); chunk, skip = chunk+1, 0 {
 		sealed := make([]byte, sealedChunk)
 		size, err := f.ReadAt(sealed, 1+chunk*sealedChunk)

@@ -53,6 +53,7 @@ func (w *Worker) work(ctx context.Context) {
 		}
 		clock.Sleep(ctx, retryAfter)
 	}
+
 	w.reportCapacity(ctx)
 	for w.workUntilUnused(ctx); ctx.Err() == nil; w.workUntilUnused(ctx) {
 		w.rest(ctx)
@@ -85,6 +86,7 @@ func (w *Worker) workUntilUnused(ctx context.Context) {
 		case <-w.wake:
 		case <-w.tasksChanged:
 		}
+
 		quiet = 0
 		if err := w.step(ctx, false); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Unreachable) {
 			w.o.Logger.Warn("cannot read the list of tasks", "err", err)
@@ -156,12 +158,14 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		w.stepTimer.Stop()
 		w.stepTimer = nil
 	}
+
 	bound, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
 	r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork}, upToDate)
 	if err != nil {
 		return err
 	}
+
 	if err := w.turns.setDiscipline(r.Schedule); err != nil {
 		return err
 	}
@@ -170,12 +174,14 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		// repeat the step with an up-to-date state before killing the attempt.
 		return w.step(ctx, true)
 	}
+
 	w.unused = len(r.Work) == 0 && w.isIdle()
 	self := w.o.Daemon.Self()
 	if w.endIfDrained(ctx, slices.ContainsFunc(r.Reports,
 		func(x plane.Report) bool { return x.Peer == self && x.Draining() })) {
 		return nil
 	}
+
 	mine, hasRoom := w.plan(r, self)
 	// The answer above may list only the first ready tasks; r.More says so. These may all need more memory than this
 	// peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole list.
@@ -190,9 +196,11 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		}
 		mine, _ = w.plan(r, self)
 	}
+
 	if mine, err = w.dropDriveTasks(bound, mine); err != nil {
 		return err
 	}
+
 	take := &plane.Take{Peer: self}
 	for _, c := range mine {
 		take.IDs = append(take.IDs, c.Task)
@@ -201,10 +209,12 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	if len(take.IDs) == 0 {
 		return nil
 	}
+
 	take.Session, err = w.ensureSession(bound, self)
 	if err != nil {
 		return err
 	}
+
 	res, err := w.o.Daemon.Propose(bound, take)
 	if err != nil || slices.ContainsFunc(res.Tokens, func(t uint64) bool { return t != 0 }) {
 		// This peer has won a task, or may have won one if the answer was lost. Either way, the next step finds the new
@@ -234,12 +244,14 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, hasRoom
 	for _, t := range r.Work {
 		ready[t.ID] = t
 	}
+
 	peers := assign.Peers(r)
 	plan := assign.Plan(r.Work, peers, r.Bank.Free(), r.Tasks...)
 	me := slices.IndexFunc(peers, func(p assign.Peer) bool { return p.Peer == self })
 	if me < 0 {
 		return nil, false // this peer is not a member yet
 	}
+
 	waiting := map[uint64]time.Duration{}
 	next := time.Duration(0)
 	for _, c := range plan {
@@ -250,11 +262,13 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, hasRoom
 			mine = append(mine, c)
 			continue
 		}
+
 		since, seen := w.plannedSince[c.Task]
 		if !seen {
 			since = now
 		}
 		waiting[c.Task] = since
+
 		delay := takeWithin + time.Duration(assign.FallbackRank(self, peers, c.Task))*takeNextEvery
 		switch left := delay - (now - since); {
 		case left > 0:
@@ -267,6 +281,7 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, hasRoom
 			peers[me].AddTask(ready[c.Task])
 		}
 	}
+
 	w.plannedSince = waiting
 	if next > 0 {
 		w.requestStepIn(next)

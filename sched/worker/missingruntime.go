@@ -26,6 +26,7 @@ func (u *missingRuntime) recordFirst(task uint64, now time.Duration) bool {
 		delete(u.since, task)
 		return false
 	}
+
 	if u.since == nil {
 		u.since = map[uint64]time.Duration{}
 	}

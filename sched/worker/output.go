@@ -76,6 +76,7 @@ func (o *outputs) create(task, attempt uint64) *Output {
 		defer o.mu.Unlock()
 		delete(o.live, name)
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.live[name] = out
@@ -87,12 +88,14 @@ func (o *outputs) file(name string) (*os.File, *crypt.Local, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	o.mu.Lock()
 	o.created++
 	if o.created%pruneAfter == 0 {
 		o.pruneLocked()
 	}
 	o.mu.Unlock()
+
 	f, err := os.OpenFile(filepath.Join(o.dir, name), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, nil, fault.Because("task output", fault.NoSpace, err)
@@ -108,6 +111,7 @@ func (o *outputs) pruneLocked() {
 		at   time.Time
 		size int64
 	}
+
 	var files []file
 	for _, e := range entries {
 		if i, err := e.Info(); err == nil && o.live[e.Name()] == nil {
@@ -177,10 +181,12 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 			return err
 		}
 	}
+
 	if o.cipher.On() {
 		b = o.cipher.Seal(nil, b, pieceAssocData(o.name, o.size, stream))
 		stream |= encrypted
 	}
+
 	framed := append(binary.BigEndian.AppendUint32([]byte{stream}, uint32(len(b))), b...)
 	if _, err = o.f.WriteAt(framed, o.size); err != nil { // after a partial write, the next piece overwrites it
 		return fault.Because("task output", fault.NoSpace, err)
@@ -212,6 +218,7 @@ func (o *Output) Close() error {
 	if o.closed {
 		return nil
 	}
+
 	o.closed = true
 	o.done(o.f == nil && o.lost == nil)
 	o.notifyLocked()
@@ -232,12 +239,14 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 		w.outputs.mu.Lock()
 		live := w.outputs.live[name]
 		w.outputs.mu.Unlock()
+
 		var more <-chan struct{}
 		if live != nil {
 			live.mu.Lock()
 			more = live.more.C()
 			live.mu.Unlock()
 		}
+
 		ps, next, err = w.outputs.read(name, from)
 		if errors.Is(err, fs.ErrNotExist) && (live != nil || w.outputs.empty.has(name)) {
 			err = nil // nothing was written yet
@@ -245,6 +254,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 			err = fault.New("task output", fault.NotExist, "this peer no longer has what attempt %d of task %d wrote",
 				attempt, task)
 		}
+
 		if err != nil || len(ps) > 0 || live == nil {
 			return ps, next, live == nil && len(ps) == 0, err
 		}
@@ -262,11 +272,13 @@ func (o *outputs) read(name string, from int64) (ps []Piece, next int64, err err
 		return nil, from, err
 	}
 	defer f.Close()
+
 	b := make([]byte, readMax)
 	n, err := o.readAt(f, name, b, from)
 	if err != nil {
 		return nil, from, err
 	}
+
 	next = from
 	for b = b[:n]; len(b) >= headBytes; {
 		size := int(binary.BigEndian.Uint32(b[1:]))
@@ -276,6 +288,7 @@ func (o *outputs) read(name string, from int64) (ps []Piece, next int64, err err
 		if len(b) < headBytes+size {
 			break
 		}
+
 		p := Piece{b[0], b[headBytes : headBytes+size]}
 		if p.Stream&encrypted != 0 {
 			p.Stream &^= encrypted
@@ -284,6 +297,7 @@ func (o *outputs) read(name string, from int64) (ps []Piece, next int64, err err
 				return nil, from, err
 			}
 		}
+
 		ps = append(ps, p)
 		next += int64(headBytes + size)
 		b = b[headBytes+size:]

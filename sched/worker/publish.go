@@ -52,16 +52,19 @@ func makeAttemptDir(j *Job, mount string, token uint64) error {
 	if o, _ := j.Task.RunOptions(); o.Umask != nil {
 		mode = fs.ModePerm &^ fs.FileMode(*o.Umask)
 	}
+
 	parent := filepath.Join(mount, path.Dir(out))
 	if err := os.MkdirAll(parent, mode); err != nil {
 		return fault.Because("task output", fault.Other, err)
 	}
+
 	entries, err := os.ReadDir(parent)
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), attemptPrefix(out, j.Task.ID)) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(parent, e.Name())))
 		}
 	}
+
 	j.Out = attemptDir(out, j.Task.ID, token)
 	return fault.Because("task output", fault.Other, errors.Join(err, os.Mkdir(filepath.Join(mount, j.Out), mode)))
 }
@@ -72,6 +75,7 @@ func (w *Worker) publish(ctx context.Context, a *attempt, j *Job, op *plane.Fini
 	if j.Out == "" {
 		return
 	}
+
 	var err error
 	if op.OK() {
 		if !w.awaitSession(ctx, a.Session) {
@@ -97,6 +101,7 @@ func moveInto(from, to string) error {
 	if _, err := os.Lstat(to); errors.Is(err, fs.ErrNotExist) {
 		return os.Rename(from, to)
 	}
+
 	entries, err := os.ReadDir(from)
 	for _, e := range entries {
 		source := filepath.Join(from, e.Name())

@@ -22,6 +22,7 @@ func (w *Worker) rest(ctx context.Context) {
 		defer close(over)
 		_ = w.o.Rest(ctx, report) // after an error the work loop reports every second again
 	}()
+
 	select {
 	case <-over:
 	case <-w.changed:
@@ -30,6 +31,7 @@ func (w *Worker) rest(ctx context.Context) {
 	case <-w.tasksChanged:
 		w.requestStep()
 	}
+
 	cancel()
 	<-over
 	w.meter.Restart() // the average of the whole rest says nothing about the present load

@@ -86,6 +86,7 @@ func (w *Worker) Secret(name string) (s Secret, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, fault.New("confidential task", fault.NotExist, "this peer does not know what it is")
 	}
+
 	if err == nil && len(b) > 0 && b[0] == secretMark {
 		var cipher *crypt.Local
 		if cipher, err = w.o.Cipher(context.Background()); err == nil {
@@ -122,10 +123,12 @@ func (w *Worker) writeSecret(name string, s Secret) error {
 	if err != nil {
 		return fault.Because("confidential task", fault.Invalid, err)
 	}
+
 	cipher, err := w.o.Cipher(context.Background())
 	if err != nil {
 		return err
 	}
+
 	w.secrets.RLock()
 	defer w.secrets.RUnlock()
 	return w.storeSecret(name, b, cipher)
@@ -151,6 +154,7 @@ func (w *Worker) loadSecret(j *Job) error {
 	if err != nil {
 		return err
 	}
+
 	private := j.Task.Private
 	home := j.Task.Home
 	j.Task.Spec = s.Spec
@@ -180,6 +184,7 @@ func (w *Worker) redact(private string, op *plane.Finish) *plane.Finish {
 	if private == "" {
 		return op
 	}
+
 	s, err := w.Secret(private)
 	if err == nil {
 		s.Ending = &op.Ending
@@ -188,6 +193,7 @@ func (w *Worker) redact(private string, op *plane.Finish) *plane.Finish {
 	if err != nil {
 		w.o.Logger.Error("cannot store the end of a confidential task", "task", op.ID, "err", err)
 	}
+
 	told := *op
 	told.Ending = plane.Ending{Cause: plane.Exited, Ran: op.Ran}
 	if !op.OK() {

@@ -19,6 +19,7 @@ func (w *Worker) closeOldSessions(ctx context.Context) bool {
 	if self == "" {
 		return false
 	}
+
 	r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskSessions}, true)
 	for _, s := range r.Sessions {
 		if err == nil && s.Home == plane.WorkerHome(self) {
@@ -37,20 +38,24 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	if id != 0 {
 		return id, nil
 	}
+
 	if !w.closeOldSessions(ctx) { // also closes a session that this worker has given up
 		return 0, fault.New("task take", fault.Unreachable, "the cluster does not answer")
 	}
+
 	began := w.clock()
 	home := plane.WorkerHome(self)
 	res, err := w.o.Daemon.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: home, Home: home})
 	if err != nil {
 		return 0, err
 	}
+
 	ttl := sessionTTL // the daemon grants more on slow machines and links
 	r, _, err := w.o.Daemon.Ask(ctx, plane.Ask{What: plane.AskSession, Number: res.ID}, false)
 	if err == nil && len(r.Sessions) == 1 {
 		ttl = time.Duration(r.Sessions[0].TTL)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.session = res.ID
@@ -116,11 +121,13 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Result, held bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
 		res, err = w.o.Daemon.Propose(ctx, &plane.Renew{Sessions: []uint64{id}})
 	}()
+
 	for {
 		next, ok := w.restrain(id)
 		if !ok {
@@ -147,6 +154,7 @@ func (w *Worker) restrain(id uint64) (next time.Duration, held bool) {
 	if closed || w.clock() < end-freezeMargin {
 		return end - freezeMargin, !closed
 	}
+
 	w.turns.halt()
 	w.o.Deadline(0) // frozen programs do no harm
 	if w.clock() < end {
@@ -170,6 +178,7 @@ func (w *Worker) killRepeatable() (keep bool) {
 			keep = true
 		}
 	}
+
 	if !keep {
 		return len(doomed) == 0 // a Take op may be on its way
 	}
@@ -242,6 +251,7 @@ func (w *Worker) loseSession(id uint64, why string) {
 		w.turns.resumeAll()
 		return
 	}
+
 	w.o.Logger.Warn("running tasks abandoned: other peers may run them now", "why", why)
 	w.abandonAll()
 	w.o.Deadline(0)
@@ -266,6 +276,7 @@ func (w *Worker) excuseSession(ctx context.Context) {
 	if id == 0 || idle {
 		return
 	}
+
 	bound, cancel := context.WithTimeout(ctx, closeWithin)
 	defer cancel()
 	if _, err := w.o.Daemon.Propose(bound, &plane.Excuse{Session: id}); err != nil {
@@ -283,6 +294,7 @@ func (w *Worker) closeSession(ctx context.Context) {
 	if id == 0 {
 		return
 	}
+
 	bound, cancel := context.WithTimeout(ctx, closeWithin)
 	defer cancel()
 	if _, err := w.o.Daemon.Propose(bound, &plane.Close{Session: id}); err != nil {

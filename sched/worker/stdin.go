@@ -81,6 +81,7 @@ func (f *Feed) Read(b []byte) (int, error) {
 			f.changed.Send()
 		}
 		f.mu.Unlock()
+
 		switch {
 		case n > 0 || len(b) == 0:
 			return n, nil
@@ -107,6 +108,7 @@ func (f *Feed) take(ctx context.Context, x StdinChunk) (next int64, err error) {
 			next = f.next
 		}
 		f.mu.Unlock()
+
 		if room {
 			return next, err
 		}
@@ -124,6 +126,7 @@ func (f *Feed) takeLocked(x StdinChunk) (int64, error) {
 		f.data = append(f.data, x.Data[known:]...)
 		f.next = x.From + int64(len(x.Data))
 	}
+
 	f.ended = f.ended || x.End
 	if size := [2]uint16{x.Columns, x.Rows}; x.Columns > 0 && size != f.size {
 		f.size = size
@@ -131,6 +134,7 @@ func (f *Feed) takeLocked(x StdinChunk) (int64, error) {
 			f.resize(x.Columns, x.Rows) // this system call does not block
 		}
 	}
+
 	f.changed.Send()
 	return f.next, nil
 }

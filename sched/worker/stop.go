@@ -67,6 +67,7 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	if drained {
 		w.endAllLocked(false)
 	}
+
 	left := 0
 	back := false
 	for _, a := range w.attempts {
@@ -76,6 +77,7 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 		}
 	}
 	w.mu.Unlock()
+
 	if back && left == 0 {
 		w.closeSession(ctx)
 		w.requestStep()
@@ -103,6 +105,7 @@ func (w *Worker) handOver(ctx context.Context, a *attempt) {
 		op = &plane.Finish{ID: a.ID, Token: a.Token, GiveBack: true}
 	}
 	w.mu.Unlock()
+
 	for op != nil && ctx.Err() == nil {
 		bound, cancel := context.WithTimeout(ctx, opWithin)
 		_, err := w.o.Daemon.Propose(bound, op)

@@ -21,6 +21,7 @@ func asUser(id *plane.Identity, mount string, confined bool, fn func(mount strin
 		if id == nil || os.Getuid() != 0 || id.UID == 0 {
 			return fn(mount)
 		}
+
 		if confined {
 			if err == nil {
 				err = unix.Chroot(mount)
@@ -30,6 +31,7 @@ func asUser(id *plane.Identity, mount string, confined bool, fn func(mount strin
 				return err
 			}
 		}
+
 		if err := switchThread(id); err != nil {
 			return err
 		}

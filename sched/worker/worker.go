@@ -194,6 +194,7 @@ func New(o Options) *Worker {
 	if o.Cipher == nil {
 		o.Cipher = func(context.Context) (*crypt.Local, error) { return nil, nil }
 	}
+
 	return &Worker{o: o, clock: clock.Boot, wake: make(chan struct{}, 1),
 		tasksChanged: make(chan struct{}, 1), changed: make(chan struct{}, 1), opened: make(chan struct{}, 1),
 		turns: newTurns(),
@@ -209,14 +210,17 @@ func (w *Worker) Run(ctx context.Context) error {
 		return err
 	}
 	defer w.outputs.empty.close()
+
 	var all sync.WaitGroup
 	all.Go(func() { w.watchTasks(ctx) })
 	all.Go(func() { w.encryptOlder(ctx) })
+
 	// The session is still renewed after ctx has ended. Otherwise it could expire, and another peer could start a task
 	// whose program is still shutting down on this machine.
 	renewed, expire := context.WithCancel(context.WithoutCancel(ctx))
 	var lease sync.WaitGroup
 	lease.Go(func() { w.keepSession(renewed) })
+
 	// The goroutines that hand out CPU slots also keep running after ctx has ended. With time slices, a program is
 	// frozen while it has no slot, and a frozen program could not shut down.
 	slots, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -224,13 +228,16 @@ func (w *Worker) Run(ctx context.Context) error {
 	for range w.o.Slots {
 		cpus.Go(func() { w.turns.runSlot(slots) })
 	}
+
 	w.work(ctx)
 	all.Wait()
+
 	w.endAll()
 	late := time.AfterFunc(graceMax, w.abandonAll)
 	w.excuseSession(renewed)
 	w.ended.Wait()
 	late.Stop()
+
 	expire()
 	lease.Wait()
 	stop()

@@ -59,9 +59,11 @@ var Memory = Kind{
 func (r *run) useMemory(c *client) {
 	op := keyOp{do: []string{"get", "get", "set", "cas"}[c.rng.IntN(4)], key: fmt.Sprint(r.name, c.rng.IntN(3)),
 		old: c.seen, new: r.text()}
+
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	call := time.Now()
+
 	if op.do == "get" {
 		got := keyGot{value: "-"}
 		reply, _, err := c.peer.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: op.key}, true)
@@ -74,10 +76,12 @@ func (r *run) useMemory(c *client) {
 		}
 		return // a failed call tells nothing
 	}
+
 	txn := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: op.key, Value: []byte(op.new)}}}
 	if op.do == "cas" {
 		txn.If = []kv.Condition{{Key: op.key, Field: kv.Value, Value: []byte(op.old)}}
 	}
+
 	res, err := c.peer.Propose(ctx, &plane.Commit{Txn: txn})
 	if err != nil {
 		r.addUnknown(c, op, call, keyGot{})
@@ -116,9 +120,11 @@ func (r *run) useSemaphore(c *client) {
 		return
 	}
 	defer r.surely(&plane.Close{Session: session.ID})
+
 	r.mu.Lock()
 	before := r.token // the newest token that was granted before this call
 	r.mu.Unlock()
+
 	call := time.Now()
 	op := &plane.Wait{Name: r.name, Session: session.ID, Ask: c.rng.Uint64(), Permits: 1, Try: true}
 	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
@@ -130,6 +136,7 @@ func (r *run) useSemaphore(c *client) {
 			return // it was not granted, and never will be
 		}
 	}
+
 	r.add(c.name, true, call, err == nil)
 	if err != nil {
 		if !errors.Is(err, fault.Refused) {
@@ -137,6 +144,7 @@ func (r *run) useSemaphore(c *client) {
 		}
 		return
 	}
+
 	r.granted(res.ID, before)
 	time.Sleep(time.Duration(c.rng.IntN(300)) * time.Millisecond)
 	call = time.Now()
@@ -187,11 +195,13 @@ func (r *run) useQueue(c *client) {
 		r.send(c)
 		return
 	}
+
 	session, err := r.surely(&plane.Open{TTL: int64(time.Hour)})
 	if err != nil {
 		r.t.Error(err)
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	call := time.Now()
@@ -210,6 +220,7 @@ func (r *run) useQueue(c *client) {
 		r.add(c.name, "", call, "-")
 		return
 	}
+
 	r.add(c.name, "", call, string(res.Message.Body))
 	if _, err := r.surely(&plane.Settle{Name: r.name, Receipt: res.ID}); err != nil && !errors.Is(err, fault.Stale) {
 		r.t.Error(err)

@@ -71,6 +71,7 @@ func (k Kind) Run(ctx context.Context, t testing.TB, peers []Peer, seed uint64) 
 			return nil
 		}
 	}
+
 	r.began = time.Now()
 	var wg sync.WaitGroup
 	for i := range k.clients {
@@ -84,6 +85,7 @@ func (k Kind) Run(ctx context.Context, t testing.TB, peers []Peer, seed uint64) 
 		})
 	}
 	wg.Wait()
+
 	if k.after != nil { // later changes are invisible to the history
 		k.after(r)
 	}
@@ -93,12 +95,14 @@ func (k Kind) Run(ctx context.Context, t testing.TB, peers []Peer, seed uint64) 
 // Check fails t unless the history is linearizable.
 func (k Kind) Check(t testing.TB, ops []porcupine.Operation) {
 	t.Helper()
+
 	known := 0
 	for _, o := range ops {
 		if o.Return != math.MaxInt64 {
 			known++
 		}
 	}
+
 	t.Logf("%s: %d operations, of %d nobody knows the outcome", k.Name, len(ops), len(ops)-known)
 	if known < 50 {
 		t.Fatal("too few operations to say anything")

@@ -68,18 +68,21 @@ func (g *group) propose(ctx context.Context, op plane.Op) (plane.Result, error) 
 	if err := plane.Check(op); err != nil {
 		return plane.Result{}, err
 	}
+
 	p := &proposal{op: op, size: len(plane.Encode(op)), done: make(chan answer, 1), gone: make(chan struct{})}
 	g.mu.Lock()
 	if time.Now().Before(g.uncombinedUntil) {
 		g.mu.Unlock()
 		return g.log.Propose(ctx, op)
 	}
+
 	g.waiting = append(g.waiting, p)
 	if !g.proposing {
 		g.proposing = true
 		go g.proposeWaiting() // ends when no op is waiting
 	}
 	g.mu.Unlock()
+
 	select {
 	case a := <-p.done:
 		return a.Result, a.err
@@ -131,6 +134,8 @@ func (g *group) proposeCombined(all []*proposal) {
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
 	defer func() { cancel(); <-over }()
+
+	// The combined op is cancelled only when all its proposers have stopped waiting.
 	go func() {
 		defer close(over)
 		defer cancel()
@@ -142,6 +147,7 @@ func (g *group) proposeCombined(all []*proposal) {
 			}
 		}
 	}()
+
 	if len(all) > 1 {
 		op, split := g.join(all)
 		res, err := g.log.Propose(ctx, op)
@@ -165,6 +171,7 @@ func (g *group) proposeCombined(all []*proposal) {
 			}
 		}
 	}
+
 	var each sync.WaitGroup // propose the ops one by one, so that a refused op does not block the others
 	for _, p := range all {
 		each.Go(func() {
@@ -185,6 +192,7 @@ func joinEnds(all []*proposal) (plane.Op, func(plane.Result) []answer) {
 		for _, id := range r.Gone {
 			late[id] = true
 		}
+
 		for _, e := range op.Ends {
 			a := answer{Result: plane.Result{ID: e.ID}}
 			if late[e.ID] {

@@ -118,6 +118,7 @@ func (r *Remote) Self() string {
 	if s := r.self.Load(); s != nil {
 		return *s
 	}
+
 	b, _, err := r.rpc.Call(context.Background(), "plane", http.MethodGet, "/self", nil)
 	name := string(b)
 	if err == nil {
@@ -134,9 +135,11 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 		return err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK {
 		return localrpc.RefusalOf("plane news", resp)
 	}
+
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, lineMax)
 	for lines.Scan() {

@@ -46,17 +46,20 @@ func (h *Hub) Publish(topics []string) {
 func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
 	f := &follower{all: true, ready: make(chan struct{}, 1)}
 	f.ready <- struct{}{}
+
 	h.mu.Lock()
 	if h.followers == nil {
 		h.followers = map[*follower]struct{}{}
 	}
 	h.followers[f] = struct{}{}
 	h.mu.Unlock()
+
 	defer func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		delete(h.followers, f)
 	}()
+
 	for clock.Await(ctx, f.ready) {
 		h.mu.Lock()
 		topics := f.topics

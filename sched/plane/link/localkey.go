@@ -65,6 +65,7 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.Local, error) {
 	if fresh {
 		return local, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, keyWithin)
 	defer cancel()
 	k, err := c.r.localKey(ctx)
@@ -72,18 +73,21 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.Local, error) {
 		clock.Sleep(ctx, keyAgain)
 		k, err = c.r.localKey(ctx)
 	}
+
 	if errors.Is(err, fault.Unreachable) && local != nil {
 		return local, nil
 	}
 	if err != nil || k.Key == nil {
 		return nil, err
 	}
+
 	if local == nil {
 		local = crypt.NewLocal(crypt.Key(k.Key))
 	}
 	if k.Encrypts {
 		local.Begin()
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.local = local

@@ -33,6 +33,7 @@ func (m *Meter) OtherLoad(own time.Duration) uint64 {
 	if !m.due() {
 		return m.load
 	}
+
 	last := *m
 	*m = Meter{at: clock.Boot(), busy: machine.BusyTime(), own: own}
 	if last.at != 0 {

@@ -51,12 +51,14 @@ func (l *LastReport) Rest(ctx context.Context, w plane.Report, hub *Hub) error {
 	l.resting = l.resting + 1
 	l.meter.Restart()
 	l.mu.Unlock()
+
 	defer func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.at = clock.Boot()
 		l.resting = l.resting - 1
 	}()
+
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	begun := false // the first call always gets nil

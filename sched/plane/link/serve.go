@@ -38,6 +38,7 @@ func Serve(l Daemon) http.Handler {
 			w.Write(out) // an error means that the client has gone
 		})
 	}
+
 	handle("/propose", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
 		op, err := plane.Decode(body)
 		if err != nil {
@@ -46,6 +47,7 @@ func Serve(l Daemon) http.Handler {
 		res, err := propose(r, l, op)
 		return plane.EncodeResult(res), err
 	})
+
 	handle("/ask", func(w http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
 		a, err := plane.DecodeAsk(body)
 		if err != nil {
@@ -59,6 +61,7 @@ func Serve(l Daemon) http.Handler {
 		w.Header().Set(ageHeader, strconv.FormatInt(int64(age), 10))
 		return plane.EncodeReply(reply), err
 	})
+
 	handle("/tell", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
 		w, err := plane.DecodeReport(body)
 		if err != nil {
@@ -66,6 +69,7 @@ func Serve(l Daemon) http.Handler {
 		}
 		return nil, l.ReportCapacity(r.Context(), w)
 	})
+
 	if rester, ok := l.(Rester); ok {
 		handle("/rest", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
 			w, err := plane.DecodeReport(body)
@@ -75,6 +79,7 @@ func Serve(l Daemon) http.Handler {
 			return nil, rester.Rest(r.Context(), w)
 		})
 	}
+
 	handle("/relay", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
 		return l.Relay(r.Context(), r.URL.Query().Get("peer"), r.URL.Query().Get("verb"), body)
 	})
@@ -119,12 +124,14 @@ func news(w http.ResponseWriter, r *http.Request, l Daemon) {
 			}
 		})
 	}()
+
 	var beats <-chan time.Time
 	if !r.URL.Query().Has("quiet") {
 		tick := clock.NewTicker(r.Context(), beatEvery)
 		defer tick.Stop()
 		beats = tick.C
 	}
+
 	out := json.NewEncoder(w)
 	flush := http.NewResponseController(w)
 	for {

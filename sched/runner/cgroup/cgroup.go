@@ -58,17 +58,20 @@ func Settle(controllers ...string) error {
 	if _, err := os.Stat(filepath.Join(dir, "cgroup.type")); err != nil {
 		return nil // the root of all groups
 	}
+
 	has, _ := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
 	for _, c := range controllers {
 		if !slices.Contains(strings.Fields(string(has)), c) {
 			return nil
 		}
 	}
+
 	self := strconv.Itoa(os.Getpid())
 	if all, err := os.ReadFile(filepath.Join(dir, "cgroup.procs")); err != nil ||
 		strings.TrimSpace(string(all)) != self {
 		return nil
 	}
+
 	child := filepath.Join(dir, own)
 	err := os.Mkdir(child, 0o755)
 	if err == nil || errors.Is(err, fs.ErrExist) {

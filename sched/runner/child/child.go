@@ -23,11 +23,13 @@ func Main() int {
 		if err != nil || m.Run == nil {
 			return 1
 		}
+
 		tree, err := files.Open(string(m.Run.Dir), m.Run.Binds)
 		if err == nil && !confined {
 			err = jail.Confine(m.Run.Binds, m.Run.Memory, m.Run.As, m.Run.Umask)
 			confined = err == nil
 		}
+
 		done := protocol.Done{End: protocol.Refused, ExitCode: 1}
 		if err == nil {
 			done = run(m.Run, tree, host{conn})
@@ -35,6 +37,7 @@ func Main() int {
 		} else {
 			done.Err = err.Error()
 		}
+
 		done.Peak = jail.PeakSelf()
 		if conn.Write(protocol.Message{Done: &done}) != nil {
 			return 1
@@ -89,6 +92,7 @@ func (i *input) Read(b []byte) (int, error) {
 			return 0, io.EOF
 		}
 	}
+
 	n := copy(b, i.rest)
 	i.rest = i.rest[n:]
 	return n, nil

@@ -92,6 +92,7 @@ func (t *Tree) Find(name string) (Place, error) {
 		name = path.Join(t.dir, name)
 	}
 	name = path.Clean(name)
+
 	best := -1
 	for i, m := range t.mounts {
 		if within(name, m.Inside) && (best < 0 || len(m.Inside) > len(t.mounts[best].Inside)) {
@@ -101,6 +102,7 @@ func (t *Tree) Find(name string) (Place, error) {
 	if best < 0 {
 		return Place{}, &fs.PathError{Op: "find", Path: name, Err: fs.ErrNotExist}
 	}
+
 	m := t.mounts[best]
 	rel := strings.TrimPrefix(strings.TrimPrefix(name, m.Inside), "/")
 	rel = cmp.Or(rel, ".")

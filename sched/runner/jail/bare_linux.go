@@ -19,12 +19,14 @@ func (s *Spec) bareScript(abi int) *script {
 	t.program = t.cell(-1)
 	t.connector = t.cell(-1)
 	t.listener = -1
+
 	t.doing("prepare the first process")
 	t.call(unix.SYS_SETSID)
 	t.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, t.put(bytesOf(^uint64(0))), 0, 8)
 	t.call(unix.SYS_PRCTL, unix.PR_SET_CHILD_SUBREAPER, 1)
 	t.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGCONT)) // if frozen, it must see the runner's end
 	t.signals = t.watchChildren()
+
 	t.doing("list its processes in /proc")
 	t.children = t.call(unix.SYS_OPENAT, cwd, "/proc/thread-self/children", unix.O_CLOEXEC).result()
 	rules := t.newRuleset(abi)
@@ -35,14 +37,17 @@ func (s *Spec) bareScript(abi int) *script {
 	fork.into(t.program)
 	t.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
 	t.prepareProgram(s)
+
 	t.doing("its working directory", string(s.Dir))
 	t.call(unix.SYS_CHDIR, string(s.Dir))
 	t.doing("give up new privileges")
 	t.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
 	rules.enforce()
+
 	if p, err := bareFilter(); err == nil {
 		t.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, t.putFilter(p)).tolerate()
 	}
+
 	t.execute(s.Argv, environment(s.Env))
 	fork.succeedsToHere()
 	t.measure = uint32(len(t.list))
@@ -57,12 +62,14 @@ func (s *Spec) allowBare(rules ruleset) {
 			rules.allow(name, rights)
 		}
 	}
+
 	for _, name := range slices.Concat(system, packaged, []string{"etc", "proc", "sys", "run/systemd/resolve"}) {
 		allow("/"+name, readRights)
 	}
 	for _, name := range s.Further {
 		allow(name, readRights)
 	}
+
 	allow("/dev", devRights)
 	allow("/tmp", writeRights) // many programs ignore TMPDIR
 	allow(s.Bare, writeRights)
@@ -99,6 +106,7 @@ func killChildren(list uintptr) {
 		if errno != 0 {
 			return
 		}
+
 		pid := uintptr(0)
 		for i := uintptr(0); i < n && i < uintptr(len(text)); i++ {
 			if text[i] != ' ' {
@@ -109,6 +117,7 @@ func killChildren(list uintptr) {
 				pid = 0
 			}
 		}
+
 		if _, errno := raw(unix.SYS_WAIT4, ^uintptr(0), 0, unix.WALL, 0); errno == unix.ECHILD {
 			return
 		}

@@ -95,6 +95,7 @@ func (h hierarchy) processShare() int {
 	for dir := cmp.Or(h.pids, h.unified); len(dir) > 1; dir = filepath.Dir(dir) {
 		files = append(files, filepath.Join(dir, "pids.max"))
 	}
+
 	lowest := int64(math.MaxInt32)
 	for _, file := range files {
 		if limit := field(file, ""); limit > 0 {
@@ -133,8 +134,10 @@ func (h hierarchy) make(memory int64, processes int) (*group, error) {
 	// This is enough for process 1 to greet the runner, but not for a program. The runner can neither reap a process
 	// that dies before its greeting, nor tell why it died.
 	memory = max(memory, 128<<10)
+
 	name := fmt.Sprintf("%s%d.%d", groupPrefix, os.Getpid(), groups.Add(1))
 	g := &group{bounded: h.bounds()}
+
 	var errs []error
 	dir := func(parent string) string {
 		if parent == "" {
@@ -149,6 +152,7 @@ func (h hierarchy) make(memory int64, processes int) (*group, error) {
 			errs = append(errs, writeSetting(filepath.Join(dir, file), strconv.FormatInt(value, 10)))
 		}
 	}
+
 	g.unified = dir(h.unified)
 	if h.controllers {
 		set(g.unified, "memory.max", memory)
@@ -162,6 +166,7 @@ func (h hierarchy) make(memory int64, processes int) (*group, error) {
 		set(g.pids, "pids.max", int64(processes))
 		writeSetting(filepath.Join(g.memory, "memory.memsw.limit_in_bytes"), strconv.FormatInt(memory, 10))
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		g.remove()
 		return nil, fault.Because("jail group", fault.Unsupported, err)
@@ -279,6 +284,7 @@ func field(file, name string) int64 {
 		return 0
 	}
 	defer unix.Close(fd)
+
 	var text [512]byte // the fields that we read come early
 	size, _ := unix.Read(fd, text[:])
 	for line := range strings.Lines(string(text[:max(size, 0)])) {

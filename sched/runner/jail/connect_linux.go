@@ -57,11 +57,13 @@ func serveConnects() int {
 	if err != nil || unix.Stat("/tmp", &s) != nil {
 		return 1
 	}
+
 	c := &connector{tmp: s.Dev}
 	free := make(chan *notification, connectsMax)
 	for i := range calls {
 		free <- &calls[i]
 	}
+
 	for {
 		n := <-free
 		*n = notification{}
@@ -74,6 +76,7 @@ func serveConnects() int {
 			}
 			return 1
 		}
+
 		go func() {
 			defer func() { free <- n }()
 			r := response{id: n.id}
@@ -96,10 +99,12 @@ func (c *connector) connect(n *notification) error {
 	if size > addressMax {
 		return unix.EINVAL
 	}
+
 	address := make([]byte, size)
 	if err := readMemory(n.pid, n.arguments[1], address); err != nil {
 		return unix.EFAULT
 	}
+
 	socket, err := socketOf(n.pid, int(int32(n.arguments[0])))
 	if err != nil {
 		return err
@@ -109,6 +114,7 @@ func (c *connector) connect(n *notification) error {
 	if err != nil {
 		return err
 	}
+
 	const family = 2 // bytes before the name
 	if domain == unix.AF_UNIX && size > family && address[family] != 0 &&
 		binary.NativeEndian.Uint16(address) == unix.AF_UNIX {
@@ -120,6 +126,7 @@ func (c *connector) connect(n *notification) error {
 		defer unix.Close(file)
 		address = append(append(address[:family:family], fmt.Sprintf("/proc/self/fd/%d", file)...), 0)
 	}
+
 	_, _, errno := unix.Syscall(unix.SYS_CONNECT, uintptr(socket), uintptr(unsafe.Pointer(unsafe.SliceData(address))),
 		uintptr(len(address)))
 	if errno != 0 {
@@ -133,10 +140,12 @@ func (c *connector) inside(pid uint32, name string) (int, error) {
 	if !path.IsAbs(name) {
 		name = fmt.Sprintf("/proc/%d/cwd/%s", pid, name)
 	}
+
 	file, err := unix.Open(name, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, err
 	}
+
 	var s unix.Stat_t
 	if err = unix.Fstat(file, &s); err == nil && s.Dev != c.tmp && !ourSocket(s.Dev, s.Ino) {
 		err = unix.EACCES
@@ -164,12 +173,14 @@ func socketOf(thread uint32, fd int) (int, error) {
 	if err != nil {
 		return -1, unix.ESRCH
 	}
+
 	_, rest, _ := strings.Cut(string(status), "\nTgid:")
 	line, _, _ := strings.Cut(rest, "\n")
 	pid, err := strconv.Atoi(strings.TrimSpace(line))
 	if err != nil {
 		return -1, unix.ESRCH
 	}
+
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return -1, err
@@ -186,6 +197,7 @@ func ourSocket(dev, ino uint64) bool {
 		return false
 	}
 	defer unix.Close(s)
+
 	const (
 		header    = 16 // struct nlmsghdr
 		dump      = unix.NLM_F_REQUEST | unix.NLM_F_DUMP
@@ -193,6 +205,7 @@ func ourSocket(dev, ino uint64) bool {
 		answer    = 16     // struct unix_diag_msg
 		file      = 1      // UNIX_DIAG_VFS: inode and device, 32 bits each
 	)
+
 	order := binary.NativeEndian
 	ask := order.AppendUint32(nil, header+24)
 	ask = order.AppendUint16(ask, unix.SOCK_DIAG_BY_FAMILY)
@@ -206,6 +219,7 @@ func ourSocket(dev, ino uint64) bool {
 	if unix.Sendto(s, ask, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) != nil {
 		return false
 	}
+
 	for b := make([]byte, 64<<10); ; {
 		n, _, err := unix.Recvfrom(s, b, 0)
 		if err != nil || n < header {
@@ -243,6 +257,7 @@ func (s *script) loopbackUp() {
 	copy(request[:], "lo")
 	binary.NativeEndian.PutUint16(request[unix.IFNAMSIZ:], unix.IFF_UP)
 	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFFLAGS, s.put(request[:]))
+
 	// With AI_ADDRCONFIG, the C library resolves a name for IPv4 only if there is another address than 127.0.0.1.
 	copy(request[:], "lo:task")
 	copy(request[unix.IFNAMSIZ:], bytesOf(unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: hostAddress.As4()}))

@@ -48,6 +48,7 @@ func (c *connectorStart) finish(s *script) {
 		s.connect = uint32(len(s.list))
 		c.start(s, listenerFD)
 	}
+
 	s.call(stopStep)
 	s.abandon = uint32(len(s.list))
 	refusal := s.put(bytesOf(response{errno: -int32(unix.EAGAIN)}))

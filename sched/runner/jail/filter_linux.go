@@ -68,6 +68,7 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 	answer := func(errno unix.Errno) bpf.Instruction {
 		return bpf.RetConstant{Val: unix.SECCOMP_RET_ERRNO | uint32(errno)}
 	}
+
 	allow := bpf.RetConstant{Val: unix.SECCOMP_RET_ALLOW}
 	p := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: offsetArch, Size: 4},
@@ -75,10 +76,12 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 		bpf.RetConstant{Val: unix.SECCOMP_RET_KILL_PROCESS},
 		bpf.LoadAbsolute{Off: offsetNr, Size: 4},
 	}
+
 	for _, r := range ranges(calls) {
 		p = append(p, bpf.JumpIf{Cond: bpf.JumpLessThan, Val: r.from, SkipTrue: 2},
 			bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: r.to, SkipTrue: 1}, allow)
 	}
+
 	for _, c := range calls {
 		if c.plain() {
 			continue
@@ -88,11 +91,13 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 				bpf.RetConstant{Val: unix.SECCOMP_RET_USER_NOTIF})
 			continue
 		}
+
 		match := bpf.Instruction(allow)
 		other := answer(unix.EPERM)
 		if c.not {
 			match, other = other, match
 		}
+
 		check := []bpf.Instruction{
 			bpf.LoadAbsolute{Off: offsetArgs + 8*c.arg, Size: 4}, // the lower half, on little-endian machines
 			bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: c.mask},
@@ -100,6 +105,7 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 		for _, v := range c.values {
 			check = append(check, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: v, SkipTrue: 1}, match)
 		}
+
 		if len(c.types) > 0 {
 			unixSocket := []bpf.Instruction{
 				bpf.LoadAbsolute{Off: offsetArgs + 8*(c.arg+1), Size: 4},
@@ -112,10 +118,12 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 				SkipTrue: uint8(len(unixSocket))})
 			check = append(check, unixSocket...)
 		}
+
 		check = append(check, other)
 		p = append(p, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: c.nr, SkipTrue: uint8(len(check))})
 		p = append(p, check...)
 	}
+
 	p = append(p,
 		// the filter cannot read its flags, which are in memory; clone does the same
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.SYS_CLONE3, SkipFalse: 1},
@@ -133,6 +141,7 @@ func kernelProgram(calls []call) ([]unix.SockFilter, error) {
 	if !ok {
 		return nil, fault.New("jail seccomp", fault.Unsupported, "no list of system calls for %s", runtime.GOARCH)
 	}
+
 	raw, err := program(arch, calls)
 	p := make([]unix.SockFilter, len(raw))
 	for i, in := range raw {
@@ -150,6 +159,7 @@ func filter(calls []call) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return err
 	}
+
 	fprog := unix.SockFprog{Len: uint16(len(p)), Filter: &p[0]}
 	thread, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC,
 		uintptr(unsafe.Pointer(&fprog)))
@@ -176,6 +186,7 @@ func (s *script) filter(network bool) {
 		s.fail(unix.ENOSYS)
 		return
 	}
+
 	s.doing("filter system calls")
 	fprog := s.putFilter(p)
 	install := func(flags int) added { return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog) }
@@ -183,6 +194,7 @@ func (s *script) filter(network bool) {
 		install(0)
 		return
 	}
+
 	newer := install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
 	install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER) // before Linux 5.19 a signal to the caller could repeat the call
 	newer.tolerate(unix.EINVAL).succeedsToHere()

@@ -125,6 +125,7 @@ func spawn(r *request, fds []int32) {
 	blocked := ^uint64(0)
 	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
 		uintptr(unsafe.Pointer(&first.mask)), 8) // Go's handlers must not run in the child
+
 	pid := uintptr(0)
 	errno := unix.ENOSYS
 	fds = fds[1:]
@@ -134,10 +135,12 @@ func spawn(r *request, fds []int32) {
 		pid, errno = raw(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&first.clone)), unsafe.Sizeof(first.clone), 0, 0)
 		fds = fds[1:]
 	}
+
 	first.hello.born = errno == 0
 	if errno != 0 {
 		pid, errno = raw(unix.SYS_CLONE, uintptr(r.namespaces|unix.CLONE_PARENT), 0, 0, 0)
 	}
+
 	if errno != 0 {
 		greet(socket, errno)
 	} else if pid == 0 {
@@ -150,6 +153,7 @@ func spawn(r *request, fds []int32) {
 		}
 		exit(0)
 	}
+
 	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
 }
 
@@ -165,6 +169,7 @@ func arrive(socket uintptr, groups []int32) {
 	for i := 0; i < len(groups) && errno == 0; i++ {
 		_, errno = raw(unix.SYS_WRITE, uintptr(groups[i]), uintptr(unsafe.Pointer(&first.signal)), 1, 0)
 	}
+
 	if errno == 0 && socket != runnerFD {
 		if _, errno = raw(unix.SYS_DUP3, socket, runnerFD, 0, 0); errno == 0 {
 			socket = runnerFD
@@ -174,10 +179,12 @@ func arrive(socket uintptr, groups []int32) {
 		raw(unix.SYS_FCNTL, runnerFD, unix.F_SETFD, unix.FD_CLOEXEC, 0)
 		errno = closeOthers()
 	}
+
 	greet(socket, errno)
 	if errno != 0 {
 		exit(1)
 	}
+
 	// The kernel drops signals for a process 1 without handlers. And the program must not inherit ignored signals.
 	for signal := uintptr(1); signal <= 64; signal++ {
 		raw(unix.SYS_RT_SIGACTION, signal, uintptr(unsafe.Pointer(&first.action)), 0, 8) // fails for KILL and STOP
@@ -217,6 +224,7 @@ func load() {
 	if errno != 0 || n != unsafe.Sizeof(first.head) || first.message.flags&unix.MSG_CTRUNC != 0 {
 		exit(1)
 	}
+
 	pointers := uintptr(first.steps) * unsafe.Sizeof(step{})
 	data := pointers + 4*uintptr(first.pointers)
 	size := data + uintptr(first.bytes)
@@ -230,6 +238,7 @@ func load() {
 			exit(1)
 		}
 	}
+
 	first.data = first.list + data
 	for ; pointers < data; pointers += 4 {
 		*(*uintptr)(at(first.data + uintptr(*(*address)(at(first.list + pointers))))) += first.data
@@ -247,6 +256,7 @@ func run(i uint32) {
 		if s.nr == stopStep {
 			return
 		}
+
 		a := s.args
 		for n := range a {
 			if s.addresses>>n&1 != 0 {
@@ -255,11 +265,13 @@ func run(i uint32) {
 				a[n] = uintptr(*valueOf(cell(a[n])))
 			}
 		}
+
 		result := uintptr(0)
 		errno := unix.Errno(a[0])
 		if s.nr != failStep {
 			result, _, errno = syscall.RawSyscall6(uintptr(s.nr), a[0], a[1], a[2], a[3], a[4], a[5])
 		}
+
 		switch t, e := &s.tolerated, uint8(errno); {
 		case errno == 0 && s.nr == unix.SYS_CLONE && result == 0:
 			i++
@@ -309,6 +321,7 @@ func supervise() {
 	orders.Events = unix.POLLIN
 	children.Events = unix.POLLIN
 	connects.Events = unix.POLLIN
+
 	for ended, terminated, failed := false, false, false; ; {
 		connects.Fd = first.listener
 		if *connector > 0 {
@@ -318,11 +331,13 @@ func supervise() {
 		if failed {
 			timeout = uintptr(unsafe.Pointer(&first.atOnce))
 		}
+
 		if _, errno := raw(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&first.polled)), 3, timeout, 0); errno == unix.EINTR {
 			continue
 		} else if errno != 0 {
 			return
 		}
+
 		switch {
 		case connects.Revents == 0:
 			failed = false
@@ -335,6 +350,7 @@ func supervise() {
 			run(first.connect)
 			failed = *connector <= 0
 		}
+
 		if orders.Revents != 0 {
 			if n, _ := raw(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&first.signal)), 1, 0); n != 1 {
 				return // the runner has gone
@@ -344,6 +360,7 @@ func supervise() {
 				raw(unix.SYS_KILL, -group, uintptr(first.signal), 0, 0) // a bare program has not made its group yet
 			}
 		}
+
 		if children.Revents == 0 {
 			continue
 		}
@@ -358,6 +375,7 @@ func supervise() {
 				if first.status&0x7f != 0 {
 					first.report.code = 128 + int32(first.status&0x7f)
 				}
+
 				run(first.measure)
 				first.report.leftFiles = *valueOf(first.sizeAfter) > *valueOf(first.sizeBefore)
 				first.report.scratchFull = *valueOf(first.room) == 0
@@ -365,6 +383,7 @@ func supervise() {
 				ended = true
 			}
 		}
+
 		if ended {
 			if _, errno := raw(unix.SYS_KILL, group, 0, 0, 0); errno != 0 || !terminated {
 				return

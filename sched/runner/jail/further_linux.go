@@ -22,6 +22,7 @@ func (s *script) openFurther(p *Spec) (all []furtherPath) {
 	if p.user().UID == 0 {
 		return nil
 	}
+
 	how := noLinks
 	how.Flags &^= unix.O_DIRECTORY
 	for _, inside := range slices.Sorted(maps.Keys(p.Further)) {
@@ -29,6 +30,7 @@ func (s *script) openFurther(p *Spec) (all []furtherPath) {
 		if unix.Lstat(p.Further[inside], &info) != nil || p.hidesMountPoint(inside) {
 			continue
 		}
+
 		s.doing("show", inside)
 		open := s.call(unix.SYS_OPENAT2, cwd, p.Further[inside], s.put(bytesOf(how)), unix.SizeofOpenHow).tolerate()
 		source := open.result()
@@ -57,6 +59,7 @@ func (s *script) showFurther(f furtherPath) {
 	steps := []added{s.call(unix.SYS_FCNTL, f.fd, unix.F_GETFD)}
 	place := any(cwd)
 	held := []cell{f.fd}
+
 	names := strings.Split(path.Clean(f.inside)[1:], "/")
 	for i, name := range names {
 		how := noLinks
@@ -72,6 +75,7 @@ func (s *script) showFurther(f furtherPath) {
 		steps = append(steps, open)
 		held = append(held, fd)
 	}
+
 	s.call(unix.SYS_MOVE_MOUNT, f.fd, "", place, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	for _, step := range steps {
 		step.tolerate().failsToHere()

@@ -21,6 +21,7 @@ func newJob(memory int64, processes int) (*job, error) {
 	if err != nil {
 		return nil, fault.Because("jail job", fault.Unsupported, err)
 	}
+
 	limits := windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION{JobMemoryLimit: uintptr(memory)}
 	limits.BasicLimitInformation.ActiveProcessLimit = uint32(processes)
 	limits.BasicLimitInformation.LimitFlags = windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE |
@@ -31,6 +32,7 @@ func newJob(memory int64, processes int) (*job, error) {
 	if processes > 0 {
 		limits.BasicLimitInformation.LimitFlags |= windows.JOB_OBJECT_LIMIT_ACTIVE_PROCESS
 	}
+
 	_, err = windows.SetInformationJobObject(handle, windows.JobObjectExtendedLimitInformation,
 		uintptr(unsafe.Pointer(&limits)), uint32(unsafe.Sizeof(limits)))
 	if err != nil {
@@ -53,6 +55,7 @@ func (j *job) start(cmd *exec.Cmd) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	var failed error
 	err := cmd.Process.WithHandle(func(handle uintptr) {
 		if failed = windows.AssignProcessToJobObject(j.handle, windows.Handle(handle)); failed == nil {
@@ -86,6 +89,7 @@ func (j *job) processes() []uint32 {
 		uint32(unsafe.Sizeof(list)), nil) != nil {
 		return nil
 	}
+
 	all := make([]uint32, 0, list.count)
 	for _, id := range list.ids[:min(list.count, uint32(len(list.ids)))] {
 		all = append(all, uint32(id))

@@ -54,6 +54,7 @@ func tryWeaker(binary string) (refused string) {
 		return fault.Text(err)
 	}
 	defer null.Close()
+
 	s := Spec{Argv: []string{"true"},
 		View: View{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20, Scratch: 1 << 20, Processes: 8,
 		Weaker: true}

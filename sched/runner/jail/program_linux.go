@@ -19,25 +19,30 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 	if s.Bare != "" {
 		return s.bareScript(abi)
 	}
+
 	t := newScript()
 	t.program = t.cell(-1)
 	t.connector = t.cell(-1)
 	t.listener = -1
 	t.become(s.user())
+
 	t.doing("prepare process 1")
 	t.call(unix.SYS_SETPGID, 0, 0)
 	hostname := cmp.Or(s.Hostname, "task")
 	t.call(unix.SYS_SETHOSTNAME, hostname, len(hostname)).tolerate()
 	t.signals = t.watchChildren()
+
 	if abi == 0 && !s.Weaker {
 		t.explain = func(unix.Errno) error { return errors.New("there is no Landlock in this kernel") }
 		t.fail(unix.ENOSYS)
 	}
+
 	if !s.Network {
 		t.listener = listenerFD
 		t.loopbackUp()
 		c.prepare(t)
 	}
+
 	t.offsetProcesses(s.Serial)
 	rules := t.newRuleset(abi)
 	t.buildRoot(s, trees, rules)
@@ -51,6 +56,7 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 	t.call(unix.SYS_CLOSE, listenerFD)
 	fork := t.call(unix.SYS_CLONE, unix.CLONE_FILES|unix.CLONE_VFORK|int(unix.SIGCHLD))
 	fork.into(t.program)
+
 	t.prepareProgram(s)
 	t.doing("give up new privileges")
 	t.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
@@ -62,6 +68,7 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 	if !s.Network {
 		c.finish(t)
 	}
+
 	t.call(stopStep)
 	t.measure = uint32(len(t.list))
 	t.sizeAfter = t.measureScratch(s)
@@ -107,14 +114,17 @@ func (s *script) prepareProgram(p *Spec) {
 		// This limit counts processes of this namespace only, and does not apply to user 0.
 		limit(unix.RLIMIT_NPROC, uint64(p.Processes+ownThreads), uint64(p.Processes+ownThreads))
 	}
+
 	limit(unix.RLIMIT_CORE, 0, 0)
 	limit(unix.RLIMIT_NOFILE, OpenFiles, OpenFilesMax)
 	for fd := 0; fd < talkInFD || (p.Talk && fd <= talkOutFD); fd++ {
 		s.call(unix.SYS_FCNTL, fd, unix.F_SETFD, 0)
 	}
+
 	if p.Umask != nil {
 		s.call(unix.SYS_UMASK, int(*p.Umask))
 	}
+
 	s.call(unix.SYS_SETSID)
 	if p.Terminal {
 		s.call(unix.SYS_IOCTL, 0, unix.TIOCSCTTY, 1)
@@ -149,6 +159,7 @@ func (s *script) execute(argv, env []string) {
 	}
 	asSaid := func(errno unix.Errno) error { return &startError{program: name, cause: errno} }
 	s.explain = asSaid
+
 	if strings.Contains(name, "/") {
 		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, name+"/", unix.F_OK).tolerate()
 		s.call(unix.SYS_EXECVE, name, args, vars)
@@ -156,12 +167,14 @@ func (s *script) execute(argv, env []string) {
 		s.fail(unix.EISDIR)
 		return
 	}
+
 	var dirs []string
 	for _, e := range env {
 		if list, ok := strings.CutPrefix(e, "PATH="); ok {
 			dirs = filepath.SplitList(list)
 		}
 	}
+
 	for _, dir := range dirs {
 		file := filepath.Join(dir, name)
 		missing := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file, unix.X_OK).tolerate()
@@ -176,6 +189,7 @@ func (s *script) execute(argv, env []string) {
 		missing.failsToHere()
 		isDir.succeedsToHere()
 	}
+
 	because(exec.ErrNotFound)
 	s.fail(unix.ENOENT)
 }
@@ -218,6 +232,7 @@ func (e *startError) Error() string {
 		return fmt.Sprintf("there is no program %s that tasks can see: install it below /usr, or put it on the drive",
 			e.program)
 	}
+
 	cause := e.cause
 	for errors.Unwrap(cause) != nil {
 		cause = errors.Unwrap(cause)

@@ -57,32 +57,39 @@ func (s *script) buildRoot(p *Spec, trees []int, rules ruleset) {
 	s.doing("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
+
 	binds := s.openBinds(p, trees)
 	further := s.openFurther(p)
 	hosts := hostsFile(p.Hostname) // a list that blocks advertisements has megabytes
+
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
 	s.doing("mount a scratch file system")
 	s.call(unix.SYS_MOUNT, "tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
 		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", p.Scratch+int64(len(hosts)), max(1024, p.Scratch>>12)))
 	s.call(unix.SYS_CHDIR, "/tmp")
+
 	s.showMachine(p.user(), hosts)
 	s.fillDev()
 	s.fillProc(p.user())
 	s.fillProgram(p)
+
 	s.doing("make /tmp")
 	s.call(unix.SYS_MKDIRAT, cwd, "tmp", 0o777)
 	s.call(unix.SYS_MOUNT, "tmp", "tmp", "", unix.MS_BIND)
 	s.call(unix.SYS_FCHMODAT, cwd, "tmp", 0o1777)
+
 	s.doing("restrict files")
 	rules.allow(".", readRights)
 	rules.allow("tmp", writeRights)
 	rules.allow("dev", devRights)
+
 	for _, f := range further {
 		s.showFurther(f)
 	}
 	for _, b := range binds {
 		s.bind(b, rules)
 	}
+
 	s.doing("enter the new root")
 	s.setAttributes(cwd, ".", 0, unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
 	s.call(unix.SYS_PIVOT_ROOT, ".", ".") // mounts the old root over the new one, so that it can be unmounted
@@ -101,6 +108,7 @@ func (s *script) showMachine(who Identity, hosts []byte) {
 	s.doing("make /etc and /dev")
 	s.call(unix.SYS_MKDIRAT, cwd, "etc", 0o755)
 	s.call(unix.SYS_MKDIRAT, cwd, "dev", 0o755)
+
 	for _, part := range []struct {
 		dir   string
 		names []string
@@ -109,6 +117,7 @@ func (s *script) showMachine(who Identity, hosts []byte) {
 			s.show(part.dir + name)
 		}
 	}
+
 	s.showAccounts(who)
 	if hosts == nil {
 		s.show("/etc/hosts")
@@ -116,6 +125,7 @@ func (s *script) showMachine(who Identity, hosts []byte) {
 		s.doing("add the host name")
 		s.store("etc/hosts", hosts, 0o444)
 	}
+
 	// One call for all mounts is much cheaper than one for each. The new root itself is not complete yet.
 	s.doing("make the system read-only")
 	s.setAttributes(cwd, ".", unix.AT_RECURSIVE,
@@ -146,6 +156,7 @@ func (s *script) show(name string) {
 	if unix.Lstat(name, &info) != nil {
 		return
 	}
+
 	s.doing("show", name)
 	to := name[1:]
 	if strings.Count(to, "/") > 1 { // such as etc/ssl/certs
@@ -156,6 +167,7 @@ func (s *script) show(name string) {
 			}
 		}
 	}
+
 	switch info.Mode & unix.S_IFMT {
 	case unix.S_IFLNK:
 		target, _ := os.Readlink(name) // without a target the step fails
@@ -277,9 +289,11 @@ func (s *script) bind(t tree, rules ruleset) {
 	if !t.Writable {
 		attributes |= unix.MOUNT_ATTR_RDONLY
 	}
+
 	s.showing(t.Bind, "show")
 	unopened := s.setAttributes(t.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{Attr_set: attributes})
 	s.showing(t.Bind, "no place for a directory at")
+
 	var opens []added
 	dir := any(cwd)
 	held := []cell{t.fd}
@@ -293,17 +307,20 @@ func (s *script) bind(t tree, rules ruleset) {
 		opens = append(opens, open)
 		held = append(held, fd)
 	}
+
 	s.showing(t.Bind, "show")
 	move := s.call(unix.SYS_MOVE_MOUNT, t.fd, "", dir, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	if t.Writable {
 		rules.allowOpen(t.fd, writeRights)
 	}
+
 	if t.optional {
 		unopened.tolerate(unix.EBADF).failsToHere()
 		for _, step := range append(opens, move) {
 			step.tolerate(unavailable...).failsToHere()
 		}
 	}
+
 	for _, fd := range held {
 		s.call(unix.SYS_CLOSE, fd).tolerate(unix.EBADF)
 	}

@@ -109,6 +109,7 @@ func outside(binds []Bind, name string) (string, error) {
 			best = i
 		}
 	}
+
 	if best < 0 {
 		return "", &fs.PathError{Op: "find", Path: name, Err: fs.ErrNotExist}
 	}

@@ -59,6 +59,7 @@ func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
 	if !h.bounds() && !s.Weaker {
 		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(here{}))
 	}
+
 	s.RlimitOnly = !h.bounds()
 	s.Processes = min(s.Processes, processShare())
 	b, err := begin(h, binary, s, p)
@@ -98,6 +99,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 	if err != nil {
 		return err
 	}
+
 	if s.As != nil { // the program may open /dev/stdout, so its user must own the pipes
 		for _, f := range []*os.File{p.Stdin, p.Stdout, p.Stderr} {
 			if i, err := f.Stat(); err == nil && (i.Mode()&os.ModeNamedPipe != 0 || s.Terminal) {
@@ -105,6 +107,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 			}
 		}
 	}
+
 	h, err := b.spawn(binary, s.Network)
 	if err == nil && !b.bare {
 		err = mapUser(b.first.Pid, s.user())
@@ -116,10 +119,12 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 	if err == nil {
 		reasons, err = b.instruct(&s, p, trees, (h.dynamic || connectorsEarly) && !b.bare)
 	}
+
 	if err == nil || (b.first != nil && errors.Is(err, unix.EPIPE)) { // it may have been killed already
 		go b.wait(&s, reasons) // it ends with the sandbox
 		return nil
 	}
+
 	if b.first != nil {
 		b.first.Kill()
 		b.first.Wait()
@@ -149,16 +154,19 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 	if b.bare {
 		r.namespaces = 0
 	}
+
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return h, err
 	}
 	b.socket = os.NewFile(uintptr(pair[0]), "sandbox")
+
 	groups, err := b.group.open()
 	fds := append([]int{pair[1]}, groups...)
 	if err == nil {
 		err = unix.SetsockoptInt(pair[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1) // tells the number of the process
 	}
+
 	var asked *exec.Cmd
 	if err == nil {
 		asked, err = spawnerOf(binary).ask(r, fds)
@@ -167,6 +175,7 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 	if err != nil {
 		return h, err
 	}
+
 	answer := []hello{{}}
 	control := make([]byte, unix.CmsgSpace(unix.SizeofUcred))
 	n := 0
@@ -179,6 +188,7 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 		spawnerOf(binary).discard(asked)
 		return h, errNoSpawner
 	}
+
 	if h = answer[0]; h.started {
 		sender, err := unix.ParseUnixCredentials(&messages[0])
 		if err != nil {
@@ -201,6 +211,7 @@ func (b *Sandbox) instruct(s *Spec, p Pipes, trees []int, early bool) ([]func(un
 		fds[talkInFD] = int(p.TalkIn.Fd())
 		fds[talkOutFD] = int(p.TalkOut.Fd())
 	}
+
 	pass := func(fd int) (inside int) {
 		fds = append(fds, fd)
 		return len(fds) // runnerFD is not among them
@@ -209,6 +220,7 @@ func (b *Sandbox) instruct(s *Spec, p Pipes, trees []int, early bool) ([]func(un
 	for _, fd := range trees {
 		inside = append(inside, pass(fd))
 	}
+
 	var c connectorStart
 	if early && !s.Network {
 		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
@@ -218,6 +230,7 @@ func (b *Sandbox) instruct(s *Spec, p Pipes, trees []int, early bool) ([]func(un
 		defer closeAll(pair[:])
 		c = connectorStart{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
 	}
+
 	t := s.script(inside, c, landlockABI())
 	parts := t.encode()
 	control := unix.UnixRights(fds...)
@@ -265,10 +278,12 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	if r, ok := b.readReport(!errors.Is(err, unix.ECHILD)); ok {
 		b.end = r.end(reasons)
 	}
+
 	b.CPU()
 	if b.group.unified == "" && err == nil {
 		b.recordCPU(state.UserTime() + state.SystemTime())
 	}
+
 	b.end.Peak = b.group.memoryPeak()
 	b.end.OutOfMemory = b.group.outOfMemory()
 	b.end.Processes = s.Processes
@@ -278,6 +293,7 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 		b.end.HadScratch = false
 		b.end.ScratchFull = false
 	}
+
 	b.close()
 	close(b.ended)
 }

@@ -58,6 +58,7 @@ func Start(_ string, s Spec, p Pipes) (*Sandbox, error) {
 		return nil, fault.New(op, fault.Unsupported,
 			"python3 programs and terminals need a peer with Linux; starlark, wasm and commands run here")
 	}
+
 	own, err := os.MkdirTemp("", "dfs-task")
 	if err != nil {
 		return nil, fault.Because(op, fault.Unsupported, err)
@@ -80,10 +81,12 @@ func (b *Sandbox) start(s Spec, p Pipes) error {
 		}
 		argv[0] = file
 	}
+
 	dir, err := outside(s.Binds, string(s.Dir))
 	if err != nil {
 		dir = b.dir
 	}
+
 	b.cmd = exec.Command(argv[0], argv[1:]...)
 	b.cmd.Dir = dir
 	b.cmd.Stdin = p.Stdin
@@ -101,6 +104,7 @@ func (b *Sandbox) start(s Spec, p Pipes) error {
 			b.cmd.Env = append(b.cmd.Env, e)
 		}
 	}
+
 	b.job, err = newJob(s.Memory, s.Processes)
 	if err != nil {
 		return err
@@ -118,6 +122,7 @@ func (b *Sandbox) wait() {
 	for len(b.job.processes()) > 0 {
 		time.Sleep(time.Millisecond)
 	}
+
 	b.mu.Lock()
 	b.cpu, _ = b.job.cpu()
 	b.end = End{Code: b.cmd.ProcessState.ExitCode(), Peak: b.job.peak()}

@@ -51,6 +51,7 @@ func serveSpawns() int {
 	for _, entry := range vector {
 		first.hello.dynamic = first.hello.dynamic || (entry[0] == linker && entry[1] != 0)
 	}
+
 	for {
 		n, _, errno := unix.Syscall(unix.SYS_RECVMSG, requestsFD,
 			expect(uintptr(unsafe.Pointer(&requested)), unsafe.Sizeof(requested)), 0)
@@ -60,6 +61,7 @@ func serveSpawns() int {
 		if errno != 0 || n != unsafe.Sizeof(requested) || first.message.flags != 0 {
 			return 1
 		}
+
 		fds := first.rights.fds[:(first.rights.Len-unix.SizeofCmsghdr)/4]
 		spawn(&requested, fds)
 		for _, fd := range fds {
@@ -97,6 +99,7 @@ func (s *spawner) ask(r request, fds []int) (*exec.Cmd, error) {
 		s.idle.Reset(spawnerIdle)
 		return unix.Sendmsg(s.socket, bytesOf(r), unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
 	}
+
 	if s.cmd != nil {
 		if send() == nil {
 			return s.cmd, nil
@@ -104,6 +107,7 @@ func (s *spawner) ask(r request, fds []int) (*exec.Cmd, error) {
 		s.cmd.Process.Kill()
 		s.stopLocked()
 	}
+
 	if err := s.startLocked(); err != nil {
 		return nil, err
 	}
@@ -115,6 +119,7 @@ func (s *spawner) startLocked() error {
 	if err != nil {
 		return err
 	}
+
 	theirs := os.NewFile(uintptr(pair[1]), "requests")
 	defer theirs.Close()
 	c := exec.Command(s.binary)

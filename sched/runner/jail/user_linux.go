@@ -34,6 +34,7 @@ func mapUser(pid int, who Identity) error {
 			groups += line(g)
 		}
 	}
+
 	dir := fmt.Sprintf("/proc/%d/", pid)
 	if !setsGroups() {
 		if err := writeSetting(dir+"setgroups", "deny"); err != nil {
@@ -57,6 +58,7 @@ func (s *script) become(who Identity) {
 		s.call(unix.SYS_SETRESGID, gid, gid, gid)
 		s.call(unix.SYS_SETRESUID, uid, uid, uid)
 	}
+
 	if who.UID != 0 {
 		var set uint32
 		for _, c := range powers {
@@ -67,6 +69,7 @@ func (s *script) become(who Identity) {
 			s.call(unix.SYS_PRCTL, unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, c)
 		}
 	}
+
 	// A change of the user clears these two. If the runner has died before, process 1 sees the end of its socket.
 	s.call(unix.SYS_PRCTL, unix.PR_SET_DUMPABLE, 0)
 	s.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))

@@ -106,22 +106,26 @@ func Confine(binds []Bind, memory int64, as *Identity, umask *uint32) error {
 	if umask != nil {
 		unix.Umask(int(*umask))
 	}
+
 	mapped, err := dataBytes()
 	if err != nil {
 		return err
 	}
+
 	debug.SetMemoryLimit(memory)
 	limit := uint64(mapped + memory)
 	if err := unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
 		return fault.Because("jail memory", fault.Unsupported, err)
 	}
 	unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{})
+
 	if err := landlock.V6.BestEffort().Restrict(bindRules(binds)...); err != nil {
 		return fault.Because("jail landlock", fault.Unsupported, err)
 	}
 	if err := switchUser(as); err != nil {
 		return err
 	}
+
 	if err := filter(interpreterCalls); err != nil && err != unix.ENOSYS && err != unix.EINVAL {
 		return fault.Because("jail seccomp", fault.Unsupported, err)
 	}

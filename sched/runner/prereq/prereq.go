@@ -68,12 +68,14 @@ func Groups(m Machine) Lack {
 	if h.container() {
 		return Lack{problem, "run dfsd outside of this container, or " + allowWeaker}
 	}
+
 	if m.Landlock() == LandlockNone { // control groups alone would not complete the sandbox
 		return Lack{problem + ", and this kernel has no Landlock", allowWeaker}
 	}
 	if l := memoryGroups(h); l.Problem != "" {
 		return l
 	}
+
 	own := h.text("/proc/self/cgroup")
 	// Only a user's own systemd delegates, and only groups of version 2.
 	if !m.Root() && strings.Contains(own, "/user.slice/") && !strings.Contains(own, "/dfsd.service") &&
@@ -145,11 +147,13 @@ func kernel(h host) Lack {
 	if len(parts) < 2 {
 		return Lack{}
 	}
+
 	major, _ := strconv.Atoi(parts[0])
 	minor, _ := strconv.Atoi(parts[1])
 	if major > 5 || (major == 5 && minor >= 13) {
 		return Lack{}
 	}
+
 	fix := "install a newer kernel"
 	if h.system("ID") == "debian" || h.system("ID") == "raspbian" {
 		fix = "upgrade to Debian 12, which has Linux 6.1"
@@ -163,12 +167,14 @@ func namespaces(h host) Lack {
 	if h.text("/proc/sys/user/max_user_namespaces") == "0" {
 		return Lack{"user namespaces are turned off", sysctl("user.max_user_namespaces", "10000")}
 	}
+
 	if h.Root() {
 		return Lack{}
 	}
 	if h.text("/proc/sys/kernel/unprivileged_userns_clone") == "0" {
 		return Lack{"user namespaces are for root only", sysctl("kernel.unprivileged_userns_clone", "1")}
 	}
+
 	if h.text("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") != "1" {
 		return Lack{}
 	}
@@ -194,6 +200,7 @@ func memoryGroups(h host) Lack {
 			disabled = false
 		}
 	}
+
 	controllers := h.text("/sys/fs/cgroup/cgroup.controllers") // version 2 only
 	missing := controllers != "" && !slices.Contains(strings.Fields(controllers), "memory")
 	if !disabled && !(missing && h.raspberry()) {

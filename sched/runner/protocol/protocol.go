@@ -148,6 +148,7 @@ func (c *Conn) Read() (Message, error) {
 	if err != nil {
 		return m, err
 	}
+
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&m); err != nil {
@@ -165,6 +166,7 @@ func (c *Conn) line() ([]byte, error) {
 	if err == nil {
 		return part, nil // valid until the next read; it is decoded before
 	}
+
 	line := bytes.Clone(part)
 	for err == bufio.ErrBufferFull {
 		if len(line) > c.max {
@@ -201,6 +203,7 @@ func (c *Conn) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
 	if err := c.Write(Message{Call: &Call{Name: name, Args: args}}); err != nil {
 		return nil, err
 	}
+
 	m, err := c.Read()
 	switch {
 	case err != nil:

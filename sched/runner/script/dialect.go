@@ -24,6 +24,7 @@ func OwnName(program []byte) (name string) {
 	if len(program) > parsedMax {
 		return ""
 	}
+
 	file, err := language.Parse("program", withoutMark(program), 0)
 	if err != nil {
 		return ""
@@ -32,6 +33,7 @@ func OwnName(program []byte) (name string) {
 	if resolve.File(file, inLibrary, starlark.Universe.Has) != nil {
 		return ""
 	}
+
 	syntax.Walk(file, func(n syntax.Node) bool {
 		used := builtinName(n)
 		if dot, ok := n.(*syntax.DotExpr); ok {

@@ -66,12 +66,14 @@ var shared = func() starlark.StringDict {
 			"rename": function("files.rename", rename),
 		},
 	}
+
 	for name, v := range starjson.Module.Members {
 		modules["json"][name] = v
 	}
 	for name, v := range math.Module.Members {
 		modules["math"][name] = v
 	}
+
 	for name, parameters := range protocol.Calls {
 		module, member, inside := strings.Cut(name, ".")
 		b := function(name, ask(parameters))
@@ -84,6 +86,7 @@ var shared = func() starlark.StringDict {
 		}
 		modules[module][member] = b
 	}
+
 	for name, members := range modules {
 		names[name] = &starlarkstruct.Module{Name: name, Members: members}
 	}
@@ -134,6 +137,7 @@ func ask(parameters []string) builtin {
 		if len(args) > len(parameters) {
 			return nil, fmt.Errorf("%s: takes (%s), got %d arguments", name, strings.Join(parameters, ", "), len(args))
 		}
+
 		for i, v := range args {
 			given.SetKey(starlark.String(parameters[i]), v)
 		}
@@ -144,10 +148,12 @@ func ask(parameters []string) builtin {
 			}
 			given.SetKey(pair[0], pair[1])
 		}
+
 		question, err := encode(t, given)
 		if err != nil {
 			return nil, err
 		}
+
 		l.effects = true
 		answer, err := l.host.Ask(name, question)
 		if err != nil {
@@ -259,11 +265,13 @@ func write(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwa
 	if err != nil {
 		return nil, err
 	}
+
 	l.effects = true
 	p, err := l.tree.Change(file)
 	if err != nil {
 		return nil, err
 	}
+
 	how := os.O_TRUNC
 	if name == "files.append" {
 		how = os.O_APPEND
@@ -342,6 +350,7 @@ func rename(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kw
 	if err := starlark.UnpackArgs(name, args, kwargs, "old", &from, "new", &to); err != nil {
 		return nil, err
 	}
+
 	l.effects = true
 	old, err := l.tree.Change(from)
 	if err != nil {
@@ -351,6 +360,7 @@ func rename(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kw
 	if err != nil {
 		return nil, err
 	}
+
 	if old.Root != target.Root {
 		return nil, fmt.Errorf("%s: %s and %s lie in different binds", name, from, to)
 	}

@@ -54,6 +54,7 @@ func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 	if err != nil {
 		return failed(err)
 	}
+
 	_, program, err := starlark.SourceProgramOptions(language, j.Name, withoutMark(j.Program), names.Has)
 	if err != nil {
 		return protocol.Done{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
@@ -68,6 +69,7 @@ func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 			t.Cancel("its budget of steps is used up")
 		}
 	}
+
 	result, err := call(thread, program, names, j)
 	var end exit
 	switch {
@@ -79,6 +81,7 @@ func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 	case errors.As(err, &end):
 		return protocol.Done{End: protocol.Exited, ExitCode: int(end)}
 	}
+
 	done := failed(err)
 	done.Pure = !l.effects && !strings.Contains(err.Error(), "fail: ")
 	return done
@@ -90,10 +93,12 @@ func call(thread *starlark.Thread, program *starlark.Program, names starlark.Str
 	if err != nil || j.Function == "" {
 		return nil, err
 	}
+
 	f, ok := globals[j.Function].(starlark.Callable)
 	if !ok {
 		return nil, fmt.Errorf("%s: no function %s", j.Name, j.Function)
 	}
+
 	args, err := decode(thread, j.Args)
 	if err != nil {
 		return nil, err
@@ -106,10 +111,12 @@ func call(thread *starlark.Thread, program *starlark.Program, names starlark.Str
 	for i := range positional {
 		positional[i] = list.Index(i)
 	}
+
 	value, err := starlark.Call(thread, f, positional, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	result, err := encode(thread, value)
 	if err != nil {
 		return nil, fmt.Errorf("the result of %s is no JSON: %w", j.Function, err)

@@ -69,6 +69,7 @@ func (d *drive) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys.F
 	case esys.O_RDWR:
 		mode = os.O_RDWR
 	}
+
 	for f, o := range map[esys.Oflag]int{
 		esys.O_APPEND: os.O_APPEND, esys.O_CREAT: os.O_CREATE, esys.O_EXCL: os.O_EXCL, esys.O_TRUNC: os.O_TRUNC,
 		esys.O_SYNC: os.O_SYNC,
@@ -77,6 +78,7 @@ func (d *drive) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys.F
 			mode |= o
 		}
 	}
+
 	find := d.find
 	if mode&(os.O_WRONLY|os.O_RDWR|os.O_CREATE|os.O_TRUNC) != 0 {
 		find = d.change
@@ -85,15 +87,18 @@ func (d *drive) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys.F
 	if err != nil {
 		return nil, errno(err)
 	}
+
 	if flag&esys.O_NOFOLLOW != 0 {
 		if info, err := p.Root.Lstat(p.Name); err == nil && info.Mode()&fs.ModeSymlink != 0 {
 			return nil, esys.ELOOP
 		}
 	}
+
 	f, err := p.Root.OpenFile(p.Name, mode, perm)
 	if err != nil {
 		return nil, errno(err)
 	}
+
 	info, err := f.Stat()
 	if err == nil && flag&esys.O_DIRECTORY != 0 && !info.IsDir() {
 		err = esys.ENOTDIR
@@ -225,6 +230,7 @@ func (f *file) SetAppend(on bool) esys.Errno {
 	if on == f.IsAppend() {
 		return 0
 	}
+
 	offset, e := f.Seek(0, io.SeekCurrent)
 	if e != 0 {
 		return e
@@ -233,6 +239,7 @@ func (f *file) SetAppend(on bool) esys.Errno {
 	if err != nil {
 		return errno(err)
 	}
+
 	mode := f.mode ^ os.O_APPEND
 	opened, err := f.place.Root.OpenFile(f.place.Name, mode, 0)
 	if err != nil {
@@ -242,6 +249,7 @@ func (f *file) SetAppend(on bool) esys.Errno {
 		opened.Close()
 		return esys.ENOENT
 	}
+
 	next, e := newFile(opened, f.place, mode)
 	if e == 0 {
 		_, e = next.Seek(offset, io.SeekStart)
@@ -250,6 +258,7 @@ func (f *file) SetAppend(on bool) esys.Errno {
 		opened.Close()
 		return e
 	}
+
 	f.Close()
 	*f = *next
 	return 0

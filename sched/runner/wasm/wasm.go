@@ -58,6 +58,7 @@ func (m *Machine) Run(j *protocol.Run, tree *files.Tree, io Stdio) protocol.Done
 		m.cache = wazero.NewCompilationCache()
 		m.seen = map[string]bool{}
 	}
+
 	m.seen[string(j.Program)] = true
 	result, err := m.run(withMemory(context.Background()), j, tree, io)
 	var end *sys.ExitError
@@ -75,6 +76,7 @@ func (m *Machine) run(ctx context.Context, j *protocol.Run, tree *files.Tree, io
 	r := wazero.NewRuntimeWithConfig(ctx,
 		wazero.NewRuntimeConfig().WithCompilationCache(m.cache).WithMemoryLimitPages(uint32(pages)))
 	defer r.Close(ctx)
+
 	if _, err := wasi_snapshot_preview1.Instantiate(ctx, r); err != nil {
 		return nil, err
 	}
@@ -85,6 +87,7 @@ func (m *Machine) run(ctx context.Context, j *protocol.Run, tree *files.Tree, io
 	if _, starts := compiled.ExportedFunctions()["_start"]; !starts && j.Function == "" { // wazero would skip it
 		return nil, fmt.Errorf("%s: exports no function _start: name the function to call with --function", j.Name)
 	}
+
 	root := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(&drive{tree: tree}, "/")
 	config := wazero.NewModuleConfig().WithName(j.Name).WithArgs(append([]string{j.Name}, j.Command...)...).
 		WithStdin(io.In).WithStdout(io.Out).WithStderr(io.Err).WithFSConfig(root).
@@ -96,6 +99,7 @@ func (m *Machine) run(ctx context.Context, j *protocol.Run, tree *files.Tree, io
 	if j.Function != "" {
 		config = config.WithStartFunctions("_initialize")
 	}
+
 	module, err := r.InstantiateModule(ctx, compiled, config)
 	if err != nil || j.Function == "" {
 		return nil, err
@@ -108,6 +112,7 @@ func call(ctx context.Context, module api.Module, j *protocol.Run) (json.RawMess
 	if f == nil {
 		return nil, fmt.Errorf("%s: exports no function %s", j.Name, j.Function)
 	}
+
 	var args []json.Number
 	if err := json.Unmarshal(j.Args, &args); err != nil {
 		return nil, fmt.Errorf("%s: the functions of a module take numbers: %w", j.Function, err)
@@ -116,6 +121,7 @@ func call(ctx context.Context, module api.Module, j *protocol.Run) (json.RawMess
 	if len(args) != len(types) {
 		return nil, fmt.Errorf("%s: takes %d numbers, got %d", j.Function, len(types), len(args))
 	}
+
 	words := make([]uint64, len(args))
 	for i, t := range types {
 		var err error
@@ -124,10 +130,12 @@ func call(ctx context.Context, module api.Module, j *protocol.Run) (json.RawMess
 			return nil, fmt.Errorf("%s: argument %d: %w", j.Function, i+1, err)
 		}
 	}
+
 	words, err := f.Call(ctx, words...)
 	if err != nil {
 		return nil, err
 	}
+
 	results := make([]any, len(words))
 	for i, t := range f.Definition().ResultTypes() {
 		results[i] = fromWord(t, words[i])

@@ -212,6 +212,7 @@ func (p *Peer) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if err := cmp.Or(p.reach(ctx), plane.Check(op)); err != nil {
 		return plane.Result{}, err
 	}
+
 	body := plane.Encode(op)
 	if len(body) > raft.BodyMax {
 		return plane.Result{}, fault.New("log", fault.TooBig, "an op of %d bytes", len(body))
@@ -220,6 +221,7 @@ func (p *Peer) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if err != nil {
 		return plane.Result{}, err
 	}
+
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	if p.broken > 0 {
@@ -241,6 +243,7 @@ func (p *Peer) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 	if a.What == plane.AskAbilities {
 		return plane.Reply{Ready: true, Reports: p.c.workers()}, 0, nil
 	}
+
 	r, _ := p.c.m.At(0)
 	defer r.Close()
 	reply, err := plane.NewView(r).Answer(a)
