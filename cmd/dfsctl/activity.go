@@ -20,6 +20,7 @@ peers, how many operations its mount has answered, and the space of the drive. T
 in steps of 30 seconds for the last hour and of 5 minutes for the last day. The dashboard draws the same figures.`,
 		Args: cobra.NoArgs,
 	}
+
 	day := c.Flags().Bool("day", false, "the last day instead of the last hour")
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Activity(c.Context(), *day)
@@ -36,6 +37,7 @@ func activityText(w io.Writer, doc admin.Activity) {
 		fmt.Fprintln(w, "nothing is recorded yet; the first figures come ten seconds after a start")
 		return
 	}
+
 	fmt.Fprintln(w, "TIME\tREAD/S\tWRITTEN/S\tSENT/S\tRECEIVED/S\tOPERATIONS/S\tUSED\tFREE")
 	bytes := func(n float64) string { return cluster.Bytes(int64(n)) }
 	next := doc.Steps[0].Start

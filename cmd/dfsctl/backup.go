@@ -53,6 +53,7 @@ func backupsText(w io.Writer, all []admin.Backup) {
 		fmt.Fprintln(w, "no backups: dfsctl backup run DIR --to REPOSITORY makes one")
 		return
 	}
+
 	fmt.Fprintln(w, "ID\tDIRECTORY\tREPOSITORY\tPEER\tSTATE\tAGE\tSIZE\tEVERY\tNEXT")
 	for _, b := range all {
 		age := "-"
@@ -72,9 +73,11 @@ func backupsText(w io.Writer, all []admin.Backup) {
 				next = "within " + backups.Span(wait.Seconds())
 			}
 		}
+
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", b.ID, cli.Printable(string(b.Path)),
 			cli.Printable(string(b.Repository)), b.Peer, b.State, age, size, every, next)
 	}
+
 	for _, b := range all {
 		if b.FailedAt != nil {
 			why := b.Cause
@@ -112,12 +115,14 @@ func backupLines(ctx context.Context, w io.Writer, client *admin.Client, all []a
 	if len(all) == 0 {
 		return
 	}
+
 	details, _ := client.Backups(ctx)
 	for _, s := range all {
 		what := s.ID
 		if b, ok := backup.Find(details, s.ID); ok {
 			what += " of " + cli.Printable(string(b.Path))
 		}
+
 		fmt.Fprintf(w, "backup %s by %s: ", what, s.Peer)
 		if s.State == admin.BackupOverdue {
 			fmt.Fprint(w, "overdue; ")
@@ -145,6 +150,7 @@ the drive, and its line in the status. It does not touch the repository. It work
 made the backup is gone.`,
 		Args: cobra.ExactArgs(1),
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, dir, err := x.forPath(c, args[0])
 		if err != nil || (!x.mounted && !filepath.IsAbs(args[0])) {
@@ -152,6 +158,7 @@ made the backup is gone.`,
 				return err
 			}
 		}
+
 		all, err := client.Backups(c.Context())
 		if err != nil {
 			return notRunning(client, err)
@@ -160,12 +167,14 @@ made the backup is gone.`,
 		if err != nil {
 			return err
 		}
+
 		if err := client.RemoveBackup(c.Context(), b.ID); err != nil {
 			return err
 		}
 		if err := backup.DeleteSnapshots(c.Context(), client, b.ID); err != nil && !errors.Is(err, fault.NotExist) {
 			return cli.Hint(fault.Wrap("the backup is removed, but its snapshot is left", err), "dfsctl snapshot list")
 		}
+
 		doc := struct {
 			Schema int    `json:"schema"`
 			ID     string `json:"id"`

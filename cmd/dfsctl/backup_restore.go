@@ -34,6 +34,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		Example: "  dfsctl backup restore ~/dfs --from /mnt/usb/dfs",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	from := peerconf.Path(c.Flags(), "from", "", "the repository")
 	id := c.Flags().String("snapshot", "", "an id from restic snapshots (default: the newest complete one)")
 	file := peerconf.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
@@ -41,6 +42,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 	replace := c.Flags().Bool("replace-empty", false, "if DIR has only empty folders, remove them and their settings")
 	missing := peerconf.Path(c.Flags(), "missing-from", "",
 		"only the files that this directory lacks, has in another version, or cannot read")
+
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		view := newProgressLine(c.ErrOrStderr())
 		job := backup.RestoreJob{Snapshot: *id, Note: view.note, Ask: restoreQuestions(c),
@@ -53,12 +55,14 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		if err != nil {
 			return err
 		}
+
 		var compared *admin.Client
 		if c.Flags().Changed("missing-from") {
 			if compared, job.MissingFrom, err = x.forRealPath(c, *missing); err != nil {
 				return err
 			}
 		}
+
 		job.Client, job.Dir, err = x.forRealPath(c, args[0])
 		if err != nil {
 			return err
@@ -66,6 +70,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		if compared != nil && compared.Data() != job.Client.Data() {
 			return fault.New("--missing-from", fault.Invalid, "it must be in the same mount as DIR")
 		}
+
 		doc, err := backup.Restore(c.Context(), job)
 		view.clear()
 		if err != nil && fault.NextStep(err) == "" {
@@ -73,6 +78,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		} else if err != nil {
 			return err
 		}
+
 		st, _ := job.Client.Status(c.Context()) // only for the text
 		place := args[0]
 		if !x.mounted { // the argument was a path within the drive
@@ -86,6 +92,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 				fmt.Fprintln(w, backup.MissingText(doc.Files, place))
 				return
 			}
+
 			fmt.Fprintf(w, "restored %s from the backup of %s, with the settings of %s\n", cli.Printable(place),
 				doc.Taken.Local().Format(time.DateTime), cli.Count(len(doc.Settings), "folder"))
 			if len(doc.Exclude) > 0 {
@@ -122,6 +129,7 @@ func restoreQuestions(c *cobra.Command) func(context.Context, string) (string, e
 			line, _ := bufio.NewReader(tty).ReadString('\n') // empty after Ctrl-D
 			answer <- line
 		}()
+
 		select {
 		case line := <-answer:
 			if line != "" {

@@ -41,6 +41,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
   dfsctl backup run ~/dfs/photos --to s3:https://s3.example.com/bucket --every 24h --at 03:00 --keep 30`,
 		Args: cobra.ExactArgs(1),
 	}
+
 	to := peerconf.Path(c.Flags(), "to", "",
 		"the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
 	every := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
@@ -54,12 +55,14 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 	exclude := c.Flags().StringArray("exclude", nil,
 		"from now on leave out a name such as '*.iso', or a path in DIR such as /films; repeatable; '': nothing")
 	restore := c.Flags().Bool("restore-missing", false, "after a loss, first restore files that only the backup has")
+
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		job := backup.Job{Create: *create, Resume: *resume, PasswordFile: backup.PasswordFile(*file)}
 		job.Repository, err = backup.ParseRepository("--to", *to)
 		if err != nil {
 			return err
 		}
+
 		if c.Flags().Changed("every") {
 			job.Every, err = parseEvery(*every)
 			if err != nil {
@@ -84,6 +87,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		if c.Flags().Changed("restore-missing") {
 			job.RestoreMissing = restore
 		}
+
 		job.Client, job.Dir, err = x.forRealPath(c, args[0])
 		if err != nil {
 			return err
@@ -91,11 +95,13 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		job.Access = func(ctx context.Context, stored *admin.BackupAccess, unchecked bool) (admin.BackupAccess, error) {
 			return backupAccess(ctx, c, *file, stored, unchecked)
 		}
+
 		view := newProgressLine(c.ErrOrStderr())
 		job.Progress = func(p admin.BackupProgress) { view.show(backupProgressText(p)) }
 		job.Restoring = func(written int64) { view.show(cluster.Bytes(written) + " written") }
 		job.Note = view.note
 		job.Ask = restoreQuestions(c)
+
 		doc, err := backup.Run(c.Context(), job)
 		view.clear()
 		if err != nil && fault.NextStep(err) == "" {
@@ -135,6 +141,7 @@ func backupAccess(
 	} else if a.Program == "" {
 		return a, err
 	}
+
 	given, err := backup.Password(ctx, file)
 	switch {
 	case given != nil:
@@ -170,6 +177,7 @@ func typePassword(ctx context.Context, c *cobra.Command, op, question string, tw
 		return nil, fault.Because("terminal", fault.Other, err)
 	}
 	defer term.Restore(int(tty.Fd()), before)
+
 	screen := term.NewTerminal(struct {
 		io.Reader
 		io.Writer
@@ -187,6 +195,7 @@ func typePassword(ctx context.Context, c *cobra.Command, op, question string, tw
 			return nil
 		}
 	}
+
 	password := ask(question)
 	switch {
 	case len(password) == 0:

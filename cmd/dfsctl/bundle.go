@@ -46,6 +46,7 @@ directory. It contains no secrets, no contents of files, and no names of files, 
 before you send it. If the daemon does not answer, the archive has the versions and the result of "dfsd doctor".`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ctx, cancel := context.WithTimeout(c.Context(), bundlePatience)
 		defer cancel()
@@ -53,6 +54,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		if silent != nil && (peerconf.NoPeer(client.Data()) || c.Context().Err() != nil) {
 			return notRunning(client, silent)
 		}
+
 		name := fmt.Sprintf("dfs-%s-%s.tar.gz", cmp.Or(st.Self.Name, "peer"), time.Now().Format("20060102-150405"))
 		if len(args) == 1 {
 			name = args[0]
@@ -63,6 +65,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		} else if err != nil {
 			return fault.Because(c.CommandPath(), fault.Invalid, err)
 		}
+
 		parts := machineParts(client.Data())
 		if silent == nil {
 			parts = append(parts, x.daemonParts(client, st)...)
@@ -71,10 +74,12 @@ before you send it. If the daemon does not answer, the archive has the versions 
 			why := func(context.Context) []byte { return orError(nil, silent) }
 			parts = append(parts, bundlePart{"status.txt", why})
 		}
+
 		if err := errors.Join(writeBundle(c.Context(), f, parts), f.Close()); err != nil {
 			_ = os.Remove(name)
 			return fault.Because(c.CommandPath(), fault.Other, err)
 		}
+
 		doc := struct {
 			Schema int    `json:"schema"`
 			File   string `json:"file"`
@@ -114,10 +119,12 @@ func (x *ctl) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
 			return withoutNames(orError(metricsOf(ctx, st.Self.HTTP, client.Data())))
 		}},
 	}
+
 	commands := slices.Clone(bundled)
 	for _, p := range st.Peers {
 		commands = append(commands, []string{"peer", "info", p.ID})
 	}
+
 	run := x.commandRunner(client.Data())
 	for _, args := range commands {
 		parts = append(parts, bundlePart{strings.Join(args, "-") + ".json", func(ctx context.Context) []byte {
@@ -147,6 +154,7 @@ func writeBundle(ctx context.Context, w io.Writer, parts []bundlePart) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	packed := gzip.NewWriter(w)
 	archive := tar.NewWriter(packed)
 	now := time.Now().Truncate(time.Second) // tar rounds, and warns of times in the future
@@ -159,6 +167,7 @@ func writeBundle(ctx context.Context, w io.Writer, parts []bundlePart) error {
 			return err
 		}
 	}
+
 	return errors.Join(archive.Close(), packed.Close())
 }
 
@@ -203,6 +212,7 @@ func withoutPaths(text []byte) []byte {
 	if decoder.Decode(&doc) != nil {
 		return text
 	}
+
 	delete(doc, "stuck_files")
 	delete(doc, "hidden_files")
 	delete(doc, "unfinished_restores")
@@ -212,6 +222,7 @@ func withoutPaths(text []byte) []byte {
 	delete(failed, "files")
 	snapshots, _ := doc["snapshots"].(object)
 	delete(snapshots, "excluded")
+
 	delete(doc, "synced_folders_problem")
 	folders, _ := doc["synced_folders"].([]any)
 	nameless := []string{"state", "cause", "files", "done", "total", "stuck_count"}
@@ -219,6 +230,7 @@ func withoutPaths(text []byte) []byte {
 		folder, _ := f.(object)
 		maps.DeleteFunc(folder, func(key string, _ any) bool { return !slices.Contains(nameless, key) })
 	}
+
 	events, _ := doc["events"].([]any)
 	for _, e := range events {
 		event, _ := e.(object)
@@ -227,6 +239,7 @@ func withoutPaths(text []byte) []byte {
 			delete(details, key)
 		}
 	}
+
 	return append(orError(json.Marshal(doc)), '\n')
 }
 

@@ -86,6 +86,7 @@ func (x *ctl) findPeer(c *cobra.Command, args []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	s := peerCandidates{home: home, known: peerconf.KnownPeer(home)}
 	s.mounts, err = x.mounts()
 	if err != nil {
@@ -97,6 +98,7 @@ func (x *ctl) findPeer(c *cobra.Command, args []string) (string, error) {
 	if x.daemons != nil {
 		s.daemons, s.service = x.daemons(s.mounts), peerconf.MachineService()
 	}
+
 	s.dir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs
 	data, err := s.pick()
 	switch {
@@ -162,6 +164,7 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 	if m, below, ok := mountOf(mounts, path); ok {
 		return x.inMount(m, below)
 	}
+
 	client, err := x.client(c)
 	hidden := err == nil && !noDaemon(client) &&
 		!slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Data == client.Data() })
@@ -169,6 +172,7 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.Named(c) || hidden)) {
 		return client, fromTop(path), nil
 	}
+
 	if abs, err := absolute(withoutLinks(path, true)); err == nil {
 		twin := synccmd.OnDrive(abs)
 		if _, _, mounted := mounttab.Containing(mounts, twin); twin != "" && mounted {
@@ -177,6 +181,7 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 				"the same command with %s", cli.Quoted(twin))
 		}
 	}
+
 	err = fault.New(c.Name(), fault.NotExist, "%s lies in no drive that is mounted here", cli.Printable(path))
 	if hidden && len(mounts) == 0 {
 		return nil, "", cli.Hint(err, "give a path in the drive that begins with /")
@@ -212,6 +217,7 @@ func absolute(path string) (string, error) {
 		}
 		path = current + "/" + path
 	}
+
 	end := strings.LastIndex(path+"/", "/../") + len("/..")
 	if dir, err := filepath.EvalSymlinks(path[:end]); err == nil {
 		return filepath.Join(dir, path[end:]), nil

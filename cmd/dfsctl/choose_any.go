@@ -54,6 +54,7 @@ func fittest(ctx context.Context, daemons []string, subject string) string {
 		if err != nil {
 			continue
 		}
+
 		restricted := slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool {
 			return p.ID == st.Self.ID && p.Role != "" && p.Role != cluster.Admin.String()
 		})
@@ -69,6 +70,7 @@ func fittest(ctx context.Context, daemons []string, subject string) string {
 		default:
 			return data
 		}
+
 		if fitness > most {
 			best = data
 			most = fitness

@@ -42,11 +42,13 @@ and the connection is encrypted; the browser asks whether to trust the certifica
 fingerprint is printed.`,
 		Args: cobra.NoArgs,
 	}
+
 	listen, browse := windowFlags(c)
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if _, err := client.Status(c.Context()); err != nil {
 			return notRunning(client, err)
 		}
+
 		mount := func() (string, error) {
 			mounts, err := x.mounts()
 			if m, ok := mounttab.WholeDrive(mounts, client.Data()); ok {
@@ -57,11 +59,13 @@ fingerprint is printed.`,
 			}
 			return "", err
 		}
+
 		peers := devPeers(client.Data())
 		sample := ""
 		if peers != nil {
 			sample = devSample(c.Context(), client)
 		}
+
 		return x.servePage(c, *listen, *browse, dashboard.Options{Mount: mount, Command: x.commandRunner(client.Data()),
 			Files: func(ctx context.Context) (dashboard.Files, error) { return x.filesOf(ctx, client) },
 			Umask: umask, DevPeers: peers, Sample: sample,
@@ -83,6 +87,7 @@ edited. It needs no cluster, and shows nothing of one. Ctrl-C ends it.
 A link to a problem or a quiz works on every machine on which lab runs.`,
 		Args: cobra.NoArgs,
 	}
+
 	listen, browse := windowFlags(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return x.servePage(c, *listen, *browse, dashboard.Options{Command: x.commandRunner("")})
@@ -118,6 +123,7 @@ func (x *ctl) servePage(c *cobra.Command, address string, browse bool, o dashboa
 		return err
 	}
 	defer l.Close()
+
 	at := l.Addr().(*net.TCPAddr)
 	out := c.OutOrStdout()
 	scheme := "http"
@@ -129,6 +135,7 @@ func (x *ctl) servePage(c *cobra.Command, address string, browse bool, o dashboa
 			o.Host, _ = os.Hostname()
 			host = addr.Of(at.String(), addr.Own())[0] // few networks know the names of their machines
 		}
+
 		o.Password = strings.ToLower(rand.Text()[:12])
 		shown, _, _ := net.SplitHostPort(host)
 		certificate, fingerprint, err := dashboard.Certificate(shown)
@@ -138,6 +145,7 @@ func (x *ctl) servePage(c *cobra.Command, address string, browse bool, o dashboa
 		o.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS13}
 		fmt.Fprintf(out, "password for other machines: %s\ncertificate: SHA-256 %s\n", o.Password, fingerprint)
 	}
+
 	s := dashboard.New(o)
 	link := func() string {
 		if o.Mount == nil && at.IP.IsLoopback() {
@@ -145,6 +153,7 @@ func (x *ctl) servePage(c *cobra.Command, address string, browse bool, o dashboa
 		}
 		return fmt.Sprintf("%s://%s%s", scheme, host, s.Link())
 	}
+
 	first := link()
 	fmt.Fprintln(out, first)
 	if browse {
@@ -154,6 +163,7 @@ func (x *ctl) servePage(c *cobra.Command, address string, browse bool, o dashboa
 			}
 		}()
 	}
+
 	readInBackground()
 	go func() { // ends with dfsctl
 		keys := bufio.NewScanner(c.InOrStdin())

@@ -24,6 +24,7 @@ func devPeers(data string) map[string]dashboard.DevPeer {
 	if err != nil || pidlock.Holder(filepath.Join(dir, peerconf.DevLock)) == 0 {
 		return nil
 	}
+
 	peers := map[string]dashboard.DevPeer{}
 	dfsd := typedDaemon()
 	noEnv := func(string) (string, bool) { return "", false }

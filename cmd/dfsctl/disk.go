@@ -62,6 +62,7 @@ func disksText(w io.Writer, doc admin.Disks, now time.Time) {
 			}
 		}
 	}
+
 	if len(notes) > 0 {
 		fmt.Fprintf(w, "\n%s\n", strings.Join(notes, "\n"))
 	}
@@ -113,6 +114,7 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 		Example: "  dfsctl disk add /mnt/disk-b\n  dfsctl disk add /mnt/disk-c:2T",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ask, err := peerconf.ParseDisk(args[0], "")
 		if err != nil {
@@ -122,6 +124,7 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		return x.answer(c, d, func(w io.Writer) {
 			fmt.Fprintf(w, "disk %s is in use, and offers %s\n", d.Path, human.Limit(d.CapacityBytes))
 			if note := diskNote(d, time.Now()); note != "" {
@@ -145,9 +148,11 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 		Example: "  dfsctl disk remove /mnt/disk-b",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	force := c.Flags().Bool("force-lost", false, "give up data that has no other copy and cannot be read from the disk")
 	noWait := c.Flags().Bool("no-wait", false, "return once the removal has begun")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
@@ -159,6 +164,7 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 			ctx, cancel = context.WithTimeout(ctx, patience)
 			defer cancel()
 		}
+
 		ask, err := peerconf.ParseDisk(args[0], "")
 		if err != nil {
 			return err
@@ -175,6 +181,7 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)
 		return x.answer(c, d, func(w io.Writer) {
 			switch {
@@ -204,6 +211,7 @@ func beginDiskRemoval(
 		}
 		return ""
 	}
+
 	err = cli.WithProgress(ctx, w, line, func() (err error) {
 		d, err = client.RemoveDisk(ctx, ask)
 		return err
@@ -227,6 +235,7 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 		if err != nil {
 			return d, err
 		}
+
 		own := doc.Peers[0].Disks
 		i := slices.IndexFunc(own, func(now admin.Disk) bool { return now.ID == d.ID })
 		if i < 0 {
@@ -235,6 +244,7 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 		}
 		own[i].Schema = d.Schema
 		d = own[i]
+
 		if time.Since(told) >= diskProgress {
 			told = time.Now()
 			var left *float64
@@ -244,6 +254,7 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 			fmt.Fprintln(w, movedText(d)+timeLeft(left))
 		}
 	}
+
 	switch {
 	case d.Out():
 		return d, cli.Hint(fault.New(op, fault.Conflict, "disk %s is out of use: %s", d.Path, d.Problem),

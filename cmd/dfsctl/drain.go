@@ -40,8 +40,10 @@ wait for the end. "peer undrain PEER" stops the draining.
 While the other peers are too few for the copies, the data stays, new files lack a copy, and --wait fails.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
+
 	wait := c.Flags().Bool("wait", false, "return when the peer is empty, and print the progress")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
@@ -51,6 +53,7 @@ While the other peers are too few for the copies, the data stays, new files lack
 		if err != nil {
 			return err
 		}
+
 		d, err := client.DrainPeer(c.Context(), admin.Drain{Peer: args[0]})
 		if err != nil {
 			return notRunning(client, err)
@@ -75,6 +78,7 @@ func followDrain(
 	moved := time.Now()
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
+
 	for d.HeldExtents > 0 && d.State == "draining" {
 		if d.TooFewPeers {
 			return d, cli.Hint(fault.New("peer drain", fault.Refused, tooFewPeers, d.Peer), tooFewPeersNext, d.Peer)
@@ -84,6 +88,7 @@ func followDrain(
 				cluster.Bytes(d.HeldBytes)),
 				"dfsctl status; draining goes on")
 		}
+
 		if !clock.Await(ctx, tick.C) {
 			return d, ctx.Err()
 		}
@@ -91,10 +96,12 @@ func followDrain(
 		if err != nil {
 			return d, err
 		}
+
 		if next.HeldBytes != d.HeldBytes || next.CopyBytes != d.CopyBytes {
 			moved = time.Now()
 		}
 		d = next
+
 		if time.Since(moved) >= drainStall {
 			moved = time.Now()
 			fmt.Fprintln(w, "no progress: the other peers may be too few, full or away; see dfsctl status")

@@ -22,11 +22,13 @@ drive. USED is the space of one copy, without holes; SIZE is the length of the f
 counts once. Directories that you may not list are left out.`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	top := c.Flags().Int("top", 1000, fmt.Sprintf("show this many entries, at most %d", admin.SizesMax))
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *top < 0 || *top > admin.SizesMax {
 			return fault.New("du", fault.Invalid, "--top is between 0 and %d", admin.SizesMax)
 		}
+
 		arg := append(args, ".")[0]
 		client, at, err := x.forPath(c, arg)
 		if len(args) == 0 && fault.KindOf(err) == fault.NotExist {
@@ -36,6 +38,7 @@ counts once. Directories that you may not list are left out.`,
 		if err != nil {
 			return err
 		}
+
 		doc, err := client.Sizes(c.Context(), at, *top)
 		if err != nil {
 			return x.pathHint(c, client, arg, err)
@@ -51,6 +54,7 @@ func sizesText(w io.Writer, doc admin.Sizes) {
 	if len(doc.Entries) > 0 {
 		fmt.Fprintln(w, "USED\tSIZE\tFILES\tNAME")
 	}
+
 	for _, e := range doc.Entries {
 		if e.Name != nil {
 			e.Path = string(e.Name)
@@ -66,6 +70,7 @@ func sizesText(w io.Writer, doc admin.Sizes) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", cluster.Bytes(e.Used), cluster.Bytes(e.Bytes), e.Files, name)
 	}
+
 	if doc.More > 0 && len(doc.Entries) > 0 {
 		fmt.Fprintf(w, "and %d more\n", doc.More)
 	}

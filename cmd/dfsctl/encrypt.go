@@ -29,9 +29,11 @@ With --rotate, the cluster gets another key for everything that is written from 
 wrapped anew, under a key that only the present members get. No file is written anew.`,
 		Args: cobra.NoArgs,
 	}
+
 	rotate := c.Flags().Bool("rotate", false, "add another key, and wrap the older ones anew")
 	wait := c.Flags().Bool("wait", false, "return when nothing plain is left on any disk, and print the progress")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
@@ -41,10 +43,12 @@ wrapped anew, under a key that only the present members get. No file is written 
 		if err != nil {
 			return err
 		}
+
 		before, err := client.Status(c.Context())
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		e, err := client.Encrypt(c.Context(), *rotate)
 		if err == nil && *wait {
 			e, err = encrypted(c.Context(), client, patience, c.ErrOrStderr())
@@ -87,6 +91,7 @@ func encrypted(ctx context.Context, client *admin.Client, patience time.Duration
 ) {
 	ctx, cancel := within(ctx, patience)
 	defer cancel()
+
 	for told := time.Now(); ; {
 		st, err := client.Status(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -99,6 +104,7 @@ func encrypted(ctx context.Context, client *admin.Client, patience time.Duration
 				return e, nil
 			}
 		}
+
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
 			fmt.Fprintln(w, encryptionLine(e))
@@ -139,6 +145,7 @@ func encryptionLine(e admin.Encryption) string {
 		}
 		return text
 	}
+
 	if stillSearching(e) {
 		return "encrypting older files: looking for them"
 	}

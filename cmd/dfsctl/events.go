@@ -25,6 +25,7 @@ func (x *ctl) events() *cobra.Command {
 	follow := c.Flags().BoolP("follow", "f", false, "continue, and print new events")
 	acts := c.Flags().Bool("audit", false, "who did what instead: the last 1000 administrative acts, also refused ones")
 	c.MarkFlagsMutuallyExclusive("follow", "audit")
+
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if *acts {
 			doc, err := client.Audit(c.Context())
@@ -33,6 +34,7 @@ func (x *ctl) events() *cobra.Command {
 			}
 			return x.answer(c, doc, func(w io.Writer) { auditText(w, doc) })
 		}
+
 		tick := time.NewTicker(500 * time.Millisecond)
 		defer tick.Stop()
 		for after := uint64(0); ; {
@@ -40,12 +42,14 @@ func (x *ctl) events() *cobra.Command {
 			if err != nil {
 				return notRunning(client, err)
 			}
+
 			doc.Schema = admin.Schema
 			if len(doc.Events) > 0 || !*follow {
 				if err := x.answer(c, doc, func(w io.Writer) { eventsText(w, doc) }); err != nil {
 					return err
 				}
 			}
+
 			after = doc.Next
 			if !*follow {
 				return nil
@@ -55,6 +59,7 @@ func (x *ctl) events() *cobra.Command {
 			}
 		}
 	})
+
 	c.AddCommand(x.eventsTest())
 	return c
 }
@@ -70,6 +75,7 @@ func (x *ctl) eventsTest() *cobra.Command {
 		if _, err := client.Events(c.Context(), math.MaxUint64); err != nil { // explains missing rights, too
 			return notRunning(client, err)
 		}
+
 		doc := struct {
 			Schema int         `json:"schema"`
 			Event  admin.Event `json:"event"`
@@ -81,6 +87,7 @@ func (x *ctl) eventsTest() *cobra.Command {
 		} else if err != nil {
 			return err
 		}
+
 		return x.answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "the hook of %s has taken a test event; check that its message arrives\n", doc.Event.Peer)
 		})

@@ -22,6 +22,7 @@ run there. For a file it lists the peers that have it, and for a peer it shows i
 a file in the current directory has that name.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: task.ValidArgsFunction,
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if _, err := os.Lstat(args[0]); err == nil || args[0][:min(len(args[0]), 1)] == "/" {
 			return where.RunE(c, args)

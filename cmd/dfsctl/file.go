@@ -57,6 +57,7 @@ the standard input. A default ACL of the directory limits the mode.`,
 		Example: "  dfsctl file put letter.txt /docs/letter.txt",
 		Args:    cobra.ExactArgs(2),
 	}
+
 	force := c.Flags().BoolP("force", "f", false, "replace an existing file, and keep its owner, mode and ACL")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		local := args[0]
@@ -65,6 +66,7 @@ the standard input. A default ACL of the directory limits the mode.`,
 			return cli.Hint(fileError(local, err), "name one local file that you may read")
 		}
 		defer src.Close()
+
 		at, err := x.placeOf(c, args[1])
 		if err != nil {
 			return err
@@ -72,12 +74,14 @@ the standard input. A default ACL of the directory limits the mode.`,
 		if err := at.refuseLocal(args[1]); err != nil {
 			return err
 		}
+
 		if endsWithSlash(args[1]) || at.files.isDir(c.Context(), at.path) {
 			if local == "-" {
 				return cli.Hint(fault.New("file put", fault.IsDir, "%q", args[1]), "add the file's name to the path")
 			}
 			at.path = path.Join(at.path, filepath.Base(local))
 		}
+
 		ask.Path = admin.Path(at.path)
 		ask.Replace = *force
 		size, err := withProgress(c, local, src, ask.Size, func(r io.Reader) error {
@@ -99,6 +103,7 @@ func openSource(local string) (f *os.File, ask admin.FileAsk, err error) {
 			return nil, ask, err
 		}
 	}
+
 	info, err := f.Stat()
 	if err == nil && info.IsDir() {
 		err = fault.New("path", fault.IsDir, "%q", local)
@@ -107,6 +112,7 @@ func openSource(local string) (f *os.File, ask admin.FileAsk, err error) {
 		f.Close()
 		return nil, ask, err
 	}
+
 	ask = admin.FileAsk{Mode: 0o666 &^ umask, Umask: umask}
 	if info.Mode().IsRegular() {
 		ask.Mode = info.Mode().Perm()
@@ -129,21 +135,25 @@ directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - 
 		Example: "  dfsctl file get /docs/letter.txt .",
 		Args:    cobra.ExactArgs(2),
 	}
+
 	force := c.Flags().BoolP("force", "f", false, "replace an existing file, and keep its owner, mode and ACL")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		local := args[1]
 		if local == "" || (local == "-" && x.json) {
 			return cli.Hint(fault.New("file get", fault.Invalid, "the bytes need a local file"), "name one as LOCAL")
 		}
+
 		at, err := x.placeOf(c, args[0])
 		if err != nil {
 			return err
 		}
+
 		kind := localType(local)
 		if kind.IsDir() || endsWithSlash(local) {
 			local = filepath.Join(local, path.Base(at.path))
 		}
 		streams := kind&(fs.ModeCharDevice|fs.ModeNamedPipe) != 0
+
 		var size int64
 		err = at.files.GetFile(c.Context(), at.path, func(e admin.FileEntry, src io.Reader) (err error) {
 			size, err = withProgress(c, at.path, src, e.Size, func(r io.Reader) error {

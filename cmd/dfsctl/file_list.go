@@ -44,6 +44,7 @@ func (x *ctl) fileList() *cobra.Command {
 		if len(args) > 0 {
 			name = args[0]
 		}
+
 		at, err := x.placeOf(c, name)
 		if err != nil {
 			return err

@@ -80,6 +80,7 @@ func (m mountedFiles) ListFiles(_ context.Context, name string) (entries []admin
 			entries = append(entries, fileEntryOf(info))
 			return nil
 		}
+
 		dir, err := root.Open(below)
 		if err != nil {
 			return err

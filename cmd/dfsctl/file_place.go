@@ -57,11 +57,13 @@ func (x *ctl) placeOf(c *cobra.Command, name string) (filePlace, error) {
 	if err != nil {
 		return filePlace{}, err
 	}
+
 	if m, below, ok := mountOf(mounts, name); ok {
 		top, err := m.Locate("/")
 		peer := admin.NewClient(m.Data).Through(x.through)
 		return filePlace{files: mountedFiles(m.Point), peer: peer, path: fromTop(below), top: top, inMount: true}, err
 	}
+
 	client, err := x.client(c)
 	if err != nil {
 		return filePlace{}, err
@@ -79,6 +81,7 @@ func (x *ctl) filesOf(ctx context.Context, client *admin.Client) (driveFiles, er
 	if m, ok := mounttab.WholeDrive(mounts, client.Data()); ok {
 		return mountedFiles(m.Point), nil
 	}
+
 	st, err := client.Status(ctx)
 	if err != nil {
 		return nil, notRunning(client, err)
@@ -110,10 +113,12 @@ func (p filePlace) hint(c *cobra.Command, err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
+
 	list := "dfsctl file list"
 	if data := c.Flag("data"); data.Changed {
 		list += " --data " + cli.Quoted(data.Value.String())
 	}
+
 	switch fault.KindOf(err) {
 	case fault.Exist:
 		return cli.Hint(err, "the same command with --force replaces it")
@@ -149,6 +154,7 @@ func fileError(name string, err error) error {
 	if _, ours := errors.AsType[*fault.Error](err); ours || err == nil {
 		return err
 	}
+
 	name = filepath.ToSlash(name)
 	switch {
 	case errors.Is(err, context.Canceled):
@@ -167,11 +173,13 @@ func fileError(name string, err error) error {
 		return cli.Hint(fault.New("path", fault.Refused, "%q: %v", name, err),
 			"the same command with sudo, or overwrite the file with cp")
 	}
+
 	for errno, kind := range errnoKinds {
 		if oserr.Is(err, errno) {
 			return fault.New("path", kind, "%q", name)
 		}
 	}
+
 	for errors.Unwrap(err) != nil { // it may name a draft
 		err = errors.Unwrap(err)
 	}

@@ -44,6 +44,7 @@ func withProgress(
 		}
 		w.CloseWithError(fileError(name, err))
 	}()
+
 	showing.Go(func() {
 		line := newProgressLine(c.ErrOrStderr())
 		began := time.Now()
@@ -52,6 +53,7 @@ func withProgress(
 			line.show(copyProgress(counted.n.Load(), total, time.Since(began)))
 		}
 	})
+
 	err := store(r)
 	return counted.n.Load(), err
 }

@@ -31,6 +31,7 @@ off, it needs --force. A PATH outside all mounts must begin with a slash.`,
 		Example: "  dfsctl file remove /docs/letter.txt",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	force := c.Flags().BoolP("force", "f", false, "remove it even if the trash does not keep it")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		at, err := x.placeOf(c, args[0])
@@ -45,12 +46,14 @@ off, it needs --force. A PATH outside all mounts must begin with a slash.`,
 		case !*force:
 			err = at.needTrash(c.Context())
 		}
+
 		if err == nil {
 			err = at.files.RemoveFile(c.Context(), at.path)
 		}
 		if err != nil {
 			return at.hint(c, err)
 		}
+
 		doc := removedFile{admin.Schema, bytetext.Text(at.inDrive())}
 		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", cli.Printable(at.inDrive())) })
 	}

@@ -23,6 +23,7 @@ back a peer that has a good replica. Bad replicas of other blocks are repaired a
 file is damaged. The progress and the time left go to standard error.`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	quick := c.Flags().Bool("quick", false, "only check that the blocks exist, without reading them")
 	all := c.Flags().Bool("all", false, "list all damaged files, not only the first 10,000")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -37,6 +38,7 @@ file is damaged. The progress and the time left go to standard error.`,
 		if err != nil {
 			return err
 		}
+
 		doc, err := runFsck(c, client, path, *quick, *all)
 		if err != nil {
 			return notRunning(client, err)
@@ -44,6 +46,7 @@ file is damaged. The progress and the time left go to standard error.`,
 		if err := x.answer(c, doc, func(w io.Writer) { fsckText(w, doc) }); err != nil {
 			return err
 		}
+
 		if doc.More && doc.DamagedFiles == 0 {
 			fmt.Fprintln(c.ErrOrStderr(), "this peer counts and lists no more files: update it, or check each folder")
 		} else if doc.More {
@@ -65,6 +68,7 @@ func runFsck(c *cobra.Command, client *admin.Client, path string, quick, all boo
 	if all {
 		most = math.MaxInt
 	}
+
 	line := newProgressLine(c.ErrOrStderr())
 	began := time.Now()
 	defer line.clear()
@@ -101,6 +105,7 @@ func fsckText(w io.Writer, doc admin.Fsck) {
 	if len(doc.Damaged) == 0 {
 		return
 	}
+
 	fmt.Fprintln(w, "FILE\tOFFSET\tBYTES\tSTATE")
 	for _, f := range doc.Damaged {
 		for _, r := range f.Ranges {

@@ -19,6 +19,7 @@ and which programs wait, in the order in which they get the lock. Without PATH, 
 names. find MOUNT -inum N prints the name.`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	list.RunE = func(c *cobra.Command, args []string) (err error) {
 		var client *admin.Client
 		path := ""
@@ -32,12 +33,14 @@ names. find MOUNT -inum N prints the name.`,
 		if err != nil {
 			return err
 		}
+
 		doc, err := client.Locks(c.Context(), path)
 		if err != nil && path != "" {
 			return x.pathHint(c, client, name, err)
 		} else if err != nil {
 			return notRunning(client, err)
 		}
+
 		if x.json {
 			return x.answer(c, doc, nil)
 		}
@@ -54,6 +57,7 @@ func locksText(w io.Writer, doc admin.Locks, names map[string]string) {
 		held += len(f.Held)
 		waiting += len(f.Waiting)
 	}
+
 	fmt.Fprintf(w, "%d locks held, %d waited for\n", held, waiting)
 	if doc.More {
 		fmt.Fprintf(w, "more than %d files; these are the first\n", admin.LockedMax)
@@ -61,6 +65,7 @@ func locksText(w io.Writer, doc admin.Locks, names map[string]string) {
 	if held+waiting == 0 {
 		return
 	}
+
 	fmt.Fprintln(w, "FILE\tSTATE\tKIND\tMODE\tBYTES\tPEER\tPID")
 	for _, f := range doc.Files {
 		file := fmt.Sprintf("inode %d", f.Ino)

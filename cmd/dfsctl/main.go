@@ -74,9 +74,11 @@ days) and y (365 days), or words, as in "2 weeks". Each command "remove" may als
 
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degraded, 7 conflict.`,
 	}
+
 	c.PersistentPreRun = x.choose
 	c.PersistentFlags().String("data", "", "data directory of the peer to ask (default: the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
+
 	cli.Section(c, "Files", x.file(), x.where(), x.stat(), x.du(), x.watch(), x.layout(), x.lock(), x.lsof(),
 		x.fsck(), x.versions(), x.restoreVersions(), x.trash(), x.snapshot(), x.quota(), x.shared(), x.pin(),
 		synccmd.Command(syncProgress), x.serve())
@@ -84,6 +86,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 		x.people(), x.session(), x.repair(),
 		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle(),
 		cli.VersionCommand())
+
 	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.peerNames,
 		Progress: func(w io.Writer) (func(string), func()) {
 			line := newProgressLine(w)
@@ -92,6 +95,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	cli.Section(c, "Programs", plane.Programs()...)
 	cli.Section(c, "Shared objects", plane.Objects()...)
 	cli.Section(c, "Models of operating systems", append(plane.Models(), simcmd.Command(), x.lab())...)
+
 	return cli.Group(c)
 }
 

@@ -24,6 +24,7 @@ writing, or unreachable if the peer does not answer. It says so if the file is n
 asks. Every peer has the files of up to 256 bytes.`,
 		Args: cobra.ExactArgs(1),
 	}
+
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Where(c.Context(), path)
 		if err != nil {
@@ -32,6 +33,7 @@ asks. Every peer has the files of up to 256 bytes.`,
 		if doc.Extents == nil {
 			doc.Extents = []admin.Extent{}
 		}
+
 		if x.json {
 			return x.answer(c, doc, nil)
 		}
@@ -61,6 +63,7 @@ func whereText(w io.Writer, doc admin.Where, names map[string]string) {
 	if len(doc.Extents) == 0 {
 		return
 	}
+
 	fmt.Fprintln(w, "OFFSET\tBLOCKS\tEXTENT\tREPLICAS")
 	for _, e := range doc.Extents {
 		var replicas []string
@@ -108,6 +111,7 @@ func (x *ctl) layout() *cobra.Command {
 		}
 		return x.answer(c, doc, func(w io.Writer) { layoutLines(w, doc) })
 	})
+
 	set := &cobra.Command{
 		Use:   "set PATH LAYOUT",
 		Short: "change how a directory is stored",
@@ -136,6 +140,7 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 			}
 		})
 	})
+
 	return cli.Group(&cobra.Command{Use: "layout", Short: "copies, parity, policy and unit of a directory"}, get, set,
 		x.layoutPlan(), x.layoutConvert())
 }

@@ -28,6 +28,7 @@ func (x *ctl) peer() *cobra.Command {
 			}
 			return x.answer(c, doc, func(w io.Writer) { nearbyText(w, doc) })
 		}
+
 		st, err := client.Status(c.Context())
 		if err != nil {
 			return notRunning(client, err)
@@ -38,6 +39,7 @@ func (x *ctl) peer() *cobra.Command {
 		}{admin.Schema, st.Peers}
 		return x.answer(c, doc, func(w io.Writer) { peersText(w, st) })
 	})
+
 	return cli.Group(&cobra.Command{Use: "peer", Short: "the peers of the cluster"}, list, x.peerInfo(),
 		x.peerMaintenance(), x.peerDropState(),
 		x.peerDrain(), x.peerUndrain(), x.peerRole(), x.peerRemove())
@@ -54,6 +56,7 @@ func nearbyText(w io.Writer, doc admin.Nearby) {
 	default:
 		fmt.Fprintln(w, "CLUSTER\tPEER\tID\tADDRESS")
 	}
+
 	for _, p := range doc.Peers {
 		name := cli.Printable(p.Cluster)
 		if !p.Proven {
@@ -96,12 +99,14 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 	if i.Relayed > 0 {
 		fmt.Fprintf(w, "relayed here\t%s between it and others\n", cluster.Bytes(int64(i.Relayed)))
 	}
+
 	fmt.Fprintf(w, "zone\t%s\n", dash(i.Zone))
 	fmt.Fprintf(w, "host\t%s\n", dash(i.Host))
 	fmt.Fprintf(w, "joined at\tlog index %d\n", i.Joined)
 	fmt.Fprintf(w, "stored\t%s\n", storedText(i.PeerStatus))
 	fmt.Fprintf(w, "replicas\t%d extents, %s\n", i.HeldExtents, cluster.Bytes(i.HeldBytes))
 	fmt.Fprintf(w, "only here\t%d extents, %s\n", i.OnlyExtents, cluster.Bytes(i.OnlyBytes))
+
 	if i.RTTNS > 0 {
 		fmt.Fprintf(w, "round trip\t%s\n", time.Duration(i.RTTNS).Round(time.Microsecond))
 	}
@@ -126,6 +131,7 @@ after it was stopped (--repair-after and --repair-after-stop of dfsd). The peer 
 but gets new data only if that data would be less safe without it.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
+
 	last := human.Duration.OrOff("0").Flag(c.Flags(), "for", "2h", "how long, from now; 0 ends the maintenance")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		d, err := human.ParseDuration(*last)
@@ -136,10 +142,12 @@ but gets new data only if that data would be less safe without it.`,
 		if err != nil {
 			return err
 		}
+
 		m, err := client.MaintainPeer(c.Context(), admin.Maintenance{Peer: args[0], For: d})
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		return x.answer(c, m, func(w io.Writer) {
 			if m.Until == nil {
 				fmt.Fprintf(w, "the maintenance of %s is over\n", m.Peer)
@@ -174,6 +182,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.peerNames,
 	}
+
 	var ask admin.RemoveAsk
 	c.Flags().BoolVar(&ask.Yes, "yes", false, "remove it even if it is alive")
 	c.Flags().BoolVar(&ask.ForceLost, "force-lost", false, "accept the loss of data that only this member has")
@@ -182,6 +191,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 	c.Flags().BoolVar(&ask.Cancel, "cancel", false, "cancel a removal that was interrupted")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0",
 		"how long copying the data of a living member may take (default, or 0: for ever)")
+
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		d, err := human.ParseDuration(*timeout)
 		if err != nil {
@@ -189,6 +199,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		}
 		ctx, cancel := within(c.Context(), d)
 		defer cancel()
+
 		ask.Peer = args[0]
 		var r admin.Removal
 		err = cli.WithProgress(ctx, c.ErrOrStderr(),
@@ -200,6 +211,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)
 		return x.answer(c, r, func(w io.Writer) { removalText(w, ask, r) })
 	})
@@ -218,6 +230,7 @@ func removalText(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
 	if ask.Cancel {
 		return
 	}
+
 	if kept := r.HeldBytes - r.LostBytes; kept > 0 {
 		fmt.Fprintf(w, "%s that it held have other replicas and are copied from there (dfsctl status)\n",
 			cluster.Bytes(kept))
@@ -246,6 +259,7 @@ func (x *ctl) peerNames(c *cobra.Command, args []string, _ string) ([]string, co
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
+
 	var names []string
 	for _, p := range st.Peers {
 		names = append(names, p.Name)

@@ -23,9 +23,11 @@ Until the next state has arrived, a loss of the home leaves no version of the fi
 Without --yes the command only says which state it would delete.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
+
 	var ask admin.DropStateAsk
 	c.Flags().BoolVar(&ask.Yes, "yes", false, "confirm the deletion")
 	c.Flags().BoolVar(&ask.Force, "force", false, "delete it even if data at home is unreadable")
+
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ask.Peer = args[0]
 		doc, err := client.DropFarState(c.Context(), ask)

@@ -18,6 +18,7 @@ func (x *ctl) people() *cobra.Command {
 "absent" means that no machine that this peer has heard from since its start has the account.`,
 		Args: cobra.NoArgs, RunE: x.onPeer(x.listPeople),
 	}
+
 	forget := &cobra.Command{
 		Use:   "forget NAME",
 		Short: "free the numbers of a former user and group",
@@ -34,6 +35,7 @@ trash and in snapshots, and nothing warns of that.`,
 		}
 		return x.listPeople(c, client, nil)
 	})
+
 	return cli.Group(&cobra.Command{Use: "people", Short: "the names behind the numbers of owners"}, list, forget)
 }
 

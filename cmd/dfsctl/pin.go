@@ -36,6 +36,7 @@ counts as a copy.`,
 		Example: "  dfsctl pin add ~/dfs/thesis",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	noWait := c.Flags().Bool("no-wait", false, "return at once")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -65,18 +66,22 @@ func (x *ctl) pinList() *cobra.Command {
   missing                       the path leads to nothing that the user may read`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	wait := c.Flags().Bool("wait", false, "return when the pins are complete, and fail if one cannot become so")
 	check := c.Flags().Bool("check", false, "read all pinned data to find damage, and wait")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
+
 		ask := admin.PinAsk{Do: admin.PinList}
 		if *check {
 			ask.Do = admin.PinCheck
 		}
+
 		var client *admin.Client
 		var doc admin.Pins
 		if len(args) == 1 {
@@ -87,6 +92,7 @@ func (x *ctl) pinList() *cobra.Command {
 			doc, err = client.Pin(c.Context(), ask)
 			err = notRunning(client, err)
 		}
+
 		if err == nil && (*wait || *check) {
 			return x.awaitPins(c, client, ask.Path, doc, patience)
 		}
@@ -154,6 +160,7 @@ func (x *ctl) awaitPins(
 ) error {
 	ctx, cancel := within(c.Context(), patience)
 	defer cancel()
+
 	line := newProgressLine(c.ErrOrStderr())
 	began := time.Now()
 	moved := time.Now()
@@ -166,9 +173,11 @@ func (x *ctl) awaitPins(
 			line.clear()
 			return cmp.Or(x.showPins(c, doc, nil), err)
 		}
+
 		if pause == pinPollMost {
 			line.show(pinProgressText(first, sumOfPins(doc), time.Since(began)))
 		}
+
 		clock.Sleep(ctx, pause)
 		next, err := client.Pin(ctx, admin.PinAsk{Do: admin.PinList, Path: path})
 		if err == nil && len(next.Pins) == 0 && path != "" {
@@ -264,12 +273,14 @@ func pinsText(w io.Writer, doc admin.Pins) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\n", pinPath(p), p.State, files, bytes, p.UID)
 	}
+
 	if u := doc.Cache; u.SizeBytes == 0 {
 		fmt.Fprintln(w, "this peer has no cache (dfsd config set cache SIZE)")
 	} else {
 		fmt.Fprintf(w, "cache: %s used, %s for pins\n", human.UsedOf(u.UsedBytes, u.SizeBytes),
 			cluster.Bytes(u.PinnedBytes))
 	}
+
 	for _, p := range doc.Pins {
 		switch {
 		case p.Next != "":
@@ -282,6 +293,7 @@ func pinsText(w io.Writer, doc admin.Pins) {
 				pinPath(p), p.Unreadable)
 		}
 	}
+
 	if doc.Note != "" {
 		fmt.Fprintln(w, "note:", doc.Note)
 	}

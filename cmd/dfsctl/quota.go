@@ -28,6 +28,7 @@ func (x *ctl) quota() *cobra.Command {
 	get := &cobra.Command{Use: "get PATH|ACCOUNT", Short: "the quotas that limit a path or an account, and their usage",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
 	get.RunE = orAccount(planecmd.GetQuota, x.onPath(x.getQuota))
+
 	set := &cobra.Command{
 		Use:   "set DIR|ACCOUNT LIMITS",
 		Short: "change the limits of a directory or an account",
@@ -51,12 +52,14 @@ Its limits concern the control plane, and are no limits on files:
 		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 			return x.setQuota(c, client, path, args[0], human.JoinSettings(args[1:]))
 		}))
+
 	remove := &cobra.Command{Use: "remove DIR|ACCOUNT", Short: "remove all limits of a directory or an account",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
 	remove.RunE = orAccount(planecmd.RemoveQuota,
 		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 			return x.setQuota(c, client, path, args[0], "bytes=none,files=none")
 		}))
+
 	list := &cobra.Command{Use: "list", Short: "all quotas, and their usage", Args: cobra.NoArgs,
 		RunE: x.onPeer(x.listQuotas)}
 	group := &cobra.Command{Use: "quota", Short: "limits on a directory's files, or on a user's tasks and keys"}
@@ -101,6 +104,7 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 		default:
 			limit = nil
 		}
+
 		n := int64(admin.NoLimit)
 		if value = strings.TrimSpace(value); !human.IsNoLimit(value) {
 			n, err = parse(value)
@@ -108,6 +112,7 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 		if errors.Is(err, human.ErrFraction) && limit != nil {
 			return l, human.Fraction("quota", part)
 		}
+
 		if err != nil || limit == nil || *limit != nil {
 			return l, fault.New("quota", fault.Invalid,
 				"%q: for a directory write bytes=100G,files=50000 or bytes=none; name each limit once", part)
@@ -154,6 +159,7 @@ func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits
 	if err != nil {
 		return err
 	}
+
 	doc, err := client.SetQuota(c.Context(), path, l)
 	for polls := 1; err == nil && doc.Counting && clock.Sleep(c.Context(), countingPoll); polls++ {
 		if polls == countingTell {
@@ -164,6 +170,7 @@ func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits
 	if err != nil {
 		return x.pathHint(c, client, arg, err)
 	}
+
 	return x.answer(c, doc, func(w io.Writer) {
 		if words := limitsInWords(limits); words != "" {
 			fmt.Fprintf(w, "%s may hold %s\n", cli.Printable(arg), words)
@@ -207,6 +214,7 @@ func (x *ctl) listQuotas(c *cobra.Command, client *admin.Client, _ []string) err
 	case dirsErr != nil && !slices.Contains(absent, fault.KindOf(dirsErr)):
 		return dirsErr
 	}
+
 	dirs.Schema = admin.Schema
 	return x.answer(c, allQuotas{dirs, accounts}, func(w io.Writer) {
 		if len(dirs.Directories) > 0 || accountsErr != nil {

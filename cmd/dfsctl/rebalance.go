@@ -28,6 +28,7 @@ func (x *ctl) rebalance() *cobra.Command {
 					return err
 				}
 			}
+
 			client, err := x.client(c)
 			if err != nil {
 				return err
@@ -36,6 +37,7 @@ func (x *ctl) rebalance() *cobra.Command {
 			if err != nil {
 				return notRunning(client, err)
 			}
+
 			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
 				if r, err = followRebalance(c, client, patience); err != nil {
 					return err
@@ -45,9 +47,11 @@ func (x *ctl) rebalance() *cobra.Command {
 		}
 		return c
 	}
+
 	start := verb(admin.RebalanceStart, "move data now, and allow automatic moves again", "")
 	start.Flags().Bool("wait", false, "return when the peers are equally full, and print the progress")
 	human.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
+
 	return cli.Group(&cobra.Command{
 		Use:   "rebalance",
 		Short: "even out how full the peers are",
@@ -66,6 +70,7 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 	defer cancel()
 	tick := time.NewTicker(rebalancePoll)
 	defer tick.Stop()
+
 	for told := time.Now(); ; {
 		r, err = client.Rebalance(ctx, admin.RebalanceStatus)
 		if err != nil && ctx.Err() == nil {
@@ -74,6 +79,7 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 		if err == nil && r.State != admin.BalancingRuns && r.State != admin.BalancingWaits {
 			return r, nil
 		}
+
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
 			fmt.Fprintln(c.ErrOrStderr(), progressOf(r.Balancing))
@@ -120,6 +126,7 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	default:
 		fmt.Fprintln(w, progressOf(r.Balancing))
 	}
+
 	if plan && r.State == admin.BalancingStopped {
 		fmt.Fprintln(w, `it is stopped: "dfsctl rebalance start" begins it`)
 	}
@@ -132,6 +139,7 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 		}
 		fmt.Fprintln(w)
 	}
+
 	fmt.Fprintln(w)
 	fmt.Fprint(w, "PEER\tSTORED\tCAPACITY\tFULL")
 	if plan {
@@ -146,6 +154,7 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 		}
 		fmt.Fprintln(w)
 	}
+
 	if len(r.Moves) > 0 {
 		fmt.Fprintln(w, "\nFROM\tTO\tEXTENTS\tBYTES")
 		for _, m := range r.Moves {

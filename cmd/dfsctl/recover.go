@@ -43,6 +43,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 "dfsctl cluster rejoin" runs there. Other survivors rejoin by themselves, unless that needs a decision.`,
 		Args: cobra.NoArgs,
 	}
+
 	yes := c.Flags().Bool("yes", false, "recover the cluster")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "2m", "how long to wait until the drive works again")
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -54,10 +55,12 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 		if err != nil {
 			return err
 		}
+
 		r, err := client.Recover(c.Context(), *yes)
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		if r.Begun {
 			later := func(epoch string) bool { return epoch != r.Epoch }
 			r.Epoch, err = awaitEpoch(c.Context(), client, later, d)
@@ -85,6 +88,7 @@ func awaitEpoch(ctx context.Context, client *admin.Client, wanted func(string) b
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
+
 	why := "the daemon has not come back yet"
 	for {
 		if st, err := client.Status(ctx); err == nil {
@@ -111,6 +115,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	different := strings.Join(r.Different, ", ")
 	r.Unreachable = slices.DeleteFunc(slices.Clone(r.Unreachable),
 		func(name string) bool { return slices.Contains(r.Different, name) })
+
 	if r.Begun {
 		fmt.Fprintf(w, "%s serves the drive again", r.Peer)
 		if r.Written != nil {
@@ -119,6 +124,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		fmt.Fprintln(w)
 		lateSyncText(w, r)
 		farOfferText(w, r)
+
 		if len(r.Unreachable) > 0 {
 			fmt.Fprintf(w, "still away: %s; dfsctl peer remove ends the membership of a lost machine\n",
 				strings.Join(r.Unreachable, ", "))
@@ -131,6 +137,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		}
 		return
 	}
+
 	fmt.Fprintf(w, "%s knows the drive up to entry %d", r.Peer, r.Index)
 	if r.Written != nil && different == "" { // the side that was set back has the later time
 		fmt.Fprintf(w, ", written %s ago (%s)", age(*r.Written), r.Written.Local().Format(time.DateTime))
@@ -142,6 +149,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	for _, s := range r.Survivors {
 		fmt.Fprintf(w, "%s answers, and knows it up to entry %d\n", s.Peer, s.Index)
 	}
+
 	if r.Restored != "" {
 		fmt.Fprintf(w, "%s was set back to an older state: it lacks the changes between its backup and its restore\n",
 			r.Restored)
@@ -152,6 +160,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	} else if r.Refused == "" {
 		missingText(w, r)
 	}
+
 	if r.LostExtents > 0 {
 		fmt.Fprintf(w, "%s exist only on unreachable peers: reading them would fail\n", cluster.Bytes(r.LostBytes))
 		for _, f := range r.Files {
@@ -160,6 +169,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	} else if r.Refused == "" && !r.Unread {
 		fmt.Fprintln(w, "the files that this peer knows have all their data here or on a peer that answers")
 	}
+
 	if r.Refused == "" {
 		lateSyncText(w, r)
 		farOfferText(w, r)
@@ -247,6 +257,7 @@ copies of files are used again. Those of files that the other drive never had st
 exists. Those of files that it has deleted or changed are freed: to keep them, run "dfsd salvage" first.`,
 		Args: cobra.NoArgs,
 	}
+
 	yes := c.Flags().Bool("yes", false, "rejoin the cluster")
 	epoch := c.Flags().String("epoch", "",
 		"epoch of the cluster to rejoin, if several peers were recovered separately")
@@ -260,10 +271,12 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 		if err != nil {
 			return err
 		}
+
 		r, err := rejoin(c.Context(), client, *epoch, *yes, d)
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		if r.Begun || (r.Already && *yes) {
 			followersText(c.ErrOrStderr(), r)
 			theirs := func(epoch string) bool { return epoch == r.To }
@@ -298,6 +311,7 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		fmt.Fprintf(w, "%s has rejoined the drive by itself; only --epoch leads back to an older one\n", r.Peer)
 		return
 	}
+
 	if r.Begun {
 		fmt.Fprintf(w, "%s is a member again, and serves the drive of %s\n", r.Peer, strings.Join(r.By, " and "))
 		fmt.Fprintf(w, "its old log is in %s\n", r.Aside)
@@ -308,10 +322,12 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		fmt.Fprintln(w, "remove that directory once you miss no file, to free its space")
 		return
 	}
+
 	by := strings.Join(r.By, " and ")
 	if r.To != r.Epoch {
 		fmt.Fprintf(w, "the drive of %s is that of epoch %s, the one here that of epoch %s\n", by, r.To, r.Epoch)
 	}
+
 	switch {
 	case r.Different:
 		fmt.Fprintf(w, "this peer's history differs from that of %s, and is put aside\n", by)
@@ -334,6 +350,7 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		}
 		fmt.Fprintln(w, ": they will not be in the other drive, and are put aside")
 	}
+
 	unsentText(w, r, "aside/.../journal")
 	if len(r.Open) > 0 {
 		fmt.Fprintln(w, r.OpenWarning())
@@ -344,6 +361,7 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 	if r.Obstacle != "" {
 		fmt.Fprintf(w, "it does not rejoin by itself, because %s\n", r.Obstacle)
 	}
+
 	followersText(w, r)
 	fmt.Fprintln(w, "to serve the other drive here, and be a member again: dfsctl cluster rejoin --yes")
 }

@@ -23,6 +23,7 @@ func (x *ctl) repair() *cobra.Command {
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		doc := struct {
 			Schema int                `json:"schema"`
 			Repair admin.RepairStatus `json:"repair"`
@@ -38,6 +39,7 @@ func (x *ctl) repair() *cobra.Command {
 					complete = false
 				}
 			}
+
 			if complete {
 				fmt.Fprintln(w, "nothing to repair")
 			}
@@ -52,10 +54,12 @@ func (x *ctl) repair() *cobra.Command {
 				}
 				fmt.Fprintln(w, timeLeft(r.SecondsLeft))
 			}
+
 			if r.BadReplicas > 0 {
 				fmt.Fprintf(w, "rotten or missing replicas: %d, of which %d have no good replica left (dfsctl fsck)\n",
 					r.BadReplicas, r.DamagedReplicas)
 			}
+
 			fmt.Fprintln(w)
 			fmt.Fprintln(w, "PEER\tFOUND ROTTEN\tFOUND MISSING\tHEALED\tMADE ELSEWHERE\tWAITING\tDAMAGED")
 			for _, p := range scrub.Peers {
@@ -68,6 +72,7 @@ func (x *ctl) repair() *cobra.Command {
 			}
 		})
 	})
+
 	return cli.Group(&cobra.Command{Use: "repair", Short: "missing copies and bad replicas"}, status,
 		x.repairAccept())
 }

@@ -20,12 +20,14 @@ func (x *ctl) repairAccept() *cobra.Command {
 accept takes the files at PATH and below it off that list. It changes no file.`,
 		Args: cobra.ExactArgs(1),
 	}
+
 	dryRun := c.Flags().Bool("dry-run", false, "only list them")
 	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
 		doc, err := p.client.AcceptShortened(c.Context(), p.path, !*dryRun)
 		if err != nil {
 			return err
 		}
+
 		return x.answer(c, doc, func(w io.Writer) {
 			verb := "accepted"
 			if *dryRun {
@@ -47,6 +49,7 @@ func shortenedText(w io.Writer, st admin.Status) {
 	if s.Count == 0 {
 		return
 	}
+
 	fmt.Fprintf(w, "a power cut has shortened %s; write anew, remove, or dfsctl repair accept PATH:\n",
 		cli.Count(s.Count, "file"))
 	shown := s.Files[:min(len(s.Files), shortenedShown)]

@@ -20,12 +20,14 @@ at once, after it has sent what its programs have written. The mount of a reader
 within a second. One peer always remains admin.`,
 		Args: cobra.ExactArgs(2),
 	}
+
 	c.ValidArgsFunction = func(c *cobra.Command, args []string, text string) ([]string, cobra.ShellCompDirective) {
 		if len(args) == 1 {
 			return roleNames, cobra.ShellCompDirectiveNoFileComp
 		}
 		return x.peerNames(c, args, text)
 	}
+
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		r, err := client.SetRole(c.Context(), admin.PeerRole{Peer: args[0], Role: args[1]})
 		if err != nil {

@@ -33,9 +33,11 @@ func (x *ctl) scrub() *cobra.Command {
 		})
 		return c
 	}
+
 	start := verb("start", admin.ScrubStart, "verify all data on all peers now")
 	start.Flags().Bool("wait", false, "return when all data is verified and repaired")
 	human.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
+
 	return cli.Group(&cobra.Command{
 		Use:   "scrub",
 		Short: "verify the peers' data, and repair it",
@@ -53,10 +55,12 @@ func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err er
 	if err != nil {
 		return doc, err
 	}
+
 	ctx, cancel := within(c.Context(), d)
 	defer cancel()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		doc, err = client.Scrub(ctx, admin.ScrubStatus)
 		busy := slices.ContainsFunc(doc.Peers, func(p admin.ScrubPeer) bool {

@@ -38,6 +38,7 @@ func (x *ctl) locateServed(arg string) (*servedDir, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	d := &servedDir{path: abs, mounts: x.mounts}
 	for at := abs; ; at = filepath.Dir(at) { // the shortest beginning that lies in a drive counts
 		if real, err := filepath.EvalSymlinks(at); err == nil {
@@ -49,6 +50,7 @@ func (x *ctl) locateServed(arg string) (*servedDir, error) {
 			break
 		}
 	}
+
 	m, inside, ok := mounttab.Containing(mounts, d.path)
 	if !ok {
 		err := fault.New("serve", fault.NotExist, "%s lies in no drive that is mounted here", cli.Printable(arg))
@@ -57,6 +59,7 @@ func (x *ctl) locateServed(arg string) (*servedDir, error) {
 		}
 		return d, cli.Hint(err, "give a path below %s", mounts[0].Point)
 	}
+
 	d.point = m.Point
 	d.inside = inside
 	return d, nil
@@ -68,6 +71,7 @@ func (x *ctl) findServed(arg string) (*servedDir, error) {
 	if err != nil {
 		return d, err
 	}
+
 	root, err := d.open()
 	switch {
 	case err == nil:
@@ -78,6 +82,7 @@ func (x *ctl) findServed(arg string) (*servedDir, error) {
 	case os.IsNotExist(err):
 		return d, fault.New("serve", fault.NotExist, "%s", cli.Printable(d.path))
 	}
+
 	if info, lerr := os.Stat(d.path); lerr == nil {
 		if real, _ := filepath.EvalSymlinks(d.path); info.IsDir() && real != d.path {
 			return d, cli.Hint(fault.New("serve", fault.Invalid, "the way to %s has a symbolic link in the drive",
@@ -108,6 +113,7 @@ func (d *servedDir) open() (*os.Root, error) {
 			root.Close()
 		}
 	}
+
 	before := d.mount()
 	if before == nil {
 		return nil, errNotMounted
@@ -116,6 +122,7 @@ func (d *servedDir) open() (*os.Root, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if after := d.mount(); after == nil || *after != *before {
 		root.Close()
 		return nil, errNotMounted
@@ -160,6 +167,7 @@ func (d *servedDir) openAny() (*os.Root, os.FileInfo, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	root, err := os.OpenRoot(mounttab.PathOfOpen(dir))
 	if e, ok := err.(*os.PathError); ok {
 		e.Path = cli.Printable(d.path)

@@ -62,6 +62,7 @@ func (n serverNote) review(own []netip.Addr, now time.Time) (covered, warnings [
 	if leaf == nil {
 		return all, nil
 	}
+
 	var missed []string
 	for _, at := range slices.Concat(all, n.names(leaf)) {
 		switch host, _, _ := net.SplitHostPort(at); {
@@ -72,6 +73,7 @@ func (n serverNote) review(own []netip.Addr, now time.Time) (covered, warnings [
 			missed = append(missed, host)
 		}
 	}
+
 	uncovered := "the certificate does not cover " + strings.Join(missed, ", ")
 	if n.OwnCertificate && missed != nil {
 		warnings = append(warnings, fmt.Sprintf("%s. For a new one, which each device must trust again, remove %s",
@@ -83,6 +85,7 @@ func (n serverNote) review(own []netip.Addr, now time.Time) (covered, warnings [
 		warnings = append(warnings, fmt.Sprintf("the certificate will be replaced on %s; each device must then trust "+
 			"the new one", renewal.Local().Format(time.DateOnly)))
 	}
+
 	if covered == nil {
 		return all, warnings
 	}

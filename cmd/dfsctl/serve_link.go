@@ -45,6 +45,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
   dfsctl serve link add ~/dfs/photos/inbox --upload --limit 2G`,
 		Args: cobra.ExactArgs(1),
 	}
+
 	f := c.Flags()
 	lasts := human.Duration.Flag(f, "for", "7d", "how long the link works")
 	until := f.String("until", "", `the link's last day or minute: today, friday, 2026-12-28 or "tomorrow 6pm"`)
@@ -54,6 +55,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 	account := f.String("account", "", "for root: the account whose rights apply, or UID:GID")
 	ask := f.Bool("ask-password", false, "ask for a password that visitors must give")
 	peerconf.Path(f, "password-file", "", "file with a password that visitors must give")
+
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		row := access.Row{Account: cmp.Or(*account, linkMaker())}
 		now := time.Now()
@@ -75,6 +77,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		if err != nil {
 			return err
 		}
+
 		d, err := x.locateServed(args[0])
 		if err != nil {
 			return err
@@ -92,6 +95,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		if err != nil {
 			return err
 		}
+
 		var secret string
 		row.Name, secret, err = s.table.AddLink(row, access.Row{}, password, now)
 		if err != nil {
@@ -197,11 +201,13 @@ func listLinks(c *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
+
 	return cli.Answer(c, map[string]any{"schema": 1, "links": rows}, func(w io.Writer) {
 		if len(rows) == 0 {
 			fmt.Fprintln(w, "no links; dfsctl serve link add PATH makes one")
 			return
 		}
+
 		fmt.Fprintln(w, "ID\tKIND\tUNTIL\tLOGIN\tACCOUNT\tPATH")
 		for _, r := range rows {
 			kind := string(r.Kind)

@@ -80,6 +80,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 	if runtime.GOOS != "linux" {
 		return nil, fault.New("serve", fault.Unsupported, "logins and links need a server on Linux")
 	}
+
 	states := []string{c.Flag("state").Value.String()}
 	if states[0] == "" {
 		config, err := peerconf.ConfigDir()
@@ -95,6 +96,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 			states = append(states, filepath.Join(config, "webdav", e.Name()))
 		}
 	}
+
 	var all []knownServer
 	for _, state := range states {
 		s := knownServer{table: &access.Table{Dir: state}}
@@ -107,12 +109,14 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 			return nil, cli.Hint(fault.New("serve", fault.Permission, "the server of %s belongs to another user",
 				cli.Printable(state)), "the same command as that user")
 		}
+
 		text, err := os.ReadFile(file)
 		if err = cmp.Or(err, json.Unmarshal(text, &s.serverNote)); err != nil {
 			return nil, cli.Hint(fault.Because(cli.Printable(file), fault.Other, err), "restart that server")
 		}
 		all = append(all, s)
 	}
+
 	if len(all) == 0 {
 		return nil, errNoServer("")
 	}
@@ -137,6 +141,7 @@ func serverFor(c *cobra.Command, row access.Row) (knownServer, error) {
 	if len(all) == 0 {
 		return knownServer{}, errNoServer(" that includes " + cli.Printable(string(row.Path)))
 	}
+
 	if row.Kind == access.Writer || row.Kind == access.Upload {
 		if all = slices.DeleteFunc(all, func(s knownServer) bool { return s.ReadOnly }); len(all) == 0 {
 			return knownServer{}, cli.Hint(fault.New("serve", fault.Refused, "the server refuses all changes"),
@@ -162,6 +167,7 @@ func (d *servedDir) tryAs(name string, check func(*os.File) error) error {
 		return cli.Hint(fault.New("serve", fault.Invalid, "the way to %s has a symbolic link in the drive", shown),
 			"give the path that it leads to: %s", cli.Printable(real))
 	}
+
 	account, err := access.Lookup(name)
 	if errors.Is(err, fault.NotExist) {
 		return cli.Hint(err, "say whose rights apply: --account NAME, or --account UID:GID")
@@ -170,6 +176,7 @@ func (d *servedDir) tryAs(name string, check func(*os.File) error) error {
 	} else if err != nil {
 		return err
 	}
+
 	err = account.Do(func() error {
 		f, err := os.OpenFile(d.path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 		if err != nil {

@@ -29,12 +29,14 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		Example: "  dfsctl serve samba /dfs/photos --print | sudo tee -a /etc/samba/smb.conf",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	printed := c.Flags().Bool("print", false, "print the share")
 	name := c.Flags().String("name", "", "name of the share (default: that of DIR)")
 	users := c.Flags().StringSlice("user", nil, "a user or @group that may connect; can be repeated (default: you)")
 	readOnly := c.Flags().Bool("read-only", false, "refuse all changes")
 	mapNames := c.Flags().Bool("map-names", false,
 		"show names with characters such as : or ?; not if a Mac has already stored such names in the share")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !*printed {
 			return cli.Hint(fault.New("serve", fault.Invalid, "dfsctl does not run Samba, but prints a share for it"),
@@ -44,6 +46,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		if err != nil {
 			return err
 		}
+
 		_, canAsk := samba.Installed()
 		s := share{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
 			top: dir.inside == "/", mapNames: *mapNames, canAsk: canAsk}
@@ -54,6 +57,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		if err != nil {
 			return err
 		}
+
 		if closedToOthers(dir.point) {
 			fmt.Fprintln(c.ErrOrStderr(), "note: Samba cannot enter this mount until its peer runs with --allow-other")
 		}
@@ -64,6 +68,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		if open := firewall.Command("445/tcp"); open != "" {
 			fmt.Fprintln(c.ErrOrStderr(), "note: if the firewall is on:", open)
 		}
+
 		return x.answer(c, map[string]any{"schema": 1, "name": s.name, "path": s.path, "config": text},
 			func(w io.Writer) { io.WriteString(w, text) })
 	}
@@ -181,6 +186,7 @@ func (s share) text() (string, error) {
 	if err := s.check(); err != nil {
 		return "", err
 	}
+
 	readOnly := "no"
 	if s.readOnly {
 		readOnly = "yes"
@@ -191,6 +197,7 @@ func (s share) text() (string, error) {
 		files = "0664"
 		dirs = "0775"
 	}
+
 	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs,
 		strings.Join(s.modules(), "\n   "))
 	if s.top {

@@ -64,9 +64,11 @@ func (s *webdavSetup) unit(program string, user bool) string {
 	if s.readOnly {
 		words = append(words, "--read-only")
 	}
+
 	for i := range words {
 		words[i] = systemd.Word(words[i])
 	}
+
 	target := "multi-user.target"
 	if user {
 		target = "default.target"
@@ -82,6 +84,7 @@ func (s *webdavSetup) install(c *cobra.Command) error {
 	if port == "0" {
 		return fault.New("serve", fault.Invalid, "a service needs a fixed port")
 	}
+
 	known, err := service.Properties(ctx)
 	if err != nil {
 		return err
@@ -92,6 +95,7 @@ func (s *webdavSetup) install(c *cobra.Command) error {
 	if err := s.loadSecrets(); err != nil {
 		return err
 	}
+
 	program, err := os.Executable()
 	if err != nil {
 		return fault.Because("service", fault.Other, err)
@@ -100,11 +104,13 @@ func (s *webdavSetup) install(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+
 	file := filepath.Join(dir, service.Unit)
 	earlier, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fault.Because("service", fault.Permission, err)
 	}
+
 	began := time.Now()
 	if err := service.Install(ctx, file, s.unit(program, service.User)); err != nil {
 		why := cmp.Or(service.Reason(ctx, began), cli.Hint(err, "%s", service.Log()))
@@ -129,6 +135,7 @@ func (s *webdavSetup) uninstall(c *cobra.Command) error {
 		return cli.Hint(fault.New("service", fault.NotExist, "this user has none for %s", cli.Printable(s.dir.path)),
 			"grep ExecStart %s", filepath.Join(dir, "dfs-webdav-*"))
 	}
+
 	if err := service.Remove(c.Context(), file); err != nil {
 		return err
 	}

@@ -41,6 +41,7 @@ server it has the rights of the server's user.`,
   sudo dfsctl serve user add granny /dfs/photos --read-only --account nobody`,
 		Args: cobra.ExactArgs(2),
 	}
+
 	readOnly := c.Flags().Bool("read-only", false, "refuse all changes, and hide snapshots and the trash")
 	account := c.Flags().String("account", "", "for root: the account whose rights apply, or UID:GID (default: NAME)")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -52,6 +53,7 @@ server it has the rights of the server's user.`,
 		if err != nil {
 			return err
 		}
+
 		row := access.Row{Kind: access.Writer, Name: name, Path: admin.Path(d.path), Account: cmp.Or(*account, name)}
 		if os.Geteuid() != 0 {
 			row.Account = cmp.Or(*account, access.Own())
@@ -59,6 +61,7 @@ server it has the rights of the server's user.`,
 		if *readOnly {
 			row.Kind = access.Reader
 		}
+
 		s, err := serverFor(c, row)
 		if err != nil {
 			return err
@@ -68,12 +71,14 @@ server it has the rights of the server's user.`,
 		if err != nil {
 			return err
 		}
+
 		password, err := s.table.AddLogin(row)
 		if errors.Is(err, fault.Exist) {
 			return cli.Hint(err, "for a new password or directory, first: dfsctl serve user remove %s", name)
 		} else if err != nil {
 			return err
 		}
+
 		urls := s.urls(c)
 		doc := map[string]any{"schema": 1, "user": s.listed(row), "password": password, "urls": urls}
 		return cli.Answer(c, doc, func(w io.Writer) {

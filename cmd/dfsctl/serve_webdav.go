@@ -64,6 +64,7 @@ With --install, systemd runs the server with the same flags, now and whenever th
   dfsctl serve webdav ~/dfs/photos --listen :7422 --install`,
 		Args: cobra.ExactArgs(1),
 	}
+
 	f := c.Flags()
 	listen := f.String("listen", "", "HOST:PORT of the server; :"+webdavPort+" listens on all addresses")
 	passwordFile := peerconf.Path(f, "password-file", "", "file with the password (default: one is made)")
@@ -74,12 +75,14 @@ With --install, systemd runs the server with the same flags, now and whenever th
 	readOnly := f.Bool("read-only", false, "refuse all changes")
 	install := f.Bool("install", false, "run the server as a service")
 	uninstall := f.Bool("uninstall", false, "stop and remove the service of DIR; its password and certificate stay")
+
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		s := &webdavSetup{listen: *listen, state: *state, passwordFile: *passwordFile, cert: *cert, key: *key,
 			noTLS: *noTLS, readOnly: *readOnly, log: slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))}
 		if *install && *uninstall {
 			return fault.New("serve", fault.Invalid, "--install and --uninstall exclude each other")
 		}
+
 		s.dir, err = x.findServed(args[0])
 		if *uninstall && s.dir != nil { // also if the directory is gone
 			return s.uninstall(c)
@@ -113,6 +116,7 @@ func listenAddress(text string) (string, error) {
 		return "", cli.Hint(fault.New("serve", fault.Invalid, "--listen is missing"),
 			"add --listen :%s to serve on all addresses of this machine", webdavPort)
 	}
+
 	host, port, err := net.SplitHostPort(address)
 	if strings.Trim(address, "0123456789") == "" {
 		host = ""
@@ -121,6 +125,7 @@ func listenAddress(text string) (string, error) {
 		host = strings.Trim(address, "[]")
 		port = webdavPort
 	}
+
 	number, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || strings.ContainsAny(host, "/ ") {
 		return "", fault.New("serve", fault.Invalid, "--listen %s is not HOST:PORT", cli.Printable(text))
@@ -134,6 +139,7 @@ func (s *webdavSetup) check() (err error) {
 	if err != nil {
 		return err
 	}
+
 	host, _, _ := net.SplitHostPort(s.listen)
 	switch {
 	case s.noTLS && !isLoopback(host):
@@ -150,6 +156,7 @@ func (s *webdavSetup) check() (err error) {
 		}
 		s.state = filepath.Join(config, "webdav", s.id())
 	}
+
 	for _, file := range []*string{&s.state, &s.passwordFile, &s.cert, &s.key} {
 		if *file == "" {
 			continue
@@ -163,6 +170,7 @@ func (s *webdavSetup) check() (err error) {
 				cli.Printable(*file)), "keep the state, the password and the certificate on a disk of this machine")
 		}
 	}
+
 	err = os.MkdirAll(filepath.Join(s.state, "pending"), 0o700)
 	return cli.Hint(fault.Because("state directory", fault.Permission, err), "choose another --state")
 }
@@ -185,10 +193,12 @@ func (s *webdavSetup) loadSecrets() (err error) {
 			}
 		}
 	}
+
 	s.password, err = readPassword(s.passwordFile)
 	if err != nil || s.noTLS {
 		return err
 	}
+
 	s.certificate = &webdav.Certificate{File: s.cert, KeyFile: s.key, Now: time.Now, Log: s.log}
 	next := "check the files of --cert and --key"
 	if s.cert == "" {
@@ -199,6 +209,7 @@ func (s *webdavSetup) loadSecrets() (err error) {
 	if s.key == "" {
 		s.certificate.KeyFile = s.certificate.File
 	}
+
 	s.fingerprint, err = s.certificate.Load()
 	return cli.Hint(err, "%s", next)
 }
@@ -256,19 +267,23 @@ func (s *webdavSetup) run(c *cobra.Command) error {
 		return err
 	}
 	defer lock.Release()
+
 	if err := s.loadSecrets(); err != nil {
 		return err
 	}
+
 	l, err := net.Listen("tcp", s.listen)
 	if err != nil {
 		return cli.Hint(fault.Because("serve", fault.Other, err), "choose another --listen HOST:PORT")
 	}
 	defer l.Close()
+
 	o := webdav.Options{Open: s.dir.open, Title: s.dir.title(), Password: s.password, ReadOnly: s.readOnly,
 		Pending: filepath.Join(s.state, "pending"), Log: s.log, Now: time.Now}
 	if s.certificate != nil {
 		o.TLS = s.certificate.Config()
 	}
+
 	port := strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
 	if runtime.GOOS == "linux" {
 		o.Path = s.dir.path
@@ -280,12 +295,14 @@ func (s *webdavSetup) run(c *cobra.Command) error {
 	if err := s.announce(c, port, ""); err != nil {
 		return err
 	}
+
 	ctx, stop := cli.UntilSignal(c.Context()) // a closed log must not end the server
 	defer stop()
 	go s.watchCertificate(ctx, s.note(port))
 	if os.Getenv("GOGC") == "" { // the heap is a few MiB, so listings would spend a fifth of their time collecting it
 		debug.SetGCPercent(400)
 	}
+
 	systemd.Notify(os.Getenv("NOTIFY_SOCKET"), "READY=1")
 	return webdav.New(o).Serve(ctx, l)
 }
@@ -304,6 +321,7 @@ func (s *webdavSetup) announce(c *cobra.Command, port, service string) error {
 	if !s.noTLS && s.cert == "" {
 		doc.CertificateFile = filepath.Join(s.state, webdav.PublicFile)
 	}
+
 	return cli.Answer(c, doc, func(w io.Writer) {
 		fmt.Fprintf(w, "serving %s at %s\n", cli.Printable(s.dir.path), strings.Join(namesFirst(doc.URLs), " and "))
 		fmt.Fprintln(w, "user name\tany")
@@ -319,6 +337,7 @@ func (s *webdavSetup) announce(c *cobra.Command, port, service string) error {
 		if service != "" {
 			fmt.Fprintf(w, "service\t%s\n", service)
 		}
+
 		host, _, _ := net.SplitHostPort(s.listen)
 		if open := firewall.Command(port + "/tcp"); open != "" && !isLoopback(host) {
 			fmt.Fprintf(w, "firewall\tif it is on: %s\n", open)

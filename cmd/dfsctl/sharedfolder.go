@@ -20,6 +20,7 @@ import (
 func (x *ctl) shared() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "the shared folders and their groups", Args: cobra.NoArgs,
 		RunE: x.onPeer(x.listShared)}
+
 	remove := &cobra.Command{Use: "remove DIR", Short: "make a shared folder an ordinary one; its files stay",
 		Args: cobra.ExactArgs(1)}
 	remove.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
@@ -33,6 +34,7 @@ func (x *ctl) shared() *cobra.Command {
 				"chmod g= %s\n", groupName(s.Group), cli.Quoted(args[0]))
 		})
 	})
+
 	group := &cobra.Command{Use: "shared", Short: "folders in which all members of a group may change everything"}
 	return cli.Group(group, x.sharedAdd(), list, remove)
 }
@@ -47,15 +49,18 @@ keep their rights. Repeat the command after an interruption, or to choose anothe
 		Example: "  dfsctl shared add /dfs/shared --group family",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	var ask admin.ShareAsk
 	group := c.Flags().String("group", "", "the name or number of a group of this machine")
 	c.Flags().BoolVar(&ask.Yes, "yes", false, "also share the files that are private now")
 	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only say what would change")
+
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
 		ask.GID, err = groupNumber(strings.TrimSpace(*group))
 		if err != nil {
 			return err
 		}
+
 		s, err := askToShare(c, client, path, ask)
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
@@ -110,12 +115,14 @@ func sharingText(w io.Writer, dir string, s admin.Sharing) {
 			fmt.Fprintf(w, "  and %d more\n", count-len(paths))
 		}
 	}
+
 	first := "%s would be shared by the group %s: %s to change\n"
 	private := "private now, and then open to the group:"
 	if s.Done {
 		first = "%s is shared by the group %s: %s changed\n"
 		private = "private before, and now open to the group:"
 	}
+
 	fmt.Fprintf(w, first, cli.Printable(dir), groupName(s.Group), entryCount(s.Changed))
 	list(private, s.Private, s.PrivatePaths)
 	list("left out, because they have several names; to share one, replace it by a copy:", s.Linked, s.LinkedPaths)

@@ -63,6 +63,7 @@ func (x *ctl) drivePathOf(c *cobra.Command, arg string, directory bool) (p drive
 	if err != nil {
 		return p, err
 	}
+
 	mounts, err := x.mounts()
 	whole, _ := mounttab.WholeDrive(mounts, p.client.Data())
 	p.point = whole.Point
@@ -134,6 +135,7 @@ these.`,
 		Example: "  dfsctl snapshot create ~/dfs/thesis before-review",
 		Args:    cobra.RangeArgs(1, 2),
 	}
+
 	replace := c.Flags().Bool("replace", false,
 		"replace the snapshot of this name; its paths and inode numbers stay the same")
 	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
@@ -171,12 +173,14 @@ func (x *ctl) snapshotRemove() *cobra.Command {
 Snapshots share their data, so several together may free more than the sum of each.`,
 		Args: cobra.MinimumNArgs(2),
 	}
+
 	dryRun := c.Flags().Bool("dry-run", false, "only say how much space that would free")
 	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
 		var names []string
 		for _, arg := range args[1:] {
 			names = append(names, snapshotName(arg))
 		}
+
 		doc, err := p.client.DeleteSnapshots(c.Context(), p.path, names, *dryRun)
 		if err != nil {
 			return err
@@ -219,6 +223,7 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 		if len(args) < 2 {
 			return x.showSchedules(c, p)
 		}
+
 		keep := groupedCount.ReplaceAllStringFunc(strings.Join(args[1:], " "), human.Ungrouped)
 		doc, err := p.client.ScheduleSnapshots(c.Context(), p.path, keep)
 		if err != nil {
@@ -271,6 +276,7 @@ func snapshotsText(w io.Writer, st admin.Status) {
 	if s.Count+s.Schedules+len(s.Excluded) == 0 {
 		return
 	}
+
 	parts := []string{cli.Count(s.Count, "snapshot")}
 	if s.HeldBytes != nil && s.Count > 0 {
 		parts[0] += ", holding " + cluster.Bytes(*s.HeldBytes) + " of earlier data"
@@ -287,6 +293,7 @@ func snapshotsText(w io.Writer, st admin.Status) {
 	if s.Resting > 0 {
 		parts = append(parts, fmt.Sprintf("%d without a directory (dfsctl snapshot schedule)", s.Resting))
 	}
+
 	fmt.Fprintln(w, strings.Join(parts, "; "))
 	if len(s.Excluded) > 0 {
 		fmt.Fprintf(w, "scheduled snapshots leave out %s\n", drivePath{point: st.Self.Mount}.fewPaths(s.Excluded))

@@ -50,6 +50,7 @@ func (p drivePath) chooseSnapshot(ctx context.Context, arg string) (snapshotChoi
 	if !isTime {
 		return s, nil
 	}
+
 	listed, err := p.client.Snapshots(ctx, p.path)
 	if err != nil {
 		return s, err
@@ -78,6 +79,7 @@ func newestBefore(end time.Time, typed string, listed admin.Snapshots, all []adm
 	if slices.ContainsFunc(all, func(s admin.Snapshot) bool { return s.Name == typed && covers(s.Dir, listed.Path) }) {
 		return nil, nil
 	}
+
 	var newest *admin.Snapshot
 	for _, s := range listed.Snapshots {
 		switch {

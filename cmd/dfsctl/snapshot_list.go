@@ -21,6 +21,7 @@ For a file it shows each earlier version once. PATH may have been removed. Where
 other commands take the ID instead.`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	c.RunE = x.onDrivePath(false, func(c *cobra.Command, p drivePath, _ []string) error {
 		doc, err := p.client.Snapshots(c.Context(), p.path)
 		if err != nil {
@@ -46,6 +47,7 @@ func snapshotListText(w io.Writer, p drivePath, doc admin.Snapshots) {
 	} else {
 		fmt.Fprintln(w, "NAME\tID\tTAKEN\tKIND\tDIRECTORY")
 	}
+
 	for _, s := range doc.Snapshots {
 		kind := "named"
 		dir := p.shown(s.Dir)
@@ -62,6 +64,7 @@ func snapshotListText(w io.Writer, p drivePath, doc admin.Snapshots) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(s.Name), s.ID, localTime(s.Time), kind, dir)
 	}
+
 	for _, s := range doc.Schedules {
 		scheduleText(w, p, s)
 	}
@@ -105,10 +108,12 @@ func (x *ctl) snapshotDiff() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		if !x.json {
 			from.explain(c.OutOrStdout())
 			to.explain(c.OutOrStdout())
 		}
+
 		var all admin.SnapshotDiff
 		var after *admin.Path
 		for more := true; more; {
@@ -127,6 +132,7 @@ func (x *ctl) snapshotDiff() *cobra.Command {
 				after = &page.Changes[len(page.Changes)-1].Path
 			}
 		}
+
 		return x.answer(c, all, func(io.Writer) {})
 	})
 	return c

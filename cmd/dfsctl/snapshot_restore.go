@@ -61,12 +61,14 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			"  dfsctl snapshot restore ~/dfs/thesis before-review --to ~/dfs/old-thesis",
 		Args: cobra.ExactArgs(2),
 	}
+
 	to := peerconf.Path(c.Flags(), "to", "", "restore to this new path, also outside the drive, and leave PATH alone")
 	skipDamaged := c.Flags().Bool("skip-damaged", false, "read each file first, and leave it out if that fails")
 	c.RunE = x.onDrivePath(false, func(c *cobra.Command, p drivePath, args []string) error {
 		if c.Flags().Changed("to") && *to == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Invalid, "--to is empty"), "give it a new path")
 		}
+
 		from, err := p.chooseSnapshot(c.Context(), args[1])
 		if err != nil {
 			return err
@@ -75,6 +77,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 		if err != nil {
 			return err
 		}
+
 		if p.point == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Unsupported, "the drive is not mounted here"),
 				"the same command on a machine with a mount")
@@ -82,6 +85,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 		if err := checkInto(*to); err != nil && v.Type != "directory" {
 			return err
 		}
+
 		_, absent := os.Lstat(p.local(admin.Path(p.path)))
 		doc, err := restoreVersion(c, p, v, *to, *skipDamaged)
 		if err != nil {
@@ -91,6 +95,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			found, next := leftoversText(doc.left)
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s; %s\n", found, next)
 		}
+
 		err = x.answer(c, doc, func(w io.Writer) {
 			snapshotRestoredText(w, doc)
 			from.explain(w)
@@ -120,6 +125,7 @@ func restoreVersion(
 				fmt.Fprintf(c.ErrOrStderr(), "%s, %s so far\n", cli.Count(r.Files, "file"), cluster.Bytes(r.Bytes))
 			}
 		}}
+
 	if o.InPlace {
 		to = p.local(admin.Path(p.path))
 		o.Excluded = v.Excluded
@@ -129,12 +135,14 @@ func restoreVersion(
 	if to, err = absolute(to); err != nil {
 		return doc, err
 	}
+
 	r, err := restore.Run(c.Context(), p.local(v.At), to, o)
 	doc = snapshotRestored{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to), Aside: admin.Path(r.Aside),
 		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
 	doc.Unchanged = r.Unchanged
 	doc.left = r.Left
 	doc.Narrowed = r.Narrowed
+
 	for _, path := range r.AsideToo {
 		doc.AsideToo = append(doc.AsideToo, admin.Path(path))
 	}
@@ -188,6 +196,7 @@ func restoreError(err error, from string, left restore.Leftovers) error {
 		kind = fault.NotExist
 		next = "ls -d " + cli.Printable(from) + ", and check the directory of the target"
 	}
+
 	text := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n", "; "), "restore ")
 	text = strings.TrimSuffix(text, ": "+fs.ErrExist.Error()) // the kind says that
 	if len(left.Stages) > 0 && (kind == fault.Quota || kind == fault.NoSpace || kind == fault.Exist) {
@@ -223,6 +232,7 @@ func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside stri
 	if aside == "" || err != nil {
 		return
 	}
+
 	doc, _ := p.client.Snapshots(ctx, filepath.ToSlash(below)) // the restore is done in any case
 	for _, s := range doc.Schedules {
 		if strings.HasPrefix(string(s.Dir)+"/", string(doc.Path)+"/") {
@@ -235,6 +245,7 @@ func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside stri
 			fmt.Fprintf(w, "note: %s is left out of schedules; exclude the restored directory, too\n", p.shown(dir))
 		}
 	}
+
 	quotas, _ := p.client.Quotas(ctx, "")
 	for _, q := range quotas.Directories {
 		if strings.HasPrefix(string(q.Path)+"/", "/"+filepath.ToSlash(below)+"/") {
@@ -257,6 +268,7 @@ func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
 		fmt.Fprintf(w, "a part of it could not leave its quota or shared folder, and is now %s\n",
 			cli.Printable(string(path)))
 	}
+
 	for _, path := range doc.LeftAlone {
 		fmt.Fprintf(w, "note: %s stays as it is, because the snapshot leaves out its files\n",
 			cli.Printable(string(path)))
@@ -271,6 +283,7 @@ func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
 	for _, what := range slices.Sorted(maps.Keys(doc.Unset)) {
 		fmt.Fprintf(w, "note: %s could not be restored for %s\n", what, cli.Count(doc.Unset[what], "file"))
 	}
+
 	if doc.Unreadable > 0 {
 		fmt.Fprintf(w, "left out, because you cannot read them: %d\n", doc.Unreadable)
 	}

@@ -27,11 +27,13 @@ func (x *ctl) status() *cobra.Command {
 		Short: "the cluster's health and its peers; exit code 6 unless healthy",
 		Args:  cobra.NoArgs,
 	}
+
 	watch := c.Flags().Bool("watch", false, "show it again every second")
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !*watch {
 			return x.showStatus(c, client)
 		}
+
 		tick := time.NewTicker(watchEvery)
 		defer tick.Stop()
 		for {
@@ -56,10 +58,12 @@ func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
 		// The exit code is that of any peer that cannot give its status in time.
 		return cli.Coded(cli.Hint(errors.New(self.Reason), "dfsctl wait ready --timeout 0"), cli.TimedOut)
 	}
+
 	st, err := client.Status(ctx)
 	if err != nil {
 		return notRunning(client, err)
 	}
+
 	doc := struct {
 		admin.Status
 		synccmd.Overview
@@ -75,6 +79,7 @@ func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
 	if err != nil {
 		return err
 	}
+
 	if st.Cluster.Health != admin.Healthy {
 		return cli.Code(cli.Degraded)
 	}
@@ -95,11 +100,13 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.Cluster.NextFailure != "" {
 		fmt.Fprintln(w, st.Cluster.NextFailure)
 	}
+
 	caveatText(w, st)
 	shortenedText(w, st)
 	failedSavesText(w, st.FailedSaves, drivePath{point: st.Self.Mount})
 	stuckText(w, st)
 	hiddenText(w, st)
+
 	if st.Cluster.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
 	}
@@ -114,6 +121,7 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.FullQuotas > 0 {
 		fmt.Fprintf(w, "note: %s\n", admin.FullQuotasText(st.FullQuotas))
 	}
+
 	fmt.Fprintf(w, "this is %s", st.Self.Name)
 	if st.Self.Mount != "" {
 		fmt.Fprintf(w, ", mounted at %s", cli.Printable(st.Self.Mount))
@@ -125,6 +133,7 @@ func statusText(w io.Writer, st admin.Status) {
 		}
 	}
 	fmt.Fprintln(w)
+
 	if st.Self.Advice != "" {
 		fmt.Fprintf(w, "no other machine answers; %s\n", st.Self.Advice)
 	}
@@ -143,6 +152,7 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.Cluster.FormatReason != "" {
 		fmt.Fprintf(w, "format level %d: %s\n", st.Cluster.FormatLevel, st.Cluster.FormatReason)
 	}
+
 	fmt.Fprintln(w)
 	peersText(w, st)
 	for _, p := range sortPeers(st.Peers) {
@@ -150,10 +160,12 @@ func statusText(w io.Writer, st admin.Status) {
 		farText(w, st, p)
 	}
 	ownDisksText(w, st.Self.Disks, time.Now())
+
 	fmt.Fprintln(w)
 	if s := st.Space; s != nil && st.Self.Ready {
 		fmt.Fprintf(w, "space for files: %s free, %s used\n", cluster.Bytes(s.FreeBytes), cluster.Bytes(s.UsedBytes))
 	}
+
 	fmt.Fprintf(w, "copies %d", st.Cluster.Copies)
 	if st.Repair.ExtentsBelowTarget > 0 {
 		fmt.Fprintf(w, "; below their layout: %d extents, %s", st.Repair.ExtentsBelowTarget,
@@ -169,6 +181,7 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.Repair.Uncounted {
 		fmt.Fprint(w, "; the copies that are missing with a disk are not counted yet")
 	}
+
 	switch b := st.Rebalance; b.State {
 	case admin.BalancingRuns, admin.BalancingWaits:
 		fmt.Fprintf(w, "; rebalancing: %s", progressOf(b))
@@ -178,6 +191,7 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.PendingBytes > 0 {
 		fmt.Fprintf(w, "; waiting to be placed: %s", cluster.Bytes(st.PendingBytes))
 	}
+
 	switch e := st.Encryption; {
 	case st.Cluster.DataKey == 0:
 		fmt.Fprintln(w, "; disks are not encrypted (dfsctl cluster encrypt)")
@@ -186,6 +200,7 @@ func statusText(w io.Writer, st admin.Status) {
 	default:
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
+
 	snapshotsText(w, st)
 }
 

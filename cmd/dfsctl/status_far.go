@@ -25,6 +25,7 @@ func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
 	if f == nil {
 		return
 	}
+
 	fmt.Fprintf(w, "%s gets its copies later, at %s/s: ", p.Name, cluster.Bytes(f.BytesPerSecond))
 	if f.BehindBytes == 0 {
 		fmt.Fprint(w, "nothing waits")
@@ -43,6 +44,7 @@ func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
 		}
 	}
 	fmt.Fprintln(w)
+
 	switch {
 	case f.NoState != "":
 		fmt.Fprintf(w, "%s has no whole state of the drive: %s\n", p.Name, f.NoState)
@@ -52,6 +54,7 @@ func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
 		fmt.Fprintf(w, "%s has the drive as it was %s ago (%s)\n", p.Name, age(*f.State),
 			f.State.Local().Format("2006-01-02 15:04"))
 	}
+
 	if f.ExcludedBytes > 0 {
 		layouts := "copies=1 or zones=1"
 		if st.Cluster.FormatLevel < level.Programs {

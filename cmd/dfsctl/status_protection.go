@@ -46,6 +46,7 @@ func unprotectedText(w io.Writer, st admin.Status) {
 	if !st.Self.Ready { // it may lack the state
 		return
 	}
+
 	top := cli.Quoted(cmp.Or(st.Self.Mount, "DIR"))
 	storing := 0
 	ctl := adminCommand(st)
@@ -58,6 +59,7 @@ func unprotectedText(w io.Writer, st admin.Status) {
 			storing++
 		}
 	}
+
 	switch {
 	case st.Cluster.Copies > 1:
 	case storing < 2:
@@ -65,6 +67,7 @@ func unprotectedText(w io.Writer, st admin.Status) {
 	case st.Cluster.Health == admin.Healthy: // otherwise a dead peer may have lowered the number
 		fmt.Fprintf(w, "for another copy: %s layout set %s copies=2\n", ctl, top)
 	}
+
 	if st.Snapshots.Schedules == st.Snapshots.Resting {
 		fmt.Fprintf(w, "no snapshots are scheduled: %s snapshot schedule %s hourly=24,daily=7,monthly=12\n", ctl, top)
 	}

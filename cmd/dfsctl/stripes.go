@@ -65,6 +65,7 @@ returns when all files are converted.`,
 		Example: "  dfsctl layout set ~/dfs/photos ec=4+2\n  dfsctl layout convert --wait ~/dfs/photos",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	wait := c.Flags().Bool("wait", false, "return when the files are converted")
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.ConvertLayout(c.Context(), path)

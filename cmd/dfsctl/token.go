@@ -30,11 +30,13 @@ func (x *ctl) token() *cobra.Command {
 "dfsctl peer role" changes the role of a member.`,
 		Args: cobra.NoArgs,
 	}
+
 	ttl := human.Duration.Flag(create.Flags(), "ttl", "24h", "how long it is valid")
 	uses := create.Flags().Int("uses", 0, "how many peers may join with it; 0 for any number")
 	role := human.Keyword.Flag(create.Flags(), "role", "",
 		"what these peers may do: admin, user or reader (default admin)")
 	_ = create.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(roleNames, cobra.ShellCompDirectiveNoFileComp))
+
 	create.RunE = func(c *cobra.Command, _ []string) error {
 		d, err := human.ParseDuration(*ttl)
 		if err != nil {
@@ -43,6 +45,7 @@ func (x *ctl) token() *cobra.Command {
 		if d <= 0 || *uses < 0 {
 			return fault.New("token create", fault.Invalid, "--ttl must be above zero, and --uses zero or more")
 		}
+
 		client, err := x.client(c)
 		if err != nil {
 			return err
@@ -51,11 +54,13 @@ func (x *ctl) token() *cobra.Command {
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		if f, ok := c.ErrOrStderr().(*os.File); ok && term.IsTerminal(int(f.Fd())) && !x.json {
 			fmt.Fprintf(f, "valid for %s\n", clock.InWords(*ttl)) // scripts get only the token
 		}
 		return x.answer(c, t, func(w io.Writer) { fmt.Fprintln(w, t.Text) })
 	}
+
 	list := &cobra.Command{Use: "list", Short: "the valid tokens", Args: cobra.NoArgs}
 	list.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		ts, err := client.Tokens(c.Context())
@@ -65,6 +70,7 @@ func (x *ctl) token() *cobra.Command {
 		if ts == nil {
 			ts = []admin.Token{}
 		}
+
 		doc := struct {
 			Schema int           `json:"schema"`
 			Tokens []admin.Token `json:"tokens"`
@@ -80,6 +86,7 @@ func (x *ctl) token() *cobra.Command {
 			}
 		})
 	})
+
 	revoke := &cobra.Command{Use: "revoke ID", Short: "invalidate a token, so that no more peers join with it",
 		Args: cobra.ExactArgs(1)}
 	revoke.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
@@ -92,5 +99,6 @@ func (x *ctl) token() *cobra.Command {
 		}{admin.Schema, args[0]}
 		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", args[0]) })
 	})
+
 	return cli.Group(&cobra.Command{Use: "token", Short: "tokens with which peers join"}, create, list, revoke)
 }

@@ -53,6 +53,7 @@ func (x *ctl) top() *cobra.Command {
 --json, or where the output is no terminal, it shows that once.`,
 		Args: cobra.NoArgs,
 	}
+
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		f, screen := c.OutOrStdout().(*os.File)
 		screen = screen && !x.json && term.IsTerminal(int(f.Fd()))
@@ -64,6 +65,7 @@ func (x *ctl) top() *cobra.Command {
 			if err != nil && !screen {
 				return notRunning(client, err)
 			}
+
 			if screen {
 				fmt.Fprint(f, "\033[H\033[2J")
 			}
@@ -88,6 +90,7 @@ func topOf(c *cobra.Command, client *admin.Client) (doc topDoc, err error) {
 	if err != nil {
 		return doc, err
 	}
+
 	var tasks control.Tasks
 	doc.Work, tasks, err = workOf(c)
 	if err != nil { // the drive works without a control plane
@@ -128,12 +131,14 @@ func topText(w io.Writer, doc topDoc) {
 	} else {
 		fmt.Fprintf(w, "\ntasks: %d run, %d wait\n\n", doc.Work.Running, doc.Work.Pending)
 	}
+
 	fmt.Fprintln(w, "PEER\tSTATE\tSTORED\tFULL\t\tTASKS\tOTHER WORK\tFREE MEMORY")
 	for _, p := range sortPeers(st.Peers) {
 		full := 0
 		if p.CapacityBytes > 0 {
 			full = int(100 * p.StoredBytes / p.CapacityBytes)
 		}
+
 		tasks := "-"
 		busy := "-"
 		memory := "-"
@@ -144,9 +149,11 @@ func topText(w io.Writer, doc topDoc) {
 			busy = fmt.Sprintf("%.1f CPUs", at.Busy)
 			memory = cluster.Bytes(int64(at.Memory))
 		}
+
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d %%\t%-10s\t%s\t%s\t%s\n", p.Name, p.StateText(), cluster.Bytes(p.StoredBytes),
 			full, strings.Repeat("|", min(full, 100)/10), tasks, busy, memory)
 	}
+
 	if len(doc.Tasks) == 0 {
 		return
 	}

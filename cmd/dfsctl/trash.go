@@ -35,6 +35,7 @@ func (x *ctl) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Pat
 	if args[0] == "" {
 		return nil, "", fault.New("trash "+c.Name(), fault.Invalid, "the path is empty")
 	}
+
 	mounts, err := x.mounts()
 	if err != nil {
 		return nil, "", err
@@ -100,6 +101,7 @@ it, unless it is DIR. So have all earlier versions of one file. The temporary fi
 they may be somebody's work.`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	limit := c.Flags().Uint("limit", 0, "show only the newest N entries (0: all)")
 	shallow := c.Flags().Bool("shallow", false, "leave out what was removed in directories below DIR")
 	unfolded := c.Flags().Bool("all", false, "give each entry a line, also temporary files, as --json does")
@@ -108,6 +110,7 @@ they may be somebody's work.`,
 		if err != nil {
 			return err
 		}
+
 		ask := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*unfolded && !cli.JSON(c)}
 		all, err := client.ListTrash(c.Context(), ask)
 		for err == nil && all.More && len(all.Entries) != int(*limit) {
@@ -150,6 +153,7 @@ func trashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
 		if e.Name != nil {
 			name = string(e.Name)
 		}
+
 		var top *trashRow
 		for up := path.Dir(name); len(up) > 1; up = path.Dir(up) {
 			top = cmp.Or(dirs[up], top)
@@ -161,6 +165,7 @@ func trashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
 			}
 			continue
 		}
+
 		row := &trashRow{TrashEntry: e}
 		rows = append(rows, row)
 		if e.Type == "directory" && !unfolded && e.Path != l.Path {
@@ -184,6 +189,7 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 	if l.Keep == "off" {
 		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl trash keep %s 7d\n", shown(l.Path, nil))
 	}
+
 	if len(l.Entries) > 0 {
 		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tPATH")
 	}
@@ -200,6 +206,7 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.Removed.Local().Format(time.DateTime),
 			e.Expires.Local().Format("2006-01-02 15:04"), size, e.ID, shown(e.Path, e.Name))
 	}
+
 	if l.Temporary > 0 {
 		fmt.Fprintf(w, "hidden: %s; --all lists everything\n", cli.Count(l.Temporary, "temporary file"))
 	}
@@ -222,11 +229,13 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 		Example: "  dfsctl trash restore ~/dfs/photos\n  dfsctl trash restore report.txt --to report-old.txt",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	to := c.Flags().String("to", "", "restore under this path, or into this directory")
 	id := c.Flags().String("id", "", "restore this one of several entries with the same path")
 	within := human.Duration.Flag(c.Flags(), "within", "",
 		"undo all removals that are so recent, such as 10m, and no others")
 	all := c.Flags().Bool("all", false, "also restore the names that were removed earlier")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.inTrash(c, args)
 		ask := admin.TrashAsk{Path: path, ID: *id, All: *all}
@@ -243,6 +252,7 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 		if err != nil {
 			return err
 		}
+
 		r, err := client.RestoreTrash(c.Context(), ask)
 		if err != nil {
 			if p, unknown := x.drivePathOf(c, args[0], false); unknown == nil {
@@ -309,11 +319,13 @@ func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) stri
 	if r.Directories == 1 {
 		directories = "1 directory"
 	}
+
 	fmt.Fprintf(w, "restored %s: %s and %s, %s\n", shown(r.Path, r.Name), cli.Count(r.Files, "file"), directories,
 		cluster.Bytes(r.Bytes))
 	if r.Narrowed {
 		narrowedText(w, shown(r.Path, r.Name))
 	}
+
 	for _, s := range r.Examples[:min(examples, len(r.Examples))] {
 		fmt.Fprintf(w, "not restored: %s: %s\n", shown(s.Path, s.Name), s.Cause)
 	}
@@ -342,6 +354,7 @@ After a failed save, the old contents of a file of up to 16 MiB go only if PATH 
 and named, and the exit code is 6.`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.inTrash(c, args)
@@ -352,12 +365,14 @@ and named, and the exit code is 6.`,
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		what := fmt.Sprintf("%s from %s, %s", entryCount(e.Entries), x.shownIn(client)(e.Path, nil),
 			cluster.Bytes(e.Bytes))
 		if !e.Done && e.Entries > 0 {
 			return cli.Hint(fault.New("trash empty", fault.Refused, "this deletes %s, for good", what),
 				"the same command with --yes")
 		}
+
 		err = x.answer(c, e, func(w io.Writer) {
 			fmt.Fprintf(w, "deleted %s\n", what)
 			if kept, err := client.Snapshots(c.Context(), string(path)); err == nil && len(kept.Versions) > 0 {
@@ -398,6 +413,7 @@ func trashText(w io.Writer, t admin.TrashStatus, now time.Time) {
 		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.Bytes(t.Bytes), entryCount(int(t.Entries)),
 			clock.InWords(t.Keep))
 	}
+
 	early := func(at *time.Time, why string) {
 		if at != nil && now.Sub(*at) < 7*24*time.Hour {
 			fmt.Fprintf(w, "entries of the trash went early, last at %s: %s\n",

@@ -34,6 +34,7 @@ TIME it shows the setting.
   inherit            follow the directory above again`,
 		Example: "  dfsctl trash keep ~/dfs 30d\n  dfsctl trash keep ~/dfs/build off",
 	}
+
 	c.Args = func(c *cobra.Command, args []string) error {
 		typed := strings.Join(args, " ")
 		if _, err := trash.ParseKeep(typed); err == nil {
@@ -44,6 +45,7 @@ TIME it shows the setting.
 		}
 		return cobra.MinimumNArgs(1)(c, args)
 	}
+
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		typed := strings.Join(args[1:], " ") // "1 month" needs no quotes
 		setting, err := keepSetting(typed)
@@ -53,6 +55,7 @@ TIME it shows the setting.
 		} else if err == nil {
 			l, err = client.SetLayout(c.Context(), path, setting)
 		}
+
 		if err == nil && l.Trash == "" {
 			err = fault.New(path, fault.NotDir, "only directories have this setting")
 		}

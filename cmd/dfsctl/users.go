@@ -21,6 +21,7 @@ func (x *ctl) session() *cobra.Command {
 ends with its daemon, or after the daemon has been silent for long. Then its locks and delegations are free.`,
 		Args: cobra.NoArgs,
 	}
+
 	list.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Sessions(c.Context())
 		if err != nil {
@@ -29,6 +30,7 @@ ends with its daemon, or after the daemon has been silent for long. Then its loc
 		if x.json {
 			return x.answer(c, doc, nil)
 		}
+
 		names := namesOf(c, client)
 		return x.answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%d sessions\n", len(doc.Sessions))
@@ -39,6 +41,7 @@ ends with its daemon, or after the daemon has been silent for long. Then its loc
 			}
 		})
 	})
+
 	return cli.Group(&cobra.Command{Use: "session", Short: "the sessions of running daemons"}, list,
 		x.sessionEvict())
 }
@@ -63,6 +66,7 @@ needed to end the session of a living peer.`,
 		if err != nil {
 			return notRunning(client, err)
 		}
+
 		doc := struct {
 			Schema  int           `json:"schema"`
 			Evicted admin.Session `json:"evicted"`
@@ -118,6 +122,7 @@ func usersText(w io.Writer, doc admin.Users, names map[string]string) {
 		}
 		fmt.Fprintf(w, "no answer from %s, so programs there are missing\n", strings.Join(silent, ", "))
 	}
+
 	if len(doc.Open) == 0 {
 		return
 	}

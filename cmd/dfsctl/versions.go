@@ -24,6 +24,7 @@ files.`,
 		Example: "  dfsctl versions ~/dfs/letter.odt",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
 		doc, err := p.client.Versions(c.Context(), admin.VersionAsk{Path: admin.Path(p.path), Within: "/"})
 		if err != nil {
@@ -64,6 +65,7 @@ func versionsTable(w io.Writer, p drivePath, doc admin.FileVersions) {
 	if now := doc.Present; now != nil {
 		fmt.Fprintf(w, "%s\t%s\t-\tas the present file\n", localTime(now.Saved), cluster.Bytes(now.Size))
 	}
+
 	for _, v := range doc.Versions {
 		var kept []string
 		if !v.Expires.IsZero() {

@@ -25,6 +25,7 @@ func (r restoring) askForVersion() error {
 	if err != nil {
 		return err
 	}
+
 	all := doc.Versions
 	doc.Versions = all[:min(len(all), offeredVersions)]
 	if err := r.show(func(w io.Writer) { fileVersionsText(w, r.drivePath, doc) }); err != nil {
@@ -33,6 +34,7 @@ func (r restoring) askForVersion() error {
 	if len(all) == 0 {
 		return cli.Hint(fault.New("restore", fault.NotExist, "there is no earlier version"), "%s", r.backupAdvice())
 	}
+
 	answer, err := r.question("Restore which version? [y for the newest, an ID, or a time]",
 		r.retyped("--id "+all[0].ID))
 	if err != nil {
@@ -68,10 +70,12 @@ func (r restoring) askForTime(s admin.Sources) error {
 	default:
 		next = r.retyped("--at " + exactly(before(s.Changes[0])))
 	}
+
 	answer, err := r.question(question, next)
 	if err != nil {
 		return err
 	}
+
 	typed, err := parseRestoreTime(answer)
 	r.ask.At = typed
 	for i, c := range s.Changes { // the end of the second in the table would be too late
@@ -97,6 +101,7 @@ func (r restoring) changesText(w io.Writer, s admin.Sources) {
 	} else {
 		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.shown(r.ask.Path))
 	}
+
 	joined := 0
 	for i, c := range s.Changes {
 		what := "replaced"
@@ -109,6 +114,7 @@ func (r restoring) changesText(w io.Writer, s admin.Sources) {
 		}
 		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\n", i+1, localTime(c.Began), c.Count, what, r.shown(c.Example))
 	}
+
 	if joined > 0 {
 		fmt.Fprintf(w, "the list is cut by %s: it offers only the beginning of each run, but any time is an answer\n",
 			cli.Count(joined, "row"))

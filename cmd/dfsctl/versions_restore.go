@@ -44,16 +44,19 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 			"  dfsctl restore letter.odt --id 2k1.0 --to old-letter.odt",
 		Args: cobra.ExactArgs(1),
 	}
+
 	at := human.Moment.Flag(c.Flags(), "at", "", "restore the contents of this time")
 	id := c.Flags().String("id", "", "restore this version from dfsctl versions")
 	to := peerconf.Path(c.Flags(), "to", "", "restore to this new path in the drive, and leave PATH alone")
 	dryRun := c.Flags().Bool("dry-run", false, "only show the plan")
 	yes := c.Flags().Bool("yes", false, "do not ask before restoring a folder")
+
 	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
 		ask, err := x.restoreAsk(c, p, *at, *id, *to)
 		if err != nil {
 			return err
 		}
+
 		defer mentionClocks(c, p.client)
 		r := restoring{x: x, c: c, drivePath: p, ask: ask, dryRun: *dryRun, yes: *yes}
 		if *at == "" && *id == "" {
@@ -83,6 +86,7 @@ func (r restoring) run() error {
 	if err != nil {
 		return err
 	}
+
 	report := restoreReport{r.drivePath, ask, plannedFiles}
 	if r.dryRun {
 		report.most = admin.VersionsMax
@@ -99,6 +103,7 @@ func (r restoring) run() error {
 			return err
 		}
 	}
+
 	doc.DryRun = r.dryRun
 	return r.finish(doc, func(w io.Writer) { report.write(w, doc) })
 }
@@ -126,12 +131,14 @@ func (x *ctl) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask 
 		return ask, cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid, "give either --at or --id")),
 			`write --at "10 minutes ago", or leave both out`)
 	}
+
 	if at != "" {
 		ask.At, err = parseRestoreTime(at)
 		if err != nil {
 			return ask, err
 		}
 	}
+
 	if !c.Flags().Changed("to") {
 		return ask, nil
 	}
@@ -143,6 +150,7 @@ func (x *ctl) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask 
 	if err != nil {
 		return ask, cli.Hint(err, next)
 	}
+
 	ask.To = admin.Path(target.path)
 	return ask, checkInto(to)
 }
@@ -152,12 +160,14 @@ func (x *ctl) confirmRestore(c *cobra.Command, r restoreReport, plan admin.Versi
 	files := restoredCount(plan) + replacedText(plan)
 	unconfirmed := cli.Hint(fault.New("restore", fault.Refused, "this would restore %s; nothing has changed", files),
 		"the same command with --yes")
+
 	if x.json {
 		return unconfirmed
 	}
 	if err := x.answer(c, plan, func(w io.Writer) { r.write(w, plan) }); err != nil {
 		return err
 	}
+
 	question := restoreQuestions(c)
 	if question == nil {
 		return unconfirmed
@@ -201,12 +211,14 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 	if doc.Directory {
 		r.filesTable(w, doc)
 	}
+
 	if doc.Directory && doc.Unchanged+doc.Newer > 0 && !r.ask.OnlyMissing {
 		fmt.Fprintf(w, "left as they are: %d unchanged, %d created later\n", doc.Unchanged, doc.Newer)
 	}
 	for _, dir := range doc.LeftOut {
 		fmt.Fprintf(w, "left alone, because it keeps no history: %s\n", r.shown(dir))
 	}
+
 	for _, f := range doc.Files {
 		if f.Aside != "" {
 			fmt.Fprintf(w, "the replaced file stays as %s\n", r.shown(f.Aside))
@@ -215,6 +227,7 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 			narrowedText(w, r.shown(f.Path))
 		}
 	}
+
 	r.skipsText(w, doc, r.ask)
 	inTrash := func(f admin.RestoredFile) bool { return !f.New && f.Aside == "" }
 	if !doc.DryRun && slices.ContainsFunc(doc.Files, inTrash) {
@@ -258,6 +271,7 @@ func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored, ask admin.
 			fmt.Fprintf(w, "skipped %s: %s\n", p.shown(s.Path), admin.Plain(s.Reason))
 		}
 	}
+
 	if more := doc.Skipped - len(doc.Skips); more > 0 {
 		fmt.Fprintf(w, "and %d more are skipped or need a check\n", more)
 	}
@@ -299,6 +313,7 @@ func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
 	if doc.DryRun {
 		verb = "would restore"
 	}
+
 	switch {
 	case doc.Restored+doc.Directories > 0 && doc.Directory:
 		fmt.Fprintf(w, "%s %s of %s as of %s, %s%s\n", verb, restoredCount(doc), r.shown(doc.Path),

@@ -53,6 +53,7 @@ func (r restoring) missing(s admin.Sources) error {
 			})
 		}
 	}
+
 	if s.Trash != nil {
 		if err := r.fromTrash(s); s.Snapshot == nil || !errors.Is(err, fault.Permission) {
 			return err
@@ -61,6 +62,7 @@ func (r restoring) missing(s admin.Sources) error {
 	if s.Snapshot != nil {
 		return r.fromSnapshot(s)
 	}
+
 	return r.withDesktopTrash(r.c.Context(), cli.Hint(fault.New("restore", fault.NotExist,
 		"neither the trash nor a snapshot has %s, or you may not see it", r.shown(r.ask.Path)),
 		"check the name with dfsctl trash list, or %s", r.backupAdvice()))
@@ -111,6 +113,7 @@ func (r restoring) fromTrash(s admin.Sources) error {
 	if r.ask.To != "" || s.Journal {
 		return r.copyFromTrash(s)
 	}
+
 	doc := r.newResult(s)
 	moves := doc
 	if r.dryRun {
@@ -120,10 +123,12 @@ func (r restoring) fromTrash(s admin.Sources) error {
 			r.skipsText(w, moves, r.ask)
 		})
 	}
+
 	done, err := r.client.RestoreTrash(r.c.Context(), admin.TrashAsk{Path: r.ask.Path})
 	if err != nil {
 		return err
 	}
+
 	addTrashResult(&doc, done)
 	return r.finish(doc, func(w io.Writer) {
 		restoredText(w, done, r.x.shownIn(r.client))
@@ -152,6 +157,7 @@ func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
 		}
 		doc.Skips = append(doc.Skips, skip)
 	}
+
 	if done.Missing > 0 {
 		doc.Skipped++
 		doc.Skips = append(doc.Skips, admin.SkippedFile{Path: doc.Path, Cause: causeDropped,

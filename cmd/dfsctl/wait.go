@@ -31,6 +31,7 @@ machine. So run it where you have written.
 ready also waits for a daemon that is just starting.`,
 		Args: cobra.RangeArgs(1, 2),
 	}
+
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "60s", "how long to wait; 0 for ever")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		d, err := human.ParseDuration(*timeout)
@@ -41,6 +42,7 @@ ready also waits for a daemon that is just starting.`,
 			args[0] != admin.WaitHealthy && args[0] != admin.WaitDurable) {
 			return fault.New("wait", fault.Invalid, "wait for ready, healthy or durable PATH")
 		}
+
 		client := (*admin.Client)(nil)
 		path := ""
 		if len(args) == 2 {
@@ -51,12 +53,14 @@ ready also waits for a daemon that is just starting.`,
 		if err != nil {
 			return err
 		}
+
 		if path == "/" && !x.json {
 			announceScrub(c, client)
 		}
 		if err := waitFor(c.Context(), client, args[0], path, d); err != nil {
 			return notRunning(client, err)
 		}
+
 		doc := struct {
 			Schema int    `json:"schema"`
 			State  string `json:"state"`
@@ -99,6 +103,7 @@ func waitFor(ctx context.Context, client *admin.Client, what, path string, timeo
 	defer giveUp()
 	ctx, cancel := within(ctx, timeout)
 	defer cancel()
+
 	var why error
 	for {
 		_, err := client.Status(ctx)
@@ -106,6 +111,7 @@ func waitFor(ctx context.Context, client *admin.Client, what, path string, timeo
 		if end, ok := ctx.Deadline(); ok {
 			left = max(time.Until(end), time.Millisecond)
 		}
+
 		if err == nil {
 			asked := time.Now()
 			err = client.Wait(answer, what, path, left)
@@ -114,6 +120,7 @@ func waitFor(ctx context.Context, client *admin.Client, what, path string, timeo
 				return err
 			}
 		}
+
 		if why == nil || left > waitPoll || timeout <= 0 { // the last try may fail only because its time is short
 			why = err
 		}

@@ -38,11 +38,13 @@ the names that you may list.
 With --from it begins at an earlier index. If events were missed, it says so and ends with exit code 7.`,
 		Args: cobra.ExactArgs(1),
 	}
+
 	var w watcher
 	c.Flags().Uint64Var(&w.ask.From, "from", 0, "from this index on (0: from now on)")
 	c.Flags().IntVar(&w.count, "count", 0, "end after this many changes")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
 		"end with exit code 5 when nothing has changed for this time")
+
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
 		if w.count < 0 {
 			return fault.New("watch", fault.Invalid, "--count is not negative")
@@ -53,6 +55,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 				return err
 			}
 		}
+
 		w.client = client
 		w.ask.Path = admin.Path(path)
 		err = w.run(c)
@@ -74,6 +77,7 @@ func (w *watcher) run(c *cobra.Command) error {
 		if err != nil {
 			return err
 		}
+
 		if !w.ask.Again && !doc.Missed && !cli.JSON(c) {
 			fmt.Fprintf(c.ErrOrStderr(), "watching %s from index %d\n", cli.Printable(string(doc.Path)),
 				cmp.Or(w.ask.From, firstIndex(doc)))
@@ -81,6 +85,7 @@ func (w *watcher) run(c *cobra.Command) error {
 		if len(doc.Events) > 0 || !w.ask.Again {
 			last = time.Now()
 		}
+
 		w.ask = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: watchTurn, Again: true}
 		for _, e := range doc.Events {
 			printFileEvent(c, out, e)
@@ -89,6 +94,7 @@ func (w *watcher) run(c *cobra.Command) error {
 				return out.Flush()
 			}
 		}
+
 		if doc.Missed {
 			printFileEvent(c, out, admin.FileEvent{Schema: admin.Schema, Index: doc.Next - 1, Time: time.Now().UTC(),
 				Event: "missed", Path: string(doc.Path)})

@@ -72,10 +72,12 @@ func showConfig(c *cobra.Command, names []string) error {
 			return err
 		}
 	}
+
 	data, answers, err := configuredPeer(c)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(c.Context(), upsocket.AnswerWithin)
 	defer cancel()
 	var doc upsocket.Settings
@@ -88,6 +90,7 @@ func showConfig(c *cobra.Command, names []string) error {
 	if err != nil {
 		return err
 	}
+
 	doc.InEffect = answers
 	if len(names) > 0 {
 		maps.DeleteFunc(doc.Settings, func(name string, _ upsocket.Setting) bool { return name != names[0] })
@@ -120,6 +123,7 @@ func printSettings(w io.Writer, doc upsocket.Settings) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s%s\n", name, valueText(s.Value), sourceText(s.Value), remark)
 	}
+
 	switch {
 	case doc.Problem != "":
 		fmt.Fprintf(w, "warning: the next start would fail: %s\n", doc.Problem)

@@ -69,6 +69,7 @@ func changeConfig(c *cobra.Command, ch peerconf.Change) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(c.Context(), upsocket.ReloadWithin)
 	defer cancel()
 	ask := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: ch}
@@ -78,6 +79,7 @@ func changeConfig(c *cobra.Command, ch peerconf.Change) error {
 	} else {
 		done, err = changeStopped(ctx, data, ch)
 	}
+
 	var effect strings.Builder
 	switch {
 	case err != nil:
@@ -93,6 +95,7 @@ func changeConfig(c *cobra.Command, ch peerconf.Change) error {
 	if err != nil {
 		return err
 	}
+
 	for _, warning := range done.Warnings {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", cli.PrintableText(warning))
 	}
@@ -104,6 +107,7 @@ func changeConfig(c *cobra.Command, ch peerconf.Change) error {
 		v.Text = peerconf.SettingInWords(name, v.Text)
 		fmt.Fprintf(c.OutOrStdout(), "%s = %s; source: %s\n", name, valueText(v), sourceText(v))
 	}
+
 	_, err = io.WriteString(c.OutOrStdout(), cli.PrintableText(effect.String()))
 	return err
 }
@@ -121,6 +125,7 @@ func changeStopped(ctx context.Context, data string, ch peerconf.Change) (done u
 		return done, err
 	}
 	defer lock.Release()
+
 	in, err := storedSources(data)
 	if err == nil {
 		done, _, err = storeChange(in, ch)
@@ -139,6 +144,7 @@ func storeChange(
 	if err != nil {
 		return done, nil, err
 	}
+
 	done = upsocket.ChangeOutcome{Values: in.Values(), Warnings: cfg.Warnings(false)}
 	for _, name := range ch.Names() {
 		switch name {
@@ -160,6 +166,7 @@ func storeChange(
 			return done, nil, err
 		}
 	}
+
 	return done, edits, edits.Do()
 }
 
@@ -174,6 +181,7 @@ func checkNewMount(cfg peerconf.Config, ch peerconf.Change) error {
 	case mountedAt(cfg.Data) == cfg.Mount:
 		return nil
 	}
+
 	mounts, _ := mounttab.Mounts() // without the list, the next start finds out
 	if m, _, ok := mounttab.Containing(mounts, cfg.Mount); ok && m.Data == cfg.Data {
 		return cli.Hint(fault.New("mount", fault.Invalid, "%s lies in the drive", cfg.Mount), "choose another one")
@@ -205,9 +213,11 @@ func checkNewKeyFile(cfg peerconf.Config) error {
 	} else if !locked {
 		return cli.Hint(fault.New("unlock-file", fault.Refused, "the private key is not locked"), "dfsd lock --help")
 	}
+
 	if err := checkKeyPlace(cfg, cfg.UnlockFile, false); err != nil {
 		return err
 	}
+
 	key, err := readSecret(cfg.UnlockFile, "")
 	if err == nil {
 		_, err = open(d, key)

@@ -22,6 +22,7 @@ func becomeOwner(data string) error {
 	if !found || os.Geteuid() != 0 || st.Uid == 0 {
 		return nil
 	}
+
 	home := ""
 	group := int(st.Gid)
 	groups := []int{}
@@ -34,6 +35,7 @@ func becomeOwner(data string) error {
 			}
 		}
 	}
+
 	return fault.Because("config", fault.Permission, errors.Join(os.Setenv("HOME", home),
 		os.Unsetenv("XDG_CONFIG_HOME"), syscall.Setgroups(groups), syscall.Setgid(group), syscall.Setuid(int(st.Uid))))
 }

@@ -38,42 +38,49 @@ func readTuning(c *supervisor.DaemonConfig, env peerconf.Env) (err error) {
 			return fault.Wrap("DFS_VOTER_GRACE", err)
 		}
 	}
+
 	if text, ok := env("DFS_DEFRAG_AFTER"); ok {
 		c.Calm, err = human.ParseDuration(text)
 		if err != nil {
 			return fault.Wrap("DFS_DEFRAG_AFTER", err)
 		}
 	}
+
 	if text, ok := env("DFS_STRIPE_AFTER"); ok {
 		c.StripeAfter, err = human.ParseDuration(text)
 		if err != nil {
 			return fault.Wrap("DFS_STRIPE_AFTER", err)
 		}
 	}
+
 	if text, ok := env("DFS_SURPLUS_AFTER"); ok {
 		c.SurplusAfter, err = human.ParseDuration(text)
 		if err != nil {
 			return fault.Wrap("DFS_SURPLUS_AFTER", err)
 		}
 	}
+
 	if text, ok := env("DFS_SESSION_EXPIRY"); ok {
 		c.SessionExpiry, err = human.ParseDuration(text)
 		if err != nil {
 			return fault.Wrap("DFS_SESSION_EXPIRY", err)
 		}
 	}
+
 	if text, ok := env("DFS_REST_AFTER"); ok {
 		c.RestAfter, err = human.ParseDuration(text)
 		if err != nil {
 			return fault.Wrap("DFS_REST_AFTER", err)
 		}
 	}
+
 	if text, ok := env("DFS_LOG_KEEP"); ok {
 		c.LogKeep, err = strconv.ParseUint(text, 10, 64)
 		if err != nil {
 			return fault.New("DFS_LOG_KEEP", fault.Invalid, "%q: write a number of log entries", text)
 		}
 	}
+
 	return nil
 }
 
@@ -83,6 +90,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 	if err != nil {
 		return nil, err
 	}
+
 	n, err := node.Open(ctx, node.Config{
 		Data:          cfg.Data,
 		Lock:          cfg.Lock,

@@ -58,6 +58,7 @@ If FUSE is missing or forbidden, dev says so and starts the peers without mounts
 files. It decides that anew at each start. It also serves the dashboard, and prints its link.`,
 		Args: cobra.NoArgs,
 	}
+
 	c.Flags().SetNormalizeFunc(human.FlagName)
 	n := c.Flags().Int("peers", 3, "number of peers")
 	dir := peerconf.Path(c.Flags(), "dir", "run", "directory for data, logs and mounts")
@@ -71,10 +72,12 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		"until dev ends, run your own tasks of dfsctl with as much of the sandbox as Linux allows here, even none")
 	sample := c.Flags().Bool("sample", false,
 		"give a new drive the folder blocks, with a small file that is spread over the peers block by block")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *n < 1 || *n > devPeersMax {
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
 		}
+
 		d := &dev{copies: *copies, noMount: *noMount, fileManagers: *fileManagers, shown: *dir, out: c.OutOrStdout()}
 		d.sample = *sample
 		if c.Flags().Changed("weaker-sandbox") {
@@ -89,14 +92,17 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		if err != nil {
 			return fault.Because("dev", fault.Other, err)
 		}
+
 		if err := runStep(c.Context(), "the check of "+d.shown, devStep, d.prepareDir); err != nil {
 			return cli.Hint(err, "%s", otherDir)
 		}
+
 		lock, err := pidlock.Take(filepath.Join(d.dir, peerconf.DevLock))
 		if err != nil {
 			return cli.Hint(err, "end that dfsd dev first, or %s", otherDir)
 		}
 		defer lock.Release()
+
 		if *trusts && runtime.GOOS == "linux" {
 			d.trust = trust.NewRegistry()
 			defer d.trust.Close()
@@ -180,6 +186,7 @@ func (d *dev) run(ctx context.Context, n int) error {
 	// Peers end in stop, in order, and not with ctx.
 	peers, endAll := context.WithCancel(context.WithoutCancel(ctx))
 	defer endAll()
+
 	started := time.Now()
 	withSample := d.sample && d.sampleIsDue()
 	if err := d.prepareMounts(ctx, n); err != nil {
@@ -188,6 +195,7 @@ func (d *dev) run(ctx context.Context, n int) error {
 		}
 		return err
 	}
+
 	err := d.start(ctx, peers, n)
 	if err == nil {
 		d.announce(ctx, n, started, withSample)
@@ -213,6 +221,7 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 			fresh = append(fresh, i)
 		}
 	}
+
 	locked := 0
 	known = slices.DeleteFunc(known, func(i int) bool {
 		if !needsPassphrase(d.data(i)) {
@@ -227,6 +236,7 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 		return cli.Hint(fault.New("dev", fault.Refused, "no peer in %s starts without its passphrase", d.shown),
 			"%s lock --data %s --remove", d.typed("dfsd"), d.shownData(1))
 	}
+
 	for _, i := range known {
 		if err := d.up(peers, i, ""); err != nil {
 			return err
@@ -238,6 +248,7 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 			return err
 		}
 	}
+
 	for _, i := range fresh {
 		token := ""
 		if len(known) > 0 || i != fresh[0] {
@@ -308,11 +319,13 @@ func (d *dev) up(ctx context.Context, i int, token string) error {
 		args = append(args, "--name", fmt.Sprintf("peer-%d", i), "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
 			"--plane", "127.0.0.1:0", "--copies", strconv.Itoa(d.copies))
 	}
+
 	logFile, err := os.OpenFile(d.log(i), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return fault.Because("dev", fault.Permission, err)
 	}
 	defer logFile.Close()
+
 	cmd := exec.CommandContext(ctx, d.self, args...)
 	cmd.Stdout = logFile
 	cmd.Stderr = logFile
@@ -324,6 +337,7 @@ func (d *dev) up(ctx context.Context, i int, token string) error {
 	if err != nil {
 		return err
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ended[i] = ended
@@ -355,6 +369,7 @@ func (d *dev) await(ctx context.Context, i int) error {
 	d.mu.Lock()
 	ended := d.ended[i]
 	d.mu.Unlock()
+
 	ready := make(chan error, 1)
 	go func() {
 		_, err := supervisor.AwaitReady(ctx, admin.NewClient(d.data(i)), d.out, func(bool) {})
@@ -373,6 +388,7 @@ func (d *dev) await(ctx context.Context, i int) error {
 			err = fault.Because("dev", fault.Canceled, rerr)
 		}
 	}
+
 	if d.isKnown(i) {
 		return cli.Hint(err, "see %s", d.log(i))
 	}
@@ -477,10 +493,12 @@ func stopPeer(data string) error {
 		if pid == 0 {
 			continue
 		}
+
 		p, err := os.FindProcess(pid)
 		if err != nil {
 			continue
 		}
+
 		if child.TellToEnd(p) != nil {
 			p.Kill()
 		}
@@ -489,6 +507,7 @@ func stopPeer(data string) error {
 			admin.NewClient(data).Stop(ctx)
 			cancel()
 		}
+
 		if !released(path, devStopWithin) {
 			p.Kill()
 			if !released(path, time.Second) {

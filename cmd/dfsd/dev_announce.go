@@ -28,12 +28,14 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time, withSample
 	one := slices.Min(slices.Collect(maps.Keys(d.ended)))
 	all := len(d.ended) == n
 	d.mu.Unlock()
+
 	var werr error
 	if all {
 		werr = runStep(ctx, "the wait for health", devHealthy, func(ctx context.Context) error {
 			return admin.NewClient(d.data(one)).Wait(ctx, admin.WaitHealthy, "", devHealthy)
 		})
 	}
+
 	st, err := d.askStatus(ctx, one)
 	if err != nil {
 		return
@@ -44,6 +46,7 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time, withSample
 	if werr != nil && st.Cluster.Reason != "" {
 		fmt.Fprintf(d.out, "note: %s\n", st.Cluster.Reason)
 	}
+
 	sidecars, cancel := context.WithTimeout(ctx, devPlane) // they start after the daemons
 	defer cancel()
 	for i := 1; i <= n; i++ {
@@ -60,6 +63,7 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time, withSample
 		}
 		fmt.Fprintln(d.out, line)
 	}
+
 	if withSample {
 		d.announceSample(ctx, one, n, st)
 	}
@@ -71,6 +75,7 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time, withSample
 	if st.Self.Mount == "" {
 		d.announceFileCommands(one)
 	}
+
 	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.typed("dfsctl"), d.shownData(one))
 	d.announceDashboard(ctx, one)
 	ends := "stops"
@@ -124,17 +129,20 @@ func (d *dev) noteSandbox(ctx context.Context, i, n int) {
 		cfg, _, _ := peerconf.Resolve(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 		all, err = abilities(ctx, cfg, false)
 	}
+
 	lack := ofCommands(all)
 	if err != nil || lack.Missing == "" {
 		return
 	}
 	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", lack.Missing)
+
 	flag := "--trust-own-tasks"
 	if all, err = abilities(ctx, peerconf.Config{Weaker: true}, false); err == nil && ofCommands(all).Missing == "" {
 		flag = "--weaker-sandbox"
 	} else if runtime.GOOS != "linux" {
 		return
 	}
+
 	again := fmt.Sprintf("%s dev --peers %d --dir %s", d.typed("dfsd"), n, cli.Quoted(d.shown))
 	if d.noMount {
 		again += " --no-mount"
@@ -191,6 +199,7 @@ func (d *dev) typed(program string) string {
 			}
 		}
 	}
+
 	if dir, err := os.Getwd(); err == nil {
 		if near, err := filepath.Rel(dir, beside); err == nil && !strings.HasPrefix(near, "..") {
 			beside = "." + string(filepath.Separator) + near

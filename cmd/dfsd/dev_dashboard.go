@@ -34,6 +34,7 @@ func (d *dev) serveDashboard(ctx context.Context, i int, atTerminal bool) bool {
 	if err != nil {
 		return false
 	}
+
 	cmd := exec.CommandContext(ctx, d.beside("dfsctl"), "dashboard", "--data", d.data(i), "--listen", "127.0.0.1:0")
 	cmd.Stdout = w
 	cmd.Stderr = os.Stderr

@@ -39,6 +39,7 @@ func (d *dev) prepareMounts(ctx context.Context, n int) error {
 			fmt.Fprintf(d.out, "To get mounts: %s\n", strings.TrimSuffix(next, ", or --no-mount"))
 		}
 	}
+
 	for _, i := range d.found(n) {
 		err := runStep(ctx, "the check of "+d.shownMnt(i), devStep, func(context.Context) error {
 			return d.clearMountPoint(i)
@@ -89,12 +90,14 @@ func (d *dev) clearMountPoint(i int) error {
 	if peerdir.Runs(d.data(i)) {
 		return nil
 	}
+
 	point := d.realMnt(i)
 	for mounttab.Dead(point) {
 		if err := mounttab.Detach(point); err != nil {
 			return err
 		}
 	}
+
 	d.removeMountPoint(i)
 	if entries, _ := os.ReadDir(point); len(entries) == 0 {
 		return nil
@@ -102,10 +105,12 @@ func (d *dev) clearMountPoint(i int) error {
 	if err := mount.Check(point); err != nil && !errors.Is(err, fault.NotEmpty) {
 		return nil // a link or another mount, which is left to the peer
 	}
+
 	suffix := time.Now().Format(".saved-20060102-150405")
 	if err := os.Rename(point, point+suffix); err != nil {
 		return fault.Because("dev", fault.Permission, err)
 	}
+
 	shown := cli.Printable(d.shownMnt(i))
 	fmt.Fprintf(d.out, "note: the files in %s were on the local disk, not in the drive; they are now in %s\n", shown,
 		shown+suffix)

@@ -32,6 +32,7 @@ func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found [
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		found = append(found, bad("disk", fault.NextStep(err), "%v", fault.Plain(err)))
 	}
+
 	var all []admin.Disk
 	if running {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -44,6 +45,7 @@ func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found [
 			all = append(all, inspect.DiskOf(i))
 		}
 	}
+
 	for _, d := range all {
 		switch {
 		case d.Out():

@@ -65,19 +65,23 @@ the time, and the names and numbers of users and groups, with the other peers. I
 flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 		Args: cobra.NoArgs,
 	}
+
 	peerconf.Flags(c.Flags())
 	asJSON := c.Flags().Bool("json", false, "as JSON")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		found, err := diagnose(c)
 		if err != nil {
 			return err
 		}
+
 		problems := 0
 		for _, f := range found {
 			if !f.OK {
 				problems++
 			}
 		}
+
 		out := c.OutOrStdout()
 		if *asJSON {
 			if err := json.NewEncoder(out).Encode(map[string]any{"schema": 1, "problems": problems,
@@ -87,6 +91,7 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 		} else {
 			printFindings(out, found, problems)
 		}
+
 		if problems > 0 {
 			return cli.Code(cli.Degraded)
 		}
@@ -108,9 +113,11 @@ func diagnose(c *cobra.Command) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if data == peerconf.MachineService() && os.Geteuid() > 0 { // -1 on Windows
 		return examineService(c.Context(), data), nil
 	}
+
 	cfg, _, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err
@@ -164,6 +171,7 @@ func examine(ctx context.Context, cfg peerconf.Config) []finding {
 	if cfg.Plane != "off" {
 		found = append(found, checkPrograms(ctx, cfg, running))
 	}
+
 	if !running && cfg.Mount != "" {
 		if err := peerconf.CheckMount(cfg.Data, cfg.Mount, peerdir.HasIdentity(cfg.Data)); err != nil {
 			found = append(found, bad("mount", fault.NextStep(err), "%v", fault.Plain(err)))
@@ -171,9 +179,11 @@ func examine(ctx context.Context, cfg peerconf.Config) []finding {
 			found = append(found, checkPoint(cfg.Mount))
 		}
 	}
+
 	if running {
 		return append(found, examineRunning(ctx, cfg.Data)...)
 	}
+
 	found = append(found, checkPort(ctx, "listen", cfg.Listen, true))
 	if cfg.HTTP != "off" {
 		found = append(found, checkPort(ctx, "http", cfg.HTTP, false))
@@ -193,6 +203,7 @@ func checkPeer(ctx context.Context, data string) finding {
 	if st.Self.ReadsLastState {
 		unready = "it can only read"
 	}
+
 	switch {
 	case err != nil:
 		return bad("peer", "look into its log; or end it, then dfsd up", "it runs and does not answer: %v", err)
@@ -267,6 +278,7 @@ func checkData(data string) finding {
 	if err != nil {
 		return bad("data", fault.NextStep(err), "%v", fault.Plain(err))
 	}
+
 	info, err := os.Stat(data)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -304,6 +316,7 @@ func checkPort(ctx context.Context, name, addr string, udp bool) finding {
 		port.Close()
 		return good(name, "%s is free (TCP and UDP; a firewall must let both in)", addr)
 	}
+
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return bad(name, fix, "%v", err)

@@ -40,11 +40,13 @@ func tryFileSystem(dir string) error {
 		return cli.Hint(fault.New("data directory", fault.Refused, "the file system of %s %s", dir, lack),
 			"choose a --data on another disk; this one can still store the files: dfsctl disk add DIR")
 	}
+
 	if l, err := localrpc.Listen(probe, "socket"); err == nil {
 		l.Close()
 	} else if oserr.Is(err, unix.EPERM, unix.EIO, unix.EOPNOTSUPP, unix.ENOSYS) {
 		return refuse("cannot hold the peer's sockets")
 	}
+
 	_ = os.Chmod(probe, 0o700) // its effect counts
 	if info, err := os.Stat(probe); err == nil && tooOpen(info) {
 		return refuse("cannot hide the peer's keys from other users")
@@ -103,6 +105,7 @@ func checkPoint(point string) finding {
 	if advice, barred := mount.BlockedByAppArmor(point); barred {
 		return bad("mount", advice, "AppArmor does not let users mount at %s", point)
 	}
+
 	at := peerconf.Existing(point)
 	if at != point {
 		info, err := os.Stat(at)
@@ -112,6 +115,7 @@ func checkPoint(point string) finding {
 		}
 		return bad("mount", "choose another --mount", "%s cannot be made in %s", point, at)
 	}
+
 	if err := mount.Check(point); err != nil {
 		return bad("mount", fault.NextStep(err), "%v", fault.Plain(err))
 	}
@@ -124,6 +128,7 @@ func checkMounts(data string) finding {
 	if err != nil {
 		return bad("mounts", "mount proc on /proc", "%v", err)
 	}
+
 	for _, m := range mounts {
 		whole, _ := mounttab.WholeDrive(mounts, m.Data)
 		if m.Device != whole.Device && mounttab.Dead(m.Point) {
@@ -136,6 +141,7 @@ func checkMounts(data string) finding {
 				"%s was left behind by a peer that has ended", m.Point)
 		}
 	}
+
 	if pid, point, found := mount.DeadAnywhere(data, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
 		return bad("mounts", "restart its container or service while the peer runs; see docs/containers.md",
 			"the volume %s of process %d (%s) belongs to a daemon that has ended", point, pid,
@@ -144,6 +150,7 @@ func checkMounts(data string) finding {
 	if ownProcessNamespace() {
 		return bad("mounts", shareProcesses, callersUnknown)
 	}
+
 	return good("mounts", "%d of dfs on this machine", len(mounts))
 }
 
@@ -204,6 +211,7 @@ func judgeFiles(cfg peerconf.Config, limit uint64) finding {
 		need += uint64(disks.Descriptors(disks.Setting{Path: cfg.Data, Limit: cfg.Capacity}, peerdir.DiskSettings(cfg),
 			free))
 	}
+
 	if limit >= need {
 		return good("files", "at most %d open; about %d are needed", limit, need)
 	}

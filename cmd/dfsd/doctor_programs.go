@@ -43,6 +43,7 @@ func abilities(ctx context.Context, cfg peerconf.Config, running bool) ([]abilit
 	} else {
 		text, err = trySandbox(ctx, cfg.Weaker)
 	}
+
 	var doc struct {
 		Runtimes []ability `json:"runtimes"`
 	}
@@ -90,6 +91,7 @@ func judgePrograms(all []ability, system string) finding {
 		return good("programs", "these run here: %s; a sandbox for commands and python3 needs Linux",
 			cmp.Or(strings.Join(works, ", "), "none"))
 	}
+
 	note := "commands and python3 run in a sandbox"
 	for _, a := range all {
 		switch {

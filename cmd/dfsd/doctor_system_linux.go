@@ -72,6 +72,7 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 	if text, err := fs.ReadFile(root, "etc/timeshift/timeshift.json"); err != nil || json.Unmarshal(text, &t) != nil {
 		return nil
 	}
+
 	dirs := []string{cfg.Data}
 	further, _ := disks.Listed(cfg.Data) // checkDisks reports the error
 	for _, d := range further {
@@ -81,6 +82,7 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 		real, _ := filepath.EvalSymlinks(dir)
 		dirs[i] = cmp.Or(real, dir)
 	}
+
 	// A nested subvolume would be worse: a rollback leaves it in a snapshot, and Timeshift deletes it with that.
 	fix := "stop the peer, move the files into a new subvolume beside @, not inside it, and mount that in their place"
 	if t.Btrfs {
@@ -89,6 +91,7 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 		dirs = slices.DeleteFunc(append(dirs, cfg.Mount), func(dir string) bool { return dir == "" || !t.copies(dir) })
 		fix = "in Timeshift's settings, put at the top of the filters: " + strings.Join(dirs, "/*** and ") + "/***"
 	}
+
 	if len(dirs) == 0 {
 		return []finding{good("rollback", "Timeshift leaves the drive alone")}
 	}

@@ -50,6 +50,7 @@ func giveAddresses(c *cobra.Command, data string, addrs []string, keep map[strin
 	case err != nil:
 		return err
 	}
+
 	cli.PrintFound(c.OutOrStdout(), found)
 	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", cli.Printable(data))
 	if before, err := peerconf.Remembered(data); err == nil && differ(before, keep) {

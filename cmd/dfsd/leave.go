@@ -38,10 +38,12 @@ and deletes nothing. It stops the peer, moves its data and settings to old-drive
 the files that were never sent. "dfsd salvage" copies them out. The machine can then join another drive.`,
 		Args: cobra.NoArgs,
 	}
+
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	yes := c.Flags().Bool("yes", false,
 		"leave although other peers are connected through this one; confirm --put-aside")
 	aside := c.Flags().Bool("put-aside", false, "leave a drive that is over, and keep this machine's data")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
 		if err != nil {
@@ -50,6 +52,7 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 		if *aside {
 			return putAside(c, data, *yes)
 		}
+
 		client := admin.NewClient(data)
 		st, err := client.Status(c.Context())
 		if err != nil {
@@ -65,6 +68,7 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 				return err
 			}
 		}
+
 		err = cli.WithProgress(c.Context(), c.ErrOrStderr(),
 			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, st.Self.ID) },
 			func() error { return client.Leave(c.Context()) })
@@ -74,6 +78,7 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 		if err != nil {
 			return unlessLeft(c, data, err)
 		}
+
 		fmt.Fprintf(c.OutOrStdout(), "%s has left %s\n", st.Self.Name, st.Cluster.Name)
 		for _, b := range st.Backups {
 			if b.Peer == st.Self.Name && b.EverySeconds > 0 {
@@ -81,6 +86,7 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 					"with dfsd setup or dfsctl backup run\n", b.ID)
 			}
 		}
+
 		cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
 		if err := client.Stop(c.Context()); err != nil {
 			return err
@@ -118,6 +124,7 @@ func mayLeave(ctx context.Context, client *admin.Client, st admin.Status) error 
 	if !slices.ContainsFunc(st.Peers, closed) {
 		return nil
 	}
+
 	var through []string
 	found := false
 	for _, p := range st.Peers {
@@ -129,6 +136,7 @@ func mayLeave(ctx context.Context, client *admin.Client, st admin.Status) error 
 			found = found || closed(p)
 		}
 	}
+
 	if !found || len(through) < 2 {
 		return nil
 	}

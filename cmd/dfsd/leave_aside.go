@@ -26,11 +26,13 @@ func putAside(c *cobra.Command, data string, yes bool) error {
 	if err := mayPutAside(c, data, yes); err != nil {
 		return err
 	}
+
 	point := peerdir.UsualPoint(data)
 	ran := peerdir.Runs(data)
 	if err := stopPeer(data); err != nil {
 		return err
 	}
+
 	lock, err := lockDataDir(c, data)
 	if err != nil {
 		return err
@@ -39,12 +41,14 @@ func putAside(c *cobra.Command, data string, yes bool) error {
 	if s, _ := peerdir.LastStop(data); ran && s.Lost > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: the last writes to %d of the files in use are lost\n", s.Lost)
 	}
+
 	peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
 	stay := []string{peerconf.UpLock, peerconf.ServiceLog, "lost+found"}
 	if inner, ok := strings.CutPrefix(point, data+string(filepath.Separator)); ok {
 		top, _, _ := strings.Cut(inner, string(filepath.Separator))
 		stay = append(stay, top)
 	}
+
 	_, name, _ := peerdir.Identity(data).Cluster() // an interrupted run may have moved it
 	old, err := datadir.PutAside(data, cmp.Or(name, "drive")+time.Now().Format("-20060102-150405"), stay)
 	if err != nil {
@@ -62,6 +66,7 @@ func mayPutAside(c *cobra.Command, data string, yes bool) error {
 	if !peerdir.HasIdentity(data) && datadir.HalfAside(data) == nil {
 		return cli.Hint(fault.New("leave", fault.NotExist, "%s has no drive", data), findPeers)
 	}
+
 	client := admin.NewClient(data)
 	st, err := client.Status(c.Context())
 	if err == nil && st.Self.Ready && len(st.Peers) > 1 {
@@ -71,6 +76,7 @@ func mayPutAside(c *cobra.Command, data string, yes bool) error {
 	if yes {
 		return nil
 	}
+
 	u := client.UnsentFiles(c.Context())
 	fmt.Fprintln(c.OutOrStdout(), u.Describe(len(u.Paths)))
 	return cli.Hint(fault.New("leave", fault.Refused, "nothing has changed yet; this machine's part of the drive "+

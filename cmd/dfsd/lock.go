@@ -39,12 +39,14 @@ The peer must be stopped when its key is locked for the first time, and for --re
 			`  printf '%s\n' "$PRESENT" "$NEW" | dfsd lock`,
 		Args: cobra.NoArgs,
 	}
+
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	file := c.Flags().String("unlock-file", "", "set this key file, instead of a passphrase")
 	only := c.Flags().Bool("only", false, "nothing else opens the key any more")
 	remove := c.Flags().Bool("remove", false, "store the private key without a lock again")
 	c.MarkFlagsMutuallyExclusive("remove", "only")
 	c.MarkFlagsMutuallyExclusive("remove", "unlock-file")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 		if err != nil {
@@ -54,6 +56,7 @@ The peer must be stopped when its key is locked for the first time, and for --re
 			return cli.Hint(fault.New("lock", fault.NotExist, "no peer is in %s", data), "dfsd up --unlock --data %s",
 				data)
 		}
+
 		l, err := newLocking(c, data)
 		if err != nil {
 			return err
@@ -135,6 +138,7 @@ func (l *locking) open(ended bool) (slots keylock.Slots, err error) {
 				return slots, nil
 			}
 		}
+
 		switch {
 		case ended:
 			return slots, cli.Hint(fault.New("lock", fault.Invalid,
@@ -153,6 +157,7 @@ func (l *locking) open(ended bool) (slots keylock.Slots, err error) {
 			return slots, err
 		}
 	}
+
 	l.dir.Lock, err = open(l.dir, l.present)
 	return slots, err
 }
@@ -189,6 +194,7 @@ func (l *locking) set(file string, only bool) (err error) {
 			return err
 		}
 	}
+
 	var s secret
 	if file != "" {
 		if file, err = filepath.Abs(file); err == nil {
@@ -203,6 +209,7 @@ func (l *locking) set(file string, only bool) (err error) {
 	if err != nil {
 		return err
 	}
+
 	var slots keylock.Slots
 	if l.locked {
 		slots, err = l.open(s.way == keylock.Passphrase)
@@ -216,6 +223,7 @@ func (l *locking) set(file string, only bool) (err error) {
 	if err != nil {
 		return err
 	}
+
 	did := setText(slots, s)
 	if only {
 		slots = keylock.Slots{}
@@ -229,11 +237,13 @@ func (l *locking) set(file string, only bool) (err error) {
 			return err
 		}
 	}
+
 	if s.way == keylock.KeyFile || only {
 		if err := l.remember(file); err != nil {
 			return err
 		}
 	}
+
 	fmt.Fprintf(l.c.OutOrStdout(), "%s: the private key in %s is locked with %s\nto start the peer: %s\n", did,
 		l.dir.Path, waysText(slots), peerconf.StartCommand(l.data))
 	l.warnOfOldDrives()
@@ -261,6 +271,7 @@ func (l *locking) remove() error {
 	if _, err := l.open(false); err != nil {
 		return err
 	}
+
 	l.talk.end()
 	if err := l.dir.Relock(false); err != nil {
 		return err
@@ -279,6 +290,7 @@ func (l *locking) remember(file string) error {
 	if err != nil {
 		return err
 	}
+
 	delete(flags, name)
 	if file != "" {
 		flags[name] = file
@@ -286,6 +298,7 @@ func (l *locking) remember(file string) error {
 	if err := peerconf.Remember(l.data, flags); err != nil {
 		return err
 	}
+
 	now, _, err := peerconf.Resolve(l.data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err == nil && now.UnlockFile != file {
 		fmt.Fprintf(l.c.OutOrStdout(), "change %s in dfsd.toml or in the environment, which say %s\n", name,

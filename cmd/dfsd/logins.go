@@ -58,6 +58,7 @@ func loginsText(doc admin.Logins) string {
 	if more := len(doc.Conflicts) - conflictsTop; more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
+
 	if len(parts) > 0 {
 		parts[0] = "files belong to numbers, but " + parts[0]
 	} else if doc.LockedOut != "" {
@@ -88,6 +89,7 @@ func fixesText(fixes []people.Fix) string {
 		if slices.ContainsFunc(fixes[:i], func(f people.Fix) bool { return f.Peer == first.Peer }) {
 			continue
 		}
+
 		pairs := ""
 		instead := ""
 		guess := ""
@@ -100,6 +102,7 @@ func fixesText(fixes []people.Fix) string {
 				instead += " " + f.Setting + " " + cmp.Or(f.Instead, f.Value)
 			}
 		}
+
 		if guess != "" {
 			pairs += " (if " + guess + ": dfsd config set" + instead + ")"
 		}

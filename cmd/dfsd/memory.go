@@ -55,6 +55,7 @@ func boundHeap(ctx context.Context, env peerconf.Env) {
 	if !ownLimit {
 		debug.SetMemoryLimit(heapLeast)
 	}
+
 	afterCollections(ctx, func() {
 		s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}}
 		metrics.Read(s)

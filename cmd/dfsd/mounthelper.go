@@ -50,6 +50,7 @@ The first word is "dfs", or the data directory of a peer. The options are settin
 when-cut-off=wait. The peer must exist already: create it with "dfsd service install", "dfsd up" or "dfsd join".`,
 		Args: cobra.ExactArgs(2),
 	}
+
 	options := c.Flags().StringSliceP("options", "o", nil, "options, as in /etc/fstab")
 	fake := c.Flags().BoolP("fake", "f", false, "check the options, and mount nothing")
 	c.Flags().BoolP("sloppy", "s", false, "ignore unknown options")
@@ -58,6 +59,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 	c.Flags().StringP("namespace", "N", "", "no effect")
 	c.Flags().StringP("type", "t", "", "no effect")
 	c.CompletionOptions.DisableDefaultCmd = true
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if os.Getenv("PATH") == "" { // systemd passes none to mount(8), and the peer looks for fusermount3
 			os.Setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
@@ -66,10 +68,12 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		if err != nil {
 			return err
 		}
+
 		point, err := filepath.Abs(args[1])
 		if err != nil {
 			return fault.Because("mount", fault.Invalid, err)
 		}
+
 		up := pflag.NewFlagSet("up", pflag.ContinueOnError)
 		peerconf.Flags(up)
 		if namesData(args[0], point) {
@@ -83,6 +87,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		if err != nil {
 			return err
 		}
+
 		// Check the values now, because a peer that runs without its mount is about to be stopped.
 		if err := up.Parse(settings); err != nil {
 			return fault.Because("mount", fault.Invalid, err)
@@ -140,6 +145,7 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 		return cli.Hint(fault.New("mount", fault.NotExist, "no peer lives in %s", data),
 			"dfsd service install --mount %s", point)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, mountWithin)
 	defer cancel()
 	if peerdir.Runs(data) {
@@ -152,10 +158,12 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 				point)
 		}
 	}
+
 	ended, err := startMounted(ctx, data, point, settings)
 	if err != nil {
 		return err
 	}
+
 	serves := make(chan error, 1)
 	go func() {
 		_, err := supervisor.AwaitReady(ctx, admin.NewClient(data), os.Stderr, func(bool) {})
@@ -168,6 +176,7 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 		return err
 	case err = <-serves:
 	}
+
 	switch at := servedAt(data); {
 	case at != "" && at != point:
 		return cli.Hint(fault.New("mount", fault.Conflict, "the drive is mounted at %s", at),
@@ -222,6 +231,7 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 	if err := peerconf.CheckMount(data, point, true); err != nil {
 		return nil, err
 	}
+
 	args := append([]string{"up", "--data", data, "--mount", point}, settings...)
 	if data == machinePeer() {
 		manager := unitOf(false)
@@ -235,6 +245,7 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 			} else if err := peerconf.Remember(data, keep); err != nil {
 				return nil, err
 			}
+
 			verb := "start" // no change if the service already starts with the machine
 			if peerdir.Runs(data) {
 				verb = "restart"
@@ -243,6 +254,7 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 			return nil, cli.Hint(err, "%s", manager.Log())
 		}
 	}
+
 	if peerdir.Runs(data) {
 		if err := stopPeer(data); err != nil {
 			return nil, err
@@ -258,6 +270,7 @@ func startDetached(data string, args []string) (<-chan error, error) {
 	if err != nil {
 		return nil, fault.Because("mount", fault.Other, err)
 	}
+
 	path := filepath.Join(data, "up.log")
 	mode := os.O_CREATE | os.O_WRONLY | os.O_APPEND
 	if info, err := os.Stat(path); err == nil && info.Size() > mountLogMax {
@@ -268,6 +281,7 @@ func startDetached(data string, args []string) (<-chan error, error) {
 		return nil, fault.Because("mount", fault.Permission, err)
 	}
 	defer log.Close()
+
 	cmd := exec.Command(self, args...)
 	cmd.Dir = "/"
 	cmd.Stdout = log
@@ -276,6 +290,7 @@ func startDetached(data string, args []string) (<-chan error, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fault.Because("mount", fault.Other, err)
 	}
+
 	ended := make(chan error, 1)
 	go func() {
 		cmd.Wait()

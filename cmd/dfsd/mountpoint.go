@@ -22,12 +22,14 @@ func prepareMountPoint(cfg peerconf.Config, held bool, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+
 	for _, m := range mounts {
 		if m.Data == cfg.Data && m.Point != cfg.Mount && !held {
 			log.Warn("a bind mount of an earlier daemon gives errors", "mount", m.Point, "next",
 				mounttab.Rebind(m.Point))
 		}
 	}
+
 	if cfg.Mount == "" || peerdir.OwnMounts(cfg.Data, cfg.Mount) > 0 || mounttab.Dead(cfg.Mount) {
 		return nil
 	}
@@ -37,6 +39,7 @@ func prepareMountPoint(cfg peerconf.Config, held bool, log *slog.Logger) error {
 				"choose another --mount")
 		}
 	}
+
 	if _, err := os.Lstat(cfg.Mount); err == nil {
 		return nil // the peer reports errors when it checks the mount point again
 	}

@@ -35,6 +35,7 @@ func askForToken(c *cobra.Command) (string, error) {
 	fmt.Fprintln(out, "looking for clusters nearby ...")
 	missing := cli.Hint(fault.New("join", fault.Invalid, "TOKEN is missing"),
 		"dfsctl token create, on a machine of the cluster; then dfsd join TOKEN")
+
 	clusters := clustersOf(nearbyPeers(c.Context()))
 	if len(clusters) == 0 {
 		fmt.Fprintln(out, "no cluster announces itself here")
@@ -42,6 +43,7 @@ func askForToken(c *cobra.Command) (string, error) {
 	for _, line := range clusters {
 		fmt.Fprintf(out, "  %s\n", line)
 	}
+
 	if in, ok := c.InOrStdin().(*os.File); !ok || !cli.IsTerminal(in) || c.Context().Err() != nil {
 		return "", missing
 	}
@@ -64,6 +66,7 @@ func clustersOf(all []discover.Heard) (lines []string) {
 		}
 		peers[h.Cluster] = append(peers[h.Cluster], cli.Printable(h.PeerName)+at)
 	}
+
 	for _, h := range order {
 		names := peers[h.Cluster]
 		more := ""

@@ -95,6 +95,7 @@ func (d *dialogue) askHidden(prompts []string) (text string, err error) {
 			io.Writer
 		}{d.tty, d.out}, "")
 	}
+
 	answered := make(chan error, 1)
 	answers := make([]string, len(prompts))
 	go func() { // ends with the answers, or with the process, which ends when the context does
@@ -109,6 +110,7 @@ func (d *dialogue) askHidden(prompts []string) (text string, err error) {
 	case <-d.ctx.Done():
 		return "", fault.Because("passphrase", fault.Canceled, d.ctx.Err())
 	}
+
 	switch {
 	case errors.Is(err, io.EOF): // Ctrl-C or Ctrl-D
 		return "", nil
@@ -132,6 +134,7 @@ func readPassphrases(in io.Reader, wanted ...string) (all []secret, err error) {
 		return nil, cli.Hint(fault.New("lock", fault.Invalid, "standard input has more than %s",
 			strings.Join(wanted, " and ")), "write one line for each: %s", strings.Join(wanted, ", then "))
 	}
+
 	for _, line := range lines {
 		s, err := passphrase(string(keylock.Trim([]byte(line))))
 		if err != nil {

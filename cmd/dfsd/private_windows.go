@@ -55,10 +55,12 @@ func checkOwners(data string) error {
 	if err := errors.Join(err1, err2); err != nil {
 		return fault.Because(op, fault.Permission, err)
 	}
+
 	paths := []string{data}
 	for _, e := range entries {
 		paths = append(paths, filepath.Join(data, e.Name()))
 	}
+
 	for _, path := range paths {
 		var owner *windows.SID
 		sd, err := windows.GetNamedSecurityInfo(path, windows.SE_FILE_OBJECT, windows.OWNER_SECURITY_INFORMATION)

@@ -36,6 +36,7 @@ that list in DIR. The exit code is then 6.`,
 			"  dfsd salvage /mnt/disk-a/dfs --unlock --only /photos --to ~/photos",
 		Args: cobra.MinimumNArgs(1),
 	}
+
 	f := c.Flags()
 	to := peerconf.Path(f, "to", "", "a new or empty directory for the files")
 	only := f.String("only", "", "copy only this directory of the drive, such as /photos")
@@ -44,10 +45,12 @@ that list in DIR. The exit code is then 6.`,
 	files := f.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
 	trash := f.Bool("trash", false, "also copy the files of the trash, into dfs-salvage.trash")
 	asJSON := f.Bool("json", false, "as JSON")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *to == "" {
 			return fault.New("salvage", fault.Invalid, "--to is missing")
 		}
+
 		keys := &unlocker{c: c, asks: *asks}
 		for _, file := range *files {
 			s, err := readSecret(file, "name the key file that the peer was locked with")
@@ -56,10 +59,12 @@ that list in DIR. The exit code is then 6.`,
 			}
 			keys.known = append(keys.known, s)
 		}
+
 		lines := &salvageLines{out: c.ErrOrStderr()}
 		if f, ok := lines.out.(*os.File); ok {
 			lines.terminal = cli.IsTerminal(f)
 		}
+
 		local, _ := peerconf.ExistingData(f, os.LookupEnv) // salvage needs no peer here
 		r, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
 			Parts: node.StateParts(), Unlock: keys.unlock, Progress: lines.show, Trash: *trash, LocalPeer: local})
@@ -67,6 +72,7 @@ that list in DIR. The exit code is then 6.`,
 		if err != nil {
 			return err
 		}
+
 		if *asJSON {
 			err = json.NewEncoder(c.OutOrStdout()).Encode(r)
 		} else {
@@ -93,17 +99,20 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 	case !r.Whole():
 		result = "later changes may be missing"
 	}
+
 	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", counted(r.Files, "file", "files"),
 		counted(r.Directories, "directory", "directories"), cluster.Bytes(r.Bytes), cli.Printable(to), result)
 	if !r.Changed.IsZero() {
 		fmt.Fprintf(w, "the last change in them is from %s\n", r.Changed.Local().Format(time.DateTime))
 	}
+
 	more := len(r.Missing) - lossesShown
 	r.Missing = r.Missing[:min(len(r.Missing), lossesShown)]
 	r.WriteList(w, rangesShown)
 	if more > 0 {
 		fmt.Fprintf(w, "and %d more files\n", more)
 	}
+
 	for _, note := range r.Notes {
 		fmt.Fprintln(w, "note:", cli.PrintableText(note))
 	}
@@ -136,11 +145,13 @@ func (u *unlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error)
 	if s, err := givenSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
 		u.known = append(u.known, s)
 	}
+
 	for _, s := range u.known {
 		if k, err := s.open(slots); err == nil {
 			return k, nil
 		}
 	}
+
 	if !u.asks {
 		return keylock.Key{}, fault.Locked
 	}
@@ -152,6 +163,7 @@ func (u *unlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error)
 	} else if err != nil {
 		return keylock.Key{}, err
 	}
+
 	k, err := s.open(slots)
 	if err != nil {
 		return k, cli.Hint(fault.New("unlock", fault.Refused, "this passphrase does not open the private key in %s",
@@ -181,6 +193,7 @@ func (l *salvageLines) show(p salvage.Progress) {
 	} else if now.Sub(l.shown) < every {
 		return
 	}
+
 	l.shown = now
 	line := string(p.Step)
 	if p.Step == salvage.Files {
@@ -189,6 +202,7 @@ func (l *salvageLines) show(p salvage.Progress) {
 	if p.Total > 0 {
 		line += "  " + cli.ProgressLine(p.Total, p.Total-p.Done, now.Sub(l.began))
 	}
+
 	if l.terminal {
 		fmt.Fprintf(l.out, "\r%s\x1b[K", line)
 	} else {

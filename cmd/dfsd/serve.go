@@ -42,6 +42,7 @@ func serveCommand() *cobra.Command {
 	c := &cobra.Command{Use: "serve", Short: "the daemon itself; `dfsd up` starts it", Hidden: true, Args: cobra.NoArgs}
 	peerconf.Flags(c.Flags())
 	supervised := c.Flags().Bool("supervised", false, "read the configuration from standard input")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
@@ -50,6 +51,7 @@ func serveCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		disk.Trust(cfg.Pin)
 		boundHeap(ctx, os.LookupEnv)
 		cfg.Version = cli.Version
@@ -60,6 +62,7 @@ func serveCommand() *cobra.Command {
 		if err := readTuning(&cfg, os.LookupEnv); err != nil {
 			return err
 		}
+
 		log := cli.NewLog(cfg.LogLevel)
 		if clock.CountResumes() {
 			log.Info("the hypervisor reports restored snapshots and migrations of this machine")
@@ -82,6 +85,7 @@ func serveConfig(c *cobra.Command, supervised bool, ended func()) (cfg superviso
 		}
 		return cfg, err
 	}
+
 	in := bufio.NewReaderSize(c.InOrStdin(), 64<<10)
 	line, err := in.ReadSlice('\n')
 	if err != nil {
@@ -107,6 +111,7 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 		return cli.Hint(err, "dfsctl status --data %s", cfg.Data)
 	}
 	defer lock.Release()
+
 	if err := prepareMountPoint(cfg.Config, cfg.Holder.Holds(), log); err != nil {
 		return err
 	}
@@ -114,6 +119,7 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 	if err != nil {
 		return err
 	}
+
 	options := admin.Options{Data: cfg.Data, HTTP: cfg.HTTP, Key: key, Stop: stop, Log: log}
 	if os.Geteuid() == 0 && runtime.GOOS == "linux" { // other users see the mount, so they may ask as well
 		options.Public = admin.PublicSocket(cfg.Data)
@@ -122,6 +128,7 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 	if err != nil {
 		return err
 	}
+
 	cfg.Opening = server.Opening
 	d, err := newDaemon(ctx, cfg, log)
 	if err != nil {
@@ -132,6 +139,7 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 		}
 		return err
 	}
+
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	// The socket answers until the peer has ended, so that programs can watch its end.
@@ -142,6 +150,7 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 		serverEnded <- err
 		end(err) // a failure is no request to unmount
 	}()
+
 	peerEnded := make(chan error, 1)
 	go func() { peerEnded <- d.Run(ctx) }()
 

@@ -53,16 +53,19 @@ dfsd.`,
 		}
 		return installService(c, token)
 	}
+
 	remove := &cobra.Command{
 		Use: "remove", Short: "stop and remove the service; the peer remains a member", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return removeService(c) },
 	}
+
 	status := &cobra.Command{Use: "status", Short: "show whether the service is installed and running",
 		Args: cobra.NoArgs,
 		Long: `status shows whether the service is installed and running. The exit code is 3 if it is not installed, and
 6 if it is not running.`}
 	asJSON := status.Flags().Bool("json", false, "as JSON")
 	status.RunE = func(c *cobra.Command, _ []string) error { return serviceStatus(c, *asJSON) }
+
 	printed := &cobra.Command{Use: "unit", Short: "print the systemd unit, for packages", Hidden: true,
 		Args: cobra.NoArgs}
 	program := printed.Flags().String("program", "/usr/bin/dfsd", "path of dfsd on the machine")
@@ -80,6 +83,7 @@ dfsd.`,
 		_, err := fmt.Fprint(c.OutOrStdout(), strings.ReplaceAll(units(*program, data, *user)[name], "%%h", "%h"))
 		return err
 	}
+
 	return cli.Group(&cobra.Command{Use: "service", Short: "run this peer as a service of the machine or the user"},
 		install, remove, status, printed, sleepScriptCommand(), awaitOthersCommand())
 }
@@ -106,6 +110,7 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	if err := cmp.Or(peerconf.CheckData(data), datadir.HalfAside(data)); err != nil {
 		return nil, err
 	}
+
 	cfg, keep, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err
@@ -114,11 +119,13 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 		return nil, cli.Hint(fault.New("service install", fault.Invalid, "no mount point was given"),
 			"%s --mount /dfs, or --no-mount", c.CommandPath())
 	}
+
 	if pid := pidlock.Holder(filepath.Join(data, peerconf.UpLock)); pid != 0 && strconv.Itoa(pid) != main {
 		return nil, cli.Hint(fault.New("service install", fault.Busy, "process %d runs the peer in %s already", pid,
 			data),
 			"dfsd stop --data %s", data)
 	}
+
 	if peerdir.HasIdentity(data) {
 		if token != "" {
 			next := c.CommandPath() + " without a token"
@@ -130,6 +137,7 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	} else if err := peerconf.CheckFresh(data, cfg.Mount); err != nil {
 		return nil, err
 	}
+
 	if mountedAt(data) != cfg.Mount { // a look into the drive would wait while the peer has no majority
 		if err := peerconf.CheckMount(data, cfg.Mount, peerdir.HasIdentity(data)); err != nil {
 			return nil, err
@@ -141,12 +149,14 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	if err := supervisor.MissingAddress(c.Context(), cfg); err != nil { // the service would wait for it
 		return nil, err
 	}
+
 	// On Windows the service runs as the system, and the drive is for the person who installs it.
 	if sid, err := mount.Account(cfg.MountUser); err != nil {
 		return nil, err
 	} else if sid != "" {
 		keep["mount-user"] = sid
 	}
+
 	if err := checkOwners(data); err != nil {
 		return nil, err
 	}
@@ -159,6 +169,7 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	if err := checkOwners(data); err != nil { // again, because others could add files until now
 		return nil, err
 	}
+
 	known := peerconf.KnownPeer(data)
 	before, err := peerconf.Remembered(data)
 	if err != nil {
@@ -169,6 +180,7 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 			return nil, err
 		}
 	}
+
 	return func() bool {
 		if known {
 			return peerconf.Remember(data, before) == nil

@@ -44,11 +44,13 @@ func installService(c *cobra.Command, token string) error {
 	if runtime.GOOS != "linux" {
 		return here().Missing("this is " + runtime.GOOS)
 	}
+
 	manager := here()
 	known, err := manager.Properties(c.Context())
 	if err != nil {
 		return err
 	}
+
 	data, err := unitData(c, manager)
 	if err != nil {
 		return err
@@ -60,6 +62,7 @@ func installService(c *cobra.Command, token string) error {
 	if err := manager.place(data); err != nil {
 		return err
 	}
+
 	began := time.Now()
 	verb := "restart"
 	if keepsMount(known, data) {
@@ -70,6 +73,7 @@ func installService(c *cobra.Command, token string) error {
 			return err
 		}
 	}
+
 	st, err := manager.start(c.Context(), verb, data, c.ErrOrStderr())
 	if err != nil {
 		why := manager.Reason(c.Context(), began)
@@ -87,6 +91,7 @@ func installService(c *cobra.Command, token string) error {
 		}
 		return cli.Hint(err, "%s", manager.Log())
 	}
+
 	fmt.Fprintf(c.OutOrStdout(), "%s runs as a service of cluster %s, with its data in %s\n",
 		st.Self.Name, st.Cluster.Name, data)
 	if st.Self.Mount != "" {
@@ -118,6 +123,7 @@ func (s peerUnit) start(ctx context.Context, verb, data string, out io.Writer) (
 			return admin.Status{}, err
 		}
 	}
+
 	client := admin.NewClient(data)
 	process := ""
 	told := false
@@ -133,6 +139,7 @@ func (s peerUnit) start(ctx context.Context, verb, data string, out io.Writer) (
 			fmt.Fprintf(out, "the service runs, and is %s\nwaiting until it serves; Ctrl-C leaves it running\n",
 				supervisor.StatusText(st.Self))
 		}
+
 		now, err := s.Properties(ctx)
 		if err != nil {
 			return st, err
@@ -177,6 +184,7 @@ func (s peerUnit) placeUnit(dir, name, text string) error {
 			return forgetUnit(path)
 		}
 	}
+
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fault.Because("service", fault.Permission, err)
 	}
@@ -228,6 +236,7 @@ func removeService(c *cobra.Command) error {
 		return cli.Hint(fault.New("service", fault.NotExist, "it is not installed"),
 			"dfsd service install --mount /dfs")
 	}
+
 	if err := manager.remove(c.Context()); err != nil {
 		return err
 	}
@@ -252,6 +261,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 	if err != nil {
 		return err
 	}
+
 	installed := known["LoadState"] == "loaded"
 	active := known["ActiveState"]
 	boot := enabled(known)
@@ -268,6 +278,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 	} else {
 		_, err = fmt.Fprintln(c.OutOrStdout(), "not installed")
 	}
+
 	switch {
 	case err != nil:
 		return err

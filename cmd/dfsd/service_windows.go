@@ -55,6 +55,7 @@ type service struct {
 // Execute runs the command line of this process until the manager says stop.
 func (s *service) Execute(_ []string, asked <-chan svc.ChangeRequest, tell chan<- svc.Status) (bool, uint32) {
 	tell <- svc.Status{State: svc.StartPending}
+
 	ctx, stop := context.WithCancel(s.ctx)
 	defer stop()
 	ended := make(chan int, 1)
@@ -69,6 +70,7 @@ func (s *service) Execute(_ []string, asked <-chan svc.ChangeRequest, tell chan<
 		c.SetErr(log)
 		ended <- cli.Main(ctx, c, log)
 	}()
+
 	const accepts = svc.AcceptStop | svc.AcceptShutdown
 	tell <- svc.Status{State: svc.Running, Accepts: accepts}
 	for {
@@ -141,6 +143,7 @@ func installService(c *cobra.Command, token string) error {
 	if err != nil {
 		return fault.Because("service", fault.Other, err)
 	}
+
 	return withService(c, func(m *mgr.Mgr, s *mgr.Service) error {
 		ran := false
 		if s != nil {
@@ -150,6 +153,7 @@ func installService(c *cobra.Command, token string) error {
 				return err
 			}
 		}
+
 		undo, err := prepare(c, data, token, "")
 		if err != nil {
 			if ran {
@@ -157,10 +161,12 @@ func installService(c *cobra.Command, token string) error {
 			}
 			return err
 		}
+
 		var logged int64
 		if info, err := os.Stat(filepath.Join(data, serviceLog)); err == nil {
 			logged = info.Size()
 		}
+
 		command := []string{self, "up", "--data", data}
 		cfg := mgr.Config{DisplayName: "dfs", StartType: mgr.StartAutomatic, DelayedAutoStart: true,
 			Description: "Joins the disks of several machines into one drive."}
@@ -180,6 +186,7 @@ func installService(c *cobra.Command, token string) error {
 				return fault.Because("service", fault.Other, err)
 			}
 		}
+
 		_ = firewallRule("delete") // the rules of an earlier install, if there are any
 		again := []mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: 5 * time.Second}}
 		if err := errors.Join(
@@ -192,6 +199,7 @@ func installService(c *cobra.Command, token string) error {
 		); err != nil {
 			return cli.Hint(fault.Because("service", fault.Other, err), "look into %s", filepath.Join(data, serviceLog))
 		}
+
 		refused, err := awaitService(c, s, data, logged)
 		switch {
 		case err == nil:
@@ -319,6 +327,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 				svc.StopPending: "deactivating"}[st.State]
 			state = cmp.Or(state, "inactive")
 		}
+
 		if asJSON {
 			if err := json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": s != nil,
 				"state": state, "starts_at_boot": boot, "unit": serviceName}); err != nil {
@@ -327,6 +336,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 		} else {
 			fmt.Fprintln(c.OutOrStdout(), state)
 		}
+
 		switch {
 		case s == nil:
 			return cli.Code(cli.NotFound)

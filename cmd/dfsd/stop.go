@@ -37,6 +37,7 @@ stop fails if writes are lost, such as those to a file that was still open while
 		if err != nil {
 			return err
 		}
+
 		point := peerdir.UsualPoint(data)
 		if !peerdir.Runs(data) {
 			if peerdir.OwnMounts(data, point) > 0 && mounttab.Dead(point) {
@@ -45,6 +46,7 @@ stop fails if writes are lost, such as those to a file that was still open while
 			}
 			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data), findPeers)
 		}
+
 		cost := costOfStop(c.Context(), data)
 		if err := stopPeer(data); err != nil {
 			return err
@@ -53,10 +55,12 @@ stop fails if writes are lost, such as those to a file that was still open while
 		if cost != "" {
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", cost)
 		}
+
 		// The signal kills a `dfsd up` that a reload has only just executed. All data is written by then.
 		if !peerdir.Runs(data) && peerdir.OwnMounts(data, point) > 0 && mounttab.Dead(point) {
 			peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
 		}
+
 		if err := tellOutcome(c.ErrOrStderr(), data); err != nil {
 			return err
 		}

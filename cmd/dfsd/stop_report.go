@@ -30,15 +30,18 @@ func reportStop(ctx context.Context, d Daemon, data string, log *slog.Logger) (l
 		case <-ctx.Done():
 		case <-running.Done():
 		}
+
 		for clock.Sleep(running, reportEvery) {
 			_ = peerdir.Stop(d.Remainder()).Save(data)
 		}
+
 		s := peerdir.Stop(d.Remainder())
 		if err := s.Save(data); err != nil {
 			log.Warn("cannot record the outcome of the stop", "err", err)
 		}
 		final <- s
 	}()
+
 	return func() error {
 		ended()
 		select {

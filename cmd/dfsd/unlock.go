@@ -44,6 +44,7 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 	if err != nil {
 		return k, err
 	}
+
 	if !locked && fresh && datadir.HasPeerData(cfg.Data) {
 		return k, nil // the daemon reports the missing identity; new slots would replace those that open it
 	}
@@ -54,6 +55,7 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 		}
 		return k, nil
 	}
+
 	var s secret
 	talk := newDialogue(c)
 	switch {
@@ -69,6 +71,7 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 		s, err = givenSecret(cfg.UnlockFile, next, os.LookupEnv)
 	}
 	talk.end()
+
 	switch {
 	case err != nil:
 		return k, err
@@ -85,6 +88,7 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 	case s.way == "":
 		return k, nil
 	}
+
 	k = keylock.NewKey()
 	return k, d.SaveSlots(keylock.Slots{}.With(k, s.way, s.text, cost, time.Now()))
 }
@@ -152,6 +156,7 @@ func readSecret(file, next string) (s secret, err error) {
 	if next == "" {
 		next = fmt.Sprintf("to make a key file: head -c 32 /dev/urandom > %s", file)
 	}
+
 	f, err := os.Open(file)
 	if err != nil {
 		kind := fault.Permission
@@ -162,6 +167,7 @@ func readSecret(file, next string) (s secret, err error) {
 			"%s", next)
 	}
 	defer f.Close()
+
 	text, err := io.ReadAll(io.LimitReader(f, secretMax+1))
 	switch {
 	case err != nil:

@@ -78,15 +78,18 @@ func up(c *cobra.Command, token string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	started := hook.WatchStart(c, data)
 	defer func() { started(err) }()
 	if err := cmp.Or(peerconf.CheckData(data), datadir.HalfAside(data)); err != nil {
 		return err
 	}
+
 	cfg, keep, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err
 	}
+
 	addrs := addressesFor(data, token)
 	if len(addrs) > 0 && peerdir.HasIdentity(data) {
 		if peerdir.Runs(data) {
@@ -97,6 +100,7 @@ func up(c *cobra.Command, token string) (err error) {
 	if err := requireMountChoice(c, cfg, token); err != nil {
 		return err
 	}
+
 	fresh := !peerdir.HasIdentity(data)
 	if fresh {
 		token, err = checkNewPeer(data, cfg, token)
@@ -106,12 +110,14 @@ func up(c *cobra.Command, token string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if err := peerconf.CheckMount(data, cfg.Mount, !fresh); err != nil {
 		return err
 	}
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		return err
 	}
+
 	lock, err := lockDataDir(c, data)
 	if err != nil {
 		return err
@@ -122,6 +128,7 @@ func up(c *cobra.Command, token string) (err error) {
 			return err
 		}
 	}
+
 	log := cli.NewLog(cfg.LogLevel)
 	if !supervisor.AwaitAddresses(c.Context(), cfg, log) {
 		return nil
@@ -130,6 +137,7 @@ func up(c *cobra.Command, token string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	with := supervisor.Start{DataLock: lock, Fresh: fresh, Token: token, Flags: keep, JoinWarning: loginsWarning}
 	with.Key, err = prepareStart(c, cfg, token, fresh, log)
 	if err != nil {
@@ -140,6 +148,7 @@ func up(c *cobra.Command, token string) (err error) {
 	} else {
 		with.Addrs = addrs
 	}
+
 	started(nil)
 	return s.Run(c.Context(), with)
 }
@@ -193,6 +202,7 @@ func lockDataDir(c *cobra.Command, data string) (*pidlock.Lock, error) {
 	if err := makeData(data); err != nil {
 		return nil, cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
 	}
+
 	path := filepath.Join(data, peerconf.UpLock)
 	ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 	lock, err := pidlock.TakeWithin(ctx, path)
@@ -222,6 +232,7 @@ func prepareStart(
 	if key, err = unlock(c, cfg, asks, fresh); err != nil {
 		return key, err
 	}
+
 	for _, warning := range cfg.Warnings(fresh && token == "") {
 		log.Warn(warning)
 	}
@@ -232,6 +243,7 @@ func prepareStart(
 		log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",
 			"bytes", cfg.Capacity)
 	}
+
 	if err := cgroup.Settle("memory", "pids"); err != nil { // before there are other processes
 		log.Warn("tasks may get no control groups", "err", err)
 	}

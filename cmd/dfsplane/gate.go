@@ -52,6 +52,7 @@ func (g *gate) Run(ctx context.Context) error {
 			g.changed()
 			told = false
 		}
+
 		if err != nil && !told {
 			g.log.Warn("the JSON protocol is not served", "listen", g.listen, "err", err, "next",
 				"dfsd config set plane HOST:PORT")

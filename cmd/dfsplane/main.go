@@ -62,6 +62,7 @@ memory, queues, semaphores, resources and simulated memories on DATA/plane.sock;
 use it. It also runs those tasks of "dfsctl run" that the cluster has given to this machine.`,
 		Args: cobra.NoArgs,
 	}
+
 	c.CompletionOptions.DisableDefaultCmd = true
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	listen := c.Flags().String("listen", "127.0.0.1:9000", "HOST:PORT of the JSON protocol, or off")
@@ -78,11 +79,13 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 	c.Flags().StringVar(&paths.UnlockFile, "unlock-file", "", "the peer's unlock file, likewise")
 	supervised := c.Flags().Bool("supervised", false, "end when standard input does")
 	locked := c.Flags().Bool("locked", false, "read the key of the peer's locked identity from standard input")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
 		}
+
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
 		paths.Data = data
@@ -92,6 +95,7 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		if err != nil {
 			return err
 		}
+
 		if *locked {
 			if _, err := io.ReadFull(c.InOrStdin(), s.lock[:]); err != nil {
 				return fault.New("plane", fault.Invalid, "no key on standard input: %v", err)
@@ -109,6 +113,7 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		}
 		return run(ctx, s)
 	}
+
 	c.AddCommand(runtimes(weaker))
 	return c
 }
@@ -149,16 +154,19 @@ func run(ctx context.Context, c settings) error {
 		return err
 	}
 	defer lock.Release()
+
 	withdrawAddress(data) // of a sidecar that was killed
 	l, err := localrpc.Listen(data, socketName)
 	if err != nil {
 		return err
 	}
+
 	logger := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	tasks, err := runner.New(runner.Options{Weaker: c.weaker, Log: logger, Further: furtherPaths(c.paths, logger)})
 	if err != nil {
 		return err
 	}
+
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
 	mount := mountFinder(data)
 	door := &gate{data: data, listen: c.listen, log: logger}
@@ -167,16 +175,19 @@ func run(ctx context.Context, c settings) error {
 		return err
 	}
 	door.Lock = c.lock
+
 	deadline, err := newDeadline()
 	if err != nil {
 		logger.Warn("programs would go on if this process hung", "err", err)
 	}
+
 	launcher := launch.New(tasks, service)
 	whole := tasks.WholeSandbox()
 	ctx, stop := context.WithCancel(ctx)
 	var parts sync.WaitGroup
 	defer parts.Wait()
 	defer stop()
+
 	var registry *trust.Client
 	if !whole {
 		registry = trust.Find(ctx, data)
@@ -188,15 +199,18 @@ func run(ctx context.Context, c settings) error {
 			stop() // ends the trusted tasks, also on a peer that outlives `dfsd dev`
 		})
 	}
+
 	work := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launcher, Trust: registry,
 		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: door.Addr, Logger: logger, IDs: c.ids,
 		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).Rest,
 		WholeSandbox: whole, MemberNetwork: c.taskNetwork,
 	})
+
 	door.changed = work.Changed
 	service.Work(work)
 	service.UseDaemon(admin.NewClient(data))
+
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -204,6 +218,7 @@ func run(ctx context.Context, c settings) error {
 			"runtimes": launcher.Abilities()})
 	})
 	service.Register(mux)
+
 	start := func(ctx context.Context, run func(context.Context) error) {
 		parts.Go(func() {
 			if err := run(ctx); err != nil {
@@ -212,6 +227,7 @@ func run(ctx context.Context, c settings) error {
 			}
 		})
 	}
+
 	// The service and the runner outlive the worker, because programs may use them while they end.
 	needed, release := context.WithCancel(context.WithoutCancel(ctx))
 	start(needed, service.Run)
@@ -222,6 +238,7 @@ func run(ctx context.Context, c settings) error {
 		defer release()
 		return work.Run(ctx)
 	})
+
 	if c.taskGroup != "" {
 		parts.Go(func() {
 			if err := serveMembers(ctx, data, service.Members(c.taskGroup), logger); err != nil {

@@ -45,6 +45,7 @@ func entriesFor(path, trash, top string) (found []Entry) {
 	if dir, err := os.Lstat(trash); err != nil || !dir.IsDir() || !isOwn(dir) {
 		return nil
 	}
+
 	infos, _ := os.ReadDir(filepath.Join(trash, "info")) // an unreadable trash has no entries
 	for _, file := range infos {
 		name, isInfo := strings.CutSuffix(file.Name(), ".trashinfo")
@@ -52,10 +53,12 @@ func entriesFor(path, trash, top string) (found []Entry) {
 		if !isInfo || err != nil || !info.Mode().IsRegular() || info.Size() > infoMax {
 			continue
 		}
+
 		below, err := filepath.Rel(originalPath(filepath.Join(trash, "info", file.Name()), top), path)
 		if err != nil || !filepath.IsLocal(below) {
 			continue
 		}
+
 		at := filepath.Join(trash, "files", name, below)
 		if _, err := os.Lstat(at); err == nil {
 			found = append(found, Entry{at, info.ModTime()})

@@ -60,12 +60,14 @@ func bankText(w io.Writer, d control.BankState) {
 	}
 	fmt.Fprintf(w, "%s: %d resources, %d processes, %d wait\n", state, len(d.Resources), len(d.Processes),
 		len(d.Waiting))
+
 	if len(d.Resources) > 0 {
 		fmt.Fprintln(w, "RESOURCE\tTOTAL\tAVAILABLE")
 	}
 	for _, r := range d.Resources {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", r.Name, r.Total, r.Available)
 	}
+
 	if len(d.Processes) > 0 {
 		fmt.Fprintln(w, "PROCESS\tCLAIM\tHOLDS\tWAITS FOR")
 	}
@@ -116,6 +118,7 @@ everything the process holds is given back, with "bank release PROCESS --all"; w
 --caller it also ends when that process of this machine does.`,
 		Args: cobra.MinimumNArgs(2),
 	}
+
 	pid := c.Flags().Int("pid", 0, "end the registration when this process ends")
 	caller := c.Flags().Bool("caller", false, "end the registration when the process that called dfsctl ends")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -123,6 +126,7 @@ everything the process holds is given back, with "bank release PROCESS --all"; w
 		if err != nil {
 			return err
 		}
+
 		ask := control.BankAsk{Process: args[0], Amounts: m}
 		if *caller {
 			*pid = os.Getppid()
@@ -130,6 +134,7 @@ everything the process holds is given back, with "bank release PROCESS --all"; w
 		if *pid != 0 {
 			ask.Hold = &control.Hold{PID: *pid, Owner: args[0]}
 		}
+
 		doc, err := planeAsk[control.BankDone](c, "bank/register", ask)
 		if err != nil {
 			return noBank(err)
@@ -145,6 +150,7 @@ func bankRequest() *cobra.Command {
 		Short: "request units, and wait until they are available; exit code 4 if it would be unsafe",
 		Args:  cobra.MinimumNArgs(2), ValidArgsFunction: completeBanker,
 	}
+
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	try := c.Flags().Bool("try", false, "do not wait")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -156,6 +162,7 @@ func bankRequest() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		doc, err := planeAsk[control.BankDone](c, "bank/request",
 			control.BankAsk{Process: args[0], Amounts: m, Try: *try, Timeout: d})
 		if err != nil {
@@ -170,6 +177,7 @@ func bankRelease() *cobra.Command {
 	c := &cobra.Command{Use: "release PROCESS NAME=N... | PROCESS --all", Short: "give units back",
 		Args: cobra.MinimumNArgs(1), ValidArgsFunction: completeBanker}
 	all := c.Flags().Bool("all", false, "give everything back, and end the registration")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		m, err := amounts(args[1:])
 		if err != nil {
@@ -178,11 +186,13 @@ func bankRelease() *cobra.Command {
 		if *all == (len(m) > 0) {
 			return fault.New("bank release", fault.Invalid, "name the resources to give back, or say --all")
 		}
+
 		doc, err := planeAsk[control.BankDone](c, "bank/release",
 			control.BankAsk{Process: args[0], Amounts: m, All: *all})
 		if err != nil {
 			return noBank(err)
 		}
+
 		return cli.Answer(c, doc, func(w io.Writer) {
 			fmt.Fprint(w, "released")
 			if len(doc.Granted) > 0 {
@@ -202,6 +212,7 @@ func bankSafe() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		out := struct {
 			Schema       int      `json:"schema"`
 			Safe         bool     `json:"safe"`
@@ -214,6 +225,7 @@ func bankSafe() *cobra.Command {
 				fmt.Fprintln(w, "not safe")
 			}
 		})
+
 		if err == nil && !doc.Safe {
 			return cli.Code(cli.Conflict)
 		}

@@ -47,10 +47,12 @@ begins with / is a path on the drive.`,
 			defer f.Close()
 			in = f
 		}
+
 		b, err := x.readBatch(c, in)
 		if err != nil {
 			return err
 		}
+
 		x.chooseByFile(c, args[0])
 		setVariables(b.Tasks)
 		x.setScripts(c, b.Tasks)
@@ -109,6 +111,7 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 	if err != nil {
 		return b, fault.Because("task batch", fault.Other, err)
 	}
+
 	b.Programs = map[string][]byte{}
 	var notes []string
 	err = eachObject(text, func(object json.RawMessage) error {
@@ -116,6 +119,7 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 		if err != nil {
 			return err
 		}
+
 		if t.File != "" && b.Programs[t.File] == nil {
 			b.Programs[t.File], err = program(t.File)
 			if err != nil {
@@ -126,6 +130,7 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 			t.Program = b.Programs[t.File]
 			t.Name = t.File[strings.LastIndex(t.File, "/")+1:]
 		}
+
 		if t.Owner == "" {
 			t.Owner = owner()
 		}
@@ -136,6 +141,7 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 			}
 			t.Dir = cmp.Or(dir, t.Dir)
 		}
+
 		ask := &t.TaskAsk
 		for _, note := range []string{x.confidentialNote(t.File, ask), ignoredCall(ask, len(t.Args) > 0)} {
 			if note != "" && !slices.Contains(notes, note) {
@@ -143,12 +149,14 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 				fmt.Fprintln(c.ErrOrStderr(), note)
 			}
 		}
+
 		if t.File != "" {
 			t.Program = nil // the program is sent once, in Programs
 		}
 		b.Tasks = append(b.Tasks, t)
 		return nil
 	})
+
 	for _, file := range slices.Sorted(maps.Keys(b.Programs)) {
 		x.chooseByFile(c, file)
 	}
@@ -164,6 +172,7 @@ func eachObject(text []byte, fn func(json.RawMessage) error) error {
 		rest := text[at:]
 		return 1 + bytes.Count(text[:len(text)-len(bytes.TrimLeft(rest, " \t\r\n,"))], []byte("\n"))
 	}
+
 	array := false
 	for {
 		if array && !d.More() {
@@ -173,6 +182,7 @@ func eachObject(text []byte, fn func(json.RawMessage) error) error {
 			}
 			continue
 		}
+
 		if next := bytes.TrimLeft(text[d.InputOffset():], " \t\r\n"); !array && len(next) > 0 && next[0] == '[' {
 			array = true
 			if _, err := d.Token(); err != nil {
@@ -180,6 +190,7 @@ func eachObject(text []byte, fn func(json.RawMessage) error) error {
 			}
 			continue
 		}
+
 		at := line()
 		var object json.RawMessage
 		err := d.Decode(&object)
@@ -189,6 +200,7 @@ func eachObject(text []byte, fn func(json.RawMessage) error) error {
 		case err == nil:
 			err = fn(object)
 		}
+
 		if wrong := batchError(""); err != nil && (object == nil || errors.As(err, &wrong)) {
 			return fault.New("task batch", fault.Invalid, "line %d: %v", at, err)
 		}

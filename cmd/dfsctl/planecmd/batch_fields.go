@@ -108,6 +108,7 @@ func (f batchField) value(v json.RawMessage) (json.RawMessage, error) {
 	default:
 		return v, nil
 	}
+
 	x, err := f.read(string(text))
 	if err != nil {
 		return nil, err
@@ -121,6 +122,7 @@ func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, e
 	if err := json.Unmarshal(object, &given); err != nil || given == nil {
 		return t, nil, batchError("a task is a JSON object")
 	}
+
 	request := map[string]json.RawMessage{}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		lower := strings.ToLower(name)
@@ -128,15 +130,18 @@ func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, e
 		if !known {
 			return t, nil, batchError(fmt.Sprintf("there is no field %q: dfsctl task batch --help", name))
 		}
+
 		f.as = cmp.Or(f.as, lower)
 		if request[f.as] != nil {
 			return t, nil, batchError(fmt.Sprintf("the field %s is there twice", name))
 		}
+
 		request[f.as], err = f.value(given[name])
 		if err != nil || !acceptsField(f.as, request[f.as]) {
 			return t, nil, batchError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(given[name]), f.want))
 		}
 	}
+
 	files = &taskFlags{}
 	if v := request["input"]; v != nil {
 		err = json.Unmarshal(v, (*bytetext.Words)(&files.inputs))
@@ -148,6 +153,7 @@ func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, e
 	if err == nil {
 		err = json.Unmarshal(object, &t)
 	}
+
 	if t.Out != "" && !path.IsAbs(t.Out) { // a path on the drive is absolute
 		files.out = t.Out
 		t.Out = ""

@@ -104,6 +104,7 @@ func (b *batchWatch) collect(ctx context.Context) error {
 	if err != nil {
 		return planeHint(err)
 	}
+
 	for _, id := range doc.Forgotten {
 		b.close(id)
 	}
@@ -112,6 +113,7 @@ func (b *batchWatch) collect(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if doc.Running+len(doc.Tasks)+len(doc.Forgotten) == 0 && !b.explained {
 		b.explained = true
 		explainWait(b.c, b.client, ids[0])
@@ -127,6 +129,7 @@ func (b *batchWatch) report(t control.TaskInfo) (err error) {
 			return err
 		}
 	}
+
 	r := b.close(t.ID)
 	r.ExitCode = new(exitCode(t))
 	b.setState(r, t.State)

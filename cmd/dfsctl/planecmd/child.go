@@ -43,6 +43,7 @@ func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...stri
 	cmd.Stderr = c.ErrOrStderr()
 	cmd.Env = append(os.Environ(), env...)
 	dieWith(cmd)
+
 	err := cmd.Run()
 	var exit *exec.ExitError
 	switch {

@@ -19,6 +19,7 @@ func deadlockCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		err = cli.Answer(c, doc, func(w io.Writer) {
 			if len(doc.Deadlocked) == 0 {
 				fmt.Fprintln(w, "nobody is deadlocked")
@@ -33,11 +34,13 @@ func deadlockCommand() *cobra.Command {
 			}
 			fmt.Fprintf(w, "victim\t%s\n", strings.Join(doc.Victims, ", then "))
 		})
+
 		if err == nil && len(doc.Deadlocked) > 0 {
 			return cli.Code(cli.Conflict)
 		}
 		return err
 	}
+
 	graph := &cobra.Command{Use: "graph", Short: "print the wait-for graph", Args: cobra.NoArgs}
 	dot := graph.Flags().Bool("dot", false, "in Graphviz's language, for dot -Tsvg")
 	graph.RunE = func(c *cobra.Command, _ []string) error {
@@ -49,6 +52,7 @@ func deadlockCommand() *cobra.Command {
 			_, err := io.WriteString(c.OutOrStdout(), doc.DOT)
 			return err
 		}
+
 		return cli.Answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%d wait\n", len(doc.Edges))
 			for _, e := range doc.Edges {
@@ -56,6 +60,7 @@ func deadlockCommand() *cobra.Command {
 			}
 		})
 	}
+
 	return cli.Group(&cobra.Command{
 		Use:   "deadlock",
 		Short: "deadlocks over semaphores, messages, the bank and file locks",

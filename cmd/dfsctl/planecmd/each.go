@@ -57,6 +57,7 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how ea
 	if err := e.prepare(f, args, how.numbers); err != nil {
 		return runError(err)
 	}
+
 	if len(e.inputs) == 0 {
 		note(c, "there are no inputs")
 	}
@@ -66,10 +67,12 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how ea
 	if detach {
 		return runError(e.detach())
 	}
+
 	b, err := x.watchBatch(c, e.inputs)
 	if err != nil {
 		return runError(err)
 	}
+
 	out := c.OutOrStdout()
 	if cli.JSON(c) {
 		c.SetOut(c.ErrOrStderr())
@@ -80,6 +83,7 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how ea
 	err = cmp.Or(err, b.summarize(c.ErrOrStderr(), 0))
 	x.explain(c, &e.ask, b.output)
 	e.adviseRepeat(b.results)
+
 	if signalled || e.closed {
 		return exitWith(runCancelled, err)
 	}
@@ -107,10 +111,12 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 	if err != nil {
 		return err
 	}
+
 	e.numbers, err = parseNumbers(numbers, len(e.inputs))
 	if err != nil {
 		return err
 	}
+
 	paths := append([]string{f.out}, f.inputs...)
 	if input, number := placeholders(paths...); input || number {
 		e.paths = taskFlags{out: f.out, inputs: f.inputs}
@@ -118,6 +124,7 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 		f.out = ""
 		f.inputs = nil
 	}
+
 	e.ask, err = f.request(e.Commands, e.c, e.typed, e.c.ArgsLenAtDash() == 0)
 	if err != nil {
 		return err
@@ -125,6 +132,7 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 	if text := e.confidentialNote(e.typed[0], &e.ask); text != "" {
 		fmt.Fprintln(e.c.ErrOrStderr(), text)
 	}
+
 	words := slices.Concat(e.ask.Command, paths)
 	_, e.numbered = placeholders(words...)
 	for _, text := range textWarnings(words) {
@@ -133,6 +141,7 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 	if input, number := placeholders(e.ask.Command...); !input && !number {
 		e.ask.Command = append(slices.Clip(e.ask.Command), "{}")
 	}
+
 	e.ask.Env = append(e.ask.Env, newBatch(len(e.inputs))...)
 	return checkScript(e.ask.Command)
 }
@@ -182,6 +191,7 @@ func (e *eachRun) feed(b *batchWatch, i *interrupt, jobs int) (refusal error) {
 	window := min(cmp.Or(jobs, eachWindow), eachWindow)
 	detach := func() {}
 	defer func() { detach() }()
+
 	for next := 0; ; {
 		room := window - len(b.openIDs())
 		worthIt := (room > 0 && jobs > 0) || room > window/2
@@ -193,6 +203,7 @@ func (e *eachRun) feed(b *batchWatch, i *interrupt, jobs int) (refusal error) {
 			detach = attach(e.c, b.openIDs())
 			earlier()
 		}
+
 		if len(b.openIDs()) == 0 {
 			return refusal
 		}
@@ -207,6 +218,7 @@ func (e *eachRun) submit(client *control.Client, i *interrupt, from, to int) ([]
 	if err != nil || i.signalled() {
 		return nil, err
 	}
+
 	var doc control.Submitted
 	err = client.Ask(e.c.Context(), "task/batch", ask, &doc)
 	e.closed = fault.KindOf(err) == fault.Stale
@@ -241,6 +253,7 @@ func (e *eachRun) dryRun() error {
 		}
 		planned[i] = plannedTask{bytetext.Text(input), e.numbers[i], t.Command, bytetext.Text(t.Out)}
 	}
+
 	return cli.Answer(e.c, map[string]any{"schema": control.Schema, "tasks": planned}, func(w io.Writer) {
 		for _, t := range planned {
 			var line []string

@@ -30,6 +30,7 @@ func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err 
 		return cli.Hint(fault.New("run", fault.Invalid, "%s", why),
 			"dfsctl run --each -- COMMAND {} ::: INPUT..., or :::: FILE with an input on each line")
 	}
+
 	var list []byte
 	switch at := slices.IndexFunc(args, isSeparator); {
 	case at < 0:

@@ -56,6 +56,7 @@ func textWarnings(words []string) (all []string) {
 			all = append(all, text)
 		}
 	}
+
 	for _, word := range words {
 		if shellOperator.MatchString(word) {
 			warn(word, "it needs a shell: "+shellExample)
@@ -114,11 +115,13 @@ func checkScript(command []string) error {
 	if shell < 0 {
 		return nil
 	}
+
 	args := command[shell:]
 	i := slices.IndexFunc(args, scriptFlag.MatchString)
 	if i < 0 {
 		return nil
 	}
+
 	for ; i < len(args) && shellFlag.MatchString(args[i]); i++ { // the script is the first word after the flags
 		if strings.ContainsAny(args[i], "oO") { // as in -o pipefail
 			i++
@@ -127,6 +130,7 @@ func checkScript(command []string) error {
 	if i >= len(args) {
 		return nil
 	}
+
 	if input, _ := placeholders(args[i]); !input {
 		return nil
 	}

@@ -28,6 +28,7 @@ func (e *eachRun) adviseRepeat(results []batchResult) {
 	if len(inputs) == 0 {
 		return
 	}
+
 	tail := append([]string{beforeInputs}, inputs...)
 	awkward := slices.ContainsFunc(inputs, func(s string) bool { return cli.Printable(s) != s || isSeparator(s) })
 	if (len(inputs) > retypedMax || awkward) && !slices.Contains(inputs, "") { // a list has no empty inputs
@@ -35,6 +36,7 @@ func (e *eachRun) adviseRepeat(results []batchResult) {
 			tail = []string{beforeList, file}
 		}
 	}
+
 	if e.numbered || e.c.Flags().Changed("numbers") {
 		text := formatNumbers(numbers)
 		if strings.Count(text, ",") >= retypedMax {
@@ -44,6 +46,7 @@ func (e *eachRun) adviseRepeat(results []batchResult) {
 		}
 		_ = e.c.Flags().Set("numbers", text) // it takes any text
 	}
+
 	dash := 1
 	if e.ask.Program == nil {
 		dash = 0
@@ -66,6 +69,7 @@ func parseNumbers(text string, count int) (numbers []int, err error) {
 	if count == 0 {
 		return nil, nil
 	}
+
 	text = cmp.Or(text, "1-"+strconv.Itoa(count))
 	if file, ok := strings.CutPrefix(text, "@"); ok {
 		content, err := os.ReadFile(file)
@@ -74,6 +78,7 @@ func parseNumbers(text string, count int) (numbers []int, err error) {
 		}
 		text = string(content)
 	}
+
 	wrong := cli.Hint(fault.New("run", fault.Invalid, "--numbers needs one number for each input, %d in all", count),
 		"write them in rising order, such as 2,5-7")
 	for span := range strings.SplitSeq(text, ",") {

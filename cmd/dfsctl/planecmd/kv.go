@@ -115,6 +115,7 @@ func (b bindings) txn(peer *string) (t control.KVTxn, err error) {
 	if err != nil {
 		return t, err
 	}
+
 	if *b.fence != "" {
 		i := strings.LastIndexByte(*b.fence, ':')
 		f := control.KVFence{}
@@ -165,6 +166,7 @@ func commitTxn(c *cobra.Command, t control.KVTxn, text func(io.Writer, control.C
 	if err != nil {
 		return err
 	}
+
 	if !doc.Succeeded {
 		if cli.JSON(c) {
 			if err := cli.Answer(c, doc, nil); err != nil {
@@ -189,10 +191,12 @@ func (x *Commands) kvCas() *cobra.Command {
 		Short: "compare and set; exit code 7 if the value is not the expected one",
 		Args:  cobra.RangeArgs(2, 3), ValidArgsFunction: kvKeys,
 	}
+
 	absent := c.Flags().Bool("absent", false, "only if the key does not exist")
 	revision := c.Flags().Uint64("revision", 0, "only if it was last changed in this revision")
 	b := addBindings(c)
 	peer := x.peerFlag(c)
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		byRevision := c.Flags().Changed("revision")
 		if (len(args) == 2) != (*absent || byRevision) || (*absent && byRevision) {
@@ -202,6 +206,7 @@ func (x *Commands) kvCas() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		cond := control.KVIf{Key: args[0], Field: "value", Absent: *absent}
 		switch {
 		case byRevision:
@@ -244,6 +249,7 @@ func (x *Commands) kvList() *cobra.Command {
 	stale := c.Flags().Bool("stale", false,
 		"what this peer knows, without asking the others; says how old it is at most")
 	peer := x.peerFlag(c)
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask := control.KVAsk{After: *after, Limit: *limit, Stale: *stale, Peer: peer()}
 		if len(args) > 0 {
@@ -253,6 +259,7 @@ func (x *Commands) kvList() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		if *stale && !cli.JSON(c) {
 			fmt.Fprintf(c.ErrOrStderr(), "as of %s ago at most\n", time.Duration(doc.AgeNS).Round(time.Millisecond))
 		}

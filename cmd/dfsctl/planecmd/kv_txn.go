@@ -25,16 +25,19 @@ The steps are atomic: nobody sees only some of them.
 		Example: `  dfsctl kv txn --if from=5 --then 'set from=4' --then 'set to=6'`,
 		Args:    cobra.NoArgs,
 	}
+
 	ifs := c.Flags().StringArray("if", nil, "a condition")
 	then := c.Flags().StringArray("then", nil, "a step if all conditions hold")
 	otherwise := c.Flags().StringArray("else", nil, "a step otherwise")
 	b := addBindings(c)
 	peer := x.peerFlag(c)
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		t, err := b.txn(peer())
 		if err != nil {
 			return err
 		}
+
 		t.If, err = parseEach(*ifs, parseCondition)
 		if err != nil {
 			return err
@@ -47,6 +50,7 @@ The steps are atomic: nobody sees only some of them.
 		if err != nil {
 			return err
 		}
+
 		if len(t.Then)+len(t.Else) == 0 {
 			return fault.New("kv txn", fault.Invalid, "a transaction needs at least one step: --then STEP")
 		}
@@ -60,6 +64,7 @@ func transact(c *cobra.Command, t control.KVTxn) error {
 	if err != nil {
 		return err
 	}
+
 	err = cli.Answer(c, doc, func(w io.Writer) {
 		steps := t.Then
 		fmt.Fprintf(w, "the conditions hold; revision %d\n", doc.Revision)
@@ -77,6 +82,7 @@ func transact(c *cobra.Command, t control.KVTxn) error {
 			}
 		}
 	})
+
 	if err == nil && !doc.Succeeded {
 		return cli.Hint(fault.New("kv txn", fault.Conflict, "the conditions do not hold"),
 			"read the keys again, and try again with what they are now")
@@ -118,12 +124,14 @@ func parseStep(s string) (x control.KVStep, err error) {
 func parseCondition(s string) (x control.KVIf, err error) {
 	bad := fault.New("kv txn", fault.Invalid,
 		"%q is no condition: KEY=VALUE, KEY!=VALUE, KEY@version=N, KEY@absent, KEY@present", s)
+
 	if key, ok := strings.CutSuffix(s, "@absent"); ok {
 		return control.KVIf{Key: key, Absent: true}, nil
 	}
 	if key, ok := strings.CutSuffix(s, "@present"); ok {
 		return control.KVIf{Key: key, Absent: true, Is: "!="}, nil
 	}
+
 	i := strings.IndexAny(s, "=<>")
 	if i <= 0 {
 		return x, bad
@@ -133,6 +141,7 @@ func parseCondition(s string) (x control.KVIf, err error) {
 		x.Key = key
 		x.Is = "!="
 	}
+
 	if key, field, ok := strings.Cut(x.Key, "@"); ok {
 		x.Key = key
 		x.Field = field

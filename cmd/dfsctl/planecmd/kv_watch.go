@@ -23,10 +23,12 @@ With --json it prints one document a line. With --from it begins at an earlier r
 code 7 if the history does not go back that far.`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	from := c.Flags().Uint64("from", 0, "from this revision on (default: from now on)")
 	count := c.Flags().Int("count", 0, "end after this many changes")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
 		"end with exit code 5 when nothing has changed for this time")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask := control.KVAsk{From: *from, Timeout: watchTurn}
 		if len(args) > 0 {
@@ -45,6 +47,7 @@ func followKeys(c *cobra.Command, ask control.KVAsk, count int, timeout time.Dur
 	if timeout > 0 {
 		ask.Timeout = min(ask.Timeout, timeout)
 	}
+
 	last := time.Now()
 	for seen := 0; ; {
 		doc, err := planeAsk[control.Entries](c, "kv/watch", ask)
@@ -54,6 +57,7 @@ func followKeys(c *cobra.Command, ask control.KVAsk, count int, timeout time.Dur
 		if err != nil {
 			return err
 		}
+
 		ask.From = doc.Next
 		for _, e := range doc.Entries {
 			last = time.Now()

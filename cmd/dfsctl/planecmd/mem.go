@@ -56,11 +56,13 @@ func memCreate() *cobra.Command {
 		}
 		return names, cobra.ShellCompDirectiveNoFileComp
 	})
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		size, err := human.ParseSize(args[1])
 		if err != nil {
 			return err
 		}
+
 		doc, err := planeAsk[control.Done](c, "mem/create", control.ArenaAsk{Name: args[0], Size: size, Fit: *fit})
 		if err != nil {
 			return noMem(err)
@@ -138,6 +140,7 @@ func memView(use, short string, text func(io.Writer, control.ArenaInfo)) *cobra.
 func memShow() *cobra.Command {
 	return memView("show", "draw a memory and its blocks", func(w io.Writer, a control.ArenaInfo) {
 		fmt.Fprintf(w, "%s: %d units, %s\n", a.Name, a.Size, a.Fit)
+
 		var picture strings.Builder
 		var bars []draw.Bar
 		for _, b := range a.Blocks {
@@ -150,6 +153,7 @@ func memShow() *cobra.Command {
 		if err := draw.Bars(&picture, bars, memWidth); err == nil {
 			io.WriteString(w, picture.String())
 		}
+
 		fmt.Fprintln(w, "ADDRESS\tSIZE\tASKED FOR\tBLOCK")
 		for _, b := range a.Blocks {
 			fmt.Fprintf(w, "%d\t%d\t%d\t%s\n", b.Address, b.Size, b.Requested, orDash(b.Name))

@@ -25,6 +25,7 @@ func procCommand() *cobra.Command {
 				a.Other, err = pid(args[1])
 				return err
 			}))
+
 	return cli.Group(&cobra.Command{
 		Use:   "proc",
 		Short: "the cluster's process table",
@@ -61,6 +62,7 @@ func procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []
 	if verb == "proc/exit" {
 		least = 1
 	}
+
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.RangeArgs(least, maxN)}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var ask control.ProcessAsk
@@ -73,6 +75,7 @@ func procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []
 				return err
 			}
 		}
+
 		return planeDo(c, verb, ask, func(w io.Writer, d control.ProcessDone) {
 			if len(d.PIDs) > 1 {
 				fmt.Fprintln(w, "done:", d.PIDs)
@@ -149,6 +152,7 @@ func procWait() *cobra.Command {
 		Short: "take the exit status of a child that has ended; exit code 5 if --timeout passes first",
 		Args:  cobra.RangeArgs(1, 2),
 	}
+
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var ask control.ProcessAsk
@@ -162,10 +166,12 @@ func procWait() *cobra.Command {
 				return err
 			}
 		}
+
 		ask.Timeout, err = duration(*timeout)
 		if err != nil {
 			return err
 		}
+
 		return planeDo(c, "proc/wait", ask, func(w io.Writer, d control.ProcessDone) {
 			fmt.Fprintf(w, "%d ended with %d\n", d.PID, d.Status)
 		})

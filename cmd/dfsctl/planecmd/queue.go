@@ -64,12 +64,14 @@ func queueCreate() *cobra.Command {
 		"time after which a message that was not acknowledged is delivered again")
 	c.Flags().Uint64Var(&ask.Tries, "tries", 0, "deliveries after which a message goes to --dead")
 	c.Flags().StringVar(&ask.Dead, "dead", "", "the queue for dead letters")
+
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		ask.Name = args[0]
 		ask.Visible, err = duration(*visible)
 		if err != nil {
 			return err
 		}
+
 		doc, err := planeAsk[control.Done](c, "queue/create", ask)
 		if err != nil {
 			return noQueue(err)
@@ -147,6 +149,7 @@ deadlocked. Name the only possible senders with --from, or say --lent, to includ
 in the check; the message then belongs to the process, and is given back when the process ends.`,
 		Args: commandAfter(1), ValidArgsFunction: completeQueue,
 	}
+
 	var from []string
 	timeout := human.Duration.OrNoLimit("").Flag(c.Flags(), "timeout", "",
 		"how long to wait (default: for ever; 0: not at all)")
@@ -161,6 +164,7 @@ in the check; the message then belongs to the process, and is given back when th
 	as := c.Flags().String("as", "",
 		"this process's name in \"dfsctl deadlock check\" (default: this machine's name and the pid)")
 	count := c.Flags().Int("count", 0, "with --subscribe: end after this many")
+
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		ask := control.QueueAsk{Name: args[0], Subscribe: *subscribe, From: from, Lent: *lent}
 		ask.Timeout, err = duration(*timeout)
@@ -174,12 +178,14 @@ in the check; the message then belongs to the process, and is given back when th
 		if err != nil {
 			return err
 		}
+
 		command := args[1:]
 		if len(command) > 0 || *subscribe {
 			ask.Hold = &control.Hold{PID: os.Getpid(), Owner: *as}
 		} else if len(from) > 0 || *lent || *as != "" {
 			ask.Hold = &control.Hold{PID: os.Getppid(), Owner: *as}
 		}
+
 		for n := 1; ; n++ {
 			if err := receiveOne(c, ask, command, *ack || *subscribe); err != nil || !*subscribe || n == *count {
 				if *subscribe && c.Context().Err() != nil {
@@ -197,10 +203,12 @@ func receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bo
 	if err != nil {
 		return noQueue(err)
 	}
+
 	settle := func(how string) error {
 		_, err := planeAskAfter[control.Done](c, "queue/"+how, control.QueueAsk{Name: ask.Name, Receipt: m.Receipt})
 		return noQueue(err)
 	}
+
 	if len(command) > 0 {
 		err := runCommand(c, command, bytes.NewReader(m.Raw()), fmt.Sprintf("DFS_MESSAGE=%d", m.Number))
 		if err != nil {
@@ -211,6 +219,7 @@ func receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bo
 		}
 		return settle("ack")
 	}
+
 	if cli.JSON(c) {
 		err = json.NewEncoder(c.OutOrStdout()).Encode(m)
 	} else {
@@ -232,6 +241,7 @@ func queueSettle(verb, what string) *cobra.Command {
 	if verb == "extend" {
 		visible = human.Duration.Flag(c.Flags(), "visible", "", "how much more time (default: the queue's)")
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		receipt, err := strconv.ParseUint(args[1], 10, 64)
 		if err != nil {
@@ -241,6 +251,7 @@ func queueSettle(verb, what string) *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		doc, err := planeAsk[control.Done](c, "queue/"+verb,
 			control.QueueAsk{Name: args[0], Receipt: receipt, Visible: d})
 		if err != nil {

@@ -77,6 +77,7 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 			limits[of] = nil
 			continue
 		}
+
 		l := &control.QuotaLimit{}
 		number, within, timed := strings.Cut(value, "/")
 		n, err := human.ParseSize(number)
@@ -89,6 +90,7 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 		if err != nil || timed != (of == plane.OfTasks) {
 			return nil, fault.New("quota", fault.Invalid, "%q: write tasks=100/1h, keys=1000, bytes=4M, or =none", part)
 		}
+
 		l.Most = uint64(n)
 		limits[of] = l
 	}

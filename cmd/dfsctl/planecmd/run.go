@@ -72,12 +72,14 @@ with --dry-run it has input, number, command and out.`,
   dfsctl run --each -- ffmpeg -i {} {.}.mp4 ::: *.mkv
   dfsctl run -it -- bash                     a shell on the least loaded peer`,
 	}
+
 	c.Args = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return errors.New("want a PROGRAM, or -- and a COMMAND")
 		}
 		return nil
 	}
+
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		_, foreign := errors.AsType[*pflag.NotExistError](err)
 		err = c.Root().FlagErrorFunc()(c, err)
@@ -86,6 +88,7 @@ with --dry-run it has input, number, command and out.`,
 		}
 		return err
 	})
+
 	f := &taskFlags{}
 	f.add(c)
 	_ = c.RegisterFlagCompletionFunc("peer", x.PeerNames) // fails only for an unknown flag
@@ -95,6 +98,7 @@ with --dry-run it has input, number, command and out.`,
 		"give it this terminal; Ctrl-C goes to the program")
 	c.MarkFlagsMutuallyExclusive("detach", "stdin")
 	c.MarkFlagsMutuallyExclusive("detach", "terminal")
+
 	each := c.Flags().Bool("each", false, "run a task for each file or line; {} stands for it")
 	var how eachFlags
 	c.Flags().Uint16VarP(&how.jobs, "jobs", "j", 0,
@@ -106,12 +110,14 @@ with --dry-run it has input, number, command and out.`,
 		c.MarkFlagsMutuallyExclusive("each", other)
 	}
 	c.MarkFlagsMutuallyExclusive("detach", "jobs")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *each {
 			return x.runEach(c, f, args, how, *detach)
 		} else if how != (eachFlags{}) {
 			return runError(fault.New("run", fault.Invalid, "--jobs, --numbers and --dry-run need --each"))
 		}
+
 		ask, err := f.request(x, c, args, c.ArgsLenAtDash() == 0)
 		if err != nil {
 			return runError(err)
@@ -119,6 +125,7 @@ with --dry-run it has input, number, command and out.`,
 		if note := x.confidentialNote(args[0], &ask); note != "" {
 			fmt.Fprintln(c.ErrOrStderr(), note)
 		}
+
 		termFD := -1
 		if *stdin || *terminal {
 			if termFD, err = connectInput(c, &ask, *terminal); err != nil {
@@ -127,6 +134,7 @@ with --dry-run it has input, number, command and out.`,
 		} else {
 			note(c, unreadInput(c.InOrStdin()))
 		}
+
 		doc, err := submitTask(c, ask)
 		if err != nil {
 			return runError(err)
@@ -135,6 +143,7 @@ with --dry-run it has input, number, command and out.`,
 		if *detach {
 			return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
+
 		if ask.Fed {
 			return x.showWithInput(c, doc.IDs, &ask, termFD)
 		}
@@ -156,6 +165,7 @@ func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error
 		cancel()
 	})
 	defer stop()
+
 	c.SetContext(ctx)
 	defer c.SetContext(before)
 	return planeAsk[control.Submitted](c, "task/submit", ask)

@@ -15,6 +15,7 @@ func (x *Commands) confidentialNote(program string, ask *control.TaskAsk) string
 	if !ask.Confidential {
 		return ""
 	}
+
 	var parts []string
 	if mounts, err := x.Mounts(); err == nil && len(ask.Program) > 0 {
 		if abs, err := filepath.Abs(program); err == nil {
@@ -32,6 +33,7 @@ func (x *Commands) confidentialNote(program string, ask *control.TaskAsk) string
 	if ask.Out != "" {
 		parts = append(parts, "its output directory")
 	}
+
 	if len(parts) == 0 {
 		return ""
 	}

@@ -23,10 +23,12 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 	if err != nil {
 		return nil // the current directory was removed, so the task gets no working directory
 	}
+
 	mounts, err := x.Mounts()
 	if err != nil {
 		return err
 	}
+
 	m, below, ok := mounttab.Containing(mounts, here)
 	if !ok {
 		return nil
@@ -34,6 +36,7 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 	if ok, err = isTaskCluster(c, m); !ok {
 		return err
 	}
+
 	inside, err := placeDrive(ask, mounts, m, below)
 	if !trustsCache(ask) {
 		ask.Dir = inside
@@ -87,6 +90,7 @@ func (x *Commands) setScript(c *cobra.Command, ask *control.TaskAsk, file string
 	if !x.onDrive(file) { // a link into the drive
 		file = target
 	}
+
 	var placed control.TaskAsk
 	script, err := x.drivePath(c, &placed, file)
 	if err != nil {
@@ -96,6 +100,7 @@ func (x *Commands) setScript(c *cobra.Command, ask *control.TaskAsk, file string
 	if typed := filepath.ToSlash(file); ask.Dir != "" && path.Join(".", ask.Dir, typed) == path.Join(".", script) {
 		script = typed
 	}
+
 	ask.Mount = cmp.Or(ask.Mount, placed.Mount)
 	ask.Env = append(ask.Env, plane.RunOptions{Script: script}.Variables(nil)...)
 }
@@ -107,6 +112,7 @@ func (x *Commands) drivePath(c *cobra.Command, ask *control.TaskAsk, name string
 	if err != nil {
 		return "", fault.Because("run", fault.Invalid, err)
 	}
+
 	mounts, err := x.Mounts()
 	if err != nil {
 		return "", err
@@ -115,6 +121,7 @@ func (x *Commands) drivePath(c *cobra.Command, ask *control.TaskAsk, name string
 	if !ok {
 		return "", fault.New("run", fault.Invalid, "%s is not on a drive that is mounted here", name)
 	}
+
 	if ok, err = isTaskCluster(c, m); err != nil {
 		return "", err
 	}

@@ -53,6 +53,7 @@ func missedFiles(words string) (names []string) {
 		if m := missingModule.FindStringSubmatch(line); m != nil {
 			names = append(names, m[1]+".py", m[1])
 		}
+
 		if !complaint.MatchString(line) {
 			continue
 		}
@@ -61,6 +62,7 @@ func missedFiles(words string) (names []string) {
 				names = append(names, file)
 			}
 		}
+
 		if strings.Count(line, ": ") > 1 { // it begins with the name of the program that complains
 			_, line, _ = strings.Cut(line, ": ")
 		}

@@ -44,6 +44,7 @@ func (f *taskFlags) add(c *cobra.Command) {
 		}
 		return nil
 	})
+
 	s.StringVar(&a.Runtime, "runtime", "auto", strings.Join(plane.Runtimes, ", ")+"; auto runs scripts with python3")
 	s.Int64Var(&a.Priority, "priority", 0, "higher runs first")
 	f.text(s, "estimate", "",
@@ -61,13 +62,16 @@ func (f *taskFlags) add(c *cobra.Command) {
 			}
 			return err
 		})
+
 	f.text(s, "cpu", "", "CPU time it may use (default: no limit)", into(&a.CPU, duration))
 	f.text(s, "memory", "", "memory it may use, such as 2G (default: 512M)", into(&a.Memory, human.ParseSize))
 	f.text(s, "output", "", "bytes it may write to its output (default: 64M)", into(&a.Output, human.ParseSize))
+
 	human.Keyword.Mark(s, "runtime")
 	human.Duration.Mark(s, "estimate", "grace")
 	human.Timeout.Mark(s, "timeout", "cpu")
 	human.Size.Mark(s, "memory", "output")
+
 	s.BoolVar(&a.Network, "network", false, "let it use the network")
 	s.StringVar(&a.Peer, "peer", "", "run it on this peer, and wait while that is away (default: the least loaded)")
 	s.BoolVar(&a.Once, "at-most-once", false, "if its peer is lost, fail instead of running again")
@@ -78,6 +82,7 @@ func (f *taskFlags) add(c *cobra.Command) {
 		"directory on the drive for the files that the task wrote into $DFS_OUT, copied when it has succeeded")
 	s.StringArrayVar(&f.inputs, "input", nil,
 		"file or directory on the drive that it reads; peers that have its blocks are preferred")
+
 	claims := s.StringSlice("claim", nil, "NAME=NUMBER of the bank's resources, held while it runs")
 	f.parse = append(f.parse, func() (err error) {
 		if len(*claims) > 0 {
@@ -85,6 +90,7 @@ func (f *taskFlags) add(c *cobra.Command) {
 		}
 		return err
 	})
+
 	f.text(s, "array", "",
 		"FIRST-LAST or FIRST-LAST%N: submit a task for each number, with the number in DFS_INDEX; "+
 			"run at most N at once", into(&a.Array, parseArray))
@@ -129,16 +135,19 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 		f.ask.Name = filepath.Base(file)
 		args = args[1:]
 	}
+
 	for _, parse := range f.parse {
 		if err := parse(); err != nil {
 			return f.ask, err
 		}
 	}
+
 	ask = f.ask
 	note(c, unsetVariable(ask.Env))
 	if text := ignoredCall(&ask, c.Flags().Changed("args")); text != "" {
 		fmt.Fprintln(c.ErrOrStderr(), text)
 	}
+
 	ask.Command = args
 	ask.Owner = owner()
 	ask.Env = inherit(ask.Env)
@@ -149,6 +158,7 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 	if c.Flags().Changed("cached") {
 		ask.Cached = &f.cached
 	}
+
 	err = f.setPaths(x, c, &ask)
 	x.chooseByFile(c, file)
 	if !command {
@@ -182,6 +192,7 @@ func (f *taskFlags) setPaths(x *Commands, c *cobra.Command, ask *control.TaskAsk
 	if err := x.setWorkDir(c, ask); err != nil {
 		return err
 	}
+
 	for _, name := range f.inputs {
 		file, err := filepath.EvalSymlinks(name)
 		if err != nil {
@@ -192,6 +203,7 @@ func (f *taskFlags) setPaths(x *Commands, c *cobra.Command, ask *control.TaskAsk
 		}
 		ask.Inputs = append(ask.Inputs, file)
 	}
+
 	if f.out == "" {
 		return nil
 	}
@@ -240,6 +252,7 @@ func parseArray(text string) (*control.Array, error) {
 	if bounded {
 		a.AtOnce, errs[2] = strconv.ParseUint(human.Ungrouped(at), 10, 32)
 	}
+
 	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || (bounded && a.AtOnce == 0) {
 		return nil, fault.New("array", fault.Invalid, "%q: write 1-100, or 1-100%%4 for 4 at once", text)
 	}

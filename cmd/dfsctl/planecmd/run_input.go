@@ -63,6 +63,7 @@ func sendInput(c *cobra.Command, id string, screen int, interrupt func()) (*inpu
 	if err != nil {
 		return nil, err
 	}
+
 	a := &inputSender{client: client, in: c.InOrStdin(), screen: screen, interrupt: interrupt,
 		chunks: make(chan []byte, feedAhead), ended: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.Context())
@@ -109,6 +110,7 @@ func (a *inputSender) send(ctx context.Context, id string) {
 	defer forget()
 	tick := time.NewTicker(feedEvery)
 	defer tick.Stop()
+
 	typed := a.chunks
 	ask := control.FeedAsk{ID: id}
 	for {
@@ -117,12 +119,14 @@ func (a *inputSender) send(ctx context.Context, id string) {
 				ask.Columns, ask.Rows = uint16(width), uint16(height)
 			}
 		}
+
 		if !a.feed(ctx, &ask) {
 			return
 		}
 		if len(ask.Data) > 0 {
 			continue
 		}
+
 		select {
 		case b, more := <-typed:
 			ask.Data = b
@@ -152,6 +156,7 @@ func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
 		case doc.State == "pending":
 			continue
 		}
+
 		a.askedAt.Store(0)
 		if doc.State != "running" {
 			return false
@@ -159,6 +164,7 @@ func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
 		if a.screen >= 0 && a.savedState == nil {
 			a.savedState, _ = term.MakeRaw(a.screen) // if this fails, whole lines are sent
 		}
+
 		arrived := min(max(0, doc.Next-ask.From), int64(len(ask.Data)))
 		ask.Data = ask.Data[arrived:]
 		ask.From = ask.From + arrived

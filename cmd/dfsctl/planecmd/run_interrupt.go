@@ -44,11 +44,13 @@ func cancelUnwatched(c *cobra.Command, ids func() []string, watch func(*interrup
 	closed := make(chan os.Signal, 1)
 	signal.Notify(closed, syscall.SIGPIPE)
 	defer signal.Stop(closed)
+
 	i := cancelOnInterrupt(c, ids)
 	err = watch(i)
 	if e := i.end(c); e != nil && err != nil {
 		err = e
 	}
+
 	if err != nil && !i.signalled() {
 		_ = cancelTasks(c, ids(), nil) // if this fails too, the user still needs to see the first error
 	}
@@ -60,6 +62,7 @@ func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interrupt {
 	i := &interrupt{parent: c.Context(), requested: make(chan struct{})}
 	i.ctx, i.cancel = context.WithCancel(context.WithoutCancel(i.parent))
 	c.SetContext(i.ctx)
+
 	i.stop = context.AfterFunc(i.parent, func() {
 		defer close(i.requested)
 		var more sync.WaitGroup
@@ -98,12 +101,14 @@ func attach(c *cobra.Command, ids []string) (detach func()) {
 	if err != nil {
 		return func() {} // the next request to the sidecar reports the error
 	}
+
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
 	waiting, answered := context.WithTimeout(c.Context(), attachWithin)
 	defer answered()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		Got1xxResponse: func(int, textproto.MIMEHeader) error { answered(); return nil },
 	})
+
 	var asks sync.WaitGroup
 	asks.Go(func() {
 		for ctx.Err() == nil { // a restarted sidecar has to be asked again
@@ -113,6 +118,7 @@ func attach(c *cobra.Command, ids []string) (detach func()) {
 			clock.Sleep(ctx, time.Second)
 		}
 	})
+
 	<-waiting.Done()
 	return func() {
 		cancel()

@@ -59,6 +59,7 @@ func unreadInput(in io.Reader) string {
 	if err != nil {
 		return ""
 	}
+
 	unread := info.Mode()&fs.ModeNamedPipe != 0 && !drained(f)
 	if info.Mode().IsRegular() {
 		at, err := f.Seek(0, io.SeekCurrent)
@@ -86,6 +87,7 @@ func takenFlag(c *cobra.Command, words []string, script string, ask *control.Tas
 	if end < 0 {
 		end = len(words)
 	}
+
 	behind := false
 	for i := 0; i < end; i++ {
 		name, _, hasValue := strings.Cut(words[i], "=")
@@ -93,6 +95,7 @@ func takenFlag(c *cobra.Command, words []string, script string, ask *control.Tas
 			behind = behind || words[i] == script
 			continue
 		}
+
 		flag := c.Flags().Lookup(name[2:])
 		if name[1] != '-' {
 			flag = c.Flags().ShorthandLookup(name[1:2])
@@ -101,6 +104,7 @@ func takenFlag(c *cobra.Command, words []string, script string, ask *control.Tas
 		if flag == nil {
 			continue
 		}
+
 		meant := ask.Function != "" || end < len(words) || c.InheritedFlags().Lookup(flag.Name) != nil
 		if behind && (!meant || bytes.Contains(ask.Program, []byte(name))) {
 			return "dfsctl took " + name + " for itself; write it before the script, or pass it on with: dfsctl run " +
@@ -147,6 +151,7 @@ func (x *Commands) unusedEnvironment(ask *control.TaskAsk) string {
 		searched := ask.Program == nil || bytes.HasPrefix(ask.Program, []byte("#!"))
 		return strings.Contains(v, dir) && (searched || strings.HasPrefix(v, "PYTHONPATH="))
 	})
+
 	const use = "use dfsctl run --env PATH -- python"
 	switch {
 	case dir == "", len(ask.Command) > 0 && strings.Contains(ask.Command[0], filepath.Base(dir)+"/bin/"):

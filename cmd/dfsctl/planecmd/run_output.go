@@ -34,6 +34,7 @@ func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAs
 		c.SetOut(c.ErrOrStderr())
 		defer c.SetOut(out)
 	}
+
 	ended, code, err := untilEnded(c, ids, printResults, printOutput)
 	if err == nil && cli.JSON(c) {
 		c.SetOut(out)
@@ -132,6 +133,7 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 			return control.TaskInfo{}, err
 		}
 	}
+
 	var last []byte
 	for {
 		ctx := c.Context()
@@ -140,10 +142,12 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 			ctx, cancel = context.WithTimeout(ctx, v.explainAfter)
 			v.explainAfter = 0
 		}
+
 		var doc control.Output
 		err := v.client.Ask(ctx, "task/output", ask, &doc)
 		timeToExplain := ctx.Err() != nil && c.Context().Err() == nil
 		cancel()
+
 		if timeToExplain && err != nil {
 			explainWait(c, v.client, ask.ID)
 			continue
@@ -154,6 +158,7 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 		if err != nil {
 			return control.TaskInfo{}, planeHint(err)
 		}
+
 		if ask.Attempt != 0 && doc.Attempt != ask.Attempt {
 			fmt.Fprintf(c.ErrOrStderr(), "dfsctl: attempt %d on %s\n", doc.Attempt, doc.Peer)
 		}
@@ -164,6 +169,7 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 			last = append(last, p.Data...)
 			last = last[max(0, len(last)-lastOutputMax):]
 		}
+
 		if doc.Task != nil {
 			if doc.Missing != "" && v.askAgain != nil && v.askAgain(doc) {
 				continue
@@ -175,6 +181,7 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 			v.ended(*doc.Task, last)
 			return *doc.Task, nil
 		}
+
 		ask.Attempt = doc.Attempt
 		ask.From = doc.Next
 	}

@@ -25,6 +25,7 @@ func schedCommand() *cobra.Command {
 			fmt.Fprintf(w, "quantum\t%v\naging\t%v\n", d.Quantum, d.Aging)
 		})
 	}
+
 	set := &cobra.Command{
 		Use: "set fcfs|sjf|priority|rr|mlfq", Short: "change the order in which tasks run, from now on",
 		Args:      cobra.ExactArgs(1),
@@ -48,6 +49,7 @@ func schedCommand() *cobra.Command {
 		}
 		return planeDo(c, "sched/set", ask, func(w io.Writer, d control.Done) { fmt.Fprintln(w, d.Name) })
 	}
+
 	queue := &cobra.Command{Use: "queue", Short: "running and waiting tasks, in order", Args: cobra.NoArgs}
 	queue.RunE = func(c *cobra.Command, _ []string) error {
 		return planeDo(c, "sched/queue", struct{}{}, func(w io.Writer, q control.RunQueue) {
@@ -65,6 +67,7 @@ func schedCommand() *cobra.Command {
 			}
 		})
 	}
+
 	discipline := cli.Group(&cobra.Command{Use: "discipline", Short: "the order in which tasks run"}, get, set)
 	return cli.Group(&cobra.Command{Use: "sched", Short: "how tasks are scheduled"}, discipline, queue, schedCache(),
 		schedCompare(), schedGantt())
@@ -79,9 +82,11 @@ func schedCache() *cobra.Command {
 		}
 		fmt.Fprintf(w, "hits\t%d\nmisses\t%d\n", d.Hits, d.Misses)
 	}
+
 	get := &cobra.Command{Use: "get", Short: "how many results are kept, and how often they were used again",
 		Args: cobra.NoArgs}
 	get.RunE = func(c *cobra.Command, _ []string) error { return planeDo(c, "cache/get", struct{}{}, show) }
+
 	set := &cobra.Command{Use: "set", Short: "change how many results are kept, and how long", Args: cobra.NoArgs}
 	ask := control.Results{}
 	set.Flags().Uint64Var(&ask.Most, "entries", 100, "how many results are kept; 0: none, so that every task runs")
@@ -93,6 +98,7 @@ func schedCache() *cobra.Command {
 		}
 		return planeDo(c, "cache/set", ask, show)
 	}
+
 	return cli.Group(&cobra.Command{
 		Use:   "cache",
 		Short: "results of earlier tasks that are used again",
@@ -125,6 +131,7 @@ func ran(c *cobra.Command, f control.TaskFilter, running ...control.TaskInfo) ([
 	if err != nil {
 		return nil, err
 	}
+
 	d, err := planeAsk[control.Tasks](c, "task/history", f)
 	ts := slices.DeleteFunc(d.Tasks, func(t control.TaskInfo) bool {
 		end := t.Submitted.Add(time.Duration(t.Turnaround * float64(time.Second)))

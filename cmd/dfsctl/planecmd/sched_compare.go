@@ -30,6 +30,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 "dfsctl sim sched --compare" does the same for a trace.`,
 		Args: cobra.NoArgs,
 	}
+
 	f := control.TaskFilter{}
 	svg := recorded(c, &f, plane.TasksRemembered)
 	cpus := c.Flags().Int("cpus", 0, "CPUs that share the tasks (default: as many as the peers have slots)")
@@ -37,6 +38,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		"how long a turn is (default: as in the cluster; longer if there were too many turns)")
 	gantt := c.Flags().Bool("gantt", true,
 		"draw which task has which CPU when, or how many tasks wait if they are many")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		q, err := duration(*quantum)
 		if err != nil {
@@ -45,10 +47,12 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		if c.Flags().Changed("cpus") && (*cpus < 1 || *cpus > cpu.MaxCPUs) {
 			return fault.New(c.CommandPath(), fault.Invalid, "--cpus %d: 1 to %d", *cpus, cpu.MaxCPUs)
 		}
+
 		ts, err := ran(c, f)
 		if err != nil {
 			return err
 		}
+
 		ps := workload(ts)
 		o, err := asScheduled(c, f.Peer)
 		if err != nil {
@@ -56,11 +60,13 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		}
 		o.CPUs = cmp.Or(*cpus, o.CPUs)
 		o = turns(o, cmp.Or(q.Milliseconds(), o.Quantum), ps)
+
 		results := compareTasks(ps, o)
 		doc, err := simcmd.NewComparison(results, o)
 		if err != nil {
 			return fault.Because(c.CommandPath(), fault.Invalid, err)
 		}
+
 		if *svg != "" {
 			if err := simcmd.WritePicture(c, *svg, simcmd.DrawComparison(results, o)); err != nil {
 				return err
@@ -91,6 +97,7 @@ func prioritized(ps []cpu.Process, n discipline.Name) []cpu.Process {
 		least = min(least, int64(p.Priority))
 		most = max(most, int64(p.Priority))
 	}
+
 	ps = slices.Clone(ps)
 	for i := range ps {
 		v := int64(ps[i].Priority)
@@ -167,6 +174,7 @@ func writeDisciplines(w io.Writer, c cpu.Comparison, o cpu.Options) {
 		best = "by " + strings.Trim(fmt.Sprint(names), "[]")
 	}
 	fmt.Fprintf(w, "least mean waiting: %s, %s\n", ms(least), best)
+
 	fmt.Fprintln(w, "DISCIPLINE\tWAITING\tLONGEST\tTURNAROUND\tRESPONSE\tSWITCHES")
 	for _, e := range c.Entries {
 		longest := int64(0)
@@ -177,6 +185,7 @@ func writeDisciplines(w io.Writer, c cpu.Comparison, o cpu.Options) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\n", e.Name, ms(m.Waiting), ms(float64(longest)), ms(m.Turnaround),
 			ms(m.Response), e.Result.Switches)
 	}
+
 	fmt.Fprintf(w, "%d tasks on %d CPUs, quantum %s where there is one\n", len(c.Entries[0].Result.Processes),
 		max(o.CPUs, 1), ms(float64(o.Quantum)))
 	for _, err := range c.Skipped {
@@ -208,6 +217,7 @@ func writeWaiting(w io.Writer, c cpu.Comparison, width int) {
 	for _, e := range c.Entries {
 		end = max(end, e.Result.Makespan)
 	}
+
 	curves := make([]curve, len(c.Entries))
 	peak := 0.0
 	for i, e := range c.Entries {
@@ -223,6 +233,7 @@ func writeWaiting(w io.Writer, c cpu.Comparison, width int) {
 		}
 		peak = max(peak, curves[i].peak())
 	}
+
 	for i, e := range c.Entries {
 		fmt.Fprintf(w, "%-8s  %s\n", e.Name, curves[i].line(peak))
 	}

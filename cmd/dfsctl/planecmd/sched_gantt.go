@@ -67,15 +67,18 @@ func schedGantt() *cobra.Command {
 	c := &cobra.Command{Use: "gantt", Short: "draw which tasks ran when on each peer", Args: cobra.NoArgs,
 		Long: `gantt draws the newest tasks over time, a row for each task that a peer ran at the same time. Of many
 tasks it draws how many ran on each peer. The drawing is as wide as the terminal.`}
+
 	f := control.TaskFilter{}
 	svg := recorded(c, &f, 30)
 	whole := c.Flags().Bool("all", false, "look at all tasks that the cluster remembers")
 	live := c.Flags().Bool("running", false, "also draw the tasks that run now")
 	c.MarkFlagsMutuallyExclusive("all", "limit")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *whole {
 			f.Limit = plane.TasksRemembered
 		}
+
 		var ts []control.TaskInfo
 		var err error
 		if *live {
@@ -87,6 +90,7 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 		if err != nil {
 			return err
 		}
+
 		all := lanes(ts)
 		if *svg != "" {
 			if err := simcmd.WritePicture(c, *svg, drawLanes(all)); err != nil {
@@ -122,6 +126,7 @@ func writeGantt(w io.Writer, all []lane, width int) {
 		tasks += len(l.Tasks)
 		name = max(name, len(l.Peer))
 	}
+
 	fmt.Fprintf(w, "%d tasks in %s\n", tasks, brief(time.Duration(span(all))*time.Millisecond))
 	if tasks <= len(marks) && len(all) <= rowsMax {
 		writeLanes(w, all, max(width-name-2, 20), width)
@@ -160,6 +165,7 @@ func writeLoads(w io.Writer, all []lane, chart int) {
 		work  int64
 		curve curve
 	}
+
 	var peers []*load
 	end := span(all)
 	peak := 0.0
@@ -182,6 +188,7 @@ func writeLoads(w io.Writer, all []lane, chart int) {
 		fmt.Fprintf(w, "%s\t%s\n", p.peer, p.curve.line(peak))
 	}
 	writeScale(w, "running tasks", peak, chart, end)
+
 	fmt.Fprintln(w, "\nPEER\tTASKS\tAT ONCE\tMEAN TIME")
 	for _, p := range shown {
 		fmt.Fprintf(w, "%s\t%d\t%.1f\t%s\n", p.peer, p.tasks, float64(p.work)/float64(max(end, 1)),

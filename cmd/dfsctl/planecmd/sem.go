@@ -126,6 +126,7 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
   dfsctl sem wait items --consume`,
 		Args: commandAfter(1), ValidArgsFunction: completeSem,
 	}
+
 	ask := control.SemaphoreAsk{}
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.Flags().Uint64Var(&ask.Permits, "permits", 1, "how many permits to take at once")
@@ -133,6 +134,7 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 	c.Flags().BoolVar(&ask.Try, "try", false, "do not wait")
 	c.Flags().BoolVar(&ask.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")
 	h := addHolding(c)
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var err error
 		ask.Name = args[0]
@@ -148,10 +150,12 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 		if err != nil {
 			return err
 		}
+
 		g, err := planeAsk[control.Grant](c, "sem/wait", ask)
 		if err != nil {
 			return noSem(err)
 		}
+
 		switch {
 		case ask.Consume && len(command) == 0:
 			return cli.Answer(c, g, func(io.Writer) {})
@@ -160,6 +164,7 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 		case len(command) == 0:
 			return cli.Answer(c, g, func(w io.Writer) { fmt.Fprintln(w, g.Token) })
 		}
+
 		err = runCommand(c, command, nil, fmt.Sprintf("DFS_TOKEN=%d", g.Token),
 			processVariable+"="+g.Process)
 		_, serr := planeAskAfter[control.SemaphoreInfo](c, "sem/signal",
@@ -191,12 +196,14 @@ dfsctl; exit code 7 if that grant is over. --add adds a permit that nobody held,
 does.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeSem,
 	}
+
 	ask := control.SemaphoreAsk{}
 	c.Flags().Uint64Var(&ask.Token, "token", 0, "the token of the grant to give back")
 	c.Flags().BoolVar(&ask.Add, "add", false, "add a permit instead")
 	c.Flags().Uint64Var(&ask.Permits, "permits", 1, "with --add: how many")
 	c.Flags().StringVar(&ask.Hold.Owner, "as", "", "the process's name")
 	c.Flags().IntVar(&ask.Hold.PID, "pid", 0, "the process (default: the one that called dfsctl)")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask.Name = args[0]
 		ask.Hold.Owner = processNamed(ask.Hold.Owner)
@@ -206,6 +213,7 @@ does.`,
 		if ask.Add && ask.Token != 0 {
 			return fault.New("sem signal", fault.Invalid, "--token and --add exclude each other")
 		}
+
 		doc, err := planeAsk[control.SemaphoreInfo](c, "sem/signal", ask)
 		if fault.KindOf(err) == fault.Stale {
 			err = cli.Hint(err, "dfsctl sem info %s", args[0])

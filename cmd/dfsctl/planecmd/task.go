@@ -93,6 +93,7 @@ func taskInfo() *cobra.Command {
 		if len(t.Command) > 0 {
 			fmt.Fprintf(w, "command\t%s\n", cli.Printable(strings.Join(t.Command, " ")))
 		}
+
 		if t.ExitCode != nil {
 			fmt.Fprintf(w, "ended\t%s\n", ending(t))
 		}
@@ -101,6 +102,7 @@ func taskInfo() *cobra.Command {
 		if t.Expected > 0 {
 			fmt.Fprintf(w, "expected\t%s\n", seconds(t.Expected))
 		}
+
 		if len(t.Result) > 0 && string(t.Result) != "null" {
 			fmt.Fprintf(w, "result\t%s\n", t.Result)
 		}
@@ -142,6 +144,7 @@ func taskCancel() *cobra.Command {
 or --grace, is killed.`,
 		ValidArgsFunction: completeTask,
 	}
+
 	grace := human.Duration.Flag(c.Flags(), "grace", "",
 		"time between SIGTERM and SIGKILL, such as 30s; 0s kills at once")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -213,11 +216,13 @@ func taskLogs() *cobra.Command {
 	c := &cobra.Command{Use: "logs ID", Short: "the output of a task", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask}
 	follow := c.Flags().BoolP("follow", "f", false, "follow the output until the task has ended")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *follow {
 			_, err := (&viewer{}).stream(c, args[0])
 			return err
 		}
+
 		for ask := (control.OutputAsk{ID: args[0], Now: true}); ; {
 			doc, err := planeAsk[control.Output](c, "task/output", ask)
 			if err != nil {
@@ -226,6 +231,7 @@ func taskLogs() *cobra.Command {
 			if err := writePieces(c, doc.Pieces); err != nil {
 				return err
 			}
+
 			if doc.Missing != "" {
 				return cli.Hint(fault.New("task logs", fault.NotExist, "%s", doc.Missing), "dfsctl task info %s",
 					args[0])

@@ -19,6 +19,7 @@ func orBatch(c *cobra.Command, whole func(*cobra.Command, control.Siblings) erro
 	if c.Flags().Lookup("grace") != nil {
 		c.MarkFlagsMutuallyExclusive("batch", "grace")
 	}
+
 	single := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !*batch {
@@ -56,6 +57,7 @@ func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, all control
 	for err == nil && len(b.openIDs()) > 0 {
 		err = b.collect(ctx)
 	}
+
 	if err != nil && ctx.Err() == context.DeadlineExceeded {
 		err = cli.Hint(fault.New("task wait", fault.Timeout, "%s", b.tally("failed", "cancelled")), "dfsctl task list")
 	}
@@ -70,12 +72,14 @@ func (x *Commands) waitBatch(c *cobra.Command, all control.Siblings) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(c.Context(), cmp.Or(within, control.Unlimited))
 	defer cancel()
 	b, err := x.awaitBatch(ctx, c, all)
 	if err != nil {
 		return err
 	}
+
 	if b.failure != nil {
 		fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest: dfsctl task retry --batch", b.failure.ID)
 	}
@@ -95,6 +99,7 @@ func (x *Commands) cancelBatch(c *cobra.Command, all control.Siblings) (err erro
 			return err
 		}
 	}
+
 	ids, _ := idsAndInputs(all)
 	_, err = planeAsk[control.Done](c, "task/cancel-all", control.TaskSet{IDs: ids})
 	if err == nil {
@@ -108,6 +113,7 @@ func retryBatch(c *cobra.Command, all control.Siblings) error {
 	if err != nil {
 		return err
 	}
+
 	doc := control.Submitted{Schema: control.Schema, IDs: []string{}}
 	for _, t := range all.Tasks {
 		if t.State != "failed" && t.State != "cancelled" {

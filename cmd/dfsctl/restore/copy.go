@@ -62,10 +62,12 @@ func (c *copier) copy(from, to entry, only []string) error {
 	if err := c.ctx.Err(); err != nil {
 		return err
 	}
+
 	a, err := attributesOf(from)
 	if err != nil {
 		return c.unreadable(from, err)
 	}
+
 	first, linked := c.links[a.ino]
 	if linked {
 		if err = os.Link(first.at(), to.at()); oserr.Is(err, syscall.EXDEV) { // a quota lies between the names
@@ -73,6 +75,7 @@ func (c *copier) copy(from, to entry, only []string) error {
 			err = nil
 		}
 	}
+
 	switch {
 	case linked:
 		err = to.failed(err)
@@ -94,10 +97,12 @@ func (c *copier) copy(from, to entry, only []string) error {
 	if err != nil {
 		return err
 	}
+
 	c.count()
 	if linked {
 		return nil
 	}
+
 	if a.links > 1 && !a.IsDir() {
 		below, err := filepath.Rel(c.stage.path, to.path())
 		if err != nil {
@@ -105,6 +110,7 @@ func (c *copier) copy(from, to entry, only []string) error {
 		}
 		c.links[a.ino] = entry{c.stage, below}
 	}
+
 	if err := c.set(to, a); err != nil || c.InPlace {
 		return err
 	}
@@ -125,6 +131,7 @@ func (c *copier) copyDir(from, to entry, only []string) error {
 		return c.unreadable(from, err)
 	}
 	defer src.Close()
+
 	if err := os.Mkdir(to.at(), 0o700); err != nil {
 		return to.failed(err)
 	}
@@ -133,6 +140,7 @@ func (c *copier) copyDir(from, to entry, only []string) error {
 		return to.failed(err)
 	}
 	defer dst.Close()
+
 	c.try("layouts", setLayout(to, layoutOf(from)))
 	if len(only) > 0 {
 		return c.copy(entry{src, only[0]}, entry{dst, only[0]}, only[1:])
@@ -174,11 +182,13 @@ func (c *copier) copyFile(from, to entry, size int64) (err error) {
 			return c.unreadable(from, err)
 		}
 	}
+
 	dst, err := os.OpenFile(to.at(), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return to.failed(err)
 	}
 	defer func() { err = from.failed(cmp.Or(err, dst.Close())) }()
+
 	at := int64(0)
 	for at < size {
 		begin, end, err := nextData(src, at, size)
@@ -188,6 +198,7 @@ func (c *copier) copyFile(from, to entry, size int64) (err error) {
 		if begin >= size {
 			return dst.Truncate(size)
 		}
+
 		at = min(end, begin+copyStep)
 		if err := cmp.Or(c.ctx.Err(), seek(src, begin), seek(dst, begin)); err != nil {
 			return err
@@ -222,6 +233,7 @@ func (c *copier) set(e entry, a attributes) (fatal error) {
 		}
 		return c.try(what, err)
 	}
+
 	const setIDs = 0o6000
 	if !try("owners", chown(e, a)) && !a.IsDir() {
 		a.mode &^= setIDs // the program would run with the rights of this user

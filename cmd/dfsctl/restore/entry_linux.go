@@ -72,6 +72,7 @@ func (e entry) makeStage() (*dir, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var st unix.Stat_t
 	const nobody = 65534 // root on a machine without the role admin
 	err = unix.Fstat(d.fd, &st)
@@ -83,6 +84,7 @@ func (e entry) makeStage() (*dir, error) {
 		d.Close()
 		return nil, errors.Join(err, unix.Unlinkat(e.in.fd, e.name, unix.AT_REMOVEDIR))
 	}
+
 	for _, name := range []string{meta.DefaultACL, meta.AccessACL} {
 		_ = unix.Fremovexattr(d.fd, name) // most have none
 	}
@@ -101,16 +103,19 @@ func move(from, to entry) error {
 		}
 		return unix.Renameat(from.in.fd, from.name, to.in.fd, to.name)
 	}
+
 	err := rename()
 	if err != unix.EACCES {
 		return err
 	}
+
 	// A directory gets another parent only if it is writable, which its owner can arrange.
 	d, openErr := from.open()
 	if openErr != nil {
 		return err
 	}
 	defer d.Close()
+
 	var st unix.Stat_t
 	if unix.Fstat(d.fd, &st) != nil || unix.Fchmod(d.fd, st.Mode&0o7777|0o200) != nil {
 		return err
@@ -140,6 +145,7 @@ func attributesOf(e entry) (a attributes, err error) {
 	if errors.Is(err, errors.ErrUnsupported) {
 		return a, nil
 	}
+
 	for name := range strings.SplitSeq(string(list), "\x00") {
 		if name != "" && err == nil {
 			x := xattr{name: name}

@@ -28,6 +28,7 @@ func (c *copier) leaveExcluded(s *site, src *dir) error {
 		if !excluded && !c.aboveExcluded(below) {
 			continue
 		}
+
 		then, err := os.Lstat(entry{src, name}.at())
 		switch {
 		case errors.Is(err, os.ErrNotExist):

@@ -43,12 +43,14 @@ func (c *copier) refill(from, to entry) error {
 	if err == nil && !c.InPlace {
 		err = c.closeSite(top, from)
 	}
+
 	if err == nil {
 		err = top.setAside()
 	}
 	if err != nil {
 		return errors.Join(err, top.undo())
 	}
+
 	c.committed = true
 	return errors.Join(top.each(c.moveIn), c.finish(top, nil))
 }
@@ -114,9 +116,11 @@ func (c *copier) prepare(s *site, from entry) (err error) {
 		return c.unreadable(from, err)
 	}
 	defer src.Close()
+
 	if err := s.open(); err != nil {
 		return err
 	}
+
 	for _, name := range c.Left.note(s.path, s.present) {
 		s.stay[name] = isStage(name) || missing(entry{src, name}.at())
 	}
@@ -126,6 +130,7 @@ func (c *copier) prepare(s *site, from entry) (err error) {
 	if err := c.leaveExcluded(s, src); err != nil {
 		return err
 	}
+
 	s.layout = layoutOf(from)
 	if err := c.eachName(src, func(name string) error { return c.prepareEntry(s, entry{src, name}) }); err != nil {
 		return err
@@ -141,6 +146,7 @@ func (c *copier) prepareEntry(s *site, from entry) (err error) {
 	if s.stay[from.name] { // the snapshot has caught the stage of another restore
 		return nil
 	}
+
 	to := entry{s.dir, from.name}
 	below := path.Join(s.below, from.name)
 	then, now, ok := c.versions(from, to)
@@ -162,6 +168,7 @@ func (c *copier) prepareEntry(s *site, from entry) (err error) {
 		s.linked = s.linked || then.links > 1
 		return nil
 	}
+
 	if s.stage == nil {
 		s.stage, err = s.makePrivate(stageName())
 		if err != nil {
@@ -195,6 +202,7 @@ func (s *site) setAside() error {
 	if s.aside == nil {
 		return nil
 	}
+
 	names, err := s.names()
 	for _, name := range names {
 		if s.stay[name] {
@@ -216,6 +224,7 @@ func (s *site) undo() error {
 		if s.aside == nil && s.stage == nil {
 			return nil
 		}
+
 		for _, name := range s.moved {
 			err = errors.Join(err, move(entry{s.aside, name}, entry{s.dir, name}))
 		}
@@ -226,6 +235,7 @@ func (s *site) undo() error {
 		if s.stage != nil {
 			err = errors.Join(err, discard(s.entryOf(s.stage), s.stage))
 		}
+
 		if s.was.mode&0o200 == 0 {
 			_ = chmod(s.self(), s.was) // only its owner can have changed it
 		}
@@ -266,6 +276,7 @@ func (c *copier) finish(s, outer *site) (err error) {
 	for _, in := range s.inner {
 		err = errors.Join(err, c.finish(in, s))
 	}
+
 	if s.stage != nil {
 		err = errors.Join(err, discard(s.entryOf(s.stage), s.stage))
 	}
@@ -278,6 +289,7 @@ func (c *copier) finish(s, outer *site) (err error) {
 		}
 		err = errors.Join(err, c.set(s.aside.self(), s.was))
 	}
+
 	c.try("layouts", setLayout(s.self(), s.layout))
 	for _, x := range s.was.xattrs {
 		if !slices.ContainsFunc(s.then.xattrs, func(y xattr) bool { return x.name == y.name }) {
@@ -369,6 +381,7 @@ func removeEmptied(e entry) error {
 		}
 		return syscall.Rmdir(e.at())
 	}
+
 	staged := entry{e.in, stageName()}
 	if err := move(e, staged); err != nil {
 		return err

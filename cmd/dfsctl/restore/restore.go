@@ -80,10 +80,12 @@ func Run(ctx context.Context, from, to string, o Options) (Result, error) {
 			Result: Result{Sparing: sparing, Unset: map[string]int{}}}
 		return c, c.run(from, to)
 	}
+
 	c, err := attempt(false)
 	if o.InPlace && !c.committed && oserr.Is(err, syscall.EDQUOT, syscall.ENOSPC) {
 		c, err = attempt(true)
 	}
+
 	if oserr.Is(err, syscall.EDQUOT, syscall.ENOSPC) {
 		c.searchLeftovers(to)
 	}
@@ -103,11 +105,13 @@ func (c *copier) run(from, to string) error {
 	if err != nil {
 		return err
 	}
+
 	var only []string // the way from a missing directory down to the source
 	for o.InPlace && len(only) < o.Depth && missing(filepath.Dir(to)) {
 		only = slices.Insert(only, 0, filepath.Base(from))
 		from, to = filepath.Dir(from), filepath.Dir(to)
 	}
+
 	src, err := openPath(filepath.Dir(from))
 	if err != nil {
 		return err
@@ -118,12 +122,14 @@ func (c *copier) run(from, to string) error {
 		return err
 	}
 	defer dst.Close()
+
 	a := entry{src, filepath.Base(from)}
 	b := entry{dst, filepath.Base(to)}
 	if at, err := attributesOf(entry{src, filepath.Join(a.name, filepath.Join(only...))}); err == nil && at.ino != 0 &&
 		o.Ino != 0 && at.ino != o.Ino {
 		return a.failed(ErrHidden)
 	}
+
 	switch present, err := os.Lstat(b.at()); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
@@ -135,6 +141,7 @@ func (c *copier) run(from, to string) error {
 	case len(o.Excluded) > 0:
 		return b.failed(ErrExcluded)
 	}
+
 	if then, now, ok := c.versions(a, b); ok && c.spare(a, b, then, now) {
 		return nil
 	}
@@ -149,6 +156,7 @@ func (c *copier) run(from, to string) error {
 				return err
 			}
 		}
+
 		c.committed = true
 		err := move(made, b)
 		if o.InPlace && errors.Is(err, fs.ErrExist) {
@@ -167,6 +175,7 @@ func openParent(to string, o Options) (*dir, error) {
 	if !inside {
 		return openPath(parent)
 	}
+
 	f, _, err := mounttab.OpenInDrive(o.Mount, filepath.ToSlash(below), o.InPlace)
 	if oserr.Is(err, syscall.ENOTDIR) {
 		return nil, fmt.Errorf("%w; restore follows no symbolic link in the drive", err)

@@ -32,6 +32,7 @@ func (c *copier) spare(from, to entry, then, now attributes) bool {
 	if !c.Sparing || then.IsDir() || !then.equal(now) || then.Size() != now.Size() {
 		return false
 	}
+
 	_, linked := c.links[then.ino]
 	if stands, spared := c.spared[now.ino]; linked || spared { // names must share a file exactly if they did before
 		if stands != then.ino {
@@ -40,12 +41,14 @@ func (c *copier) spare(from, to entry, then, now attributes) bool {
 	} else if !c.sameContents(from, to, then) {
 		return false
 	}
+
 	if now.links > 1 {
 		c.spared[now.ino] = then.ino
 	}
 	if then.links > 1 && !linked {
 		c.links[then.ino] = to
 	}
+
 	c.Unchanged++
 	c.count()
 	return true
@@ -60,6 +63,7 @@ func (c *copier) sameContents(from, to entry, a attributes) bool {
 	} else if !a.Mode().IsRegular() {
 		return true
 	}
+
 	then, err := os.Open(from.at())
 	if err != nil {
 		return false
@@ -70,6 +74,7 @@ func (c *copier) sameContents(from, to entry, a attributes) bool {
 		return false
 	}
 	defer now.Close()
+
 	size := a.Size()
 	step := min(size, 1<<20)
 	x, y := make([]byte, step), make([]byte, step)

@@ -86,6 +86,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		}
 		return nil, err
 	}
+
 	b, err := banker.New(p.Total)
 	if err != nil {
 		return nil, err
@@ -93,6 +94,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 	if s := noVerdict(p, b.Clone()); s != nil {
 		return s, nil
 	}
+
 	doc := bankerDoc{Schema: 1, Steps: []bankerStep{}}
 	var outcomes []string
 	for _, op := range p.Ops {
@@ -103,6 +105,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		doc.Steps = append(doc.Steps, newBankerStep(s))
 		outcomes = append(outcomes, newBankerStep(s).Outcome)
 	}
+
 	order, safe := b.Safe()
 	doc.Safe = &safe
 	doc.Sequence = present(order)
@@ -111,6 +114,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 	for _, r := range b.Waiting() {
 		doc.Waiting = append(doc.Waiting, r.ID)
 	}
+
 	s := &solution{
 		notes:   lookalikes("processes", p.Ops, func(op banker.Op) string { return op.ID }),
 		doc:     doc,
@@ -137,6 +141,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		expected: strings.Join(outcomes, ","),
 		check:    same(outcomes),
 	}
+
 	if len(outcomes) == 0 {
 		s.question = "Is the state safe? Answer with a safe sequence, separated by commas, or with: unsafe"
 		s.expected = strings.Join(order, ",")
@@ -216,11 +221,13 @@ func tablePicture(title string, head []string, rows [][]string, fills []string) 
 			column = max(column, float64(7*len(cell)+24))
 		}
 	}
+
 	p := &draw.Picture{Width: max(left+float64(len(head))*column+60, float64(left+8*len(title)+20))}
 	p.Text(left, 28, "start", 15, draw.Ink, title)
 	for k, words := range head {
 		p.Text(left+column*(float64(k)+0.5), top-8, "middle", 12, draw.Faint, words)
 	}
+
 	for i, r := range rows {
 		for k, cell := range r {
 			fill := "#ffffff"
@@ -230,6 +237,7 @@ func tablePicture(title string, head []string, rows [][]string, fills []string) 
 			p.Box(left+column*float64(k), float64(top+height*i), column, height, fill, cell)
 		}
 	}
+
 	y := float64(top + height*len(rows) + 30)
 	p.Height = y + 24
 	return p, y
@@ -248,6 +256,7 @@ func bankerPicture(b *banker.Bank, d bankerDoc) *draw.Picture {
 			fills = append(fills, draw.Colour(i))
 		}
 	}
+
 	p, y := tablePicture(fmt.Sprintf("total %s, available %s", vector(b.Total()), vector(b.Available())),
 		[]string{"process", "allocated", "max", "need"}, rows, fills)
 	for i, r := range b.Waiting() {
@@ -260,6 +269,7 @@ func bankerPicture(b *banker.Bank, d bankerDoc) *draw.Picture {
 		y += 22
 	}
 	p.Height = y + 24
+
 	switch {
 	case !*d.Safe:
 		p.Text(left, y, "start", 14, draw.Alarm, "unsafe: there is no order in which all can finish")
@@ -268,6 +278,7 @@ func bankerPicture(b *banker.Bank, d bankerDoc) *draw.Picture {
 		p.Text(left, y, "start", 12, draw.Ink, "nobody is registered")
 		return p
 	}
+
 	p.Text(left, y, "start", 12, draw.Ink, "safe sequence"+d.without()+":")
 	y += 36
 	for i, id := range d.Sequence[:min(len(d.Sequence), 40)] {

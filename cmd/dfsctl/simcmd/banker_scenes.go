@@ -32,6 +32,7 @@ func bankerScenes(f *film, p banker.Problem) {
 	if err != nil || f.tooMany(len(p.Total), "types of resources") {
 		return
 	}
+
 	first := 0
 	for first < len(p.Ops) && p.Ops[first].Verb == "process" && b.Do(p.Ops[first]).Err == nil {
 		first++
@@ -39,8 +40,10 @@ func bankerScenes(f *film, p banker.Problem) {
 			return
 		}
 	}
+
 	verdict := safetyScenes(f, b, "the state at the start: is it safe?", 0)
 	f.add(verdict)
+
 	for i := first; i < len(p.Ops) && !f.full && !f.tooMany(len(b.Processes()), "processes"); i++ {
 		op := p.Ops[i]
 		row := i + 2
@@ -52,6 +55,7 @@ func bankerScenes(f *film, p banker.Problem) {
 				f.add(verdict)
 			}
 		}
+
 		s := bankScene(f, b, nil)
 		s.Text = sentence(func(w io.Writer) { bankerLine(w, newBankerStep(step)) })
 		s.Row = row
@@ -81,6 +85,7 @@ func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
 	}
 	add := func(text string) { f.add(now(text)) }
 	add(text)
+
 	processes := b.Processes()
 	work := b.Available()
 	var order []string
@@ -92,6 +97,7 @@ func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
 			vector(work), vector(p.Allocated)))
 		work = slices.Clone(after)
 	})
+
 	s := now("safe: all can finish, in the order " + commas(order))
 	s.Tone = good
 	switch {
@@ -118,11 +124,13 @@ func bankScene(f *film, b *banker.Bank, turns []turn) scene {
 		s.Grid.Rows = append(s.Grid.Rows, []mark{f.named(p.ID), {Text: vector(p.Allocated)}, {Text: vector(p.Max)},
 			{Text: vector(p.Need())}, turnMark(turns, p.ID)})
 	}
+
 	var types []string
 	for k := range b.Total() {
 		types = append(types, fmt.Sprintf("R%d", k+1))
 	}
 	s.Lanes = unitLanes(f, types, b.Total(), ids, held, turns)
+
 	waiting := f.queue("waiting")
 	for _, r := range b.Waiting() {
 		m := f.named(r.ID)

@@ -23,9 +23,11 @@ func noVerdict(p banker.Problem, b *banker.Bank) *solution {
 			}
 		}
 	}
+
 	if doc.Steps == nil {
 		return nil
 	}
+
 	doc.Available = b.Available()
 	text := func(w io.Writer) {
 		fmt.Fprintln(w, first.Text)
@@ -34,6 +36,7 @@ func noVerdict(p banker.Problem, b *banker.Bank) *solution {
 		}
 		fmt.Fprintf(w, "total %s\n", vector(p.Total))
 	}
+
 	return &solution{
 		doc:   doc,
 		text:  text,

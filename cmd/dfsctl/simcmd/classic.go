@@ -51,6 +51,7 @@ func classicCommand() *cobra.Command {
 	for _, p := range classics {
 		names = append(names, p.name)
 	}
+
 	c := &cobra.Command{
 		Use:   "classic " + strings.Join(names, "|"),
 		Short: "play a classic problem of synchronization, with or without its deadlock",
@@ -59,6 +60,7 @@ script is carried out at a time: the actors take turns, or --seed decides the or
 selects the scripts that can deadlock; they do so in some orders only.`,
 		Args: cobra.ExactArgs(1), ValidArgs: names,
 	}
+
 	f := c.Flags()
 	f.SortFlags = false
 	f.Bool("wrong", false, "use the scripts that can deadlock")
@@ -68,11 +70,13 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 	f.Bool("quiz", false, "ask whether all actors finish")
 	f.String("answer", "", "check this answer to the question of --quiz: done, or who waits for ever")
 	scenesFlag(f)
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		i := slices.Index(names, classicName.Respell(args[0]))
 		if i < 0 {
 			return simUsage(c, "unknown problem %s, want one of %s", args[0], strings.Join(names, ", "))
 		}
+
 		p := classics[i]
 		if n, _ := f.GetInt("actors"); f.Changed("actors") {
 			if n < 1 || n > actorsMax {
@@ -80,10 +84,12 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 			}
 			p.n = n
 		}
+
 		var random *rand.Rand
 		if seed, _ := f.GetUint64("seed"); f.Changed("seed") {
 			random = rand.New(rand.NewPCG(seed, 0))
 		}
+
 		wrong, _ := f.GetBool("wrong")
 		return showProblem(c, p.problem(wrong)+"\n", p.play(wrong, random))
 	}
@@ -113,6 +119,7 @@ func (p classic) play(wrong bool, random *rand.Rand) *solution {
 	for _, m := range s.Moves {
 		doc.Moves = append(doc.Moves, classicMove(m))
 	}
+
 	return &solution{
 		doc: doc,
 		text: func(w io.Writer) {

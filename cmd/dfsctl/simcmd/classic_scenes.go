@@ -14,9 +14,11 @@ func classicScenes(f *film, problem string, d classicDoc) {
 			wanted = union(wanted, m.What)
 		}
 	}
+
 	if f.tooMany(len(actors), "actors") {
 		return
 	}
+
 	slices.Sort(wanted)
 	last := map[string]string{}
 	for i, m := range d.Moves {
@@ -24,6 +26,7 @@ func classicScenes(f *film, problem string, d classicDoc) {
 		waiting := classicWaiting(d.Moves[:i+1])
 		s := scene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, warn), Figures: problem,
 			Grid: &grid{Heads: []string{"actor", "last move"}}}
+
 		for _, who := range actors {
 			move := mark{Text: last[who], Tone: toneIf(who == m.Who, changed)}
 			if slices.Contains(waiting, who) {
@@ -32,10 +35,12 @@ func classicScenes(f *film, problem string, d classicDoc) {
 			}
 			s.Grid.Rows = append(s.Grid.Rows, []mark{f.named(who), move})
 		}
+
 		for _, what := range wanted {
 			s.Queues = append(s.Queues, f.queue("queue: "+strings.TrimPrefix(what, "wants "),
 				slices.DeleteFunc(slices.Clone(waiting), func(who string) bool { return last[who] != what })...))
 		}
+
 		if i == len(d.Moves)-1 {
 			s.Text = s.Text + "; " + classicEnd(d)
 			s.Tone = good

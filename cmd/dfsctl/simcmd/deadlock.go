@@ -115,6 +115,7 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 		}
 		return solveInstances(f, plain.String())
 	}
+
 	lines, err := waitfor.Lines(strings.NewReader(text))
 	if err != nil {
 		return nil, err
@@ -124,10 +125,12 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 	}) {
 		return solveInstances(f, text)
 	}
+
 	g, err := waitfor.ReadTrace(strings.NewReader(text))
 	if err != nil {
 		return nil, err
 	}
+
 	doc := newDeadlockDoc(g)
 	if f.Changed("chase") {
 		initiator, _ := f.GetString("chase")
@@ -136,6 +139,7 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 			return nil, err
 		}
 	}
+
 	show := deadlockText
 	if f.Changed("prevent") {
 		rule, _ := f.GetString("prevent")
@@ -144,10 +148,12 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 			return nil, err
 		}
 	}
+
 	dot, _ := f.GetBool("dot")
 	if dot {
 		show = func(w io.Writer, _ deadlockDoc) { _ = g.WriteDOT(w) }
 	}
+
 	return &solution{
 		notes:   factNotes(lines),
 		doc:     doc,
@@ -194,11 +200,13 @@ func chase(g *waitfor.Graph, initiator string) (*deadlockChase, error) {
 	if !slices.Contains(g.Processes(), initiator) {
 		return nil, fmt.Errorf("--chase %s: no such process in the trace", initiator)
 	}
+
 	sites := waitfor.NewSites()
 	for _, e := range g.Edges() {
 		sites.Wait(e.From, e.To)
 	}
 	sites.Chase(initiator)
+
 	d := &deadlockChase{Initiator: initiator, Probes: []deadlockProbe{}}
 	for _, p := range sites.Run() {
 		d.Probes = append(d.Probes, deadlockProbe{p.Initiator, p.From, p.To})
@@ -216,6 +224,7 @@ func prevent(g *waitfor.Graph, rule string) (*deadlockRule, error) {
 	if rules[rule] == nil {
 		return nil, fmt.Errorf("--prevent %s: wait-die or wound-wait", rule)
 	}
+
 	p := g.Prevent(rules[rule])
 	d := &deadlockRule{Rule: rule, Meetings: []deadlockMeeting{}, RolledBack: present(p.RolledBack)}
 	for _, m := range p.Meetings {

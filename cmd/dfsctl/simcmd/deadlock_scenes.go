@@ -52,6 +52,7 @@ func layoutOf(lines []trace.Line) (order layout) {
 		next[from] = append(next[from], to)
 		all = append(all, from, to)
 	}
+
 	var visit func(v vertex)
 	visit = func(v vertex) {
 		if len(order) > mostDrawn || slices.Contains(order, v) {
@@ -62,6 +63,7 @@ func layoutOf(lines []trace.Line) (order layout) {
 			visit(w)
 		}
 	}
+
 	for _, v := range all {
 		visit(v)
 	}
@@ -107,6 +109,7 @@ func deadlockScenes(f *film, lines []trace.Line, last *waitfor.Graph, d deadlock
 		preventionScenes(f, places, lines, last, d.Prevention)
 		return
 	}
+
 	g := waitfor.NewGraph()
 	for i, l := range lines {
 		if l.Words[1] == "wants" {
@@ -121,6 +124,7 @@ func deadlockScenes(f *film, lines []trace.Line, last *waitfor.Graph, d deadlock
 			return
 		}
 	}
+
 	if d.Chase != nil {
 		chaseScenes(f, places, g, d.Chase)
 	}
@@ -134,6 +138,7 @@ func graphScene(places layout, g *waitfor.Graph, process, resource string) scene
 	waits := map[[2]string]tone{} // by either process and the resource
 	circle := places.processes()
 	var edges, facts []edge
+
 	for _, e := range g.Edges() {
 		t := toneIf(e.Over == resource && (e.From == process || e.To == process), changed)
 		if slices.Contains(d.Deadlocked, e.From) && reaches(g.Edges(), e.To, e.From) {
@@ -143,6 +148,7 @@ func graphScene(places layout, g *waitfor.Graph, process, resource string) scene
 		edges = append(edges, edge{mark{Text: e.Over, Tone: t}, slices.Index(circle, vertex{e.From, false}),
 			slices.Index(circle, vertex{e.To, false}), false})
 	}
+
 	for _, p := range g.Processes() {
 		known[vertex{p, false}] = true
 		for k, resources := range [][]string{g.Held(p), g.Wanted(p)} {
@@ -192,6 +198,7 @@ func chaseScenes(f *film, places layout, g *waitfor.Graph, c *deadlockChase) {
 			return
 		}
 	}
+
 	s := graphScene(places, g, "", "")
 	s.Text = sentence(func(w io.Writer) { chaseText(w, &deadlockChase{Initiator: c.Initiator, Declared: c.Declared}) })
 	s.Tone = toneIf(c.Declared, bad)
@@ -206,15 +213,18 @@ func preventionScenes(f *film, places layout, lines []trace.Line, last *waitfor.
 			_ = start.Holds(p, r) // it had no error for last
 		}
 	}
+
 	age := f.queue("oldest first")
 	rolledBack := f.queue("rolled back")
 	for _, p := range last.Processes() {
 		age.Items = append(age.Items, mark{Text: p})
 	}
+
 	s := graphScene(places, start, "", "")
 	s.Text = d.Rule + ": nobody has made a request yet"
 	s.Queues = []queue{age, rolledBack}
 	f.add(s)
+
 	i := 0
 	last.WatchPrevention(rules[d.Rule], func(m waitfor.Meeting, g *waitfor.Graph) bool {
 		s := graphScene(places, g, m.Process, m.Resource)

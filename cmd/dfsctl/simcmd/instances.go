@@ -21,16 +21,19 @@ func solveInstances(f *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, foreign := range []string{"dot", "chase", "prevent"} {
 		if f.Changed(foreign) {
 			return nil, fmt.Errorf("--%s is for resources of one instance: with several a cycle alone proves nothing",
 				foreign)
 		}
 	}
+
 	lines, err := waitfor.Lines(strings.NewReader(text))
 	if err != nil {
 		return nil, err
 	}
+
 	doc, finish := newInstancesDoc(s)
 	return &solution{
 		notes:   factNotes(lines),
@@ -127,6 +130,7 @@ func instancesPicture(s banker.Snapshot, d deadlockDoc, finish []string) *draw.P
 		}
 		fills = append(fills, fill)
 	}
+
 	p, y := tablePicture(fmt.Sprintf("%s: total %s, available %s", strings.Join(s.Resources, " "), vector(s.Total),
 		vector(s.Available)),
 		[]string{"process", "allocated", "request"}, rows, fills)

@@ -17,6 +17,7 @@ func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
 	if f.tooMany(len(places), "processes and resources") {
 		return
 	}
+
 	for i, l := range lines {
 		now, err := snapshotAfter(lines, i)
 		if err != nil || l.Words[1] == "has" {
@@ -29,6 +30,7 @@ func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
 			return
 		}
 	}
+
 	d, finish := newInstancesDoc(last)
 	turns := []turn{}
 	work := last.Available
@@ -45,6 +47,7 @@ func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
 		f.add(s)
 		work = after
 	}
+
 	s := snapshotScene(f, places, last, d, turns, trace.Line{})
 	s.Text = sentence(func(w io.Writer) { instancesText(w, d, finish) })
 	s.Tone = good
@@ -65,6 +68,7 @@ func snapshotScene(f *film, places layout, now banker.Snapshot, d deadlockDoc, t
 	for k, r := range now.Resources {
 		g.Nodes[slices.Index(places, vertex{r, true})].Note = fmt.Sprint(now.Total[k])
 	}
+
 	types := " (" + strings.Join(now.Resources, " ") + ")"
 	matrices := &grid{Heads: []string{"process", "allocation" + types, "request" + types, "work after it"}}
 	for _, h := range now.Holders {
@@ -75,6 +79,7 @@ func snapshotScene(f *film, places layout, now banker.Snapshot, d deadlockDoc, t
 			g.Nodes[slices.Index(places, vertex{h.ID, false})].Tone = good
 			continue
 		}
+
 		for v, units := range [][]int64{h.Allocated, h.Request} {
 			verb := []string{"holds", "wants"}[v]
 			mine := h.ID == line.Word(0) && verb == line.Word(1)

@@ -123,6 +123,7 @@ func newIPCStep(object string, s ipc.Step) ipcStep {
 	doc := ipcStep{
 		Who: s.Who, Op: s.Verb, Outcome: "done", Woken: []ipcWake{}, Notified: s.Notify, call: callText(s.Call, object),
 	}
+
 	if s.Try {
 		doc.Op = "try-" + s.Verb
 	}
@@ -138,6 +139,7 @@ func newIPCStep(object string, s ipc.Step) ipcStep {
 	if s.Message != nil {
 		doc.Message = newIPCMessage(object, *s.Message)
 	}
+
 	for _, w := range s.Wakes {
 		wake := ipcWake{Who: w.Who, Errno: ipc.Errno(object, w.Err)}
 		if w.Message.Body != nil && w.Err == nil {
@@ -185,16 +187,19 @@ func ipcOptions(f *pflag.FlagSet) (o ipc.Options, signal string, err error) {
 	if !slices.Contains(simChoices["object"], o.Object) {
 		return o, "", fmt.Errorf("unknown object %q, want one of %v", o.Object, simChoices["object"])
 	}
+
 	f.Visit(func(g *pflag.Flag) {
 		if owners, ok := ipcFlags[g.Name]; ok && !slices.Contains(owners, o.Object) {
 			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, o.Object))
 		}
 	})
+
 	signal, _ = f.GetString("signal")
 	if !slices.Contains(simChoices["signal"], signal) {
 		err = cmp.Or(err, fmt.Errorf("--signal %s: mesa or hoare", signal))
 	}
 	o.Signal = map[string]ipc.Discipline{"mesa": ipc.Mesa, "hoare": ipc.Hoare}[signal]
+
 	o.Messages, _ = f.GetInt("messages")
 	o.Bytes, _ = f.GetInt("bytes")
 	if (f.Changed("messages") && o.Messages < 1) || (f.Changed("bytes") && o.Bytes < 1) {
@@ -208,10 +213,12 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	calls, err := ipc.ReadTrace(strings.NewReader(text), o.Object)
 	if err != nil {
 		return nil, err
 	}
+
 	// play returns the document after the first n calls. It shows each the document after every single call.
 	play := func(n int, each func(ipcDoc)) (ipcDoc, error) {
 		doc := ipcDoc{Schema: 1, Object: o.Object, Steps: []ipcStep{}}
@@ -229,10 +236,12 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 		doc.setState(object.State(), signal)
 		return doc, nil
 	}
+
 	doc, err := play(len(calls), nil)
 	if err != nil {
 		return nil, err
 	}
+
 	rows := func(n int) (rows [][]string) {
 		_, _ = play(min(n, len(calls)), func(d ipcDoc) { // it had no error above
 			s := d.Steps[len(d.Steps)-1]
@@ -240,6 +249,7 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 		})
 		return rows
 	}
+
 	title := map[string]string{
 		ipc.MonitorObject: signal + " monitor", ipc.POSIXObject: "POSIX queue", ipc.SystemVObject: "System V queue",
 	}[o.Object]
@@ -247,6 +257,7 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 	for _, s := range doc.Steps {
 		outcomes = append(outcomes, s.Outcome)
 	}
+
 	return &solution{
 		notes:   callNotes(o.Object, calls),
 		doc:     doc,
@@ -279,6 +290,7 @@ func ipcText(w io.Writer, title string, d ipcDoc) {
 			errors++
 		}
 	}
+
 	fmt.Fprintf(w, "%s: %s, of which %d wait and %d fail\n", title, cli.Count(len(d.Steps), "call"), waits, errors)
 	for _, s := range d.Steps {
 		ipcLine(w, s)
@@ -299,6 +311,7 @@ func (s ipcStep) result() string {
 	case s.Message != nil:
 		text = "gets " + s.Message.String()
 	}
+
 	for _, w := range s.Woken {
 		text += "; " + w.Who + " goes on"
 		if w.Message != nil {
@@ -327,6 +340,7 @@ func (d ipcDoc) state() (parts []string) {
 			parts = append(parts, what+": "+strings.Join(who, ", "))
 		}
 	}
+
 	if d.ipcMonitor != nil {
 		inside := "nobody"
 		if d.Inside != nil {
@@ -340,6 +354,7 @@ func (d ipcDoc) state() (parts []string) {
 		}
 		return parts
 	}
+
 	var messages []string
 	for _, m := range d.Messages {
 		messages = append(messages, m.String())

@@ -27,6 +27,7 @@ func ipcSheet(object string, calls []ipc.Call) *sheet {
 			sheetColumn{Name: "text", For: sends}, sheetColumn{Name: "type", For: both},
 			sheetColumn{Name: "buffer", For: receives}, sheetColumn{Name: "truncate", For: receives})
 	}
+
 	for _, c := range calls {
 		row := []string{c.Who, c.Verb, c.Text, "", "", ""}
 		if c.Try {
@@ -52,6 +53,7 @@ func ipcScenes(f *film, o ipc.Options, calls []ipc.Call, title string) {
 	if err != nil {
 		return
 	}
+
 	var processes, conditions []string
 	for _, c := range calls[:min(len(calls), mostScenes)] {
 		processes = union(processes, c.Who)
@@ -62,9 +64,11 @@ func ipcScenes(f *film, o ipc.Options, calls []ipc.Call, title string) {
 	if f.tooMany(max(len(processes), len(conditions)), "processes or conditions") {
 		return
 	}
+
 	for _, who := range processes {
 		f.named(who)
 	}
+
 	received := f.queue("received")
 	queues := func() []queue {
 		state := object.State()
@@ -78,6 +82,7 @@ func ipcScenes(f *film, o ipc.Options, calls []ipc.Call, title string) {
 			}
 			return all
 		}
+
 		messages := f.queue("messages")
 		for _, m := range state.Messages {
 			messages.Items = append(messages.Items, newIPCMessage(o.Object, m).mark())
@@ -85,11 +90,13 @@ func ipcScenes(f *film, o ipc.Options, calls []ipc.Call, title string) {
 		return []queue{f.queue("wait to send", state.Senders...), messages,
 			f.queue("wait to receive", state.Receivers...), received}
 	}
+
 	receive := func(who string, m *ipcMessage) {
 		if m != nil {
 			received.Items = append(received.Items, mark{Text: m.Text, Note: "by " + who, Hue: f.named(who).Hue})
 		}
 	}
+
 	f.add(scene{Text: title + ": before the first call", Queues: queues()})
 	for i, c := range calls {
 		step := newIPCStep(o.Object, object.Do(c))

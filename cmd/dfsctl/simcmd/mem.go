@@ -101,6 +101,7 @@ func memory(f *pflag.FlagSet) (fresh func() alloc.Allocator, title string, err e
 	if known := append(slices.Clone(alloc.Names), slab); !slices.Contains(known, fit) {
 		return nil, "", fmt.Errorf("unknown fit %q, want one of %v", name, known)
 	}
+
 	f.Visit(func(g *pflag.Flag) {
 		if owners, ok := memFlags[g.Name]; ok && !slices.Contains(owners, fit) {
 			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, fit))
@@ -109,11 +110,13 @@ func memory(f *pflag.FlagSet) (fresh func() alloc.Allocator, title string, err e
 	if err != nil {
 		return nil, "", err
 	}
+
 	size, _ := f.GetInt64("size")
 	made := func(build func() (alloc.Allocator, error), title string) (func() alloc.Allocator, string, error) {
 		_, err := build()
 		return func() alloc.Allocator { a, _ := build(); return a }, title, err
 	}
+
 	switch fit {
 	case alloc.Buddy, alloc.TLSF:
 		return made(func() (alloc.Allocator, error) { return alloc.New(fit, size) }, name)
@@ -123,10 +126,12 @@ func memory(f *pflag.FlagSet) (fresh func() alloc.Allocator, title string, err e
 		return made(func() (alloc.Allocator, error) { return alloc.NewSlab(size, object, each) },
 			fmt.Sprintf("slabs of %d objects of %d", each, object))
 	}
+
 	regions, o, err := regions(f, size)
 	if err != nil {
 		return nil, "", err
 	}
+
 	title = name + " fit"
 	if o.Align > 1 {
 		title += fmt.Sprintf(", aligned to %d", o.Align)
@@ -144,12 +149,14 @@ func regions(f *pflag.FlagSet, size int64) (regions []int64, o alloc.Options, er
 	if o.Align < 1 {
 		return nil, o, fmt.Errorf("--align %d: a power of two", o.Align)
 	}
+
 	if !f.Changed("holes") {
 		return []int64{size}, o, nil
 	}
 	if f.Changed("size") {
 		return nil, o, fmt.Errorf("--size and --holes exclude each other")
 	}
+
 	list, _ := f.GetString("holes")
 	for _, word := range holeSizes(list) {
 		n, err := strconv.ParseInt(trace.PlainSize(strings.TrimSpace(word)), 10, 64)
@@ -170,6 +177,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	holes, _ := f.GetString("holes")
 	unit := unitOf(text + "\n" + holes)
 	replay := func(a alloc.Allocator) *alloc.Replay {
@@ -177,6 +185,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 		r.Unit = unit
 		return r
 	}
+
 	memory := fresh()
 	r := replay(memory)
 	name, _ := f.GetString("fit")
@@ -193,6 +202,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 			inUnits = append(inUnits, "-")
 		}
 	}
+
 	st := r.Stats()
 	doc.Fragmentation = memFragmentation{st.External, st.Internal, st.LargestHole, st.Holes, st.Free}
 	if s, ok := memory.(*alloc.Slab); ok {

@@ -28,6 +28,7 @@ func memScenes(f *film, r *alloc.Replay, ops []alloc.Op, title string) {
 		if f.tooMany(len(blocks)/2, "blocks and as many holes") {
 			return false
 		}
+
 		s.Memory = &lane{Name: name}
 		holes := f.queue("holes")
 		for _, b := range blocks {
@@ -44,6 +45,7 @@ func memScenes(f *film, r *alloc.Replay, ops []alloc.Op, title string) {
 			}
 			s.Memory.Pieces = append(s.Memory.Pieces, piece{m, b.Start, b.End()})
 		}
+
 		f.label(*s.Memory, r.AddressText)
 		st := r.Stats()
 		s.Queues = []queue{holes}
@@ -51,6 +53,7 @@ func memScenes(f *film, r *alloc.Replay, ops []alloc.Op, title string) {
 			freeText(r), 100*st.External, 100*st.Internal)
 		return f.add(s)
 	}
+
 	if !add(scene{Text: title + ": nothing is allocated yet"}, "start", "") {
 		return
 	}
@@ -60,6 +63,7 @@ func memScenes(f *film, r *alloc.Replay, ops []alloc.Op, title string) {
 		if len(step.Grant.Splits) > 0 {
 			s.Text += "; split into halves of " + commas(texts(step.Grant.Splits, size))
 		}
+
 		name := op.Verb + " " + op.Name
 		touched := op.Name
 		if op.Verb == "allocate" {

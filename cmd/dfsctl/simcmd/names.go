@@ -24,12 +24,14 @@ func lookalikes[T any](kinds string, all []T, nameOf func(T) string) (notes []st
 			continue
 		}
 		seen[name] = true
+
 		key := strings.ToUpper(strings.TrimSuffix(norm.NFKC.String(name), "."))
 		other, alike := first[key]
 		if !alike {
 			first[key] = name
 			continue
 		}
+
 		how := "case"
 		if norm.NFKC.String(name) == norm.NFKC.String(other) {
 			how = "the encoding of their letters"

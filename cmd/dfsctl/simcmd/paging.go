@@ -105,6 +105,7 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 	if err != nil {
 		return nil, err
 	}
+
 	if policy == "working-set" {
 		return solveWorkingSet(f, refs, labels)
 	}
@@ -114,10 +115,12 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 	if !slices.Contains(paging.Names, paging.Name(policy)) {
 		return nil, fmt.Errorf("unknown policy %q, want one of %v, working-set", policy, paging.Names)
 	}
+
 	r, err := paging.Simulate(refs, frames, paging.Name(policy))
 	if err != nil {
 		return nil, err
 	}
+
 	doc := pagingDoc{Schema: 1, Policy: policy, Frames: frames, Faults: r.Faults, Hits: r.Hits,
 		WriteBacks: r.WriteBacks, Labels: labels}
 	r.Labels = labels
@@ -128,10 +131,12 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 		}
 		doc.Steps = append(doc.Steps, p)
 	}
+
 	doc.Access, err = accessTime(f, r.Faults, len(refs))
 	if err != nil {
 		return nil, err
 	}
+
 	if n, _ := f.GetInt("curve"); f.Changed("curve") {
 		if n < 1 || n > 1000 {
 			return nil, fmt.Errorf("--curve %d: 1 to 1000", n)
@@ -141,6 +146,7 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 			return nil, err
 		}
 	}
+
 	title := fmt.Sprintf("%s, %s", policy, cli.Count(frames, "frame"))
 	chart := func(w io.Writer) { _ = r.WriteTable(w, chartWidth) }
 	var tlbs [][]paging.Mapping // after each of the first accesses
@@ -156,6 +162,7 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 		table := chart
 		chart = func(w io.Writer) { translations(w, all); table(w) }
 	}
+
 	return &solution{
 		doc:     doc,
 		text:    func(w io.Writer) { pagingText(w, title, doc) },
@@ -198,10 +205,12 @@ func translate(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *p
 	if err != nil {
 		return nil, err
 	}
+
 	all, space, err := r.WatchTranslation(addresses, size, levels, tlb, see)
 	if err != nil {
 		return nil, err
 	}
+
 	doc.TLBHits = new(int)
 	doc.Tables = space.Tables()
 	for i := range all {
@@ -214,6 +223,7 @@ func translate(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *p
 			*doc.TLBHits++
 		}
 	}
+
 	memory, _ := f.GetFloat64("memory-time")
 	fault, _ := f.GetFloat64("fault-time")
 	doc.Access = paging.MeanAccess(all, memory, fault)
@@ -303,6 +313,7 @@ func pagingText(w io.Writer, title string, d pagingDoc) {
 		fmt.Fprintf(w, "TLB: %s of %d; %d accesses to memory, %s\n", cli.Count(*d.TLBHits, "hit"),
 			len(d.Steps), d.Accesses, cli.Count(d.Tables, "page table"))
 	}
+
 	if d.Curve == nil {
 		return
 	}
@@ -323,10 +334,12 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) 
 			return nil, fmt.Errorf("--%s does not apply to working-set", foreign)
 		}
 	}
+
 	steps, err := paging.WorkingSet(refs, window)
 	if err != nil {
 		return nil, err
 	}
+
 	doc := pagingDoc{Schema: 1, Policy: "working-set", Labels: labels}
 	for i, s := range steps {
 		p := pagingStep{Page: s.Page, Fault: s.Fault, Write: refs[i].Write, Size: s.Size}
@@ -341,10 +354,12 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) 
 		doc.Frames = max(doc.Frames, s.Size)
 		doc.Steps = append(doc.Steps, p)
 	}
+
 	doc.Access, err = accessTime(f, doc.Faults, len(refs))
 	if err != nil {
 		return nil, err
 	}
+
 	title := fmt.Sprintf("working-set, window %d, up to %d frames", window, doc.Frames)
 	return &solution{
 		doc:     doc,

@@ -57,11 +57,13 @@ func pagingScenes(f *film, refs []paging.Ref, d pagingDoc, tlbs [][]paging.Mappi
 	if f.tooMany(d.Frames, "frames") {
 		return
 	}
+
 	f.Rows = []string{"page"}
 	for frame := range d.Frames {
 		f.Rows = append(f.Rows, fmt.Sprintf("frame %d", frame))
 	}
 	f.Rows = append(f.Rows, "fault")
+
 	policy := paging.Name(d.Policy)
 	i := 0
 	faults := 0
@@ -71,6 +73,7 @@ func pagingScenes(f *film, refs []paging.Ref, d pagingDoc, tlbs [][]paging.Mappi
 		if step.Fault {
 			cells[step.Frame].Tone = bad
 		}
+
 		s := referenceScene(d, i, cells, &faults)
 		s.Figures = title + ": " + s.Figures + pagingLegends[policy]
 		s.Queues = policyQueues(policy, m, d.Labels, i)
@@ -142,6 +145,7 @@ func workingSetScenes(f *film, steps []paging.WorkingSetStep, d pagingDoc, windo
 	if f.tooMany(d.Frames, "frames") {
 		return
 	}
+
 	f.Rows = slices.Concat([]string{"page", "set"}, make([]string, d.Frames-1), []string{"fault"})
 	var set []int64
 	faults := 0
@@ -152,10 +156,12 @@ func workingSetScenes(f *film, steps []paging.WorkingSetStep, d pagingDoc, windo
 			set = append(set, step.Page)
 			mine = bad
 		}
+
 		cells := make([]mark, d.Frames)
 		for k, page := range set {
 			cells[k] = mark{Text: d.Labels.Text(page), Tone: toneIf(page == step.Page, mine)}
 		}
+
 		s := referenceScene(d, i, cells, &faults)
 		s.Figures += "; the set has " + cli.Count(step.Size, "page")
 		s.Queues = []queue{f.queue("window")}

@@ -25,6 +25,7 @@ func showQuiz(c *cobra.Command, text string, s *solution) error {
 	if !cli.JSON(c) || c.Flags().Changed("scenes") {
 		s.expected = cmp.Or(s.inUnits, s.expected)
 	}
+
 	doc := quizDoc{Schema: 1, Problem: withoutHints(text), Question: s.question}
 	if c.Flags().Changed("answer") {
 		answer, _ := c.Flags().GetString("answer")
@@ -33,11 +34,13 @@ func showQuiz(c *cobra.Command, text string, s *solution) error {
 		doc.Correct = &right
 		doc.Expected = &s.expected
 	}
+
 	if cli.JSON(c) {
 		more := map[string]any{}
 		addLab(more, c.Flags(), text, &solution{sheet: s.sheet}) // the steps would show the answer
 		return simDocument(c.OutOrStdout(), doc, more)
 	}
+
 	out := c.OutOrStdout()
 	switch {
 	case doc.Correct == nil:

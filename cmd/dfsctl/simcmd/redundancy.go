@@ -43,6 +43,7 @@ The probability of data loss is computed in two ways: from many simulated cluste
 failures.`,
 		Args: cobra.NoArgs,
 	}
+
 	f := c.Flags()
 	f.SortFlags = false
 	f.Int("peers", 10, "number of peers at the start, up to 1000")
@@ -59,6 +60,7 @@ failures.`,
 	f.Int("runs", 1000, "number of simulated clusters for the probability of data loss; 0: none")
 	f.Uint64("seed", 1, "number that determines the random failures")
 	peerconf.Path(f, "trace", "", "file with the events, - is standard input")
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		doc, err := playRedundancy(c, f)
 		if err != nil {
@@ -113,14 +115,17 @@ func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyDoc, err 
 	if err != nil {
 		return doc, err
 	}
+
 	runs, _ := f.GetInt("runs")
 	if runs < 0 || runs > runsMax {
 		return doc, simUsage(c, "--runs %d: 0 to %d", runs, runsMax)
 	}
+
 	r, err := redundancy.Run(o)
 	if err != nil {
 		return doc, err
 	}
+
 	doc = redundancyDoc{Schema: 1, Layout: o.Layout.String(), Years: o.Years, Seed: o.Seed, Peers: r.Peers,
 		Deaths: r.Deaths, Lost: r.Lost, Fill: spread{100 * r.Least, 100 * r.Mean, 100 * r.Most},
 		Events: []redundancyEvent{}}
@@ -134,9 +139,11 @@ func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyDoc, err 
 			doc.Repair.Mean += d.Seconds() / float64(n)
 		}
 	}
+
 	for _, e := range r.Log {
 		doc.Events = append(doc.Events, redundancyEvent{e.At.Seconds(), e.Text})
 	}
+
 	if runs > 0 && o.Failures > 0 && o.Years > 0 {
 		odds, err := redundancy.Risk(o, runs)
 		if err != nil {
@@ -157,6 +164,7 @@ func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, 
 	o.Seed, _ = f.GetUint64("seed")
 	o.Fill /= 100
 	o.Failures /= 100
+
 	if f.Changed("trace") {
 		if !f.Changed("years") && !f.Changed("failures") {
 			o.Years = 0
@@ -180,6 +188,7 @@ func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, 
 	if err != nil {
 		return o, err
 	}
+
 	o.Grace = absence.Default
 	for name, to := range map[string]*time.Duration{"replace-after": &o.Replace, "repair-after": &o.Grace.Vanished,
 		"repair-after-stop": &o.Grace.Planned} {
@@ -202,6 +211,7 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.Step, err
 	if err != nil {
 		return nil, err
 	}
+
 	lines, err := eventLines(problem)
 	if err != nil {
 		return nil, err
@@ -209,6 +219,7 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.Step, err
 	if len(lines) == 0 { // no error, because releases have accepted it
 		fmt.Fprintln(c.ErrOrStderr(), `note: the trace has no events; write lines such as "10d die 3"`)
 	}
+
 	for _, l := range lines {
 		s, err := redundancy.Reader{Duration: human.ParseDuration, Size: human.ParseSize, Number: l.Number64,
 			Wrong: l.Errorf}.Read(l.Words)
@@ -230,6 +241,7 @@ func redundancyText(w io.Writer, d redundancyDoc) {
 	} else {
 		fmt.Fprintln(w, "nothing is lost")
 	}
+
 	fmt.Fprintf(w, "peers\t%d in the end, %s\n", d.Peers, d.Layout)
 	fmt.Fprintf(w, "full\t%.0f %% the emptiest, %.0f %% on average, %.0f %% the fullest\n", d.Fill.Least, d.Fill.Mean,
 		d.Fill.Most)
@@ -242,6 +254,7 @@ func redundancyText(w io.Writer, d redundancyDoc) {
 	} else if d.Deaths > 0 {
 		fmt.Fprintf(w, "deaths\t%d; some data still has too few copies\n", d.Deaths)
 	}
+
 	if l := d.Loss; l != nil {
 		simulated := fmt.Sprintf("%.2g %%", 100*l.Simulated)
 		if l.Close == 0 {
@@ -251,6 +264,7 @@ func redundancyText(w io.Writer, d redundancyDoc) {
 			years(d.Years), simulated,
 			l.Runs, 100*l.Formula)
 	}
+
 	if len(d.Events) == 0 {
 		return
 	}

@@ -43,6 +43,7 @@ func eventLines(text string) ([]trace.Line, error) {
 	if t.Header.Words == nil {
 		return trace.Lines(strings.NewReader(text))
 	}
+
 	for i, l := range t.Lines {
 		column := peer
 		event := strings.ToLower(l.Word(verb))
@@ -53,6 +54,7 @@ func eventLines(text string) ([]trace.Line, error) {
 		if l.Word(column) == "" {
 			from = either
 		}
+
 		when, err := withUnit(t.Header, l, at)
 		argument := l.Word(from)
 		if err == nil && column == size {
@@ -61,12 +63,14 @@ func eventLines(text string) ([]trace.Line, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if column == size && t.Header.Word(size) == "" && !plainNumber.MatchString(l.Word(peer)) {
 			argument = cmp.Or(argument, l.Word(peer))
 		}
 		if argument == "" && event != "join" && t.Header.Word(column)+t.Header.Word(either) == "" {
 			return nil, t.Header.Missing(eventForm.Columns[column])
 		}
+
 		t.Lines[i].Words = []string{when, event}
 		if argument != "" {
 			t.Lines[i].Words = append(t.Lines[i].Words, argument)

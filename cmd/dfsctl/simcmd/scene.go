@@ -184,6 +184,7 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 	if on, _ := flags.GetBool("scenes"); !on {
 		return
 	}
+
 	lab := struct {
 		*film
 		Sheet    *sheet            `json:"sheet,omitempty"`
@@ -195,6 +196,7 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 	if !flags.Changed("trace") {
 		lab.Text = withoutHints(text)
 	}
+
 	if s.sheet != nil {
 		lab.Sheet = s.sheet()
 		if len(lab.Sheet.Rows) > mostRows {

@@ -125,6 +125,7 @@ func schedOptions(f *pflag.FlagSet, d cpu.Decimals) (o cpu.Options, err error) {
 	if !slices.Contains(discipline.Names, o.Name) {
 		return o, fmt.Errorf("unknown discipline %q, want one of %v", name, discipline.Names)
 	}
+
 	compare, _ := f.GetBool("compare")
 	f.Visit(func(g *pflag.Flag) {
 		if owners, ok := schedFlags[g.Name]; ok && !compare && !slices.Contains(owners, o.Name) {
@@ -134,6 +135,7 @@ func schedOptions(f *pflag.FlagSet, d cpu.Decimals) (o cpu.Options, err error) {
 	if f.Changed("seed") && (f.Changed("trace") || f.Changed("exercise")) && o.Name != discipline.Lottery && !compare {
 		err = cmp.Or(err, fmt.Errorf("--seed applies to a given problem only with lottery, not with %s", o.Name))
 	}
+
 	if (o.Name != discipline.Priority && o.Name != discipline.CFS) || f.Changed("quantum") {
 		o.Quantum = flagTicks(f, "quantum", d)
 	}
@@ -144,6 +146,7 @@ func schedOptions(f *pflag.FlagSet, d cpu.Decimals) (o cpu.Options, err error) {
 	if o.Levels < 1 {
 		err = cmp.Or(err, fmt.Errorf("--levels %d: at least 1", o.Levels))
 	}
+
 	o.Allotment = flagTicks(f, "allotment", d)
 	o.Boost = flagTicks(f, "boost", d)
 	o.Latency = flagTicks(f, "latency", d)
@@ -167,10 +170,12 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	o, err := schedOptions(f, p.Decimals)
 	if err != nil {
 		return nil, err
 	}
+
 	solve := schedule
 	if compare, _ := f.GetBool("compare"); compare {
 		solve = compareSched
@@ -190,11 +195,13 @@ func schedule(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	title := schedTitle(o)
 	var waits []string
 	for _, p := range r.Processes {
 		waits = append(waits, o.Decimals.Text(p.Waiting))
 	}
+
 	return &solution{
 		doc:     newSchedDoc(o.Name, r),
 		text:    func(w io.Writer) { schedText(w, title, r) },
@@ -232,6 +239,7 @@ func schedTitle(o cpu.Options) string {
 			title += fmt.Sprintf(", %s %s", what, o.Decimals.Text(n))
 		}
 	}
+
 	if slices.Contains(schedFlags["quantum"], o.Name) {
 		number("quantum", o.Quantum)
 	}
@@ -254,6 +262,7 @@ func schedTitle(o cpu.Options) string {
 	case discipline.Lottery:
 		title += fmt.Sprintf(", seed %d", o.Seed)
 	}
+
 	if o.Predict {
 		title += ", bursts predicted"
 	}
@@ -278,6 +287,7 @@ func schedStep(w io.Writer, r cpu.Result, i int) {
 	s := r.Steps[i]
 	fmt.Fprintf(w, "t = %s: %s\n", r.Decimals.Text(s.Time), s.Event)
 	fmt.Fprintf(w, "CPU:   %s\nready: %s\n", cmp.Or(s.Running, "-"), cmp.Or(strings.Join(s.Ready, " "), "-"))
+
 	part := cpu.Result{Decimals: r.Decimals}
 	for _, g := range r.Gantt {
 		if g.Start >= s.Time {
@@ -325,6 +335,7 @@ func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	names, waiting := c.Best()
 	var best []string
 	for _, n := range names {
@@ -334,6 +345,7 @@ func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	if o.CPUs > 0 {
 		of = fmt.Sprintf("%d processes on %d CPUs, ", len(processes), o.CPUs)
 	}
+
 	return &solution{
 		doc: doc,
 		text: func(w io.Writer) {

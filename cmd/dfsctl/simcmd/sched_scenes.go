@@ -56,6 +56,7 @@ func schedScenes(f *film, processes []cpu.Process, o cpu.Options, r cpu.Result) 
 		last = m.Time
 		return f.add(s)
 	})
+
 	f.Chart = schedChart(f, processes, r, last)
 	for _, l := range f.Chart {
 		f.label(l, o.Decimals.Text)
@@ -85,10 +86,12 @@ func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.O
 		}
 		return it
 	}
+
 	onCPU := f.queue("running")
 	if m.Running != "" {
 		onCPU.Items = []mark{item(m.Running)}
 	}
+
 	ready := []queue{f.queue("ready")}
 	if o.Name == discipline.MLFQ {
 		ready = nil
@@ -96,6 +99,7 @@ func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.O
 			ready = append(ready, f.queue(fmt.Sprintf("level %d", level)))
 		}
 	}
+
 	for _, id := range m.Ready {
 		level := 0
 		if o.Name == discipline.MLFQ {
@@ -106,6 +110,7 @@ func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.O
 		}
 		ready[level].Items = append(ready[level].Items, item(id))
 	}
+
 	queues := append([]queue{onCPU}, ready...)
 	if slices.ContainsFunc(processes, func(p cpu.Process) bool { return len(p.Bursts) > 1 }) {
 		away := f.queue("I/O")
@@ -158,6 +163,7 @@ func schedChart(f *film, processes []cpu.Process, r cpu.Result, end int64) []lan
 		}
 		return all
 	}
+
 	chart := []lane{{"CPU", append([]piece{}, pieces(r.Gantt, "")...)}}
 	for _, p := range processes {
 		if away := pieces(r.Away, p.ID); away != nil {

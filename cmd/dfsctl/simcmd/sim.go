@@ -82,6 +82,7 @@ A trace is lines of words, separated by spaces, commas or semicolons; # starts a
 be a file as a spreadsheet or an editor saves it, with a title and a header. The header names
 the columns, in any order and with the usual names; other columns are ignored.`,
 	}
+
 	var subs []*cobra.Command
 	for _, s := range []simulator{simSched(), simMem(), simPaging(), simBanker(), simDeadlock(), simIPC()} {
 		subs = append(subs, simulate(s))
@@ -93,6 +94,7 @@ func simulate(s simulator) *cobra.Command {
 	c := &cobra.Command{Use: s.kind, Short: s.short, Long: s.long, Args: cobra.NoArgs}
 	f := c.Flags()
 	f.SortFlags = false
+
 	peerconf.Path(f, "trace", "", "trace file, - is standard input")
 	f.String("exercise", "", "an exercise that ships with the program (dfsctl sim list)")
 	f.Uint64("seed", 0, "make a problem from this number; for sched with a given problem, the seed of the lottery")
@@ -103,6 +105,7 @@ func simulate(s simulator) *cobra.Command {
 	f.Bool("quiz", false, "print the problem and a question")
 	f.String("answer", "", "check this answer to the question of --quiz")
 	scenesFlag(f)
+
 	for name, values := range simChoices {
 		if f.Lookup(name) != nil {
 			_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
@@ -119,6 +122,7 @@ func simulate(s simulator) *cobra.Command {
 		}
 		return names, cobra.ShellCompDirectiveNoFileComp
 	})
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		text, err := simProblem(c, s.kind)
 		if err != nil {
@@ -155,6 +159,7 @@ func simProblem(c *cobra.Command, kind string) (string, error) {
 	name, _ := f.GetString("exercise")
 	file, _ := f.GetString("trace")
 	seed, _ := f.GetUint64("seed")
+
 	if f.Changed("trace") && f.Changed("exercise") {
 		return "", simUsage(c, "--trace and --exercise exclude each other")
 	}
@@ -166,6 +171,7 @@ func simProblem(c *cobra.Command, kind string) (string, error) {
 	if step, _ := f.GetBool("step"); step && !asJSON && file == "-" {
 		return "", simUsage(c, "--step reads keys from standard input, so the trace must be a file")
 	}
+
 	switch {
 	case f.Changed("exercise"):
 		e, err := exercises.Find(name)
@@ -211,6 +217,7 @@ func exerciseFlags(f *pflag.FlagSet, words []string) error {
 			other = i+1 < len(words) && mine != words[i+1]
 		}
 	}
+
 	// These flags describe the problem itself, so they apply to every algorithm.
 	keep := []string{"--holes", "--size", "--frames", "--page-bytes", "--levels", "--tlb"}
 	for i := 0; i < len(words); i++ {
@@ -243,12 +250,14 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 	step, _ := f.GetBool("step")
 	gantt, _ := f.GetBool("gantt")
 	quiz = quiz || f.Changed("answer")
+
 	if step && quiz {
 		return simUsage(c, "--step cannot be combined with --quiz")
 	}
 	if quiz && (gantt || svg != "") {
 		return simUsage(c, "--quiz cannot be combined with drawings, which would show the answer")
 	}
+
 	if svg == "-" {
 		if cli.JSON(c) || step || gantt {
 			return simUsage(c, "--svg - prints the picture and nothing else")
@@ -261,12 +270,14 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 			return err
 		}
 	}
+
 	switch {
 	case quiz:
 		return showQuiz(c, text, s)
 	case step && !cli.JSON(c):
 		return walk(c.InOrStdin(), out, s)
 	}
+
 	made := f.Changed("seed") && !f.Changed("trace") && !f.Changed("exercise")
 	if cli.JSON(c) {
 		more := map[string]any{}
@@ -279,6 +290,7 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 		addLab(more, f, text, s)
 		return simDocument(out, s.doc, more)
 	}
+
 	if made && !s.bare {
 		fmt.Fprintf(out, "%s\n", text)
 	}
@@ -286,6 +298,7 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 		s.chart(out)
 		fmt.Fprintln(out)
 	}
+
 	err := cli.Answer(c, nil, s.text)
 	if err == nil && svg != "" && !s.bare {
 		_, err = fmt.Fprintf(out, "picture: %s\n", cli.Printable(svg))
@@ -327,6 +340,7 @@ func listCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		type entry struct {
 			Name   string `json:"name"`
 			Kind   string `json:"kind"`
@@ -340,6 +354,7 @@ func listCommand() *cobra.Command {
 		for _, e := range all {
 			doc.Exercises = append(doc.Exercises, entry{e.Name, e.Kind, e.Title, e.Source})
 		}
+
 		if cli.JSON(c) {
 			return cli.Answer(c, doc, nil)
 		}

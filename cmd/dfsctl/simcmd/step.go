@@ -15,6 +15,7 @@ func walk(in io.Reader, out io.Writer, s *solution) error {
 	for i := 0; s.steps > 0; {
 		fmt.Fprintf(out, "--- step %d of %d ---\n", i+1, s.steps)
 		s.step(out, i)
+
 		for moved := false; !moved; {
 			if _, err := fmt.Fprint(out, "[Enter forward, b back, NUMBER, q end] "); err != nil {
 				return err
@@ -23,6 +24,7 @@ func walk(in io.Reader, out io.Writer, s *solution) error {
 				fmt.Fprintln(out)
 				return keys.Err()
 			}
+
 			key := strings.TrimSpace(keys.Text())
 			to, err := strconv.Atoi(key)
 			switch {
@@ -44,6 +46,7 @@ func walk(in io.Reader, out io.Writer, s *solution) error {
 				fmt.Fprintf(out, "there are steps 1 to %d\n", s.steps)
 				continue
 			}
+
 			i = to - 1
 			moved = true
 		}

@@ -53,6 +53,7 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 		Example: "  dfsctl sync add ~/Documents ~/dfs/Documents --ignore node_modules",
 		Args:    cobra.ExactArgs(2),
 	}
+
 	var a addition
 	c.Flags().StringArrayVar(&a.ignore, "ignore", nil,
 		"leave a name like '*.o', or a path like photos/raw or 'src/**/tmp', alone on both sides; may be repeated")
@@ -62,6 +63,7 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	c.Flags().BoolVar(&a.dryRun, "dry-run", false, "only show the plan")
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
+
 	c.RunE = body(p, func(c call, args []string) error {
 		a.call = c
 		a.doc.Schema = admin.Schema
@@ -78,6 +80,7 @@ func (a *addition) run(local, drive string) error {
 	if a.dryRun {
 		return cli.Answer(a.Command, a.doc, func(w io.Writer) { fmt.Fprintln(w, "nothing was changed") })
 	}
+
 	a.doc.Service, a.doc.Note = ensureService(a.Context(), a.store, !a.noService)
 	if a.noWait {
 		a.doc.Folder = a.store.Report(a.Context(), f)
@@ -90,6 +93,7 @@ func (a *addition) run(local, drive string) error {
 			return err
 		}
 	}
+
 	a.doc.Folder = a.withExposed(f, a.doc.Folder)
 	err = cli.Answer(a.Command, a.doc, func(w io.Writer) {
 		printReport(w, a.doc.Folder)
@@ -110,17 +114,20 @@ func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
 	if f, err = locate(local, drive, mounts, a.store); err != nil {
 		return f, err
 	}
+
 	f.ID = synced.NewID()
 	f.Ignore = patternsFor(f, a.ignore)
 	f.Open = a.Flags().Changed("private") && !a.private
 	if _, err := synced.New(f.Options()); err != nil {
 		return f, cli.Coded(err, cli.Usage)
 	}
+
 	lock, err := a.store.Lock()
 	if err != nil {
 		return f, err
 	}
 	defer lock.Release()
+
 	others, err := a.store.Folders()
 	if err != nil {
 		return f, err
@@ -136,6 +143,7 @@ func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
 			return f, err
 		}
 	}
+
 	if err := a.checkRunner(f, nil); err != nil {
 		return f, err
 	}
@@ -150,6 +158,7 @@ func (a *addition) begin(f keeper.Folder) error {
 	if err != nil {
 		return err
 	}
+
 	a.doc.Plan, err = a.preview(f, missing)
 	if err != nil {
 		return err
@@ -158,6 +167,7 @@ func (a *addition) begin(f keeper.Folder) error {
 	if err != nil {
 		return err
 	}
+
 	if !cli.JSON(a.Command) {
 		err = cli.Answer(a.Command, nil, func(w io.Writer) {
 			printPlan(w, f, missing, a.doc.Plan)
@@ -167,6 +177,7 @@ func (a *addition) begin(f keeper.Folder) error {
 	if err != nil || a.dryRun {
 		return err
 	}
+
 	if err := a.closeFolders(a.doc.Readers); err != nil {
 		return err
 	}
@@ -175,6 +186,7 @@ func (a *addition) begin(f keeper.Folder) error {
 			return unusable(missing, err)
 		}
 	}
+
 	return a.store.Add(a.Context(), f)
 }
 
@@ -185,6 +197,7 @@ func (a *addition) preview(f keeper.Folder, missing string) (*synced.Preview, er
 		return nil, err
 	}
 	defer os.Remove(empty)
+
 	o := f.Options()
 	switch missing {
 	case f.Local:
@@ -201,6 +214,7 @@ func (a *addition) compare(o synced.Options,
 	if err != nil {
 		return nil, err
 	}
+
 	show, remove := a.progress(a.ErrOrStderr())
 	defer remove()
 	show("comparing both folders")

@@ -40,6 +40,7 @@ func locate(local, drive string, mounts []mounttab.Mount, store keeper.Store) (k
 		}
 		*path = abs
 	}
+
 	_, _, localMounted := mounttab.Containing(mounts, f.Local)
 	switch _, _, mounted := mounttab.Containing(mounts, f.Drive); {
 	case localMounted && mounted:
@@ -52,6 +53,7 @@ func locate(local, drive string, mounts []mounttab.Mount, store keeper.Store) (k
 		return f, cli.Hint(fault.New(addOp, fault.NotExist, "%s lies in no drive that is mounted here", shown(f.Drive)),
 			"dfsctl status shows where the drive is mounted")
 	}
+
 	own := []string{withoutLinks(store.Dir())}
 	for _, m := range mounts {
 		own = append(own, m.Point, withoutLinks(m.Data))

@@ -57,12 +57,14 @@ func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, er
 	if !a.Flags().Changed("ignore") || (slices.Equal(old.Ignore, ignore) && !a.dryRun) {
 		return old, nil
 	}
+
 	f := old
 	f.Ignore = ignore
 	dropped := slices.DeleteFunc(slices.Clone(old.Ignore), func(p string) bool { return slices.Contains(ignore, p) })
 	if err := a.checkRunner(f, dropped); err != nil {
 		return old, err
 	}
+
 	plan, unknown := a.compare(f.Options(), func(p *synced.Pair, ctx context.Context) (synced.Preview, error) {
 		return p.PreviewChange(ctx, old.Ignore)
 	})
@@ -70,6 +72,7 @@ func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, er
 		a.doc.Plan = plan
 		a.doc.Readers, unknown = a.planAccess(f, "", 0, nil)
 	}
+
 	err := a.Context().Err()
 	if err == nil && !cli.JSON(a.Command) {
 		err = cli.Answer(a.Command, nil, func(w io.Writer) {
@@ -79,6 +82,7 @@ func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, er
 			}
 		})
 	}
+
 	if err != nil || a.dryRun {
 		return old, err
 	}
@@ -114,6 +118,7 @@ func (a *addition) agrees(question string) bool {
 	if !a.mayAsk() {
 		return true
 	}
+
 	fmt.Fprintf(a.ErrOrStderr(), "%s [y/N] ", question)
 	answer := make(chan string, 1)
 	go func() { // ends with the line, or with the process

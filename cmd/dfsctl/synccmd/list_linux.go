@@ -30,6 +30,7 @@ func (c call) list(folders []keeper.Folder, mustBeEqual bool, report func(keeper
 		}
 		reports = append(reports, c.withExposed(f, r))
 	}
+
 	err := cli.Answer(c.Command, map[string]any{"schema": admin.Schema, "folders": reports}, func(w io.Writer) {
 		if len(reports) == 0 {
 			fmt.Fprintln(w, "no folder is synced; to begin: dfsctl sync add LOCAL DRIVE")
@@ -57,6 +58,7 @@ func (c call) settle(f keeper.Folder, d keeper.Decision) (keeper.Report, error) 
 	defer showing.Wait()
 	defer stop()
 	showing.Go(func() { c.showProgress(ctx, f) })
+
 	r, err := c.store.Settle(ctx, f, d)
 	if err == nil || ctx.Err() == nil {
 		return r, err
@@ -71,6 +73,7 @@ func (c call) settle(f keeper.Folder, d keeper.Decision) (keeper.Report, error) 
 func (c call) showProgress(ctx context.Context, f keeper.Folder) {
 	show, remove := c.progress(c.ErrOrStderr())
 	defer remove()
+
 	var began time.Time
 	var before int64 // bytes that were done then
 	for clock.Sleep(ctx, cli.ProgressEvery) {
@@ -105,6 +108,7 @@ func printReport(w io.Writer, r keeper.Report) {
 	case synced.Waiting:
 		detail = cli.Count(r.StuckCount, "unsent file")
 	}
+
 	fmt.Fprintf(w, "%s <-> %s is %s: %s\n", shown(r.Local), shown(r.Drive), r.State, detail)
 	if r.Cure != "" {
 		fmt.Fprintf(w, "  next: %s\n", r.Cure)
@@ -112,6 +116,7 @@ func printReport(w io.Writer, r keeper.Report) {
 	if r.Note != "" {
 		fmt.Fprintf(w, "  note: %s\n", r.Note)
 	}
+
 	printExposed(w, r.Folder, r.Exposed)
 	printOld(w, r.Old)
 	printNames(w, "ignored", r.Ignore)
@@ -146,6 +151,7 @@ func printStuck(w io.Writer, all []synced.Stuck) {
 			kinds = append(kinds, kind)
 		}
 	}
+
 	for _, kind := range kinds {
 		label := "unsent"
 		if kind.Skipped {

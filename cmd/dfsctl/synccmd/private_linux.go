@@ -68,6 +68,7 @@ func (p privacy) exposed(inner []string) (list []keeper.Exposure) {
 		if _, err := os.Lstat(filepath.Join(p.Drive, dir)); err != nil || there.Nobody {
 			continue
 		}
+
 		cure := again + " --private closes it to all others; --private=false leaves it open"
 		if !p.closable(dir) {
 			cure = "sync with a folder that is yours alone; or to leave it open: " + again + " --private=false"
@@ -84,6 +85,7 @@ func (c call) withExposed(f keeper.Folder, r keeper.Report) keeper.Report {
 	if r.State == synced.Offline {
 		return r
 	}
+
 	ctx, cancel := context.WithTimeout(c.Context(), exposedWithin)
 	defer cancel()
 	found := make(chan []keeper.Exposure, 1)
@@ -93,6 +95,7 @@ func (c call) withExposed(f keeper.Folder, r keeper.Report) keeper.Report {
 			found <- append(p.exposed(inner), f.ExposedFiles(files)...)
 		}
 	}(r.ClosedHere, r.PrivateFiles)
+
 	known := false
 	select {
 	case r.Exposed, known = <-found:
@@ -144,6 +147,7 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 		return nil, cli.Hint(fault.New(addOp, fault.Refused, "%s is not yours alone", shown(f.Drive)),
 			"leave out --private, or choose a folder of your own apart from shared folders")
 	}
+
 	plan := &access{privacy: p}
 	here := p.here(".")
 	there := p.there(".")
@@ -163,6 +167,7 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 		}
 		there = there.Behind(plan.mode, gid, false)
 	}
+
 	if a.private && !there.Nobody {
 		plan.Close = []string{"."}
 		there.Nobody = true
@@ -231,6 +236,7 @@ func (a *addition) changeAccess(f keeper.Folder, open bool) (_ keeper.Folder, er
 	if err := f.CheckDaemon(a.Context()); err != nil {
 		return f, err
 	}
+
 	wasOpen := f.Open
 	f.Open = open
 	a.doc.Readers, err = a.planAccess(f, "", 0, nil)
@@ -240,6 +246,7 @@ func (a *addition) changeAccess(f keeper.Folder, open bool) (_ keeper.Folder, er
 			a.doc.Readers.print(w)
 		})
 	}
+
 	if err != nil || a.dryRun {
 		return f, err
 	}

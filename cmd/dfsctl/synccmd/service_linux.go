@@ -57,12 +57,14 @@ func ensureService(ctx context.Context, store keeper.Store, install bool) (unit,
 	if !install {
 		return "", "No service was installed. " + byHand
 	}
+
 	known, err := s.Properties(ctx)
 	if pid := store.Runner(); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
 		return "", fmt.Sprintf("Process %d keeps both equal, but it is no service.\n%s", pid, byHand)
 	} else if err == nil && (pid == 0 || known["UnitFileState"] != "enabled") {
 		err = installService(ctx, s, store)
 	}
+
 	switch {
 	case err != nil:
 		return "", fmt.Sprintf("No service runs (%s).\n%s", strings.TrimPrefix(fault.Text(err), "service: "), byHand)
@@ -94,6 +96,7 @@ func installService(ctx context.Context, s systemd.Service, store keeper.Store) 
 	if other {
 		return fmt.Errorf("%s is for another XDG_STATE_HOME", file)
 	}
+
 	umask := unix.Umask(0o077)
 	unix.Umask(umask)
 	began := time.Now()

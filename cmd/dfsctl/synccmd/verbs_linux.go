@@ -103,6 +103,7 @@ func listCommand(p Progress) *cobra.Command {
   stopped  neither the service nor dfsctl sync run is running`,
 		Args: cobra.MaximumNArgs(1),
 	}
+
 	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = body(p, func(c call, args []string) error {
@@ -115,6 +116,7 @@ func listCommand(p Progress) *cobra.Command {
 			defer cancel()
 			c.SetContext(ctx)
 		}
+
 		folders, unread := c.store.Folders()
 		if len(args) == 1 {
 			f, err := c.find(args[0])
@@ -124,6 +126,7 @@ func listCommand(p Progress) *cobra.Command {
 			folders = []keeper.Folder{f}
 			unread = nil
 		}
+
 		return cmp.Or(unread, c.list(folders, *wait, func(f keeper.Folder) (keeper.Report, error) {
 			if *wait && c.store.Kept(f) {
 				return c.settle(f, keeper.NoDecision)
@@ -164,6 +167,7 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 		Example: "  dfsctl sync resume ~/Documents --keep",
 		Args:    cobra.ExactArgs(1),
 	}
+
 	keep := c.Flags().Bool("keep", false, "give each side the files of the other, and remove nothing")
 	remove := c.Flags().Bool("delete", false, "remove the files on the other side too")
 	c.RunE = body(p, func(c call, args []string) error {
@@ -171,6 +175,7 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 			return cli.Hint(fault.New("sync resume", fault.Invalid, "give either --keep or --delete"),
 				"dfsctl sync resume %s --keep, which removes nothing", cli.Quoted(args[0]))
 		}
+
 		f, err := c.find(args[0])
 		if err != nil {
 			return err
@@ -197,16 +202,19 @@ func (c call) remove(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	lock, err := c.store.Lock()
 	if err != nil {
 		return err
 	}
 	defer lock.Release()
+
 	last := c.store.Report(c.Context(), f)
 	cleared, err := c.store.Remove(c.Context(), f)
 	if err != nil {
 		return err
 	}
+
 	state := filepath.Join(f.Local, synced.StateDir)
 	hasOld := errors.Is(os.Remove(state), fs.ErrExist)
 	doc := map[string]any{"schema": admin.Schema, "folder": last, "cleared": cleared}
@@ -222,6 +230,7 @@ func (c call) remove(args []string) error {
 			fmt.Fprintf(w, "You may delete %s, which has earlier versions of files.\n", shown(state))
 		}
 	})
+
 	if left, unread := c.store.Folders(); len(left) == 0 && unread == nil {
 		err = cmp.Or(err, removeService(c.Context(), c.store))
 	}

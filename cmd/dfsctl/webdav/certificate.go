@@ -83,14 +83,17 @@ func (c *Certificate) read() error {
 	if err != nil {
 		return err
 	}
+
 	text := append(chain[:len(chain):len(chain)], key...)
 	if c.text != nil && bytes.Equal(text, c.text) {
 		return nil
 	}
+
 	pair, err := tls.X509KeyPair(chain, key)
 	if err != nil {
 		return err
 	}
+
 	c.text = text
 	if c.current.Swap(&pair) != nil {
 		c.Log.Info("new certificate", "sha256", certificate.Fingerprint(&pair))
@@ -109,6 +112,7 @@ func (c *Certificate) create() error {
 	if err != nil {
 		return err
 	}
+
 	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[1]})
 	public := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[0]}), authority...)
 	dir, name := filepath.Split(c.File)
@@ -118,6 +122,7 @@ func (c *Certificate) create() error {
 	if err := disk.Replace(dir, authorityFile, authority); err != nil {
 		return err
 	}
+
 	private := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
 	return disk.Replace(dir, name, append(private, public...))
 }

@@ -96,24 +96,28 @@ func (q *request) collect() error {
 	if err := q.wholeFile(); err != nil {
 		return err
 	}
+
 	want, _ := q.announced()
 	m, err := q.mayCollect(max(want, q.r.ContentLength))
 	if err != nil {
 		return err
 	}
 	defer m.release()
+
 	m.body = q.r.Body
 	d, err := q.newDraft(q.name, 0o666)
 	if err != nil {
 		return err
 	}
 	defer d.discard()
+
 	if _, err := q.receive(d, m); err != nil {
 		return err
 	}
 	if err := q.keepCollected(d, m); err != nil {
 		return err
 	}
+
 	q.w.WriteHeader(http.StatusCreated)
 	return nil
 }
@@ -165,6 +169,7 @@ func (q *request) publishNew(d *draft, name string) error {
 		return err
 	}
 	defer release()
+
 	if err := q.unlocked(".", false); err != nil {
 		return err
 	}

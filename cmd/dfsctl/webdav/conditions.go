@@ -41,6 +41,7 @@ func parseIf(text string) (lists []ifList, err error) {
 		inner, text, ok = strings.Cut(text[1:], end)
 		return inner, ok && inner != ""
 	}
+
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		ok := true
 		switch c := (condition{not: not}); {
@@ -73,6 +74,7 @@ func parseIf(text string) (lists []ifList, err error) {
 			return nil, bad
 		}
 	}
+
 	if open {
 		return nil, bad
 	}
@@ -117,9 +119,11 @@ func (q *request) conditions(info fs.FileInfo) error {
 		info.ModTime().Truncate(time.Second).After(t) {
 		return errCondition
 	}
+
 	if matches(h.Values("If-None-Match"), info, true) {
 		return errCondition
 	}
+
 	for _, list := range q.ifs {
 		if holds, err := q.holds(list, info); holds || err != nil {
 			return err
@@ -163,6 +167,7 @@ func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
 	} else if to, err := q.destination(); err == nil {
 		names = append(names, to) // clients also send the destination's token without its URL
 	}
+
 	var locks []lock
 	for _, name := range names {
 		locks = slices.Concat(locks, q.locksOn(name, q.o.Now()), q.locksOn(path.Dir(name), q.o.Now()))

@@ -15,14 +15,17 @@ func (q *request) copy() error {
 	if err != nil {
 		return err
 	}
+
 	depth := q.depth()
 	if depth != "0" && depth != infinity {
 		return badRequest("a copy has the depth 0 or infinity")
 	}
+
 	t, err := q.mayTransfer(to)
 	if err != nil {
 		return err
 	}
+
 	var put func(replace bool) error
 	if t.source.IsDir() {
 		staged, end, err := q.stage(to)
@@ -45,11 +48,13 @@ func (q *request) copy() error {
 		}
 		put = func(replace bool) error { return q.publish(d, to, replace) }
 	}
+
 	release, err := q.takeTurn(to)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	if t, err = q.mayTransfer(to); err != nil {
 		return err
 	}
@@ -67,6 +72,7 @@ func (q *request) fill(to *os.File, from string) error {
 		return err
 	}
 	defer f.Close()
+
 	properties, err := propertiesOf(f)
 	if err == nil && len(properties) > 0 {
 		if err = setProperties(to, properties); os.IsPermission(err) { // the copy is write-protected, like its source
@@ -100,6 +106,7 @@ func (q *request) copyDir(from, to string, deep bool) error {
 	if err != nil {
 		return err
 	}
+
 	dir, err := q.openDir(to)
 	if err != nil {
 		return err

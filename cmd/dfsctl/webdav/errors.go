@@ -91,6 +91,7 @@ func (q *request) fail(err error) {
 	if q.w.begun || (q.fromMac() && status >= 500 && status != http.StatusInsufficientStorage) {
 		panic(http.ErrAbortHandler)
 	}
+
 	switch status {
 	case http.StatusConflict:
 		if q.fromMac() && !errors.Is(err, errNoParent) {

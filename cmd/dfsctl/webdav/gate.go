@@ -102,6 +102,7 @@ func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time
 	sum := digest(password)
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	s, seen := g.sources[from]
 	wait = g.wait(s, now)
 	switch {
@@ -120,6 +121,7 @@ func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time
 			g.strangers = ofStrangers.charge(g.strangers, now)
 		}
 	}
+
 	if !seen && len(g.sources) >= sourcesMax {
 		maps.DeleteFunc(g.sources, func(_ netip.Addr, s source) bool { return !s.known && s.forgiven.Before(now) })
 		if len(g.sources) >= sourcesMax { // nearly all are known, because ofStrangers limits the others

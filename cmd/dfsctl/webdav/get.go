@@ -17,6 +17,7 @@ func (q *request) get() error {
 	if err := q.reach(q.name); err != nil {
 		return err
 	}
+
 	f, info, err := q.open(q.name, os.O_RDONLY)
 	if err != nil {
 		return err
@@ -25,6 +26,7 @@ func (q *request) get() error {
 	if info.IsDir() {
 		return q.page()
 	}
+
 	kind := typeOf(q.name)
 	how := "inline"
 	if !slices.Contains(harmless, kind) {
@@ -33,6 +35,7 @@ func (q *request) get() error {
 	} else if kind == "text/plain" {
 		kind += "; charset=utf-8"
 	}
+
 	h := q.w.Header()
 	h.Set("Content-Type", kind)
 	h.Set("Content-Disposition",
@@ -41,6 +44,7 @@ func (q *request) get() error {
 	h.Set("Content-Security-Policy", "sandbox allow-same-origin allow-downloads; default-src 'none'; img-src 'self'; "+
 		"media-src 'self'; style-src 'unsafe-inline'; frame-ancestors 'none'")
 	h.Set("ETag", etag(info))
+
 	http.ServeContent(q.w, q.r, "", info.ModTime(), f)
 	return q.w.failure
 }

@@ -61,11 +61,13 @@ func (q *request) demandPassword(g *linkGate, link access.Row, secret string) er
 		}
 		return q.giveTicket(link.Ticket(secret))
 	}
+
 	for _, cookie := range q.r.CookiesNamed(ticketCookie) {
 		if hmac.Equal([]byte(cookie.Value), []byte(link.Ticket(secret))) {
 			return nil
 		}
 	}
+
 	_, password, _ := q.r.BasicAuth()
 	switch err := try(password); {
 	case err == nil:
@@ -86,6 +88,7 @@ func (q *request) tryPassword(g *linkGate, link access.Row, secret, password str
 	if password == "" {
 		return errWrongPassword
 	}
+
 	g.turn <- struct{}{}
 	from := sourceOf(q.r.RemoteAddr)
 	now := q.o.Now()
@@ -94,6 +97,7 @@ func (q *request) tryPassword(g *linkGate, link access.Row, secret, password str
 	}
 	ok, fresh, wait := g.try(from, password, false, now)
 	<-g.turn
+
 	switch {
 	case ok:
 		return nil

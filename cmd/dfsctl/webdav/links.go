@@ -77,6 +77,7 @@ func (l ownLinks) Add(name string, until time.Time, upload bool, password string
 		return link, filepage.Refusal(fmt.Sprintf("a password has %d to %d characters", access.PasswordMin,
 			access.PasswordMax))
 	}
+
 	row := access.Row{Path: admin.Path(path.Join(q.o.Path, q.fromTop(name))), Account: q.row.Account,
 		Until: until.UTC()}
 	if q.isOwner() {
@@ -85,6 +86,7 @@ func (l ownLinks) Add(name string, until time.Time, upload bool, password string
 	if upload {
 		row.Limit = access.DefaultLimit
 	}
+
 	f, _, err := q.open(name, os.O_RDONLY)
 	if err != nil {
 		return link, err
@@ -93,6 +95,7 @@ func (l ownLinks) Add(name string, until time.Time, upload bool, password string
 	if err = LinkTo(&row, f, upload); err != nil {
 		return link, err
 	}
+
 	err = l.use(func(t *access.Table) error {
 		id, secret, err := t.AddLink(row, q.row, password, q.o.Now())
 		link.ID = id

@@ -47,6 +47,7 @@ func (q *request) each(name string, visit func(entry) error) error {
 		return err
 	}
 	defer dir.Close()
+
 	for q.r.Context().Err() == nil {
 		infos, err := dir.Readdir(256) // leaves out the names that are removed meanwhile
 		if err == io.EOF {
@@ -55,6 +56,7 @@ func (q *request) each(name string, visit func(entry) error) error {
 		if err != nil {
 			return err
 		}
+
 		for _, info := range infos {
 			if cluster.IsStaged(info.Name()) {
 				continue

@@ -44,6 +44,7 @@ func (q *request) lock() error {
 	if asked == nil {
 		return q.refresh()
 	}
+
 	depth := q.depth()
 	l := lock{token: newToken(), name: q.fromTop(q.name), holder: q.row.Name, deep: depth == infinity,
 		owner: asked.child("owner").content(), shared: asked.child("lockscope").child("shared") != nil}
@@ -53,11 +54,13 @@ func (q *request) lock() error {
 	case asked.child("locktype").child("write") == nil || len(l.owner) > ownerMax:
 		return badRequest("this is no write lock, or its owner is too long")
 	}
+
 	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	info, err := q.look(q.name)
 	if err == nil {
 		err = q.conditions(info)
@@ -70,11 +73,13 @@ func (q *request) lock() error {
 	if err != nil {
 		return err
 	}
+
 	now := q.o.Now()
 	l.ends = now.Add(lockTime(q.r.Header.Get("Timeout")))
 	if err := q.locks.add(l, now); err != nil {
 		return err
 	}
+
 	status := http.StatusOK
 	if info == nil {
 		status = http.StatusCreated
@@ -83,6 +88,7 @@ func (q *request) lock() error {
 			return err
 		}
 	}
+
 	q.w.Header().Set("Lock-Token", "<"+l.token+">")
 	return q.answerLock(status, l, now)
 }

@@ -66,6 +66,7 @@ func (t *lockTable) below(dir string) (names []string) {
 func (t *lockTable) add(l lock, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	count := 0
 	for name := range t.byName {
 		t.deleteLocked(name, func(l lock) bool { return !l.ends.After(now) })
@@ -78,6 +79,7 @@ func (t *lockTable) add(l lock, now time.Time) error {
 			}
 		}
 	}
+
 	if count >= locksMax {
 		return refusal{http.StatusInsufficientStorage, "there are too many locks"}
 	}

@@ -86,6 +86,7 @@ func (t *turns) take(ctx context.Context, names ...string) (release func(), err 
 	related := func(held string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return within(held, name) || within(name, held) })
 	}
+
 	for {
 		t.mu.Lock()
 		freed := t.freed.C()
@@ -94,6 +95,7 @@ func (t *turns) take(ctx context.Context, names ...string) (release func(), err 
 			t.held = append(t.held, names...)
 		}
 		t.mu.Unlock()
+
 		if !busy {
 			break
 		}
@@ -101,6 +103,7 @@ func (t *turns) take(ctx context.Context, names ...string) (release func(), err 
 			return nil, ctx.Err()
 		}
 	}
+
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()

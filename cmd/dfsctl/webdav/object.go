@@ -18,6 +18,7 @@ func objectAt(root *os.Root, name string) (string, fs.FileInfo, error) {
 	if err == nil && served(info) {
 		f, err = root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	}
+
 	if missing(err) {
 		return "", nil, nil
 	} else if f == nil {
@@ -67,6 +68,7 @@ func (s *Server) bindLinks() {
 	if len(rows) == 0 {
 		return
 	}
+
 	top, err := s.o.Open()
 	if err != nil {
 		return
@@ -75,6 +77,7 @@ func (s *Server) bindLinks() {
 	if !hasIdentities(top) {
 		return
 	}
+
 	objects := map[string]string{}
 	for _, r := range rows {
 		if name, inside := r.Below(s.o.Path); inside {
@@ -83,6 +86,7 @@ func (s *Server) bindLinks() {
 			}
 		}
 	}
+
 	if len(objects) == 0 {
 		return
 	}

@@ -31,11 +31,13 @@ func (q *request) stage(name string) (staged string, end func(), err error) {
 		q.pending.clean(q.root, staged)
 		q.pending.active.Delete(base)
 	}
+
 	q.pending.active.Store(base, true)
 	record := staged
 	if !q.isOwner() {
 		record = strings.Join([]string{q.row.Account, q.dir, staged}, "\x00")
 	}
+
 	err = access.AsProcess(func() error {
 		return os.WriteFile(filepath.Join(q.pending.dir, base), []byte(record), 0o600)
 	})
@@ -60,11 +62,13 @@ func (s *Server) sweep() {
 		if _, used := s.pending.active.Load(record.Name()); used || !cluster.IsStaged(record.Name()) {
 			continue
 		}
+
 		file := filepath.Join(s.pending.dir, record.Name())
 		text, err := os.ReadFile(file)
 		if err != nil {
 			continue
 		}
+
 		fields := strings.Split(string(text), "\x00")
 		if path.Base(fields[len(fields)-1]) != record.Name() { // unfinished, so the name was never used
 			_ = os.Remove(file)

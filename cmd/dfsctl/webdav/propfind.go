@@ -52,6 +52,7 @@ func (q *request) propfind() error {
 	if err != nil {
 		return err
 	}
+
 	if err := q.reach(q.name); err != nil {
 		return err
 	}
@@ -67,6 +68,7 @@ func (q *request) propfind() error {
 	case depth != "0" && depth != "1" && depth != infinity:
 		return badRequest("the depth must be 0 or 1")
 	}
+
 	out := bufio.NewWriterSize(multistatus{q.w}, 64<<10) // an early error still gets its own status
 	out.WriteString(xmlHead + `<D:multistatus xmlns:D="DAV:">`)
 	describe := func(e entry) error {
@@ -76,12 +78,14 @@ func (q *request) propfind() error {
 		}
 		return err
 	}
+
 	if err = describe(entry{name: q.name, info: info}); err == nil && depth == "1" && info.IsDir() {
 		err = q.list(describe)
 	}
 	if err != nil {
 		return err
 	}
+
 	out.WriteString("</D:multistatus>\n")
 	return out.Flush()
 }
@@ -106,6 +110,7 @@ func (q *request) describe(e entry, f query) (string, error) {
 			return "", err
 		}
 	}
+
 	var names []xml.Name
 	if f.all {
 		for _, local := range usual {
@@ -115,12 +120,14 @@ func (q *request) describe(e entry, f query) (string, error) {
 			names = append(names, p.name)
 		}
 	}
+
 	unasked := len(names)
 	for _, name := range f.names {
 		if !slices.Contains(names[:unasked], name) {
 			names = append(names, name)
 		}
 	}
+
 	var found, absent strings.Builder
 	for i, name := range names {
 		text := ""
@@ -141,6 +148,7 @@ func (q *request) describe(e entry, f query) (string, error) {
 			absent.WriteString(tag(name, "", ""))
 		}
 	}
+
 	stats := propstat(http.StatusOK, found.String()) + propstat(http.StatusNotFound, absent.String())
 	return "<D:response><D:href>" + q.prefix + href(q.asAsked(e.name), e.info.IsDir()) + "</D:href>" +
 		cmp.Or(stats, propstat(http.StatusOK, " ")) + "</D:response>\n", nil
@@ -152,6 +160,7 @@ func (q *request) storedOf(e entry) (stored []property, err error) {
 	if e.name != q.name && q.bare.has(e.info, now) {
 		return nil, nil
 	}
+
 	var text []byte
 	if e.dir != nil {
 		text, err = propertiesAt(e.dir, path.Base(e.name))
@@ -162,6 +171,7 @@ func (q *request) storedOf(e entry) (stored []property, err error) {
 			text, err = propertiesOf(f)
 		}
 	}
+
 	if missing(err) || os.IsPermission(err) {
 		return nil, nil
 	}

@@ -103,17 +103,20 @@ func (q *request) proppatch() error {
 	if err != nil {
 		return err
 	}
+
 	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	if _, err := q.existing(); err != nil {
 		return err
 	}
 	if err := q.unlocked(q.name, false); err != nil {
 		return err
 	}
+
 	f, info, err := q.open(q.name, os.O_RDONLY)
 	if err != nil {
 		return err
@@ -123,6 +126,7 @@ func (q *request) proppatch() error {
 	if err != nil {
 		return err
 	}
+
 	defer q.bare.remove(info)
 	p := patch{stored: decodeProperties(before)}
 	p.apply(update)
@@ -134,6 +138,7 @@ func (q *request) proppatch() error {
 	} else if err := q.store(f, p, len(before) > 0); err != nil {
 		return err
 	}
+
 	return q.answerXML(http.StatusMultiStatus, `<D:multistatus xmlns:D="DAV:"><D:response><D:href>`+
 		href(q.asked, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
 }

@@ -27,11 +27,13 @@ func (q *request) newDraft(name string, perm fs.FileMode) (*draft, error) {
 		return nil, needParent(err)
 	}
 	defer dir.Close()
+
 	d := &draft{}
 	d.File, err = drafts.CreateUnnamed(dir, perm)
 	if !errors.Is(err, errors.ErrUnsupported) {
 		return d, err
 	}
+
 	d.staged, d.end, err = q.stage(name)
 	if err != nil {
 		return nil, err
@@ -60,6 +62,7 @@ func (q *request) publish(d *draft, name string, replace bool) error {
 		}
 		return q.rename(d.staged, name, replace)
 	}
+
 	dir, err := q.openDir(path.Dir(name))
 	if err != nil {
 		return needParent(err)
@@ -71,6 +74,7 @@ func (q *request) publish(d *draft, name string, replace bool) error {
 		}
 		return syncOpen(dir)
 	}
+
 	d.staged, d.end, err = q.stage(name)
 	if err != nil { // a link cannot replace a name
 		return err
@@ -146,6 +150,7 @@ func (q *request) put() error {
 	if _, err := q.mayPut(); err != nil { // before the client sends its bytes
 		return err
 	}
+
 	d, err := q.newDraft(q.name, 0o666)
 	if err != nil {
 		return err
@@ -155,10 +160,12 @@ func (q *request) put() error {
 	if err != nil {
 		return err
 	}
+
 	info, replaced, err := q.keep(d)
 	if err != nil {
 		return err
 	}
+
 	if dated {
 		q.w.Header().Set("X-OC-Mtime", "accepted")
 	}
@@ -189,10 +196,12 @@ func (q *request) commit(d *draft) (info fs.FileInfo, replaced bool, err error) 
 		return nil, false, err
 	}
 	defer release()
+
 	before, err := q.mayPut()
 	if err != nil {
 		return nil, false, err
 	}
+
 	if replaced = before != nil; replaced {
 		old, oldInfo, err := q.open(q.name, os.O_WRONLY) // a rename alone would also replace a write-protected file
 		if err != nil {
@@ -211,6 +220,7 @@ func (q *request) commit(d *draft) (info fs.FileInfo, replaced bool, err error) 
 			old.Close()
 		}
 	}
+
 	if err := d.Sync(); err != nil {
 		return nil, false, err
 	}
@@ -222,6 +232,7 @@ func (q *request) commit(d *draft) (info fs.FileInfo, replaced bool, err error) 
 			return nil, false, err
 		}
 	}
+
 	if err := q.publish(d, q.name, replaced); err != nil {
 		return nil, false, err
 	}

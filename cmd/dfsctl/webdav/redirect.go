@@ -26,10 +26,12 @@ func (c *redirectConn) Read(p []byte) (int, error) {
 	if c.begun || n == 0 {
 		return n, err
 	}
+
 	c.begun = true
 	if p[0] < 'A' || p[0] > 'Z' { // TLS begins with the byte 22, and HTTP with a method
 		return n, err
 	}
+
 	_ = c.SetDeadline(time.Now().Add(localrpc.AskWithin)) // fails only without deadlines
 	whole := io.MultiReader(bytes.NewReader(p[:n]), c.Conn)
 	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(whole, plainMax)))
@@ -39,6 +41,7 @@ func (c *redirectConn) Read(p []byte) (int, error) {
 	if r.Host == "" {
 		r.Host = c.LocalAddr().String()
 	}
+
 	if redirect(r).Write(c.Conn) == nil {
 		_, _ = io.Copy(io.Discard, r.Body) // a close with unread bytes could discard the answer
 	}

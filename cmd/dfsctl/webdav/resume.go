@@ -66,12 +66,14 @@ type part struct {
 func (p *part) step(do func() error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.since < p.newest {
 		return errTakenOver
 	}
 	if p.ended {
 		return p.failure
 	}
+
 	p.newest = p.since
 	err := do()
 	switch {
@@ -117,6 +119,7 @@ func (q *request) resume() error {
 	if err := q.wholeFile(); err != nil {
 		return err
 	}
+
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", query.Get("upload"), q.asked, size))
 	u, leave := q.uploads.enter(q.row.Hash, key, q.o.Now)
 	defer leave()
@@ -134,6 +137,7 @@ func (q *request) resume() error {
 	if _, err := pump(p, io.LimitReader(q.r.Body, size-at)); err != nil && !errors.Is(err, errGap) {
 		return err
 	}
+
 	status := http.StatusCreated
 	err := p.step(func() error {
 		if u.draft != nil && u.received == size {
@@ -163,6 +167,7 @@ func (q *request) beginUpload(u *upload, size int64) (err error) {
 	if err != nil {
 		return err
 	}
+
 	d, err := q.newDraft(q.name, 0o666)
 	if err != nil {
 		return err
@@ -183,6 +188,7 @@ func (q *request) finishUpload(u *upload) error {
 	default:
 		_, _, err = q.keep(u.draft)
 	}
+
 	if err != nil && statusOf(err) == http.StatusServiceUnavailable { // a repetition could store the file twice
 		err = refusal{http.StatusInternalServerError, "it is not known whether the file was stored: " + cause(err)}
 	}

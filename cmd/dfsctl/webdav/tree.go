@@ -37,6 +37,7 @@ func (q *request) rename(from, to string, replace bool) error {
 		return needParent(err)
 	}
 	defer target.Close()
+
 	if err := renameAt(q.root, source, from, target, to, replace); err != nil {
 		return err
 	}
@@ -52,11 +53,13 @@ func (q *request) mkcol() error {
 	if n, _ := q.r.Body.Read(make([]byte, 1)); n > 0 {
 		return refusal{http.StatusUnsupportedMediaType, "MKCOL takes no body"}
 	}
+
 	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	exists := refusal{http.StatusMethodNotAllowed, "the name is taken"}
 	info, err := q.look(q.name)
 	switch {
@@ -65,12 +68,14 @@ func (q *request) mkcol() error {
 	case info != nil:
 		return exists
 	}
+
 	if err := q.conditions(nil); err != nil {
 		return err
 	}
 	if err := q.unlocked(q.name, true); err != nil {
 		return err
 	}
+
 	if err := q.root.Mkdir(q.name, 0o777); errors.Is(err, fs.ErrExist) {
 		return exists
 	} else if err != nil {
@@ -87,11 +92,13 @@ func (q *request) delete() error {
 	if q.name == "." {
 		return errTop
 	}
+
 	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	info, err := q.existing()
 	if err != nil {
 		return err
@@ -102,11 +109,13 @@ func (q *request) delete() error {
 	if err := q.unlocked(q.name, true); err != nil {
 		return err
 	}
+
 	if q.root.Remove(q.name) != nil { // a refused rmdir tells the mount that the removal of a tree begins
 		if err := q.root.RemoveAll(q.name); err != nil {
 			return err
 		}
 	}
+
 	q.locks.forget(q.fromTop(q.name))
 	if err := q.syncDir(path.Dir(q.name)); err != nil {
 		return err
@@ -149,6 +158,7 @@ func (q *request) mayTransfer(to string) (t transfer, err error) {
 	if err != nil {
 		return t, err
 	}
+
 	into, err := q.liesIn(to, t.source)
 	if err != nil {
 		return t, needParent(err)
@@ -163,6 +173,7 @@ func (q *request) mayTransfer(to string) (t transfer, err error) {
 			return t, err
 		}
 	}
+
 	switch overwrite := strings.ToUpper(q.r.Header.Get("Overwrite")); {
 	case into || over || (t.target != nil && os.SameFile(t.source, t.target)):
 		return t, refusal{http.StatusForbidden, "source and destination are the same, or one contains the other"}
@@ -208,11 +219,13 @@ func (q *request) move() error {
 	if err != nil {
 		return err
 	}
+
 	release, err := q.takeTurn(q.name, to)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	t, err := q.mayTransfer(to)
 	if err != nil {
 		return err
@@ -223,6 +236,7 @@ func (q *request) move() error {
 	if err := q.unlocked(q.name, true); err != nil {
 		return err
 	}
+
 	if err = q.moveByRename(t); oserr.Is(err, syscall.EXDEV) {
 		err = q.moveByCopy(t)
 	}

@@ -35,6 +35,7 @@ func (t *uploadTable) enter(visitor string, key [sha256.Size]byte, now func() ti
 	if t.byVisitor == nil {
 		t.byVisitor = map[string][]*keptUpload{}
 	}
+
 	all := t.byVisitor[visitor]
 	u := &keptUpload{key: key}
 	same := func(other *keptUpload) bool { return other.key == key }
@@ -43,6 +44,7 @@ func (t *uploadTable) enter(visitor string, key [sha256.Size]byte, now func() ti
 	} else {
 		t.byVisitor[visitor] = append(all, u)
 	}
+
 	u.requests++
 	return &u.upload, func() {
 		at := now()
@@ -76,6 +78,7 @@ func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*keptUpload
 		if u.requests > 0 {
 			continue
 		}
+
 		count := &paused
 		most := pausedMax
 		lasts := pausedLasts
@@ -84,12 +87,14 @@ func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*keptUpload
 			most = endedMax
 			lasts = endedLasts
 		}
+
 		*count++
 		if *count > most || now.Sub(u.used) > lasts {
 			dropped = append(dropped, u)
 			all = slices.Delete(all, i, i+1)
 		}
 	}
+
 	t.byVisitor[visitor] = all
 	if len(all) == 0 {
 		delete(t.byVisitor, visitor)

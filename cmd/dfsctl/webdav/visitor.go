@@ -45,6 +45,7 @@ func (q *request) identify() error {
 	if secret == "" {
 		return q.authenticate()
 	}
+
 	q.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
 	rows, err := q.o.Table.Rows()
 	row, found := rows.Link(secret)
@@ -56,6 +57,7 @@ func (q *request) identify() error {
 	case row.Ended(q.o.Now()):
 		return errEnded
 	}
+
 	q.prefix = strings.TrimSuffix(access.LinkPath(secret), "/")
 	if row.Protected() {
 		if err := q.demandPassword(q.ofLinks.of(row, rows), row, secret); err != nil {
@@ -71,6 +73,7 @@ func (q *request) admit(row access.Row) (err error) {
 	if !inside {
 		return refusal{http.StatusForbidden, "the server now serves another directory"}
 	}
+
 	q.row = row
 	q.dir = dir
 	if row.Kind == access.File {
@@ -95,6 +98,7 @@ func (q *request) enter(handle func(*request) error) error {
 		q.root = top
 		return handle(q)
 	}
+
 	err = inRoot(top, q.dir, q.account, func(root *os.Root) error {
 		if _, err := os.Stat(q.o.Path); err != nil { // the account must also get through the folders above
 			return notOpened(err)
@@ -105,6 +109,7 @@ func (q *request) enter(handle func(*request) error) error {
 		}
 		return handle(q)
 	})
+
 	if q.root == nil && ObjectGone(top, q.o.Path, q.row) {
 		return errEnded
 	}

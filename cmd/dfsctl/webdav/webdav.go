@@ -81,6 +81,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		l = tls.NewListener(batchListener{l}, s.o.TLS)
 		server.ConnContext = withBatchConn
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var ending sync.WaitGroup
 	defer ending.Wait()
@@ -92,6 +93,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 			s.sweep()
 		}
 	}()
+
 	ending.Go(func() {
 		<-ctx.Done()
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
@@ -100,6 +102,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 			server.Close()
 		}
 	})
+
 	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return fault.Because("webdav", fault.Other, err)
 	}
@@ -161,6 +164,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "private, no-cache")
+
 	q := &request{Server: s, w: &response{ResponseWriter: w}, r: limitBody(w, r)}
 	q.w.conn, _ = r.Context().Value(batchKey{}).(*batchConn)
 	defer q.w.extend() // for the bytes that net/http still buffers
@@ -179,12 +183,14 @@ func (q *request) serve() (err error) {
 	if filepage.Owns(q.prefix+"/", q.r.URL.Path) {
 		return q.enter((*request).pageRoute)
 	}
+
 	permitted, why := q.methods()
 	method := q.r.Method
 	resumes := method == http.MethodPatch && q.r.URL.Query().Has("upload")
 	if resumes {
 		method = http.MethodPut // it needs the same rights
 	}
+
 	handle := permitted[method]
 	switch {
 	case method == "OPTIONS":
@@ -198,6 +204,7 @@ func (q *request) serve() (err error) {
 	case resumes:
 		handle = (*request).resume
 	}
+
 	q.name, err = nameOf(strings.TrimPrefix(q.r.URL.Path, q.prefix))
 	if err != nil {
 		return err
@@ -206,6 +213,7 @@ func (q *request) serve() (err error) {
 	if err != nil {
 		return err
 	}
+
 	return q.enter(func(q *request) error {
 		q.respell()
 		return handle(q)

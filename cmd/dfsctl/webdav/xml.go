@@ -41,6 +41,7 @@ func newDecoder(text []byte) *xml.Decoder {
 	case "\xfe\xff", "\x00<":
 		order = binary.BigEndian
 	}
+
 	if order != nil && len(text)%2 == 0 {
 		units := make([]uint16, len(text)/2)
 		for i := range units {
@@ -48,6 +49,7 @@ func newDecoder(text []byte) *xml.Decoder {
 		}
 		text = []byte(string(utf16.Decode(units)))
 	}
+
 	d := xml.NewDecoder(bytes.NewReader(text))
 	d.CharsetReader = func(name string, converted io.Reader) (io.Reader, error) {
 		if !strings.HasPrefix(strings.ToLower(name), "utf-16") {
@@ -72,6 +74,7 @@ func parseXML(text []byte) (*element, error) {
 		if err != nil {
 			return nil, bad
 		}
+
 		parent := open[len(open)-1]
 		switch t := token.(type) {
 		case xml.StartElement:
@@ -92,6 +95,7 @@ func parseXML(text []byte) (*element, error) {
 			}
 		}
 	}
+
 	switch tops := open[0].children; len(tops) {
 	case 0:
 		return nil, nil

@@ -38,10 +38,12 @@ func watchCrashes(cmd *exec.Cmd, checkRoom func() error) (ended func() (diskFull
 	if err != nil {
 		return func() bool { return false }
 	}
+
 	cmd.ExtraFiles = []*os.File{w}
 	cmd.Env = append(cmd.Environ(), crashVariable+"=1")
 	relayed := make(chan error, 1)
 	go func() { relayed <- relayCrash(r, cmd.Stderr, checkRoom) }()
+
 	return func() bool {
 		defer r.Close()
 		w.Close()

@@ -61,6 +61,7 @@ func (p Process) Run(ctx context.Context, log *slog.Logger) (int, error) {
 		if ctx.Err() != nil {
 			return 0, nil
 		}
+
 		if err == nil && code == AgainCode {
 			log.Info("the process asked for a restart", "process", p.Name)
 			continue
@@ -68,12 +69,14 @@ func (p Process) Run(ctx context.Context, log *slog.Logger) (int, error) {
 		if (err != nil && first) || (err == nil && p.Final(code)) {
 			return code, err
 		}
+
 		if time.Since(started) > steadyAfter {
 			backoff = backoffMin
 		}
 		if p.Crashed != nil {
 			p.Crashed()
 		}
+
 		log.Error("the process ended; restarting it", "process", p.Name, "code", code, "err", err, "in", backoff)
 		if !clock.Sleep(ctx, backoff) {
 			return 0, nil
@@ -93,6 +96,7 @@ func (p Process) Once(ctx context.Context) (code int, err error) {
 		defer close(done)
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
+
 		cmd := exec.CommandContext(ctx, p.Path, p.Args...)
 		cmd.Stdout = p.Out
 		cmd.Stderr = p.Out
@@ -100,6 +104,7 @@ func (p Process) Once(ctx context.Context) (code int, err error) {
 		if in, err = cmd.StdinPipe(); err != nil {
 			return
 		}
+
 		cmd.Cancel = func() error {
 			in.Close()
 			return TellToEnd(cmd.Process)
@@ -109,6 +114,7 @@ func (p Process) Once(ctx context.Context) (code int, err error) {
 		if p.NoConsole {
 			leaveConsole(cmd)
 		}
+
 		if p.CheckRoom != nil {
 			ended := watchCrashes(cmd, p.CheckRoom)
 			defer func() { diskFull = ended() }()
@@ -116,6 +122,7 @@ func (p Process) Once(ctx context.Context) (code int, err error) {
 		if p.Holder != nil {
 			defer p.Holder.Connect(cmd)()
 		}
+
 		if err = cmd.Start(); err != nil {
 			return
 		}
@@ -125,9 +132,11 @@ func (p Process) Once(ctx context.Context) (code int, err error) {
 		if p.Stdin != nil {
 			in.Write(p.Stdin()) // the exit code shows errors
 		}
+
 		err = cmd.Wait()
 	}()
 	<-done
+
 	var exit *exec.ExitError
 	switch {
 	case diskFull:

@@ -98,6 +98,7 @@ func WatchStart(c *cobra.Command, data string) (end func(error)) {
 		cfg := peerconf.HookSettings(data, trouble != diskHung, c.Flags(), os.LookupEnv)
 		New(cfg, cli.NewLog(slog.LevelWarn)).tellEnd(ctx, trouble, text, false)
 	}
+
 	ctx, cancel := context.WithCancel(c.Context())
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -105,6 +106,7 @@ func WatchStart(c *cobra.Command, data string) (end func(error)) {
 			tell(ctx, diskHung, "it cannot start")
 		}
 	})
+
 	return func(err error) {
 		over := ctx.Err() != nil
 		cancel()
@@ -112,6 +114,7 @@ func WatchStart(c *cobra.Command, data string) (end func(error)) {
 		if over || err == nil {
 			return
 		}
+
 		trouble := diskTrouble(data)
 		if trouble == "" && (c.Name() == "join" || term.IsTerminal(int(os.Stderr.Fd())) || peerdir.Runs(data)) {
 			return // a person reads the error

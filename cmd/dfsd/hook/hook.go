@@ -103,6 +103,7 @@ func (h *Hook) Run(ctx context.Context) {
 	defer watching.Wait()
 	watching.Go(func() { h.retry(ctx) })
 	watching.Go(func() { h.watch(ctx) })
+
 	tick := time.NewTicker(hookEvery)
 	defer tick.Stop()
 	for {
@@ -122,9 +123,11 @@ func (h *Hook) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	h.lookAtOutage(ctx, doc.Events, time.Now())
 	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
 	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
+
 	next := mark
 	others := sync.OnceValue(func() []string { return h.awaitTurn(ctx) })
 	for _, e := range doc.Events {
@@ -142,6 +145,7 @@ func (h *Hook) look(ctx context.Context) error {
 			err = h.write(next)
 		}
 	}
+
 	if !known {
 		next.Set = h.began
 		return h.write(next)
@@ -218,10 +222,12 @@ func (h *Hook) tell(ctx context.Context, e admin.Event) bool {
 	for try := 1; err != nil && try < hookTries && clock.Sleep(ctx, h.again); try++ {
 		err = h.call(ctx, e, nil)
 	}
+
 	if err != nil {
 		h.log.Warn("an event did not reach the hook", "kind", e.Kind, "text", e.Text, "err", err,
 			"next", "dfsctl events test")
 	}
+
 	again := ctx.Err() != nil && e.Number != 0 // look passes it on after the next start
 	if err != nil && e.Severity != admin.SeverityInfo && !again {
 		h.waiting.add(alert{Event: e})
@@ -245,8 +251,10 @@ func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, hookWithin)
 	defer cancel()
+
 	if !strings.HasPrefix(h.target, "http://") && !strings.HasPrefix(h.target, "https://") {
 		c := exec.CommandContext(ctx, "/bin/sh", "-c", h.target)
 		if runtime.GOOS == "windows" {
@@ -255,6 +263,7 @@ func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 		c.Stdin = bytes.NewReader(text)
 		c.Stdout = out
 		c.Stderr = out
+
 		message := e.Peer + ": " + e.Text // a person may see nothing else
 		c.Env = append(os.Environ(), "DFS_EVENT_KIND="+e.Kind, "DFS_EVENT_TEXT="+message, "DFS_EVENT_PEER="+e.Peer,
 			"DFS_EVENT_SEVERITY="+e.Severity)
@@ -264,6 +273,7 @@ func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 		}
 		return nil
 	}
+
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, h.target, bytes.NewReader(text))
 	if err != nil {
 		return err

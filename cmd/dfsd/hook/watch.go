@@ -58,8 +58,10 @@ func (h *Hook) watch(ctx context.Context) {
 	defer asking.Wait()
 	answers := make(chan []admin.Event)
 	asking.Go(func() { h.poll(ctx, answers) }) // even the look-up of the socket can hang
+
 	tick := time.NewTicker(hookEvery)
 	defer tick.Stop()
+
 	var waiting map[int64]time.Duration
 	for silent, limit := time.Duration(0), openWithin; ; {
 		select {

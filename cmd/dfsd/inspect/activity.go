@@ -83,6 +83,7 @@ func stepAt(ring []step, length time.Duration, start time.Time) *step {
 // add takes a sample. A long time since the last one stays a gap: the machine slept, or its clock was set.
 func (a *activity) add(now time.Time, c counters, space admin.SpaceStatus) {
 	now = now.Round(0) // the monotonic clock stands still while a machine sleeps
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	began := a.sampled
@@ -93,6 +94,7 @@ func (a *activity) add(now time.Time, c counters, space admin.SpaceStatus) {
 	if passed <= 0 || passed > hourStep {
 		return
 	}
+
 	for length, ring := range map[time.Duration][]step{hourStep: a.hour[:], dayStep: a.day[:]} {
 		start := began.Truncate(length)
 		s := stepAt(ring, length, start)
@@ -113,9 +115,11 @@ func (a *activity) until(now time.Time, day bool) admin.Activity {
 		length = dayStep
 		ring = a.day[:]
 	}
+
 	to := now.Truncate(length).Add(length).UTC()
 	doc := admin.Activity{From: to.Add(-length * time.Duration(len(ring))), To: to,
 		StepSeconds: int(length / time.Second), Steps: []admin.ActivityStep{}}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for start := doc.From; start.Before(to); start = start.Add(length) {

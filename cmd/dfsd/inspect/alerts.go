@@ -50,8 +50,10 @@ func (a *Alerts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error
 	if a.Levels.Level() < level.NoSurprises {
 		return sent, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, a.Net.Stretch(receiptsWithin))
 	defer cancel()
+
 	peers := byRank(a.Roster.View())
 	replies := make([]*receiptsMessage, len(peers))
 	var calls sync.WaitGroup
@@ -67,6 +69,7 @@ func (a *Alerts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error
 		})
 	}
 	calls.Wait()
+
 	answered := 0
 	for i, reply := range replies {
 		if peers[i].ID == a.Roster.Self {

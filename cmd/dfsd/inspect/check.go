@@ -34,6 +34,7 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 	if err != nil {
 		return err
 	}
+
 	return in.checks().Fsck(ctx, path, top, quick, func(r check.Report) error {
 		doc := admin.Fsck{Path: path, Files: r.Files, Extents: r.Extents, Bytes: r.Bytes, Bad: r.Bad,
 			DamagedFiles: r.DamagedFiles}

@@ -20,6 +20,7 @@ func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino)
 	if in.Machine.Level() < level.Programs {
 		return nil, 0, fault.New("writers", fault.Ended, "older peers cannot tell which writers have died")
 	}
+
 	peer, err := in.peerOf(w.Session)
 	peers := []cluster.PeerID{peer}
 	if err == nil && w.Others {
@@ -30,15 +31,18 @@ func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino)
 	if err != nil || slices.ContainsFunc(peers, in.silent) { // other events would wait for its answer
 		return nil, 0, err
 	}
+
 	written, silent, err := in.writtenOn(ctx, peers, inos)
 	closed := slices.DeleteFunc(slices.Clone(inos), func(ino meta.Ino) bool { return written[ino] })
 	if err != nil || len(silent) > 0 || len(closed) == 0 {
 		return nil, 0, err
 	}
+
 	redone, err := in.redoneOn(ctx, peer)
 	if err != nil {
 		return nil, 0, err
 	}
+
 	if err := in.Store.Barrier(ctx); err != nil {
 		return nil, 0, err
 	}

@@ -25,10 +25,12 @@ func zoneAdvice(v cluster.View, l placement.Layout) string {
 	if len(servers) == 0 || l.Striped() || !canHoldAll(desktops, servers, l) {
 		return ""
 	}
+
 	zone := "desks"
 	for n := 2; slices.ContainsFunc(servers, func(m cluster.Member) bool { return m.Zone == zone }); n++ {
 		zone = fmt.Sprint("desks-", n)
 	}
+
 	var names []string
 	for i := range desktops {
 		if m := &desktops[i]; m.Zone != zone {
@@ -39,6 +41,7 @@ func zoneAdvice(v cluster.View, l placement.Layout) string {
 	if canHoldAll(desktops, servers, l) {
 		return ""
 	}
+
 	slices.Sort(names)
 	return fmt.Sprintf("machines that may go off can hold all copies of a file (see docs/office.md); "+
 		"to keep one on a machine that is always on, run on %s: dfsd config set zone %s",

@@ -17,14 +17,17 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 	if err := in.Rewrites.SpreadLayouts(ctx); err != nil {
 		return doc, err
 	}
+
 	err = in.At(ctx, path, func(v *meta.Image, top meta.Inode) error {
 		if top.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "only directories have settings")
 		}
+
 		own, err := indexedSettings(v, top.Ino)
 		if err != nil {
 			return err
 		}
+
 		d := descent.Walk{List: v.Entries}
 		above := []placement.Layout{}
 		_, err = d.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
@@ -35,6 +38,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 			if err != nil {
 				return false, err
 			}
+
 			s := own[dir.Ino]
 			depth := d.Depth()
 			if above = append(above[:depth], dir.Layout); depth == 0 || above[depth-1] != dir.Layout {
@@ -43,6 +47,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 			if dir.Shared == dir.Ino {
 				s.SharedBy = new(in.IDs.Groups.Here(dir.GID))
 			}
+
 			if s != (admin.DirSettings{}) {
 				s.Path = admin.Path(d.Path(e.Name))
 				doc.Directories = append(doc.Directories, s)
@@ -63,6 +68,7 @@ func indexedSettings(v *meta.Image, top meta.Ino) (map[meta.Ino]admin.DirSetting
 	if err = errors.Join(err, qerr, serr, xerr); err != nil {
 		return nil, err
 	}
+
 	all := map[meta.Ino]admin.DirSettings{}
 	for _, ino := range append(dirs, top) {
 		dir, err := v.Stat(ino)
@@ -77,16 +83,19 @@ func indexedSettings(v *meta.Image, top meta.Ino) (map[meta.Ino]admin.DirSetting
 			all[ino] = admin.DirSettings{Trash: trash.KeepText(keep)}
 		}
 	}
+
 	for _, q := range quotas {
 		s := all[q.Dir]
 		s.Quota = admin.QuotaLimits{Bytes: quotaLimit(q.MaxBytes), Files: quotaLimit(q.MaxFiles)}
 		all[q.Dir] = s
 	}
+
 	for _, plan := range schedules {
 		s := all[plan.Dir]
 		s.Schedule = plan.Text()
 		all[plan.Dir] = s
 	}
+
 	for _, dir := range excluded {
 		s := all[dir]
 		s.Excluded = true

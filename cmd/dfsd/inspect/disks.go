@@ -77,6 +77,7 @@ func (o *Observer) Disks(ctx context.Context, here bool) (admin.Disks, error) {
 		asking.Go(func() { all[i] = o.disksThere(ctx, p) })
 	}
 	asking.Wait()
+
 	self, _ := o.Roster.Member(o.ID.ID())
 	all = append(all, admin.PeerDisks{Peer: o.ID.ID().String(), Name: cmp.Or(self.Name, o.Name), Disks: o.disksHere()})
 	slices.SortFunc(all, func(a, b admin.PeerDisks) int {
@@ -91,6 +92,7 @@ func (o *Observer) disksThere(ctx context.Context, p cluster.Peer) admin.PeerDis
 		doc.Unknown = "not all peers are updated"
 		return doc
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, o.Net.Stretch(disksWithin))
 	defer cancel()
 	var said disksMessage
@@ -100,6 +102,7 @@ func (o *Observer) disksThere(ctx context.Context, p cluster.Peer) admin.PeerDis
 		doc.Unknown = "it does not answer"
 		return doc
 	}
+
 	for _, d := range list {
 		for _, text := range []*string{&d.ID, &d.Path, &d.State, &d.Problem, &d.Shares} {
 			*text = admin.Plain(*text)
@@ -122,6 +125,7 @@ func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, er
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "this peer stores nothing"),
 			"dfsd config set no-store false")
 	}
+
 	id, err := o.Upkeep.Blocks.Add(disks.Setting{Path: ask.Path, Limit: ask.Bytes})
 	if err != nil {
 		return admin.Disk{}, err

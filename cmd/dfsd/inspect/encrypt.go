@@ -43,6 +43,7 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 			"not every peer of the cluster can do that yet: %s", why),
 			"install the newest dfs on every machine, then try again")
 	}
+
 	known, keys, err := e.Jobs.Encryption()
 	if err == nil {
 		_, err = e.Store.ProposeKeys(ctx, func(v state.View) (state.Fact, error) {
@@ -52,6 +53,7 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 			return member.NewDataKey(e.ID, v)
 		})
 	}
+
 	if err == nil && !known.Runs() && !(rotate && keys > 0) {
 		err = e.Jobs.BeginEncryption(ctx)
 	}
@@ -68,6 +70,7 @@ func (e *Encrypter) Progress() admin.Encryption {
 	if err != nil {
 		return s
 	}
+
 	s.DataKey = uint32(keys)
 	s.Running = known.Runs()
 	s.DoneBytes = known.Done
@@ -85,11 +88,13 @@ func (e *Encrypter) Progress() admin.Encryption {
 	if known.Began == 0 {
 		return s
 	}
+
 	var absences map[cluster.PeerID]state.Absence
 	_ = e.Store.Facts(func(v state.View) (err error) { // without them, more peers count
 		absences, err = v.Absences()
 		return err
 	})
+
 	peers := slices.SortedFunc(slices.Values(e.Roster.View().Peers),
 		func(p, q cluster.Peer) int { return strings.Compare(p.Name, q.Name) })
 	for _, p := range peers {

@@ -32,6 +32,7 @@ func (o *Observer) farStatus(p cluster.Peer) *admin.FarStatus {
 func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
 	v := o.Store.Image(0)
 	defer v.Close()
+
 	f, err := v.FarStates()
 	h := o.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
 	switch held := f.On(p.ID); {

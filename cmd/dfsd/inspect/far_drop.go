@@ -21,6 +21,7 @@ func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) 
 	if err != nil {
 		return doc, err
 	}
+
 	var f meta.FarStates
 	var risk string
 	silent, err := s.Flushes.All(ctx) // gossip needs seconds to notice a dead peer
@@ -30,6 +31,7 @@ func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) 
 	if err != nil {
 		return doc, err
 	}
+
 	doc, ops := planDrop(f, p.ID, s.Roster.View())
 	switch {
 	case f.On(p.ID) == nil:
@@ -45,6 +47,7 @@ func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) 
 			doc.State.Local().Format("2006-01-02 15:04"), strings.Join(doc.Peers, " and ")),
 			"the same command with --yes")
 	}
+
 	for _, op := range ops { // a state may have gone or arrived meanwhile
 		if _, err := s.Store.Apply(ctx, op); ignoreNotExist(err) != nil && !errors.Is(err, fault.Conflict) {
 			return doc, err
@@ -88,6 +91,7 @@ func (s *Snapshotter) farStatesAndRisk(ctx context.Context, silent []string) (f 
 			}
 		}
 	}
+
 	v, err := s.Store.NewestImage()
 	if err != nil {
 		return f, "", err

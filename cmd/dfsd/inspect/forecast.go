@@ -33,6 +33,7 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 	var sure, maybe []cluster.PeerID
 	var lacking string // a peer that lacks a disk
 	var missed int64   // unreadable bytes that such peers have noticed
+
 	for _, p := range members.Peers {
 		if p.Seen == cluster.Dead {
 			continue
@@ -53,6 +54,7 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 			e.doubt = p.Name + " has rotten or missing copies"
 		}
 	}
+
 	if e.bounds {
 		e.doubt = lacking + " is without one of its disks"
 	}
@@ -60,12 +62,14 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 		e.doubt = names[0] + " has not checked its copies yet"
 	}
 	e.doubt = cmp.Or(e.doubt, check.UnverifiedDisk(members, hints))
+
 	v := s.Image(0)
 	defer v.Close()
 	x, err := s.Census.Exposure(v, sure, maybe)
 	if err != nil {
 		return e, err
 	}
+
 	e.damaged = e.unreadable+missed > 0
 	e.stranded = x.Stranded.Blocks > 0
 	e.sole = x.Sole
@@ -191,6 +195,7 @@ func (e exposure) nextFailure(v cluster.View) string {
 			}
 		}
 	}
+
 	critical := there-1 < voters/2+1 // each present voter
 	worst := ""
 	worstStops := false
@@ -208,10 +213,12 @@ func (e exposure) nextFailure(v cluster.View) string {
 			lost = only
 		}
 	}
+
 	until := "most voters are back"
 	if voters == 1 {
 		until = "it is back"
 	}
+
 	bytes := e.amount(lost.Bytes())
 	caveat := e.caveat(v, lost)
 	switch {

@@ -27,6 +27,7 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	if err != nil {
 		return admin.Conversion{}, err
 	}
+
 	files := []meta.Ino{} // nil would convert the whole drive
 	var set errgroup.Group
 	set.SetLimit(relayouts)
@@ -46,6 +47,7 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	if err = errors.Join(err, set.Wait()); err != nil {
 		return admin.Conversion{}, err
 	}
+
 	if role := in.Roster.Role(); role != cluster.Admin {
 		// The log would refuse the new stripes and packs, and the other peers would refuse to delete them.
 		return admin.Conversion{}, fault.Advise(fault.New("convert", fault.Permission,
@@ -71,6 +73,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
+
 	rule, text, err := trash.CutRule(top.Ino, text)
 	w := top.Layout
 	if err == nil && (rule == nil || text != "") {
@@ -79,6 +82,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
+
 	judge := placement.JudgeOf(in.Roster.View())
 	p := planOf(w, judge.Members())
 	if far := len(judge.Far()); !in.keepsNear(judge, w) {
@@ -87,6 +91,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	}
 	p.Path = path
 	p.Layout = in.layoutOf(w)
+
 	var files []meta.Ino
 	shut, err := in.below(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File {
@@ -100,6 +105,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 		p.Layout.Note = strings.TrimPrefix(fmt.Sprintf("%s; you may not list %d of the directories, so their "+
 			"contents are left out", p.Layout.Note, shut), "; ")
 	}
+
 	v, err := in.Store.NewestImage()
 	if err != nil {
 		return p, err
@@ -114,6 +120,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 		p.Bytes += bytes
 		p.Now += stored
 	}
+
 	p.Then = int64(p.Space * float64(p.Bytes))
 	return p, nil
 }
@@ -175,6 +182,7 @@ func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.I
 			if err := ctx.Err(); err != nil {
 				return shut, fault.Because("layout", fault.Canceled, err)
 			}
+
 			v, err := in.Store.NewestImage()
 			if err != nil {
 				return shut, err
@@ -191,6 +199,7 @@ func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.I
 				}
 				break
 			}
+
 			more = len(list) == 256
 			for _, d := range list {
 				after = d.Cursor
@@ -210,6 +219,7 @@ func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.I
 			}
 		}
 	}
+
 	for _, ino := range slices.Sorted(maps.Keys(linked)) {
 		fn(linked[ino], linked[ino].Nlink > 0)
 	}

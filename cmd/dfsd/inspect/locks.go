@@ -46,6 +46,7 @@ func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 		return doc, err
 	}
 	defer v.Close()
+
 	inos, err := v.Locked(0, admin.LockedMax+1)
 	if err != nil {
 		return doc, err
@@ -54,6 +55,7 @@ func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 	if doc.More {
 		inos = inos[:admin.LockedMax]
 	}
+
 	silent := silentSessions{}
 	for _, ino := range inos {
 		f, err := in.locksOf(ctx, v, ino, silent)
@@ -78,6 +80,7 @@ func (in *Inspector) locksOf(
 	if err != nil {
 		return f, err
 	}
+
 	err = in.Store.Facts(func(facts state.View) error {
 		for _, l := range t.Held {
 			x, err := lockOf(facts, l)
@@ -136,6 +139,7 @@ func lockOf(facts state.View, l lock.Lock) (admin.Lock, error) {
 	if l.End != lock.EndOfAll {
 		x.Length = l.End - l.From
 	}
+
 	s, err := facts.Session(l.Owner.Session)
 	switch {
 	case err == nil:

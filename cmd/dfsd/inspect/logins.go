@@ -134,8 +134,10 @@ func (l *Logins) exchange(ctx context.Context, all bool) {
 	if l.Store.Machine.Level() < level.Homes {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, l.Net.Stretch(loginsWithin))
 	defer cancel()
+
 	var calls sync.WaitGroup
 	for _, p := range l.Roster.View().Peers {
 		told, ok := l.told.Load(p.ID)
@@ -202,16 +204,19 @@ func (l *Logins) lockedOut() string {
 	if os.Getuid() <= 0 || l.IDs.Users != nil {
 		return ""
 	}
+
 	v, err := l.Store.NewestImage()
 	if err != nil {
 		return ""
 	}
 	defer v.Close()
+
 	me := admin.Caller{UID: uint32(os.Getuid()), Groups: []uint32{uint32(os.Getgid())}}
 	further, _ := os.Getgroups() // without them the note may be needless
 	for _, g := range further {
 		me.Groups = append(me.Groups, uint32(g))
 	}
+
 	root, err := v.Stat(meta.Root)
 	if err != nil || root.UID == 0 || root.UID == me.UID {
 		return ""
@@ -219,6 +224,7 @@ func (l *Logins) lockedOut() string {
 	if may, err := newCaller(onDrive(l.IDs, me), l.Roster.Role()).may(v, root, acl.MayWrite); may || err != nil {
 		return ""
 	}
+
 	pairs := fmt.Sprintf("map-user %d=%s", me.UID, l.named(people.User, root.UID))
 	if root.GID != 0 && root.GID != me.Groups[0] {
 		pairs += fmt.Sprintf(" map-group %d=%s", me.Groups[0], l.named(people.Group, root.GID))

@@ -35,6 +35,7 @@ func (o *Observer) Metrics() []admin.Metric {
 		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.", Value: float64(b.Live)},
 		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(b.Disk)},
 	}
+
 	out = append(out, scrubs{o.Upkeep}.replicaMetrics()...)
 	out = append(out, o.diskMetrics()...)
 	out = append(out, o.trashMetrics()...)
@@ -42,6 +43,7 @@ func (o *Observer) Metrics() []admin.Metric {
 	out = append(out, o.Plane.Metrics()...)
 	out = append(out, snapshotMetrics(o.Snapshotter.SnapshotStatus())...)
 	out = append(out, mountMetrics(o.Mounted.Figures())...)
+
 	if o.Mounted.FS != nil {
 		alone := o.Mounted.Delegations.Status()
 		out = append(out,
@@ -54,6 +56,7 @@ func (o *Observer) Metrics() []admin.Metric {
 			admin.Metric{Name: "dfs_journal_bytes", Help: "Size of the journal of those.",
 				Value: float64(o.Mounted.Journal.Size())})
 	}
+
 	for _, p := range o.Roster.View().Peers {
 		s := o.Pool.Stats(p.ID)
 		label := peerLabels(p.ID, p.Name)
@@ -63,6 +66,7 @@ func (o *Observer) Metrics() []admin.Metric {
 			admin.Metric{Name: "dfs_peer_rtt_seconds", Help: "Smoothed round-trip time.", Labels: label,
 				Value: o.Net.RTT(p.ID).Seconds()})
 	}
+
 	return slices.Concat(out, linkMetrics(o.Net, o.Roster), relayMetrics(o.Net, o.Roster))
 }
 

@@ -38,6 +38,7 @@ func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, 
 	if err != nil {
 		return at, err
 	}
+
 	trail := []meta.Inode{at}
 	rest := strings.Split(path, "/")
 	for links := 0; len(rest) > 0; {
@@ -52,6 +53,7 @@ func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, 
 			}
 			continue
 		}
+
 		next, err := v.Lookup(trail[len(trail)-1].Ino, name)
 		if err != nil {
 			return next, notThere(path, name, err)
@@ -59,10 +61,12 @@ func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, 
 		if next.DelegatedTo != 0 && !through(next) {
 			return next, nil
 		}
+
 		if next.Type != meta.Symlink || len(rest) == 0 {
 			trail = append(trail, next)
 			continue
 		}
+
 		links++
 		if links > linksMax || strings.HasPrefix(next.Target, "/") {
 			return next, fault.New(path, fault.Loop, "the symlink %s leads out of the drive, or round and round", name)
@@ -97,10 +101,12 @@ func (in *Inspector) atFor(ctx context.Context, who caller, path string, fn func
 				return err
 			}
 		}
+
 		v, err := in.Store.NewestImage()
 		if err != nil {
 			return err
 		}
+
 		ino, err := walk(searching{v, who}, path, in.ours)
 		if err == nil && (ino.DelegatedTo == 0 || in.ours(ino)) {
 			err = fn(v, ino)
@@ -108,11 +114,13 @@ func (in *Inspector) atFor(ctx context.Context, who caller, path string, fn func
 			return err
 		}
 		v.Close()
+
 		if errors.Is(err, fault.NotExist) && !caughtUp {
 			in.catchUp(ctx)
 			caughtUp = true
 			continue
 		}
+
 		if err == nil {
 			err = in.ask(ctx, ino)
 		}
@@ -263,6 +271,7 @@ func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, e
 // number of copies or shards: see meta.Relayout.
 func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
 	in.catchUp(ctx) // the path may just have got another directory
+
 	var set meta.SetAttr
 	var rule *meta.SetTrash
 	var was placement.Redundancy
@@ -280,6 +289,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 			return fault.New(path, fault.NotDir,
 				"a layout is a directory's, for the files in it")
 		}
+
 		set = meta.SetAttr{Ino: i.Ino, Mask: meta.SetLayout, Time: meta.Time(time.Now().UnixNano())}
 		was = i.Layout.Redundancy()
 		set.Layout = i.Layout
@@ -288,6 +298,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 		}
 		return err
 	})
+
 	if err == nil && rule != nil {
 		err = in.setTrashRule(ctx, *rule)
 	}
@@ -297,6 +308,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	if err != nil {
 		return admin.Layout{}, err
 	}
+
 	l := in.layoutOf(set.Layout)
 	v := in.Store.Image(0)
 	defer v.Close()
@@ -363,6 +375,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			w.Next = m[wherePage].Off
 			m = m[:wherePage]
 		}
+
 		peers := map[cluster.PeerID]*askedPeer{}
 		members := in.Roster.View()
 		for n, e := range m {
@@ -376,6 +389,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			if e.Location.Striped() {
 				x.Data = int(e.Location.Data)
 			}
+
 			for k, p := range e.Location.Peers {
 				id := e.Span.Extent
 				if e.Location.Striped() {
@@ -388,6 +402,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			}
 			w.Extents = append(w.Extents, x)
 		}
+
 		var asked sync.WaitGroup
 		for p, a := range peers {
 			asked.Go(func() {
@@ -403,6 +418,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
 		in.judgeExtents(ctx, v, &w, i.Layout, m)
 		return nil
 	})

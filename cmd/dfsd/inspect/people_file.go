@@ -47,6 +47,7 @@ func (f *RegisterFile) Change(fn func(people.Register) (people.Register, error))
 	if refused != nil {
 		return refused
 	}
+
 	f.newest.Store(reg)
 	if err == nil && !slices.Equal(reg, f.saved) {
 		text, _ := json.Marshal(reg) // texts and numbers cannot fail
@@ -54,6 +55,7 @@ func (f *RegisterFile) Change(fn func(people.Register) (people.Register, error))
 			f.saved = reg
 		}
 	}
+
 	if err != nil && !f.failing {
 		f.Log.Warn("cannot keep the list of people", "err", err)
 	}
@@ -78,6 +80,7 @@ func (f *RegisterFile) load() error {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	f.loaded = true
 	f.newest.Store(f.Get().Merge(f.saved))
 	return nil

@@ -32,6 +32,7 @@ func (l *Logins) FindPerson(ctx context.Context, name string) (*mount.Person, er
 			p.Groups = append(p.Groups, a.Person.Groups...)
 		}
 	}
+
 	if len(p.Groups) > 0 || !slices.Contains(answers, nil) {
 		text, _ := json.Marshal(p) // numbers cannot fail
 		if err := disk.Replace(f.Dir, personFile, f.Cipher.Seal(nil, text, []byte(personFile))); err != nil {
@@ -43,6 +44,7 @@ func (l *Logins) FindPerson(ctx context.Context, name string) (*mount.Person, er
 			p.Groups = nil
 		}
 	}
+
 	if err == nil && (p.UID != r.Number || len(p.Groups) == 0) {
 		err = fault.New("mount-as", fault.NotExist, "no admin's machine has told the groups of %s", name)
 	}
@@ -59,6 +61,7 @@ func (l *Logins) askAdmins(ctx context.Context, name string) []*loginsDoc {
 	admins := slices.DeleteFunc(byRank(l.Roster.View()), func(p cluster.Peer) bool {
 		return p.Role != cluster.Admin || p.ID == l.Roster.Self
 	})
+
 	question := l.own()
 	answers := make([]*loginsDoc, len(admins))
 	question.Who = name
@@ -102,6 +105,7 @@ func (l *Logins) personHere(name string, own people.Logins) *mount.Person {
 	if err != nil {
 		return nil
 	}
+
 	p := &mount.Person{UID: r.Number}
 	further, _ := nss.GroupIDs(account) // the first group is enough for a mount
 	for _, text := range append([]string{account.Gid}, further...) {

@@ -52,6 +52,7 @@ func (p *Pinner) Pin(ctx context.Context, ask admin.PinAsk) (admin.Pins, error) 
 	match := func(q pin.Pin) bool {
 		return (ask.Path == "" || q.Path == at) && (q.UID == who.UID || (owner && ask.Do != admin.PinAdd))
 	}
+
 	var err error
 	switch {
 	case ask.Do == admin.PinList:
@@ -85,6 +86,7 @@ func (p *Pinner) add(ctx context.Context, q pin.Pin) error {
 		return fault.Advise(fault.New("pin", fault.Refused, "this peer has no cache"),
 			"give it one, such as: dfsd config set cache 20G when-cut-off read")
 	}
+
 	p.catchUp(ctx)
 	v, err := p.Files.Store.NewestImage()
 	if err != nil {
@@ -125,6 +127,7 @@ func (p *Pinner) describe(ctx context.Context, match func(pin.Pin) bool) (admin.
 	} else if err == nil && len(list) > 0 && p.cutOff() {
 		doc.Note = p.catchUp(ctx)
 	}
+
 	u := p.Cache.Usage()
 	doc.Cache = admin.CacheUsage{SizeBytes: u.Size, UsedBytes: u.Used, PinnedBytes: u.Held}
 	for _, s := range list {
@@ -171,12 +174,14 @@ func (p *Pinner) metrics() []admin.Metric {
 	if u.Size == 0 && pins == 0 {
 		return nil
 	}
+
 	gauge := func(name, help string, n int64) admin.Metric {
 		return admin.Metric{Name: name, Help: help, Value: float64(n)}
 	}
 	counter := func(name, help string, n int64) admin.Metric {
 		return admin.Metric{Name: name, Help: help, Value: float64(n), Counter: true}
 	}
+
 	return []admin.Metric{
 		gauge("dfs_cache_size_bytes", "Limit of the cache.", u.Size),
 		gauge("dfs_cache_used_bytes", "Bytes that the files of the cache take.", u.Used),

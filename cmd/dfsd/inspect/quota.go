@@ -89,6 +89,7 @@ func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLim
 			"some peers run an older dfs, and all peers must be updated for quotas on directories"),
 			"dfsctl status names them")
 	}
+
 	op := meta.SetQuota{MaxBytes: meta.SameLimit, MaxFiles: meta.SameLimit}
 	if l.Bytes != nil {
 		op.MaxBytes = *l.Bytes
@@ -96,6 +97,7 @@ func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLim
 	if l.Files != nil {
 		op.MaxFiles = *l.Files
 	}
+
 	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
 		op.Dir = i.Ino
 		switch {

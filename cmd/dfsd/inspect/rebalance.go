@@ -34,6 +34,7 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 	if err != nil {
 		return r, err
 	}
+
 	plan, err := b.Jobs.BalancePlan()
 	if err != nil {
 		return r, err
@@ -41,6 +42,7 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 	r.Balancing = b.Progress()
 	r.ApartPercent = 100 * plan.Spread()
 	members := b.Jobs.Peers()
+
 	if verb == admin.RebalancePlan {
 		r.LeftBytes = 0
 		r.Moves, err = b.preview(ctx, plan, members)
@@ -52,6 +54,7 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 		}
 		r.SecondsLeft = b.Jobs.SecondsToMove(r.LeftBytes)
 	}
+
 	for _, p := range members.Peers {
 		if p.NoStore {
 			continue
@@ -78,6 +81,7 @@ func (b *Balancer) preview(
 		}
 		return id.Short()
 	}
+
 	sums := map[[2]cluster.PeerID]*admin.RebalanceMove{}
 	err := b.Jobs.Preview(ctx, plan, func(from, to cluster.PeerID, bytes int64) {
 		m := sums[[2]cluster.PeerID{from, to}]
@@ -88,6 +92,7 @@ func (b *Balancer) preview(
 		m.Extents++
 		m.Bytes += bytes
 	})
+
 	var moves []admin.RebalanceMove
 	for _, m := range sums {
 		moves = append(moves, *m)
@@ -105,6 +110,7 @@ func (b *Balancer) Progress() (s admin.Balancing) {
 	if err != nil {
 		return s
 	}
+
 	s.MovedBytes = known.Moved
 	s.LeftBytes = known.Left
 	s.Note = known.Note

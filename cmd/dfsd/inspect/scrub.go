@@ -59,6 +59,7 @@ func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 	if err != nil {
 		return admin.Scrub{}, err
 	}
+
 	out := admin.Scrub{Peers: []admin.ScrubPeer{here}}
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
@@ -106,6 +107,7 @@ func (u scrubs) scrubHere(verb string) (admin.ScrubPeer, error) {
 	default:
 		return admin.ScrubPeer{}, fault.New("scrub", fault.Invalid, "%q: start, status or pause", verb)
 	}
+
 	st := u.Scrubber.State()
 	doc := admin.ScrubPeer{
 		Peer: u.ID.ID().String(), State: "idle", Fast: st.Fast, Looked: st.Looked, Total: st.Total, Extents: st.Extents,
@@ -115,6 +117,7 @@ func (u scrubs) scrubHere(verb string) (admin.ScrubPeer, error) {
 	if m, ok := u.Roster.Member(u.ID.ID()); ok {
 		doc.Name = m.Name
 	}
+
 	switch {
 	case st.Paused:
 		doc.State = "paused"

@@ -82,10 +82,12 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 			"some peers run an older dfs, and all peers must be updated for shared folders"),
 			"dfsctl status names them")
 	}
+
 	s := share{in: in, Conversion: sharing.Conversion{Newest: in.Store.NewestImage, Apply: in.applyUndelegated}}
 	if _, err := in.Flushes.All(ctx); err != nil {
 		return s.doc, err
 	}
+
 	in.catchUp(ctx)
 	err := in.At(ctx, path, func(v *meta.Image, dir meta.Inode) error {
 		if err := s.choose(v, dir, path, ask); err != nil {
@@ -102,6 +104,7 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 	if err != nil || ask.DryRun || (s.doc.Private > 0 && !ask.Yes) {
 		return s.doc, err
 	}
+
 	end, err := s.Run(ctx)
 	if err != nil {
 		return s.doc, fault.Advise(err, "the same command again")
@@ -128,11 +131,13 @@ func (s *share) choose(v *meta.Image, dir meta.Inode, path string, ask admin.Sha
 		return fault.Advise(fault.New("shared", fault.Refused, "the whole drive and snapshots cannot be shared"),
 			"name a folder in the drive")
 	}
+
 	s.Top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.in.IDs.Groups.Drive(ask.GID)}
 	if ask.Remove {
 		s.Top.Shared = 0
 		s.Top.GID = dir.GID
 	}
+
 	all, err := s.in.sharedFolders(v)
 	if err == nil {
 		s.doc.SharedFolder, err = s.in.describeFolder(v, meta.SharedFolder{Dir: dir.Ino, GID: s.Top.GID})
@@ -157,6 +162,7 @@ func (s *share) choose(v *meta.Image, dir meta.Inode, path string, ask admin.Sha
 		return fault.Advise(fault.New("shared", fault.NotExist, "%q is not a shared folder", path),
 			"dfsctl shared list")
 	}
+
 	s.doc.Unreachable = !reaches(v, caller{s.Member()}, s.doc.Path)
 	s.doc.OpenToOthers = dir.Mode&acl.MaySearch != 0
 	return nil

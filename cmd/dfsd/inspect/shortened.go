@@ -50,6 +50,7 @@ func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (d
 	if err := o.Snapshotter.needLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && yes {
 		return doc, err
 	}
+
 	var inos []meta.Ino
 	var seen uint64
 	doc.Files = []admin.Path{}
@@ -67,6 +68,7 @@ func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (d
 		seen = c.v.Index()
 		return cmp.Or(err, listErr)
 	})
+
 	for part := range slices.Chunk(inos, meta.ReportMax) {
 		if err == nil && yes {
 			_, err = o.Store.Apply(ctx, meta.NoteCuts{Inos: part, Accept: seen})

@@ -35,6 +35,7 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 	case <-ctx.Done():
 		return admin.Sizes{}, fault.Because("du", fault.Canceled, ctx.Err())
 	}
+
 	v, err := in.Store.NewestImage()
 	if err != nil {
 		return admin.Sizes{}, err
@@ -84,6 +85,7 @@ func sizesOf(ctx context.Context, v *meta.Image, who caller, at string, top int)
 	if err := who.need(v, n, mayList, at); err != nil {
 		return doc, err
 	}
+
 	err = s.list(ctx, found{n.Ino, -1})
 	for err == nil && len(s.dirs) > 0 {
 		dir := s.dirs[len(s.dirs)-1]
@@ -93,6 +95,7 @@ func sizesOf(ctx context.Context, v *meta.Image, who caller, at string, top int)
 	if err = cmp.Or(err, s.readFiles()); err != nil {
 		return doc, err
 	}
+
 	doc.Directories = 1
 	for _, e := range s.entries {
 		doc.Bytes = plus(doc.Bytes, e.Bytes)
@@ -101,6 +104,7 @@ func sizesOf(ctx context.Context, v *meta.Image, who caller, at string, top int)
 		doc.Directories = doc.Directories + e.Directories
 		doc.Unlisted = doc.Unlisted + e.Unlisted
 	}
+
 	slices.SortFunc(s.entries, func(a, b admin.SizedEntry) int {
 		if c := cmp.Or(cmp.Compare(b.Used, a.Used), cmp.Compare(b.Bytes, a.Bytes)); c != 0 {
 			return c
@@ -157,6 +161,7 @@ func (s *sum) list(ctx context.Context, dir found) error {
 				s.files = append(s.files, f)
 			}
 		}
+
 		if err == nil && len(s.files) >= sizesBatch {
 			err = s.readFiles()
 		}

@@ -112,10 +112,12 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 	if err := cmp.Or(s.supported(op), checkSnapshotName(op, name), s.checkForUser(op, who, name)); err != nil {
 		return doc, err
 	}
+
 	taken, err := s.Taker.Take(ctx, func(v *meta.Image) (meta.TakeSnapshot, error) {
 		top, at, err := snapshotTop(op, v, who, dir)
 		return meta.TakeSnapshot{Dir: top, Name: name, Path: at, Replace: replace, Owner: who.UID}, err
 	})
+
 	switch {
 	case errors.Is(err, fault.Exist):
 		return doc, fault.Advise(fault.New(op, fault.Exist, "%q has a snapshot %q", dir, name),
@@ -174,6 +176,7 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 ) {
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
 	var doomed []meta.Snapshot
+
 	_, err = s.read(ctx, "snapshot remove", actorOf(ctx, s.IDs, s.Roster.Role()), func(c *catalog) error {
 		own, err := c.ofDirectory(dir)
 		for _, name := range names {
@@ -189,6 +192,7 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 				doc.Snapshots = append(doc.Snapshots, one.doc)
 			}
 		}
+
 		if err != nil || !dryRun {
 			return err
 		}
@@ -197,6 +201,7 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 		doc.TrashBytes = inTrash
 		return err
 	})
+
 	for _, x := range doomed {
 		if err == nil && !dryRun {
 			err = ignoreNotExist(s.Taker.Remove(ctx, x, time.Now()))
@@ -215,6 +220,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 	if err := s.needLevel(op, level.OnlyCopy, "a schedule has when-full"); err != nil && plan.Yields {
 		return doc, err
 	}
+
 	var ops []meta.Schedule
 	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
 		top, at, topErr := snapshotTop(op, c.v, c.who, dir)
@@ -224,6 +230,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 			plan.Time = meta.Time(time.Now().UnixNano())
 			ops = append(ops, plan)
 		}
+
 		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: plan.Text()}
 		if plan.Keep == (meta.Retention{}) && topErr == nil {
 			applying, _, err := c.applying(at)
@@ -232,6 +239,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 			}
 			doc.Above = slices.DeleteFunc(applying, func(s admin.SnapshotSchedule) bool { return s.Dir == doc.Dir })
 		}
+
 		all, err := c.v.Schedules()
 		for _, old := range all { // a directory that was at this path has no further use for its schedule
 			place, err := c.placeOf(old.Dir, old.Path)
@@ -247,6 +255,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 		}
 		return cmp.Or(topErr, err)
 	})
+
 	for _, op := range ops {
 		if err == nil {
 			_, err = s.Store.Apply(ctx, op)

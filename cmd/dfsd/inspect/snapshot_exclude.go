@@ -21,9 +21,11 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 	if undo {
 		op = "snapshot include"
 	}
+
 	if err := s.needLevel(op, level.NoSurprises, "schedules can leave a directory out"); err != nil {
 		return doc, err
 	}
+
 	var n meta.Inode
 	var at string
 	_, err = s.read(ctx, op, caller{}, func(c *catalog) (err error) {
@@ -33,6 +35,7 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 	if err == nil {
 		_, err = s.Store.Apply(ctx, meta.Exclude{Dir: n.Ino, Undo: undo})
 	}
+
 	switch {
 	case errors.Is(err, fault.Invalid) && n.Ino == meta.Root:
 		return doc, fault.Advise(err, "give a directory below it, or use dfsctl snapshot schedule DIR off")
@@ -41,6 +44,7 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 	case err != nil:
 		return doc, err
 	}
+
 	doc = admin.SnapshotExclusion{Dir: admin.Path(at), Excluded: !undo}
 	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
 		having, err := c.having(at)
@@ -147,6 +151,7 @@ func (c *catalog) leftAlone(f listed, at string) (list []admin.Path, err error) 
 			list = append(list, admin.Path(below))
 		}
 	}
+
 	for _, dir := range f.doc.Excluded {
 		if below, is := relative("/"+f.below, "/"+string(dir)); is {
 			n, err := c.descend(meta.Root, path.Join(at, below))
@@ -158,6 +163,7 @@ func (c *catalog) leftAlone(f listed, at string) (list []admin.Path, err error) 
 			}
 		}
 	}
+
 	slices.Sort(list)
 	return slices.Compact(list), nil
 }

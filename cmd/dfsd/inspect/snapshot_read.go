@@ -37,6 +37,7 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 	if err != nil {
 		return doc, err
 	}
+
 	has := map[uint64]bool{}
 	for _, f := range having {
 		has[f.Number] = true
@@ -46,6 +47,7 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 			doc.Snapshots = append(doc.Snapshots, f.doc)
 		}
 	}
+
 	doc.Schedules, err = c.schedules(at)
 	if err != nil {
 		return doc, err
@@ -54,6 +56,7 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 	if err != nil {
 		return doc, err
 	}
+
 	newest := now
 	if now.Ino == 0 && len(having) > 0 {
 		newest = having[len(having)-1].inode
@@ -67,6 +70,7 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 	if !doc.File {
 		return doc, nil
 	}
+
 	seen := []meta.Inode{now}
 	for _, f := range slices.Backward(having) {
 		if !slices.ContainsFunc(seen, func(n meta.Inode) bool { return snapshot.SameBytes(n, f.inode) }) {
@@ -140,6 +144,7 @@ func (c *catalog) diff(ctx context.Context, at, a, b string, after *string) (doc
 	if err != nil {
 		return doc, err
 	}
+
 	doc = admin.SnapshotDiff{Path: admin.Path(at), From: from.doc, Changes: []admin.Difference{}}
 	var to listed
 	if b == "" {
@@ -150,6 +155,7 @@ func (c *catalog) diff(ctx context.Context, at, a, b string, after *string) (doc
 	if err != nil {
 		return doc, err
 	}
+
 	room := diffPage
 	run := snapshot.Comparison{View: c.v, Excluded: append(from.Excluded(), to.Excluded()...),
 		MayList: func(n meta.Inode) (bool, error) { return c.who.may(c.v, n, mayList) },

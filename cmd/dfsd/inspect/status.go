@@ -77,6 +77,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
 	hints := forgetEmptySurveys(o.Store, o.Roster.AllHints())
 	safety := o.Store.Safety()
+
 	members := len(v.Peers)
 	votersTarget, _ := voters.Target(v.Peers)
 	for _, p := range v.Peers {
@@ -84,6 +85,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			members--
 		}
 	}
+
 	s := admin.Status{
 		Cluster: admin.ClusterStatus{
 			ID:           o.ID.Cluster.String(),
@@ -121,6 +123,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			Here:               scrubs{o.Upkeep}.healthOfReplicas(),
 		},
 	}
+
 	s.Cluster.Note = joinNotes(s.Cluster.Note, asideNote(o.Data.Path))
 	if number, _, err := o.Keys.Current(); err == nil {
 		s.Cluster.DataKey = number.Generation()
@@ -128,6 +131,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	bad, damaged := o.Roster.Replicas()
 	s.Repair.BadReplicas = int(bad)
 	s.Repair.DamagedReplicas = int(damaged)
+
 	if o.Mounted.FS != nil {
 		f := o.Mounted.Figures()
 		s.Self.ReadBytes = f.Read
@@ -142,6 +146,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Cluster.Leader = g.Leader.String()
 		s.Cluster.SlowMount = slowMount(v, g, hints[g.Leader])
 	}
+
 	divided := placement.Divided(v)
 	for i, p := range v.Peers {
 		if p.ID == o.ID.ID() {
@@ -153,6 +158,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Peers = append(s.Peers, one)
 	}
 	o.Absences.Describe(s.Peers)
+
 	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
 	s.Space = o.spaceStatus()
 	s.Trash = o.trashStatus(v)
@@ -164,11 +170,13 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Snapshots.Excluded = o.Snapshotter.excludedStatus(ctx)
 	s.Shortened = o.shortenedStatus(ctx)
 	s.FailedSaves = o.failedSavesStatus(ctx)
+
 	stuck := stuckHere(o.Store, o.Mounted.FS, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), "/")
 	for _, at := range stuck.paths {
 		s.StuckFiles = append(s.StuckFiles, admin.Path(at))
 	}
 	s.FullQuotas = fullQuotas(o.Store)
+
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	var err error
 	s.Cluster.Losses, err = o.Store.Losses()
@@ -192,6 +200,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Self.Advice = ""
 		s.Self.Meanwhile = ""
 	}
+
 	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
 	uncopied := o.Upkeep.Checkpoints.CopyProblem()
 	switch names, unready := Surveying(v, hints), o.Absences.Unready(); {
@@ -212,16 +221,19 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = "moved files are getting the layouts of their directories"
 	}
+
 	if why := o.Members.Refusal(); why != "" {
 		s.Cluster.Reason = why
 	}
 	if s.Cluster.Health == admin.Unavailable {
 		return s, nil
 	}
+
 	degrade := func(problem string) {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = strings.TrimPrefix(s.Cluster.Reason+"; "+problem, "; ")
 	}
+
 	s.Cluster.Unverified = check.UnverifiedDisk(v, hints)
 	if s.Cluster.Unverified != "" {
 		degrade(s.Cluster.Unverified)
@@ -241,6 +253,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if kept := o.Upkeep.Checkpoints.RolledBack(); kept != "" {
 		degrade(o.Data.RolledBack(kept))
 	}
+
 	return s, o.forecast(&s, v, hints)
 }
 
@@ -256,9 +269,11 @@ func (o *Observer) meanwhile(v cluster.View) string {
 			}
 		}
 	}
+
 	if silent == 0 || all-silent > all/2 || o.Epochs.HeldBack() != "" || o.Members.Refusal() != "" {
 		return ""
 	}
+
 	var ways []string
 	if c := o.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
 		ways = append(ways, "to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
@@ -281,6 +296,7 @@ func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.P
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
 	}
+
 	s.Cluster.NextFailure = e.nextFailure(v)
 	s.Repair.Uncounted = e.bounds
 	s.Self.IfStopped = o.ifStopped(v, e)
@@ -328,6 +344,7 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, 
 	if err != nil {
 		return i, err
 	}
+
 	g := o.Store.Group.Status()
 	i = admin.PeerInfo{
 		PeerStatus:  o.peerStatus(p),
@@ -342,6 +359,7 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, 
 		OnlyExtents: all.Only.Extents,
 		OnlyBytes:   int64(all.Only.Blocks) * blockstore.Size,
 	}
+
 	i.Relayed, i.RelayedNow = relayedFor(o.Net, p.ID)
 	if m, ok := g.Match[p.ID]; ok {
 		i.Log = m.Match
@@ -356,6 +374,7 @@ func (o *Observer) Ready() (bool, string) {
 	if why := o.Epochs.Removal(); why != "" {
 		return false, why
 	}
+
 	v := o.Roster.View()
 	g := o.Store.Group.Status()
 	if !o.Started.Load() {
@@ -373,12 +392,14 @@ func (o *Observer) Ready() (bool, string) {
 		}
 		return false, "starting"
 	}
+
 	if o.Mounted.Config.Mount == "" {
 		if p := v.Find(g.Leader); p == nil || p.Seen == cluster.Dead {
 			return false, o.Members.OutOfReach(v)
 		}
 		return true, ""
 	}
+
 	if o.Mounted.Unmounted.Load() {
 		return false, "the drive is not mounted any more: dfsd stop, then dfsd up"
 	}
@@ -399,6 +420,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 	if s.Cluster.Leader == "" {
 		return admin.Unavailable, member.OutOfReach(v)
 	}
+
 	var away []string
 	for _, p := range v.Peers {
 		if text := strangers[p.ID]; text != "" {
@@ -421,11 +443,13 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 			away = append(away, p.Name+" is "+admin.StateText(st.String()))
 		}
 	}
+
 	for _, p := range s.Peers {
 		if p.DiskTrouble != "" {
 			away = append(away, p.Name+": "+p.DiskTrouble)
 		}
 	}
+
 	switch _, standIns := voters.Target(v.Peers); {
 	case len(away) > 0:
 		return admin.Degraded, strings.Join(away, ", ")

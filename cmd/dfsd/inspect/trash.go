@@ -60,10 +60,12 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 	if ask.Limit <= 0 || ask.Limit > admin.TrashPage {
 		ask.Limit = admin.TrashPage
 	}
+
 	before, err := trash.ParseID(ask.Before)
 	if err != nil {
 		return l, err
 	}
+
 	err = in.inBin(ctx, func(v *meta.Image, b *trash.Bin) error {
 		found, err := b.List(ctx, trash.Query{Path: l.Path, Shallow: ask.Shallow, Before: before, Limit: ask.Limit,
 			Brief: ask.Brief})
@@ -77,6 +79,7 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 		if err := in.describeDirectory(ctx, v, &l); err != nil {
 			return err
 		}
+
 		counted := map[meta.Ino]bool{}
 		room := listBytes
 		for _, it := range found.Rows {
@@ -86,6 +89,7 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 				l.More = true
 				return err
 			}
+
 			e := admin.TrashEntry{ID: trash.ID(it.Key), Path: it.Path, Type: typeText[it.Type], Size: st.Size,
 				UID: in.IDs.Users.Here(st.UID), Removed: timeOf(it.Time), Expires: timeOf(it.Expires()),
 				Replaced: it.Replaced(), Older: it.Older}
@@ -129,6 +133,7 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 	if ask.Within > 0 {
 		what.Since = metaNow() - meta.Time(ask.Within)
 	}
+
 	var plan trash.Plan
 	if err := in.inBin(ctx, func(_ *meta.Image, b *trash.Bin) (err error) {
 		plan, err = b.Restore(ctx, what)
@@ -136,6 +141,7 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 	}); err != nil {
 		return r, err
 	}
+
 	r = admin.Restored{Path: plan.Path, Earlier: plan.Earlier, Missing: plan.Missing, Examples: []admin.SkippedName{}}
 	for _, left := range plan.Left {
 		if left.Cause == fault.Exist {
@@ -144,12 +150,14 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 			r.Skip(left.Path, admin.SkippedDenied)
 		}
 	}
+
 	if plan.Narrowing != nil {
 		if err := in.narrow(ctx, *plan.Narrowing); err != nil {
 			return r, fault.Advise(err, "the same command again")
 		}
 		r.Narrowed = true
 	}
+
 	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
 		names, size, err := in.restore(ctx, steps)
 		if err != nil {
@@ -163,6 +171,7 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 			}
 			return r, fault.Advise(err, "%s", next)
 		}
+
 		if names == len(steps) {
 			countAllRestored(&r, steps, size)
 		} else if err := in.countRestored(&r, steps); err != nil {
@@ -278,6 +287,7 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 		drop = plan.Drop
 		e.Left = plan.Left
 		e.Held, err = in.describeHeld(ctx, v, plan.Held)
+
 		counted := map[meta.Ino]bool{}
 		afar := v.InFarStates()
 		for i := 0; i < len(drop) && err == nil; i++ {
@@ -292,6 +302,7 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 		}
 		return err
 	})
+
 	e.Entries = len(drop)
 	if err != nil || !ask.Yes {
 		return e, err

@@ -93,6 +93,7 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 	if err != nil {
 		return doc, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, usersWithin)
 	defer cancel()
 	var mu sync.Mutex
@@ -106,6 +107,7 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 			} else {
 				err = in.Net.Call(ctx, p, &users{meta.Ino(doc.Ino)}, &reply)
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -118,6 +120,7 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 		})
 	}
 	asked.Wait()
+
 	slices.Sort(doc.Silent)
 	slices.SortFunc(doc.Open, func(a,
 		b admin.User) int {
@@ -140,6 +143,7 @@ func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s a
 	case len(all.Sessions) > 1:
 		return s, fault.New(op, fault.Invalid, "%q begins several ids; say more of it", id)
 	}
+
 	s = all.Sessions[0]
 	if s.State == cluster.Alive.String() && !yes {
 		err := fault.New(op, fault.Refused,
@@ -147,6 +151,7 @@ func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s a
 				"flushed", s.Locks)
 		return s, fault.Advise(err, "dfsctl session evict %s --yes", id)
 	}
+
 	number, err := strconv.ParseUint(s.ID, 16, 64)
 	if err == nil {
 		_, err = in.Store.Propose(ctx, state.EndSession{Session: number})
@@ -163,10 +168,12 @@ func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 	if at == 0 {
 		return doc, statelog.ErrFetching
 	}
+
 	all, err := state.NewView(r).Sessions()
 	if err != nil {
 		return doc, err
 	}
+
 	view := in.Roster.View()
 	for _, s := range all {
 		x := admin.Session{ID: SessionText(s.ID), Peer: s.Peer.String(), Since: time.Unix(0, s.Since).UTC()}
@@ -175,6 +182,7 @@ func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 				x.State = p.Seen.String()
 			}
 		}
+
 		alone, aerr := v.DelegatedTo(s.ID, 0, math.MaxInt)
 		locks, lerr := v.LocksOf(s.ID)
 		if err := errors.Join(aerr, lerr); err != nil {

@@ -28,11 +28,13 @@ func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn his
 		return err
 	}
 	defer v.Close()
+
 	who := in.callerOf(ctx)
 	c, err := newCatalog("versions", v, who, in.IDs.Users)
 	if err != nil {
 		return err
 	}
+
 	h := &versions.History{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
 	h.Within = path.Dir(cleanPath(ask.Path))
 	if ask.Within != "" && covers(cleanPath(ask.Within), h.Within) {
@@ -41,6 +43,7 @@ func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn his
 	if groups := onDrive(in.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
 		h.GID = groups[0]
 	}
+
 	for _, s := range c.all {
 		for _, top := range slices.Compact([]string{string(s.doc.Dir), s.Path}) {
 			h.Snapshots = append(h.Snapshots, versions.Snapshot{Snapshot: s.Snapshot, Top: top})
@@ -105,6 +108,7 @@ func (in *Inspector) Sources(ctx context.Context, ask admin.VersionAsk) (doc adm
 		s, err = h.Sources(ctx, cleanPath(ask.Path))
 		return err
 	})
+
 	last := s.Last()
 	doc = admin.Sources{Type: typeText[cmp.Or(s.Present.Type, last.Type)], Missing: s.Present.Ino == 0,
 		Move: describeMove(s.Move), Journal: s.Journal}
@@ -142,6 +146,7 @@ func (in *Inspector) ReadVersion(ctx context.Context, ask admin.VersionAsk) (par
 	if err := in.Store.Barrier(ctx); err != nil { // the rights may just have changed
 		return part, err
 	}
+
 	var v versions.Version
 	err = in.inHistory(ctx, ask, func(h *versions.History) (err error) {
 		v, err = h.Find(ctx, cleanPath(ask.Path), ask.ID)
@@ -165,17 +170,20 @@ func (in *Inspector) RestoreVersions(ctx context.Context, ask admin.VersionAsk) 
 	if err := r.Review(ctx, plan); err != nil {
 		return none, err
 	}
+
 	doc := admin.VersionsRestored{Path: admin.Path(cleanPath(ask.Path)), DryRun: ask.DryRun, Plan: plan.Digest(),
 		Began: timeOf(metaNow())}
 	if ask.Plan != "" && ask.Plan != doc.Plan {
 		return none, fault.Advise(fault.New("restore", fault.Conflict,
 			"files have changed since the plan was shown, so nothing was restored"), "the same command again")
 	}
+
 	if !ask.DryRun && len(plan.Steps) > 0 {
 		// While a program changes a directory, this mount takes its own ops there for those that its kernel knows.
 		defer in.Flushes.Mounted.Driver.ForgetAll()
 		err = r.Run(ctx, plan)
 	}
+
 	describePlan(&doc, plan)
 	if err != nil {
 		return doc, fault.Advise(err, "dfsctl status, then restore to the same time again; files done so far: %d",
@@ -194,6 +202,7 @@ func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (pla
 	if ask.OnlyMissing && (ask.At.IsZero() || ask.To != "") {
 		return nil, fault.New("restore", fault.Invalid, "missing files need a time, and get their old paths")
 	}
+
 	what := versions.Ask{Path: cleanPath(ask.Path), ID: ask.ID, Newest: ask.Newest, OnlyMissing: ask.OnlyMissing}
 	what.At = meta.TimeAt(ask.At.Unix(), int64(ask.At.Nanosecond()))
 	if ask.To != "" {
@@ -245,11 +254,13 @@ func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino
 	if err != nil {
 		return nil, err
 	}
+
 	v, err := in.Store.NewestImage()
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
+
 	unsure := map[meta.Ino]string{}
 	for _, s := range sessions {
 		name := in.Roster.NameOf(s.Peer)
@@ -282,6 +293,7 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
 	doc.Skipped = len(skips)
 	doc.Files = []admin.RestoredFile{}
 	doc.Skips = []admin.SkippedFile{}
+
 	room := listBytes
 	fits := func(i int, path string) bool {
 		if i < admin.VersionsMax {
@@ -289,12 +301,14 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
 		}
 		return i < admin.VersionsMax && room > 0
 	}
+
 	for i, s := range skips {
 		if fits(i, s.Path) {
 			doc.Skips = append(doc.Skips, admin.SkippedFile{Path: admin.Path(s.Path), Cause: string(s.Cause),
 				Reason: s.Reason, Move: describeMove(s.Move)})
 		}
 	}
+
 	for i, s := range files {
 		doc.Bytes += s.From.Size
 		if s.Over.Ino != 0 {
@@ -309,6 +323,7 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
 			doc.Files = append(doc.Files, file)
 		}
 	}
+
 	for _, dir := range plan.LeftOut {
 		doc.LeftOut = append(doc.LeftOut, admin.Path(dir))
 	}

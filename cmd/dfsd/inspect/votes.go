@@ -32,6 +32,7 @@ func (o *Observer) ifStopped(v cluster.View, e exposure) string {
 		}
 		return ""
 	}
+
 	all := 0
 	others := 0
 	for _, p := range v.Peers {
@@ -42,6 +43,7 @@ func (o *Observer) ifStopped(v cluster.View, e exposure) string {
 			}
 		}
 	}
+
 	var costs []string
 	if self := v.Find(v.Self); self != nil && self.Voter && others <= all/2 && !o.Absences.HasHeir() {
 		costs = append(costs, "the drive stops on the other machines")

@@ -36,6 +36,7 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 	if ask.Passive {
 		in.watchedAt.Store(new(time.Now()))
 	}
+
 	ctx, end, err := in.Store.CutOff.Within(ctx)
 	if err != nil {
 		return doc, err
@@ -43,6 +44,7 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 	defer end()
 	wait, cancel := context.WithTimeout(ctx, min(ask.Wait, watchWaitMax))
 	defer cancel()
+
 	doc = admin.FileEvents{Path: ask.Path, Next: ask.From}
 	defer func() { doc.Losses, _ = in.Store.Losses() }() // it is only a reason to ask for the status
 	for {
@@ -73,6 +75,7 @@ func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.Watch
 	if _, err := in.settle(ctx); err != nil {
 		return ask, err
 	}
+
 	v, err := in.Store.NewestImage()
 	if err != nil {
 		return ask, err
@@ -87,6 +90,7 @@ func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.Watch
 	if ask.From > v.Index()+1 {
 		return ask, fault.New("watch", fault.Invalid, "the log has no index %d yet: it ends at %d", ask.From, v.Index())
 	}
+
 	at, err := watchedPath(v, who, string(ask.Path))
 	if errors.Is(err, fault.NotExist) && ask.From > 0 { // its removal may be among the events
 		at = path.Join("/", string(ask.Path))
@@ -116,6 +120,7 @@ func watchedPath(v *meta.Image, who caller, asked string) (string, error) {
 			}
 			return v.Path(n.Ino)
 		}
+
 		dir, name := path.Split(at) // a file may have further names, which the user must not learn
 		d, err := follow(v, who, dir)
 		if err != nil {
@@ -146,12 +151,14 @@ func (in *Inspector) nextEvents(ctx context.Context, f watch.Filter, doc *admin.
 	if err := in.Store.Applied.Wait(ctx, v.Index()); err != nil { // the ring follows the state
 		return err
 	}
+
 	events, whole := in.Store.Recent.Between(doc.Next, v.Index())
 	if !whole {
 		doc.Missed = true
 		doc.Next = v.Index() + 1
 		return nil
 	}
+
 	page, next, err := f.Page(ctx, v, events)
 	if err != nil {
 		return err

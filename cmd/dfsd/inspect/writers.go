@@ -74,6 +74,7 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 	if err := in.Store.Barrier(ctx); err != nil { // a name may just have got another file
 		return nil, err
 	}
+
 	who := in.callerOf(ctx)
 	answers := make([]admin.Writing, len(paths))
 	places := map[meta.Ino][]int{}
@@ -88,6 +89,7 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 			return err
 		}))
 	}
+
 	written, silent, err := in.writtenAnywhere(ctx, slices.Sorted(maps.Keys(places)))
 	if err != nil {
 		return nil, err
@@ -98,10 +100,12 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 	if err := in.dropOutdated(ctx, versions); err != nil {
 		return nil, err
 	}
+
 	lost, err := in.checks().Lost(ctx, slices.Sorted(maps.Keys(versions)))
 	if err != nil {
 		return nil, err
 	}
+
 	for ino, list := range places {
 		for _, i := range list {
 			if written[ino] {
@@ -123,6 +127,7 @@ func (in *Inspector) dropOutdated(ctx context.Context, versions map[meta.Ino]uin
 	if len(versions) == 0 {
 		return nil
 	}
+
 	open, unflushed, err := in.writtenHere(slices.Collect(maps.Keys(versions)))
 	if err == nil && in.Delegations != nil {
 		err = in.Delegations.WaitLogged(ctx)
@@ -133,6 +138,7 @@ func (in *Inspector) dropOutdated(ctx context.Context, versions map[meta.Ino]uin
 	for _, ino := range append(open, unflushed...) {
 		delete(versions, ino)
 	}
+
 	v, err := in.Store.NewestImage()
 	if err != nil {
 		return err
@@ -177,6 +183,7 @@ func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var mu sync.Mutex
 	written = map[meta.Ino]bool{}
 	found := func(inos ...meta.Ino) {
@@ -203,6 +210,7 @@ func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos
 			silent = append(silent, in.Roster.NameOf(peers[i]))
 		}
 	}
+
 	slices.Sort(silent)
 	return written, silent, nil
 }

@@ -52,6 +52,7 @@ func (a *arrival) begin(ctx context.Context) error {
 	if err := a.openSession(ctx); err != nil {
 		return err
 	}
+
 	a.roster.CaughtUp()
 	a.membership.ForgetCanceledLeave()
 	if a.ca != nil {
@@ -59,10 +60,12 @@ func (a *arrival) begin(ctx context.Context) error {
 			return err
 		}
 	}
+
 	m, ok := a.roster.Member(a.id.ID())
 	if !ok {
 		return a.membership.RemovedError()
 	}
+
 	if a.cfg.NoStore {
 		if err := member.AwaitNoStore(ctx, a.levels); err != nil {
 			return err
@@ -79,12 +82,14 @@ func (a *arrival) begin(ctx context.Context) error {
 			return err
 		}
 	}
+
 	addrs := a.location.Addrs()
 	set := state.SetMember{ID: m.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone,
 		Host: a.cfg.Machine.ID, Name: a.cfg.Name, NoStore: a.cfg.NoStore, CopyLater: a.cfg.CopyLater, Vote: a.cfg.Vote}
 	if a.store.Machine.Level() >= level.Addresses {
 		set.Others = addrs[1:]
 	}
+
 	for _, f := range []struct {
 		bit     uint32
 		changed bool
@@ -149,6 +154,7 @@ func (a *arrival) persist(ctx context.Context, request func(context.Context) err
 		if err == nil || ctx.Err() != nil || !errors.Is(err, fault.Timeout) {
 			return err
 		}
+
 		if who := a.membership.Refusers(); len(who) > 0 {
 			if a.data.Departure() == datadir.Requested {
 				a.data.SetDeparture(datadir.Dismissed)
@@ -157,6 +163,7 @@ func (a *arrival) persist(ctx context.Context, request func(context.Context) err
 				"compare date -u here and there, set what is wrong and start again; if they agree: %s",
 				a.data.StartOverKeeping())
 		}
+
 		log := a.log
 		if next := a.membership.AddressAdvice(); next != "" {
 			log = log.With("next", next)
@@ -185,11 +192,13 @@ func (a *arrival) create(ctx context.Context) error {
 	if err := a.proposeUntilLogged(ctx, genesis); err != nil {
 		return err
 	}
+
 	if !a.cfg.BeginOld {
 		if err := a.setLevelAndKey(ctx); err != nil {
 			return err
 		}
 	}
+
 	root := meta.Format{Mode: 0o755, UID: a.cfg.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
 		GID: a.cfg.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))), Time: meta.Time(time.Now().UnixNano())}
 	if _, err := a.store.Apply(ctx, root); err != nil {
@@ -198,6 +207,7 @@ func (a *arrival) create(ctx context.Context) error {
 	if err := a.store.BeginTrash(ctx, a.cfg.Trash); err != nil {
 		return err
 	}
+
 	if a.cfg.Copies > 0 {
 		set := meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Time: root.Time}
 		set.Layout.Copies = uint8(a.cfg.Copies)
@@ -205,6 +215,7 @@ func (a *arrival) create(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := a.data.Identity().Save(a.id); err != nil {
 		return err
 	}
@@ -235,12 +246,14 @@ func (a *arrival) openSession(ctx context.Context) error {
 		if err != nil && !errors.Is(err, statelog.ErrFetching) {
 			return err
 		}
+
 		i.Number = max(i.Number, uint64(time.Now().UnixNano()))
 		for _, s := range all {
 			if s.Peer == a.id.ID() {
 				i.Number = max(i.Number, s.Incarnation+1)
 			}
 		}
+
 		err = a.persist(ctx, func(ctx context.Context) (err error) {
 			open := state.OpenSession{Peer: a.id.ID(), Incarnation: i.Number}
 			open.Inherits, err = a.mounted.InheritsLocks(ctx)

@@ -20,6 +20,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	if err := n.data.HasLeft(); err != nil {
 		return nil, err
 	}
+
 	id, err := dir.Load(nil)
 	switch {
 	case err == nil:
@@ -33,6 +34,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	case !errors.Is(err, fault.NotExist):
 		return nil, err
 	}
+
 	if err := n.data.RemoveUnfinishedPeer(); err != nil {
 		return nil, err
 	}
@@ -40,12 +42,14 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 		return nil, fault.Advise(fault.New("start", fault.Refused, "the first peer cannot run with --copy-later"),
 			"create the drive at home, and give the flag to dfsd join in the other building")
 	}
+
 	var token identity.Token
 	if n.cfg.Token != "" {
 		if token, err = identity.ParseToken(n.cfg.Token); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := n.openPort(); err != nil { // a join request names the port before there is an identity to listen with
 		return nil, err
 	}
@@ -53,6 +57,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if n.cfg.Token == "" {
 		n.id, n.ca, err = identity.Create(key, nil)
 		if err != nil {
@@ -61,6 +66,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 		n.id.Encrypts.Store(true) // see create
 		return nil, nil           // a peers file would be left over from an interrupted join
 	}
+
 	var reply identity.JoinReply
 	n.id, reply, err = identity.Join(ctx, token, key, identity.JoinRequest{
 		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: n.cfg.Machine.ID, Capacity: n.cfg.Capacity, NoStore: n.cfg.NoStore,
@@ -83,6 +89,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	if err := dir.Save(n.id); err != nil {
 		return nil, err
 	}
+
 	n.log.Info("joined", "cluster", n.id.Name, "as", reply.Self.Name, "members", len(reply.Members))
 	return reply.Members, nil
 }
@@ -118,6 +125,7 @@ func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
 		Log:      n.log,
 		Record:   n.cfg.Record,
 	})
+
 	if n.port == nil { // an identity that is new has no clone
 		if err := n.data.RefuseClone(ctx, transport); err != nil {
 			return err
@@ -126,6 +134,7 @@ func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
 			return err
 		}
 	}
+
 	n.net = transport
 	n.location = roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log)
 	_, err = n.net.ListenOn(n.port.Streams)

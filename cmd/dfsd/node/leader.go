@@ -52,6 +52,7 @@ func (l *leadership) run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
 	looked := time.Now()
+
 	for {
 		select {
 		case <-ctx.Done():

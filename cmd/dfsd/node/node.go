@@ -189,6 +189,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Machine == nil {
 		cfg.Machine = thisMachine()
 	}
+
 	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log),
 		events: events.NewList(), detach: disk.Attach(cfg.Machine.Disks)}
 	if err := n.open(ctx); err != nil {

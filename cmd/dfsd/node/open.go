@@ -26,6 +26,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.prepareData(); err != nil {
 		return err
 	}
+
 	known, err := n.identify(ctx)
 	if err != nil {
 		return err
@@ -33,12 +34,14 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.listen(ctx, known); err != nil {
 		return err
 	}
+
 	if err := n.data.SavePeers(n.roster); err != nil {
 		n.log.Warn("cannot save the list of members", "err", err)
 	}
 	if err := n.data.CheckParts(); err != nil {
 		return err
 	}
+
 	// The drive appears now, because the next steps may take long after a power cut.
 	mount := n.cfg.mount()
 	mount.Identity = fmt.Sprintf("%x %x", n.id.Cluster[:], n.id.Epoch.ID[:])
@@ -46,6 +49,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if err := n.openState(); err != nil {
 		return err
 	}
@@ -58,11 +62,13 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openMount(); err != nil {
 		return err
 	}
+
 	n.openSnapshots()
 	n.openJobs()
 	if err := n.openAdmin(); err != nil {
 		return err
 	}
+
 	n.subscribe()
 	n.serveOthers()
 	if n.ca == nil { // a cluster that is being created has no members yet

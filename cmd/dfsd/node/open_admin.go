@@ -20,6 +20,7 @@ func (n *Node) openAdmin() (err error) {
 	n.Maintenance = &member.Maintenance{Members: n.Membership, Absences: n.absences,
 		Holdings: n.Membership.Holdings, Levels: n.store.Machine,
 		Copying: func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }}
+
 	n.Balancer = &inspect.Balancer{Store: n.store, Jobs: n.rewrites}
 	n.Encrypter = &inspect.Encrypter{ID: n.id, Store: n.store, Levels: n.levels, Jobs: n.rewrites, Roster: n.roster,
 		Rate: n.cfg.RepairRate}
@@ -28,17 +29,20 @@ func (n *Node) openAdmin() (err error) {
 		Session: &n.session, Flushes: n.Snapshotter.Flushes, Logs: n.logs, Rewrites: n.rewrites, IDs: n.cfg.IDs,
 		FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
 	}
+
 	pins := pin.Open(pin.Options{File: n.data.At("pins"), Cipher: n.data.Cipher, Cache: n.cache,
 		Touched: &n.store.Touched, View: n.store.NewestImage, RightsOf: n.Inspector.PinRights,
 		Fetch: n.mounted.Blocks.Fetch, SaveState: n.store.Group.SaveCommit, Log: n.log})
 	n.mounted.Blocks.Pins = pins
 	n.Pinner = &inspect.Pinner{Files: n.Inspector, Mounted: n.mounted, Cache: n.cache, Pins: pins}
+
 	n.plane, err = planehost.New(planehost.Parts{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
 		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.Inspector.At,
 		Mounts: n.cfg.Mount != "", NoSidecar: n.cfg.NoSidecar})
 	if err != nil {
 		return err
 	}
+
 	n.Logins = &inspect.Logins{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs, Events: n.events,
 		Register:  &inspect.RegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
 		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
@@ -46,6 +50,7 @@ func (n *Node) openAdmin() (err error) {
 		Receipts: n.cfg.Receipts}
 	n.Keeper = transfer.New(n.mounted)
 	n.mounted.FindPerson = n.findPerson
+
 	n.Observer = &inspect.Observer{
 		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.ownLog, Roster: n.roster,
 		Members: n.Membership, Net: n.net, Addresses: at, Levels: n.levels, Keys: n.keys, Pool: n.pool,

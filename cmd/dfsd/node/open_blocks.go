@@ -53,6 +53,7 @@ func (n *Node) diskOptions(ctx context.Context) disks.Options {
 	o.Grace = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished)
 	o.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
 	o.BeforeAdd = func() error { return n.data.Identity().MarkNewer(n.id) }
+
 	o.First = segment.Options{
 		Disk:     n.data.Stalls.Blocks,
 		Cluster:  n.id.Cluster,
@@ -65,6 +66,7 @@ func (n *Node) diskOptions(ctx context.Context) disks.Options {
 		Lends:    true,
 		Log:      n.log,
 	}
+
 	o.First.OnReplay = func(p segment.Progress) bool {
 		if n.cfg.Opening != nil {
 			n.cfg.Opening("starting: the block index is being rebuilt: " + p.String())

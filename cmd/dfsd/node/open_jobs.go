@@ -28,18 +28,21 @@ func (n *Node) openJobs() {
 		Log:          n.log,
 		History:      &n.store.History,
 	})
+
 	n.lead = n.newLeadership(repairer)
 	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.Snapshotter.Flushes.Hold, Logged: n.logs.Await,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen,
 		AskForReports: n.store.Group.AskForReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.GainOn}
 	n.repairs = repair.NewJobs(repairer, c)
+
 	n.demand = &drive.Demand{Mount: n.mounted}
 	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{
 		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.demand.Requests,
 	})
+
 	n.Registry = &backups.Registry{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts,
 		Propose: n.store.Propose,
 		Member:  n.roster.Member, Serving: n.started.Load, Event: n.events.Add, Expected: n.expectedPeers,

@@ -25,6 +25,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.introductions = &member.Introductions{Self: self, Net: n.net, State: facts, Roster: n.roster}
 	n.sharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
 		Events: n.events, Paths: events.Paths{Dir: n.data.Path, Cipher: n.data.Cipher}}
+
 	holdings := &drive.Holdings{Store: n.store, Roster: n.roster}
 	n.absences = &member.Absences{
 		Self: self, Log: n.log, State: facts, Roster: n.roster, Levels: facts.Machine, Group: facts.Group,
@@ -35,6 +36,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		Started: &n.started, Leading: &n.leading, Events: n.events, RepairProblem: holdings.RepairProblem,
 		Moving: make(chan struct{}, 1),
 	}
+
 	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Parts{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
@@ -45,11 +47,13 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	if err := n.Membership.ReadMembers(); err != nil {
 		return err
 	}
+
 	n.epochs, err = recovery.OpenEpochs(recovery.Parts{Local: n.ownLog.Local, State: facts, Members: n.Membership,
 		OwnLog: n.ownLog, Unsent: later{n}.unsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
 	if err != nil {
 		return err
 	}
+
 	if err := n.openCheckpoint(); err != nil { // it may move aside, so the log and the state are read first
 		return err
 	}
@@ -89,12 +93,14 @@ func (n *Node) openGossip() error {
 	if err != nil {
 		return err
 	}
+
 	n.presence = &member.Presence{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
 		Roster: n.roster, Location: n.location, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
 		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.Awaits, Round: n.round,
 		Trash: n.upkeep.RoomOfTrash,
 	}
+
 	n.net.Serve(gossip.KindCheckIn, gossip.KindLoss, g.Serve)
 	n.net.OnGossip(g.Accept)
 	n.net.OnPacket(g.Receive)

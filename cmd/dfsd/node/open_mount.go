@@ -15,6 +15,7 @@ func (n *Node) openMount() (err error) {
 		Key: crypt.CacheKey(n.id.LocalKey()), Spare: n.data.SpareForCache, Log: n.log})
 	n.logs = &drive.LogCopies{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
 		Silent: n.net.Silent, Loaded: n.net.Loaded, CutOff: n.store.CutOff.Err, Stretch: n.net.Stretch}
+
 	p := drive.Parts{
 		Config: n.cfg.mount(), Early: n.early, ID: n.id, Data: n.data, Log: n.log, Events: n.events, Net: n.net,
 		Roster: n.roster, Members: n.Membership, Store: n.store, Logs: n.logs, Pool: n.pool, Started: &n.started,
@@ -23,6 +24,7 @@ func (n *Node) openMount() (err error) {
 	if n.cfg.Cache > 0 {
 		p.Cache = n.cache
 	}
+
 	n.mounted, err = drive.OpenMount(p, vfs.Options{
 		Now:          n.cfg.Machine.Now,
 		Committing:   n.cfg.Machine.Committing,

@@ -35,6 +35,7 @@ func (n *Node) openState() (err error) {
 	if err := n.data.HasRoom(); err != nil {
 		return err
 	}
+
 	err = n.tryState(n.ca != nil)
 	var unusable *unusableState
 	if errors.As(err, &unusable) {
@@ -42,6 +43,7 @@ func (n *Node) openState() (err error) {
 			err = n.tryState(true)
 		}
 	}
+
 	var rot *recovery.RottenLog
 	if errors.As(err, &rot) {
 		if err = n.mendState(func(m *state.Machine) error { return n.ownLog.Lose(m, rot.Err) }); err == nil {
@@ -71,12 +73,14 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 	case m.Applied() == 0 && !mayBeEmpty:
 		return &unusableState{errNoState}
 	}
+
 	n.data.WatchDisks(n.roster, m, n.net)
 	n.checkpoints = n.newSaver(m)
 	group, err := n.openGroup(m)
 	if err != nil {
 		return err
 	}
+
 	n.state.StayBehind(group)
 	n.store = &drive.Store{Log: n.log, Leaving: later{n}.leaving, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.Releases{},
@@ -119,6 +123,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	files := n.logOptions()
 	links := delays{n.net, m}
 	rests := drive.Rests{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter), May: later{n}.mayStandBy}
+
 	group, err := raft.Open(later{n}.followLog(raft.Options{
 		Self:      files.Self,
 		Cluster:   files.Cluster,
@@ -148,6 +153,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 		Members:        n.roster.Everyone,
 		Readmitted:     n.ownLog.Readmitted,
 	}))
+
 	switch {
 	case errors.Is(err, fault.Corrupt):
 		return nil, &recovery.RottenLog{Err: err}

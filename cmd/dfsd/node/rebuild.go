@@ -66,11 +66,13 @@ func (n *Node) rebuildState(why error) error {
 	if err := n.closeState(); err != nil {
 		return errors.Join(why, err)
 	}
+
 	log, err := raft.SpanOf(n.logOptions())
 	rotten := errors.Is(err, fault.Corrupt)
 	if err != nil && !rotten {
 		return n.data.Unreadable("log", err)
 	}
+
 	path := checkpoint.Path(n.data.At(datadir.CheckpointDir))
 	head, unfit := checkpoint.Verify(path, n.data.Cipher)
 	alone := (len(log.Peers) <= 1 && datadir.Alone(n.data.Path)) ||
@@ -85,6 +87,7 @@ func (n *Node) rebuildState(why error) error {
 		unfit = fault.New("checkpoint", fault.Conflict, "it is of entry %d, and the log has entries %d to %d",
 			head.Index, log.First, log.Last)
 	}
+
 	if wholeLog := log.First == 1 && log.Last > 0 && head.Index <= log.Last; unfit != nil && alone && !wholeLog {
 		return n.data.BeyondRepair("the state cannot be used (%v), nor can its second copy (%v), and no other peer "+
 			"has the metadata", why, unfit)
@@ -92,6 +95,7 @@ func (n *Node) rebuildState(why error) error {
 	if why == errNoState && unfit != nil {
 		return nil // as on a peer that has just joined
 	}
+
 	if why != errNoState {
 		aside, err := badger.PutAside(n.data.At("state"))
 		if err != nil {
@@ -100,6 +104,7 @@ func (n *Node) rebuildState(why error) error {
 		n.log.Error("the state cannot be used; it was put aside and is rebuilt", "to", aside, "err", why)
 		n.events.Add("state damaged", "it was put aside, and is rebuilt")
 	}
+
 	if unfit != nil {
 		n.log.Warn("the checkpoint cannot be used; the state comes from the log or from another peer", "err", unfit)
 		return nil

@@ -33,9 +33,11 @@ func (n *Node) runToEnd(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	n.Exit.Set(fail)
+
 	stopped := n.mounted.SealInTime(ctx)
 	err := n.run(ctx, fail)
 	stopped()
+
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
 		if err == nil || errors.Is(err, fault.Closed) ||
 			errors.Is(err, context.Canceled) { // err is a consequence of cause
@@ -44,6 +46,7 @@ func (n *Node) runToEnd(ctx context.Context) error {
 	} else if cause != nil && errors.Is(err, context.Canceled) && !n.started.Load() {
 		err = nil // it was stopped while it waited for the others
 	}
+
 	var strange *datadir.MisfitError
 	if err != nil && !errors.As(err, &strange) {
 		if gone := n.data.InPlace(); gone != nil { // err only tells how the loss was noticed
@@ -51,6 +54,7 @@ func (n *Node) runToEnd(ctx context.Context) error {
 			err = gone
 		}
 	}
+
 	if errors.As(err, &strange) {
 		// Open files cannot be flushed any more: closing them would take forever, and could damage newer data.
 		n.presence.Gossip.Close()
@@ -120,6 +124,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	if err := n.mounted.InheritLocks(ctx); err != nil {
 		return err
 	}
+
 	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
 	chores.Run("processor", n.arrival().announceProcessor)
 	chores.Run("logins", n.Logins.Run)
@@ -127,12 +132,15 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)
 		return nil
 	})
+
 	n.session.Begun.Store(true)
 	defer n.session.Begun.Store(false)
 	n.upkeep.CutLostEnds(ctx)
+
 	sidecar := stage.New(ctx, fail) // needs the log
 	defer sidecar.End()
 	sidecar.Run("control plane", func(ctx context.Context) error { return n.plane.Run(ctx, n.cfg.Machine.ListenLocal) })
+
 	if n.mounted.FS != nil {
 		own := stage.New(ctx, fail) // needs the log
 		defer func() {
@@ -140,6 +148,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 			n.mounted.EndJournal()
 		}()
 		own.Run("delegations", n.mounted.Delegations.Run)
+
 		files := stage.New(ctx, fail)
 		defer files.End()                  // flushes all changes
 		defer n.mounted.Ending.Store(true) // however this ends, the end does not wait for an absent cluster
@@ -150,6 +159,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		}
 		files.Run("marks", n.mounted.RunMarks)
 		files.Run("rescue", n.mounted.RunRescue)
+
 		echoes := stage.New(ctx, fail) // needs the mount
 		defer echoes.End()
 		echoes.Run("inotify", func(ctx context.Context) error { return n.mounted.RunEchoes(ctx, n.Inspector) })
@@ -158,10 +168,12 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		defer transfers.End()
 		transfers.Run("transfers", n.Keeper.Run)
 	}
+
 	n.upkeep.SurveyBriefly(ctx)
 	n.presence.Report()
 	n.started.Store(true)
 	n.log.Info("serving", "peer", n.id.ID().Short(), "listen", n.net.Addr(), "mount", n.cfg.Mount)
+
 	<-ctx.Done()
 	switch why := context.Cause(ctx); {
 	case errors.Is(why, recovery.ErrAgain):
@@ -169,6 +181,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	case !errors.Is(why, context.Canceled):
 		n.log.Error("stopping because of an error", "err", why)
 	}
+
 	n.mounted.Ending.Store(true)
 	n.started.Store(false)
 	if errors.Is(context.Cause(ctx), context.Canceled) && !n.mounted.HandedOver.Load() {

@@ -116,13 +116,16 @@ func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Liste
 	if err != nil {
 		return err
 	}
+
 	s := &http.Server{Handler: link.Serve(p)}
 	localrpc.BoundTo(s, planeConns)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(l) }()
+
 	var recorder sync.WaitGroup
 	defer recorder.Wait()
 	recorder.Go(func() { p.recordAbilities(ctx) })
+
 	p.ringAll(ctx)
 	s.Close()
 	if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
@@ -196,12 +199,14 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 		if none {
 			return
 		}
+
 		now := clock.Boot()
 		if !p.Leading.Load() || now-looked > stage.StoppedAfter {
 			looked = now
 			leadsSince = now
 			continue
 		}
+
 		var wg sync.WaitGroup
 		for _, a := range p.over(now, now-leadsSince) {
 			wg.Go(func() {
@@ -245,9 +250,11 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 			return plane.Result{}, err
 		}
 	}
+
 	if p.Roster.Role() != cluster.Admin {
 		plane.Squash(op) // only an admin's tasks may run as root
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, planePatience)
 	defer cancel()
 	body := plane.Encode(p.forDelay(op))
@@ -291,10 +298,12 @@ func (p *Host) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 	if err != nil {
 		return plane.Reply{}, 0, err
 	}
+
 	if a.What == plane.AskInput {
 		in, err := p.input(ctx, a.Name)
 		return plane.Reply{Input: in}, 0, err
 	}
+
 	age := p.age()
 	r, at := p.State.Machine.At(0)
 	defer r.Close()
@@ -305,6 +314,7 @@ func (p *Host) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 		reply, err := p.abilities(plane.NewView(r))
 		return reply, age, err
 	}
+
 	reply, err := plane.NewView(r).Answer(a)
 	if err == nil && a.What == plane.AskGraph {
 		reply.Locks, err = p.fileLocks(r, at)

@@ -24,6 +24,7 @@ func (p *Host) fileLocks(r kv.Reader, at uint64) (locks []plane.Lock, err error)
 	if err != nil || len(inos) == 0 {
 		return nil, err
 	}
+
 	sessions, err := state.NewView(r).Sessions()
 	if err != nil {
 		return nil, err
@@ -32,6 +33,7 @@ func (p *Host) fileLocks(r kv.Reader, at uint64) (locks []plane.Lock, err error)
 	for _, s := range sessions {
 		peers[s.ID] = s.Peer
 	}
+
 	process := func(session uint64, pid uint32) string {
 		id := peers[session]
 		name := id.Short()
@@ -40,6 +42,7 @@ func (p *Host) fileLocks(r kv.Reader, at uint64) (locks []plane.Lock, err error)
 		}
 		return fmt.Sprintf("%s/%d", name, pid)
 	}
+
 	for _, ino := range inos {
 		t, err := v.Locks(ino)
 		if err != nil {

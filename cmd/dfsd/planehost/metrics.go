@@ -17,11 +17,13 @@ func (p *Host) Metrics() []admin.Metric {
 	if at == 0 { // there is no state yet
 		return nil
 	}
+
 	v := plane.NewView(r)
 	s, err := v.Schedule()
 	if err != nil {
 		return nil
 	}
+
 	var out []admin.Metric
 	state := func(name, help, state string, counter bool, n uint64) {
 		out = append(out, admin.Metric{Name: name, Help: help, Counter: counter,
@@ -33,6 +35,7 @@ func (p *Host) Metrics() []admin.Metric {
 	state("dfs_tasks_total", ended, "done", true, s.Done)
 	state("dfs_tasks_total", ended, "failed", true, s.Failed)
 	state("dfs_tasks_total", ended, "cancelled", true, s.Canceled)
+
 	queues, _ := v.Queues() // without them the rest still counts
 	for _, q := range queues[:min(len(queues), mostQueues)] {
 		name := []admin.Label{{Name: "queue", Value: strings.ToValidUTF8(q.Name, "\uFFFD")}}

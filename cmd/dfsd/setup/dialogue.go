@@ -44,6 +44,7 @@ func newDialogue(c *cobra.Command) (*dialogue, error) {
 		return nil, cli.Hint(invalid("there is no terminal for its questions"),
 			"add --dry-run to see the plan, and then --yes to run it")
 	}
+
 	for _, q := range questions {
 		if !c.Flags().Changed(q.flag) {
 			continue
@@ -62,6 +63,7 @@ func newDialogue(c *cobra.Command) (*dialogue, error) {
 			return nil, fault.Wrap("--"+q.flag, err)
 		}
 	}
+
 	if d.flags[askJoin] == no && d.flags[askToken] != "" {
 		return nil, invalid("--join no and --token-file exclude each other")
 	}
@@ -106,10 +108,12 @@ func (d *dialogue) answer(p prompt) (text string, explicit bool, err error) {
 		}
 		return text, given != "", p.check(text)
 	}
+
 	line := "\n" + p.text + " "
 	if p.fallback != "" {
 		line += "[" + p.fallback + "] "
 	}
+
 	for ; ; line = line[strings.LastIndex(line, "\n")+1:] {
 		typed, err := d.readLine(line)
 		if err != nil {
@@ -121,6 +125,7 @@ func (d *dialogue) answer(p prompt) (text string, explicit bool, err error) {
 		} else if text == "" {
 			err = invalid("this question needs an answer")
 		}
+
 		if err == nil {
 			err = p.check(text)
 		}

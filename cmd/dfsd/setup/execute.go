@@ -21,6 +21,7 @@ func execute(ctx context.Context, d *dialogue, steps []step) error {
 		if i == 0 || s.why != steps[i-1].why {
 			d.say("\n# %s", s.why)
 		}
+
 		d.say("$ %s", s)
 		cmd := exec.CommandContext(ctx, findProgram(s.args[0]), s.args[1:]...)
 		cmd.Stdout = d.out
@@ -35,6 +36,7 @@ func execute(ctx context.Context, d *dialogue, steps []step) error {
 		if s.args[0] == "dfsctl" && !s.asks { // a backup names its drive, and restic's variables may be relative
 			cmd.Dir = "/" // inside another drive, dfsctl would choose that one
 		}
+
 		switch err := cmd.Run(); {
 		case err != nil && !clock.Sleep(ctx, time.Second): // Ctrl-C may have reached the command first
 			return stopped("interrupted", interrupted)

@@ -75,6 +75,7 @@ func (s *state) readEnvironment() {
 	if !usual || os.Getenv("DFS_DATA") != "" {
 		s.dataFlag = []string{"--data", s.data}
 	}
+
 	for _, program := range []string{"curl", "restic"} {
 		if _, err := exec.LookPath(program); err != nil {
 			s.missing = append(s.missing, program)
@@ -93,6 +94,7 @@ func (m machine) lookAtService(ctx context.Context, s *state) error {
 	own := strings.Contains(start, "systemctl")
 	s.enabled = enabled && own
 	s.lingers = m.service.Lingers()
+
 	switch {
 	case s.running:
 		return nil
@@ -117,11 +119,13 @@ func (s *state) readDataDirectory() error {
 	if err := datadir.HalfAside(s.data); err != nil {
 		return err
 	}
+
 	s.removed = wasRemoved(s.data)
 	in, err := peerconf.ReadSources(s.data, new(pflag.FlagSet), os.LookupEnv)
 	if err != nil {
 		return err
 	}
+
 	s.settings = map[string]string{}
 	for name, v := range in.Values() {
 		s.settings[name] = v.Text
@@ -130,6 +134,7 @@ func (s *state) readDataDirectory() error {
 		}
 	}
 	slices.Sort(s.variables)
+
 	cfg, err := in.Config()
 	if err != nil {
 		return err
@@ -139,6 +144,7 @@ func (s *state) readDataDirectory() error {
 	if s.mount == "" && !s.member {
 		s.mount = s.freeMount()
 	}
+
 	token, err := peerconf.PendingToken(s.data)
 	s.joining = token != ""
 	if err != nil {
@@ -175,6 +181,7 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 	if !s.status.Self.Unmounted {
 		s.mount = s.status.Self.Mount
 	}
+
 	var doc upsocket.Settings
 	if err := peerconf.UpClient(s.data).Ask(ctx, "config", struct{}{}, &doc); err != nil {
 		return err
@@ -183,6 +190,7 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 	for name, v := range doc.Settings {
 		s.settings[name] = v.Text
 	}
+
 	s.logins, err = client.CompareLogins(ctx)
 	if err != nil {
 		return err
@@ -190,6 +198,7 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 	if err := s.readUnguarded(ctx, client); err != nil {
 		return err
 	}
+
 	ids, err := s.readAccounts()
 	if err != nil || !s.administers() {
 		return err
@@ -278,6 +287,7 @@ func parseAccounts(logins []people.Login, users, groups string) (all []account, 
 			}
 		}
 	}
+
 	for line := range strings.Lines(users) {
 		f := strings.Split(strings.TrimSpace(line), ":")
 		i := slices.IndexFunc(logins, func(l people.Login) bool { return l.Name == f[0] })

@@ -86,11 +86,13 @@ func (p *planner) offerAside() bool {
 	if !p.present() {
 		return false
 	}
+
 	text, _ := p.ask(prompt{askAside, "To put the old drive aside and join another one, type aside.\n" +
 		"What should happen to the old drive?", keep, nil})
 	if text != aside {
 		return false
 	}
+
 	p.askForToken()
 	p.add("stop the peer, and put the old drive aside", "dfsd", "leave", "--put-aside", "--yes")
 	p.oldMount = cmp.Or(p.status.Self.Mount, p.mount)

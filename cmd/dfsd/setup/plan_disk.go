@@ -101,6 +101,7 @@ func (p *planner) chooseDisk() {
 	if !p.present() || len(p.places) == 0 {
 		return
 	}
+
 	usual := p.data
 	text := "Setup formats nothing. The disk must be mounted at each start, as by /etc/fstab.\n"
 	if len(p.places) == 1 && p.checkData(usual, false) == nil {
@@ -112,6 +113,7 @@ func (p *planner) chooseDisk() {
 			text += "    " + strings.TrimPrefix(fault.Text(err), "setup: ") + "\n"
 		}
 	}
+
 	p.ask(prompt{askDisk, text + "Where should this machine store the data?", usual, func(data string) error {
 		p.data = data
 		if slices.ContainsFunc(p.places, func(x place) bool {
@@ -121,6 +123,7 @@ func (p *planner) chooseDisk() {
 		}
 		return p.checkData(p.data, p.data != usual)
 	}})
+
 	if p.err == nil && p.data != usual {
 		p.dataFlag = []string{"--data", p.data}
 	}

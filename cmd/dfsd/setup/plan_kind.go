@@ -94,6 +94,7 @@ func (p *planner) planKind() {
 	if (p.kind == "" && !p.chooseKind(p.presentKind())) || p.kind == keep {
 		return
 	}
+
 	vote := no
 	stores := true
 	zone := self.Zone
@@ -106,11 +107,13 @@ func (p *planner) planKind() {
 	} else if p.flag(askSpare) != no && (self.Vote == "spare" || len(p.others(countsAsVoter)) == 0) {
 		vote = "spare"
 	}
+
 	if p.kind == alwaysOn && zone == "" {
 		zone = p.host
 	} else if p.kind != alwaysOn && self.Vote == yes && zone == p.host {
 		p.add("share a zone with the machines that go off", "dfsd", "config", "unset", "zone")
 	}
+
 	var changes []string
 	if vote != self.Vote && self.Role == "admin" {
 		changes = append(changes, "vote", vote)

@@ -36,6 +36,7 @@ func (s *state) awaitDrive(ctx context.Context, client *admin.Client) (err error
 		if s.status.Self.Removed {
 			return nil
 		}
+
 		rejoin, _ := client.Rejoin(ctx, "", false) // refused unless there is another drive
 		if rejoin.Obstacle != "" {
 			s.recovery = &admin.Recovery{}
@@ -45,6 +46,7 @@ func (s *state) awaitDrive(ctx context.Context, client *admin.Client) (err error
 		if unready == nil {
 			return err
 		}
+
 		follows = follows || rejoin.Recovered
 		next := s.status.Self.Next
 		overdue := time.Since(began) >= suspectAfter
@@ -60,6 +62,7 @@ func (s *state) awaitDrive(ctx context.Context, client *admin.Client) (err error
 		default:
 			next = r.Next
 		}
+
 		failed := fault.KindOf(unready) != fault.Timeout && overdue && !follows
 		if failed || time.Since(began) > readyWithin || !clock.Sleep(ctx, lookEvery) {
 			return cli.Hint(unready, "%s; run setup again when the drive works", cmp.Or(next, "dfsctl status"))
@@ -101,6 +104,7 @@ func (p *planner) planRecovery() {
 		p.planRejoin()
 		return
 	}
+
 	r := p.recovery
 	missing := p.missingVoters(*p.recovery)
 	names := strings.Join(missing, " and ")
@@ -108,6 +112,7 @@ func (p *planner) planRecovery() {
 		p.err = cmp.Or(p.err, cli.Hint(fault.New("setup", fault.Refused, "the drive waits for %s", names),
 			"start %s; if that is impossible, %s", names, next))
 	}
+
 	p.say("\nThe drive has stopped. First try to start %s, and check the network: then nothing is lost.", names)
 	if newest := p.others(func(x admin.PeerStatus) bool { return x.Name == r.Newest }); len(newest) > 0 {
 		x := newest[0]
@@ -119,6 +124,7 @@ func (p *planner) planRecovery() {
 		}
 		return
 	}
+
 	if p.self().Role != "admin" || !slices.ContainsFunc(p.status.Peers, func(x admin.PeerStatus) bool {
 		return !x.NoStore && !slices.Contains(r.Unreachable, x.Name)
 	}) {
@@ -128,6 +134,7 @@ func (p *planner) planRecovery() {
 		}
 		return
 	}
+
 	since := "this machine last heard of them"
 	if r.Written != nil {
 		since = r.Written.Local().Format(time.DateTime)
@@ -148,6 +155,7 @@ func (p *planner) planRecovery() {
 			p.rejoining = append(p.rejoining, x.Name)
 		}
 	}
+
 	p.say("If a new drive has replaced this one already, run \"dfsd setup --join yes\" instead.")
 	p.say("If %s still runs somewhere, there will be two drives, and they can never be merged.", names)
 	for _, name := range missing {
@@ -156,6 +164,7 @@ func (p *planner) planRecovery() {
 			return
 		}
 	}
+
 	p.add("restart the drive from this machine", "dfsctl", "cluster", "recover", "--yes")
 	p.lookAgain = true
 }
@@ -209,6 +218,7 @@ func (p *planner) planRemoval() {
 	if !p.givesUpSurvivors(atRisk) {
 		return
 	}
+
 	for _, r := range atRisk {
 		p.say("\nNo surviving machine has %s of the data that was on %s, as in:", cluster.Bytes(r.LostBytes), r.Name)
 		for _, name := range r.Files {
@@ -220,6 +230,7 @@ func (p *planner) planRemoval() {
 			return
 		}
 	}
+
 	for _, name := range p.lost {
 		p.say("\nOnly %s had its phone logins and links, its Samba shares, its synced folders' settings, its alert,\n"+
 			"and its backups' passwords and rules. They cannot return: set them up again on the new machine.", name)

@@ -31,6 +31,7 @@ func (p *planner) planService() {
 		p.checkSameDrive()
 		return
 	}
+
 	p.joins = p.movesOn || p.flag(askToken) != "" || p.agrees(askJoin, switchText(p.joining),
 		"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
 			"After a reinstall, first mount the disk with the old data; or name it: dfsd setup --data DIR\n"+
@@ -40,6 +41,7 @@ func (p *planner) planService() {
 	if p.joins && !p.movesOn {
 		p.askForToken()
 	}
+
 	flags := p.kindFlags()
 	if !p.movesOn {
 		p.chooseDisk()
@@ -47,10 +49,12 @@ func (p *planner) planService() {
 	p.mount, _ = p.ask(prompt{askMount, "Where should the drive appear?", cmp.Or(p.oldMount, p.mount),
 		func(point string) error { return p.checkMount(p.data, point) }})
 	flags = append([]string{"--mount", p.mount}, flags...)
+
 	if p.joins {
 		p.installService("join with the token, and store data in "+p.data, p.token, append([]string{"-"}, flags...)...)
 		return
 	}
+
 	if p.joining {
 		p.add("forget the earlier token", "rm", "-f", path.Join(p.data, peerconf.TokenFile))
 	}

@@ -31,6 +31,7 @@ func (p *planner) planNumbers() {
 	if len(fixes) == 0 || p.unmapped {
 		return
 	}
+
 	p.say("\nFiles belong to numbers, and these differ between the machines, as in:")
 	for _, c := range p.logins.Conflicts[:min(len(p.logins.Conflicts), conflictsShown)] {
 		p.say("  %s", c.Text)
@@ -40,6 +41,7 @@ func (p *planner) planNumbers() {
 	if p.unmapped {
 		return
 	}
+
 	args := []string{"dfsd", "config", "set"}
 	guess := fixes[0].If
 	same := guess != "" && p.agrees(askSame, no, "Is it true that %s?", guess)
@@ -49,6 +51,7 @@ func (p *planner) planNumbers() {
 		}
 		args = append(args, f.Setting, f.Value)
 	}
+
 	p.add("give this machine's accounts their numbers on the drive", args...)
 	p.lookAgain = true
 }
@@ -75,6 +78,7 @@ func (p *planner) planPeople() {
 		p.say("Setup leaves people and folders alone until the numbers agree.")
 		return
 	}
+
 	var all, usual []string
 	for _, a := range p.accounts {
 		if a.canLogIn {
@@ -110,6 +114,7 @@ func (p *planner) choosePeople(names string) error {
 				p.accounts = append(p.accounts, a)
 			}
 		}
+
 		switch {
 		case i < 0:
 			return invalid("no person has the account %q here; create it with adduser, and run setup again", name)
@@ -133,16 +138,19 @@ func (p *planner) planGroup() {
 	} else if p.creates && len(p.people) > 1 {
 		usual = usualGroup
 	}
+
 	name, explicit := p.askUnlessKnown(p.shared == nil || usual != none, prompt{askGroup,
 		"Which group of these people shares " + p.onDrive(sharedFolder) + "?", usual, p.checkGroup})
 	if name == none && explicit && p.shared != nil {
 		p.say("The folder stays shared. \"dfsctl shared remove\" ends that.")
 	}
+
 	has, exists := p.findGroup(name)
 	p.completes = p.completes || explicit
 	if name == none || p.err != nil {
 		return
 	}
+
 	var newcomers []account
 	for _, a := range p.people {
 		isMember := exists && slices.Contains(a.groups, has)
@@ -155,6 +163,7 @@ func (p *planner) planGroup() {
 		p.say("This machine has no group %s. To create it: dfsd setup --group %[1]s", name)
 		return
 	}
+
 	p.group = name
 	if !exists {
 		for has = gid; p.groupTaken(has); {
@@ -163,6 +172,7 @@ func (p *planner) planGroup() {
 		p.add("create the group", "groupadd", "-g", fmt.Sprint(has), name)
 		p.lookAgain = len(p.status.Peers) > 1 && (p.shared == nil || has != gid)
 	}
+
 	for _, a := range newcomers {
 		if _, local := p.groups[name]; exists && !local {
 			p.say("Add %s to the group %s in your directory service.", a.name, name)
@@ -220,6 +230,7 @@ func (p *planner) planFolders() {
 			p.say("%s is not private: others may enter it. To close it: chmod 700 %s", dir, cli.Quoted(dir))
 		}
 	}
+
 	p.planTrash()
 	if p.group != "" && p.shared == nil {
 		p.planSharedFolder()
@@ -242,6 +253,7 @@ func (p *planner) planTrash() {
 	if !p.completes {
 		return
 	}
+
 	for _, a := range p.people {
 		names := a.trashes()
 		first, hasFirst := p.folders[names[0]]

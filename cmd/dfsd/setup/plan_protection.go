@@ -22,10 +22,12 @@ func (p *planner) planSnapshots() {
 	} else if present == off {
 		text += ` "yes" takes ` + usualSnapshots + "."
 	}
+
 	wanted, _ := p.askUnlessKnown(true, prompt{askSnapshots, text + "\nHow many snapshots should be kept?", usual, nil})
 	if wanted == yes {
 		wanted = cmp.Or(p.snapshots, usualSnapshots)
 	}
+
 	why := "take snapshots, and delete the scheduled ones beyond these numbers"
 	if wanted == off {
 		why = "take no more snapshots; the present ones stay"
@@ -51,10 +53,12 @@ func (p *planner) planAlert() {
 		text = "Alerts tell you of failures. For your phone, subscribe in the app ntfy to a secret " +
 			"topic, such as\n" + p.ntfy + ", and paste its address on each machine. A command works too."
 	}
+
 	wanted, _ := p.ask(prompt{askAlert, text + "\nWhere should alerts go?", usual, func(command string) error {
 		program, _, _ := strings.Cut(command, " ")
 		return p.need(program)
 	}})
+
 	switch wanted {
 	case none:
 		if present != "" {
@@ -88,12 +92,14 @@ func (p *planner) planBackup() {
 			text = b.Peer + " makes a backup already."
 		}
 	}
+
 	check := func(to string) error {
 		if to == none || to == usual {
 			return nil
 		}
 		return p.checkRepository(to)
 	}
+
 	offered := usual
 	stopped := p.stoppedBackups(p.lost...)
 	for _, b := range stopped {
@@ -103,6 +109,7 @@ func (p *planner) planBackup() {
 			break
 		}
 	}
+
 	to, _ := p.askUnlessKnown(len(p.backups) > 0 && len(stopped) == 0,
 		prompt{askBackup, text + "\nWhere should this machine's backup go?", offered, check})
 	if p.err == nil && usual != none && to != usual {
@@ -135,6 +142,7 @@ func (p *planner) addBackup(to string) {
 	if p.present() {
 		usual = "" // both choices have a cost
 	}
+
 	at, runs := p.askRules("03:00", usual)
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", to, "--every", "24h", "--at", at, "--keep", runs}
 	args = append(args, p.missingFlag()...)
@@ -161,6 +169,7 @@ func (p *planner) changeBackup(b admin.Backup) {
 		s.asks = true
 		s.optional = true
 	}
+
 	presentAt := cmp.Or(b.At, off)
 	presentRuns := keepText(b.Keep)
 	if at, runs := p.askRules(presentAt, presentRuns); at != presentAt || runs != presentRuns {

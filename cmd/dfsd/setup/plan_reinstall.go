@@ -35,6 +35,7 @@ func keptPeers(mounts []mountinfo.Mount, further ...string) (kept []string) {
 			tops = append(tops, m.Point)
 		}
 	}
+
 	var seen []os.FileInfo
 	examine := func(dir string) {
 		if foreign[dir] {
@@ -97,6 +98,7 @@ func (p *planner) planKeptPeer() {
 	if len(p.kept) == 0 || p.movesOn {
 		return
 	}
+
 	p.say("\nThis machine has the data of a drive already, as after a reinstall:")
 	for _, data := range p.kept {
 		p.say("  %s", cli.Printable(data))
@@ -104,6 +106,7 @@ func (p *planner) planKeptPeer() {
 			p.say("    Another user may have put it there. Use it only if you know it: its settings can run commands.")
 		}
 	}
+
 	if !p.present() {
 		if p.flag(askJoin) == "" && p.flag(askToken) == "" {
 			p.err = cli.Hint(fault.New("setup", fault.Refused, "a new drive would lack these files"),
@@ -111,6 +114,7 @@ func (p *planner) planKeptPeer() {
 		}
 		return
 	}
+
 	usual := ""
 	if len(p.kept) == 1 && len(p.untrusted) == 0 { // of several, one may be an outdated copy
 		usual = p.kept[0]

@@ -24,6 +24,7 @@ func (p *planner) planRejoin() {
 	by := strings.Join(p.rejoin.By, " and ")
 	p.say("\nThe drive was recovered, and goes on with %s.", by)
 	p.say("This machine has not rejoined it, because %s.", r.Obstacle)
+
 	usual := yes
 	if r.Doubt != "" {
 		usual = no
@@ -31,6 +32,7 @@ func (p *planner) planRejoin() {
 			p.say("Also, %s.", r.Doubt)
 		}
 	}
+
 	if r.HasOwnChanges() || r.HasUnsent() {
 		usual = no
 		if r.Since != nil {
@@ -46,11 +48,13 @@ func (p *planner) planRejoin() {
 	} else {
 		p.say("As far as it can tell, the recovered drive has all its changes.")
 	}
+
 	if p.status.Self.Ready {
 		usual = no
 		p.say("The old drive still works here. To keep that one, run \"dfsctl cluster rejoin --epoch %s\" on %s.",
 			r.Epoch, by)
 	}
+
 	if !p.present() || !p.agrees(askRejoin, usual, "Rejoin the drive?") {
 		p.err = cmp.Or(p.err, cli.Hint(fault.New("setup", fault.Refused, "this machine has not rejoined the drive"),
 			"run dfsd setup in a terminal, and answer yes; or dfsctl cluster rejoin --yes"))

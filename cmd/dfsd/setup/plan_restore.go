@@ -82,10 +82,12 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 	if p.err != nil || p.inUse == nil || p.answers[askRestore] == no || p.flag(askRestore) == no {
 		return false
 	}
+
 	wanted := p.flag(askRestore) == yes
 	if p.content != backup.NoFiles && (p.hasLostMachine() || (len(p.backups) > 0 && !wanted)) {
 		return false // the run itself offers the files that the drive lacks
 	}
+
 	text := repository + " has earlier backups."
 	switch used, err := p.inUse(repository); {
 	case err != nil:
@@ -96,6 +98,7 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 	case !used:
 		return false
 	}
+
 	if p.content != backup.NoFiles {
 		command := step{args: []string{"dfsctl", "backup", "restore", p.onDrive("restored"), "--from", repository}}
 		p.say("%s\nThey stay. To get their files: %s --confirm", text, command)
@@ -104,6 +107,7 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 		}
 		return wanted
 	}
+
 	fallback := "" // a script must say it
 	if p.present() {
 		fallback = yes
@@ -111,6 +115,7 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 	if !p.agrees(askRestore, fallback, "%s\nThey stay in either case. Restore the drive from them?", text) {
 		return false
 	}
+
 	p.addRestore(repository)
 	p.topics = slices.Insert(p.topics, 2, p.planFolders, backUp)
 	return true

@@ -38,6 +38,7 @@ runs the plan.`,
   sudo dfsd setup --yes --token-file FILE --map-accounts yes`,
 		Args: cobra.NoArgs,
 	}
+
 	c.Flags().String("data", "", "the peer's data directory (default: that of dfsd service install)")
 	c.Flags().Bool("yes", false, "ask nothing: take the defaults, and run the plan")
 	c.Flags().Bool("dry-run", false, "show the plan, and change nothing")
@@ -45,6 +46,7 @@ runs the plan.`,
 		c.Flags().String(q.flag, "", q.usage)
 	}
 	human.TimeOfDay.OrOff(off).Mark(c.Flags(), askAt.flag)
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if runtime.GOOS != "linux" {
 			return cli.Hint(fault.New("setup", fault.Unsupported, "it needs Linux"), "dfsd service install --help")
@@ -68,6 +70,7 @@ func run(ctx context.Context, d *dialogue, m machine) error {
 	if d.present() {
 		d.say("Enter takes the answer in brackets. Nothing changes before you have agreed to a plan.")
 	}
+
 	for {
 		s, err := m.look(ctx)
 		if err != nil {
@@ -81,6 +84,7 @@ func run(ctx context.Context, d *dialogue, m machine) error {
 			d.conclude(s, changed)
 			return nil
 		}
+
 		steps, err := p.plan(s)
 		m.data = p.data
 		if err == nil && len(steps) > 0 {
@@ -93,11 +97,13 @@ func run(ctx context.Context, d *dialogue, m machine) error {
 				err = execute(ctx, d, steps)
 			}
 		}
+
 		if err != nil && changed {
 			return cli.Hint(err, "to go on with the same answers: %s", p.resume())
 		} else if err != nil {
 			return err
 		}
+
 		m.awaitSurvivors(ctx, d, p.rejoining)
 		p.rejoining = nil
 	}

@@ -22,6 +22,7 @@ func (d *dialogue) conclude(s state, changed bool) {
 	if s.mount != "" {
 		d.say("The drive is at %s. \"dfsctl status\" says what the next failure would cost.", s.mount)
 	}
+
 	_, port, _ := net.SplitHostPort(s.status.Self.Listen)
 	tcp := port + "/tcp"
 	udp := port + "/udp"
@@ -48,6 +49,7 @@ func (d *dialogue) warnOfGaps(s state) {
 	warn(len(s.logins.Conflicts) > 0, "accounts have different numbers on the machines, so people may get "+
 		"each other's files (dfsd doctor)")
 	warn(len(s.logins.Conflicts) == 0 && s.logins.LockedOut != "", "%s", s.logins.LockedOut)
+
 	for _, peer := range s.logins.Unknown {
 		warn(true, "the accounts of %s were not compared; run dfsd setup again when it runs", peer)
 	}
@@ -62,6 +64,7 @@ func (d *dialogue) warnOfGaps(s state) {
 		warn(true, "nobody makes the backup to %s now; to continue it, run dfsd setup on a machine that reaches it",
 			b.Repository)
 	}
+
 	warn(peerconf.Hook(s.settings["on-event"]) == "", "this machine sends no alerts")
 	warn(s.administers() && s.snapshots == "", "the drive has no schedule for snapshots")
 	warn(s.administers() && len(s.backups) == 0, "the drive has no regular backup")

@@ -35,11 +35,13 @@ func (s *Supervisor) announce(ctx context.Context) {
 	if err != nil {
 		return // ctx ended
 	}
+
 	s.ready.Store(true)
 	if !s.reloaded {
 		s.rememberStart(st)
 	}
 	close(s.served)
+
 	switch {
 	case s.token != "":
 		s.joined(ctx, client, st)
@@ -79,6 +81,7 @@ func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwh
 	catchUp := catchUpLines{out: out}
 	tick := time.NewTicker(upsocket.ReadyPoll)
 	defer tick.Stop()
+
 	for {
 		meanwhile(answers)
 		st, err := client.Status(ctx)
@@ -159,6 +162,7 @@ func (s *Supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 		line += fmt.Sprintf("; raising copies %d -> %d for %s", st.Cluster.Copies-1, st.Cluster.Copies,
 			cluster.Bytes(below))
 	}
+
 	fmt.Fprintln(s.out, line)
 	io.WriteString(s.out, s.place(st))
 	io.WriteString(s.out, s.joinWarning(ctx, s.cfg.Data))
@@ -182,6 +186,7 @@ func (s *Supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 			}
 		}
 	}
+
 	if below := st.Repair.BytesBelowTarget; below > 0 && cli.IsTerminal(os.Stderr) {
 		progress(ctx, os.Stderr, client, below)
 	}

@@ -41,6 +41,7 @@ func BackupCommand() *cobra.Command {
 			c.InOrStdin().Read(make([]byte, 1))
 			stop()
 		}()
+
 		client := admin.NewClient(args[0])
 		all, err := client.Backups(ctx)
 		if b, known := backup.Find(all, args[1]); known {
@@ -50,6 +51,7 @@ func BackupCommand() *cobra.Command {
 					return *stored, nil
 				}})
 		}
+
 		if err == nil || errors.Is(err, fault.Canceled) || errors.Is(err, backup.ErrRunning) {
 			return nil
 		}
@@ -72,6 +74,7 @@ type backupStarter struct {
 func (s *backupStarter) run(ctx context.Context) {
 	defer s.runs.Wait()
 	s.runs.Go(func() { s.uncoverVersions(ctx) })
+
 	turns := make(chan struct{}, backupsAtOnce)
 	repositories := map[admin.Path]*sync.Mutex{} // a run that removes old ones would fail the others
 	for clock.Sleep(ctx, backupsEvery) {
@@ -80,6 +83,7 @@ func (s *backupStarter) run(ctx context.Context) {
 			if _, busy := s.busy.LoadOrStore(b.ID, true); busy {
 				continue
 			}
+
 			repository := cmp.Or(repositories[b.Repository], new(sync.Mutex))
 			repositories[b.Repository] = repository
 			s.runs.Go(func() {

@@ -28,12 +28,14 @@ func (u *driveUsers) start() {
 	if u.over {
 		return
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	s := u.s
 	earlier := u.ended
 	ended := make(chan struct{})
 	u.stop = stop
 	u.ended = ended
+
 	go func() {
 		defer close(ended)
 		if earlier != nil {

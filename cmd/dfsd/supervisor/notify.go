@@ -47,10 +47,12 @@ func (m manager) report(ctx context.Context, client *admin.Client, served <-chan
 	defer late.Stop()
 	tick := time.NewTicker(reportEvery)
 	defer tick.Stop()
+
 	told := "starting"
 	answered := false
 	m.tell("STATUS=" + told)
 	defer m.tell("STATUS=") // systemd would keep showing the last text
+
 	for {
 		ready := false
 		select {
@@ -61,6 +63,7 @@ func (m manager) report(ctx context.Context, client *admin.Client, served <-chan
 			served = nil
 			ready = true
 		}
+
 		asking, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
 		self, err := client.Serving(asking)
 		cancel()
@@ -71,6 +74,7 @@ func (m manager) report(ctx context.Context, client *admin.Client, served <-chan
 		} else if answered {
 			text = "the daemon does not answer"
 		}
+
 		if text != told && ctx.Err() == nil {
 			m.tell("STATUS=" + text)
 			told = text

@@ -49,9 +49,11 @@ func (r *reloader) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	cmd := exec.CommandContext(ctx, r.program(), append([]string{checkName}, r.flags...)...)
 	cmd.Stdin = bytes.NewReader(question)
 	answer, err := cmd.Output()
+
 	var v reloadVerdict
 	switch {
 	case cmd.ProcessState.ExitCode() == cli.Usage:
@@ -91,6 +93,7 @@ func (running reloadCheck) judge(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+
 	same := ledger.Readable(running.Ledger) && drive.SpeaksProtocol(running.Protocol)
 	if !same && old.Mount != "" {
 		return fault.New("reload", fault.Unsupported, "the installed version cannot take over this version's mount")

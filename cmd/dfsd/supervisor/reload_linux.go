@@ -113,6 +113,7 @@ func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits 
 	if err := s.holder.PrepareHandOver(); err != nil {
 		return err
 	}
+
 	defer users.start()
 	select {
 	case <-users.end(false):
@@ -122,6 +123,7 @@ func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits 
 	if err := s.holder.HandOver(); err != nil {
 		return err
 	}
+
 	users.end(true)
 	s.log.Info("reloading")
 	r.edits = edits
@@ -174,6 +176,7 @@ func (r *reloader) pass(program string, b baton) error {
 	if err := errors.Join(err, serr, b.setFlags(0)); err != nil {
 		return err
 	}
+
 	env := append(os.Environ(), fmt.Sprint(batonVariable, "=", fd))
 	if r.s.manager != "" {
 		env = append(env, "NOTIFY_SOCKET="+string(r.s.manager))
@@ -198,6 +201,7 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 	if err != nil {
 		return false, nil
 	}
+
 	os.Unsetenv(batonVariable)
 	var b baton
 	f := os.NewFile(uintptr(fd), "baton")
@@ -207,6 +211,7 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 	if err := b.setFlags(unix.FD_CLOEXEC); err != nil {
 		return true, fault.Because("reload", fault.Other, err)
 	}
+
 	cfg, err := reloadedSettings(c, b.Config)
 	if err != nil { // they have changed since the check
 		b.Failure = cmp.Or(b.Failure, fault.Text(err))
@@ -214,10 +219,12 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 	if b.Failure != "" {
 		cfg = b.Config
 	}
+
 	s, err := New(c, cfg, store, cli.NewLog(cfg.LogLevel))
 	if err != nil {
 		return true, err
 	}
+
 	s.dataLock = pidlock.HeldLock(os.NewFile(uintptr(b.Lock), peerconf.UpLock))
 	defer s.dataLock.Release()
 	s.lock = b.Key
@@ -229,6 +236,7 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 	s.pin = b.Pin
 	s.answered.Store(true)
 	s.holder.Adopt(b.Mount)
+
 	for _, warning := range cfg.Warnings(false) {
 		s.log.Warn(warning)
 	}

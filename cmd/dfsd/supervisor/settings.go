@@ -50,13 +50,16 @@ func (s *Supervisor) changeSettings(
 	if err := s.mayReload(ctx); err != nil {
 		return done, s.refusal(err)
 	}
+
 	if err := checkNewName(ctx, s.cfg.Data, ask.Change.Set["name"]); err != nil {
 		return done, err
 	}
+
 	in, err := s.sources()
 	if err != nil {
 		return done, err
 	}
+
 	done, edits, err := s.store(in, ask.Change)
 	onlyCapacity := slices.Equal(ask.Change.Names(), []string{"capacity"})
 	if onlyCapacity && errors.Is(err, fault.Refused) && s.writesWait(ctx) { // a flag overrides the setting
@@ -70,6 +73,7 @@ func (s *Supervisor) changeSettings(
 	if onlyCapacity && s.writesWait(ctx) && s.raiseCapacity(ctx, in) == nil {
 		return done, nil
 	}
+
 	switch err := s.reloader.begin(ctx, ask.Reload, edits); {
 	case errors.Is(err, fault.Unsupported):
 		done.Restart = reloadCause(err)
@@ -100,6 +104,7 @@ func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.Sources) er
 	if err := admin.NewClient(s.cfg.Data).RaiseCapacity(ctx, cfg.Capacity); err != nil {
 		return err
 	}
+
 	values := map[string]peerconf.Value{}
 	maps.Copy(values, s.valuesInEffect())
 	values["capacity"] = in.Values()["capacity"]

@@ -39,12 +39,14 @@ func (s *Supervisor) Run(ctx context.Context, with Start) error {
 	s.token = with.Token
 	s.addrs = with.Addrs
 	s.joinWarning = with.JoinWarning
+
 	data := s.cfg.Data
 	known := peerconf.KnownPeer(data)
 	before, err := peerconf.Remembered(data)
 	if err != nil {
 		return err
 	}
+
 	if old := peerdir.UsualPoint(data); old != s.cfg.Mount && peerdir.OwnMounts(data, old) > 0 && mounttab.Dead(old) {
 		s.log.Warn("a crashed daemon left its mount behind: detached", "mount", old)
 		peerdir.DetachOwn(data, old, s.log)
@@ -52,6 +54,7 @@ func (s *Supervisor) Run(ctx context.Context, with Start) error {
 	if s.token == "" { // store the flags now, because the daemon may be killed as soon as it serves
 		s.remember()
 	}
+
 	err = s.run(ctx)
 	var refused cli.Code
 	switch {

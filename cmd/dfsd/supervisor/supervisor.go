@@ -85,11 +85,13 @@ func New(c *cobra.Command, cfg peerconf.Config, store StoreFunc, log *slog.Logge
 	if in, err := s.sources(); err == nil { // the caller has handled errors when it read cfg
 		s.values = in.Values()
 	}
+
 	var err error
 	s.self, err = os.Executable()
 	if err != nil {
 		return nil, fault.Because("start", fault.Other, err)
 	}
+
 	if cfg.Plane == "off" {
 		return s, nil
 	}
@@ -120,10 +122,12 @@ func (s *Supervisor) run(wanted context.Context) error {
 	defer stop()
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
+
 	users := &driveUsers{s: s}
 	s.users = users
 	s.stop = stop
 	users.start()
+
 	late, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	defer context.AfterFunc(ctx, func() {
@@ -134,11 +138,13 @@ func (s *Supervisor) run(wanted context.Context) error {
 		}
 		release()
 	})()
+
 	var parts sync.WaitGroup
 	parts.Go(func() { s.manager.report(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter) })
 	parts.Go(func() { h.Run(ctx) })
 	parts.Go(func() { s.findMembers(ctx) })
 	parts.Go(func() { s.announce(ctx) })
+
 	// Without the socket, `dfsd reload` would take a slow end of the daemon for a version that needs a restart.
 	listening, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	parts.Go(func() { s.answer(ctx, listening, h) })
@@ -148,6 +154,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 			s.manager.tell("STOPPING=1")
 		}
 	})
+
 	pin, unpin := disk.PinMount(s.cfg.Data)
 	defer unpin()
 	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
@@ -156,6 +163,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 	daemon.Crashed = h.Crashed
 	inherited := s.reloaded || (s.cfg.Mount != "" && mounttab.Dead(s.cfg.Mount))
 	peerdir.ForgetStop(s.cfg.Data)
+
 	code, err := daemon.Run(serving, s.log)
 	switch {
 	case err != nil || code == 0:
@@ -165,6 +173,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 	default:
 		err = cli.Code(code) // the daemon has printed the reason
 	}
+
 	stop()
 	hangUp()
 	if reloads() {
@@ -173,12 +182,14 @@ func (s *Supervisor) run(wanted context.Context) error {
 			err = s.reloader.execute()
 		}
 	}
+
 	s.holder.Drop()
 	var telling sync.WaitGroup // beside the rest, which may wait for the disk
 	defer telling.Wait()
 	if err != nil && (!s.fresh || s.answered.Load()) {
 		telling.Go(func() { h.Ended(wanted, cli.ExitCode(err), s.ready.Load()) })
 	}
+
 	parts.Wait()
 	<-users.end(true)
 	// A disk may die after programs have begun to use the drive, and before announce has seen that it serves.
@@ -257,6 +268,7 @@ func (s *Supervisor) sidecar(cfg peerconf.Config) child.Process {
 	if cfg.Weaker {
 		args = append(args, "--weaker-sandbox")
 	}
+
 	var in func() []byte
 	if !s.lock.IsZero() {
 		args = append(args, "--locked")

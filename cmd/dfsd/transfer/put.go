@@ -24,6 +24,7 @@ func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Tran
 	if name == "" {
 		return fault.New("path", fault.IsDir, "%q", ask.Path)
 	}
+
 	err := k.visitFor(ctx, ask, func(ctx context.Context, t tree) error {
 		defer context.AfterFunc(ctx, from.Interrupt)()
 		k.sweep(ctx, t.FS)
@@ -31,12 +32,14 @@ func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Tran
 		if err != nil {
 			return err
 		}
+
 		u.tree = t
 		u.dir = dir.Ino
 		u.name = name
 		if _, err := u.replaced(ctx); err != nil { // before the bytes travel
 			return err
 		}
+
 		u.draft, err = k.newDraft(dir.Ino)
 		if err != nil {
 			return err
@@ -93,6 +96,7 @@ func (u *upload) store(ctx context.Context, from io.Reader) error {
 	if err != nil {
 		return err
 	}
+
 	open, err := u.Open(ctx, e.Inode.Ino, vfs.Mode{Write: true})
 	if err != nil {
 		return err
@@ -104,6 +108,7 @@ func (u *upload) store(ctx context.Context, from io.Reader) error {
 	if err := u.Fsync(ctx, open.Handle); err != nil {
 		return err
 	}
+
 	err = u.publish(ctx, e.Inode.Ino)
 	if errors.Is(err, fault.Exist) { // another writer has just created the name
 		err = u.publish(ctx, e.Inode.Ino)
@@ -111,6 +116,7 @@ func (u *upload) store(ctx context.Context, from io.Reader) error {
 	if err != nil {
 		return err
 	}
+
 	dir, err := u.Opendir(ctx, u.dir)
 	if err != nil {
 		return err
@@ -153,6 +159,7 @@ func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
 	if err != nil {
 		return err
 	}
+
 	mode, err := u.newMode(ctx)
 	if err != nil {
 		return err
@@ -165,6 +172,7 @@ func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
 			return err
 		}
 	}
+
 	if _, err := u.Setattr(ctx, draft, meta.SetAttr{Mask: meta.SetMode, Mode: mode, Time: now()}); err != nil {
 		return err
 	}
@@ -197,6 +205,7 @@ func (u *upload) inherit(ctx context.Context, draft meta.Ino, old meta.Inode) er
 	if _, err := u.Setattr(ctx, draft, u.ownerFields(old)); err != nil {
 		return err
 	}
+
 	names, err := u.Listxattr(ctx, u.user, old.Ino)
 	if err != nil {
 		return err
@@ -206,6 +215,7 @@ func (u *upload) inherit(ctx context.Context, draft meta.Ino, old meta.Inode) er
 			return err
 		}
 	}
+
 	for _, name := range names {
 		if name != meta.AccessACL && !strings.HasPrefix(name, "user.") {
 			continue

@@ -27,6 +27,7 @@ func (k *Keeper) GetFile(
 		if err != nil {
 			return err
 		}
+
 		open, err := t.openToRead(ctx, name, st)
 		if err != nil {
 			return err
@@ -35,6 +36,7 @@ func (k *Keeper) GetFile(
 		if err := found(entryOf(path.Base(name), st)); err != nil {
 			return err
 		}
+
 		buffer := make([]byte, pieceBytes)
 		for off := int64(0); off < st.Size; off += pieceBytes {
 			piece := buffer[:min(pieceBytes, st.Size-off)]
@@ -102,6 +104,7 @@ func (t tree) list(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry
 		return nil, err
 	}
 	defer t.Release(h)
+
 	for after := meta.Cursor(0); ctx.Err() == nil; {
 		page, err := t.Readdir(ctx, h, after, listPage, true, nil)
 		if err != nil || len(page) == 0 {

@@ -28,6 +28,7 @@ func (t tree) walk(ctx context.Context, path string, maker *vfs.Caller) (meta.In
 	if err != nil {
 		return meta.Inode{}, err
 	}
+
 	trail := []meta.Inode{root.Inode}
 	rest := strings.Split(path, "/")
 	for links := 0; len(rest) > 0; {
@@ -45,6 +46,7 @@ func (t tree) walk(ctx context.Context, path string, maker *vfs.Caller) (meta.In
 			trail = trail[:len(trail)-1]
 			continue
 		}
+
 		next, err := t.step(ctx, dir.Ino, name, maker)
 		switch {
 		case err != nil:

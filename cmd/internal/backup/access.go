@@ -48,6 +48,7 @@ func StorageEnv(stored, env []string) (all []string) {
 		if !general && (!hasPrefix(name, storagePrefixes) || hasPrefix(name, ownVariables) || value == "") {
 			continue
 		}
+
 		if value == "" || slices.Contains(searchPaths, name) {
 			value = onlyAbsolute(value)
 		} else if slices.ContainsFunc(pathSuffixes, func(s string) bool { return strings.HasSuffix(name, s) }) {
@@ -62,6 +63,7 @@ func StorageEnv(stored, env []string) (all []string) {
 		}
 		values[name] = value
 	}
+
 	for name, value := range values {
 		if value != "" {
 			all = append(all, name+"="+value)
@@ -156,6 +158,7 @@ func Password(ctx context.Context, file string) (password []byte, err error) {
 	default:
 		return nil, nil
 	}
+
 	if len(password) > passwordMax || bytes.Contains(password, []byte{0}) {
 		return nil, fault.New("password", fault.Invalid, "it must be text in UTF-8, of at most %d bytes", passwordMax)
 	}

@@ -151,6 +151,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	if r.Note == nil {
 		r.Note = func(string) {}
 	}
+
 	if err := checkOwner(j.Client.Data()); err != nil {
 		return r.result, err
 	}
@@ -161,6 +162,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	if err := checkPeer(r.status); err != nil {
 		return r.result, err
 	}
+
 	r.result = Result{Schema: admin.Schema, ID: backups.ID(r.status.Self.ID, j.Dir, string(j.Repository)),
 		Path: admin.Path(j.Dir), Repository: admin.Path(j.Repository)}
 	unlock, err := r.lock(ctx)
@@ -168,11 +170,13 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 		return r.result, err
 	}
 	defer unlock()
+
 	_ = reportUnfinished(ctx, j.Client, r.result.ID) // a trouble with the peer also stops this run, which explains it
 	all, err := j.Client.Backups(ctx)
 	if err != nil {
 		return r.result, err
 	}
+
 	own, known := Find(all, r.result.ID)
 	if j.IfDue && !Due(own) {
 		return r.result, nil
@@ -180,6 +184,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	if err := cmp.Or(r.planSchedule(own), r.planExclude(known)); err != nil {
 		return r.result, err
 	}
+
 	r.recorded.Store(known)
 	r.result.EverySeconds = own.EverySeconds
 	r.failedCheck = own.Failures > 0 && own.Cause == causeCheck
@@ -187,6 +192,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	used := slices.ContainsFunc(all.Backups, func(b admin.Backup) bool {
 		return b.Here && Repository(b.Repository) == j.Repository
 	})
+
 	err = r.whileReporting(ctx, func(ctx context.Context) error {
 		err := r.backUp(ctx, used)
 		if causeOf(err) == causeFull && r.tool != nil {
@@ -194,6 +200,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 		}
 		return err
 	})
+
 	if err = r.finish(ctx, err); err == nil && r.result.EverySeconds > 0 {
 		err = r.applyRetention(ctx)
 	}
@@ -291,15 +298,18 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 			return errRestoring(at)
 		}
 	}
+
 	if err := r.Repository.checkOutside(ctx, r.status); err != nil {
 		return failed(causePlace, err)
 	}
+
 	r.warnOfPasswordFile(ctx)
 	tool, err := r.awaitRepository(ctx, used)
 	if err != nil {
 		return err
 	}
 	r.tool = tool
+
 	if err := r.takeOver(ctx); err != nil {
 		return err
 	}
@@ -309,6 +319,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	if err := r.storeSchedule(ctx); err != nil {
 		return err
 	}
+
 	_ = os.Remove(filepath.Join(r.folder(), r.result.ID+restoredSuffix)) // most runs follow no restore
 	r.mark()
 	snap, err := r.takeSnapshot(ctx)
@@ -316,11 +327,13 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 		return failed(causeSnapshot, err)
 	}
 	defer snap.dir.Close()
+
 	owners := map[owner]bool{}
 	if err := r.survey(ctx, snap, "/", owners); err != nil {
 		return err
 	}
 	settings, unread := r.readSettings(ctx, snap, owners) // an error must not keep the files from being saved
+
 	tool.exclude = excludeFlags(snap.dir.Name(), r.chooseReadings())
 	began := time.Now()
 	sum, err := tool.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
@@ -339,6 +352,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	if unread != nil {
 		return failed(causeSettings, fault.Wrap(causeSettings, unread))
 	}
+
 	settings.Snapshot = sum.Snapshot
 	settings.Empty = sum.empty
 	r.record = record{Snapshot: sum.Snapshot, Files: sum.Files, Bytes: sum.Bytes, Resumed: r.Resume}
@@ -346,9 +360,11 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	if err != nil {
 		return err
 	}
+
 	if err := r.checkIfDue(ctx, tool); err != nil {
 		return err
 	}
+
 	r.result.Snapshot = sum.Snapshot
 	r.result.Taken = snap.Time
 	r.result.AddedBytes = sum.Added
@@ -390,6 +406,7 @@ func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var stored *admin.BackupAccess
 	if r.result.EverySeconds > 0 {
 		if a, err := r.Client.BackupAccess(ctx, r.result.ID); err == nil {
@@ -398,6 +415,7 @@ func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
 			return nil, failed(causeSecret, err)
 		}
 	}
+
 	access, err := r.Access(ctx, stored, missing || (mayCreate && !r.Repository.local()))
 	if err != nil {
 		return nil, err
@@ -407,6 +425,7 @@ func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// A known backup needs a separate test only before its secrets are stored, or to wait for the network.
 	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create || (r.patient && !r.Repository.local())) {
 		err = tool.open(ctx)
@@ -415,6 +434,7 @@ func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
 	if !missing {
 		return tool, err
 	}
+
 	if err := tool.create(ctx); err != nil {
 		return nil, err
 	}
@@ -441,6 +461,7 @@ func (r *run) finish(ctx context.Context, err error) error {
 	if err == nil || err == errRemoved || ctx.Err() != nil {
 		unmark(r.Client, r.result.ID)
 	}
+
 	switch {
 	case err == errRemoved:
 		_ = DeleteSnapshots(ctx, r.Client, r.result.ID) // one that this run took after the removal
@@ -460,6 +481,7 @@ func (r *run) finish(ctx context.Context, err error) error {
 			report.Pause = causeCheck
 		}
 	}
+
 	switch unheard := r.report(ctx, report); {
 	case unheard == nil:
 		unmark(r.Client, r.result.ID)

@@ -82,6 +82,7 @@ func (t *restic) settingsOf(ctx context.Context, all []saved, files saved) (s se
 	slices.SortFunc(all, func(a, b saved) int {
 		return cmp.Compare(a.Time.Sub(files.Time).Abs(), b.Time.Sub(files.Time).Abs())
 	})
+
 	const tried = 3 // the times are rounded, so another run may be nearer
 	for i, near := range all[:min(len(all), tried)] {
 		var got settings

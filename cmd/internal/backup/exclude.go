@@ -28,6 +28,7 @@ func (r *run) planExclude(known bool) error {
 	if known {
 		suffix = excludeSuffix
 	}
+
 	if r.Exclude == nil {
 		raw, err := os.ReadFile(filepath.Join(r.folder(), r.result.ID+suffix))
 		if !errors.Is(err, fs.ErrNotExist) && (err != nil || json.Unmarshal(raw, &r.result.Exclude) != nil) {
@@ -35,6 +36,7 @@ func (r *run) planExclude(known bool) error {
 			r.result.Exclude = nil
 		}
 	}
+
 	top := filepath.ToSlash(filepath.Join(r.status.Self.Mount, r.Dir))
 	for _, given := range r.Exclude {
 		if given == "" {
@@ -46,6 +48,7 @@ func (r *run) planExclude(known bool) error {
 		} else if strings.HasPrefix(filepath.ToSlash(given), "./") {
 			pattern = path.Join("/", pattern)
 		}
+
 		if pattern == "/" || pattern[0] == '!' || slices.ContainsFunc(strings.Split(pattern, "/"), badPatternPart) {
 			return fault.New("--exclude", fault.Invalid,
 				"%q: write a name such as '*.iso', or a path within the directory such as /films", given)

@@ -48,12 +48,14 @@ type mapping struct {
 func newMapping(saved persons, owners []owner, here census, ownDrive bool) *mapping {
 	m := &mapping{saved: saved, drive: here.persons(), here: here, ownDrive: ownDrive,
 		to: map[owner]uint32{}, given: map[owner]bool{}}
+
 	for _, p := range saved {
 		owners = append(owners, p.owner)
 	}
 	slices.SortFunc(owners, func(a, b owner) int {
 		return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Number, b.Number))
 	})
+
 	if ownDrive {
 		m.keepNumbers(owners)
 	}
@@ -66,6 +68,7 @@ func newMapping(saved persons, owners []owner, here census, ownDrive bool) *mapp
 			}
 		}
 	}
+
 	for _, o := range owners {
 		m.number(o)
 	}

@@ -88,12 +88,14 @@ func (c *comparison) visit(e entry) error {
 	for len(c.open) > 1 && !strings.HasPrefix(e.Path, c.open[len(c.open)-1].listed) {
 		c.open = c.open[:len(c.open)-1]
 	}
+
 	folder := c.open[len(c.open)-1]
 	parent, listed := path.Split(e.Path)
 	if parent != folder.listed { // a folder above it is missing
 		c.count(e)
 		return nil
 	}
+
 	if name, found := folder.names[listed]; found {
 		delete(folder.names, listed)
 		at := filepath.Join(folder.at, name)
@@ -106,6 +108,7 @@ func (c *comparison) visit(e entry) error {
 			return nil
 		}
 	}
+
 	c.paths = append(c.paths, e.Path)
 	c.count(e)
 	return nil

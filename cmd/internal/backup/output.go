@@ -118,6 +118,7 @@ func (o *output) readMessage(line []byte) {
 func (o *output) readError(line []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	var m message
 	_ = json.Unmarshal(line, &m) // the field error has another form in each version
 	text := string(line)
@@ -134,6 +135,7 @@ func (o *output) readError(line []byte) {
 	case "exit_error":
 		text = strings.ReplaceAll(m.Message, "\n", " ")
 	}
+
 	text = o.clean(text)
 	o.full.see(text)
 	if strings.Contains(text, retryText) {

@@ -114,6 +114,7 @@ func (r *restoration) translateFile(path string, f rights) error {
 	if err != nil {
 		return err
 	}
+
 	uid := f.uid
 	gid := f.gid
 	root := os.Geteuid() == 0
@@ -124,6 +125,7 @@ func (r *restoration) translateFile(path string, f rights) error {
 	} else {
 		gid = unknownGroup
 	}
+
 	if uid != f.uid || gid != f.gid {
 		before := f.Sys().(*syscall.Stat_t).Mode & 0o7777
 		mode := before
@@ -138,6 +140,7 @@ func (r *restoration) translateFile(path string, f rights) error {
 			set[meta.Capability] = value
 		}
 	}
+
 	for name, value := range set {
 		err = errors.Join(err, unix.Lsetxattr(path, name, value, 0))
 	}

@@ -35,6 +35,7 @@ func ParseRepository(flag, text string) (Repository, error) {
 	bad := func(problem, next string) (Repository, error) {
 		return "", cli.Hint(fault.New(flag, fault.Invalid, "%s", problem), "%s", strings.ReplaceAll(next, "--to", flag))
 	}
+
 	scheme, rest, colon := strings.Cut(text, ":")
 	scheme = strings.ToLower(scheme)
 	switch {
@@ -55,6 +56,7 @@ func ParseRepository(flag, text string) (Repository, error) {
 		if (scheme == "sftp" || scheme == "swift") && strings.HasSuffix(rest, ":") && strings.HasSuffix(text, "/") {
 			rest += "/" // the top directory
 		}
+
 		address := strings.TrimPrefix(strings.TrimPrefix(rest, "http://"), "https://")
 		if secretInAddress.MatchString(address) {
 			return bad("the address has a password or options, which every user of this machine could read",
@@ -62,6 +64,7 @@ func ParseRepository(flag, text string) (Repository, error) {
 		}
 		return Repository(scheme + ":" + rest), nil
 	}
+
 	abs, err := filepath.Abs(text)
 	return Repository(abs), fault.Because(flag, fault.Invalid, err)
 }
@@ -152,6 +155,7 @@ func (r Repository) checkLocal(mayCreate, sure bool) (create bool, err error) {
 	if !r.local() {
 		return false, nil
 	}
+
 	path := string(r)
 	if _, err := os.Stat(filepath.Join(path, "config")); !errors.Is(err, fs.ErrNotExist) {
 		return false, failed(causeOpen, cli.Hint(fault.Because("backup", fault.Other, err), "check %s", r))
@@ -164,9 +168,11 @@ func (r Repository) checkLocal(mayCreate, sure bool) (create bool, err error) {
 			fault.New("backup", fault.NotEmpty, "%s has other files, and is no repository", r),
 			"--to %s", Repository(filepath.Join(path, "dfs-backup"))))
 	}
+
 	if sure {
 		return true, nil
 	}
+
 	table, _ := os.ReadFile("/etc/fstab") // other systems have neither table
 	mounts, _ := mountinfo.Read(mountinfo.Self)
 	if place := absentDisk(resolved(path), string(table), mounts); place != "" {

@@ -127,6 +127,7 @@ func (t *restic) backUp(
 	defer cancel(nil)
 	stall := time.AfterFunc(t.stallMax, func() { cancel(errStalled) })
 	defer stall.Stop()
+
 	var last admin.BackupProgress
 	watch := func(p admin.BackupProgress) {
 		progress(p)
@@ -136,15 +137,18 @@ func (t *restic) backUp(
 			stall.Reset(t.stallMax)
 		}
 	}
+
 	backUp := func(target string) (*output, error) {
 		args := []string{"backup", "--json", "--host=" + host, "--tag=dfs", target}
 		return t.callLocking(ctx, dir, watch, append(args, t.exclude...)...)
 	}
+
 	out, err := backUp(".")
 	if err != nil && out.unread == 0 && strings.Contains(out.lastWords(), "snapshot is empty") {
 		out, err = backUp(filepath.Join("..", filepath.Base(dir.Name()))) // the directory itself
 		out.summary.empty = true
 	}
+
 	if err != nil && context.Cause(ctx) == errStalled {
 		err = errStalled
 	}
@@ -201,6 +205,7 @@ func (t *restic) call(
 		full: fullWatch{after: t.fullMax, end: cancel}}
 	stdout := &lines{each: out.readMessage}
 	stderr := &lines{each: out.readError}
+
 	c := exec.CommandContext(ctx, t.access.Program, append(t.certificateFlags(), args...)...)
 	c.Env = slices.Clone(t.env)
 	c.Stdout = stdout
@@ -215,14 +220,17 @@ func (t *restic) call(
 		c.Dir = mounttab.PathOfOpen(dir)
 		c.Env = append(c.Env, "PWD="+dir.Name())
 	}
+
 	c.WaitDelay = endWithin
 	c.SysProcAttr = endWithParent(t.beside != nil)
 	if runtime.GOOS != "windows" {
 		c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
 	}
+
 	runtime.LockOSThread() // the kernel signals restic when the thread that started it ends
 	err := t.run(ctx, c)
 	runtime.UnlockOSThread()
+
 	stdout.flush()
 	stderr.flush()
 	endedAsFull := out.full.stop()
@@ -263,6 +271,7 @@ func (t *restic) explain(code int, words string, out *output) error {
 	because := func(cause string, kind fault.Kind, next string) error {
 		return failed(cause, cli.Hint(fault.Because("restic", kind, errors.New(words)), "%s", next))
 	}
+
 	full := fullText.MatchString(words)
 	cache := valueOf(t.env, "RESTIC_CACHE_DIR")
 	unopened := has("unable to open config file", "unable to open repository", "create repository at")

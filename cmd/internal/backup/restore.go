@@ -84,6 +84,7 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	if j.Confirm && j.Ask == nil {
 		return doc, fault.New(opRestore, fault.Invalid, "--confirm needs a terminal")
 	}
+
 	if err := checkOwner(j.Client.Data()); err != nil {
 		return doc, err
 	}
@@ -94,10 +95,12 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	if err != nil {
 		return doc, err
 	}
+
 	r := newRestoration(j, st)
 	if err := r.checkTarget(); err != nil {
 		return doc, err
 	}
+
 	tool, files, err := r.find(ctx)
 	if causeOf(err) == causeMissing {
 		return doc, cli.Hint(fault.New(opRestore, fault.NotExist, "no repository is at %s", j.Repository),
@@ -105,12 +108,14 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	} else if err != nil {
 		return doc, err
 	}
+
 	sum := cmp.Or(files.Size, &size{})
 	if j.MissingFrom == "" {
 		err = r.restore(ctx, tool, files)
 	} else if err = r.restoreMissing(ctx, tool, files); err == nil {
 		sum = &r.missing.size
 	}
+
 	return Restored{Schema: admin.Schema, Path: admin.Path(j.Dir), Snapshot: files.ID, Taken: files.Time,
 		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds,
 		Files: sum.Files, Bytes: sum.Bytes, Owners: cmp.Or(r.mapping, &mapping{}).rows, Options: r.Options}, err
@@ -174,6 +179,7 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 	if err := r.Repository.checkPresent(); err != nil {
 		return nil, files, err
 	}
+
 	access, err := r.Access(ctx)
 	if err == nil {
 		tool, err = newRestic(r.Repository, access, filepath.Join(folderOf(r.Client), "cache"), false, r.Note)
@@ -181,6 +187,7 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 	if err == nil && !r.Repository.local() {
 		err = tool.open(ctx)
 	}
+
 	var all []saved
 	if err == nil {
 		err = tool.read(ctx, &all, "snapshots")
@@ -194,6 +201,7 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 	if err != nil {
 		return nil, files, err
 	}
+
 	if r.MissingFrom == "" {
 		r.Note("restoring " + files.String() + ": " + files.Size.String())
 	}
@@ -202,6 +210,7 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 			r.Note("the snapshot " + s.String() + " lacks the files that its run could not read")
 		}
 	}
+
 	r.settings, r.sameRun, err = tool.settingsOf(ctx, all, files)
 	switch {
 	case err != nil:
@@ -224,6 +233,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 		return err
 	}
 	defer unlock()
+
 	dir, _, err := mounttab.OpenInDrive(r.self.Mount, r.Dir, true)
 	if err != nil {
 		return fault.Because(opRestore, fault.Other, err)
@@ -233,6 +243,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 	if err = errors.Join(err, r.keepChosen(ctx)); err != nil {
 		return err
 	}
+
 	if r.resumed != "" {
 		err = r.checkResumed(ctx, files)
 	} else if err = r.claim(dir); err != nil {
@@ -241,6 +252,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 	if err != nil {
 		return err
 	}
+
 	begun := backups.Restore{Mark: admin.Path(filepath.ToSlash(markOf(r.Dir, files.ID))), Command: r.command(files)}
 	if err := begun.Save(r.Client.Data()); err != nil {
 		r.Note("dfsctl status will not show this restore: " + fault.Text(err))
@@ -251,6 +263,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 		}
 		return r.warnOfOwners(r.putOwners(ctx))
 	})
+
 	if err == nil {
 		ctx = context.WithoutCancel(ctx) // without the mark, the rest could not be resumed
 	}
@@ -261,6 +274,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 		return cli.Hint(fault.Wrap("the restore is incomplete, and some files may lack bytes", fault.Plain(err)),
 			"repeat the command to go on; until then %s is closed to other users", cli.Quoted(r.target()))
 	}
+
 	begun.Remove(r.Client.Data())
 	r.putLimits(ctx)
 	r.renameTrashes()
@@ -309,11 +323,13 @@ func (r *restoration) putFiles(ctx context.Context, tool *restic, files saved) e
 			return err
 		}
 	}
+
 	if r.resumed != "" && r.missing != nil {
 		if err := removeRemains(markOf(r.target(), files.ID)); err != nil {
 			return err
 		}
 	}
+
 	if r.sameRun {
 		r.dropExcluded(ctx, tool, files)
 		r.putLayouts(ctx)
@@ -321,6 +337,7 @@ func (r *restoration) putFiles(ctx context.Context, tool *restic, files saved) e
 			return ctx.Err()
 		}
 	}
+
 	err := r.copyFiles(ctx, tool, files)
 	if !r.sameRun {
 		r.putLayouts(ctx)
@@ -348,12 +365,14 @@ func (r *restoration) copyFiles(ctx context.Context, tool *restic, files saved) 
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
 	defer cancel()
+
 	var showing sync.Mutex
 	tool.note = func(text string) {
 		showing.Lock()
 		defer showing.Unlock()
 		r.Note(text)
 	}
+
 	reporter.Go(func() {
 		for clock.Sleep(ctx, reportEvery) {
 			if st, err := r.Client.Status(ctx); err == nil && st.Self.WrittenBytes >= r.self.WrittenBytes {
@@ -363,6 +382,7 @@ func (r *restoration) copyFiles(ctx context.Context, tool *restic, files saved) 
 			}
 		}
 	})
+
 	if r.striped(ctx) {
 		if r.resumed != "" {
 			r.makeRoom(ctx, tool.note)
@@ -372,6 +392,7 @@ func (r *restoration) copyFiles(ctx context.Context, tool *restic, files saved) 
 	if r.unreadable {
 		tool.note("only root may read some of the files, so restic does not read the result again to verify it")
 	}
+
 	args := []string{"restore", "--no-lock", fmt.Sprint("--verify=", !r.unreadable), "--target=" + r.target(), files.ID}
 	restore := func(flags ...string) error {
 		args := slices.Concat(args, flags)
@@ -381,6 +402,7 @@ func (r *restoration) copyFiles(ctx context.Context, tool *restic, files saved) 
 		}
 		return err
 	}
+
 	if r.missing != nil {
 		return restoreInBatches(r.target(), r.missing.paths, includesMax(), restore)
 	}

@@ -131,6 +131,7 @@ func compare(runs []saved, now time.Time, measure func(*saved)) (shown []saved, 
 		b := cmp.Or(s.source, s.backup(), strings.Join(s.Paths, " "))
 		byBackup[b] = append(byBackup[b], s)
 	}
+
 	several := len(byBackup) > 1
 	for _, runs := range byBackup {
 		ids := make([]string, len(runs))
@@ -145,6 +146,7 @@ func compare(runs []saved, now time.Time, measure func(*saved)) (shown []saved, 
 			doubt = "the newest run has lost half of its files or more"
 		}
 	}
+
 	slices.SortFunc(shown, newestFirst)
 	if several { // the newest may be that of a new and empty drive
 		doubt = "the repository has several backups"
@@ -162,6 +164,7 @@ func (r *restoration) choose(ctx context.Context, all []saved, measure func(*sav
 		return saved{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
 			cmp.Or(cli.Printable(id), "complete backup")), "--snapshot with an id that restic snapshots lists")
 	}
+
 	r.Note("counting the files in the repository")
 	shown, doubt := compare(runs, time.Now(), measure)
 	if id != "" && len(runs) > 1 {
@@ -169,12 +172,14 @@ func (r *restoration) choose(ctx context.Context, all []saved, measure func(*sav
 	} else if id != "" || doubt == "" {
 		return shown[0], ctx.Err()
 	}
+
 	for _, s := range shown {
 		r.Note("  " + s.String() + ": " + s.Size.String())
 	}
 	if more := len(runs) - len(shown); more > 0 {
 		r.Note(fmt.Sprintf("  and %d more, which restic snapshots lists", more))
 	}
+
 	if r.Ask == nil {
 		return saved{}, cli.Hint(fault.New(opRestore, fault.Invalid, "%s", doubt), "choose one with --snapshot ID")
 	}

@@ -69,6 +69,7 @@ func markIncomplete(ctx context.Context, mark string, work func() error) error {
 		for renew(markAhead); clock.Sleep(ctx, markEvery); renew(markAhead) {
 		}
 	})
+
 	err = work()
 	cancel()
 	renewing.Wait()
@@ -76,6 +77,7 @@ func markIncomplete(ctx context.Context, mark string, work func() error) error {
 		renew(0)
 		return err
 	}
+
 	if err := os.Remove(mark); !errors.Is(err, os.ErrNotExist) {
 		return fault.Because(opRestore, fault.Other, err)
 	}
@@ -92,10 +94,12 @@ func checkRemains(mark, mount string, shortened map[string]bool) error {
 	if err = errors.Join(err, markErr); err != nil {
 		return fault.Because(opRestore, fault.Other, err)
 	}
+
 	if !closedToOthers(top) {
 		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has an incomplete restore, but other users may have "+
 			"changed it", cli.Printable(dir)), "give a new or empty directory")
 	}
+
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || path == dir || path == mark {
 			return fault.Because(opRestore, fault.Other, err)
@@ -103,6 +107,7 @@ func checkRemains(mark, mount string, shortened map[string]bool) error {
 		if e.IsDir() && filepath.Dir(path) == mount && meta.IsLostFound(e.Name()) {
 			return fs.SkipDir // after a power cut, the peer itself puts restic's last bytes there
 		}
+
 		info, err := e.Info()
 		if err == nil && shortened[path] && !info.ModTime().After(left.ModTime()) {
 			return nil
@@ -129,6 +134,7 @@ func reopenRemains(dir string) error {
 		if !e.IsDir() && !e.Type().IsRegular() {
 			return os.Remove(path)
 		}
+
 		info, err := e.Info()
 		needed := fs.FileMode(0o600)
 		if err == nil && e.IsDir() {
@@ -138,6 +144,7 @@ func reopenRemains(dir string) error {
 		if err != nil {
 			return err
 		}
+
 		if ino := linkedInode(info); seen[ino] {
 			return os.Remove(path)
 		} else if ino != 0 {

@@ -59,16 +59,19 @@ func (r *restoration) planMissing(ctx context.Context, tool *restic, files saved
 	if err != nil {
 		return false, err
 	}
+
 	// The folder is only a place from which people fetch files, so it needs no quotas or schedules.
 	r.Directories = nil
 	r.Options = Options{}
 	r.EverySeconds = 0
 	r.guardTop()
+
 	taken := files.Time.Local().Format(time.DateTime)
 	if r.missing.Files == 0 {
 		r.Note("The drive has all files of the backup of " + taken + ".")
 		return r.resumed != "", nil
 	}
+
 	r.Note(fmt.Sprintf("The backup of %s has %s, that the drive lacks, has in another version, or cannot read:",
 		taken, &r.missing.size))
 	for _, name := range r.missing.examples {

@@ -30,6 +30,7 @@ func (r *restoration) confirmOwners(ctx context.Context, tool *restic, files sav
 			return err
 		}
 	}
+
 	next := "create the missing accounts under their old names"
 	if r.mapping == nil {
 		r.Note("This backup has no names, so files keep their numbers.")
@@ -41,6 +42,7 @@ func (r *restoration) confirmOwners(ctx context.Context, tool *restic, files sav
 		r.Note("All files will belong to you, because only root restores owners. " +
 			"Groups that you are not in lose their rights.")
 	}
+
 	for r.Confirm {
 		text, err := r.Ask(ctx, "Are these the right owners: yes or no?")
 		if err != nil {

@@ -28,6 +28,7 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 	if (r.People == nil && root) || !hasOwners {
 		return nil
 	}
+
 	owners := map[owner]bool{}
 	// Damage must not stop a restore. The owners that this list lacks are added when their files are met.
 	_ = tool.list(ctx, func(e entry) {
@@ -41,6 +42,7 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 		r.groups[e.Path] = e.GID
 		r.unreadable = r.unreadable || (e.Type == "file" && e.Mode&0o400 == 0) || (e.Type == "dir" && e.Mode&0o100 == 0)
 	}, files.ID)
+
 	if r.People == nil {
 		return nil
 	}
@@ -48,6 +50,7 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 	if err != nil {
 		return err
 	}
+
 	m := newMapping(r.People, slices.Collect(maps.Keys(owners)), here, files.isOfDrive(r.drive, r.Source))
 	for _, d := range r.Directories {
 		if d.SharedBy != nil {
@@ -62,6 +65,7 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 		}
 		maps.Copy(top.Xattrs, changed)
 	}
+
 	r.mapping = m
 	if m.ownDrive && !m.changesNumbers() {
 		r.Note("This is the backup's own drive, so the owners keep their numbers.")
@@ -77,6 +81,7 @@ func (r *restoration) putOwners(ctx context.Context) error {
 	if (r.mapping == nil && os.Geteuid() == 0) || !hasOwners {
 		return nil
 	}
+
 	shown := len(m.rows)
 	r.Note("setting owners and ACLs")
 	if err := r.translateBelow(ctx, r.target(), map[uint64]bool{}); err != nil {
@@ -85,6 +90,7 @@ func (r *restoration) putOwners(ctx context.Context) error {
 	if len(m.rows) > shown {
 		r.Note("The files have further numbers:\n" + m.text(m.rows[shown:]))
 	}
+
 	var unused []admin.Person
 	for _, row := range m.rows {
 		if row.remember != "" {
@@ -94,6 +100,7 @@ func (r *restoration) putOwners(ctx context.Context) error {
 	if len(unused) == 0 {
 		return nil
 	}
+
 	err := r.Client.RememberPeople(ctx, unused)
 	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Quota) {
 		r.Note("keep the list above, because the drive cannot remember the unused numbers: " + fault.Text(err))

@@ -23,6 +23,7 @@ func (r *restoration) keepChosen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	has := tree.Directories[0]
 	top := &r.Directories[0]
 	stays := func(name, present, standard, saved string) bool {
@@ -33,6 +34,7 @@ func (r *restoration) keepChosen(ctx context.Context) error {
 		}
 		return chosen || present == saved
 	}
+
 	if stays("layout", has.Layout, placement.Layout{}.String(), top.Layout) {
 		top.Layout = ""
 	}
@@ -119,6 +121,7 @@ func (r *restoration) putLimits(ctx context.Context) {
 			r.noteFailure(d.Path, "excluded from schedules", err)
 		}
 	}
+
 	for _, d := range r.Directories {
 		if ctx.Err() != nil {
 			return

@@ -126,14 +126,17 @@ func (r *run) thin(ctx context.Context, runs []record) error {
 	if err := r.tool.read(ctx, &all, "snapshots"); err != nil {
 		return err
 	}
+
 	old, ids := surplus(runs, all, r.result.ID, r.result.Keep)
 	if len(old) == 0 {
 		return nil
 	}
+
 	r.Note("checking the repository, to remove " + cli.Count(len(old), "old run"))
 	if err := r.tool.check(ctx); err != nil { // an old run may be the only sound one
 		return err
 	}
+
 	gone, refused := r.forget(ctx, old, ids)
 	r.result.Removed = len(gone)
 	if len(gone) == 0 {
@@ -142,6 +145,7 @@ func (r *run) thin(ctx context.Context, runs []record) error {
 	if err := r.saveRecords(without(runs, gone)); err != nil {
 		return err
 	}
+
 	_, err := r.tool.callLocking(ctx, nil, nil, "prune")
 	return cmp.Or(refused, err)
 }

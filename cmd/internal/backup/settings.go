@@ -71,6 +71,7 @@ func (r *run) readSettings(ctx context.Context, snap snapshot, owners map[owner]
 	} else if err != nil {
 		return s, err
 	}
+
 	s.Directories = slices.DeleteFunc(tree.Directories, func(d admin.DirSettings) bool {
 		dir, _, err := mounttab.OpenInDrive(mounttab.PathOfOpen(snap.dir), string(d.Path), false)
 		if err == nil {
@@ -78,6 +79,7 @@ func (r *run) readSettings(ctx context.Context, snap snapshot, owners map[owner]
 		}
 		return noDirectory(err)
 	})
+
 	if hasOwners {
 		s.People, err = r.readPeople(ctx, slices.Collect(maps.Keys(owners)))
 		if err != nil {

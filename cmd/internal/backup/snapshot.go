@@ -58,11 +58,13 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 	if err != nil {
 		return s, err
 	}
+
 	top := versionsDir(all.Snapshots, r.Dir)
 	if top != r.Dir && r.result.EverySeconds == 0 {
 		r.Note("the snapshot " + name + " keeps the present files of " + cli.Printable(top) +
 			" until the next run, or until dfsctl backup remove")
 	}
+
 	taken, err := r.Client.CreateSnapshot(ctx, top, name, true)
 	if err != nil {
 		return s, err
@@ -72,10 +74,12 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 		r.Note("the backup may lack the newest changes of peers that did not answer: " +
 			strings.Join(taken.Missed, ", "))
 	}
+
 	// Another directory may have had this path at the last run.
 	if err := deleteSnapshots(ctx, r.Client, name, taken.ID); err != nil {
 		r.Note("an older snapshot of this backup is left: " + fault.Text(err))
 	}
+
 	shelf := path.Join(top, meta.SnapshotsName)
 	below := strings.TrimPrefix(r.Dir, top)
 	dir, ino, err := mounttab.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name, below), false)

@@ -53,6 +53,7 @@ func (r *run) offerMissing(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var all []saved
 	if err := tool.read(ctx, &all, "snapshots"); err != nil {
 		return err
@@ -62,11 +63,13 @@ func (r *run) offerMissing(ctx context.Context) error {
 	if !found {
 		return nil
 	}
+
 	folder, repeated := r.folderFor(ctx, files)
 	// The usual name shows that an earlier offer was taken. Outside of Dir, it may be from another backup.
 	if repeated && within(folder, r.Dir) && r.recorded.Load() && r.RestoreMissing == nil {
 		return nil
 	}
+
 	back := newRestoration(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
 		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
 	back.settings, back.sameRun, err = tool.settingsOf(ctx, all, files)
@@ -80,12 +83,14 @@ func (r *run) offerMissing(ctx context.Context) error {
 	if err := back.checkTarget(); err != nil {
 		return err
 	}
+
 	record, _ := Find(records, files.backup())
 	good := back.sameRun && record.LastGood != nil && record.LastGood.Equal(back.Taken)
 	newer := r.recovered() && !good && !failedSince(record, files)
 	if !newer && !r.mayCure(ctx, files, damaged) && r.status.Shortened.Count == 0 && back.resumed == "" {
 		return nil
 	}
+
 	if files.tagged(incompleteTag) {
 		r.Note("The newest backup lacks the files that it could not read. An earlier one may have them.")
 	}
@@ -96,6 +101,7 @@ func (r *run) offerMissing(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if damaged.live {
 		r.Note("Backups are incomplete until you replace or remove the unreadable files. To list them: dfsctl fsck " +
 			cli.Quoted(filepath.Join(r.status.Self.Mount, r.Dir)))

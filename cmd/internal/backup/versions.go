@@ -52,6 +52,7 @@ func UncoverVersions(ctx context.Context, c *admin.Client, done int) int {
 	if len(locks) == 0 {
 		return 0
 	}
+
 	if s, err := c.SnapshotStatus(ctx); err == nil && s.Count == done { // Status would end a standby
 		return done
 	}
@@ -62,10 +63,12 @@ func UncoverVersions(ctx context.Context, c *admin.Client, done int) int {
 	if slices.ContainsFunc(st.Backups, func(b admin.BackupStatus) bool { return b.Running != nil }) {
 		return 0
 	}
+
 	all, err := c.Snapshots(ctx, "/")
 	if err != nil {
 		return 0
 	}
+
 	done = st.Snapshots.Count
 	for _, s := range all.Snapshots {
 		dir := string(s.Dir)

@@ -27,6 +27,7 @@ func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, fault.Because("certificate", fault.Other, err)
 	}
+
 	about := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "dfs on " + hosts[0]}, NotBefore: now.Add(-time.Hour), NotAfter: until,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
@@ -38,6 +39,7 @@ func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 			about.DNSNames = append(about.DNSNames, host)
 		}
 	}
+
 	chain, err := signOnce(about, &key.PublicKey)
 	if err != nil {
 		return tls.Certificate{}, fault.Because("certificate", fault.Other, err)
@@ -51,12 +53,14 @@ func signOnce(about *x509.Certificate, public *ecdsa.PublicKey) ([][]byte, error
 	if err != nil {
 		return nil, err
 	}
+
 	id := rand.Text()[:8] // clients may still have an earlier authority
 	authority := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "dfs authority " + id}, SubjectKeyId: []byte(id),
 		NotBefore: about.NotBefore, NotAfter: about.NotAfter,
 		KeyUsage: x509.KeyUsageCertSign, BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true,
 	}
+
 	root, err := x509.CreateCertificate(rand.Reader, authority, authority, key.Public(), key)
 	if err != nil {
 		return nil, err

@@ -145,9 +145,11 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 		}
 		return Hint(AsUsage(err), "%s --help", c.CommandPath())
 	})
+
 	root.AddCommand(manualCommand())
 	nameArguments(root)
 	human.MarkByType(root)
+
 	started := false
 	mark(root, &started)
 	ran, err := root.ExecuteContextC(ctx)
@@ -157,12 +159,14 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 			err = Hint(AsUsage(err), "%s --help", ran.CommandPath())
 		}
 	}
+
 	if fault.KindOf(err) == fault.Invalid && fault.NextStep(err) == "" {
 		if ran.Hidden { // people do not call it
 			ran = root
 		}
 		err = Hint(err, "%s --help", ran.CommandPath())
 	}
+
 	PrintError(stderr, root.Name(), avoidCircularHint(ran, err), ran.Flags().Args()...)
 	return ExitCode(err)
 }

@@ -36,6 +36,7 @@ func LeavingLine(ctx context.Context, client *admin.Client, peer string) string 
 	if err != nil {
 		return ""
 	}
+
 	d, err := client.DrainPeer(ctx, admin.Drain{Peer: peer, Look: true})
 	switch {
 	case err != nil:
@@ -47,6 +48,7 @@ func LeavingLine(ctx context.Context, client *admin.Client, peer string) string 
 	case d.CopyBytes == 0:
 		return "everything is copied; waiting for the other peers to take over"
 	}
+
 	line := "copying to other peers: " + cluster.Bytes(d.CopyBytes) + " left"
 	if s := st.Repair.SecondsLeft; s != nil {
 		line += ", " + time.Duration(*s*float64(time.Second)).Round(time.Second).String()

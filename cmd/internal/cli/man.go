@@ -13,12 +13,14 @@ func manPage(m Manual, section int) string {
 	w.line(`.TH "%s" %d "" "%s %s"`, strings.ToUpper(name), section, "dfs", Version)
 	w.line(".SH NAME")
 	w.text(name + " - " + m.Root.Short)
+
 	w.line(".SH SYNOPSIS")
 	if len(m.Root.Commands) > 0 {
 		w.text(name + " COMMAND [flags]")
 	} else {
 		w.text(m.Root.Usage)
 	}
+
 	w.line(".SH DESCRIPTION")
 	w.prose(m.Root.Long)
 	if len(m.Root.Flags) > 0 {
@@ -29,17 +31,20 @@ func manPage(m Manual, section int) string {
 		w.line(".SH OPTIONS OF EVERY COMMAND")
 		w.flags(m.Root.Global)
 	}
+
 	if len(m.Root.Commands) > 0 {
 		w.line(".SH COMMANDS")
 		for _, c := range m.Root.Commands {
 			w.command(c)
 		}
 	}
+
 	w.line(".SH EXIT STATUS")
 	for _, c := range m.ExitCodes {
 		w.line(".TP\n.B %d", c.Code)
 		w.text(c.Meaning)
 	}
+
 	w.line(".SH SEE ALSO")
 	w.line(".BR dfsctl (1),\n.BR dfsd (8),\n.BR dfsplane (8),\n.BR mount.dfs (8)")
 	w.prose("\nThe guide and the manual begin at share/doc/dfs/README.md, usually below /usr or /usr/local.")

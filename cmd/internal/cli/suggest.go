@@ -18,6 +18,7 @@ func unknown(c *cobra.Command, word string, args ...string) error {
 	if sub := child(c, word); sub != nil {
 		return meant(sub)
 	}
+
 	if !c.HasParent() {
 		if program := programOf(word); program != "" && program != c.Name() {
 			return Hint(err, "%s %s", program, word)
@@ -26,9 +27,11 @@ func unknown(c *cobra.Command, word string, args ...string) error {
 			return Hint(err, "%s", next)
 		}
 	}
+
 	if sub := synonym(c, word); sub != nil {
 		return meant(sub)
 	}
+
 	switch owners := withoutNoun(c, word); {
 	case len(owners) == 1:
 		return meant(owners[0])

@@ -29,6 +29,7 @@ func version(commit string, build func() (*debug.BuildInfo, bool)) string {
 	seconds, tag, _ := strings.Cut(rest, " ")
 	made, err := strconv.ParseInt(seconds, 10, 64)
 	when := time.Unix(made, 0)
+
 	if err != nil { // a plain `go build` records the commit itself
 		info, ok := build()
 		if !ok {
@@ -44,6 +45,7 @@ func version(commit string, build func() (*debug.BuildInfo, bool)) string {
 		id = noted["vcs.revision"]
 		tag = ""
 	}
+
 	if tagged, ok := strings.CutPrefix(tag, "v"); ok && !strings.Contains(tagged, "-g") {
 		return tagged
 	}

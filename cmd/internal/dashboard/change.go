@@ -50,10 +50,12 @@ func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 		case to == from:
 			return nil
 		}
+
 		err := rename(root, from, to, q.Has("replace"))
 		if !oserr.Is(err, syscall.EXDEV) {
 			return err
 		}
+
 		staged := path.Join(path.Dir(to), cluster.UploadPrefix+rand.Text())
 		defer root.RemoveAll(staged)
 		err = carry.Move(r.Context(), root, from, staged, func() error {

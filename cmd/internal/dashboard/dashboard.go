@@ -79,11 +79,13 @@ const (
 func New(o Options) *Server {
 	s := &Server{o: o, logins: newLogins(), commands: make(chan struct{}, mostCommands), files: filepage.New()}
 	s.feeds = newFeeds(s)
+
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /login/{key}", s.login)
 	mux.HandleFunc("POST /login/{key}", s.login)
 	mux.Handle("POST /lab", s.requireSession(s.lab))
 	mux.Handle("POST /text", s.requireSession(text))
+
 	if o.Mount != nil {
 		mux.Handle("POST /run", s.requireSession(s.run))
 		mux.Handle("GET /live", s.requireSession(s.feeds.serve))
@@ -99,8 +101,10 @@ func New(o Options) *Server {
 		mux.Handle("PUT /whole/{path...}", s.withFiles(s.putWhole))
 		mux.Handle("POST /drop/{name}", s.withFiles(s.drop))
 	}
+
 	mux.Handle("GET /about", s.requireSession(s.about))
 	mux.Handle("GET /{file...}", s.requireSession(s.page))
+
 	same := http.NewCrossOriginProtection()
 	s.handler = s.guard(same.Handler(mux))
 	return s

@@ -36,6 +36,7 @@ func (s *Server) drop(w http.ResponseWriter, r *http.Request, files Files) error
 	if name == "." || name == ".." || strings.ContainsAny(name, "/\x00"+string(filepath.Separator)) {
 		return filepage.Refusal("that is no name of a file")
 	}
+
 	layout, err := dropLayout(r.URL.Query(), r.ContentLength)
 	if err != nil {
 		return err
@@ -44,6 +45,7 @@ func (s *Server) drop(w http.ResponseWriter, r *http.Request, files Files) error
 	if err != nil {
 		return err
 	}
+
 	file := path.Join(dir, name)
 	_, err = s.doAt(ctx, dir, "layout", "set", "{}", layout)
 	if err == nil {
@@ -54,6 +56,7 @@ func (s *Server) drop(w http.ResponseWriter, r *http.Request, files Files) error
 		removeEmpty(ctx, files, dir)
 		return err
 	}
+
 	w.Header().Set("Drive-Path", linkOf(file))
 	w.WriteHeader(http.StatusCreated)
 	return nil

@@ -79,8 +79,10 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer root.Close()
+
 	s.uploads.RLock()
 	defer s.uploads.RUnlock()
+
 	name := filepage.Respell(root, inside(r))
 	replace := r.URL.Query().Has("replace")
 	old, err := root.Lstat(name)
@@ -88,6 +90,7 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 		filepage.Refuse(w, fs.ErrExist)
 		return
 	}
+
 	part := path.Join(path.Dir(name), cluster.UploadPrefix+rand.Text())
 	err = receive(root, part, r.Body, old)
 	switch {

@@ -57,6 +57,7 @@ func (p *problem) args() (args []string, wrong string) {
 	if !slices.Contains(labKinds, p.Kind) {
 		return nil, "no simulator " + p.Kind
 	}
+
 	args = []string{"sim", p.Kind}
 	switch {
 	case p.Kind == "classic":
@@ -69,6 +70,7 @@ func (p *problem) args() (args []string, wrong string) {
 	case p.Trace != nil:
 		args = append(args, "--trace=-")
 	}
+
 	if p.Seed != nil {
 		args = append(args, "--seed="+strconv.FormatUint(*p.Seed, 10))
 	}
@@ -80,6 +82,7 @@ func (p *problem) args() (args []string, wrong string) {
 			args = append(args, "--"+name+"="+v)
 		}
 	}
+
 	for name := range p.Flags {
 		if !slices.Contains(labFlags, name) {
 			return nil, "no setting " + name
@@ -110,12 +113,14 @@ func (s *Server) lab(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, wrong, http.StatusBadRequest)
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(r.Context(), 30*time.Second)
 	defer cancel()
 	problem := ""
 	if p.Trace != nil {
 		problem = *p.Trace
 	}
+
 	a := solved{Line: append([]string{"dfsctl"}, args...)}
 	more := []string{"--json"}
 	if p.Kind != "list" {
@@ -127,10 +132,12 @@ func (s *Server) lab(w http.ResponseWriter, r *http.Request) {
 	if p.Answer != nil {
 		more = append(more, "--answer="+*p.Answer)
 	}
+
 	whole := !p.OnlyScenes && p.Kind != "list" && p.Kind != "classic" && !p.Quiz && p.Answer == nil
 	if whole && p.Flags["compare"] == "" {
 		more = append(more, "--step")
 	}
+
 	got := s.do(ctx, append(slices.Clone(args), more...), problem)
 	a.Code = got.Code
 	a.Err = got.Err

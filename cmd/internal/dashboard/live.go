@@ -105,6 +105,7 @@ func (f *feeds) get(ctx context.Context, t topic) (answer, uint64) {
 	if began.Before(d.next) {
 		return d.answer, d.sum
 	}
+
 	bounded, cancel := context.WithTimeout(ctx, silentAfter)
 	defer cancel()
 	a := f.ask(bounded, t)
@@ -114,6 +115,7 @@ func (f *feeds) get(ctx context.Context, t topic) (answer, uint64) {
 	case bounded.Err() != nil:
 		a = answer{Code: 1, Err: fmt.Sprintf("No answer within %v.", silentAfter)}
 	}
+
 	took := time.Since(began)
 	d.answer = a
 	d.sum = maphash.String(f.seed, fmt.Sprint(a.Code, a.Out, a.Err))
@@ -165,6 +167,7 @@ func (f *feeds) serve(w http.ResponseWriter, r *http.Request) {
 		}
 		topics = append(topics, t)
 	}
+
 	ctx, cancel := context.WithCancel(r.Context())
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
@@ -173,6 +176,7 @@ func (f *feeds) serve(w http.ResponseWriter, r *http.Request) {
 	for _, t := range topics {
 		watchers.Go(func() { f.watch(ctx, t, changed) })
 	}
+
 	out := newStream(w)
 	beat := time.NewTicker(beatEvery)
 	defer beat.Stop()
@@ -233,10 +237,12 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request) {
 	if of := q.Get("of"); of != "" {
 		args = append(args, "--", of)
 	}
+
 	out := newStream(w)
 	if out.send("begin", nil) != nil {
 		return
 	}
+
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	printed := &piped{out: out, stop: cancel}
@@ -245,6 +251,7 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request) {
 	if q.Get("what") == "logs" { // the output of a task includes its standard error
 		stderr = printed
 	}
+
 	code := s.o.Command(ctx, args, strings.NewReader(""), printed, stderr)
 	_ = printed.send(len(printed.held))
 	_ = out.send("end", answer{Code: code, Err: strings.TrimSpace(errs.String())})

@@ -59,6 +59,7 @@ func (d *logins) open(key, password, needed string) (secret string, known bool) 
 	if l == nil || time.Now().After(l.ends) {
 		return "", false
 	}
+
 	if subtle.ConstantTimeCompare([]byte(password), []byte(needed)) != 1 && needed != "" {
 		l.misses++
 		if l.misses >= mostMisses {
@@ -66,6 +67,7 @@ func (d *logins) open(key, password, needed string) (secret string, known bool) 
 		}
 		return "", true
 	}
+
 	delete(d.links, k)
 	if len(d.sessions) >= mostSessions {
 		var oldest [32]byte
@@ -76,6 +78,7 @@ func (d *logins) open(key, password, needed string) (secret string, known bool) 
 		}
 		delete(d.sessions, oldest)
 	}
+
 	secret = rand.Text()
 	d.sessions[sha256.Sum256([]byte(secret))] = time.Now()
 	return secret, true
@@ -145,10 +148,12 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, 4<<10)
 		given = r.PostFormValue("password")
 	}
+
 	secret, known := s.logins.open(r.PathValue("key"), given, needed)
 	if known && s.o.Entered != nil { // whoever has a link, so that strangers cannot cause many calls
 		s.o.Entered(r.Context(), r.RemoteAddr, secret != "")
 	}
+
 	switch {
 	case !known:
 		showLoginPage(w, http.StatusForbidden, loginPage{Title: "This link was used, or is too old",

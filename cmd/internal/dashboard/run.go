@@ -32,10 +32,12 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) {
 	if !read(w, r, &ask) {
 		return
 	}
+
 	if len(ask.Args) == 0 || slices.Contains(notHere, ask.Args[0]) {
 		http.Error(w, "no command for this page", http.StatusBadRequest)
 		return
 	}
+
 	if ask.File != nil {
 		full, err := s.full(*ask.File)
 		if err != nil {
@@ -48,6 +50,7 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(r.Context(), askWithin)
 	defer cancel()
 	write(w, s.do(ctx, ask.Args, ask.In))

@@ -99,6 +99,7 @@ func (q *request) thumb() error {
 		return err
 	}
 	defer f.Close()
+
 	size := thumbnail.Tile
 	if text := q.query("size"); text != "" {
 		pixels, err := strconv.Atoi(text)
@@ -107,6 +108,7 @@ func (q *request) thumb() error {
 		}
 		size = thumbnail.Preview(pixels)
 	}
+
 	small, err := q.thumbnails.Of(q.r.Context(), f, info, size)
 	if errors.Is(err, thumbnail.ErrNone) {
 		q.w.WriteHeader(http.StatusNoContent)

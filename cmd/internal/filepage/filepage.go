@@ -98,11 +98,13 @@ var otherPages http.CrossOriginProtection
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store") // a browser's cache would keep thumbnails on its disk
+
 	first, name, below := strings.Cut(strings.TrimPrefix(r.URL.Path, s.base()), "/")
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
+
 	q := &request{Handler: h, Scope: s, w: w, r: r, name: Relative(name)}
 	route, known := routes[method+" "+first]
 	switch {
@@ -121,6 +123,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 		if s.lists() && !past {
 			q.name = Respell(s.Root, q.name)
 		}
+
 		err := s.admit(q.name)
 		if err == nil {
 			err = route.handle(q)

@@ -51,11 +51,13 @@ func (h *Handler) Page(w http.ResponseWriter, r *http.Request, s Scope, dir stri
 	if !s.Until.IsZero() {
 		about["until"] = s.Until
 	}
+
 	text, _ := json.Marshal(about)
 	parts := map[string]any{"Scope": string(text), "Title": title}
 	if strings.Contains(r.Header.Get("Accept"), "text/html") { // wget would save them among the user's files
 		parts["Assets"] = s.base()
 	}
+
 	switch {
 	case s.UploadOnly:
 	case s.File != "":
@@ -69,6 +71,7 @@ func (h *Handler) Page(w http.ResponseWriter, r *http.Request, s Scope, dir stri
 			return err
 		}
 	}
+
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", Policy)
 	w.Header().Set("Cache-Control", "no-store")

@@ -39,10 +39,12 @@ func (q *request) locate(follow bool) (p place, err error) {
 	if dir, err = Resolve(q.Root, dir); err != nil {
 		return p, err
 	}
+
 	top, err := pathOf(q.Root)
 	if err != nil {
 		return p, err
 	}
+
 	mounts, err := peerconf.Drives()
 	if err != nil {
 		return p, err
@@ -51,12 +53,14 @@ func (q *request) locate(follow bool) (p place, err error) {
 	if !ok {
 		return p, errors.New("the folder is not on a mounted drive")
 	}
+
 	inside, err = m.Locate(inside)
 	whole, _ := mounttab.WholeDrive(mounts, m.Data)
 	through := "webdav"
 	if q.Dashboard {
 		through = "dashboard"
 	}
+
 	client := admin.NewClient(m.Data)
 	if q.Account != nil {
 		client = admin.NewClientAs(q.r.Context(), m.Data, q.Account)
@@ -92,11 +96,13 @@ func (q *request) trash() error {
 	if err != nil {
 		return err
 	}
+
 	ask := admin.TrashAsk{Path: admin.Path(p.path), Limit: mostRemoved, Brief: q.r.URL.Query().Has("brief")}
 	if q.r.URL.Query().Has("rules") {
 		ask.Limit = 1
 		ask.Shallow = true
 	}
+
 	l, err := p.client.ListTrash(q.r.Context(), ask)
 	if err == nil && l.More && !ask.Shallow { // one large removal must not hide those of the directory itself
 		var own admin.TrashList
@@ -105,6 +111,7 @@ func (q *request) trash() error {
 		own, err = p.client.ListTrash(q.r.Context(), ask)
 		l.Entries = append(l.Entries, own.Entries...)
 	}
+
 	if errors.Is(err, fault.Unsupported) { // the cluster has peers without a trash
 		l.Keep = "off"
 		l.KeepLeast = "off"
@@ -127,6 +134,7 @@ func (q *request) removals(dir string, entries []admin.TrashEntry) []*removal {
 		if !ok || name == "" || slices.ContainsFunc(strings.Split(name, "/"), cluster.IsStaged) {
 			continue
 		}
+
 		top := topOf[path.Dir(name)]
 		if top == nil {
 			top = &removal{ID: e.ID, Name: cli.Printable(name), Path: escaped(path.Join(q.name, name)),
@@ -181,11 +189,13 @@ func (q *request) restoreRemoved() error {
 	if err != nil {
 		return err
 	}
+
 	ask := admin.TrashAsk{Path: admin.Path(p.path), ID: q.query("id")}
 	ask.To, err = q.otherName(p)
 	if err != nil {
 		return err
 	}
+
 	r, err := p.client.RestoreTrash(q.r.Context(), ask)
 	if errors.Is(err, fault.Permission) && ask.To != "" && q.restoreSave() == nil { // a closed copy may be possible
 		return nil
@@ -193,12 +203,14 @@ func (q *request) restoreRemoved() error {
 	if err != nil {
 		return err
 	}
+
 	if r.Files+r.Directories == 0 && len(r.Examples) > 0 {
 		if r.Examples[0].Cause == admin.SkippedDenied {
 			return fs.ErrPermission
 		}
 		return fs.ErrExist
 	}
+
 	o := outcome{Incomplete: r.Missing+r.Skipped > 0}
 	o.note(true, "Restored %s.", cli.Printable(path.Base(r.Path)))
 	o.note(r.Narrowed, "Only those who could read it before may read it now.")
@@ -256,6 +268,7 @@ func (q *request) earlier() error {
 	if err != nil {
 		return err
 	}
+
 	dir := string(v.At)
 	then := &request{Handler: q.Handler, Scope: Scope{History: true}, w: q.w, r: q.r, name: "."}
 	send := then.list
@@ -265,6 +278,7 @@ func (q *request) earlier() error {
 		dir = path.Dir(dir)
 		send = then.download
 	}
+
 	f, _, err := mounttab.OpenInDrive(p.point, dir, false)
 	if err != nil {
 		return err
@@ -297,6 +311,7 @@ func (q *request) restoreVersion() error {
 	if err != nil && r.Aside == "" {
 		return err
 	}
+
 	o := outcome{Incomplete: err != nil || r.Unreadable > 0}
 	o.note(err == nil, "Restored %s.", cli.Printable(path.Base(q.name)))
 	if err != nil {

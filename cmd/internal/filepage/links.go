@@ -55,6 +55,7 @@ func (q *request) addLink() error {
 	if err != nil {
 		return err
 	}
+
 	upload := q.r.URL.Query().Has("upload")
 	password, posted := PostedPassword(q.r)
 	until, err := time.Parse(time.RFC3339, q.query("until"))
@@ -68,6 +69,7 @@ func (q *request) addLink() error {
 	case upload && (q.ReadOnly || !info.IsDir()):
 		return Refusal("only a folder that you may change can collect uploads")
 	}
+
 	l, err := q.Links.Add(name, until, upload, password)
 	if err != nil {
 		return err

@@ -50,6 +50,7 @@ func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
 	if err != nil {
 		return e, !errors.Is(err, fs.ErrNotExist)
 	}
+
 	e.Size = info.Size()
 	e.Time = info.ModTime()
 	switch {
@@ -75,6 +76,7 @@ func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
 			}
 		}
 	}
+
 	if e.File && !isAppleDouble(base) {
 		e.Shows, _, _ = strings.Cut(s.shownAs(name), "/")
 	}

@@ -108,6 +108,7 @@ func readWindow(ctx context.Context, here *os.Root, v view, after rank, most int
 			w.more = true
 		}
 	}
+
 	err := readNames(here, func(name string, dir bool) bool {
 		looked++
 		if matches(name) && !v.scope.hides(name) {
@@ -121,6 +122,7 @@ func readWindow(ctx context.Context, here *os.Root, v view, after rank, most int
 		}
 		return ctx.Err() == nil
 	})
+
 	if err == nil {
 		err = ctx.Err()
 	}

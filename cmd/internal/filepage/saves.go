@@ -77,6 +77,7 @@ func (q *request) restoreSave() error {
 	if err != nil {
 		return err
 	}
+
 	r, err := p.client.RestoreVersions(q.r.Context(), ask)
 	switch {
 	case errors.Is(err, fault.Refused):

@@ -117,6 +117,7 @@ func Resolve(root *os.Root, name string) (string, error) {
 		if next == ".." {
 			return "", errLeadsOut
 		}
+
 		switch info, err := root.Lstat(next); {
 		case errors.Is(err, fs.ErrNotExist) && !slices.Contains(rest, ".."):
 			return path.Join(next, path.Join(rest...)), nil
@@ -126,6 +127,7 @@ func Resolve(root *os.Root, name string) (string, error) {
 			real = next
 			continue
 		}
+
 		target, err := root.Readlink(next)
 		if err != nil {
 			return "", err

@@ -88,6 +88,7 @@ func (f *finder) read(ctx context.Context, dir string) error {
 		return err
 	}
 	defer here.Close()
+
 	var found []rank
 	waited := len(f.pending)
 	err = readNames(here, func(name string, isDir bool) bool {
@@ -97,6 +98,7 @@ func (f *finder) read(ctx context.Context, dir string) error {
 		if f.hides(name) {
 			return true
 		}
+
 		f.left--
 		if isDir {
 			below := path.Join(dir, name)

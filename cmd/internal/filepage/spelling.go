@@ -44,11 +44,13 @@ func spellingIn(root *os.Root, dir, base string) string {
 	if _, err := root.Lstat(path.Join(dir, base)); !errors.Is(err, fs.ErrNotExist) {
 		return base
 	}
+
 	here, err := root.OpenRoot(dir + "/.")
 	if err != nil {
 		return base
 	}
 	defer here.Close()
+
 	var found []string
 	composed := norm.NFC.String(base)
 	err = readNames(here, func(name string, _ bool) bool {

@@ -19,6 +19,7 @@ func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
 		return err
 	}
 	defer d.Close()
+
 	buffer := make([]byte, 32<<10)
 	for {
 		n, err := syscall.ReadDirent(int(d.Fd()), buffer)
@@ -28,6 +29,7 @@ func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
 		if err != nil || n <= 0 {
 			return os.NewSyscallError("getdents", err)
 		}
+
 		for rest := buffer[:n]; len(rest) > 19; { // struct linux_dirent64: inode, place, length, type, name
 			length := int(binary.NativeEndian.Uint16(rest[16:]))
 			kind := rest[18]

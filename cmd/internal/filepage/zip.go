@@ -39,6 +39,7 @@ func (q *request) zip() error {
 		return err
 	}
 	here.Close()
+
 	var names []string
 	for _, only := range q.r.URL.Query()["only"] {
 		name := Respell(q.Root, path.Join(q.name, Relative(only)))
@@ -47,6 +48,7 @@ func (q *request) zip() error {
 		}
 		names = append(names, name)
 	}
+
 	select {
 	case q.zips <- struct{}{}:
 		defer func() { <-q.zips }()
@@ -54,6 +56,7 @@ func (q *request) zip() error {
 		http.Error(q.w, "too many folders are being downloaded; try again later", http.StatusTooManyRequests)
 		return nil
 	}
+
 	top := path.Base(Relative(q.Title + "/" + q.name))
 	if top == "." {
 		top = "files"
@@ -62,6 +65,7 @@ func (q *request) zip() error {
 	if q.r.Method == http.MethodHead {
 		return nil
 	}
+
 	out := bufio.NewWriterSize(q.w, zipChunk)
 	a := archive{q: q, to: zip.NewWriter(out), top: top, buffer: make([]byte, zipChunk)}
 	// Readers that stream cannot find the end of a stored file whose size follows it.
@@ -70,6 +74,7 @@ func (q *request) zip() error {
 		plain.Reset(w)
 		return plain, nil
 	})
+
 	if a.write(outermost(names)) != nil || out.Flush() != nil {
 		panic(http.ErrAbortHandler) // so that the browser does not take a part for the whole
 	}
@@ -124,11 +129,13 @@ func (a *archive) add(name string) error {
 	if base := path.Base(name); a.q.hides(base) || cluster.IsStaged(base) {
 		return nil
 	}
+
 	a.count = a.count + 1
 	a.paths = a.paths + len(name)
 	if a.count > mostZipped || a.paths > mostPaths {
 		return errors.New("too many names")
 	}
+
 	info, err := a.q.Root.Lstat(name)
 	if err == nil && info.IsDir() {
 		if _, err = a.create(name+"/", info); err == nil {
@@ -138,6 +145,7 @@ func (a *archive) add(name string) error {
 			return err
 		}
 	}
+
 	if err == nil && !info.Mode().IsRegular() {
 		to, wrong := a.q.Root.Stat(name)
 		wrong = cmp.Or(a.q.admit(name), wrong)
@@ -150,6 +158,7 @@ func (a *archive) add(name string) error {
 			err = errSpecial
 		}
 	}
+
 	if err == nil {
 		err = a.addFile(name)
 	}

@@ -41,6 +41,7 @@ func exactTime(text string, now time.Time) (time.Time, bool) {
 	if word == "now" {
 		return now, true
 	}
+
 	if seconds, is := strings.CutPrefix(word, "@"); is {
 		since, err := time.ParseDuration(seconds + "s")
 		return time.Unix(0, 0).Add(since), err == nil
@@ -48,6 +49,7 @@ func exactTime(text string, now time.Time) (time.Time, bool) {
 	if ago, err := ParseDuration(withDigits(endsAgo.ReplaceAllString(text, ""))); err == nil {
 		return now.Add(-ago), true
 	}
+
 	zones := []string{"Z07:00", "Z0700", " Z07:00", " Z0700"}
 	if fraction.MatchString(word) {
 		zones = append(zones, "")

@@ -33,6 +33,7 @@ func OpenInDrive(mount, path string, create bool) (dir *os.File, ino uint64, err
 		}
 		unix.Close(parent)
 	}
+
 	var st unix.Stat_t
 	if err == nil {
 		if err = unix.Fstat(fd, &st); err != nil {

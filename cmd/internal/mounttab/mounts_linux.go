@@ -65,6 +65,7 @@ func Detach(point string) error {
 	if err != nil {
 		return fault.Because("unmount "+point, fault.Other, err)
 	}
+
 	for _, m := range slices.Backward(all) {
 		if m.Point == point && m.Type == FSType {
 			break
@@ -73,10 +74,12 @@ func Detach(point string) error {
 			return fault.New("unmount "+point, fault.Busy, "a file system of the type %s is mounted there", m.Type)
 		}
 	}
+
 	err = unix.Unmount(point, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 	if err == nil {
 		return nil
 	}
+
 	out, failure := exec.Command("fusermount3", "-u", "-z", "--", point).CombinedOutput()
 	if failure == nil {
 		return nil

@@ -373,12 +373,14 @@ func (in *Sources) Config() (c Config, err error) {
 			return c, c.capacityError(from)
 		}
 	}
+
 	if err := CheckOpen(c.Plane, c.PlaneOpen); err != nil {
 		return c, err
 	}
 	if err := c.checkCopyLater(); err != nil {
 		return c, err
 	}
+
 	if c.Name == "" {
 		c.Name = defaultName()
 	}
@@ -391,6 +393,7 @@ func (in *Sources) Config() (c Config, err error) {
 			c.UnlockFile = filepath.Join(data, c.UnlockFile) // from a file
 		}
 	}
+
 	if c.NoMount {
 		c.Mount = ""
 	} else if c.Mount != "" {
@@ -401,6 +404,7 @@ func (in *Sources) Config() (c Config, err error) {
 			c.Mount = letter
 			return c, nil
 		}
+
 		c.Mount, err = expandHome(c.Mount)
 		if err != nil {
 			return c, fault.Wrap("mount", err)
@@ -489,6 +493,7 @@ func parseTOML(path string, text []byte) (map[string]string, error) {
 	if err := toml.Unmarshal(text, &raw); err != nil {
 		return nil, syntaxError(path, string(text), err)
 	}
+
 	values := map[string]string{}
 	for written, v := range raw {
 		name := human.SettingName(written)
@@ -503,6 +508,7 @@ func parseTOML(path string, text []byte) (map[string]string, error) {
 				v = lines
 			}
 		}
+
 		switch v := v.(type) {
 		case string:
 			values[name] = v

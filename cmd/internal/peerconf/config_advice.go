@@ -53,6 +53,7 @@ func correctLine(line string) string {
 	if m == nil {
 		return ""
 	}
+
 	name := strings.ReplaceAll(strings.ToLower(m[1]), "_", "-")
 	value := m[2]
 	i := slices.IndexFunc(settings, func(s setting) bool { return s.name == name })
@@ -104,11 +105,13 @@ func (c *Config) Warnings(creates bool) (all []string) {
 		all = append(all, fmt.Sprintf("--trash means %s; for months: dfsctl trash keep DIR %dmo",
 			clock.InWords(trash.KeepText(c.Trash)), c.Trash/60))
 	}
+
 	for _, k := range []people.Kind{people.User, people.Group} {
 		if err := ambiguousPair(k, *c.mapOf(k)); err != nil {
 			all = append(all, fault.Text(err)+"; "+fault.NextStep(err))
 		}
 	}
+
 	all = append(all, c.taskGroupWarnings()...)
 	all = append(all, c.taskPathWarnings()...)
 	for _, s := range []struct{ name, text string }{
@@ -118,6 +121,7 @@ func (c *Config) Warnings(creates bool) (all []string) {
 			all = append(all, fmt.Sprintf("--%s takes %q as a name; for none: dfsd config unset %[1]s", s.name, s.text))
 		}
 	}
+
 	switch hook := strings.TrimSpace(c.OnEvent); {
 	case strings.HasPrefix(c.OnEvent, "http://"), strings.HasPrefix(c.OnEvent, "https://"):
 	case human.IsOff(hook), human.IsOn(hook):

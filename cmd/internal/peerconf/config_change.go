@@ -49,10 +49,12 @@ func ParseChange(args []string) (Change, error) {
 		if err != nil {
 			return ch, err
 		}
+
 		if len(args) == 1 || (args[1] == "" && (s.text != "" || s.flag)) {
 			return ch, cli.Hint(fault.New(s.name, fault.Invalid, "the value is missing"),
 				"add it; for the default: dfsd config unset %s", s.name)
 		}
+
 		var text string
 		text, args = s.kind.CutValue(args[1:])
 		switch {
@@ -63,6 +65,7 @@ func ParseChange(args []string) (Change, error) {
 		case f.Set(s.name, text) != nil: // only switches check their value here
 			return ch, human.BadSwitch(s.name, text)
 		}
+
 		ch.Set[s.name], err = absolute(s.name, f.Lookup(s.name).Value.String(), f)
 		if err != nil {
 			return ch, err
@@ -95,6 +98,7 @@ func (in *Sources) Apply(ch Change) (Edits, error) {
 			return nil, err
 		}
 	}
+
 	file, err := editOf(in.filePath)
 	if err != nil {
 		return nil, err
@@ -103,6 +107,7 @@ func (in *Sources) Apply(ch Change) (Edits, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	delete(in.kept, outdatedBy(ch.Set))
 	for _, name := range ch.Names() {
 		text, set := ch.Set[name]
@@ -120,6 +125,7 @@ func (in *Sources) Apply(ch Change) (Edits, error) {
 			in.kept[name] = text
 		}
 	}
+
 	kept.Old = cmp.Or(kept.Old, "{}")
 	kept.New = flagsText(in.kept)
 	in.file, err = parseTOML(in.filePath, []byte(file.New))
@@ -132,6 +138,7 @@ func (in *Sources) mayChange(name string, ch Change) error {
 	if err != nil {
 		return err
 	}
+
 	text, set := ch.Set[name]
 	by := in.givenBy[name]
 	if set && by != "" && text == in.toKeep()[name] {
@@ -139,6 +146,7 @@ func (in *Sources) mayChange(name string, ch Change) error {
 	} else if set && name == outdatedBy(in.given) {
 		by = in.givenBy[map[string]string{"mount": "no-mount", "no-mount": "mount"}[name]]
 	}
+
 	switch now, _ := in.value(s); {
 	case OnlyAtCreation(name):
 		return cli.Hint(fault.New(name, fault.Refused, "only the creation of a cluster reads this setting"), "%s",
@@ -155,6 +163,7 @@ func (in *Sources) mayChange(name string, ch Change) error {
 	case name == "listen" && strings.HasSuffix(text, ":0"):
 		return cli.Hint(fault.New(name, fault.Invalid, "the other peers need a fixed port"), "name one, such as :9001")
 	}
+
 	c := Config{Data: in.data}
 	if err := s.set(&c, s.respell(text)); err != nil {
 		if strings.HasPrefix(fault.Text(err), name+": ") {
@@ -198,6 +207,7 @@ func replaceStatement(text, name, with string) string {
 		}
 		start = end
 	}
+
 	if with == "" {
 		return text
 	}

@@ -43,6 +43,7 @@ func ReadSources(data string, f *pflag.FlagSet, env Env) (_ *Sources, err error)
 	if err != nil {
 		return nil, err
 	}
+
 	in.file, err = readTOML(in.filePath)
 	if in.file == nil && err == nil && data == machineData { // the link went with the data of an earlier peer
 		in.file, err = readTOML(machineFile)
@@ -53,10 +54,12 @@ func ReadSources(data string, f *pflag.FlagSet, env Env) (_ *Sources, err error)
 	if err != nil {
 		return nil, err
 	}
+
 	in.kept, err = Remembered(data)
 	if err != nil {
 		return nil, err
 	}
+
 	in.given = map[string]string{}
 	in.givenBy = map[string]string{}
 	for _, s := range settings {
@@ -75,6 +78,7 @@ func ReadSources(data string, f *pflag.FlagSet, env Env) (_ *Sources, err error)
 			}
 		}
 	}
+
 	delete(in.kept, outdatedBy(in.given))
 	return in, nil
 }
@@ -131,6 +135,7 @@ func (in *Sources) value(s setting) (v Value, from string) {
 	if text, ok := in.kept[s.name]; ok {
 		return Value{text, FromStored, filepath.Join(in.data, flagsFile)}, s.name + " in " + flagsFile
 	}
+
 	v = Value{Text: s.text, Source: FromDefault}
 	if s.flag {
 		v.Text = strconv.FormatBool(s.name == "allow-other" && os.Geteuid() == 0)

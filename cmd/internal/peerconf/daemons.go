@@ -18,6 +18,7 @@ func Daemons(mounts []mounttab.Mount) []string {
 	for _, m := range mounts {
 		all = append(all, m.Data)
 	}
+
 	var table []byte
 	if runtime.GOOS == "linux" {
 		table, _ = os.ReadFile("/proc/net/unix") // without it, fewer peers are found
@@ -27,6 +28,7 @@ func Daemons(mounts []mounttab.Mount) []string {
 			all = append(all, filepath.Clean(dir))
 		}
 	}
+
 	for _, data := range usualData() {
 		if _, err := os.Stat(filepath.Join(data, admin.SocketName)); !missing(err) {
 			all = append(all, data)
@@ -35,6 +37,7 @@ func Daemons(mounts []mounttab.Mount) []string {
 	if _, err := os.Stat(admin.MachineSocket); err == nil {
 		all = append(all, admin.MachineData)
 	}
+
 	slices.Sort(all)
 	return slices.Compact(all)
 }

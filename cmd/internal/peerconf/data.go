@@ -42,10 +42,12 @@ func CheckData(data string) error {
 	if !utf8.ValidString(data) {
 		return cli.Hint(fault.New(op, fault.Invalid, "%q is not UTF-8", data), "choose another --data")
 	}
+
 	at := Existing(data)
 	if info, err := os.Stat(at); err == nil && !info.IsDir() {
 		return cli.Hint(fault.New(op, fault.Invalid, "%s is not a directory", at), "choose another --data")
 	}
+
 	real, err := filepath.EvalSymlinks(at)
 	if err != nil {
 		real = at
@@ -59,6 +61,7 @@ func CheckData(data string) error {
 			"%s lies in the drive that is mounted at %s: a drive cannot store itself", data, m.Point),
 			"choose another --data, on a disk of this machine")
 	}
+
 	if err := writable(at); err != nil {
 		return cli.Hint(err, "choose another --data, or make %s writable for this user", at)
 	}
@@ -75,6 +78,7 @@ func CheckFresh(data, mount string) error {
 	if err != nil {
 		return cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
 	}
+
 	foreign := ""
 	for _, e := range entries {
 		switch name := e.Name(); {
@@ -89,6 +93,7 @@ func CheckFresh(data, mount string) error {
 			foreign = name
 		}
 	}
+
 	if foreign == "" {
 		return nil
 	}

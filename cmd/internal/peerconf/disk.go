@@ -23,6 +23,7 @@ func ParseDisk(text, base string) (d admin.DiskAsk, err error) {
 	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
 		return d, fault.New("disk", fault.Invalid, "%q is not printable UTF-8", text)
 	}
+
 	dir, size := splitDisk(text, runtime.GOOS == "windows")
 	if size != "" {
 		d.Bytes, err = human.ParseSize(size)
@@ -33,6 +34,7 @@ func ParseDisk(text, base string) (d admin.DiskAsk, err error) {
 			dir = text // its name has a colon
 		}
 	}
+
 	switch {
 	case dir == "":
 		return d, fault.New("disk", fault.Invalid, "%q: write DIR or DIR:SIZE", text)
@@ -40,6 +42,7 @@ func ParseDisk(text, base string) (d admin.DiskAsk, err error) {
 		return d, cli.Hint(fault.New("disk", fault.Invalid, "a size of %d bytes is less than 1 MiB", d.Bytes),
 			"give it a unit, such as %s:200G", dir)
 	}
+
 	if dir, err = expandHome(dir); err != nil {
 		return d, err
 	}

@@ -27,6 +27,7 @@ func HookSettings(data string, readData bool, f *pflag.FlagSet, env Env) Config 
 	if file == nil && data == machineData {
 		file, _ = readTOML(machineFile)
 	}
+
 	user, _ := userFile()
 	value := func(name string) string {
 		if flag := f.Lookup(name); flag != nil && flag.Changed {
@@ -42,5 +43,6 @@ func HookSettings(data string, readData bool, f *pflag.FlagSet, env Env) Config 
 		}
 		return old[name]
 	}
+
 	return Config{Data: data, Name: value("name"), OnEvent: Hook(value("on-event"))}
 }

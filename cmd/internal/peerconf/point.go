@@ -44,12 +44,14 @@ func CheckMount(data, point string, member bool) error {
 	if _, letter := driveLetter(point); point == "" || letter {
 		return nil
 	}
+
 	const op = "mount point"
 	data = RealMount(data)
 	refuse := func(err error) error {
 		return cli.Hint(err, "choose another --mount, such as %s", FreeMount(data,
 			point))
 	}
+
 	switch {
 	case point == filepath.Dir(point):
 		return refuse(fault.New(op, fault.Conflict, "%s is the root of the file system", point))
@@ -58,6 +60,7 @@ func CheckMount(data, point string, member bool) error {
 	case mounttab.Within(point, data):
 		return refuse(fault.New(op, fault.Conflict, "the drive would hide the data directory, %s", data))
 	}
+
 	full := mount.Check(point)
 	if !errors.Is(full, fault.NotEmpty) {
 		full = nil
@@ -66,6 +69,7 @@ func CheckMount(data, point string, member bool) error {
 	if used && full == nil {
 		return nil
 	}
+
 	home, err := os.UserHomeDir()
 	switch {
 	case mounttab.Within(data, point):

@@ -108,6 +108,7 @@ func (c *Config) ownPaths() (all []string, err error) {
 	data, _ := DataDir()
 	state, _ := userDir("XDG_STATE_HOME", ".local/state", "LOCALAPPDATA")
 	named := []string{c.Data, c.Mount, c.UnlockFile, machineData, filepath.Dir(machineFile), config, data, state}
+
 	for _, dir := range []string{c.Data, config} { // a link may have moved a part to another disk
 		entries, _ := os.ReadDir(dir) // a new peer has none
 		for _, e := range entries {
@@ -116,6 +117,7 @@ func (c *Config) ownPaths() (all []string, err error) {
 			}
 		}
 	}
+
 	var added struct{ Disks []disks.Setting } // disks.Listed would wake them
 	text, err := os.ReadFile(filepath.Join(c.Data, disks.ListFile))
 	if err == nil {
@@ -130,6 +132,7 @@ func (c *Config) ownPaths() (all []string, err error) {
 	for _, d := range c.DiskList() {
 		named = append(named, filepath.Join(d.Path, disks.Folder))
 	}
+
 	for _, path := range named {
 		if path != "" {
 			all = append(all, path, RealMount(path))

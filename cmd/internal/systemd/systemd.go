@@ -35,10 +35,12 @@ func (s Service) Ask(ctx context.Context, args ...string) (string, error) {
 	if s.User {
 		args = append([]string{"--user"}, args...)
 	}
+
 	var said strings.Builder
 	cmd := exec.CommandContext(ctx, "systemctl", args...)
 	cmd.Stderr = &said
 	out, err := cmd.Output()
+
 	if errors.Is(err, exec.ErrNotFound) {
 		return "", s.Missing("there is no systemctl")
 	}

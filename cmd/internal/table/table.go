@@ -19,6 +19,7 @@ func Align(text string) string {
 	for line := range strings.Lines(text) {
 		rows = append(rows, strings.Split(line, "\t"))
 	}
+
 	var out strings.Builder
 	var widths []int // of the columns that go on from the row above
 	for i, row := range rows {

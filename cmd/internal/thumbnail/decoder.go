@@ -59,6 +59,7 @@ func convert(to io.Writer, from io.Reader, o order) error {
 	if pixels := int64(size.Width) * int64(size.Height); err != nil || pixels <= 0 || pixels > mostPixels {
 		return nil
 	}
+
 	if _, err := photo.ReadFrom(from); err != nil {
 		return err
 	}
@@ -66,10 +67,12 @@ func convert(to io.Writer, from io.Reader, o order) error {
 	if err != nil {
 		return nil
 	}
+
 	turn := 0
 	if !o.turned {
 		turn = orientation(exifOf(format, photo.Bytes()))
 	}
+
 	var out []byte
 	if o.size == Tile {
 		out, err = encode(upright(shrink(whole), turn), 78, 62, 45, 30, 18, 8)

@@ -96,6 +96,7 @@ func (f format) needed(file *io.SectionReader) (spans []span, err error) {
 	case matroska:
 		return []span{{0, min(file.Size(), videoStart)}}, nil
 	}
+
 	// The file is a row of boxes. Its index, "moov", may lie before or after its frames, "mdat".
 	seen := map[string]bool{}
 	room := int64(mostRead)
@@ -104,6 +105,7 @@ func (f format) needed(file *io.SectionReader) (spans []span, err error) {
 		if _, err := file.ReadAt(head[:], at); err != nil && err != io.EOF {
 			return nil, err
 		}
+
 		length := int64(binary.BigEndian.Uint32(head[:]))
 		kind := string(head[4:8])
 		if length == 1 {
@@ -112,6 +114,7 @@ func (f format) needed(file *io.SectionReader) (spans []span, err error) {
 		if length < 8 || length > file.Size()-at {
 			length = file.Size() - at
 		}
+
 		taken := min(length, room)
 		if kind != "moov" {
 			taken = min(taken, videoStart)
@@ -131,10 +134,12 @@ func (m *Maker) decodeOutside(ctx context.Context, f format, file *io.SectionRea
 	if last, failed := m.failed.Load(argv[0]); failed && time.Since(last.(time.Time)) < retryAfter {
 		return nil, ErrNone
 	}
+
 	spans, err := f.needed(file)
 	if err != nil {
 		return nil, err
 	}
+
 	picture, err := sandboxed(ctx, argv, file, spans)
 	if f != heif && isHDR(picture) {
 		var mapped []byte
@@ -147,6 +152,7 @@ func (m *Maker) decodeOutside(ctx context.Context, f format, file *io.SectionRea
 			slog.Warn("heif-thumbnailer cannot read a photo; those of iOS 18 and later may need libheif 1.18 or newer")
 		})
 	}
+
 	if !errors.Is(err, errCannotRun) {
 		return picture, err
 	}

@@ -27,16 +27,19 @@ func sandboxed(ctx context.Context, argv []string, file *io.SectionReader, spans
 		return nil, err
 	}
 	defer input.Close()
+
 	output, theirs, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
 	defer output.Close()
+
 	box, err := startSandbox(argv, input, theirs)
 	theirs.Close()
 	if err != nil {
 		return nil, err
 	}
+
 	limited, cancel := context.WithTimeout(ctx, sandboxTime)
 	defer cancel()
 	defer context.AfterFunc(limited, box.Kill)()

@@ -61,6 +61,7 @@ func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size)
 	if size == Tile {
 		kept = m.tiles
 	}
+
 	small, known := kept.get(key)
 	if !known {
 		select {
@@ -71,6 +72,7 @@ func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size)
 		}
 		small, known = kept.get(key) // another request may have made it meanwhile
 	}
+
 	if !known {
 		var other sync.WaitGroup // the caller's thread may act for an account, and a child of it could not give up root
 		other.Go(func() { small, err = m.render(ctx, io.NewSectionReader(f, 0, info.Size()), size) })
@@ -80,6 +82,7 @@ func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size)
 		}
 		kept.keep(key, small)
 	}
+
 	if len(small) == 0 {
 		return nil, ErrNone
 	}

@@ -63,17 +63,20 @@ func (s Store) Settle(ctx context.Context, f Folder, d Decision) (Report, error)
 	defer own.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+
 	for began := time.Now(); ; {
 		r, err := s.ask(ctx, f, "settle", d)
 		if !unkept(err) && ctx.Err() == nil {
 			return r, err
 		}
+
 		if !clock.Sleep(ctx, askAgain) {
 			return r, context.Cause(ctx)
 		}
 		if time.Since(began) < runnerWithin && s.Runner() != 0 {
 			continue
 		}
+
 		if lock, err := pidlock.Take(s.path(f.ID + lockExt)); err == nil {
 			own.Go(func() {
 				defer lock.Release()
@@ -104,10 +107,12 @@ func (s Store) Change(ctx context.Context, f Folder) error {
 		return err
 	}
 	defer lock.Release()
+
 	old, err := s.folder(f.ID)
 	if err != nil {
 		return err
 	}
+
 	pair, err := synced.New(old.Options())
 	if err == nil {
 		err = pair.DropPatterns(ctx, f.Ignore)
@@ -125,12 +130,14 @@ func (s Store) Remove(ctx context.Context, f Folder) (cleared bool, err error) {
 		return false, err
 	}
 	defer lock.Release()
+
 	if err := disk.RemoveSynced(s.path(f.ID + settingsExt)); err != nil {
 		return false, err
 	}
 	for _, ext := range []string{reportExt, socketExt, lockExt} {
 		os.Remove(s.path(f.ID + ext)) // without the settings they mean nothing
 	}
+
 	pair, err := synced.New(f.Options())
 	return err == nil && pair.Detach(ctx) == nil, nil
 }

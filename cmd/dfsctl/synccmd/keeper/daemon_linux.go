@@ -68,6 +68,7 @@ func (d *daemon) find() (*admin.Client, string, error) {
 	if !ok {
 		return nil, "", cli.Hint(errors.New("the drive is not mounted"), "start the peer; dfsctl status says how")
 	}
+
 	inside, err := m.Locate(below)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -82,6 +83,7 @@ func (d *daemon) Era(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, statusWithin)
 	defer cancel()
 	st, err := client.Status(ctx)
@@ -130,6 +132,7 @@ func (d *daemon) SharedFolders(ctx context.Context) (dirs []string, err error) {
 	if err != nil { // not wrapped, as in Writers
 		return nil, errors.New("cannot ask for shared folders: " + fault.Text(err))
 	}
+
 	top = path.Join("/", top)
 	for _, f := range list.Folders {
 		if dir := string(f.Path); Within(top, dir) {
@@ -212,12 +215,14 @@ func (d *daemon) watch(ctx context.Context, to listener) {
 	if err != nil {
 		return
 	}
+
 	var losses uint64
 	for ask := (admin.WatchAsk{Path: admin.Path(top)}); ; {
 		doc, err := client.Watch(ctx, ask)
 		if err != nil {
 			return
 		}
+
 		if doc.Missed || !ask.Again || doc.Losses != losses {
 			to.changed(".")
 		}

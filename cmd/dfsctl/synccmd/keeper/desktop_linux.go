@@ -65,18 +65,21 @@ func notice(told, now Report) (title, text string) {
 			fresh = append(fresh, name)
 		}
 	}
+
 	folder := cli.Printable(peerconf.Home(now.Local))
 	if len(fresh) > 0 {
 		title = fmt.Sprintf("%s has %s", folder, cli.Count(len(fresh), "new conflict"))
 		text = fmt.Sprintf("Compare %s with the file beside it. dfsctl sync list shows all conflicts.",
 			cli.Printable(fresh[0]))
 	}
+
 	if exposed := newlyExposed(told, now); len(exposed) > 0 {
 		first := exposed[0]
 		title = fmt.Sprintf("Others can read %s of %s", cli.Count(len(exposed), "private file"), folder)
 		text = strings.TrimSpace(fmt.Sprintf("On the drive, %s can read %s. dfsctl sync list says what to do.\n%s",
 			first.Readers, cli.Printable(first.Path), text))
 	}
+
 	if now.State == synced.Paused && now.Cause != told.Cause {
 		title = folder + " is paused"
 		text = strings.TrimSpace(now.Reason + "\n" + now.Cure + "\n" + text)
@@ -100,6 +103,7 @@ func notify(ctx context.Context, bus, title, text string) error {
 		return err
 	}
 	defer conn.Close()
+
 	markup := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text)
 	const replacesNone, neverExpires = uint32(0), int32(0)
 	return conn.Object(notifications, notificationsPath).CallWithContext(ctx, notifications+".Notify", 0, "dfs",

@@ -24,6 +24,7 @@ func (f Folder) ExposedFiles(names []string) (list []Exposure) {
 	if len(names) == 0 {
 		return nil
 	}
+
 	mounts, _ := mounttab.Mounts() // without them, all parents count
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
 	dirs := map[string]Readers{}
@@ -33,6 +34,7 @@ func (f Folder) ExposedFiles(names []string) (list []Exposure) {
 		if _, known := dirs[dir]; !known {
 			dirs[dir] = ReadersOf(dir, m.Point)
 		}
+
 		var st unix.Stat_t
 		if dirs[dir].Nobody || unix.Lstat(file, &st) != nil {
 			continue
@@ -41,6 +43,7 @@ func (f Folder) ExposedFiles(names []string) (list []Exposure) {
 		if readers.Nobody {
 			continue
 		}
+
 		cure := cureOwnFile
 		if int(st.Uid) != os.Geteuid() {
 			cure = cureForeignFile

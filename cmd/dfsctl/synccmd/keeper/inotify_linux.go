@@ -74,9 +74,11 @@ func (w *treeWatch) run(ctx context.Context) {
 	if w.events != nil {
 		reading.Go(func() { w.read(ctx) })
 	}
+
 	for clock.Sleep(ctx, pollEvery) {
 		w.poll()
 	}
+
 	w.mu.Lock()
 	w.fd = -1
 	w.mu.Unlock()
@@ -104,6 +106,7 @@ func (w *treeWatch) handle(wd int, mask uint32, name string) {
 	defer w.mu.Unlock()
 	dir, known := w.dirs[wd]
 	name = path.Join(dir, name)
+
 	switch {
 	case mask&unix.IN_Q_OVERFLOW != 0: // not renew, whose own events could fill the queue again
 		w.add(".")
@@ -175,12 +178,14 @@ func (w *treeWatch) add(dir string) {
 	if w.ignores(dir) || (unix.Lstat(whole, &st) == nil && uint64(st.Dev) != w.dev) {
 		return
 	}
+
 	var entries []os.DirEntry
 	wd, err := unix.InotifyAddWatch(w.fd, whole, watchMask)
 	if err == nil {
 		w.dirs[wd] = dir
 		entries, err = os.ReadDir(whole)
 	}
+
 	switch {
 	case err == nil, errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENOTDIR): // an event follows
 	case errors.Is(err, unix.EACCES):
@@ -191,6 +196,7 @@ func (w *treeWatch) add(dir string) {
 			w.lacking.Store(true)
 		}
 	}
+
 	for _, e := range entries {
 		if e.IsDir() {
 			w.add(path.Join(dir, e.Name()))

@@ -47,12 +47,14 @@ func (s Store) keep(ctx context.Context, id, bus string, log *slog.Logger) error
 	if err != nil {
 		return err
 	}
+
 	k := &keeper{Folder: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
 		turn: make(chan struct{}, 1), reported: make(chan struct{}, 1)}
 	k.pair, err = synced.New(f.Options())
 	if err != nil {
 		return err
 	}
+
 	last := s.lastReport(f)
 	k.saved.Store(&last)
 	k.local = newTreeWatch(f.Local, k.pair.Ignores, k)
@@ -64,6 +66,7 @@ func (s Store) keep(ctx context.Context, id, bus string, log *slog.Logger) error
 	parts.Go(func() { (&daemon{dir: f.Drive}).follow(ctx, k) })
 	parts.Go(func() { k.loop(ctx) })
 	parts.Go(func() { k.announce(ctx, bus, last) })
+
 	err = k.serve(ctx, stop)
 	stop()
 	parts.Wait()
@@ -96,6 +99,7 @@ func (k *keeper) loop(ctx context.Context) {
 		case <-due.C:
 		case <-k.hinted:
 		}
+
 		k.awaitBurst(ctx)
 		if k.takeTurn(ctx) {
 			k.round(ctx)
@@ -135,6 +139,7 @@ func (k *keeper) round(ctx context.Context) Report {
 	if time.Since(began) > longRound {
 		debug.FreeOSMemory()
 	}
+
 	r := k.report()
 	if ctx.Err() == nil {
 		k.save(r)
@@ -151,6 +156,7 @@ func (k *keeper) settle(ctx context.Context, d Decision) (r Report, err error) {
 		<-k.turn
 		clock.Wake(k.hinted) // the loop needs a new timer
 	}()
+
 	k.pair.Hint(".")
 	if err := k.decide(ctx, d); err != nil {
 		return r, err
@@ -162,6 +168,7 @@ func (k *keeper) settle(ctx context.Context, d Decision) (r Report, err error) {
 			break
 		}
 	}
+
 	if ctx.Err() != nil {
 		return r, errStopped
 	}
@@ -223,6 +230,7 @@ func (k *keeper) save(r Report) {
 			r.State = synced.Waiting
 		}
 	}
+
 	if last := k.saved.Swap(&r); reflect.DeepEqual(*last, r) ||
 		(last.State == synced.Offline && r.State == last.State) {
 		return

@@ -73,6 +73,7 @@ func (r Readers) String() string {
 		}
 		names = append(names, name)
 	}
+
 	switch {
 	case r.Nobody:
 		return "only you"

@@ -33,6 +33,7 @@ func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 	if err := s.create(); err != nil {
 		return err
 	}
+
 	briefly, cancel := context.WithTimeout(ctx, time.Second) // Runner takes the lock for a moment
 	defer cancel()
 	lock, err := pidlock.TakeWithin(briefly, s.path(runLock))
@@ -43,6 +44,7 @@ func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 		return err
 	}
 	defer lock.Release()
+
 	sign, err := pidlock.TakeWithin(ctx, s.path(notesLock))
 	if err != nil {
 		return err
@@ -56,6 +58,7 @@ func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 	watch := newTreeWatch(s.Dir(), func(string) bool { return false }, changed)
 	watch.checkRoot()
 	parts.Go(func() { watch.run(ctx) })
+
 	var kept sync.Map // by id
 	for clock.Await(ctx, changed) {
 		folders, err := s.Folders()
@@ -86,6 +89,7 @@ func (s Store) keepUntilRemoved(ctx context.Context, f Folder, log *slog.Logger)
 			err = s.keep(ctx, f.ID, sessionBus(), log)
 			lock.Release()
 		}
+
 		pause = lockAgain
 		if err != nil && !errors.Is(err, fault.Busy) {
 			log.Error("cannot keep the folder", "folder", f.Local, "err", err)

@@ -27,6 +27,7 @@ func (k *keeper) serve(ctx context.Context, stop func()) error {
 	if err != nil {
 		return err
 	}
+
 	mux := http.NewServeMux()
 	for verb, answer := range map[string]func(Decision) (Report, error){
 		"report": func(Decision) (Report, error) { return k.report(), nil },
@@ -43,6 +44,7 @@ func (k *keeper) serve(ctx context.Context, stop func()) error {
 			localrpc.Answer(w, doc, err)
 		})
 	}
+
 	server := &http.Server{Handler: mux}
 	localrpc.Bound(server)
 	return localrpc.Serve(ctx, []*http.Server{server}, []net.Listener{l})

@@ -49,6 +49,7 @@ func Lookup(text string) (*Account, error) {
 		}
 		words = append([]string{u.Uid, u.Gid}, further...)
 	}
+
 	var ids []int
 	for _, word := range words {
 		id, err := strconv.ParseUint(word, 10, 32)
@@ -57,6 +58,7 @@ func Lookup(text string) (*Account, error) {
 		}
 		ids = append(ids, int(id))
 	}
+
 	switch os.Getuid() {
 	case ids[0]:
 		return nil, nil

@@ -21,8 +21,10 @@ func (a *Account) Do(fn func() error) error {
 	if a == nil {
 		return fn()
 	}
+
 	runtime.LockOSThread() // the runtime never clones a new thread from a locked one
 	defer runtime.UnlockOSThread()
+
 	gid := unix.Getegid()
 	groups, err := unix.Getgroups()
 	if err == nil {
@@ -31,12 +33,14 @@ func (a *Account) Do(fn func() error) error {
 	if err != nil {
 		return fault.Because("change of account", fault.Other, err)
 	}
+
 	defer func() {
 		if errors.Join(setUser(0), setGroup(gid), unix.Setgroups(groups)) != nil {
 			runtime.LockOSThread() // the thread ends with this goroutine, and so serves nobody else
 			runtime.Goexit()
 		}
 	}()
+
 	if err := errors.Join(setGroup(a.groups[0]), setUser(a.uid), checkPowerless()); err != nil {
 		return fault.Because("change of account", fault.Other, err)
 	}

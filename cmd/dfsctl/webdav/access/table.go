@@ -59,6 +59,7 @@ func (t *Table) Rows() (Rows, error) {
 		info.ModTime().Equal(last.info.ModTime()) && t.last.Load() == last:
 		return last.rows, nil
 	}
+
 	next, err := read(name)
 	if err != nil {
 		return nil, cli.Hint(fault.Because("logins and links", fault.Other, err), "check %s", cli.Printable(name))
@@ -98,6 +99,7 @@ func (t *Table) update(change func(Rows) (Rows, error)) error {
 		return err
 	}
 	defer lock.Release()
+
 	rows, err := t.Rows()
 	if err == nil {
 		rows, err = change(slices.Clone(rows))
@@ -105,6 +107,7 @@ func (t *Table) update(change func(Rows) (Rows, error)) error {
 	if err != nil {
 		return err
 	}
+
 	text, err := json.MarshalIndent(document{schema, rows}, "", "  ")
 	if err != nil {
 		return fault.Because("logins and links", fault.Invalid, err)
@@ -135,11 +138,13 @@ func (t *Table) AddLink(r, maker Row, password string, now time.Time) (id, secre
 	if r.Ended(now) {
 		return "", "", fault.New("link", fault.Invalid, "its end must be in the future")
 	}
+
 	secret = randomText(26)
 	r.Hash, err = linkHash(secret, password)
 	if err != nil {
 		return "", "", err
 	}
+
 	r.Name = randomText(8)
 	r.Maker = maker.Name
 	return r.Name, secret, t.update(func(rows Rows) (Rows, error) {

@@ -83,6 +83,7 @@ func check(t *testing.T, where string, f *pflag.Flag, read func(text string) (an
 				}
 			}
 		}
+
 		for _, text := range refused[kind] {
 			if got, err := read(text); err == nil {
 				t.Errorf("%s %s: %q is taken for %v", where, f.Name, text, got)
@@ -112,6 +113,7 @@ func checkFlag(t *testing.T, c *cobra.Command, f *pflag.Flag) {
 		kind == "" && typ == "string" && hasUnit.MatchString(f.DefValue+" "+f.Usage):
 		t.Errorf("%s --%s has no kind: define it with human.Kind.Flag", c.CommandPath(), f.Name)
 	}
+
 	path := strings.Fields(c.CommandPath())[1:]
 	check(t, c.CommandPath(), f, func(text string) (any, error) {
 		args := []string{"--" + f.Name + "=" + text}
