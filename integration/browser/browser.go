@@ -57,6 +57,7 @@ func Open(t *testing.T) *Browser {
 	if program == "" {
 		t.Skip("chromium is missing: apt install chromium")
 	}
+
 	args := []string{"--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
 		"--disable-background-networking",
 		"--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars",
@@ -64,6 +65,7 @@ func Open(t *testing.T) *Browser {
 	if os.Geteuid() == 0 { // it does not start as root otherwise
 		args = append(args, "--no-sandbox")
 	}
+
 	theirIn, to, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -72,6 +74,7 @@ func Open(t *testing.T) *Browser {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := exec.Command(program, args...)
 	c.ExtraFiles = []*os.File{theirIn, theirOut} // descriptors 3 and 4
 	// Its helper processes inherit standard error. So Wait also waits for them, and none still writes into the
@@ -84,6 +87,7 @@ func Open(t *testing.T) *Browser {
 	}
 	theirIn.Close()
 	theirOut.Close()
+
 	b := &Browser{t: t, to: to, waiting: map[int]chan reply{}, ended: make(chan struct{})}
 	go func() { b.listen(from); close(b.ended) }()
 	t.Cleanup(func() {
@@ -96,6 +100,7 @@ func Open(t *testing.T) *Browser {
 		from.Close()
 		<-b.ended
 	})
+
 	var target struct {
 		ID string `json:"targetId"`
 	}
@@ -152,6 +157,7 @@ func (b *Browser) try(session, method string, params, into any) error {
 	if params == nil {
 		params = struct{}{}
 	}
+
 	b.mu.Lock()
 	b.last++
 	c := make(chan reply, 1)
@@ -168,6 +174,7 @@ func (b *Browser) try(session, method string, params, into any) error {
 	if err != nil {
 		return err
 	}
+
 	select {
 	case m := <-c:
 		if m.Error != nil {

@@ -104,11 +104,13 @@ func kernels(t testing.TB, root string) string {
 			"$0" "$1" bookworm "$0" "$2" bookworm-security >sources.list`
 		harness.Shell(t, work, sources, filepath.Join(root, "usr/share/keyrings/debian-archive-keyring.gpg"),
 			harness.DebianMirror("Debian"), harness.DebianMirror("Debian-Security"))
+
 		apt := func(program string, args ...string) string {
 			return harness.Shell(t, work, `"$0" -o Dir::Etc::SourceList="$PWD/sources.list" -o Dir::Etc::SourceParts=- \
 				-o Dir::State::Lists="$PWD/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$PWD" \
 				-o Acquire::Languages=none -o APT::Sandbox::User=root "$@"`, append([]string{program}, args...)...)
 		}
+
 		apt("apt-get", "update", "--error-on=any")
 		for _, k := range Kernels {
 			build := dependency.FindStringSubmatch(apt("apt-cache", "depends", k.Package))

@@ -53,6 +53,7 @@ func (m *Machine) Boot(t testing.TB) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ours, theirs := os.NewFile(uintptr(ends[0]), "agent"), os.NewFile(uintptr(ends[1]), "agent")
 	defer ours.Close()
 	m.agent, err = net.FileConn(ours)
@@ -60,11 +61,13 @@ func (m *Machine) Boot(t testing.TB) {
 		t.Fatal(err)
 	}
 	m.in, m.out = gob.NewDecoder(m.agent), gob.NewEncoder(m.agent)
+
 	console, err := os.Create(filepath.Join(m.dir, "console"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer console.Close()
+
 	qemu := exec.Command("qemu-system-x86_64", "-accel", "tcg,thread=single", "-icount", "shift=0,sleep=on",
 		"-cpu", "Westmere", "-smp", "1", "-m", "3072", "-nodefaults", "-nic", "none", "-display", "none", "-no-reboot",
 		"-kernel", m.kernel, "-append", "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 mitigations=off "+
@@ -80,6 +83,7 @@ func (m *Machine) Boot(t testing.TB) {
 	qemu.Stderr = console
 	qemu.ExtraFiles = []*os.File{theirs}
 	qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+
 	began := time.Now()
 	err = qemu.Start()
 	theirs.Close()

@@ -55,14 +55,17 @@ func buildAndRun(m *testing.M) (int, error) {
 			return 1, err
 		}
 	}
+
 	if dir := os.Getenv("DFS_PROGRAMS"); dir != "" {
 		return runWith(m, dir), nil
 	}
+
 	dir, err := os.MkdirTemp("", "dfs-bin-")
 	if err != nil {
 		return 1, err
 	}
 	defer os.RemoveAll(dir)
+
 	// Without data for debuggers, linking takes half the time.
 	build := exec.Command("go", "build", "-ldflags=-w", "-o", dir+"/")
 	// The short tier keeps the settings of go test, so that nothing is compiled twice. Other tests need static

@@ -161,6 +161,7 @@ func (c *Cluster) begin(token, dir string) *Peer {
 	p := &Peer{c: c, n: n, Data: c.dataOf(n), Mount: filepath.Join(c.dir, "mnt", strconv.Itoa(n)),
 		Log: filepath.Join(c.dir, fmt.Sprintf("log.%d", n)), From: dir}
 	p.Admin = admin.NewClient(p.Data)
+
 	if c.net != nil {
 		p.listen = c.net.plug(c.o.Behind[n])
 	} else {
@@ -178,6 +179,7 @@ func (p *Peer) first(token string) {
 	if token != "" {
 		args = []string{"join", "-"}
 	}
+
 	args = append(args, "--data", p.Data, "--mount", p.Mount, "--name", fmt.Sprintf("peer-%d", p.n), "--listen",
 		p.listen,
 		"--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies", strconv.Itoa(p.c.o.Copies))
@@ -201,6 +203,7 @@ func (p *Peer) start(token string, args ...string) {
 		p.c.t.Fatal(err)
 	}
 	defer log.Close()
+
 	cmd := exec.Command(p.program("dfsd"), args...)
 	cmd.Env = append(os.Environ(), p.c.o.Env...)
 	if p.c.o.NoTrash {
@@ -208,6 +211,7 @@ func (p *Peer) start(token string, args ...string) {
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(token+"\n"), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+
 	begin := cmd.Start
 	if net := p.c.net; net != nil {
 		begin = func() error { return net.spaces[p.n-1].in(cmd.Start) }
@@ -215,6 +219,7 @@ func (p *Peer) start(token string, args ...string) {
 	if err := begin(); err != nil {
 		p.c.t.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func() {
 		cmd.Wait()
@@ -265,6 +270,7 @@ func (p *Peer) Kill() {
 	if cmd == nil {
 		return
 	}
+
 	daemon, plane := p.pid("serve.lock"), p.pid("plane.lock")
 	if daemon != 0 { // otherwise it could notice the end of `dfsd up`, and unmount before it is killed
 		syscall.Kill(daemon, syscall.SIGSTOP)
@@ -275,6 +281,7 @@ func (p *Peer) Kill() {
 			syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
+
 	<-ended
 	for _, pid := range []int{daemon, plane} {
 		p.gone(pid)
@@ -335,6 +342,7 @@ func (p *Peer) Terminate() (code int, took time.Duration) {
 	p.mu.Lock()
 	cmd, ended := p.cmd, p.ended
 	p.mu.Unlock()
+
 	started := time.Now()
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		p.c.t.Fatal(err)
@@ -446,6 +454,7 @@ func (c *Cluster) cleanup() {
 			c.t.Errorf("unmount %s: %v", m, err)
 		}
 	}
+
 	if c.t.Failed() {
 		for _, p := range c.peers {
 			c.t.Logf("log of peer %d:\n%s", p.n, tail(p.Log))

@@ -50,6 +50,7 @@ func (p *Peer) ctl(stdout io.Writer, stderr *bytes.Buffer, args []string) int {
 	p.c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), ctlWithin())
 	defer cancel()
+
 	cmd := exec.CommandContext(ctx, p.program("dfsctl"), append([]string{"--data", p.Data}, args...)...)
 	cmd.Stdout = stdout
 	cmd.Stderr = stderr
@@ -62,6 +63,7 @@ func (p *Peer) ctl(stdout io.Writer, stderr *bytes.Buffer, args []string) int {
 		}
 		return err
 	}
+
 	err := cmd.Run()
 	if ctx.Err() != nil {
 		p.c.t.Fatalf("dfsctl %q on peer %d has not ended after %v:\n%s", args, p.n, ctlWithin(), stderr)

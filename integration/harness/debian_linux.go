@@ -19,10 +19,12 @@ func Cached(t testing.TB, name, recipe string, build func(dir string)) string {
 	if err != nil {
 		t.Skip(err)
 	}
+
 	dir := filepath.Join(cache, "dfs-test", fmt.Sprintf("%s-%.4x", name, sha256.Sum256([]byte(recipe))))
 	if _, err := os.Stat(dir); err == nil {
 		return dir
 	}
+
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -31,6 +33,7 @@ func Cached(t testing.TB, name, recipe string, build func(dir string)) string {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(making)
+
 	t.Logf("building %s, once", dir)
 	build(making)
 	if err := os.Rename(making, dir); err != nil && !os.IsExist(err) { // another run may have been faster

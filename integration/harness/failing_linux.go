@@ -79,6 +79,7 @@ func notifyOf(calls []uint32) (int, error) {
 	const fourthArgument = 16 + 3*8
 	allow := unix.SockFilter{Code: ret, K: unix.SECCOMP_RET_ALLOW}
 	notify := unix.SockFilter{Code: ret, K: unix.SECCOMP_RET_USER_NOTIF}
+
 	filter := []unix.SockFilter{{Code: load}}
 	for _, call := range calls {
 		then := []unix.SockFilter{notify}
@@ -89,6 +90,7 @@ func notifyOf(calls []uint32) (int, error) {
 		filter = append(append(filter, unix.SockFilter{Code: equal, K: call, Jf: uint8(len(then))}), then...)
 	}
 	filter = append(filter, allow)
+
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER,
 		uintptr(unsafe.Pointer(&program)))
@@ -120,6 +122,7 @@ func (f *Failing) answer(listener int) {
 	defer unix.Close(listener)
 	var delayed sync.WaitGroup
 	defer delayed.Wait()
+
 	for {
 		ready := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
 		if _, err := unix.Poll(ready, -1); err != nil {
@@ -131,16 +134,19 @@ func (f *Failing) answer(listener int) {
 			}
 			continue
 		}
+
 		var n notice
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
 			uintptr(unsafe.Pointer(&n)))
 		if errno != 0 {
 			continue // a signal has interrupted the call
 		}
+
 		v := verdict{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 		send := func() {
 			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&v)))
 		}
+
 		if f.match(n.path()) && f.skip.Add(-1) < 0 {
 			if f.delay > 0 {
 				delayed.Go(func() {

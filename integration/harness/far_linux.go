@@ -31,6 +31,7 @@ func (n *Net) longCable(near space, nearName string, far space, farName, addr st
 	var work sync.WaitGroup
 	n.t.Cleanup(work.Wait)
 	a, b := n.tap(near, nearName), n.tap(far, farName)
+
 	random := rand.New(rand.NewPCG(1, uint64(len(n.spaces))))
 	length := new(atomic.Int64)
 	length.Store(int64(n.delays[len(n.spaces)]))
@@ -81,6 +82,7 @@ func carry(from, to *os.File, fate func() (delay time.Duration, lost bool)) {
 		due   time.Time
 		bytes []byte
 	}
+
 	cable := make(chan packet, 1<<14)
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -93,6 +95,7 @@ func carry(from, to *os.File, fate func() (delay time.Duration, lost bool)) {
 			_, _ = to.Write(p.bytes) // the device may be down
 		}
 	})
+
 	for buf := make([]byte, 1<<16); ; {
 		size, err := from.Read(buf)
 		if err != nil {

@@ -43,6 +43,7 @@ func NewLoopDisk(t testing.TB, fs string, size int64) *LoopDisk {
 	for _, tool := range []string{"mount", "umount", "losetup"} {
 		Need(t, tool, "mount")
 	}
+
 	base := t.TempDir()
 	d := &LoopDisk{image: filepath.Join(base, "disk.img"), Dir: filepath.Join(base, "disk")}
 	f, err := os.Create(d.image)
@@ -52,11 +53,13 @@ func NewLoopDisk(t testing.TB, fs string, size int64) *LoopDisk {
 	if err := errors.Join(f.Truncate(size), f.Close(), os.MkdirAll(d.Dir, 0o700)); err != nil {
 		t.Fatal(err)
 	}
+
 	force := "-F"
 	if fs != "ext4" {
 		force = "-f"
 	}
 	run(t, mkfs, "-q", force, d.image)
+
 	if out, err := exec.Command("mount", "-o", "loop", d.image, d.Dir).CombinedOutput(); err != nil {
 		Lacks(t, "no loop devices here: "+strings.TrimSpace(string(out)))
 	}

@@ -115,6 +115,7 @@ func (p *Peer) Metric(name string) (value float64) {
 		})
 		return c, err
 	}
+
 	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + p.Status().Self.HTTP + "/metrics")
 	if err != nil {
@@ -125,6 +126,7 @@ func (p *Peer) Metric(name string) (value float64) {
 	if err != nil {
 		p.c.t.Fatal(err)
 	}
+
 	found := false
 	for line := range strings.Lines(string(text)) {
 		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {

@@ -92,6 +92,7 @@ const paceSlack = 2 * time.Millisecond
 func (d *ModelDisk) serve(kind string, off, size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	cost := time.Duration(size) * time.Second / time.Duration(d.model.Rate)
 	seek := "-"
 	switch kind {
@@ -104,6 +105,7 @@ func (d *ModelDisk) serve(kind string, off, size int64) {
 		cost = d.model.Flush
 		off = d.head
 	}
+
 	if off != d.head {
 		d.work.Seeks++
 		cost = cost + d.model.Seek
@@ -111,10 +113,12 @@ func (d *ModelDisk) serve(kind string, off, size int64) {
 	}
 	d.head = off + size
 	d.work.Time += cost
+
 	if d.trace != nil {
 		fmt.Fprintf(d.trace, "%.3f %s %d %d %.2f %s\n", time.Since(d.began).Seconds(), kind, off, size,
 			cost.Seconds()*1000, seek)
 	}
+
 	if d.paced {
 		if time.Since(d.free) > paceSlack {
 			d.free = time.Now()

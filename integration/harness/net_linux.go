@@ -92,12 +92,14 @@ func (n *Net) plug(behind Barrier) string {
 	s := n.newSpace()
 	n.spaces = append(n.spaces, s)
 	i := len(n.spaces)
+
 	cable := fmt.Sprintf("p%d", i)
 	outer := s
 	if behind == NAT {
 		outer = n.newSpace() // the router
 	}
 	n.outers = append(n.outers, outer)
+
 	addr := fmt.Sprintf("10.9.0.%d", i)
 	if n.far || n.delays[i] > 0 {
 		n.longCable(n.middle, cable, outer, "eth0", addr)
@@ -105,6 +107,7 @@ func (n *Net) plug(behind Barrier) string {
 		n.cable(n.middle, cable, outer, "eth0", addr)
 	}
 	n.run(n.middle, "ip", "link", "set", cable, "master", "switch")
+
 	switch behind {
 	case Firewall:
 		n.run(s, "nft", `add table ip wall

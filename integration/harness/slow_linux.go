@@ -26,6 +26,7 @@ func (p *Peer) Throttle(parts int) (end func()) {
 	if _, err := os.Stat(filepath.Join(cpuGroups, "cpu.cfs_quota_us")); err != nil || os.Mkdir(group, 0o755) != nil {
 		return p.Stutter(parts, cpuPeriod)
 	}
+
 	set := func(group, file string, n int64) error {
 		return os.WriteFile(filepath.Join(group, file), []byte(strconv.FormatInt(n, 10)), 0)
 	}
@@ -39,6 +40,7 @@ func (p *Peer) Throttle(parts int) (end func()) {
 		}
 	})
 	t.Cleanup(end)
+
 	check := func(err error) {
 		if err != nil {
 			t.Fatal(err)
@@ -66,6 +68,7 @@ func (p *Peer) Stutter(parts int, period time.Duration) (end func()) {
 			}
 		}
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	send(syscall.SIGSTOP)
@@ -78,6 +81,7 @@ func (p *Peer) Stutter(parts int, period time.Duration) (end func()) {
 			<-time.After(period - runs)
 		}
 	})
+
 	end = func() {
 		cancel()
 		work.Wait()

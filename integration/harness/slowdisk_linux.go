@@ -42,10 +42,12 @@ func newServedDisk(t testing.TB, size int64, maxRequest int, serve func(diskImag
 	d := NewLoopDisk(t, "ext4", size)
 	d.Unplug(t)
 	d.letGo(t)
+
 	file, err := os.OpenFile(d.image, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root := &fs.Inode{}
 	syscall.ForkLock.RLock() // the library opens a file in the mount; a child with it would wait for this process
 	server, err := fs.Mount(dir, root, &fs.Options{
@@ -63,6 +65,7 @@ func newServedDisk(t testing.TB, size int64, maxRequest int, serve func(diskImag
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		for _, point := range []string{d.Dir, dir} {
 			if err := unix.Unmount(point, unix.MNT_DETACH); err != nil {
@@ -74,6 +77,7 @@ func newServedDisk(t testing.TB, size int64, maxRequest int, serve func(diskImag
 			file.Close()
 		}()
 	})
+
 	d.image = filepath.Join(dir, "image")
 	d.Plug(t)
 	return d

@@ -30,6 +30,7 @@ func Copy(t testing.TB, from, to string, each func(files int)) {
 		if err != nil {
 			return err
 		}
+
 		dst := filepath.Join(to, rel)
 		switch {
 		case d.IsDir():
@@ -43,6 +44,7 @@ func Copy(t testing.TB, from, to string, each func(files int)) {
 		case !d.Type().IsRegular():
 			return nil
 		}
+
 		files++
 		if err := copyFile(path, dst, info.Mode()); err != nil {
 			return err
@@ -52,6 +54,7 @@ func Copy(t testing.TB, from, to string, each func(files int)) {
 		}
 		return nil
 	})
+
 	if err != nil {
 		t.Fatalf("copy of %s: %v", from, err)
 	}
@@ -136,6 +139,7 @@ func Same(t testing.TB, what string, got, want Tree) {
 			diffs = append(diffs, name+" should not be there")
 		}
 	}
+
 	sort.Strings(diffs)
 	if len(diffs) > 0 {
 		t.Errorf("%s: %d of %d names differ: %q", what, len(diffs), len(want), diffs[:min(len(diffs), 10)])
@@ -159,6 +163,7 @@ func Copies(t testing.TB, p *Peer, root string, copies int) (extents int) {
 		if err != nil {
 			return err
 		}
+
 		for _, e := range w.Extents {
 			extents++
 			good := 0
@@ -176,6 +181,7 @@ func Copies(t testing.TB, p *Peer, root string, copies int) (extents int) {
 		}
 		return nil
 	})
+
 	if err != nil {
 		t.Fatalf("where: %v", err)
 	}

@@ -98,11 +98,13 @@ func (c *cache[K, V]) get(key K, ask func() (V, time.Duration, error)) (V, error
 	if a := c.answers[key]; a != nil && time.Now().Before(a.until) {
 		return a.value, nil
 	}
+
 	if c.answers == nil {
 		c.answers = map[K]*answer[V]{}
 	}
 	a := new(answer[V])
 	c.answers[key] = a
+
 	c.mu.Unlock()
 	value, valid, err := ask()
 	c.mu.Lock()

@@ -144,6 +144,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 	ctx, d.end = context.WithCancel(ctx)
 	defer d.end()
 	m.newest.Store(d)
+
 	cfg := node.Config{
 		Name: m.Name, Data: filepath.Join(m.dir, "data"), Mount: filepath.Join(m.dir, "drive"),
 		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token, Zone: m.Zone, CopyLater: m.CopyLater,
@@ -161,6 +162,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 	if m.Configure != nil {
 		m.Configure(&cfg)
 	}
+
 	d.node, err = node.Open(ctx, cfg)
 	if err != nil {
 		return err

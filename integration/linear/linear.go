@@ -77,6 +77,7 @@ func (s named) step(o Op) (bool, named) {
 	i := slices.Index(Names, o.Name)
 	there := s[i] != 0
 	was := s
+
 	switch o.Do {
 	case Create:
 		if !there {
@@ -148,6 +149,7 @@ func Check(within time.Duration, programs ...[]Op) error {
 				porcupine.Operation{ClientId: i, Input: o, Call: o.Call, Return: back})
 		}
 	}
+
 	var errs []error
 	for key, ops := range keys {
 		if r := porcupine.CheckOperationsTimeout(models[key], ops, within); r != porcupine.Ok {
@@ -170,22 +172,26 @@ func stuck(ops []porcupine.Operation, info porcupine.LinearizationInfo) string {
 			longest = order
 		}
 	}
+
 	placed := map[int]bool{}
 	for _, o := range longest {
 		placed[o.Input.(Op).ID] = true
 	}
 	rest := slices.DeleteFunc(slices.Clone(ops), func(o porcupine.Operation) bool { return placed[o.Input.(Op).ID] })
 	slices.SortFunc(rest, func(a, b porcupine.Operation) int { return cmp.Compare(a.Return, b.Return) })
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d of %d operations have a place, these last:\n", len(longest), len(ops))
 	for _, o := range longest[max(0, len(longest)-around):] {
 		fmt.Fprintf(&b, "\tprogram %d: %+v\n", o.ClientId, o.Input)
 	}
+
 	b.WriteString("these have none:\n")
 	next := min(len(rest), around)
 	for _, o := range rest[:next] {
 		fmt.Fprintf(&b, "\tprogram %d: %+v\n", o.ClientId, o.Input)
 	}
+
 	b.WriteString("and these were under way:\n")
 	for _, o := range rest[next:] {
 		if o.Call < rest[0].Return {

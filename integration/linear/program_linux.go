@@ -51,6 +51,7 @@ func Start(dir string, clients int, seed uint64) (*Program, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), orderVar+"="+string(arg))
 	cmd.Stderr = os.Stderr
@@ -62,6 +63,7 @@ func Start(dir string, clients int, seed uint64) (*Program, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := &Program{cmd: cmd, stop: stop, done: make(chan []Op, 1), errs: make(chan error, 1)}
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -127,11 +129,13 @@ func (w *worker) run(o order) []Op {
 	for key := range models {
 		w.turn[key] = &sync.RWMutex{}
 	}
+
 	over := make(chan struct{})
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		close(over)
 	}()
+
 	var clients sync.WaitGroup
 	for i := range o.Clients {
 		r := rand.New(rand.NewPCG(o.Seed, uint64(i)))
@@ -176,6 +180,7 @@ func (w *worker) one(r *rand.Rand) bool {
 		Size, Add, Add}[r.IntN(17)]
 	from := r.IntN(len(Names))
 	o := Op{Do: do, Name: Names[from], To: Names[(from+1+r.IntN(len(Names)-1))%len(Names)]}
+
 	turn := w.turn[o.key()]
 	switch do {
 	case Stat, List, Read, Size:
@@ -187,11 +192,13 @@ func (w *worker) one(r *rand.Rand) bool {
 		turn.Lock()
 		defer turn.Unlock()
 	}
+
 	w.mu.Lock()
 	w.ids++
 	o.ID = w.ids
 	w.mu.Unlock()
 	o.Text = fmt.Sprintf("%d.%d ", os.Getpid(), o.ID)
+
 	o.Call = clock()
 	known, happened := w.change(&o)
 	if known {
@@ -291,6 +298,7 @@ func (w *worker) add(o *Op) (known, happened bool) {
 		return false, false
 	}
 	defer f.Close()
+
 	lock := func(typ int16) (err error) {
 		for err = unix.EINTR; err == unix.EINTR; {
 			err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLKW, &unix.Flock_t{Type: typ})
@@ -300,6 +308,7 @@ func (w *worker) add(o *Op) (known, happened bool) {
 	if lock(unix.F_WRLCK) != nil {
 		return false, false
 	}
+
 	b := make([]byte, len(sum(0)))
 	if _, err := f.ReadAt(b, 0); err != nil {
 		return false, false
@@ -308,6 +317,7 @@ func (w *worker) add(o *Op) (known, happened bool) {
 	if err != nil {
 		panic(fmt.Sprintf("the counter is %q", b))
 	}
+
 	o.N = n + 1
 	if _, err := f.WriteAt([]byte(sum(o.N)), 0); err != nil {
 		return false, true
@@ -338,6 +348,7 @@ func (w *worker) look(o Op) bool {
 			o.N = fi.Size()
 		}
 	}
+
 	if err != nil {
 		return false
 	}

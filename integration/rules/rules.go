@@ -56,6 +56,7 @@ func Tree(root string) ([]File, error) {
 		if err != nil {
 			return err
 		}
+
 		rel = filepath.ToSlash(rel)
 		if d.IsDir() {
 			if (rel != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata")) || rel == "bin" ||
@@ -64,6 +65,7 @@ func Tree(root string) ([]File, error) {
 			}
 			return nil
 		}
+
 		if !strings.HasSuffix(rel, ".go") {
 			return nil
 		}

@@ -48,6 +48,7 @@ func run(only, homes string) error {
 	if err != nil {
 		return err
 	}
+
 	sites, files, err := findSites(".")
 	if err != nil {
 		return err
@@ -55,6 +56,7 @@ func run(only, homes string) error {
 	if sites = slices.DeleteFunc(sites, func(s site) bool { return !wanted.MatchString(s.name) }); len(sites) == 0 {
 		return fmt.Errorf("no sync matches %q; names look like cluster/checkpoint/file.go:promote", only)
 	}
+
 	dir, err := os.MkdirTemp("", "dfs-syncs-")
 	if err != nil {
 		return err
@@ -64,6 +66,7 @@ func run(only, homes string) error {
 	if err != nil {
 		return err
 	}
+
 	var tried, missed int
 	for _, s := range sites {
 		if reason, ok := reasons()[s.name]; ok {
@@ -82,6 +85,7 @@ func run(only, homes string) error {
 			fmt.Printf("noticed  %s: %s\n", s, failed)
 		}
 	}
+
 	fmt.Printf("tests notice %d of %d removed syncs\n", tried-missed, tried)
 	if missed > 0 {
 		return errors.New("add a test for each missed sync, or a reason to integration/syncs/unnoticed.txt")

@@ -62,6 +62,7 @@ func findSites(root string) (all []site, files map[string][]byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	linux := build.Default
 	linux.GOOS = "linux"
 	files = map[string][]byte{}
@@ -74,6 +75,7 @@ func findSites(root string) (all []site, files map[string][]byte, err error) {
 		} else if !built {
 			continue
 		}
+
 		sites, source, err := addSwitches(f.Path, f.Source)
 		if err != nil {
 			return nil, nil, err
@@ -94,6 +96,7 @@ func addSwitches(file string, source []byte) (sites []site, changed []byte, err 
 	if err != nil {
 		return nil, nil, err
 	}
+
 	function := ""
 	copied := 0
 	seen := map[string]int{}
@@ -105,12 +108,14 @@ func addSwitches(file string, source []byte) (sites []site, changed []byte, err 
 		if sync == nil {
 			continue
 		}
+
 		from, to := positions.Position(sync.Pos()), positions.Position(sync.End())
 		s := site{name: file + ":" + function, dir: path.Dir(file), line: from.Line}
 		seen[function]++
 		if seen[function] > 1 {
 			s.name += fmt.Sprint("#", seen[function])
 		}
+
 		changed = append(changed, source[copied:from.Offset]...)
 		changed = fmt.Appendf(changed, "unlessRemoved(%q, %s)", s.name, source[from.Offset:to.Offset])
 		sites = append(sites, s)

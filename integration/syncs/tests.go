@@ -56,12 +56,14 @@ func (t *tests) without(s site, pkg, pattern string) (string, error) {
 			return "", fmt.Errorf("build the tests of %s: %w\n%s", pkg, err, out)
 		}
 	}
+
 	run := func(removed, pattern string) ([]byte, error) {
 		cmd := exec.Command(program, "-test.failfast", "-test.timeout=5m", "-test.run="+pattern)
 		cmd.Dir = pkg
 		cmd.Env = append(os.Environ(), switchName+"="+removed)
 		return cmd.CombinedOutput()
 	}
+
 	out, err := run(s.name, pattern)
 	if err == nil || errors.Is(err, os.ErrNotExist) { // a package without tests has no program
 		return "", nil
@@ -70,6 +72,7 @@ func (t *tests) without(s site, pkg, pattern string) (string, error) {
 	if found == nil {
 		return "", fmt.Errorf("the tests of %s: %w\n%s", pkg, err, out)
 	}
+
 	name := fmt.Sprintf("%s in %s", found[1], pkg)
 	if !t.sound[name] {
 		if out, err := run("", fmt.Sprintf("^%s$", found[1])); err != nil {

@@ -104,9 +104,11 @@ func (c *collector) end(k key, e event) {
 		c.endPackage(k, e, out)
 		return
 	}
+
 	if parentOf(k).test == "" {
 		c.t.costs.tests = append(c.t.costs.tests, cost{k.String(), e.took()})
 	}
+
 	failed := c.t.failed
 	switch {
 	case e.Action == "fail" && !c.broken[k]:
@@ -124,6 +126,7 @@ func (c *collector) end(k key, e event) {
 		c.t.pass()
 		c.t.took(k.String(), e.took())
 	}
+
 	if c.t.failed > failed { // in CI, also by a skip
 		for k.test != "" {
 			k = parentOf(k)

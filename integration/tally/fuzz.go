@@ -70,6 +70,7 @@ func fuzz(ctx context.Context, t *totals, o options, passed *record, packages []
 			p.run(ctx, o)
 		}()
 	}
+
 	for _, p := range packages {
 		t.costs.spend("fuzzing", p.built.spent)
 		for _, name := range p.targets {
@@ -125,6 +126,7 @@ func fuzzTargets(ctx context.Context, patterns []string) ([]*fuzzed, error) {
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
+
 	var all []*fuzzed
 	for line := range strings.Lines(string(out)) {
 		pkg, file, ok := strings.Cut(strings.TrimSpace(line), " ")
@@ -143,6 +145,7 @@ func fuzzTargets(ctx context.Context, patterns []string) ([]*fuzzed, error) {
 			p.targets = append(p.targets, string(found[1]))
 		}
 	}
+
 	for _, p := range all {
 		p.results = make(chan result, len(p.targets))
 	}

@@ -74,6 +74,7 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	if runtime.GOOS != "windows" {
 		args = append(args, "-toolexec", leanTools)
 	}
+
 	if o.race {
 		o.omit = append(slices.Clip(o.omit), oneThreadTests)
 	}
@@ -85,6 +86,7 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	} else { // the tests of many packages mostly wait; the race detector would need too much memory for this
 		args = append(args, "-p", strconv.Itoa(2*runtime.NumCPU()))
 	}
+
 	if o.parallel == 0 {
 		o.parallel = 2 * runtime.NumCPU()                // tests that allow it have clusters, which mostly wait
 		if o.race && !slices.Contains(packages, heavy) { // but not if the race detector slows their peers down
@@ -95,6 +97,7 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	if o.run != "" {
 		args = append(args, "-run", o.run)
 	}
+
 	ctx, abort := context.WithCancel(ctx)
 	defer abort()
 	cmd := command(ctx, "go", append(args, packages...)...)
@@ -108,6 +111,7 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 		t.fail("go test", err.Error()+"\n")
 		return
 	}
+
 	c := newCollector(t)
 	failed := t.failed
 	quit := func(pkg string) { quitTests(ctx, cmd.Process.Pid, pkg) }
@@ -117,6 +121,7 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	err = cmd.Wait()
 	abort()
 	watching.Wait()
+
 	stage := "tests of packages"
 	if slices.Contains(packages, heavy) {
 		stage = "tests of whole clusters"

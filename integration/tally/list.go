@@ -13,6 +13,7 @@ func (o *options) selectList(file string) error {
 	if err != nil {
 		return err
 	}
+
 	var names []string
 	o.packages = nil
 	for line := range strings.Lines(string(text)) {
@@ -30,6 +31,7 @@ func (o *options) selectList(file string) error {
 			o.packages = append(o.packages, k.pkg)
 		}
 	}
+
 	if len(names) == 0 {
 		return fmt.Errorf("%s lists no test", file)
 	}

@@ -63,6 +63,7 @@ func main() {
 	flag.DurationVar(&o.repeat, "repeat", 0, "repeat the tests on fake clocks for so much processor time")
 	list := flag.String("list", "", "run the tests that this file lists, instead of packages")
 	flag.Parse()
+
 	o.ci = os.Getenv("CI") == "true"
 	o.packages = flag.Args()
 	if len(o.packages) == 0 {
@@ -77,6 +78,7 @@ func main() {
 	if o.run != "" && o.stuck == stuckQuick { // -run selects slow tests, too
 		o.stuck = 0
 	}
+
 	buildAlike(o)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -92,6 +94,7 @@ func run(ctx context.Context, o options) int {
 	var showing sync.WaitGroup
 	during, stop := context.WithCancel(ctx)
 	showing.Go(func() { p.run(during) })
+
 	switch {
 	case o.stress > 0:
 		runStressed(ctx, t, o)
@@ -100,6 +103,7 @@ func run(ctx context.Context, o options) int {
 	default:
 		runAll(ctx, t, o)
 	}
+
 	stop()
 	showing.Wait()
 	t.costs.print(p)
@@ -132,6 +136,7 @@ func runAll(ctx context.Context, t *totals, o options) {
 		return
 	}
 	defer os.RemoveAll(programs)
+
 	groups := split(ctx, o)
 	r, err := openRecord(ctx, t, o, slices.Concat(groups...))
 	if err != nil {
@@ -139,6 +144,7 @@ func runAll(ctx context.Context, t *totals, o options) {
 		return
 	}
 	defer r.report(t)
+
 	var checks []checked
 	var targets []*fuzzed
 	var meanwhile sync.WaitGroup
@@ -151,6 +157,7 @@ func runAll(ctx context.Context, t *totals, o options) {
 			meanwhile.Go(func() { targets, err = buildFuzzers(ctx, tests, o, r, programs) })
 		}
 	})
+
 	ended := map[key]bool{}
 	t.ended = func(k key) {
 		ended[k] = true
@@ -161,22 +168,26 @@ func runAll(ctx context.Context, t *totals, o options) {
 	if len(o.listed) > 0 && !slices.Contains(o.listed, needsIdleCPU) {
 		startChecks()
 	}
+
 	t.progress.expect(len(slices.Concat(groups...)))
 	for _, packages := range groups {
 		testRemaining(ctx, t, o, r, packages)
 		testLibfuse(ctx, t, o, r, packages)
 	}
+
 	endTests()
 	startChecks()
 	t.progress.begin("static checks")
 	meanwhile.Wait()
 	t.progress.end("static checks")
+
 	for _, c := range checks {
 		c.count(t, r)
 	}
 	if err != nil {
 		t.fail("fuzz targets", err.Error()+"\n")
 	}
+
 	fuzz(ctx, t, o, r, targets)
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")

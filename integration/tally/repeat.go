@@ -41,6 +41,7 @@ func repeat(ctx context.Context, t *totals, o options) {
 		return
 	}
 	defer os.RemoveAll(dir)
+
 	tests := findOnFakeClocks(ctx, t, o, dir)
 	var spent time.Duration
 	for runs := 0; spent < o.repeat && len(tests) > 0 && ctx.Err() == nil; {
@@ -58,6 +59,7 @@ func repeat(ctx context.Context, t *totals, o options) {
 			fmt.Fprintf(t.out, "%d runs in %v of processor time\n", runs, spent.Round(time.Second))
 		}
 	}
+
 	for range tests {
 		t.pass()
 	}
@@ -75,6 +77,7 @@ func findOnFakeClocks(ctx context.Context, t *totals, o options, dir string) (fo
 		t.fail("go list", fmt.Sprintf("%s%v\n", out, err))
 		return nil
 	}
+
 	for i, line := range strings.Split(string(out), "\n") {
 		fields := strings.Split(line, "\t")
 		if len(fields) != 3 || !strings.Contains(fields[2], "/clocktest") || ctx.Err() != nil {

@@ -29,10 +29,12 @@ func openRecord(ctx context.Context, t *totals, o options, packages []string) (*
 	if o.resume == "" || o.run != "" {
 		return nil, nil
 	}
+
 	text, err := os.ReadFile(o.resume)
 	if err != nil && !os.IsNotExist(err) {
 		return nil, err
 	}
+
 	r := &record{path: o.resume, sums: map[string]string{}, earlier: map[key]bool{}}
 	if o.byPackage {
 		for _, pkg := range packages {
@@ -55,6 +57,7 @@ func openRecord(ctx context.Context, t *totals, o options, packages []string) (*
 			r.earlier[key{fields[1], fields[2]}] = true
 		}
 	}
+
 	if len(text) > 0 && len(r.earlier) == 0 {
 		fmt.Fprintln(t.out, "the sources have changed since the last run, so all tests run again")
 	}
@@ -129,6 +132,7 @@ func testRemaining(ctx context.Context, t *totals, o options, r *record, package
 		}
 	}
 	defer func() { t.judged = func(key, bool) {} }()
+
 	var together []string
 	for _, pkg := range packages {
 		alone := o

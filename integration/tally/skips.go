@@ -66,6 +66,7 @@ func (t *totals) printSkips() {
 			byReason[s.why] = append(byReason[s.why], strings.TrimPrefix(s.name, "dfs/"))
 		}
 	}
+
 	for _, why := range slices.Sorted(maps.Keys(byReason)) {
 		names := byReason[why]
 		more := ""
@@ -75,6 +76,7 @@ func (t *totals) printSkips() {
 		}
 		fmt.Fprintf(t.out, "skipped (%s) %s%s\n", why, strings.Join(names, ", "), more)
 	}
+
 	var tiers []string
 	for _, target := range slices.Sorted(maps.Keys(byTarget)) {
 		tiers = append(tiers, fmt.Sprintf("%d for %s", byTarget[target], target))

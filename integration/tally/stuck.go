@@ -46,6 +46,7 @@ func (u unfinished) working() unfinished {
 	running.dropParents(running)
 	leaves := maps.Clone(running)
 	leaves.dropParents(u)
+
 	busy := map[string]bool{}
 	for k := range leaves {
 		busy[k.pkg] = true

@@ -30,6 +30,7 @@ func Open() (*Prefix, error) {
 			return nil, fmt.Errorf("%s is missing; on Debian: apt-get install wine wine64 gcc-mingw-w64-x86-64", tool)
 		}
 	}
+
 	p := &Prefix{Dir: os.Getenv("DFS_WINEPREFIX")}
 	var err error
 	p.temporary = p.Dir == ""
@@ -44,6 +45,7 @@ func Open() (*Prefix, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := p.boot(); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}

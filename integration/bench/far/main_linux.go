@@ -43,6 +43,7 @@ func main() {
 	dir := flag.String("dir", "", "directory for data, logs and mounts")
 	bin := flag.String("bin", "bin", "directory of the programs")
 	flag.Parse()
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, *rtt, *peers, *dir, *bin); err != nil {
@@ -59,6 +60,7 @@ func run(ctx context.Context, rtt time.Duration, peers int, dir, bin string) err
 	if err != nil {
 		return err
 	}
+
 	c := &cluster{dir: dir, dfsd: filepath.Join(bin, "dfsd"), net: newRouter(rtt / 2)}
 	for i := 1; i <= peers && err == nil; i++ {
 		err = c.add(ctx, i)
@@ -94,6 +96,7 @@ func (c *cluster) add(ctx context.Context, i int) error {
 		verb = []string{"join", "-"}
 		token = t.Text
 	}
+
 	if err := os.MkdirAll(c.path(i, "data"), 0o700); err != nil {
 		return err
 	}
@@ -102,6 +105,7 @@ func (c *cluster) add(ctx context.Context, i int) error {
 		return err
 	}
 	defer log.Close()
+
 	cmd := exec.Command(c.dfsd, append(verb, "--data", c.path(i, "data"), "--mount", c.path(i, "mnt"),
 		"--name", fmt.Sprintf("peer-%d", i), "--listen", fmt.Sprintf("%s:%d", address(i), port),
 		"--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")...)
@@ -109,6 +113,7 @@ func (c *cluster) add(ctx context.Context, i int) error {
 	cmd.Stdout = log
 	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+
 	started := make(chan error)
 	c.running.Go(func() {
 		runtime.LockOSThread() // never unlocked: this thread stays in the peer's namespace, and ends after the peer
@@ -125,6 +130,7 @@ func (c *cluster) add(ctx context.Context, i int) error {
 	if err := <-started; err != nil {
 		return fmt.Errorf("peer %d: %w", i, err)
 	}
+
 	c.started = append(c.started, cmd.Process)
 	if err := c.serves(ctx, i); err != nil {
 		return fmt.Errorf("peer %d does not serve, see %s: %w", i, c.path(i, "log"), err)

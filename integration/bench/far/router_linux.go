@@ -43,6 +43,7 @@ func (r *router) plug(i int) error {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("create a network namespace: %w", err)
 	}
+
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open /dev/net/tun: %w", err)
@@ -55,6 +56,7 @@ func (r *router) plug(i int) error {
 	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, device); err != nil {
 		return fmt.Errorf("create a tun device: %w", err)
 	}
+
 	for _, args := range [][]string{
 		{"link", "set", "lo", "up"},
 		{"addr", "add", address(i) + "/24", "dev", "eth0"},
@@ -64,6 +66,7 @@ func (r *router) plug(i int) error {
 			return fmt.Errorf("ip %v: %w: %s", args, err, out)
 		}
 	}
+
 	port := make(chan packet, queueMax)
 	r.mu.Lock()
 	r.ports[byte(i)] = port
@@ -87,10 +90,12 @@ func (r *router) receive(fd int) {
 			fmt.Fprintln(os.Stderr, "far: a machine has lost its network:", err)
 			return
 		}
+
 		const version4, destination = 4, 16 // offset of the address in the header
 		if n < destination+4 || buf[0]>>4 != version4 {
 			continue
 		}
+
 		r.mu.Lock()
 		port := r.ports[buf[destination+3]]
 		r.mu.Unlock()

@@ -62,6 +62,7 @@ func trips(mount, other string, rtt time.Duration) {
 		die(err)
 		return func() { die(w.Close()) }
 	})
+
 	w := open(f)
 	defer w.Close()
 	j.measure("write_fsync", func() func() {
@@ -70,6 +71,7 @@ func trips(mount, other string, rtt time.Duration) {
 			die(errors.Join(err, w.Sync()))
 		}
 	})
+
 	j.locks("", w)
 	die(os.WriteFile(filepath.Join(j.own, "file"), buf, 0o644))
 	w = open(filepath.Join(j.own, "file"))

@@ -87,6 +87,7 @@ func smallFilesFromAfar(t *trial) {
 	if laptop.peer == nil {
 		count = scaled(200) // the others take equally long for each file
 	}
+
 	read := func(dir string, trip time.Duration) (seconds, received float64) {
 		s := files{dir, count, 4000}
 		d.storeOld(s)
@@ -97,6 +98,7 @@ func smallFilesFromAfar(t *trial) {
 		})
 		return float64(s.size) / 1e6 / f.rate, f.received
 	}
+
 	near, _ := read("near", 0)
 	far, received := read("far", awayTrip)
 	t.headline("round trips for each", max(0, far-near)/awayTrip.Seconds())
@@ -113,6 +115,7 @@ func seeksFromAfar(t *trial) {
 	s := files{"film", 1, (len(places) + 1) * stride}
 	d.storeOld(s)
 	laptop.moveTo(awayTrip)
+
 	var took []float64
 	got := make([]byte, size)
 	want := bytes.Clone(noise)

@@ -46,6 +46,7 @@ func agedImage(t *trial) {
 	t.ctl(server, "scrub", "pause")
 	t.check(image.store(server.mount))
 	d.durable(server, image)
+
 	path := filepath.Join(server.mount, image.names()[0])
 	cold := func(read func()) float64 {
 		t.evict(path)
@@ -61,6 +62,7 @@ func agedImage(t *trial) {
 		}
 		return (own.Time + other.Time).Seconds()
 	}
+
 	time.Sleep(settleTime)
 	fresh := cold(func() { t.check(image.read(server.mount)) })
 	content := d.age(server, image, pause)
@@ -91,6 +93,7 @@ func checks(t *trial) {
 	}
 	d.storeOld(image)
 	d.age(server, image, 0)
+
 	read := func(command, name string, s files) float64 {
 		a, b := t.meter(server, bytesRead), t.meter(desktop, bytesRead)
 		t.ctl(server, command, filepath.Join(server.mount, name))

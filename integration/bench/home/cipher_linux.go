@@ -12,6 +12,7 @@ func readsWithoutAES(t *trial) {
 	d.durable(board, own)
 	t.check(foreign.store(pc.mount))
 	d.durable(pc, foreign)
+
 	cost := map[files][]float64{}
 	for range 5 {
 		for _, s := range []files{own, foreign} {
@@ -21,6 +22,7 @@ func readsWithoutAES(t *trial) {
 			cost[s] = append(cost[s], busy()/1e9/(s.bytes()/(1<<30)))
 		}
 	}
+
 	t.headline("processor time, to that for its own", median(cost[foreign])/median(cost[own]))
 	t.report("processor seconds for a GiB of the PC", median(cost[foreign]))
 	t.report("processor seconds for a GiB of its own", median(cost[own]))

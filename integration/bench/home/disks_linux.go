@@ -68,10 +68,12 @@ func diskTime(t *trial, s files, unit string, unitSize float64, overwrite bool) 
 		}
 		time.Sleep(settleTime)
 	}
+
 	for _, m := range d.machines {
 		t.syncDisk(m.disk)
 		m.disk.Pace(true)
 	}
+
 	var took time.Duration
 	work := t.count(writer.disk, func() {
 		began := time.Now()
@@ -86,6 +88,7 @@ func diskTime(t *trial, s files, unit string, unitSize float64, overwrite bool) 
 			t.syncDisk(writer.disk)
 		}
 	})
+
 	held := s.bytes()
 	if writer.peer != nil {
 		held = t.held(writer, s) // dfs may place both copies of an extent on the others
@@ -97,6 +100,7 @@ func diskTime(t *trial, s files, unit string, unitSize float64, overwrite bool) 
 	t.report("bytes written for each byte", float64(work.Written)/held)
 	t.report("share of the data on this disk", held/s.bytes())
 	t.report("MB/s", s.bytes()/1e6/took.Seconds())
+
 	if t.system == "ext4" {
 		writer.disk.Pace(false)
 		writer.disk.Replug(t)
@@ -117,6 +121,7 @@ func renames(model harness.DiskModel) func(*trial) {
 		t.check(os.WriteFile(name(0), nil, 0o644))
 		t.syncDisk(slow.disk)
 		slow.disk.Pace(true)
+
 		var took []float64
 		var streamed time.Duration
 		t.count(slow.disk, func() {
@@ -130,6 +135,7 @@ func renames(model harness.DiskModel) func(*trial) {
 					_, _ = os.Stat(filepath.Join(slow.mount, rand.Text()))
 				}
 			}()
+
 			for i := 0; i == 0 || len(stored) == 0; i++ {
 				time.Sleep(100 * time.Millisecond)
 				_, err := os.ReadDir(d.machines[1].mount) // prevents a delegation
@@ -141,6 +147,7 @@ func renames(model harness.DiskModel) func(*trial) {
 			t.check(<-stored)
 			streamed = time.Since(start)
 		})
+
 		t.report("ms, median", median(took))
 		t.report("ms, mean", mean(took))
 		t.report("ms, longest", slices.Max(took))

@@ -85,11 +85,13 @@ func (t *trial) start(machines ...*machine) drive {
 		t.startMooseFS(machines)
 		return drive{t, machines, t.lackingChunks}
 	}
+
 	o := harness.Options{Net: true, From: t.programs(), Delay: delays(machines),
 		DataOf: func(n int) string { return machines[n-1].dataDir(t) }}
 	if t.system == "dfs" {
 		o.Args = strings.Fields(*flags)
 	}
+
 	c := harness.Start(t, 0, o)
 	for _, m := range machines {
 		if m.laptop {
@@ -104,6 +106,7 @@ func (t *trial) start(machines ...*machine) drive {
 		m.plug(m.peer.Host())
 		t.saveLog(m.peer.Name(), m.peer.Log)
 	}
+
 	c.WaitHealthy()
 	return drive{t, machines, t.lackingExtents}
 }

@@ -48,6 +48,7 @@ func idleBesideLog(t *trial) {
 	server := &machine{}
 	laptop := t.withDisk(harness.HardDisk)
 	wait := t.startIdle(server, laptop)
+
 	name := filepath.Join(letters.dir, "log")
 	lines := 0
 	appendFor := func(d time.Duration) {
@@ -61,6 +62,7 @@ func idleBesideLog(t *trial) {
 			<-tick
 		}
 	}
+
 	t.syncDisk(laptop.disk)
 	appendFor(wait + calmTime) // past the sweep that follows a minute after each start
 	t.watchIdle(laptop, t.report, func(d time.Duration) {
@@ -68,6 +70,7 @@ func idleBesideLog(t *trial) {
 		work := t.count(laptop.disk, func() { appendFor(d) })
 		t.headline("its disk flushes a day", float64(work.Flushes)*24/time.Since(began).Hours())
 	})
+
 	t.await("all lines", func() bool {
 		text, _ := os.ReadFile(filepath.Join(laptop.mount, name))
 		return string(text) == strings.Repeat(line, lines)

@@ -35,6 +35,7 @@ func rawTCP(t *trial) {
 	for _, h := range hosts {
 		h.Shape(*mbit)
 	}
+
 	var listener net.Listener
 	var sender net.Conn
 	t.check(hosts[0].Do(func() (err error) {
@@ -50,11 +51,13 @@ func rawTCP(t *trial) {
 	receiver, err := listener.Accept()
 	t.check(err)
 	defer receiver.Close()
+
 	go func() {
 		for err := error(nil); err == nil; {
 			_, err = sender.Write(noise)
 		}
 	}()
+
 	// The median leaves out slow start, the burst that the shaper allows, and short pauses of this machine.
 	part := int64(*mbit) * 1e6 / 8 / 3
 	var rates []float64
@@ -155,12 +158,14 @@ func besideFarPeer(t *trial) {
 	near := []string{"--zone", "home"}
 	a, b := &machine{mbit: *mbit, flags: near}, &machine{mbit: *mbit, flags: near}
 	far := &machine{mbit: 10, delay: 20 * time.Millisecond, flags: []string{"--zone", "away"}}
+
 	help, err := exec.Command(filepath.Join(t.programs(), "dfsd"), "up", "--help").CombinedOutput()
 	t.check(err)
 	later := strings.Contains(string(help), "--copy-later")
 	if later {
 		far.flags = append(far.flags, "--copy-later", "1M")
 	}
+
 	d := t.start(a, b, far)
 	if later {
 		before := far.peer.Received()
@@ -170,6 +175,7 @@ func besideFarPeer(t *trial) {
 		t.ctl(a, "layout", "set", a.mount, "copies=3,zones=2")
 		sets[0] = photos("photos", 4) // each takes the slow line
 	}
+
 	d.withThird(sets, without)
 	if later {
 		far.peer.Terminate()
@@ -187,6 +193,7 @@ func conversion(t *trial) {
 	dir := filepath.Join(a.mount, "films")
 	t.check(os.Mkdir(dir, 0o755))
 	t.ctl(a, "layout", "set", dir, "ec=2+1")
+
 	var sets []files
 	var bytes float64
 	for i, m := range d.machines {
@@ -196,6 +203,7 @@ func conversion(t *trial) {
 		sets = append(sets, s)
 		bytes = bytes + s.bytes()
 	}
+
 	d.shapeAll()
 	time.Sleep(settleTime)
 	var done struct{ Bytes float64 }
@@ -203,6 +211,7 @@ func conversion(t *trial) {
 	if done.Bytes != bytes {
 		t.Fatalf("%.0f of %.0f bytes were converted", done.Bytes, bytes)
 	}
+
 	t.report("MB/s", f.rate)
 	t.report("bytes that this peer sent for each byte", f.sent)
 	t.report("bytes that it received for each byte", f.received)

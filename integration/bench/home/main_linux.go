@@ -139,6 +139,7 @@ func main() {
 			fmt.Fprintf(os.Stderr, "  %-10s N %s; steps: %s\n", k.name+":N", k.about, strings.Join(k.steps, ","))
 		}
 	}
+
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -165,6 +166,7 @@ func compare(ctx context.Context) (failures error) {
 	case os.Geteuid() != 0:
 		return errors.New("namespaces and loop devices need root; use sudo")
 	}
+
 	os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin")
 	wanted := map[string]bool{}
 	for s := range strings.SplitSeq(*systems, ",") {
@@ -176,6 +178,7 @@ func compare(ctx context.Context) (failures error) {
 			wanted[r.system] = false
 		}
 	}
+
 	var tables []*table
 	for _, r := range chosen {
 		order := slices.Concat(r.others, []string{"base", "dfs"})
@@ -187,6 +190,7 @@ func compare(ctx context.Context) (failures error) {
 		}
 		tables = append(tables, newTable(r, order))
 	}
+
 	for rest := tables; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && runTogether(rest[0].row, rest[n].row) {
@@ -203,6 +207,7 @@ func compare(ctx context.Context) (failures error) {
 		}
 		rest = rest[n:]
 	}
+
 	printSummary(os.Stdout, tables)
 	return failures
 }
@@ -233,6 +238,7 @@ func runRound(ctx context.Context, tables []*table, round int) (failures error) 
 		if ctx.Err() != nil {
 			return
 		}
+
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
@@ -243,6 +249,7 @@ func runRound(ctx context.Context, tables []*table, round int) (failures error) 
 			figures[0].Name, figures[0].Value)
 		results.add(system, figures)
 	}
+
 	for _, results := range tables {
 		order := slices.Clone(results.systems)
 		if round%2 == 0 {

@@ -78,21 +78,25 @@ func (t *trial) confine(m *machine) *gauge {
 func (g *gauge) sample() load {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	var own, mapped float64
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, p := range processes {
 		if in, _ := os.Readlink(p + "/ns/net"); in != g.network || p == "/proc/1" {
 			continue
 		}
+
 		stat, _ := os.ReadFile(p + "/stat")
 		_, after, _ := strings.Cut(string(stat), ") ")
 		fields := strings.Fields(after)
 		if len(fields) < 13 {
 			continue // it has ended
 		}
+
 		if _, known := g.ticks[p]; !known && g.group != "" {
 			_ = os.WriteFile(g.group+"/cgroup.procs", []byte(filepath.Base(p)), 0) // it may have ended
 		}
+
 		user, _ := strconv.ParseFloat(fields[11], 64)
 		system, _ := strconv.ParseFloat(fields[12], 64)
 		g.load.seconds += (user + system - g.ticks[p]) / clockTicks
@@ -102,6 +106,7 @@ func (g *gauge) sample() load {
 		own = own + anonymous/1024
 		mapped = mapped + resident/1024
 	}
+
 	g.load.own = own
 	g.load.peak = max(g.load.peak, own)
 	g.load.mapped = max(g.load.mapped, mapped)

@@ -22,6 +22,7 @@ func (t *trial) startMooseFS(machines []*machine) {
 		data := m.dataDir(t)
 		chunks := filepath.Join(data, "chunks")
 		t.check(os.MkdirAll(chunks, 0o755))
+
 		file := func(name string, lines ...string) string {
 			path := filepath.Join(data, name)
 			t.check(os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o644))
@@ -32,6 +33,7 @@ func (t *trial) startMooseFS(machines []*machine) {
 			t.daemon(m, program, "-f", "-c", file(program+".cfg", settings...), "start")
 			t.await(program, func() bool { return listens(m.host, port) })
 		}
+
 		if m == master {
 			file("metadata.mfs", "MFSM NEW")
 			serve("mfsmaster", "9421", "TOPOLOGY_FILENAME="+file("topology.cfg"),
@@ -41,11 +43,13 @@ func (t *trial) startMooseFS(machines []*machine) {
 			serve("mfschunkserver", "9422", "MASTER_HOST="+master.host.IP(),
 				"HDD_CONF_FILENAME="+file("disks.cfg", chunks+"\n"))
 		}
+
 		m.mount = t.TempDir()
 		t.daemon(m, "mfsmount", "-f", m.mount, "-H", master.host.IP())
 		t.await("mfsmount", func() bool { return len(harness.Mounts(m.mount)) > 0 })
 		t.Cleanup(func() { _ = unix.Unmount(m.mount, unix.MNT_DETACH) })
 	}
+
 	// The master knows all chunk servers once a new file gets a copy on each.
 	servers := 0
 	tries := 0

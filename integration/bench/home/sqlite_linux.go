@@ -19,12 +19,14 @@ func (t *trial) converse(cmd *exec.Cmd) func(line, want string) {
 	t.check(err)
 	cmd.Stderr = os.Stderr
 	t.check(cmd.Start())
+
 	t.Cleanup(func() {
 		in.Close()
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("%s: %v", cmd, err)
 		}
 	})
+
 	answers := bufio.NewScanner(out)
 	return func(line, want string) {
 		_, err := fmt.Fprintln(in, line)

@@ -31,12 +31,14 @@ func (t *trial) startSSHFS(machines []*machine) {
 	t.check(os.Mkdir(data, 0o755))
 	t.output(server, "ssh-keygen", "-t", "ed25519", "-N", "", "-f", key)
 	t.check(os.WriteFile(config, fmt.Appendf(nil, sshdConfig, server.host.IP(), key), 0o600))
+
 	t.check(unix.Mount("tmpfs", "/run", "tmpfs", 0, "mode=755")) // only this trial sees it
 	t.check(os.Mkdir("/run/sshd", 0o755))
 	sshd, err := exec.LookPath("sshd") // it refuses to start by a relative name
 	t.check(err)
 	t.daemon(server, sshd, "-D", "-e", "-f", config)
 	t.await("sshd", func() bool { return listens(server.host, "22") })
+
 	for _, m := range machines {
 		m.mount = data
 		if !m.laptop {

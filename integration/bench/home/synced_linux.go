@@ -106,6 +106,7 @@ func syncedCrowd(t *trial) {
 	few := p.costOfChange()
 	p.addNotes("many", 9*dirs)
 	many := p.costOfChange()
+
 	for i, f := range many {
 		t.headline(f.Name, f.Value)
 		t.report(f.Name+" among a tenth of the files", few[i].Value)
@@ -133,6 +134,7 @@ func (p *pair) addNotes(folder string, dirs int) {
 			p.check(os.WriteFile(name, []byte(name), 0o644))
 		}
 	}
+
 	p.check(os.Rename(stage, filepath.Join(p.local, folder)))
 	p.rsync(p.local)
 	p.awaitNames(p.names())
@@ -162,6 +164,7 @@ func (p *pair) costOfChange() []figure {
 		written = append(written, bytes()/1000)
 		busy = append(busy, ns()/1e6)
 	}
+
 	cost := []figure{{Name: "seconds", Value: median(seconds)}, {Name: "kB on the link", Value: median(link)}}
 	if written == nil {
 		return cost

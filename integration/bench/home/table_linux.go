@@ -47,6 +47,7 @@ func (t *table) print(to io.Writer) {
 	w := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
 	defer w.Flush()
 	fmt.Fprintf(w, "\n%s: %s\t%s\n", t.row.name, t.row.about, strings.Join(t.systems, "\t"))
+
 	line := func(label string, values map[string][]float64, unit float64) {
 		fmt.Fprint(w, "  ", label)
 		for _, system := range t.systems {
@@ -61,6 +62,7 @@ func (t *table) print(to io.Writer) {
 		}
 		fmt.Fprintln(w)
 	}
+
 	for i, name := range t.names {
 		line(name, t.values[name], 1)
 		if limit := t.systems[0]; i == 0 && t.values[name][limit] != nil && (limit == "tcp" || limit == "ext4") {
@@ -76,6 +78,7 @@ func printSummary(to io.Writer, tables []*table) {
 		name = strings.ToLower(name)
 		return !slices.ContainsFunc(tables, func(t *table) bool { return slices.Contains(t.systems, name) })
 	})
+
 	head := "\n| | " + strings.Join(columns, " | ") + " |\n|---|" + strings.Repeat("--:|", len(columns)) + "\n"
 	for _, t := range tables {
 		subject := t.row.about

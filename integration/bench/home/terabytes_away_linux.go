@@ -152,6 +152,7 @@ func (a *archive) replaceDisk() {
 func (a *archive) largeLoss() {
 	photo := files{"photo", 1, photoSize}
 	a.ctl(a.server, "layout", "set", a.server.mount, fmt.Sprintf("unit=%d,copies=%d", fullExtent, len(a.machines)))
+
 	var segment string
 	a.swapDisks(func() {
 		a.until("room on the new disks", func() bool {
@@ -165,6 +166,7 @@ func (a *archive) largeLoss() {
 		})
 		segment = a.largest(segmentsOn(a.disks[a.server]...))
 	}, a.server, a.desktop)
+
 	a.countLoss()
 	healed := a.status().Repair.Here.Healed
 	a.flip(segment, 0.5)
@@ -175,6 +177,7 @@ func (a *archive) largeLoss() {
 				a.lackingExtents(a.server, photo.names()[0], len(a.machines)) == 0
 		})
 	})
+
 	a.desktop.peer.Terminate()
 	a.evict(filepath.Join(a.server.mount, photo.dir))
 	a.require(photo.read(a.server.mount) == nil, "the photo can be read without the desktop")
@@ -194,18 +197,21 @@ func (a *archive) countLoss() {
 	if *stripes {
 		least /= 8 // the third peer has a part of the data
 	}
+
 	a.measure("status counts it", func() {
 		a.until("the total in status", func() bool {
 			r := a.status().Repair
 			return !r.Uncounted && float64(r.UnreadableBytes) >= 0.9999*least // a Bloom filter hides a few at first
 		})
 	})
+
 	var found admin.Fsck
 	args := []string{"--quick"}
 	if help, _ := a.server.peer.Ctl("fsck", "--help"); strings.Contains(help, "--all") {
 		args = append(args, "--all")
 	}
 	a.measure("fsck lists it", func() { found = a.fsck(degraded, args...) })
+
 	listed := map[string]bool{}
 	lost := int64(0)
 	for _, f := range found.Damaged {
@@ -216,6 +222,7 @@ func (a *archive) countLoss() {
 			}
 		}
 	}
+
 	var counted int64
 	a.measure("status is exact", func() {
 		a.until("the same total in status and fsck", func() bool {
@@ -223,6 +230,7 @@ func (a *archive) countLoss() {
 			return counted == lost || *stripes || *history > 0
 		})
 	})
+
 	a.tell("% of the files' bytes that status calls unreadable", 100*float64(counted)/a.files.bytes())
 	a.tell("% of the files that fsck lists", 100*float64(len(listed))/float64(a.files.count))
 	a.require(!found.More && float64(len(listed)*a.files.size) >= least, "fsck lists every file")

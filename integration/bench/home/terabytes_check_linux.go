@@ -46,6 +46,7 @@ func (a *archive) rottenIndex() {
 	a.check(err)
 	own := list.Peers[0].Disks
 	id := own[slices.IndexFunc(own, func(d admin.Disk) bool { return d.Path == disk.Dir })].ID
+
 	a.server.peer.Terminate()
 	var tables []string
 	index := filepath.Join(a.server.peer.Data, "disks", id, "index")
@@ -57,6 +58,7 @@ func (a *archive) rottenIndex() {
 	}))
 	a.flip(a.largest(tables), 0.3)
 	disk.Replug(a)
+
 	rebuilt := a.server.peer.Logged("rebuil")
 	var trace bytes.Buffer
 	disk.Reset(&trace)
@@ -65,6 +67,7 @@ func (a *archive) rottenIndex() {
 		a.awaitDisks()
 	})
 	disk.Reset(nil)
+
 	a.require(a.server.peer.Logged("rebuil") > rebuilt, "the start finds the rot")
 	if segments := segmentsOn(disk); a.full && len(segments) > 1 {
 		seconds, size := a.timeOn(nameFiles(trace.String(), disk.Dir), segments[:len(segments)-1])
@@ -73,6 +76,7 @@ func (a *archive) rottenIndex() {
 	} else if a.full {
 		a.Logf("index: no segment is finished; choose a larger size to extrapolate")
 	}
+
 	a.awaitHealth()
 	a.check(a.readSample(sampleSize))
 }
@@ -111,6 +115,7 @@ func (a *archive) readsInScrub() {
 		}
 		return ms
 	}
+
 	if !*stripes {
 		a.desktop.peer.Terminate() // it would answer the slow reads
 	}
@@ -118,6 +123,7 @@ func (a *archive) readsInScrub() {
 	a.evict(filepath.Join(a.server.mount, a.files.dir))
 	a.chill()
 	a.measure("photos alone", func() { alone = browse() })
+
 	a.server.peer.Terminate()
 	a.chill()
 	now := time.Now()
@@ -125,6 +131,7 @@ func (a *archive) readsInScrub() {
 	a.check(os.WriteFile(filepath.Join(a.server.peer.Data, "scrub.json"), state, 0o600))
 	a.up(a.server, "--upkeep-hours", fmt.Sprint(now.Hour(), "-", (now.Hour()+2)%24+1))
 	a.until("the scrub", func() bool { return scrub().Looked > 0 })
+
 	first := scrub()
 	c := a.measure("photos beside it", func() { beside = browse() })
 	then := scrub()
@@ -133,6 +140,7 @@ func (a *archive) readsInScrub() {
 	a.tell("the same for the medians", median(beside)/median(alone))
 	a.tell("MB/s that it plans", float64(first.Rate)/1e6)
 	a.tell("MB/s beside the photos", float64(then.Looked-first.Looked)/1e6/c.seconds)
+
 	var last admin.ScrubPeer
 	c = a.measure("the rest of the pass", func() {
 		a.until("the end of the pass", func() bool { last = scrub(); return last.Passes > 0 })
@@ -142,6 +150,7 @@ func (a *archive) readsInScrub() {
 		a.tell("E: nights of three hours for 8 TB", c.seconds*largeDisk/float64(c.disk.Read)/3/3600)
 		a.plan("of disk time", c.disk.Time.Seconds()*a.share/float64(c.disk.Read))
 	}
+
 	if !*stripes {
 		a.up(a.desktop)
 	}

@@ -43,6 +43,7 @@ func (a *archive) fillFull(extents int) {
 func (a *archive) fillNames(count int) {
 	const perDir, writers = 1000, 2
 	s := files{"archive", max(1, count/200), 4096}
+
 	a.measure("empty files", func() {
 		var running sync.WaitGroup
 		errs := make([]error, writers)
@@ -60,6 +61,7 @@ func (a *archive) fillNames(count int) {
 		running.Wait()
 		a.check(errors.Join(errs...))
 	})
+
 	a.fill(s, fullExtent)
 	var sizes admin.Sizes
 	a.check(json.Unmarshal(a.command(a.desktop, 0, "du", "--json", a.desktop.mount), &sizes))

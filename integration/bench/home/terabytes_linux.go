@@ -63,6 +63,7 @@ func sizedRow(name string) ([]row, error) {
 			return nil, fmt.Errorf("there is no step %q; see -help", step)
 		}
 	}
+
 	for _, k := range kinds {
 		size, err := strconv.Atoi(strings.TrimPrefix(name, k.name+":"))
 		if err != nil || size < 16 || *diskCount < 1 {
@@ -108,6 +109,7 @@ func (t *trial) startArchive() *archive {
 			m.flags = append(m.flags, "--disk", d.Dir+offered)
 		}
 	}
+
 	a.server, a.desktop = a.machines[0], a.machines[1]
 	t.start(a.machines...)
 	t.ctl(a.server, "scrub", "pause")
@@ -220,6 +222,7 @@ func (a *archive) measure(what string, work func()) (c cost) {
 			defer d.Pace(false)
 		}
 	}
+
 	began := time.Now()
 	received := a.server.peer.Received()
 	disk := a.diskWork()
@@ -228,6 +231,7 @@ func (a *archive) measure(what string, work func()) (c cost) {
 	c.disk.Time -= disk.Time
 	c.disk.Read -= disk.Read
 	c.disk.Written -= disk.Written
+
 	var all load
 	var further float64
 	for i, g := range a.gauges {
@@ -236,6 +240,7 @@ func (a *archive) measure(what string, work func()) (c cost) {
 		further = max(further, l.peak-before[i])
 		a.require(!g.exceeded(), "each peer stays below 1 GiB")
 	}
+
 	a.Logf("%s: %s: %.2f s, processor %.1f s, disk %.1f s; a peer's peak %.0f MiB (+%.0f), %.0f with mapped files",
 		a.step, what, c.seconds, all.seconds, c.disk.Time.Seconds(), all.peak, further, all.mapped)
 	what = a.step + ": " + what

@@ -31,6 +31,7 @@ func nameFiles(trace, root string) (named []byte) {
 		}
 		return nil
 	})
+
 	for line := range strings.Lines(trace) {
 		var at, size int64
 		fmt.Sscan(line, new(string), new(string), &at, &size)

@@ -33,6 +33,7 @@ func spawnTrial(ctx context.Context, name string) (figures []figure, err error) 
 	}
 	defer os.Remove(dir)
 	defer removeGroups(dir)
+
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", os.Args[1:]...)
 	cmd.Env = append(os.Environ(), trialVariable+"="+name, "TMPDIR="+dir, "DFS_NO_BEACON=true")
 	cmd.Stderr = os.Stderr
@@ -51,22 +52,26 @@ func spawnTrial(ctx context.Context, name string) (figures []figure, err error) 
 func runTrial(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, *timeout)
 	defer cancel()
+
 	t := &trial{ctx: ctx, name: os.Getenv(trialVariable)}
 	parts := strings.Split(t.name, ".")
 	found, err := findRows(parts[0])
 	if err != nil || len(parts) != 3 || os.Getpid() != 1 {
 		return fmt.Errorf("%s is for internal use; unset it", trialVariable)
 	}
+
 	measure := found[0].measure
 	t.system = parts[1]
 	if t.system == "tcp" {
 		measure = rawTCP
 	}
+
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed pipe must not prevent abortMounts
 	if err := prepareMounts(); err != nil {
 		return err
 	}
 	defer abortMounts()
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -77,6 +82,7 @@ func runTrial(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", t.name, context.Cause(ctx))
 	case <-done:
 	}
+
 	if t.Failed() {
 		return fmt.Errorf("%s failed", t.name)
 	}

@@ -72,6 +72,7 @@ func (t *trial) reportSeeks(work harness.DiskWork, extents float64) {
 func sweep(t *trial) {
 	d, m, s, extents := t.manyExtents()
 	t.stop(m)
+
 	progress := filepath.Join(m.peer.Data, "sweep.json")
 	t.check(os.RemoveAll(progress))
 	t.check(os.Setenv("DFS_UPKEEP_HOURS", "0-24")) // older versions would refuse the flag
@@ -79,6 +80,7 @@ func sweep(t *trial) {
 	t.restart(m)
 	latest := time.Now().Add(sweepFirst)
 	recorded := m.peer.Status().Cluster.FormatLevel >= level.Homes // older versions do not record the end of a pass
+
 	t.evict(m.peer.Data)
 	time.Sleep(time.Until(earliest))
 	t.reportSeeks(t.count(m.disk, func() {

@@ -21,6 +21,7 @@ func secondRuns(t *trial) {
 	} else {
 		t.start(other, m)
 	}
+
 	dirs := scaled(200)
 	source := t.TempDir()
 	for i := range 20 * dirs {
@@ -28,6 +29,7 @@ func secondRuns(t *trial) {
 		t.check(os.MkdirAll(dir, 0o755))
 		t.check(os.WriteFile(filepath.Join(dir, fmt.Sprintf("m%d.py", i%20)), fmt.Appendln(nil, "n =", i), 0o644))
 	}
+
 	t.shell(source, "git init -q && git add . && git -c user.name=a -c user.email=a@b commit -qm a && git gc -q")
 	t.shell(other.mount, "cp -a "+source+" tree")
 	tree := filepath.Join(m.mount, "tree")

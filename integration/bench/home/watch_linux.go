@@ -21,6 +21,7 @@ func watchedCopy(t *trial) {
 		t.start(server, desktop)
 		without, _ = t.timeTreeCopy(desktop)
 	})
+
 	server, desktop := &machine{mbit: *mbit, flags: []string{"--inotify", "watched"}}, &machine{mbit: *mbit}
 	t.start(server, desktop)
 	closed := t.inotifywait(server)
@@ -35,11 +36,13 @@ func watchedCopy(t *trial) {
 		t.Fatal("inotifywait has ended")
 		return 0
 	}
+
 	var delays []float64
 	for i := range 9 {
 		delays = append(delays, 1000*delay(fmt.Sprint("note-", i)))
 		time.Sleep(300 * time.Millisecond)
 	}
+
 	with, source := t.timeTreeCopy(desktop)
 	t.headline("to the speed without a watch", without/with)
 	t.report("seconds without a watch", without)
@@ -69,6 +72,7 @@ func (t *trial) inotifywait(m *machine) <-chan string {
 	cmd.Stderr = cmd.Stdout
 	t.check(cmd.Start())
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+
 	lines, closed := bufio.NewScanner(out), make(chan string, 1<<17) // has room for a whole copy
 	for lines.Scan() && lines.Text() != "Watches established." {
 	}

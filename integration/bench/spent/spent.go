@@ -23,6 +23,7 @@ func Of(pids []string) (sum time.Duration) {
 		if err != nil || seen[pid] {
 			continue
 		}
+
 		seen[pid] = true
 		_, after, _ := strings.Cut(string(stat), ") ")
 		if f := strings.Fields(after); len(f) > 14 {
@@ -31,6 +32,7 @@ func Of(pids []string) (sum time.Duration) {
 				sum += time.Duration(n) * tick
 			}
 		}
+
 		threads, _ := filepath.Glob("/proc/" + pid + "/task/*/children")
 		for _, file := range threads {
 			children, _ := os.ReadFile(file)

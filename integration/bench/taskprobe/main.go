@@ -88,6 +88,7 @@ func rate(ctx context.Context, c *control.Client, name string, task func(int) co
 	for i := range n {
 		b.Tasks = append(b.Tasks, control.BatchTask{TaskAsk: task(i)})
 	}
+
 	began := time.Now()
 	before := spent.Of(pids)
 	var s control.Submitted
@@ -101,6 +102,7 @@ func rate(ctx context.Context, c *control.Client, name string, task func(int) co
 		})
 	}
 	all.Wait()
+
 	fmt.Printf("%srate %.0f tasks/s\n", name, float64(n)/time.Since(began).Seconds())
 	if len(pids) > 0 {
 		fmt.Printf("%scpu %.2f ms\n", name, milliseconds(spent.Of(pids)-before)/float64(n))
@@ -113,6 +115,7 @@ func main() {
 	if flag.NArg() == 0 {
 		die(fmt.Errorf("want a data directory"))
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	c := control.NewClient(flag.Arg(0))
@@ -124,6 +127,7 @@ func main() {
 		rate(ctx, c, "python3_", inPython, pythons, pids)
 		return
 	}
+
 	latency(ctx, c, "starlark", function, starlark)
 	latency(ctx, c, "python3", inPython, python)
 	latency(ctx, c, "command", nothing, command)

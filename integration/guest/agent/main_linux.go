@@ -39,6 +39,7 @@ func run(c call.Command) call.Result {
 	}
 	defer os.Remove(output.Name())
 	defer output.Close()
+
 	cmd := exec.Command("sh", "-ec", c.Lines)
 	cmd.Stdout = output
 	cmd.Stderr = output
@@ -46,6 +47,7 @@ func run(c call.Command) call.Result {
 	if err := cmd.Start(); err != nil {
 		return call.Result{Output: err.Error(), Code: -1}
 	}
+
 	ended := make(chan int, 1)
 	go func() {
 		cmd.Wait()
@@ -58,6 +60,7 @@ func run(c call.Command) call.Result {
 		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 		fmt.Fprintf(output, "\nkilled after %v\n", c.Within)
 	}
+
 	text, err := os.ReadFile(output.Name())
 	if err != nil {
 		return call.Result{Output: err.Error(), Code: -1}
