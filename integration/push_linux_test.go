@@ -152,7 +152,7 @@ const scribbledMax = 3 << 20
 // scribbled is a file that changes in many ways, with its expected content.
 type scribbled struct {
 	t      *testing.T
-	random *testenv.Chance
+	random *testenv.SharedRand
 	want   []byte
 }
 

@@ -185,7 +185,7 @@ func writeByTwo(t *testing.T, c *harness.Cluster, long time.Duration) {
 type span struct{ from, to int }
 
 // writeTogether writes alternating ranges of a file through two paths, while it reads the file through a third.
-func writeTogether(random *testenv.Chance, one, other, reader string, was, is []byte) error {
+func writeTogether(random *testenv.SharedRand, one, other, reader string, was, is []byte) error {
 	var own [2][]span
 	for at, k := 0, 0; at < len(is); k++ {
 		to := min(len(is), at+1+random.IntN(40_000>>random.IntN(15)))
@@ -213,7 +213,7 @@ func writeTogether(random *testenv.Chance, one, other, reader string, was, is []
 }
 
 // writeSpans writes ranges of data into a file in random order. Now and then it syncs the file, or closes and opens it.
-func writeSpans(random *testenv.Chance, path string, data []byte, spans []span) error {
+func writeSpans(random *testenv.SharedRand, path string, data []byte, spans []span) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err

@@ -69,7 +69,7 @@ func (s *stalls) String() string {
 // changes.
 type load struct {
 	t      *testing.T
-	random *testenv.Chance
+	random *testenv.SharedRand
 	pace   time.Duration // time between steps, at least 10 ms
 	tag    string        // prefix of its file names
 

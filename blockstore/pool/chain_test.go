@@ -99,7 +99,7 @@ type meshEnd struct {
 func (e meshEnd) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Message) error {
 	to := slices.Index(e.ids, id)
 	body := wire.Body{Fields: req.Append(nil)}
-	if b, ok := req.(wire.Bulk); ok {
+	if b, ok := req.(wire.BulkMessage); ok {
 		body.Payload = bytes.Join(b.Payload(), nil)
 	}
 	time.Sleep(10 * time.Millisecond)

@@ -18,7 +18,7 @@ type near struct{ peer.Handler }
 
 func (n *near) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Message) error {
 	body := wire.Body{Fields: req.Append(nil)}
-	if b, ok := req.(wire.Bulk); ok {
+	if b, ok := req.(wire.BulkMessage); ok {
 		for _, p := range b.Payload() {
 			body.Payload = append(body.Payload, p...)
 		}

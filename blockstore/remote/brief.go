@@ -7,9 +7,9 @@ import "dfs/net/peer"
 const briefBlocks = 512
 
 var (
-	_ peer.Brief = (*put)(nil)
-	_ peer.Brief = (*get)(nil)
-	_ peer.Brief = (*syncStore)(nil)
+	_ peer.BriefRequest = (*put)(nil)
+	_ peer.BriefRequest = (*get)(nil)
+	_ peer.BriefRequest = (*syncStore)(nil)
 )
 
 func (m *put) Brief() bool {

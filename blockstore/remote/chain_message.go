@@ -38,7 +38,7 @@ func (t transfer) parts() int { return (t.bytes() + partBytes - 1) / partBytes }
 // bounds returns the range of bytes of part i.
 func (t transfer) bounds(i int) (from, to int) { return i * partBytes, min((i+1)*partBytes, t.bytes()) }
 
-func (t *transfer) list(f *wire.Fields) {
+func (t *transfer) list(f *wire.FieldCodec) {
 	wire.Fixed(f, t.ticket[:])
 	wire.Uint32s(f, &t.payload, &t.fields, &t.sum)
 	wire.Byte(f, &t.further)
@@ -60,7 +60,7 @@ func (m *part) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
 func (m *part) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 func (m *part) Payload() [][]byte      { return m.data }
 
-func (m *part) list(f *wire.Fields) {
+func (m *part) list(f *wire.FieldCodec) {
 	m.transfer.list(f)
 	wire.Uint32s(f, &m.number)
 }
@@ -83,7 +83,7 @@ func (*forward) Kind() wire.Kind          { return kindForward }
 func (m *forward) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
 func (m *forward) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 
-func (m *forward) list(f *wire.Fields) {
+func (m *forward) list(f *wire.FieldCodec) {
 	m.transfer.list(f)
 	wire.Fixed(f, m.to[:])
 }
@@ -94,16 +94,16 @@ type putParts struct {
 	hard bool
 }
 
-var _ peer.Awaiter = (*putParts)(nil)
+var _ peer.DependentRequest = (*putParts)(nil)
 
 func (*putParts) Kind() wire.Kind          { return kindPutParts }
 func (m *putParts) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
 func (m *putParts) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 
-// Awaits implements peer.Awaiter.
+// Awaits implements peer.DependentRequest.
 func (m *putParts) Awaits() int64 { return int64(m.bytes()) }
 
-func (m *putParts) list(f *wire.Fields) {
+func (m *putParts) list(f *wire.FieldCodec) {
 	m.transfer.list(f)
 	wire.Bools(f, &m.hard)
 }

@@ -182,9 +182,9 @@ type blocks struct {
 	body wire.Body // has the memory of data
 }
 
-var _ wire.Copier = (*blocks)(nil)
+var _ wire.PayloadCopier = (*blocks)(nil)
 
-// Received implements wire.Copier.
+// Received implements wire.PayloadCopier.
 func (m *blocks) Received(b wire.Body) { m.body = b }
 
 func (*blocks) Kind() wire.Kind { return kindBlocks }
@@ -211,9 +211,9 @@ func (m *blocks) SetPayload(p []byte) error {
 // lent is a reply whose data is a spare buffer.
 type lent struct{ blocks }
 
-var _ wire.Lender = (*lent)(nil)
+var _ wire.PayloadLender = (*lent)(nil)
 
-// Sent implements wire.Lender.
+// Sent implements wire.PayloadLender.
 func (m *lent) Sent() { bufpool.Put(m.data) }
 
 // remove deletes at most spansMax spans.

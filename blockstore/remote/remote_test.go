@@ -49,7 +49,7 @@ func (l *loop) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Mess
 
 func travel(m wire.Message) (wire.Body, error) {
 	body := wire.Body{Fields: m.Append(nil)}
-	if b, ok := m.(wire.Bulk); ok {
+	if b, ok := m.(wire.BulkMessage); ok {
 		body.Payload = bytes.Join(b.Payload(), nil)
 	}
 	limit := wire.DefaultLimits(m.Kind())

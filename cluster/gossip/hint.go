@@ -47,7 +47,7 @@ type Report struct {
 	Waits cluster.Waits
 
 	Unverified bool // its scrub has yet to read the copies on a returned disk
-	ScrubLeft  cluster.ScrubLeft
+	ScrubLeft  cluster.ScrubMinutesLeft
 
 	Allowance int64 // the part of Reserve that saves may borrow
 	Volumes   cluster.Volumes
@@ -243,7 +243,7 @@ func decodeReport(b []byte) (Report, error) {
 	v.DiskTrouble = r.String(troubleMax)
 	v.Waits = cluster.Waits(r.Byte())
 	v.Unverified = r.Bool()
-	v.ScrubLeft = cluster.ScrubLeft(r.Int())
+	v.ScrubLeft = cluster.ScrubMinutesLeft(r.Int())
 	v.Allowance = r.Int()
 	for i := range v.Volumes {
 		id := r.Uint()

@@ -128,7 +128,7 @@ func answer(c net.Conn, reply JoinReply, err error) error {
 	var m wire.Message = &reply
 	if err != nil {
 		h.Type = wire.Failure
-		m = &wire.Failed{For: kindRequest, Err: err}
+		m = &wire.ErrorReply{For: kindRequest, Err: err}
 	}
 
 	frame, _, err := wire.Encode(nil, h, m, wire.Limits(limits).For(h.Type, h.Kind))

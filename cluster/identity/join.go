@@ -253,7 +253,7 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 	}
 
 	if h.Type == wire.Failure {
-		var f wire.Failed
+		var f wire.ErrorReply
 		if err := f.Decode(body.Fields); err != nil {
 			return reply, err
 		}

@@ -51,7 +51,7 @@ const (
 	addrMax = 261 // a host name, a colon and a port
 )
 
-func (r *JoinRequest) fields(f *wire.Fields) {
+func (r *JoinRequest) fields(f *wire.FieldCodec) {
 	if f.Reading() {
 		r.PublicKey = make([]byte, ed25519.PublicKeySize)
 	}
@@ -102,7 +102,7 @@ func (m *proven) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
 const claimsMax = 2048
 
-func (m *proven) fields(f *wire.Fields) {
+func (m *proven) fields(f *wire.FieldCodec) {
 	wire.Bytes(f, &m.claims, claimsMax)
 	wire.Fixed(f, m.proof[:])
 	wire.Fixed(f, m.sig[:])
@@ -161,7 +161,7 @@ func (r *JoinReply) Kind() wire.Kind { return kindReply }
 // Append implements wire.Message.
 func (r *JoinReply) Append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
 
-func (r *JoinReply) fields(f *wire.Fields) {
+func (r *JoinReply) fields(f *wire.FieldCodec) {
 	wire.Bytes(f, &r.Cert, certMax)
 	wire.Bytes(f, &r.CA, certMax)
 	wire.Fixed(f, r.Cluster[:])
@@ -193,7 +193,7 @@ func (r *JoinReply) Decode(b []byte) error {
 	return nil
 }
 
-func memberFields(f *wire.Fields, m *cluster.Member) {
+func memberFields(f *wire.FieldCodec, m *cluster.Member) {
 	wire.Fixed(f, m.ID[:])
 	wire.Bytes(f, (*[]byte)(&m.Key), ed25519.PublicKeySize)
 	wire.String(f, &m.Name, nameMax+16) // the state machine may have appended a number

@@ -14,7 +14,7 @@ const BurstLook = time.Minute
 // machine has run for their length. So a machine that was off or suspended makes up for them, but for one day at most.
 // It is safe for concurrent use.
 type Burst struct {
-	Hours clock.Hours
+	Hours clock.DailyWindow
 	Now   func() time.Time // the local wall clock
 
 	mu     sync.Mutex

@@ -11,7 +11,7 @@ import (
 func TestBurstMakesUpForMissedHours(t *testing.T) {
 	var now time.Time
 	start := func() *Burst {
-		return &Burst{Hours: clock.Hours{From: 2 * time.Hour, Length: 3 * time.Hour},
+		return &Burst{Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},
 			Now: func() time.Time { return now }}
 	}
 	b := start()

@@ -125,7 +125,7 @@ func appendSeen(b []byte, s Seen) []byte {
 	return b
 }
 
-func seenField(f *wire.Fields, s *Seen) { wire.Field(f, s, appendSeen, readSeen) }
+func seenField(f *wire.FieldCodec, s *Seen) { wire.Field(f, s, appendSeen, readSeen) }
 
 func readSeen(r *wire.Reader) Seen {
 	s := Seen{Prefix: r.Uint()}
@@ -195,7 +195,7 @@ func (m *Report) Append(b []byte) []byte { return wire.AppendFields(b, m.fields)
 // Decode implements wire.Message.
 func (m *Report) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *Report) fields(f *wire.Fields) {
+func (m *Report) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Lease, &m.Seq)
 	wire.Bools(f, &m.Holding)
 	seenField(f, &m.Seen)
@@ -214,7 +214,7 @@ func (m *Grant) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) 
 // Decode implements wire.Message.
 func (m *Grant) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *Grant) fields(f *wire.Fields) {
+func (m *Grant) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Lease, &m.Seq)
 	wire.Bools(f, &m.Refused)
 	seenField(f, &m.Released)
@@ -231,7 +231,7 @@ func (m *Release) Append(b []byte) []byte { return wire.AppendFields(b, m.fields
 // Decode implements wire.Message.
 func (m *Release) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *Release) fields(f *wire.Fields) { seenField(f, &m.Released) }
+func (m *Release) fields(f *wire.FieldCodec) { seenField(f, &m.Released) }
 
 // Append implements wire.Message.
 func (m *Prepared) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
@@ -239,7 +239,7 @@ func (m *Prepared) Append(b []byte) []byte { return wire.AppendFields(b, m.field
 // Decode implements wire.Message.
 func (m *Prepared) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *Prepared) fields(f *wire.Fields) { wire.Uints(f, &m.Lease, &m.Index, &m.Term) }
+func (m *Prepared) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Lease, &m.Index, &m.Term) }
 
 // Append implements wire.Message.
 func (*Hurry) Append(b []byte) []byte { return b }

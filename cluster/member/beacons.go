@@ -23,7 +23,7 @@ type Beacons struct {
 	log      *slog.Logger
 	name     string
 	off      bool
-	discover *discover.Discover
+	discover *discover.Service
 	problem  atomic.Pointer[string] // why there are no beacons
 }
 
@@ -40,7 +40,7 @@ func NewBeacons(id *identity.Identity, name string, at roster.Addresses, tracker
 		Log:      nb.log,
 		Networks: func() []discover.Network { return reachedFrom(own.Listen, discover.Interfaces()) },
 		Beacon:   func() discover.Beacon { return nb.beacon(own.Given, own.Addrs()) },
-		OnPeer:   func(h discover.Heard) { at.Roster.Sighted(h.Peer, h.At) },
+		OnPeer:   func(h discover.NearbyPeer) { at.Roster.Sighted(h.Peer, h.At) },
 	})
 	return nb
 }

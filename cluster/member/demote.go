@@ -22,10 +22,10 @@ const (
 // settle asks a peer to send all changes, and is also the answer.
 type settle struct{ Hold bool }
 
-func (*settle) Kind() wire.Kind          { return KindSettle }
-func (m *settle) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *settle) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
-func (m *settle) fields(f *wire.Fields)  { wire.Bools(f, &m.Hold) }
+func (*settle) Kind() wire.Kind             { return KindSettle }
+func (m *settle) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *settle) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *settle) fields(f *wire.FieldCodec) { wire.Bools(f, &m.Hold) }
 
 // ServeSettle answers a request to send all changes.
 func (mb *Membership) ServeSettle(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,

@@ -26,16 +26,16 @@ type Readmit struct{ Nonce uint64 }
 // Readmitted is the leader's answer.
 type Readmitted struct{ raft.Admission }
 
-func (*Readmit) Kind() wire.Kind          { return KindReadmit }
-func (m *Readmit) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *Readmit) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
-func (m *Readmit) fields(f *wire.Fields)  { wire.Uints(f, &m.Nonce) }
+func (*Readmit) Kind() wire.Kind             { return KindReadmit }
+func (m *Readmit) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *Readmit) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *Readmit) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Nonce) }
 
 func (*Readmitted) Kind() wire.Kind          { return KindReadmit }
 func (m *Readmitted) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *Readmitted) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *Readmitted) fields(f *wire.Fields) {
+func (m *Readmitted) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Index, &m.Term)
 	wire.Fixed(f, m.Leader[:])
 }

@@ -20,7 +20,7 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newPeers(t, 3)
 		const way = 10 * time.Millisecond
-		c.net.SetConditions(simnet.Conditions{Min: way, Max: way})
+		c.net.SetConditions(simnet.LinkConditions{Min: way, Max: way})
 		c.members(3)
 		ctx, cancel := context.WithCancel(t.Context())
 		var loops sync.WaitGroup

@@ -124,7 +124,7 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 		l.o.Keep = 0
 		l.o.KeepBytes = 0
 		l.start()
-		c.net.SetConditions(simnet.Conditions{Min: 50 * time.Millisecond})
+		c.net.SetConditions(simnet.LinkConditions{Min: 50 * time.Millisecond})
 		c.members(1)
 		time.Sleep(45 * time.Second)
 		if r.machine.begun.Load() != 1 || len(r.machine.list()) > 0 {

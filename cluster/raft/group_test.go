@@ -192,7 +192,7 @@ func TestVoterChangeWaitsForAbsentPeer(t *testing.T) {
 func TestUnderLoad(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newPeers(t, 5)
-		c.net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 4 * time.Millisecond, Loss: 0.01})
+		c.net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 4 * time.Millisecond, Loss: 0.01})
 		c.members(1)
 		pause := testenv.ByTier[time.Duration](40, 5, 5) * time.Millisecond
 		var mu sync.Mutex

@@ -259,7 +259,7 @@ type replica struct {
 	*raft.Group
 	latest  atomic.Pointer[raft.Group] // Group, for the goroutines of other replicas
 	t       *testing.T
-	net     *simnet.Loop
+	net     *simnet.RealTimeNet
 	id      cluster.PeerID
 	disk    *disktest.Memory
 	fail    func(disktest.Op, string) error
@@ -273,7 +273,7 @@ type replica struct {
 
 type peers struct {
 	*testing.T
-	net *simnet.Loop
+	net *simnet.RealTimeNet
 	all []*replica
 }
 

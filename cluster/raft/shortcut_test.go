@@ -55,7 +55,7 @@ func TestShortcutsSaveTrips(t *testing.T) {
 				for _, r := range all.all {
 					r.mount(c.far)
 				}
-				all.net.SetConditions(simnet.Conditions{Min: way, Max: way})
+				all.net.SetConditions(simnet.LinkConditions{Min: way, Max: way})
 				time.Sleep(10 * time.Second) // for a leader and leases
 				leader := all.leader()
 				followers := slices.DeleteFunc(slices.Clone(all.all), func(r *replica) bool { return r == leader })

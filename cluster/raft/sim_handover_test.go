@@ -41,7 +41,7 @@ func beginHandOver(t *testing.T, seed uint64) *sim {
 	cryptotest.SetGlobalRandom(t, seed)
 	s := newSimWith(t, seed, 2)
 	holder := 0
-	s.Net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
+	s.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	s.giveOnlyVote(func() int { return holder })
 	s.Until(3 * time.Second)
 	holder = 1

@@ -103,7 +103,7 @@ func restingLearner(t *testing.T) (s *sim, leader, learner *simReplica) {
 func restingLearnerOf(t *testing.T, voters int) (s *sim, leader, learner *simReplica) {
 	s = newRestingSim(t, 1)
 	s.Calm()
-	s.Net.SetConditions(simnet.Conditions{Min: 100 * time.Microsecond, Max: 500 * time.Microsecond})
+	s.Net.SetConditions(simnet.LinkConditions{Min: 100 * time.Microsecond, Max: 500 * time.Microsecond})
 	var ids []cluster.PeerID
 	for _, r := range s.all {
 		ids = append(ids, r.ID)

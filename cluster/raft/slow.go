@@ -11,7 +11,7 @@ import (
 
 // Delays tells how slow peers and their links are. Its methods are called in turns, so they must not block.
 type Delays interface {
-	// Delay returns how long a peer, which may be this one, often takes to answer. See latency.Delay.
+	// Delay returns how long a peer, which may be this one, often takes to answer. See latency.DelayEstimator.
 	Delay(cluster.PeerID) time.Duration
 	// LongLeases reports whether all members understand leases that are longer than lease.Length.
 	LongLeases() bool

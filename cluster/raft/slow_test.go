@@ -16,7 +16,7 @@ import (
 func steadySim(t *testing.T, seed uint64) *sim {
 	cryptotest.SetGlobalRandom(t, seed)
 	s := newSim(t, seed)
-	s.Net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
+	s.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	s.Until(time.Second)
 	var all []cluster.PeerID
 	for _, r := range s.all {
@@ -55,7 +55,7 @@ func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 		}
 	}
 	s.Until(s.Now + time.Second)
-	s.Net.SetConditions(simnet.Conditions{Min: 500 * time.Millisecond, Max: time.Second})
+	s.Net.SetConditions(simnet.LinkConditions{Min: 500 * time.Millisecond, Max: time.Second})
 	before := s.Counts
 	released := s.counts.Released
 	last := s.all[len(s.all)-1]

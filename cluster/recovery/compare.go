@@ -17,7 +17,7 @@ type greeting struct {
 	differs bool          // that greeting provably belongs to another history
 }
 
-func (g *greeting) fields(f *wire.Fields) {
+func (g *greeting) fields(f *wire.FieldCodec) {
 	g.tip.Fields(f)
 	wire.Uints(f, &g.end.Index, &g.end.Term, &g.end.Fingerprint)
 	wire.Bools(f, &g.serves, &g.answer, &g.differs)

@@ -34,7 +34,7 @@ type invitation struct {
 	givenUp  []cluster.PeerID
 }
 
-func (i *invitation) fields(f *wire.Fields) {
+func (i *invitation) fields(f *wire.FieldCodec) {
 	i.contains.Fields(f)
 	wire.List(f, &i.givenUp, maxGivenUp, func(id *cluster.PeerID) { wire.Fixed(f, id[:]) })
 }

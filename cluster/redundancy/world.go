@@ -49,7 +49,7 @@ type world struct {
 	rng   *rand.Rand
 	now   time.Duration
 	began time.Duration // when all data was written
-	queue agenda.Agenda[func()]
+	queue agenda.Queue[func()]
 
 	members cluster.View
 	last    int   // number of the newest peer

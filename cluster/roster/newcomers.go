@@ -36,7 +36,7 @@ func (m *JoinedSince) Append(b []byte) []byte { return wire.AppendFields(b, m.fi
 // Decode implements wire.Message.
 func (m *JoinedSince) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
 
-func (m *JoinedSince) fields(f *wire.Fields) { wire.Uints(f, &m.Index) }
+func (m *JoinedSince) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Index) }
 
 // Kind implements wire.Message.
 func (*Newcomers) Kind() wire.Kind { return KindNewcomers }
@@ -47,7 +47,7 @@ func (m *Newcomers) Append(b []byte) []byte { return wire.AppendFields(b, m.fiel
 // Decode implements wire.Message.
 func (m *Newcomers) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
 
-func (m *Newcomers) fields(f *wire.Fields) {
+func (m *Newcomers) fields(f *wire.FieldCodec) {
 	wire.List(f, &m.Peers, NewcomersMax, func(p *Newcomer) {
 		wire.Fixed(f, p.ID[:])
 		wire.String(f, &p.Addr, newcomerAddrMax)

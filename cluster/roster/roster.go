@@ -46,7 +46,7 @@ type Hints struct {
 	DiskTrouble string // names a disk that is missing or has failed, while the peer goes on with its others
 
 	Waits     cluster.Waits
-	ScrubLeft cluster.ScrubLeft // while it is Unverified
+	ScrubLeft cluster.ScrubMinutesLeft // while it is Unverified
 	Volumes   cluster.Volumes
 	Laggard   uint64 // see gossip.Report
 }

@@ -39,7 +39,8 @@ type Options struct {
 	View        func() cluster.View
 	Levels      level.Source
 	Net         peer.Caller
-	Delay       func(cluster.PeerID) time.Duration // how slow a peer is, see latency.Delay; this one is the zero id
+	// how slow a peer is, see latency.DelayEstimator; this one is the zero id
+	Delay func(cluster.PeerID) time.Duration
 }
 
 // Watch watches this peer's disks. Its methods are safe for concurrent use.
@@ -211,10 +212,10 @@ const Kind = wire.KindAdmin + 30
 // message is the request to probe, and also the answer.
 type message struct{ prompt bool }
 
-func (*message) Kind() wire.Kind          { return Kind }
-func (m *message) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *message) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
-func (m *message) fields(f *wire.Fields)  { wire.Bools(f, &m.prompt) }
+func (*message) Kind() wire.Kind             { return Kind }
+func (m *message) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *message) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *message) fields(f *wire.FieldCodec) { wire.Bools(f, &m.prompt) }
 
 // part probes one disk, with one goroutine, so that probes do not pile up while the disk hangs.
 type part struct {

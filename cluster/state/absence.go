@@ -29,12 +29,12 @@ type SetAbsence struct {
 func (SetAbsence) fact() byte    { return 10 }
 func (SetAbsence) level() uint32 { return level.Absences }
 
-func (s *SetAbsence) fields(f *wire.Fields) {
+func (s *SetAbsence) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Mask)
 	s.Absence.fields(f)
 }
 
-func (a *Absence) fields(f *wire.Fields) {
+func (a *Absence) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, a.Peer[:])
 	wire.Ints(f, &a.Since)
 	wire.Bools(f, &a.Planned)
@@ -47,7 +47,7 @@ type storedAbsence struct {
 	Index uint64 // of the entry that recorded Since; 0 before level.Programs
 }
 
-func (a *storedAbsence) fields(f *wire.Fields) {
+func (a *storedAbsence) fields(f *wire.FieldCodec) {
 	a.Absence.fields(f)
 	if f.More(a.Index != 0) {
 		wire.Uints(f, &a.Index)

@@ -60,12 +60,12 @@ type SetBackup struct {
 func (SetBackup) fact() byte    { return 18 }
 func (SetBackup) level() uint32 { return level.Safety }
 
-func (s *SetBackup) fields(f *wire.Fields) {
+func (s *SetBackup) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &s.Change)
 	s.Backup.fields(f)
 }
 
-func (b *Backup) fields(f *wire.Fields) {
+func (b *Backup) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, b.ID[:])
 	wire.Fixed(f, b.Peer[:])
 	wire.String(f, &b.Dir, BackupPathMax)

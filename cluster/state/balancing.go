@@ -37,12 +37,12 @@ type SetBalancing struct {
 func (SetBalancing) fact() byte    { return 12 }
 func (SetBalancing) level() uint32 { return level.Balance }
 
-func (s *SetBalancing) fields(f *wire.Fields) {
+func (s *SetBalancing) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Mask)
 	s.Balancing.fields(f)
 }
 
-func (b *Balancing) fields(f *wire.Fields) {
+func (b *Balancing) fields(f *wire.FieldCodec) {
 	wire.Bools(f, &b.Held, &b.Wanted)
 	wire.Ints(f, &b.Began, &b.Ended, &b.Moved, &b.Left, &b.Rest)
 	wire.Clipped(f, &b.Note, textMax)

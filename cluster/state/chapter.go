@@ -30,7 +30,7 @@ type Chapter struct {
 }
 
 // Fields lists the fields for package wire.
-func (c *Chapter) Fields(f *wire.Fields) {
+func (c *Chapter) Fields(f *wire.FieldCodec) {
 	wire.Uints(f, &c.First, &c.Last, &c.FirstSum, &c.LastSum, &c.LastPrint)
 	wire.Ints(f, &c.Began, &c.Ended)
 }

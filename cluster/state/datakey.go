@@ -24,7 +24,7 @@ type AddDataKey struct{ DataKey }
 func (AddDataKey) fact() byte    { return 13 }
 func (AddDataKey) level() uint32 { return level.Sealed }
 
-func (a *AddDataKey) fields(f *wire.Fields) {
+func (a *AddDataKey) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &a.Generation)
 	wire.Bytes(f, &a.Wrapped, bytesMax)
 }

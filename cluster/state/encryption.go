@@ -24,7 +24,7 @@ type SetEncryption struct{ Encryption }
 func (SetEncryption) fact() byte    { return 15 }
 func (SetEncryption) level() uint32 { return level.Encryption }
 
-func (e *Encryption) fields(f *wire.Fields) {
+func (e *Encryption) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &e.Began, &e.Ended, &e.Done, &e.Left)
 	wire.Clipped(f, &e.Note, textMax)
 }

@@ -163,7 +163,7 @@ func init() {
 
 func register[T Fact, P interface {
 	*T
-	fields(*wire.Fields)
+	fields(*wire.FieldCodec)
 }]() {
 	var zero T
 	factCodecs[zero.fact()] = factCodec{
@@ -218,7 +218,7 @@ func (TokenRevoke) fact() byte  { return 6 }
 func (OpenSession) fact() byte  { return 7 }
 func (EndSession) fact() byte   { return 8 }
 
-func (g *Genesis) fields(f *wire.Fields) {
+func (g *Genesis) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, g.ClusterID[:])
 	wire.String(f, &g.Name, nameMax)
 	wire.Bytes(f, &g.CACert, bytesMax)
@@ -227,12 +227,12 @@ func (g *Genesis) fields(f *wire.Fields) {
 	memberFields(f, &g.First)
 }
 
-func (a *Admit) fields(f *wire.Fields) {
+func (a *Admit) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, a.Token[:])
 	memberFields(f, &a.Member)
 }
 
-func (s *SetMember) fields(f *wire.Fields) {
+func (s *SetMember) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, s.ID[:])
 	wire.Uint32s(f, &s.Mask)
 	wire.String(f, &s.Name, nameMax)
@@ -260,11 +260,11 @@ func (s *SetMember) fields(f *wire.Fields) {
 	}
 }
 
-func (r *RemoveMember) fields(f *wire.Fields) { wire.Fixed(f, r.ID[:]) }
-func (t *TokenCreate) fields(f *wire.Fields)  { t.Token.fields(f) }
-func (t *TokenRevoke) fields(f *wire.Fields)  { wire.Fixed(f, t.ID[:]) }
+func (r *RemoveMember) fields(f *wire.FieldCodec) { wire.Fixed(f, r.ID[:]) }
+func (t *TokenCreate) fields(f *wire.FieldCodec)  { t.Token.fields(f) }
+func (t *TokenRevoke) fields(f *wire.FieldCodec)  { wire.Fixed(f, t.ID[:]) }
 
-func (e *EndSession) fields(f *wire.Fields) {
+func (e *EndSession) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &e.Session)
 	if f.More(e.Silent) { // since level.Homes
 		wire.Bools(f, &e.Silent)
@@ -278,7 +278,7 @@ func (e EndSession) level() uint32 {
 	return level.First
 }
 
-func (o *OpenSession) fields(f *wire.Fields) {
+func (o *OpenSession) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, o.Peer[:])
 	wire.Uints(f, &o.Incarnation)
 	if f.More(o.Inherits) { // since level.Homes
@@ -295,10 +295,10 @@ func (o OpenSession) level() uint32 {
 
 // AppendMember encodes m; DecodeMember is its inverse.
 func AppendMember(b []byte, m cluster.Member) []byte {
-	return wire.AppendFields(b, func(f *wire.Fields) { memberFields(f, &m) })
+	return wire.AppendFields(b, func(f *wire.FieldCodec) { memberFields(f, &m) })
 }
 
-func memberFields(f *wire.Fields, m *cluster.Member) {
+func memberFields(f *wire.FieldCodec, m *cluster.Member) {
 	wire.Fixed(f, m.ID[:])
 	wire.OwnBytes(f, (*[]byte)(&m.Key), 32)
 	wire.String(f, &m.Name, nameMax)
@@ -330,7 +330,7 @@ func memberFields(f *wire.Fields, m *cluster.Member) {
 	}
 }
 
-func othersFields(f *wire.Fields, addrs *[]string) {
+func othersFields(f *wire.FieldCodec, addrs *[]string) {
 	wire.List(f, addrs, othersMax, func(a *string) { wire.String(f, a, textMax) })
 }
 
@@ -377,11 +377,11 @@ func (f SetMember) level() uint32 {
 
 // DecodeMember decodes the output of AppendMember. It returns fault.Invalid for other bytes.
 func DecodeMember(b []byte) (m cluster.Member, err error) {
-	err = wire.ReadFields(b, func(f *wire.Fields) { memberFields(f, &m) })
+	err = wire.ReadFields(b, func(f *wire.FieldCodec) { memberFields(f, &m) })
 	return m, err
 }
 
-func (t *Token) fields(f *wire.Fields) {
+func (t *Token) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, t.ID[:])
 	wire.Fixed(f, t.Key[:])
 	wire.Ints(f, &t.Expiry)

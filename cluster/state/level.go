@@ -17,7 +17,7 @@ type SetLevel struct{ Level uint32 }
 func (SetLevel) fact() byte      { return 9 }
 func (f SetLevel) level() uint32 { return f.Level }
 
-func (s *SetLevel) fields(f *wire.Fields) {
+func (s *SetLevel) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Level)
 	switch {
 	case s.Level == 0:

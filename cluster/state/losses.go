@@ -9,9 +9,9 @@ import (
 // attributes, so only this count tells a synced folder that it may have the last good copies.
 type CountLoss struct{}
 
-func (CountLoss) fact() byte           { return 20 }
-func (CountLoss) level() uint32        { return level.Everyday }
-func (*CountLoss) fields(*wire.Fields) {}
+func (CountLoss) fact() byte               { return 20 }
+func (CountLoss) level() uint32            { return level.Everyday }
+func (*CountLoss) fields(*wire.FieldCodec) {}
 
 func (a *factApplier) countLoss() error {
 	n, err := View{r: a.tx}.Losses()
@@ -27,6 +27,6 @@ func (v View) Losses() (n uint64, err error) {
 	if err != nil || !ok {
 		return 0, err
 	}
-	err = wire.ReadFields(b, func(f *wire.Fields) { wire.Uints(f, &n) })
+	err = wire.ReadFields(b, func(f *wire.FieldCodec) { wire.Uints(f, &n) })
 	return n, corrupt("losses", err)
 }

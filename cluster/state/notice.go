@@ -38,7 +38,7 @@ func (f AddNotice) level() uint32 {
 	return level.Absences
 }
 
-func (e *Notice) fields(f *wire.Fields) {
+func (e *Notice) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &e.Seq)
 	wire.Ints(f, &e.Time)
 	wire.Fixed(f, e.Peer[:])

@@ -8,9 +8,9 @@ import (
 // SetNoWriters sets Session.NoWriters of the proposer.
 type SetNoWriters struct{ On bool }
 
-func (SetNoWriters) fact() byte               { return 19 }
-func (SetNoWriters) level() uint32            { return level.Programs }
-func (s *SetNoWriters) fields(f *wire.Fields) { wire.Bools(f, &s.On) }
+func (SetNoWriters) fact() byte                   { return 19 }
+func (SetNoWriters) level() uint32                { return level.Programs }
+func (s *SetNoWriters) fields(f *wire.FieldCodec) { wire.Bools(f, &s.On) }
 
 func (a *factApplier) setNoWriters(f SetNoWriters) error {
 	s, known, err := readSession(a.tx, a.c.Session)

@@ -20,7 +20,7 @@ type SetRole struct {
 func (SetRole) fact() byte    { return 14 }
 func (SetRole) level() uint32 { return level.Roles }
 
-func (s *SetRole) fields(f *wire.Fields) {
+func (s *SetRole) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, s.ID[:])
 	wire.Byte(f, &s.Role)
 }

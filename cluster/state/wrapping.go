@@ -37,7 +37,7 @@ type Rewrap struct {
 func (Rewrap) fact() byte    { return 16 }
 func (Rewrap) level() uint32 { return level.Wrapping }
 
-func (r *Rewrap) fields(f *wire.Fields) {
+func (r *Rewrap) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &r.Generation)
 	wire.List(f, &r.Holders, membersMax, func(h *KeyCopy) {
 		wire.Fixed(f, h.Peer[:])
@@ -58,7 +58,7 @@ type AdmitWithKey struct {
 func (AdmitWithKey) fact() byte      { return 17 }
 func (a AdmitWithKey) level() uint32 { return max(level.Wrapping, a.Admit.level()) }
 
-func (a *AdmitWithKey) fields(f *wire.Fields) {
+func (a *AdmitWithKey) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &a.Generation)
 	wire.Bytes(f, &a.Wrapped, bytesMax)
 	a.Admit.fields(f)

@@ -309,7 +309,7 @@ func checkDisk(data string) finding {
 func checkPort(ctx context.Context, name, addr string, udp bool) finding {
 	fix := fmt.Sprintf("end the program that has it, or dfsd up --%s HOST:0", name)
 	if udp {
-		port, err := peer.OpenPort(peer.System{}, addr)
+		port, err := peer.OpenPort(peer.SystemNetwork{}, addr)
 		if err != nil {
 			return bad(name, fix, "%v", fault.Plain(err))
 		}

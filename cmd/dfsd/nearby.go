@@ -19,7 +19,7 @@ import (
 const listenFor = 6 * time.Second
 
 // nearbyPeers listens for beacons. It is a variable for tests.
-var nearbyPeers = func(ctx context.Context) []discover.Heard {
+var nearbyPeers = func(ctx context.Context) []discover.NearbyPeer {
 	ctx, cancel := context.WithTimeout(ctx, listenFor)
 	defer cancel()
 	d := discover.New(discover.Options{})
@@ -52,10 +52,10 @@ func askForToken(c *cobra.Command) (string, error) {
 }
 
 // clustersOf describes each cluster in a line: its name and its peers.
-func clustersOf(all []discover.Heard) (lines []string) {
+func clustersOf(all []discover.NearbyPeer) (lines []string) {
 	const most = 8 // peers named for one cluster
 	peers := map[[16]byte][]string{}
-	var order []discover.Heard
+	var order []discover.NearbyPeer
 	for _, h := range all {
 		if peers[h.Cluster] == nil {
 			order = append(order, h)

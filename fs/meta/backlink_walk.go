@@ -16,7 +16,7 @@ func (AddBacklinks) kind() *kind { return addBacklinksOp }
 var addBacklinksOp = describe(spec[AddBacklinks]{
 	number: 65, name: "add backlinks", level: level.Safety, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins,
-	fields: func(*wire.Fields, *AddBacklinks) {},
+	fields: func(*wire.FieldCodec, *AddBacklinks) {},
 	apply:  (*apply).addBacklinks,
 })
 

@@ -24,7 +24,7 @@ var triedOp = describe(spec[Tried]{
 	number: 151, name: "tried op", Traits: Traits{Bookkeeping, FitsAlways, Batched}, sender: admins,
 	level: level.NoSurprises, levelOf: func(o Tried) uint32 { return levelOf(o.Op) },
 	touches: func(o Tried) Touched { return Touches(o.Op) },
-	fields: func(f *wire.Fields, o *Tried) {
+	fields: func(f *wire.FieldCodec, o *Tried) {
 		wire.Uints(f, &o.Index, &o.Holder)
 		wire.Checked(f, &o.Op, appendBatched, readTried)
 	},

@@ -28,7 +28,7 @@ func (Exclude) kind() *kind { return excludeOp }
 
 var excludeOp = describe(spec[Exclude]{
 	number: 76, name: "exclude from schedules", level: level.NoSurprises, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Exclude) {
+	fields: func(f *wire.FieldCodec, o *Exclude) {
 		wire.Uints(f, &o.Dir)
 		wire.Bools(f, &o.Undo)
 	},

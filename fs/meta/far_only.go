@@ -38,7 +38,7 @@ func (KeepFarOnly) kind() *kind { return keepFarOnlyOp }
 
 var keepFarOnlyOp = describe(spec[KeepFarOnly]{
 	number: 118, name: "leave old bytes to far peers", level: level.Programs, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *KeepFarOnly) {
+	fields: func(f *wire.FieldCodec, o *KeepFarOnly) {
 		wire.List(f, &o.States, farStatesMax, func(n *uint64) { wire.Uints(f, n) })
 		for _, list := range []*[]Place{&o.Leave, &o.Return} {
 			wire.List(f, list, FarOnlyMax, func(p *Place) {

@@ -43,14 +43,14 @@ func (SettleFarState) kind() *kind { return settleFarStateOp }
 var takeFarStateOp = describe(spec[TakeFarState]{
 	number: 115, name: "take a far state", level: level.Programs, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins,
-	fields: func(f *wire.Fields, o *TakeFarState) { wire.Ints(f, &o.Time) },
+	fields: func(f *wire.FieldCodec, o *TakeFarState) { wire.Ints(f, &o.Time) },
 	apply:  onFarStates((*apply).takeFarState),
 })
 
 var wantFarStateOp = describe(spec[WantFarState]{
 	number: 116, name: "ask for a far state", level: level.Programs, Traits: upkeep, sender: users,
 	readerMay: func(WantFarState, state.Context) bool { return true },
-	fields:    func(*wire.Fields, *WantFarState) {},
+	fields:    func(*wire.FieldCodec, *WantFarState) {},
 	apply: onFarStates(func(_ *apply, f *FarStates, _ WantFarState) error {
 		f.Wanted = !f.Current
 		return nil
@@ -59,7 +59,7 @@ var wantFarStateOp = describe(spec[WantFarState]{
 
 var settleFarStateOp = describe(spec[SettleFarState]{
 	number: 117, name: "settle a far state", level: level.Programs, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *SettleFarState) {
+	fields: func(f *wire.FieldCodec, o *SettleFarState) {
 		wire.Uints(f, &o.Number)
 		wire.Byte(f, &o.Step)
 		wire.Fixed(f, o.Peer[:])

@@ -26,7 +26,7 @@ func (AddFarShards) kind() *kind { return addFarShardsOp }
 
 var addFarShardsOp = describe(spec[AddFarShards]{
 	number: 119, name: "add the far copy of a stripe", level: level.Programs, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *AddFarShards) {
+	fields: func(f *wire.FieldCodec, o *AddFarShards) {
 		wire.Fixed(f, o.Stripe[:])
 		wire.Fixed(f, o.Peer[:])
 	},

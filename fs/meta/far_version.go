@@ -31,7 +31,7 @@ func (KeepNear) kind() *kind { return keepNearOp }
 
 var keepNearOp = describe(spec[KeepNear]{
 	number: 166, name: "keep versions near", level: level.Everyday, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *KeepNear) {
+	fields: func(f *wire.FieldCodec, o *KeepNear) {
 		wire.List(f, &o.Records, KeepNearMax, func(r *VersionRecord) {
 			trashKeyFields(f, &r.Key)
 			wire.Ints(f, &r.End)

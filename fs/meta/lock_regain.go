@@ -40,7 +40,7 @@ var regainOp = describe(spec[Regain]{
 			return slices.ContainsFunc(f.Held, func(l lock.Lock) bool { return l.Write })
 		})
 	},
-	fields: func(f *wire.Fields, o *Regain) {
+	fields: func(f *wire.FieldCodec, o *Regain) {
 		wire.Uints(f, &o.Since)
 		wire.List(f, &o.Files, RegainMax, func(file *FileLocks) {
 			wire.Uints(f, &file.Ino)

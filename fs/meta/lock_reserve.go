@@ -25,7 +25,7 @@ func (ReserveLocks) kind() *kind { return reserveLocksOp }
 var reserveLocksOp = describe(spec[ReserveLocks]{
 	number: 124, name: "reserve locks", level: level.Programs, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
 	sender: users,
-	fields: func(f *wire.Fields, o *ReserveLocks) {
+	fields: func(f *wire.FieldCodec, o *ReserveLocks) {
 		wire.Uints(f, &o.Ino)
 		wire.Uint32s(f, &o.PID)
 		wire.List(f, &o.Held, LocksOfFile, func(l *lock.Lock) { wire.Checked(f, l, lock.Lock.Append, lock.ReadLock) })

@@ -48,14 +48,14 @@ func (Stored) kind() *kind { return storedOp }
 var storedOp = describe(spec[Stored]{
 	number: 90, name: "confirm logged extents", level: level.Safety, Traits: upkeep,
 	sender: admins, readerMay: func(o Stored, c state.Context) bool { return o.Peer == c.Peer },
-	fields: func(f *wire.Fields, o *Stored) {
+	fields: func(f *wire.FieldCodec, o *Stored) {
 		wire.Fixed(f, o.Peer[:])
 		wire.List(f, &o.Extents, StoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
 	},
 	apply: plain((*apply).stored),
 })
 
-func loggedFields(f *wire.Fields, x *blockstore.Extent) {
+func loggedFields(f *wire.FieldCodec, x *blockstore.Extent) {
 	wire.Fixed(f, x.ID[:])
 	wire.Uint32s(f, &x.Key)
 	noteFields(f, &x.Note)
@@ -63,12 +63,12 @@ func loggedFields(f *wire.Fields, x *blockstore.Extent) {
 	wire.OwnBytes(f, &x.Data, int(blockstore.SealedBytes(LoggedBlocks)))
 }
 
-func noteFields(f *wire.Fields, n *blockstore.Note) {
+func noteFields(f *wire.FieldCodec, n *blockstore.Note) {
 	wire.Uints(f, &n.Ino, &n.Session)
 	wire.Ints(f, &n.Off, &n.Time)
 }
 
-func (w *Awaited) fields(f *wire.Fields) {
+func (w *Awaited) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &w.Span.Count)
 	noteFields(f, &w.Note)
 	wire.List(f, &w.Waiting, peersMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
@@ -126,7 +126,7 @@ func (a *apply) keepLogged(op Commit) error {
 	if err := a.tx.Set(awaitedKey(x.ID), wire.AppendFields(nil, w.fields)); err != nil {
 		return err
 	}
-	return a.tx.Set(loggedKey(x.ID), wire.AppendFields(nil, func(f *wire.Fields) { loggedFields(f, x) }))
+	return a.tx.Set(loggedKey(x.ID), wire.AppendFields(nil, func(f *wire.FieldCodec) { loggedFields(f, x) }))
 }
 
 func (a *apply) stored(op Stored) error {
@@ -170,7 +170,7 @@ func (v *Image) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 		return nil, err
 	}
 	x := &blockstore.Extent{}
-	if err = wire.ReadFields(b, func(f *wire.Fields) { loggedFields(f, x) }); err == nil {
+	if err = wire.ReadFields(b, func(f *wire.FieldCodec) { loggedFields(f, x) }); err == nil {
 		err = x.Check()
 	}
 	if err != nil {

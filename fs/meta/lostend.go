@@ -36,7 +36,7 @@ func (ReportEnd) kind() *kind { return reportEndOp }
 var reportEndOp = describe(spec[ReportEnd]{
 	number: 106, name: "report on an unsynced end", level: level.Programs, Traits: upkeep,
 	sender: admins, readerMay: func(o ReportEnd, c state.Context) bool { return o.Peer == c.Peer },
-	fields: func(f *wire.Fields, o *ReportEnd) {
+	fields: func(f *wire.FieldCodec, o *ReportEnd) {
 		wire.Uints(f, &o.Ino, &o.In)
 		wire.Uints(f, &o.DataGen)
 		wire.Fixed(f, o.Peer[:])
@@ -136,7 +136,7 @@ var cutEndOp = describe(spec[CutEnd]{
 	number: 107, name: "cut off a lost end", level: level.Programs, Traits: Traits{Contents, FitsAlways, Proposed},
 	sender: admins, readerMay: func(CutEnd, state.Context) bool { return true },
 	touches: func(o CutEnd) Touched { return Touched{Inos: []Ino{o.Ino}} },
-	fields:  func(f *wire.Fields, o *CutEnd) { wire.Uints(f, &o.Ino) },
+	fields:  func(f *wire.FieldCodec, o *CutEnd) { wire.Uints(f, &o.Ino) },
 	apply:   plain((*apply).cutEnd),
 })
 
@@ -182,7 +182,7 @@ var punchEndOp = describe(spec[PunchEnd]{
 	number: 108, name: "punch out a lost end", level: level.Programs, Traits: Traits{Contents, FitsAlways, Proposed},
 	sender: admins, readerMay: func(o PunchEnd, c state.Context) bool { return o.Peer == c.Peer },
 	touches: func(o PunchEnd) Touched { return Touched{Inos: []Ino{o.Ino}} },
-	fields: func(f *wire.Fields, o *PunchEnd) {
+	fields: func(f *wire.FieldCodec, o *PunchEnd) {
 		wire.Uints(f, &o.Ino)
 		wire.Uints(f, &o.DataGen)
 		wire.Fixed(f, o.Peer[:])

@@ -27,7 +27,7 @@ type spec[T Op] struct {
 	readerMay func(T, state.Context) bool   // optional: exceptions for every mount and disk, whatever its role
 
 	touches func(T) Touched // required unless the effect is Bookkeeping
-	fields  func(*wire.Fields, *T)
+	fields  func(*wire.FieldCodec, *T)
 	apply   func(*apply, T) (Result, error)
 }
 
@@ -146,7 +146,7 @@ func describe[T Op](s spec[T]) *kind {
 
 	k.append = func(b []byte, op Op) []byte {
 		o := op.(T)
-		return wire.AppendFields(append(b, s.number), func(f *wire.Fields) { s.fields(f, &o) })
+		return wire.AppendFields(append(b, s.number), func(f *wire.FieldCodec) { s.fields(f, &o) })
 	}
 	k.read = func(d *wire.Reader) Op {
 		var o T

@@ -13,12 +13,12 @@ import (
 	"dfs/net/wire"
 )
 
-// The ops that mounts propose for programs. New fields come last, behind wire.Fields.More, and need a level.
+// The ops that mounts propose for programs. New fields come last, behind wire.FieldCodec.More, and need a level.
 
 // nameLimit lets names arrive that are too long, so that their error has the right kind.
 const nameLimit = 4 * NameMax
 
-func entryFields(f *wire.Fields, dir *Ino, name *string) {
+func entryFields(f *wire.FieldCodec, dir *Ino, name *string) {
 	wire.Uints(f, dir)
 	wire.String(f, name, nameLimit)
 }
@@ -29,7 +29,7 @@ var createOp = describe(spec[Create]{
 	number: 1, name: "create", level: level.First, Traits: Traits{Naming, NeedsRoom, Batched},
 	sender: users, userMay: (*apply).mayCreate,
 	touches: func(o Create) Touched { return Touched{New: Entry{o.Dir, o.Name}} },
-	fields: func(f *wire.Fields, o *Create) {
+	fields: func(f *wire.FieldCodec, o *Create) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Byte(f, &o.Type)
 		wire.Uint32s(f, &o.Mode, &o.UID, &o.GID, &o.Rdev)
@@ -52,7 +52,7 @@ var linkOp = describe(spec[Link]{
 	number: 2, name: "link", level: level.First, Traits: Traits{Naming, NeedsRoom, Batched},
 	sender: users, userMay: func(a *apply, o Link) (bool, error) { return a.open(o.Dir, acl.MayWrite|acl.MaySearch) },
 	touches: func(o Link) Touched { return Touched{New: Entry{o.Dir, o.Name}, Inos: []Ino{o.Ino}} },
-	fields: func(f *wire.Fields, o *Link) {
+	fields: func(f *wire.FieldCodec, o *Link) {
 		wire.Uints(f, &o.Ino)
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
@@ -67,7 +67,7 @@ var unlinkOp = describe(spec[Unlink]{
 	level: level.First, levelOf: levelOfUnlink,
 	sender: users, userMay: func(a *apply, o Unlink) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
 	touches: func(o Unlink) Touched { return Touched{Old: []Entry{{o.Dir, o.Name}}, Overwrites: o.Ino} },
-	fields: func(f *wire.Fields, o *Unlink) {
+	fields: func(f *wire.FieldCodec, o *Unlink) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
 		more := o.Unflushed || o.Origin.recorded() || o.NotLast
@@ -94,7 +94,7 @@ var rmdirOp = describe(spec[Rmdir]{
 	level: level.First, levelOf: func(o Rmdir) uint32 { return o.Origin.level() },
 	sender: users, userMay: func(a *apply, o Rmdir) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
 	touches: func(o Rmdir) Touched { return Touched{Old: []Entry{{o.Dir, o.Name}}} },
-	fields: func(f *wire.Fields, o *Rmdir) {
+	fields: func(f *wire.FieldCodec, o *Rmdir) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
 		if f.More(o.Ino != 0 || o.Origin.recorded()) {
@@ -120,7 +120,7 @@ var renameOp = describe(spec[Rename]{
 		}
 		return t
 	},
-	fields: func(f *wire.Fields, o *Rename) {
+	fields: func(f *wire.FieldCodec, o *Rename) {
 		entryFields(f, &o.OldDir, &o.OldName)
 		entryFields(f, &o.NewDir, &o.NewName)
 		wire.Uint32s(f, &o.Flags)
@@ -159,7 +159,7 @@ var setAttrOp = describe(spec[SetAttr]{
 	apply:   plain((*apply).setAttr),
 })
 
-func setAttrFields(f *wire.Fields, o *SetAttr) {
+func setAttrFields(f *wire.FieldCodec, o *SetAttr) {
 	wire.Uints(f, &o.Ino)
 	wire.Uint32s(f, &o.Mask, &o.Mode, &o.UID, &o.GID)
 	wire.Ints(f, &o.Size)
@@ -220,7 +220,7 @@ func levelOfCommit(o Commit) uint32 {
 	return max(levelOfAttrs(o.Attrs), levelOfExtents(o.Extents))
 }
 
-func commitFields(f *wire.Fields, o *Commit) {
+func commitFields(f *wire.FieldCodec, o *Commit) {
 	wire.Uints(f, &o.Ino)
 	wire.Uints(f, &o.TruncGen)
 	wire.List(f, &o.Edges, 2*CommitExtents, func(e *Edge) {
@@ -278,7 +278,7 @@ func (Lock) kind() *kind { return lockOp }
 var lockOp = describe(spec[Lock]{
 	number: 17, name: "lock", level: level.First, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
 	sender: users, readerMay: func(o Lock, _ state.Context) bool { return !o.Lock.Write },
-	fields: func(f *wire.Fields, o *Lock) {
+	fields: func(f *wire.FieldCodec, o *Lock) {
 		wire.Uints(f, &o.Ino)
 		wire.Checked(f, &o.Lock, lock.Lock.Append, lock.ReadLock)
 		wire.Bools(f, &o.Wait)
@@ -292,7 +292,7 @@ func (Unlock) kind() *kind { return unlockOp }
 var unlockOp = describe(spec[Unlock]{
 	number: 18, name: "unlock", level: level.First, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
 	sender: users, readerMay: func(Unlock, state.Context) bool { return true },
-	fields: func(f *wire.Fields, o *Unlock) {
+	fields: func(f *wire.FieldCodec, o *Unlock) {
 		wire.Uints(f, &o.Ino)
 		wire.Uints(f, &o.Owner)
 		wire.Bools(f, &o.Whole)
@@ -307,7 +307,7 @@ var setXattrOp = describe(spec[SetXattr]{
 	number: 20, name: "set an extended attribute", level: level.First, Traits: Traits{Xattrs, NeedsRoom, Batched},
 	sender: users, userMay: func(a *apply, o SetXattr) (bool, error) { return a.mayName(o.Ino, o.Name) },
 	touches: func(o SetXattr) Touched { return setsAttrs(o.Ino, true, o.Time) },
-	fields: func(f *wire.Fields, o *SetXattr) {
+	fields: func(f *wire.FieldCodec, o *SetXattr) {
 		entryFields(f, &o.Ino, &o.Name)
 		wire.Bytes(f, &o.Value, 2*XattrValueMax)
 		wire.Uint32s(f, &o.Flags)
@@ -323,7 +323,7 @@ var removeXattrOp = describe(spec[RemoveXattr]{
 	number: 21, name: "remove an extended attribute", level: level.First, Traits: Traits{Xattrs, FitsAlways, Batched},
 	sender: users, userMay: (*apply).mayRemoveXattr,
 	touches: func(o RemoveXattr) Touched { return setsAttrs(o.Ino, true, o.Time) },
-	fields: func(f *wire.Fields, o *RemoveXattr) {
+	fields: func(f *wire.FieldCodec, o *RemoveXattr) {
 		entryFields(f, &o.Ino, &o.Name)
 		wire.Ints(f, &o.Time)
 	},
@@ -336,7 +336,7 @@ var punchOp = describe(spec[Punch]{
 	number: 22, name: "punch a hole", level: level.First, Traits: Traits{Contents, FitsAlways, Proposed},
 	sender: users, userMay: func(a *apply, o Punch) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
 	touches: func(o Punch) Touched { return Touched{Inos: []Ino{o.Ino}} },
-	fields: func(f *wire.Fields, o *Punch) {
+	fields: func(f *wire.FieldCodec, o *Punch) {
 		wire.Uints(f, &o.Ino)
 		wire.Ints(f, &o.Off, &o.N)
 		wire.Ints(f, &o.Mtime, &o.Time)
@@ -350,7 +350,7 @@ var cloneOp = describe(spec[Clone]{
 	number: 23, name: "clone", level: level.First, Traits: Traits{Contents, NeedsRoom, Proposed},
 	sender: users, userMay: func(a *apply, o Clone) (bool, error) { return a.open(o.Dst, acl.MayWrite) },
 	touches: func(o Clone) Touched { return Touched{Inos: []Ino{o.Src, o.Dst}} },
-	fields: func(f *wire.Fields, o *Clone) {
+	fields: func(f *wire.FieldCodec, o *Clone) {
 		wire.Uints(f, &o.Src, &o.Dst)
 		wire.Ints(f, &o.SrcOff, &o.DstOff, &o.N)
 		wire.Ints(f, &o.Mtime, &o.Time)
@@ -364,7 +364,7 @@ var accessedOp = describe(spec[Accessed]{
 	number: 24, name: "set access times", level: level.First, Traits: Traits{AccessTime, FitsAlways, Batched},
 	sender:  users,
 	touches: func(o Accessed) Touched { return Touched{Inos: o.Inos} },
-	fields: func(f *wire.Fields, o *Accessed) {
+	fields: func(f *wire.FieldCodec, o *Accessed) {
 		inosFields(f, &o.Inos)
 		if f.Reading() && len(o.Inos) > 0 {
 			o.Times = make([]Time, len(o.Inos))
@@ -376,12 +376,12 @@ var accessedOp = describe(spec[Accessed]{
 	apply: plain((*apply).accessed),
 })
 
-func inosFields(f *wire.Fields, inos *[]Ino) {
+func inosFields(f *wire.FieldCodec, inos *[]Ino) {
 	wire.List(f, inos, ListMax, func(i *Ino) { wire.Uints(f, i) })
 }
 
 // truncated is a number of which a reader keeps the low bits. All versions must read an op alike.
-func truncated[T ~uint16 | ~uint32](f *wire.Fields, v *T) {
+func truncated[T ~uint16 | ~uint32](f *wire.FieldCodec, v *T) {
 	wide := uint64(*v)
 	wire.Uints(f, &wide)
 	if f.Reading() {

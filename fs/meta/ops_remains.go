@@ -14,7 +14,7 @@ func (NameRemains) kind() *kind { return nameRemainsOp }
 
 var nameRemainsOp = describe(spec[NameRemains]{
 	number: 97, name: "name the remains of extents", level: level.Homes, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *NameRemains) { replaceFields(f, &o.Replace) },
+	fields: func(f *wire.FieldCodec, o *NameRemains) { replaceFields(f, &o.Replace) },
 	apply:  plain((*apply).nameRemains),
 })
 

@@ -76,7 +76,7 @@ var setTrashOp = describe(spec[SetTrash]{
 	number: 60, name: "set the trash", level: level.Safety, Traits: upkeep,
 	sender: users, userMay: func(a *apply, o SetTrash) (bool, error) { return a.owned(o.Dir) },
 	touches: func(o SetTrash) Touched { return Touched{Inos: []Ino{o.Dir}} },
-	fields: func(f *wire.Fields, o *SetTrash) {
+	fields: func(f *wire.FieldCodec, o *SetTrash) {
 		wire.Uints(f, &o.Dir)
 		wire.Uint32s(f, (*uint32)(&o.Keep))
 		wire.Bools(f, &o.Inherit)
@@ -95,7 +95,7 @@ var restoreOp = describe(spec[Restore]{
 		}
 		return t
 	},
-	fields: func(f *wire.Fields, o *Restore) {
+	fields: func(f *wire.FieldCodec, o *Restore) {
 		wire.List(f, &o.Names, RestoreMax, func(r *Restored) {
 			trashKeyFields(f, &r.Key)
 			entryFields(f, &r.To.Dir, &r.To.Name)
@@ -110,7 +110,7 @@ func (DropTrash) kind() *kind { return dropTrashOp }
 var dropTrashOp = describe(spec[DropTrash]{
 	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, Traits: upkeep,
 	sender: users, userMay: (*apply).mayDropTrash,
-	fields: func(f *wire.Fields, o *DropTrash) {
+	fields: func(f *wire.FieldCodec, o *DropTrash) {
 		wire.List(f, &o.Keys, ListMax, func(k *TrashKey) { trashKeyFields(f, k) })
 		wire.Byte(f, &o.Cause)
 		wire.Ints(f, &o.Time)
@@ -139,7 +139,7 @@ func (WantRoom) kind() *kind { return wantRoomOp }
 
 var wantRoomOp = describe(spec[WantRoom]{
 	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfWantRoom, Traits: upkeep, sender: users,
-	fields: func(f *wire.Fields, o *WantRoom) {
+	fields: func(f *wire.FieldCodec, o *WantRoom) {
 		wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &o.Time)
 		if f.More(o.Loan != 0) {
@@ -162,7 +162,7 @@ func levelOfWantRoom(o WantRoom) uint32 {
 	return level.Safety
 }
 
-func trashKeyFields(f *wire.Fields, k *TrashKey) {
+func trashKeyFields(f *wire.FieldCodec, k *TrashKey) {
 	wire.Uint32s(f, (*uint32)(&k.Keep), &k.Op)
 	wire.Uints(f, &k.Index)
 }

@@ -20,7 +20,7 @@ var endDelegationOp = describe(spec[EndDelegation]{
 	number: 8, name: "end delegations", level: level.First, Traits: upkeep,
 	sender: admins, readerMay: func(o EndDelegation, c state.Context) bool { return o.Session == c.Session },
 	touches: func(o EndDelegation) Touched { return Touched{Inos: o.Inos, Ending: o.Inos} },
-	fields: func(f *wire.Fields, o *EndDelegation) {
+	fields: func(f *wire.FieldCodec, o *EndDelegation) {
 		wire.Uints(f, &o.Session)
 		inosFields(f, &o.Inos)
 	},
@@ -31,7 +31,7 @@ func (Reap) kind() *kind { return reapOp }
 
 var reapOp = describe(spec[Reap]{
 	number: 9, name: "reap", level: level.First, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Reap) { inosFields(f, &o.Inos) },
+	fields: func(f *wire.FieldCodec, o *Reap) { inosFields(f, &o.Inos) },
 	apply:  (*apply).reap,
 })
 
@@ -39,7 +39,7 @@ func (Trim) kind() *kind { return trimOp }
 
 var trimOp = describe(spec[Trim]{
 	number: 10, name: "trim", level: level.First, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Trim) { wire.Uints(f, &o.Ino) },
+	fields: func(f *wire.FieldCodec, o *Trim) { wire.Uints(f, &o.Ino) },
 	apply:  (*apply).trim,
 })
 
@@ -56,7 +56,7 @@ var unmeasuredStableOp, stableOp = describe(stableSpec(11, true)), describe(stab
 func stableSpec(number byte, unmeasured bool) spec[Stable] {
 	return spec[Stable]{
 		number: number, name: "settle commits", level: level.First, Traits: upkeep, sender: admins,
-		fields: func(f *wire.Fields, o *Stable) {
+		fields: func(f *wire.FieldCodec, o *Stable) {
 			o.unmeasured = unmeasured
 			wire.List(f, &o.Marks, ListMax, func(m *Mark) {
 				wire.Fixed(f, m.Peer[:])
@@ -80,7 +80,7 @@ var replaceOp = describe(spec[Replace]{
 
 func levelOfReplace(o Replace) uint32 { return max(levelOfExtents(o.Old), levelOfExtents(o.New)) }
 
-func replaceFields(f *wire.Fields, o *Replace) {
+func replaceFields(f *wire.FieldCodec, o *Replace) {
 	wire.Uints(f, &o.Ino)
 	wire.Field(f, &o.Old, appendExtents, readExtents)
 	wire.Field(f, &o.New, appendExtents, readExtents)
@@ -90,7 +90,7 @@ func (Confirm) kind() *kind { return confirmOp }
 
 var confirmOp = describe(spec[Confirm]{
 	number: 13, name: "confirm deletions", level: level.First, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Confirm) {
+	fields: func(f *wire.FieldCodec, o *Confirm) {
 		wire.Fixed(f, o.Peer[:])
 		wire.Uints(f, &o.Index)
 	},
@@ -101,7 +101,7 @@ func (Format) kind() *kind { return formatOp }
 
 var formatOp = describe(spec[Format]{
 	number: 14, name: "format", level: level.First, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Format) {
+	fields: func(f *wire.FieldCodec, o *Format) {
 		wire.Uint32s(f, &o.Mode, &o.UID, &o.GID)
 		wire.Ints(f, &o.Time)
 	},
@@ -112,7 +112,7 @@ func (Reserve) kind() *kind { return reserveOp }
 
 var reserveOp = describe(spec[Reserve]{
 	number: 15, name: "reserve inode numbers", level: level.First, Traits: upkeep, sender: users,
-	fields: func(f *wire.Fields, o *Reserve) { wire.Uints(f, &o.Count) },
+	fields: func(f *wire.FieldCodec, o *Reserve) { wire.Uints(f, &o.Count) },
 	apply:  (*apply).reserve,
 })
 
@@ -127,7 +127,7 @@ var batchOp = describe(spec[Batch]{
 		}
 		return lowest
 	},
-	fields: func(f *wire.Fields, o *Batch) {
+	fields: func(f *wire.FieldCodec, o *Batch) {
 		wire.Uints(f, &o.For, &o.Upto)
 		wire.List(f, &o.Ops, BatchMax, func(op *Op) { wire.Checked(f, op, appendBatched, readBatched) })
 		if !f.More(!o.Peer.IsZero()) {
@@ -157,7 +157,7 @@ func (EndLocks) kind() *kind { return endLocksOp }
 
 var endLocksOp = describe(spec[EndLocks]{
 	number: 19, name: "end locks", level: level.First, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *EndLocks) { wire.Uints(f, &o.Session) },
+	fields: func(f *wire.FieldCodec, o *EndLocks) { wire.Uints(f, &o.Session) },
 	apply:  (*apply).endLocks,
 })
 
@@ -174,7 +174,7 @@ var makeStripeOp = describe(spec[MakeStripe]{
 		}
 		return level.Stripes
 	},
-	fields: func(f *wire.Fields, o *MakeStripe) {
+	fields: func(f *wire.FieldCodec, o *MakeStripe) {
 		id := o.Stripe.ID
 		wire.Fixed(f, id[:])
 		wire.Checked(f, &o.Stripe, func(s Stripe, b []byte) []byte { return s.append(b) }, readStripe)
@@ -184,7 +184,7 @@ var makeStripeOp = describe(spec[MakeStripe]{
 	apply: plain((*apply).makeStripe),
 })
 
-func packedFields(f *wire.Fields, pieces *[]Packed) {
+func packedFields(f *wire.FieldCodec, pieces *[]Packed) {
 	wire.List(f, pieces, PackMax, func(p *Packed) {
 		wire.Uints(f, &p.Ino)
 		wire.Ints(f, &p.Off)
@@ -198,7 +198,7 @@ func (MoveShard) kind() *kind { return moveShardOp }
 
 var moveShardOp = describe(spec[MoveShard]{
 	number: 27, name: "move a shard", level: level.Stripes, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *MoveShard) {
+	fields: func(f *wire.FieldCodec, o *MoveShard) {
 		wire.Fixed(f, o.Shard[:])
 		wire.Fixed(f, o.From[:])
 		wire.Fixed(f, o.To[:])
@@ -210,7 +210,7 @@ func (Relayout) kind() *kind { return relayoutOp }
 
 var relayoutOp = describe(spec[Relayout]{
 	number: 28, name: "pass on a layout", level: level.Relayouts, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Relayout) { wire.Uints(f, &o.Dir) },
+	fields: func(f *wire.FieldCodec, o *Relayout) { wire.Uints(f, &o.Dir) },
 	apply:  (*apply).relayout,
 })
 
@@ -218,7 +218,7 @@ func (Recount) kind() *kind { return recountOp }
 
 var recountOp = describe(spec[Recount]{
 	number: 29, name: "recount replicas", level: level.Relayouts, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Recount) {
+	fields: func(f *wire.FieldCodec, o *Recount) {
 		wire.List(f, &o.Spots, ListMax, func(s *FileOffset) {
 			wire.Uints(f, &s.Ino)
 			wire.Ints(f, &s.Off)
@@ -231,7 +231,7 @@ func (Acquire) kind() *kind { return acquireOp }
 
 var acquireOp = describe(spec[Acquire]{
 	number: 30, name: "delegate", level: level.Acquisitions, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Acquire) { inosFields(f, &o.Inos) },
+	fields: func(f *wire.FieldCodec, o *Acquire) { inosFields(f, &o.Inos) },
 	apply:  plain((*apply).acquire),
 })
 
@@ -239,7 +239,7 @@ func (Renew) kind() *kind { return renewOp }
 
 var renewOp = describe(spec[Renew]{
 	number: 31, name: "encrypt shared extents", level: level.Encryption, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Renew) {
+	fields: func(f *wire.FieldCodec, o *Renew) {
 		wire.Bools(f, &o.Again)
 		replaceFields(f, &o.Replace)
 	},
@@ -252,7 +252,7 @@ func (PackSmall) kind() *kind { return packSmallOp }
 
 var packSmallOp = describe(spec[PackSmall]{
 	number: 32, name: "pack small files", level: level.Packs, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *PackSmall) {
+	fields: func(f *wire.FieldCodec, o *PackSmall) {
 		wire.Field(f, &o.Span, appendSpan, readSpan)
 		wire.Field(f, &o.Location, func(b []byte, l placement.Location) []byte { return l.Append(b) },
 			placement.ReadLocation)

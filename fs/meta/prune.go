@@ -40,7 +40,7 @@ func (Prune) kind() *kind { return pruneOp }
 
 var pruneOp = describe(spec[Prune]{
 	number: 72, name: "prune history", level: level.Safety, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Prune) {
+	fields: func(f *wire.FieldCodec, o *Prune) {
 		wire.List(f, &o.Versions, pruneVersions, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
 		wire.List(f, &o.Shadows, pruneShadows, func(m *Merge) {
 			wire.Uints(f, &m.File)

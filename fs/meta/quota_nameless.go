@@ -28,7 +28,7 @@ func (CountNameless) kind() *kind { return countNamelessOp }
 var countNamelessOp = describe(spec[CountNameless]{
 	number: 91, name: "count files without a name", level: level.Homes, Traits: upkeep,
 	sender: users, userMay: (*apply).mayCountNameless,
-	fields: func(f *wire.Fields, o *CountNameless) {
+	fields: func(f *wire.FieldCodec, o *CountNameless) {
 		wire.List(f, &o.Open, NamelessMax, func(g *Growing) {
 			wire.Uints(f, &g.Ino)
 			wire.Uints(f, &g.Exempt)

@@ -26,7 +26,7 @@ func (SetQuota) kind() *kind { return setQuotaOp }
 
 var setQuotaOp = describe(spec[SetQuota]{
 	number: 80, name: "set a quota", level: level.Safety, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *SetQuota) {
+	fields: func(f *wire.FieldCodec, o *SetQuota) {
 		wire.Uints(f, &o.Dir)
 		wire.Ints(f, &o.MaxBytes, &o.MaxFiles)
 	},
@@ -37,7 +37,7 @@ func (WalkTrees) kind() *kind { return walkTreesOp }
 
 var walkTreesOp = describe(spec[WalkTrees]{
 	number: 81, name: "count for quotas", level: level.Safety, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *WalkTrees) { inosFields(f, &o.Dirs) },
+	fields: func(f *wire.FieldCodec, o *WalkTrees) { inosFields(f, &o.Dirs) },
 	apply:  plain((*apply).walkTrees),
 })
 

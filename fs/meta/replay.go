@@ -53,7 +53,7 @@ func (n *Inode) RightsSetByOthers(sessions ...uint64) bool {
 func (c Commit) Numbered() bool { return c.Record != 0 || c.Partial }
 
 // commitOptions encodes Attrs and the fields from Record on. Before level.Homes their set was a boolean for Attrs.
-func commitOptions(f *wire.Fields, o *Commit) {
+func commitOptions(f *wire.FieldCodec, o *Commit) {
 	const hasAttrs, hasRecord, grows, yields, hasOver, hasWritten, races = 1, 2, 4, 8, 16, 32, 64
 	var set byte
 	if o.Attrs.Mask != 0 {

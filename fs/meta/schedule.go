@@ -135,11 +135,11 @@ var scheduleOp = describe(spec[Schedule]{
 		}
 		return level.Safety
 	},
-	fields: func(f *wire.Fields, o *Schedule) { o.fields(f) },
+	fields: func(f *wire.FieldCodec, o *Schedule) { o.fields(f) },
 	apply:  plain((*apply).schedule),
 })
 
-func (s *Schedule) fields(f *wire.Fields) {
+func (s *Schedule) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.Dir)
 	wire.String(f, &s.Path, pathMax)
 	wire.Ints(f, &s.Time)

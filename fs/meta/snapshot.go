@@ -72,7 +72,7 @@ func (TakeSnapshot) kind() *kind { return takeSnapshotOp }
 var takeSnapshotOp = describe(spec[TakeSnapshot]{
 	number: 70, name: "take a snapshot", level: level.Safety, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins, levelOf: levelOfTakeSnapshot,
-	fields: func(f *wire.Fields, o *TakeSnapshot) {
+	fields: func(f *wire.FieldCodec, o *TakeSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
 		wire.String(f, &o.Path, pathMax)
@@ -89,7 +89,7 @@ func (DropSnapshot) kind() *kind { return dropSnapshotOp }
 
 var dropSnapshotOp = describe(spec[DropSnapshot]{
 	number: 71, name: "delete a snapshot", level: level.Safety, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *DropSnapshot) {
+	fields: func(f *wire.FieldCodec, o *DropSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
 		wire.Uints(f, &o.Number)

@@ -24,7 +24,7 @@ var supplantOp = describe(spec[Supplant]{
 	touches: func(o Supplant) Touched {
 		return Touched{Inos: []Ino{o.Ino}, Old: []Entry{{o.Dir, o.Name}}, Overwrites: o.Over}
 	},
-	fields: func(f *wire.Fields, o *Supplant) {
+	fields: func(f *wire.FieldCodec, o *Supplant) {
 		wire.Uints(f, &o.Ino, &o.Over)
 		entryFields(f, &o.Dir, &o.Name)
 		wire.String(f, &o.Via, nameLimit)

@@ -26,7 +26,7 @@ var denialKey = []byte{tag, 'J'}
 
 func (DenyRoom) kind() *kind { return denyRoomOp }
 
-func (o *DenyRoom) fields(f *wire.Fields) {
+func (o *DenyRoom) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.Wants, DeniedMax, func(w *Want) {
 		wire.Checked(f, &w.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &w.Loan)
@@ -36,7 +36,7 @@ func (o *DenyRoom) fields(f *wire.Fields) {
 
 var denyRoomOp = describe(spec[DenyRoom]{
 	number: 170, name: "deny room", level: level.WayBack, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *DenyRoom) { o.fields(f) },
+	fields: func(f *wire.FieldCodec, o *DenyRoom) { o.fields(f) },
 	apply: plain(func(a *apply, o DenyRoom) error {
 		return a.tx.Set(denialKey, wire.AppendFields(nil, o.fields))
 	}),

@@ -57,7 +57,7 @@ func (f *Fallback) OldSize() int64 { return max(f.Bytes, f.EarlierBytes) }
 
 func fallbackKey(file Ino) []byte { return be(prefix('O'), uint64(file)) }
 
-func (f *Fallback) fields(w *wire.Fields) {
+func (f *Fallback) fields(w *wire.FieldCodec) {
 	trashKeyFields(w, &f.Key)
 	wire.Ints(w, &f.Bytes)
 	for i := range f.Peer {
@@ -175,7 +175,7 @@ func (EndSaves) kind() *kind { return endSavesOp }
 var endSavesOp = describe(spec[EndSaves]{
 	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, Traits: upkeep,
 	sender: users,
-	fields: func(f *wire.Fields, o *EndSaves) {
+	fields: func(f *wire.FieldCodec, o *EndSaves) {
 		wire.List(f, &o.Saves, EndSavesMax, func(s *EndedSave) {
 			wire.Uints(f, &s.File)
 			wire.Byte(f, &s.State)

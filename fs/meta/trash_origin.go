@@ -45,7 +45,7 @@ func (o Origin) level() uint32 {
 	return level.First
 }
 
-func (o *Origin) fields(f *wire.Fields) {
+func (o *Origin) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &o.Removal)
 	wire.Byte(f, &o.Kind)
 }
@@ -94,7 +94,7 @@ func lossKey(dir Ino) []byte { return be(prefix('Z'), uint64(dir)) }
 
 type losses []Loss // the oldest first
 
-func (l *losses) fields(f *wire.Fields) {
+func (l *losses) fields(f *wire.FieldCodec) {
 	wire.List(f, (*[]Loss)(l), lossesMax, func(x *Loss) {
 		wire.Uint32s(f, &x.Removal)
 		wire.Uints(f, &x.Names)

@@ -21,7 +21,7 @@ func (Prolong) kind() *kind { return prolongOp }
 
 var prolongOp = describe(spec[Prolong]{
 	number: 165, name: "prolong entries", level: level.Everyday, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Prolong) {
+	fields: func(f *wire.FieldCodec, o *Prolong) {
 		wire.List(f, &o.Keys, ProlongMax, func(k *TrashKey) { trashKeyFields(f, k) })
 	},
 	apply: plain(func(a *apply, o Prolong) error {

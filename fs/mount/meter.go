@@ -53,7 +53,7 @@ type Figures struct {
 // Kind is one kind of request.
 type Kind struct {
 	Name string
-	latency.Figures
+	latency.Stats
 }
 
 // Figures returns the counts until now. Kinds that never came are left out, and those of one name are added up.

@@ -43,7 +43,7 @@ type record struct {
 	changes []change
 }
 
-func (r *record) fields(f *wire.Fields) {
+func (r *record) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.serial)
 	wire.String(f, &r.era, textMax)
 	wire.List(f, &r.changes, 1<<20, func(c *change) {

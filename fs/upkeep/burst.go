@@ -14,7 +14,7 @@ import (
 )
 
 // DefaultHours are long enough to verify 8 TB in two weeks, at less than 64 MiB a second.
-var DefaultHours = clock.Hours{From: 2 * time.Hour, Length: 3 * time.Hour}
+var DefaultHours = clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour}
 
 const (
 	burstFile      = "burst.json" // in the data directory: a restart must not begin the day's burst again

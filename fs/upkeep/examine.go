@@ -34,7 +34,7 @@ func (*Examine) Kind() wire.Kind          { return KindExamine }
 func (m *Examine) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *Examine) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *Examine) fields(f *wire.Fields) {
+func (m *Examine) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, m.Extent[:])
 	wire.Bools(f, &m.Quick)
 	if f.More(m.Once) {

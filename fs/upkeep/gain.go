@@ -27,7 +27,7 @@ type (
 	}
 )
 
-func (m *gainAsk) fields(f *wire.Fields) {
+func (m *gainAsk) fields(f *wire.FieldCodec) {
 	wire.List(f, &m.spans, meta.FreedSpansMax, func(s *blockstore.Span) {
 		for i := range s.Extent {
 			wire.Byte(f, &s.Extent[i])
@@ -40,7 +40,7 @@ func (*gainAsk) Kind() wire.Kind          { return KindGain }
 func (m *gainAsk) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *gainAsk) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *gainAnswer) fields(f *wire.Fields) {
+func (m *gainAnswer) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &m.bytes)
 	wire.List(f, &m.useful, meta.FreedSpansMax, func(is *bool) { wire.Bools(f, is) })
 }

@@ -70,10 +70,10 @@ func (u *Upkeep) AllDisks(ctx context.Context, p cluster.PeerID) error {
 // standing is the question, which is empty, and the answer: a member.Standing in JSON.
 type standing struct{ Doc []byte }
 
-func (*standing) Kind() wire.Kind          { return KindStanding }
-func (m *standing) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *standing) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
-func (m *standing) fields(f *wire.Fields)  { wire.OwnBytes(f, &m.Doc, standingMax) }
+func (*standing) Kind() wire.Kind             { return KindStanding }
+func (m *standing) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *standing) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *standing) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, standingMax) }
 
 // Standing implements member.Verifier.
 func (u *Upkeep) Standing(ctx context.Context, p cluster.PeerID) (s member.Standing, err error) {

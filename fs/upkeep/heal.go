@@ -27,13 +27,13 @@ type suspect struct{ Extent blockstore.ID }
 // suspected is its answer.
 type suspected struct{}
 
-func (*suspect) Kind() wire.Kind          { return KindSuspect }
-func (m *suspect) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (*suspected) Kind() wire.Kind        { return KindSuspect }
-func (*suspected) Append(b []byte) []byte { return b }
-func (*suspected) Decode(b []byte) error  { return wire.NewReader(b).Done() }
-func (m *suspect) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
-func (m *suspect) fields(f *wire.Fields)  { wire.Fixed(f, m.Extent[:]) }
+func (*suspect) Kind() wire.Kind             { return KindSuspect }
+func (m *suspect) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (*suspected) Kind() wire.Kind           { return KindSuspect }
+func (*suspected) Append(b []byte) []byte    { return b }
+func (*suspected) Decode(b []byte) error     { return wire.NewReader(b).Done() }
+func (m *suspect) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *suspect) fields(f *wire.FieldCodec) { wire.Fixed(f, m.Extent[:]) }
 
 // ServeSuspect answers KindSuspect.
 func (u *Upkeep) ServeSuspect(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {

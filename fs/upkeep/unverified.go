@@ -31,7 +31,7 @@ func (u *Upkeep) Unverified() bool {
 }
 
 // ScrubLeft estimates how long Unverified will hold.
-func (u *Upkeep) ScrubLeft() cluster.ScrubLeft {
+func (u *Upkeep) ScrubLeft() cluster.ScrubMinutesLeft {
 	if !u.Unverified() {
 		return 0
 	}
@@ -58,7 +58,7 @@ func (u *Upkeep) ScrubLeft() cluster.ScrubLeft {
 	if rate == 0 {
 		rate, _, _ = u.Scrubber.Outlook(repair.ScrubState{Fast: true})
 	}
-	return cluster.ScrubLeft(left/rate/60 + 1)
+	return cluster.ScrubMinutesLeft(left/rate/60 + 1)
 }
 
 // scrubPace has the figures for ScrubLeft, which must not wait for a disk.

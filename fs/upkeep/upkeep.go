@@ -63,8 +63,8 @@ type Parts struct {
 	TasksMark  string        // name of the file among the tasks' data which says that they are encrypted
 	SweepEvery time.Duration // between two looks for orphaned extents; 0: an hour
 
-	Hours clock.Hours      // of the daily burst; zero: DefaultHours
-	Now   func() time.Time // the local wall clock
+	Hours clock.DailyWindow // of the daily burst; zero: DefaultHours
+	Now   func() time.Time  // the local wall clock
 }
 
 // Upkeep maintains this peer's own block store.

@@ -47,21 +47,21 @@ func inner(name string) bool {
 // Rank returns the usable addresses of all interfaces, the most promising first: those of the interface with the
 // default route, of other network cards, of tunnels, and of the bridges of containers. IPv4 comes first in each class.
 func Rank(all []Interface) []netip.Addr {
-	type ranked struct {
+	type rankedAddr struct {
 		addr  netip.Addr
 		class int
 	}
 
-	var found []ranked
+	var found []rankedAddr
 	for _, i := range all {
 		for _, a := range i.Addrs {
 			if a = a.Unmap(); a.IsGlobalUnicast() {
-				found = append(found, ranked{a, i.class()})
+				found = append(found, rankedAddr{a, i.class()})
 			}
 		}
 	}
 
-	slices.SortStableFunc(found, func(a, b ranked) int {
+	slices.SortStableFunc(found, func(a, b rankedAddr) int {
 		return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.addr.BitLen(), b.addr.BitLen()))
 	})
 

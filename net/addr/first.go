@@ -17,7 +17,7 @@ const Stagger = 200 * time.Millisecond
 func First[T any](
 	ctx context.Context, addrs []string, try func(ctx context.Context, addr string) (T, error), drop func(T),
 ) (first T, at string, errs []error) {
-	type result struct {
+	type attemptResult struct {
 		i   int
 		got T
 		err error
@@ -25,7 +25,7 @@ func First[T any](
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results := make(chan result, len(addrs))
+	results := make(chan attemptResult, len(addrs))
 	errs = make([]error, len(addrs))
 
 	begun := 0
@@ -36,7 +36,7 @@ func First[T any](
 			begun++
 			go func() {
 				got, err := try(ctx, addrs[i])
-				results <- result{i, got, err}
+				results <- attemptResult{i, got, err}
 			}()
 		}
 	}

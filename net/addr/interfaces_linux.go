@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// details are the facts about interfaces that package net lacks.
-type details struct {
+// interfaceDetails are the facts about interfaces that package net lacks.
+type interfaceDetails struct {
 	defaults map[string]bool     // interfaces with a default route
 	unstable map[netip.Addr]bool // IPv6 addresses that are replaced daily, or not usable
 }
 
-func readDetails() details {
-	k := details{map[string]bool{}, map[netip.Addr]bool{}}
+func readDetails() interfaceDetails {
+	k := interfaceDetails{map[string]bool{}, map[netip.Addr]bool{}}
 	for _, f := range lines("/proc/net/route") {
 		if len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
 			k.defaults[f[0]] = true
@@ -59,11 +59,11 @@ func lines(path string) (all [][]string) {
 	return all
 }
 
-func (k details) isDefault(name string) bool { return k.defaults[name] }
+func (k interfaceDetails) isDefault(name string) bool { return k.defaults[name] }
 
-func (k details) isBridge(name string) bool {
+func (k interfaceDetails) isBridge(name string) bool {
 	_, err := os.Stat(filepath.Join("/sys/class/net", name, "bridge"))
 	return err == nil
 }
 
-func (k details) isUnstable(ip netip.Addr) bool { return k.unstable[ip] }
+func (k interfaceDetails) isUnstable(ip netip.Addr) bool { return k.unstable[ip] }

@@ -14,11 +14,11 @@ const (
 	hugeMax   = 8
 )
 
-// huge is a buffer outside the heap. It is unmapped when the garbage collector frees this value.
-type huge struct{ bytes []byte }
+// hugeBuffer is a buffer outside the heap. It is unmapped when the garbage collector frees this value.
+type hugeBuffer struct{ bytes []byte }
 
 var (
-	hugePool   sync.Pool // of *huge
+	hugePool   sync.Pool // of *hugeBuffer
 	hugeMapped atomic.Int32
 )
 
@@ -35,11 +35,11 @@ func WithContiguous(n int, use func([]byte)) {
 }
 
 // getHuge returns nil if n bytes do not fit, or if no buffer is left.
-func getHuge(n int) *huge {
+func getHuge(n int) *hugeBuffer {
 	if n > hugeBytes {
 		return nil
 	}
-	if h, ok := hugePool.Get().(*huge); ok {
+	if h, ok := hugePool.Get().(*hugeBuffer); ok {
 		return h
 	}
 
@@ -55,7 +55,7 @@ func getHuge(n int) *huge {
 		return nil
 	}
 
-	h := &huge{all[-uintptr(unsafe.Pointer(&all[0]))%hugeBytes:][:hugeBytes:hugeBytes]}
+	h := &hugeBuffer{all[-uintptr(unsafe.Pointer(&all[0]))%hugeBytes:][:hugeBytes:hugeBytes]}
 	_ = unix.Madvise(h.bytes, unix.MADV_HUGEPAGE) // a kernel without huge pages gives small ones
 	runtime.AddCleanup(h, func(all []byte) {
 		_ = unix.Munmap(all) // it cannot fail for a whole mapping

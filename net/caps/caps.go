@@ -4,38 +4,38 @@ package caps
 
 import "sync/atomic"
 
-// Cap is one such size.
-type Cap struct {
+// Limit is one such size.
+type Limit struct {
 	name          string
 	shipped, tiny int
 	reached       atomic.Bool
 }
 
 var (
-	all  []*Cap
+	all  []*Limit
 	tiny atomic.Bool
 )
 
 // New declares a cap. Call it only in the declaration of a package's variable.
-func New(name string, shipped, tiny int) *Cap {
-	c := &Cap{name: name, shipped: shipped, tiny: tiny}
+func New(name string, shipped, tiny int) *Limit {
+	c := &Limit{name: name, shipped: shipped, tiny: tiny}
 	all = append(all, c)
 	return c
 }
 
 // Max returns the size.
-func (c *Cap) Max() int {
+func (l *Limit) Max() int {
 	if tiny.Load() {
-		return c.tiny
+		return l.tiny
 	}
-	return c.shipped
+	return l.shipped
 }
 
 // Full reports whether n items leave no room for another one.
-func (c *Cap) Full(n int) bool {
-	full := n >= c.Max()
+func (l *Limit) Full(n int) bool {
+	full := n >= l.Max()
 	if full {
-		c.reached.Store(true)
+		l.reached.Store(true)
 	}
 	return full
 }

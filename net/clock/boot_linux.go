@@ -15,14 +15,14 @@ import (
 // apartMax is how far the wall clock may seem to have moved, because time.Now reads two clocks one after the other.
 const apartMax = 20 * time.Microsecond
 
-// anchor is a reading of CLOCK_BOOTTIME, and Go's clocks at the same moment.
-type anchor struct {
+// bootAnchor is a reading of CLOCK_BOOTTIME, and Go's clocks at the same moment.
+type bootAnchor struct {
 	boot time.Duration
 	at   time.Time
 }
 
 var (
-	anchored atomic.Pointer[anchor]
+	anchored atomic.Pointer[bootAnchor]
 	latest   atomic.Int64 // the largest result of sinceBoot
 )
 
@@ -54,13 +54,13 @@ func sinceBoot(now time.Time) time.Duration {
 
 	boot, after := time.Duration(ts.Nano()), time.Now()
 	if monotonic(now) && after.Sub(now) < apartMax && after.Round(0).Sub(now.Round(0)).Abs() < apartMax {
-		anchored.Store(&anchor{boot, after}) // the thread was not interrupted between the readings
+		anchored.Store(&bootAnchor{boot, after}) // the thread was not interrupted between the readings
 	}
 	return boot
 }
 
 // after returns CLOCK_BOOTTIME when the monotonic clock and the wall clock have advanced by so much. It returns false
 // if they disagree, or if the anchor is older than a second.
-func (a *anchor) after(monotonic, wall time.Duration) (boot time.Duration, ok bool) {
+func (a *bootAnchor) after(monotonic, wall time.Duration) (boot time.Duration, ok bool) {
 	return a.boot + monotonic, 0 <= monotonic && monotonic < time.Second && (wall-monotonic).Abs() < apartMax
 }

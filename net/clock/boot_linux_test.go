@@ -29,7 +29,7 @@ func TestBootFollowsTheKernel(t *testing.T) {
 
 func TestAnchorIsNotUsedAfterASuspend(t *testing.T) {
 	const ms = time.Millisecond
-	a := anchor{boot: time.Hour}
+	a := bootAnchor{boot: time.Hour}
 	if boot, ok := a.after(5*ms, 5*ms+time.Microsecond); !ok || boot != time.Hour+5*ms {
 		t.Errorf("%v, %v", boot, ok)
 	}

@@ -13,8 +13,8 @@ import (
 // Day is the length of a day without a change of summer time.
 const Day = 24 * time.Hour
 
-// Hours is a part of each day. It may reach into the next day.
-type Hours struct {
+// DailyWindow is a part of each day. It may reach into the next day.
+type DailyWindow struct {
 	From   time.Duration // on the face of the local clock
 	Length time.Duration
 }
@@ -72,7 +72,7 @@ func TimeOfDayText(t time.Duration) string {
 }
 
 // ParseHours reads two times of day, such as 2-5, 22:30-1, 11pm to 5am or 0-24. The error is fault.Invalid.
-func ParseHours(text string) (Hours, error) {
+func ParseHours(text string) (DailyWindow, error) {
 	ends := append(fromTo.Split(text, 2), "")
 	from, okFrom := sinceMidnight(ends[0])
 	to, okTo := sinceMidnight(ends[1])
@@ -81,24 +81,26 @@ func ParseHours(text string) (Hours, error) {
 	}
 	switch {
 	case !okFrom || !okTo || from == to:
-		return Hours{}, fault.New("hours", fault.Invalid, "%q: write FROM-TO, such as 2-5, 11pm-5am or 0-24", text)
+		return DailyWindow{}, fault.New("hours", fault.Invalid, "%q: write FROM-TO, such as 2-5, 11pm-5am or 0-24",
+			text)
 	case to-from > Day/2 && halfOfDay.MatchString(ends[0]) != halfOfDay.MatchString(ends[1]): // as in 1-5pm
-		return Hours{}, fault.New("hours", fault.Invalid, "%q is ambiguous: write am or pm after both times", text)
+		return DailyWindow{}, fault.New("hours", fault.Invalid, "%q is ambiguous: write am or pm after both times",
+			text)
 	}
-	return Hours{from % Day, to - from}, nil
+	return DailyWindow{from % Day, to - from}, nil
 }
 
 // String returns a text such as 22:30-1:00.
-func (h Hours) String() string {
-	to := (h.From+h.Length-1)%Day + 1
-	return fmt.Sprintf("%d:%02d-%d:%02d", h.From/time.Hour, h.From/time.Minute%60, to/time.Hour, to/time.Minute%60)
+func (w DailyWindow) String() string {
+	to := (w.From+w.Length-1)%Day + 1
+	return fmt.Sprintf("%d:%02d-%d:%02d", w.From/time.Hour, w.From/time.Minute%60, to/time.Hour, to/time.Minute%60)
 }
 
 // Around returns when the hours last began, and when they begin next, in the time zone of now.
-func (h Hours) Around(now time.Time) (last, next time.Time) {
+func (w DailyWindow) Around(now time.Time) (last, next time.Time) {
 	year, month, day := now.Date()
 	on := func(day int) time.Time {
-		return time.Date(year, month, day, 0, 0, int(h.From/time.Second), 0, now.Location())
+		return time.Date(year, month, day, 0, 0, int(w.From/time.Second), 0, now.Location())
 	}
 	day++ // if summer time skips midnight, the next day may begin early
 	for on(day).After(now) {

@@ -8,13 +8,13 @@ import (
 
 func TestParseHours(t *testing.T) {
 	const h = time.Hour
-	for text, want := range map[string]Hours{
+	for text, want := range map[string]DailyWindow{
 		"2-5": {2 * h, 3 * h}, "22:30-01": {22*h + h/2, 2*h + h/2}, "0-24": {0, Day}, "24-1": {0, h},
 		"": {}, "2": {}, "2-2": {}, "24-0": {}, "2-25": {}, "-1-3": {}, "2:60-5": {}, "2-5-7": {},
 		"11pm-5am": {23 * h, 6 * h}, "2-5am": {2 * h, 3 * h}, "10 PM to midnight": {22 * h, 2 * h},
 		"1am-5pm": {h, 16 * h}, "1-5pm": {}, "11-5am": {}, "1pm-5": {}, "noon-5": {},
 	} {
-		if got, err := ParseHours(text); got != want || (err != nil) != (want == Hours{}) {
+		if got, err := ParseHours(text); got != want || (err != nil) != (want == DailyWindow{}) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
@@ -27,7 +27,7 @@ func TestHoursBeginOnceOnEveryDay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, h := range []Hours{{2 * time.Hour, time.Hour}, {0, time.Hour}} {
+		for _, h := range []DailyWindow{{2 * time.Hour, time.Hour}, {0, time.Hour}} {
 			days := map[time.Time]bool{}
 			for now := time.Date(2025, 1, 1, 3, 0, 0, 0, zone); now.Year() == 2025; now = now.Add(time.Hour) {
 				last, next := h.Around(now)

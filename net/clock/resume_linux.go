@@ -23,8 +23,8 @@ const (
 // pause is added to Boot at each resume, because the true length is unknown. It is longer than a lease and an election.
 const pause = 3 * time.Second
 
-// resumes counts the changes of a VMClock's marker.
-type resumes struct {
+// resumeCounter counts the changes of a VMClock's marker.
+type resumeCounter struct {
 	marker *atomic.Uint64 // in the page
 
 	mu    sync.Mutex // serializes changes of the fields below
@@ -32,7 +32,7 @@ type resumes struct {
 	count atomic.Int64
 }
 
-var hypervisor atomic.Pointer[resumes]
+var hypervisor atomic.Pointer[resumeCounter]
 
 // CountResumes makes Boot jump whenever the hypervisor reports that this virtual machine was stopped. It returns false
 // if the machine has no such report, or this user may not read it. Call it once, before the first Boot.
@@ -54,7 +54,7 @@ func countResumes(device string) bool {
 		return false
 	}
 
-	r := &resumes{marker: (*atomic.Uint64)(unsafe.Pointer(&page[vmclockMarker]))}
+	r := &resumeCounter{marker: (*atomic.Uint64)(unsafe.Pointer(&page[vmclockMarker]))}
 	r.seen.Store(r.marker.Load())
 	hypervisor.Store(r)
 	return true

@@ -2,14 +2,14 @@ package cluster
 
 import "fmt"
 
-// ScrubLeft is the number of minutes until a peer's scrub has verified its disks. 0 means unknown.
-type ScrubLeft int64
+// ScrubMinutesLeft is the number of minutes until a peer's scrub has verified its disks. 0 means unknown.
+type ScrubMinutesLeft int64
 
 // ScrubPaused says that a person has paused the scrub.
-const ScrubPaused ScrubLeft = -1
+const ScrubPaused ScrubMinutesLeft = -1
 
 // Describe returns a sentence about a peer with an unverified disk.
-func (left ScrubLeft) Describe(peer string) string {
+func (left ScrubMinutesLeft) Describe(peer string) string {
 	text := "the scrub of " + peer + " has yet to verify a returned disk"
 	switch {
 	case left == ScrubPaused:

@@ -35,21 +35,21 @@ var (
 	group6 = netip.MustParseAddr("ff02::d:f5")
 )
 
-// Options configure a Discover. The zero value listens on the default port and sends nothing.
+// Options configure a Service. The zero value listens on the default port and sends nothing.
 type Options struct {
 	Beacon   func() Beacon    // returns this peer's beacon; nil: send none
 	Key      []byte           // the cluster's key for beacons; none: no beacon is proven
 	Port     uint16           // default Port
 	Trackers []string         // HOST or HOST:PORT of peers in other networks
 	Every    time.Duration    // between two beacons; default 5 s
-	OnPeer   func(Heard)      // called for each proven beacon of another peer; must be quick
+	OnPeer   func(NearbyPeer) // called for each proven beacon of another peer; must be quick
 	Networks func() []Network // networks to send to; default Interfaces
 	Log      *slog.Logger     // default: discard
 }
 
-// Counts counts packets since the start, for the doctor. Beacons that are sent while not even the own ones arrive
+// PacketCounts counts packets since the start, for the doctor. Beacons that are sent while not even the own ones arrive
 // indicate a firewall that drops them.
-type Counts struct {
+type PacketCounts struct {
 	Sent    uint64 // packets that the kernel accepted
 	Failed  uint64 // packets that it refused
 	Heard   uint64 // beacons of other peers
@@ -57,41 +57,41 @@ type Counts struct {
 	Dropped uint64 // repeated, too many, or no beacons
 }
 
-// Discover sends and receives beacons.
-type Discover struct {
+// Service sends and receives beacons.
+type Service struct {
 	o       Options
-	table   table
+	table   peerTable
 	tracker tracker
 
 	sent, failed, heard, own, dropped atomic.Uint64
 }
 
-// New returns a Discover. Run starts its work.
-func New(o Options) *Discover {
+// New returns a Service. Run starts its work.
+func New(o Options) *Service {
 	o.Port = cmp.Or(o.Port, Port)
 	o.Every = cmp.Or(o.Every, 5*time.Second)
 	if o.OnPeer == nil {
-		o.OnPeer = func(Heard) {}
+		o.OnPeer = func(NearbyPeer) {}
 	}
 	if o.Networks == nil {
 		o.Networks = Interfaces
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	return &Discover{o: o}
+	return &Service{o: o}
 }
 
 // Counts returns the counts so far.
-func (d *Discover) Counts() Counts {
-	return Counts{d.sent.Load(), d.failed.Load(), d.heard.Load(), d.own.Load(), d.dropped.Load()}
+func (s *Service) Counts() PacketCounts {
+	return PacketCounts{s.sent.Load(), s.failed.Load(), s.heard.Load(), s.own.Load(), s.dropped.Load()}
 }
 
 // Nearby returns the peers that were heard in the last half minute, of all clusters, by name.
-func (d *Discover) Nearby() []Heard { return d.table.all(time.Now()) }
+func (s *Service) Nearby() []NearbyPeer { return s.table.all(time.Now()) }
 
 // Run sends and listens until ctx ends. Several processes of one machine may run at once. It returns an error when it
 // cannot open the port; a peer also works without beacons.
-func (d *Discover) Run(ctx context.Context) error {
-	conn, err := listen(ctx, "udp4", d.o.Port)
+func (s *Service) Run(ctx context.Context) error {
+	conn, err := listen(ctx, "udp4", s.o.Port)
 	if err != nil {
 		return fault.Because("discover", fault.Busy, err)
 	}
@@ -99,27 +99,27 @@ func (d *Discover) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer conn.Close()
-	wg.Go(func() { d.listen(ctx, conn) })
+	wg.Go(func() { s.listen(ctx, conn) })
 
-	conn6, err := listen(ctx, "udp6", d.o.Port)
+	conn6, err := listen(ctx, "udp6", s.o.Port)
 	if err != nil {
 		conn6 = nil // a machine without IPv6
 	} else {
 		defer conn6.Close()
-		wg.Go(func() { d.listen(ctx, conn6) })
+		wg.Go(func() { s.listen(ctx, conn6) })
 	}
 
-	if d.o.Beacon != nil && len(d.o.Trackers) > 0 {
-		wg.Go(func() { d.every(ctx, func() { d.register(ctx, conn, conn6) }) }) // looking up a name may take long
+	if s.o.Beacon != nil && len(s.o.Trackers) > 0 {
+		wg.Go(func() { s.every(ctx, func() { s.register(ctx, conn, conn6) }) }) // looking up a name may take long
 	}
 
-	d.every(ctx, func() {
-		networks := d.o.Networks()
+	s.every(ctx, func() {
+		networks := s.o.Networks()
 		for _, n := range networks { // joining again each time covers new interfaces; joining twice does no harm
 			join(conn, conn6, n)
 		}
-		if d.o.Beacon != nil {
-			d.send(ctx, networks, conn6)
+		if s.o.Beacon != nil {
+			s.send(ctx, networks, conn6)
 		}
 	})
 	return nil
@@ -127,8 +127,8 @@ func (d *Discover) Run(ctx context.Context) error {
 
 // every calls fn now and then every Options.Every, until ctx ends. On standby it does so just often enough for the
 // others to remember this peer.
-func (d *Discover) every(ctx context.Context, fn func()) {
-	tick := clock.NewTicker(ctx, d.o.Every)
+func (s *Service) every(ctx context.Context, fn func()) {
+	tick := clock.NewTicker(ctx, s.o.Every)
 	defer tick.Stop()
 	for last := (time.Time{}); ; {
 		if !clock.OnStandby(ctx) || time.Since(last) > forgetAfter/2 {
@@ -142,52 +142,52 @@ func (d *Discover) every(ctx context.Context, fn func()) {
 }
 
 // packet returns this peer's beacon as a packet.
-func (d *Discover) packet(kind byte) []byte {
-	b := d.o.Beacon()
+func (s *Service) packet(kind byte) []byte {
+	b := s.o.Beacon()
 	b.kind = kind
 	b.Sent = time.Now()
-	return b.append(nil, d.o.Key)
+	return b.append(nil, s.o.Key)
 }
 
 // send sends one beacon to each network.
-func (d *Discover) send(ctx context.Context, networks []Network, conn6 *net.UDPConn) {
-	packet := d.packet(toAll)
+func (s *Service) send(ctx context.Context, networks []Network, conn6 *net.UDPConn) {
+	packet := s.packet(toAll)
 	for _, n := range networks {
 		if n.Zone != "" {
 			if conn6 != nil {
-				d.write(conn6, packet, netip.AddrPortFrom(group6.WithZone(n.Zone), d.o.Port))
+				s.write(conn6, packet, netip.AddrPortFrom(group6.WithZone(n.Zone), s.o.Port))
 			}
 			continue
 		}
 		conn, err := from(ctx, n.Addr)
 		if err != nil {
-			d.failed.Add(1)
+			s.failed.Add(1)
 			continue
 		}
 		for _, to := range []netip.Addr{n.Broadcast, group} {
 			if to.IsValid() {
-				d.write(conn, packet, netip.AddrPortFrom(to, d.o.Port))
+				s.write(conn, packet, netip.AddrPortFrom(to, s.o.Port))
 			}
 		}
 		conn.Close()
 	}
 }
 
-func (d *Discover) write(conn net.PacketConn, packet []byte, to netip.AddrPort) {
+func (s *Service) write(conn net.PacketConn, packet []byte, to netip.AddrPort) {
 	if _, err := conn.WriteTo(packet, net.UDPAddrFromAddrPort(to)); err != nil {
-		d.failed.Add(1)
+		s.failed.Add(1)
 	} else {
-		d.sent.Add(1)
+		s.sent.Add(1)
 	}
 }
 
 // register sends this peer's beacon to the trackers, from the socket that gets their answers.
-func (d *Discover) register(ctx context.Context, conn, conn6 *net.UDPConn) {
-	packet := d.packet(register)
-	for _, tracker := range d.o.Trackers {
+func (s *Service) register(ctx context.Context, conn, conn6 *net.UDPConn) {
+	packet := s.packet(register)
+	for _, tracker := range s.o.Trackers {
 		host, port, err := net.SplitHostPort(tracker)
 		if err != nil {
-			host, port = tracker, strconv.Itoa(int(d.o.Port))
+			host, port = tracker, strconv.Itoa(int(s.o.Port))
 		}
 		n, err := strconv.ParseUint(port, 10, 16)
 		if err != nil {
@@ -196,22 +196,22 @@ func (d *Discover) register(ctx context.Context, conn, conn6 *net.UDPConn) {
 
 		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if err != nil {
-			d.failed.Add(1)
-			d.o.Log.Debug("cannot look up the tracker", "name", host, "err", err)
+			s.failed.Add(1)
+			s.o.Log.Debug("cannot look up the tracker", "name", host, "err", err)
 		}
 
 		for _, ip := range ips[:min(len(ips), 4)] {
 			if to := netip.AddrPortFrom(ip.Unmap(), uint16(n)); to.Addr().Is4() {
-				d.write(conn, packet, to)
+				s.write(conn, packet, to)
 			} else if conn6 != nil {
-				d.write(conn6, packet, to)
+				s.write(conn6, packet, to)
 			}
 		}
 	}
 }
 
 // listen handles packets until conn is closed.
-func (d *Discover) listen(ctx context.Context, conn *net.UDPConn) {
+func (s *Service) listen(ctx context.Context, conn *net.UDPConn) {
 	b := make([]byte, packetMax+1)
 	for {
 		n, source, err := conn.ReadFromUDPAddrPort(b)
@@ -222,56 +222,56 @@ func (d *Discover) listen(ctx context.Context, conn *net.UDPConn) {
 			clock.Sleep(ctx, 10*time.Millisecond)
 			continue
 		}
-		for _, p := range d.handle(b[:n], netip.AddrPortFrom(source.Addr().Unmap(), source.Port()), time.Now()) {
-			d.write(conn, p.beacon.append(nil, d.o.Key), p.to)
+		for _, p := range s.handle(b[:n], netip.AddrPortFrom(source.Addr().Unmap(), source.Port()), time.Now()) {
+			s.write(conn, p.beacon.append(nil, s.o.Key), p.to)
 		}
 	}
 }
 
 // handle handles one packet from source, and returns the beacons to pass on.
-func (d *Discover) handle(p []byte, source netip.AddrPort, now time.Time) []packetTo {
-	if !d.table.spend(now) {
-		d.dropped.Add(1)
+func (s *Service) handle(p []byte, source netip.AddrPort, now time.Time) []outgoingBeacon {
+	if !s.table.spend(now) {
+		s.dropped.Add(1)
 		return nil
 	}
 
-	b, proven, err := decode(p, d.o.Key, now)
+	b, proven, err := decode(p, s.o.Key, now)
 	if err != nil || (b.kind == relayed && !proven) {
-		d.dropped.Add(1)
+		s.dropped.Add(1)
 		return nil
 	}
 
 	var self Beacon
-	if d.o.Beacon != nil {
-		self = d.o.Beacon()
+	if s.o.Beacon != nil {
+		self = s.o.Beacon()
 	}
 	if b.Peer == self.Peer {
-		d.own.Add(1)
+		s.own.Add(1)
 		return nil
 	}
 
-	h := Heard{Beacon: b, At: b.at(source.Addr()), Proven: proven, When: now, from: source.String()}
-	fresh, moved := d.table.add(h)
+	h := NearbyPeer{Beacon: b, At: b.at(source.Addr()), Proven: proven, When: now, from: source.String()}
+	fresh, moved := s.table.add(h)
 	if !fresh {
-		d.dropped.Add(1)
+		s.dropped.Add(1)
 		if b.kind != register || !proven {
 			return nil
 		}
 	} else {
-		d.heard.Add(1)
+		s.heard.Add(1)
 	}
 
 	if !proven {
 		return nil
 	}
 	if fresh {
-		d.o.OnPeer(h)
+		s.o.OnPeer(h)
 	}
 
 	if b.kind == relayed || self.Peer.IsZero() {
 		return nil
 	}
-	me := Heard{Beacon: self, At: self.at(netip.Addr{}), Proven: true, When: now}
+	me := NearbyPeer{Beacon: self, At: self.at(netip.Addr{}), Proven: true, When: now}
 	me.Sent = now
-	return d.tracker.hear(h, source, moved, append(d.table.all(now), me))
+	return s.tracker.hear(h, source, moved, append(s.table.all(now), me))
 }

@@ -79,7 +79,7 @@ func FuzzDecode(f *testing.F) {
 // Strangers can neither move a member nor displace one, and cause little work.
 func TestForgedBeaconsDoNoHarm(t *testing.T) {
 	var told []string
-	d := New(Options{Key: key, OnPeer: func(h Heard) { told = append(told, h.At[0]) }})
+	d := New(Options{Key: key, OnPeer: func(h NearbyPeer) { told = append(told, h.At[0]) }})
 	now := noon
 	d.handle(peer(3).append(nil, key), lan, now)
 	for i := range 10_000 {
@@ -157,7 +157,7 @@ func TestPeersOfOneMachineHearEachOther(t *testing.T) {
 				return []Network{{Addr: netip.MustParseAddr("127.0.0.1"),
 					Broadcast: netip.MustParseAddr("127.255.255.255")}}
 			},
-			OnPeer: func(h Heard) {
+			OnPeer: func(h NearbyPeer) {
 				if h.At[0] != "127.0.0.1:9001" {
 					t.Errorf("heard %+v", h)
 				}

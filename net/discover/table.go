@@ -10,8 +10,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Heard is a peer nearby, as its latest beacon describes it.
-type Heard struct {
+// NearbyPeer is a peer nearby, as its latest beacon describes it.
+type NearbyPeer struct {
 	Beacon
 	At     []string // addresses, HOST:PORT, the most promising first
 	Proven bool     // it is a peer of this cluster; otherwise anybody may have sent the beacon
@@ -31,16 +31,16 @@ const (
 	repeatAfter = time.Second
 )
 
-// table remembers who is nearby. Strangers never displace members.
-type table struct {
+// peerTable remembers who is nearby. Strangers never displace members.
+type peerTable struct {
 	mu     sync.Mutex // guards the fields below
 	tokens float64
 	at     time.Time
-	peers  map[cluster.PeerID]Heard
+	peers  map[cluster.PeerID]NearbyPeer
 }
 
 // spend reports whether another packet may be examined.
-func (t *table) spend(now time.Time) bool {
+func (t *peerTable) spend(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.tokens = min(packetsPerSecond, t.tokens+packetsPerSecond*now.Sub(t.at).Seconds())
@@ -53,11 +53,11 @@ func (t *table) spend(now time.Time) bool {
 }
 
 // add notes a beacon. It reports whether that is no repetition, and whether the peer is new or has moved.
-func (t *table) add(h Heard) (fresh, moved bool) {
+func (t *peerTable) add(h NearbyPeer) (fresh, moved bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.peers == nil {
-		t.peers = map[cluster.PeerID]Heard{}
+		t.peers = map[cluster.PeerID]NearbyPeer{}
 	}
 
 	old, known := t.peers[h.Peer]
@@ -100,16 +100,16 @@ func news(was, now []string) bool {
 }
 
 // all returns the peers that were heard lately, by name.
-func (t *table) all(now time.Time) []Heard {
+func (t *peerTable) all(now time.Time) []NearbyPeer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all []Heard
+	var all []NearbyPeer
 	for _, h := range t.peers {
 		if now.Sub(h.When) <= forgetAfter {
 			all = append(all, h)
 		}
 	}
-	slices.SortFunc(all, func(a, b Heard) int {
+	slices.SortFunc(all, func(a, b NearbyPeer) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.PeerName, b.PeerName), a.Peer.Compare(b.Peer))
 	})
 	return all

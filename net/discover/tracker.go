@@ -13,11 +13,11 @@ import (
 // disturbs nobody: members keep the addresses that they have heard, and they can register with several trackers.
 type tracker struct {
 	mu      sync.Mutex
-	members map[cluster.PeerID]registered
+	members map[cluster.PeerID]registration
 	next    int // where the next answer to a registration begins
 }
 
-type registered struct {
+type registration struct {
 	from netip.AddrPort
 	when time.Time
 }
@@ -25,19 +25,19 @@ type registered struct {
 // answers is the number of beacons in the answer to a registration; one that is new here gets all.
 const answers = 4
 
-// packetTo is a beacon on its way to a member.
-type packetTo struct {
+// outgoingBeacon is a beacon on its way to a member.
+type outgoingBeacon struct {
 	to     netip.AddrPort
 	beacon Beacon
 }
 
 // hear returns what to send after a proven beacon h arrived from a socket. moved says that its peer is new or has other
 // addresses, and known are all members that were heard lately, this one included.
-func (t *tracker) hear(h Heard, from netip.AddrPort, moved bool, known []Heard) (out []packetTo) {
+func (t *tracker) hear(h NearbyPeer, from netip.AddrPort, moved bool, known []NearbyPeer) (out []outgoingBeacon) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.members == nil {
-		t.members = map[cluster.PeerID]registered{}
+		t.members = map[cluster.PeerID]registration{}
 	}
 
 	for id, r := range t.members {
@@ -49,7 +49,7 @@ func (t *tracker) hear(h Heard, from netip.AddrPort, moved bool, known []Heard) 
 	if moved {
 		for id, r := range t.members {
 			if id != h.Peer {
-				out = append(out, packetTo{r.from, passOn(h)})
+				out = append(out, outgoingBeacon{r.from, passOn(h)})
 			}
 		}
 	}
@@ -61,11 +61,11 @@ func (t *tracker) hear(h Heard, from netip.AddrPort, moved bool, known []Heard) 
 	if _, old := t.members[h.Peer]; !old || moved {
 		n = len(known)
 	}
-	t.members[h.Peer] = registered{from, h.When}
+	t.members[h.Peer] = registration{from, h.When}
 
 	for i := range min(n, len(known)) {
 		if k := known[(t.next+i)%len(known)]; k.Peer != h.Peer && k.Proven {
-			out = append(out, packetTo{from, passOn(k)})
+			out = append(out, outgoingBeacon{from, passOn(k)})
 		}
 	}
 	t.next += n
@@ -73,7 +73,7 @@ func (t *tracker) hear(h Heard, from netip.AddrPort, moved bool, known []Heard) 
 }
 
 // passOn returns the beacon of h for members in other networks.
-func passOn(h Heard) Beacon {
+func passOn(h NearbyPeer) Beacon {
 	b := h.Beacon
 	b.kind = relayed
 	b.Port = 0

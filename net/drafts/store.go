@@ -39,7 +39,7 @@ func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Opt
 	}
 	defer dir.Close()
 
-	d := &draft{root: root, dir: dir, name: name, o: o}
+	d := &draftFile{root: root, dir: dir, name: name, o: o}
 	defer d.discard()
 	if err := d.create(); err != nil {
 		return 0, err
@@ -74,8 +74,8 @@ func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Opt
 	return size, syncDir(dir)
 }
 
-// draft is a file that is being written. If possible it has no name, so that it vanishes with this process.
-type draft struct {
+// draftFile is a file that is being written. If possible it has no name, so that it vanishes with this process.
+type draftFile struct {
 	root *os.Root
 	dir  *os.File
 	name string // the final one
@@ -85,11 +85,11 @@ type draft struct {
 	staged string // its present name, or ""
 }
 
-func (d *draft) stage() {
+func (d *draftFile) stage() {
 	d.staged = filepath.Join(filepath.Dir(d.name), cluster.UploadPrefix+rand.Text())
 }
 
-func (d *draft) create() (err error) {
+func (d *draftFile) create() (err error) {
 	perm := d.o.Mode | 0o200 // setting attributes needs the right to write
 	if info, err := d.root.Lstat(d.name); err == nil && info.Mode().IsRegular() {
 		perm = 0o600
@@ -103,7 +103,7 @@ func (d *draft) create() (err error) {
 }
 
 // takeRights gives the draft the rights of the file that it will replace, or else those of a new file.
-func (d *draft) takeRights() (replaces bool, err error) {
+func (d *draftFile) takeRights() (replaces bool, err error) {
 	info, err := d.root.Lstat(d.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -121,7 +121,7 @@ func (d *draft) takeRights() (replaces bool, err error) {
 }
 
 // takeNewMode undoes the umask. It adds no right that the directory's default ACL has withheld.
-func (d *draft) takeNewMode() error {
+func (d *draftFile) takeNewMode() error {
 	if d.o.UseUmask {
 		return nil
 	}
@@ -137,7 +137,7 @@ func (d *draft) takeNewMode() error {
 	return nil
 }
 
-func (d *draft) inherit() error {
+func (d *draftFile) inherit() error {
 	old, err := d.root.OpenFile(d.name, forRights, 0)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (d *draft) inherit() error {
 }
 
 // publish gives the synced draft its name.
-func (d *draft) publish() error {
+func (d *draftFile) publish() error {
 	replace, err := d.takeRights() // the copy and the sync may have taken long
 	if err != nil {
 		return err
@@ -192,7 +192,7 @@ func (d *draft) publish() error {
 }
 
 // discard closes the draft. It is gone unless it was published.
-func (d *draft) discard() {
+func (d *draftFile) discard() {
 	d.file.Close() // Sync has reported the errors of a published draft
 	if d.staged != "" {
 		_ = d.root.Remove(d.staged)

@@ -11,19 +11,19 @@ func Advise(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
-	return &advised{err, fmt.Sprintf(format, args...)}
+	return &advisedError{err, fmt.Sprintf(format, args...)}
 }
 
-type advised struct {
+type advisedError struct {
 	error
 	next string
 }
 
-func (a *advised) Unwrap() error { return a.error }
+func (a *advisedError) Unwrap() error { return a.error }
 
 // NextStep returns the advice in err's chain, or "" if there is none.
 func NextStep(err error) string {
-	var a *advised
+	var a *advisedError
 	if errors.As(err, &a) {
 		return a.next
 	}
@@ -33,7 +33,7 @@ func NextStep(err error) string {
 // Plain returns err without the advice around it.
 func Plain(err error) error {
 	for {
-		a, ok := err.(*advised)
+		a, ok := err.(*advisedError)
 		if !ok {
 			return err
 		}

@@ -11,10 +11,10 @@ import (
 	"unicode/utf8"
 )
 
-// set lists the bounds of half-open ranges in ascending order: a start, its end, the next start, and so on.
-type set []rune
+// runeSet lists the bounds of half-open ranges in ascending order: a start, its end, the next start, and so on.
+type runeSet []rune
 
-func (s set) has(r rune) bool {
+func (s runeSet) has(r rune) bool {
 	passed, _ := slices.BinarySearch(s, r+1)
 	return passed%2 == 1
 }
@@ -28,14 +28,14 @@ func IsPrint(r rune) bool { return assigned.has(r) && !unprintable.has(r) }
 // IsLetterOrDigit replaces unicode.IsLetter and unicode.IsDigit.
 func IsLetterOrDigit(r rune) bool { return lettersAndDigits.has(r) }
 
-// shift adds delta to the runes first, first+stride, ..., last.
-type shift struct{ first, last, stride, delta rune }
+// foldRange adds delta to the runes first, first+stride, ..., last.
+type foldRange struct{ first, last, stride, delta rune }
 
-// shifts are in ascending order, and do not overlap.
-type shifts []shift
+// foldTable are in ascending order, and do not overlap.
+type foldTable []foldRange
 
-func (all shifts) apply(r rune) rune {
-	i, _ := slices.BinarySearchFunc(all, r, func(s shift, r rune) int { return cmp.Compare(s.last, r) })
+func (all foldTable) apply(r rune) rune {
+	i, _ := slices.BinarySearchFunc(all, r, func(s foldRange, r rune) int { return cmp.Compare(s.last, r) })
 	if i == len(all) || r < all[i].first || (r-all[i].first)%all[i].stride != 0 {
 		return r
 	}
@@ -54,7 +54,7 @@ func Fold(r rune) rune {
 }
 
 // foldsAdded17 has the 58 runes that Unicode 17.0 folds, and 15.0 does not.
-var foldsAdded17 = shifts{
+var foldsAdded17 = foldTable{
 	{0x1c8a, 0x1c8a, 1, -1}, {0x1fd3, 0x1fd3, 1, 0x390 - 0x1fd3}, {0x1fe3, 0x1fe3, 1, 0x3b0 - 0x1fe3},
 	{0xa7cb, 0xa7cb, 1, 0x264 - 0xa7cb}, {0xa7cd, 0xa7cf, 2, -1}, {0xa7d3, 0xa7d5, 2, -1}, {0xa7db, 0xa7db, 1, -1},
 	{0xa7dc, 0xa7dc, 1, 0x19b - 0xa7dc}, {0xfb06, 0xfb06, 1, -1}, {0x10d70, 0x10d85, 1, -32},

@@ -13,7 +13,7 @@ const (
 	// StretchMax is the most by which Stretch multiplies a time limit.
 	StretchMax = 10
 
-	seconds = 16              // a Delay remembers so many seconds with measurements
+	seconds = 16              // a DelayEstimator remembers so many seconds with measurements
 	often   = 4               // a delay counts if it was reached in so many of them
 	forget  = 3 * time.Minute // without measurements; longer than the stretched wait of a mount that is cut off
 )
@@ -31,10 +31,10 @@ func Stretch(limit, delay time.Duration) time.Duration {
 // Unstretched is the default of options that stretch time limits.
 func Unstretched(limit time.Duration) time.Duration { return limit }
 
-// Delay estimates the delay that a machine or link often has. It ignores single pauses, however long: a machine that
-// was frozen once is not slow. The zero value is ready. Its methods may be called concurrently, with times of one
-// clock.
-type Delay struct {
+// DelayEstimator estimates the delay that a machine or link often has. It ignores single pauses, however long: a
+// machine that was frozen once is not slow. The zero value is ready. Its methods may be called concurrently, with times
+// of one clock.
+type DelayEstimator struct {
 	estimate, measured atomic.Int64
 
 	mu      sync.Mutex
@@ -42,7 +42,7 @@ type Delay struct {
 }
 
 // Took records a delay that has ended now.
-func (d *Delay) Took(now, took time.Duration) {
+func (d *DelayEstimator) Took(now, took time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch last := time.Duration(d.measured.Swap(int64(now))); {
@@ -61,7 +61,7 @@ func (d *Delay) Took(now, took time.Duration) {
 }
 
 // At returns the estimate. It is at most StretchMax times Usual.
-func (d *Delay) At(now time.Duration) time.Duration {
+func (d *DelayEstimator) At(now time.Duration) time.Duration {
 	if now-time.Duration(d.measured.Load()) > forget {
 		return 0
 	}

@@ -19,7 +19,7 @@ func TestStretch(t *testing.T) {
 }
 
 func TestDelayFollowsFrequentDelaysOnly(t *testing.T) {
-	var d Delay
+	var d DelayEstimator
 	var now time.Duration
 	answers := func(n int, took time.Duration) {
 		for range n {

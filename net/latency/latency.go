@@ -27,15 +27,15 @@ func (h *Histogram) Took(d time.Duration) {
 	h.slots[slot].Add(1)
 }
 
-// Figures are the counts of a Histogram.
-type Figures struct {
+// Stats are the counts of a Histogram.
+type Stats struct {
 	Spent time.Duration
 	Slots [len(Steps) + 1]uint64 // requests by the time that they took
 }
 
 // Figures returns the counts until now.
-func (h *Histogram) Figures() Figures {
-	f := Figures{Spent: time.Duration(h.spent.Load())}
+func (h *Histogram) Figures() Stats {
+	f := Stats{Spent: time.Duration(h.spent.Load())}
 	for i := range h.slots {
 		f.Slots[i] = h.slots[i].Load()
 	}
@@ -43,8 +43,8 @@ func (h *Histogram) Figures() Figures {
 }
 
 // Count returns the number of requests.
-func (f Figures) Count() (n uint64) {
-	for _, slot := range f.Slots {
+func (s Stats) Count() (n uint64) {
+	for _, slot := range s.Slots {
 		n += slot
 	}
 	return n

@@ -22,7 +22,7 @@ func Bound(s *http.Server) { BoundTo(s, connsMax) }
 
 // BoundTo is Bound with another limit for connections.
 func BoundTo(s *http.Server, conns int) {
-	c := &connLimit{max: conns}
+	c := &connLimiter{max: conns}
 	s.ConnState = c.state
 	s.Handler = crashOnPanic(s.Handler)
 	s.ReadHeaderTimeout = AskWithin
@@ -30,22 +30,22 @@ func BoundTo(s *http.Server, conns int) {
 	s.MaxHeaderBytes = 16 << 10
 }
 
-// connLimit holds the connections that are waiting for a question, oldest first, and the set of the other ones.
-type connLimit struct {
+// connLimiter holds the connections that are waiting for a question, oldest first, and the set of the other ones.
+type connLimiter struct {
 	max     int
 	mu      sync.Mutex
 	waiting []net.Conn
 	asking  map[net.Conn]bool
 }
 
-func (c *connLimit) state(conn net.Conn, s http.ConnState) {
+func (c *connLimiter) state(conn net.Conn, s http.ConnState) {
 	if out := c.move(conn, s); out != nil {
 		out.Close()
 	}
 }
 
 // move records the new state of conn. It returns the connection that must be closed for it, which may be conn itself.
-func (c *connLimit) move(conn net.Conn, s http.ConnState) (out net.Conn) {
+func (c *connLimiter) move(conn net.Conn, s http.ConnState) (out net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.asking == nil {

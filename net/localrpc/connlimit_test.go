@@ -10,7 +10,7 @@ import (
 // answered never are.
 func TestOldestIdleConnectionIsClosed(t *testing.T) {
 	type conn struct{ net.Conn }
-	c := &connLimit{max: connsMax}
+	c := &connLimiter{max: connsMax}
 	asking := &conn{}
 	c.move(asking, http.StateNew)
 	c.move(asking, http.StateActive)

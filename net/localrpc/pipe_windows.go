@@ -60,7 +60,7 @@ func Listen(dir, name string) (net.Listener, error) {
 		os.Remove(path)
 		return nil, fault.Because(op, fault.Other, err)
 	}
-	return &socket{Listener: l, path: path}, nil
+	return &socketListener{Listener: l, path: path}, nil
 }
 
 // listenAndNote creates a pipe that user owns, and describes it in note, which it closes.

@@ -132,7 +132,7 @@ func TestKilledServerAndItsSuccessor(t *testing.T) {
 	wantNoConnection(t, dir, fault.NotExist, "no daemon runs")
 	wantNoConnection(t, filepath.Join(dir, "none"), fault.NotExist, "no daemon runs")
 	first := greeter(t, dir)
-	first.(*socket).Listener.Close() // the note stays
+	first.(*socketListener).Listener.Close() // the note stays
 	wantNoConnection(t, dir, fault.Unreachable, "no daemon answers")
 
 	// A program that has taken the old name does not keep the next server from starting.

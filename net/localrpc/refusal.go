@@ -12,8 +12,8 @@ import (
 
 const refusalMax = 64 << 10
 
-// refusal is the body of every answer with a status other than 200.
-type refusal struct {
+// errorResponse is the body of every answer with a status other than 200.
+type errorResponse struct {
 	Kind   fault.Kind `json:"kind"`
 	Op     string     `json:"op"`
 	Detail string     `json:"detail"`
@@ -27,8 +27,8 @@ func Refuse(w http.ResponseWriter, err error) {
 	json.NewEncoder(w).Encode(newRefusal(err)) // an error means that the client has gone
 }
 
-func newRefusal(err error) refusal {
-	f := refusal{Kind: fault.KindOf(err), Detail: err.Error(), Next: fault.NextStep(err)}
+func newRefusal(err error) errorResponse {
+	f := errorResponse{Kind: fault.KindOf(err), Detail: err.Error(), Next: fault.NextStep(err)}
 	err = fault.Plain(err)
 	if e, ok := err.(*fault.Error); ok {
 		f.Op = e.Op
@@ -48,18 +48,18 @@ func newRefusal(err error) refusal {
 // RefusalOf returns the error in an answer with a status other than 200. The argument op names the operation if the
 // answer does not.
 func RefusalOf(op string, resp *http.Response) error {
-	var f refusal
+	var f errorResponse
 	if err := json.NewDecoder(io.LimitReader(resp.Body, refusalMax)).Decode(&f); err != nil {
 		return fault.New(op, fault.Other, "the daemon answered %s", resp.Status)
 	}
 	return f.asError(op)
 }
 
-func (f refusal) asError(op string) error {
-	f.Op = cmp.Or(f.Op, op)
-	err := error(&fault.Error{Op: f.Op, Kind: f.Kind, Detail: f.Detail})
-	if f.Next != "" {
-		err = fault.Advise(err, "%s", f.Next)
+func (r errorResponse) asError(op string) error {
+	r.Op = cmp.Or(r.Op, op)
+	err := error(&fault.Error{Op: r.Op, Kind: r.Kind, Detail: r.Detail})
+	if r.Next != "" {
+		err = fault.Advise(err, "%s", r.Next)
 	}
 	return err
 }

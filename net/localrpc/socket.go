@@ -20,13 +20,13 @@ import (
 
 const dialWithin = 5 * time.Second
 
-// socket removes its file when it is closed.
-type socket struct {
+// socketListener removes its file when it is closed.
+type socketListener struct {
 	net.Listener
 	path string
 }
 
-func (s *socket) Close() error {
+func (s *socketListener) Close() error {
 	os.Remove(s.path)
 	return s.Listener.Close()
 }

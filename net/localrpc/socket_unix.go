@@ -36,7 +36,7 @@ func Listen(dir, name string) (net.Listener, error) {
 		return nil, fault.Because("control socket", fault.Permission, err)
 	}
 	l.(*net.UnixListener).SetUnlinkOnClose(false) // its short name may refer to another file by then
-	return &socket{Listener: l, path: path}, nil
+	return &socketListener{Listener: l, path: path}, nil
 }
 
 // Dial connects to the unix socket called name in dir. It returns fault.NotExist when there is no socket,

@@ -88,9 +88,9 @@ func (c *Client) Stream(ctx context.Context, verb string, ask any, more io.Reade
 	life, end := context.WithCancelCause(ctx)
 	body := io.Reader(bytes.NewReader(head))
 	if more != nil {
-		body = io.MultiReader(body, source{more, end})
+		body = io.MultiReader(body, cancelingReader{more, end})
 	}
-	s := &streamed{op: verb, end: end, broken: func(err error) error {
+	s := &streamResponse{op: verb, end: end, broken: func(err error) error {
 		return c.Broken(ctx, verb, cmp.Or(context.Cause(life), err))
 	}}
 
@@ -124,34 +124,34 @@ func (c *Client) exchange(ctx context.Context, verb string, body io.Reader) (*ht
 	return http.ReadResponse(bufio.NewReader(conn), req)
 }
 
-// source ends a stream if its bytes cannot be read.
-type source struct {
+// cancelingReader ends a stream if its bytes cannot be read.
+type cancelingReader struct {
 	r   io.Reader
 	end context.CancelCauseFunc
 }
 
-func (s source) Read(p []byte) (int, error) {
-	n, err := s.r.Read(p)
+func (r cancelingReader) Read(p []byte) (int, error) {
+	n, err := r.r.Read(p)
 	if err != nil && err != io.EOF {
-		s.end(fault.Wrap("send", err))
+		r.end(fault.Wrap("send", err))
 	}
 	return n, err
 }
 
-// streamed is the answer of a stream.
-type streamed struct {
+// streamResponse is the answer of a stream.
+type streamResponse struct {
 	resp   *http.Response
 	op     string
 	end    context.CancelCauseFunc
 	broken func(error) error
 }
 
-func (s *streamed) Close() error {
+func (s *streamResponse) Close() error {
 	s.end(nil)
 	return nil
 }
 
-func (s *streamed) Read(p []byte) (int, error) {
+func (s *streamResponse) Read(p []byte) (int, error) {
 	n, err := s.resp.Body.Read(p)
 	if err == nil {
 		return n, nil
@@ -164,7 +164,7 @@ func (s *streamed) Read(p []byte) (int, error) {
 	if text == "" {
 		return n, io.EOF
 	}
-	var f refusal
+	var f errorResponse
 	if err := json.NewDecoder(base64.NewDecoder(base64.StdEncoding, strings.NewReader(text))).Decode(&f); err != nil {
 		return n, s.broken(err)
 	}

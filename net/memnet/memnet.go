@@ -42,7 +42,7 @@ type Host struct {
 	bytes, messages int       // sent and received
 	lastPort        uint16
 	listeners       map[uint16]*listener
-	sockets         map[uint16]*socket
+	sockets         map[uint16]*packetConn
 	conns           map[*conn]struct{}
 }
 
@@ -51,7 +51,7 @@ func (n *Network) Add(l Link) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	h := &Host{net: n, ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(len(n.hosts) + 1)}), link: l,
-		listeners: map[uint16]*listener{}, sockets: map[uint16]*socket{}, conns: map[*conn]struct{}{}}
+		listeners: map[uint16]*listener{}, sockets: map[uint16]*packetConn{}, conns: map[*conn]struct{}{}}
 	n.hosts = append(n.hosts, h)
 	return h
 }

@@ -18,8 +18,8 @@ type packet struct {
 	body []byte
 }
 
-// socket sends and receives packets.
-type socket struct {
+// packetConn sends and receives packets.
+type packetConn struct {
 	host    *Host
 	at      netip.AddrPort
 	waiting []packet
@@ -39,43 +39,43 @@ func (h *Host) ListenPacket(addr string) (net.PacketConn, error) {
 	if h.sockets[at.Port()] != nil {
 		return nil, syscall.EADDRINUSE
 	}
-	s := &socket{host: h, at: at}
+	s := &packetConn{host: h, at: at}
 	h.sockets[at.Port()] = s
 	return s, nil
 }
 
-func (s *socket) ReadFrom(p []byte) (int, net.Addr, error) {
-	n := s.host.net
+func (c *packetConn) ReadFrom(p []byte) (int, net.Addr, error) {
+	n := c.host.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for ; ; n.await(&s.changed, s.readBy) {
+	for ; ; n.await(&c.changed, c.readBy) {
 		switch {
-		case s.closed:
+		case c.closed:
 			return 0, nil, net.ErrClosed
-		case passed(s.readBy):
+		case passed(c.readBy):
 			return 0, nil, os.ErrDeadlineExceeded
-		case len(s.waiting) > 0:
-			first := s.waiting[0]
-			s.waiting = s.waiting[1:]
+		case len(c.waiting) > 0:
+			first := c.waiting[0]
+			c.waiting = c.waiting[1:]
 			return copy(p, first.body), net.UDPAddrFromAddrPort(first.from), nil
 		}
 	}
 }
 
-func (s *socket) WriteTo(p []byte, addr net.Addr) (int, error) {
+func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 	at, err := netip.ParseAddrPort(addr.String())
 	if err != nil {
 		return 0, err
 	}
-	n := s.host.net
+	n := c.host.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if s.closed {
+	if c.closed {
 		return 0, net.ErrClosed
 	}
-	if to := n.find(at.Addr()); s.host.reaches(to) {
-		sent := packet{s.at, slices.Clone(p)}
-		time.AfterFunc(s.host.delay(to)+s.host.transmit(to, len(p)), func() { to.receive(at.Port(), sent) })
+	if to := n.find(at.Addr()); c.host.reaches(to) {
+		sent := packet{c.at, slices.Clone(p)}
+		time.AfterFunc(c.host.delay(to)+c.host.transmit(to, len(p)), func() { to.receive(at.Port(), sent) })
 	}
 	return len(p), nil
 }
@@ -89,26 +89,26 @@ func (h *Host) receive(port uint16, p packet) {
 	}
 }
 
-func (s *socket) Close() error {
-	s.host.net.mu.Lock()
-	defer s.host.net.mu.Unlock()
-	if s.closed {
+func (c *packetConn) Close() error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	if c.closed {
 		return net.ErrClosed
 	}
-	s.closed = true
-	delete(s.host.sockets, s.at.Port())
-	s.changed.Send()
+	c.closed = true
+	delete(c.host.sockets, c.at.Port())
+	c.changed.Send()
 	return nil
 }
 
-func (s *socket) LocalAddr() net.Addr              { return net.UDPAddrFromAddrPort(s.at) }
-func (s *socket) SetDeadline(t time.Time) error    { return s.SetReadDeadline(t) }
-func (s *socket) SetWriteDeadline(time.Time) error { return nil } // a write never waits
+func (c *packetConn) LocalAddr() net.Addr              { return net.UDPAddrFromAddrPort(c.at) }
+func (c *packetConn) SetDeadline(t time.Time) error    { return c.SetReadDeadline(t) }
+func (c *packetConn) SetWriteDeadline(time.Time) error { return nil } // a write never waits
 
-func (s *socket) SetReadDeadline(t time.Time) error {
-	s.host.net.mu.Lock()
-	defer s.host.net.mu.Unlock()
-	s.readBy = t
-	s.changed.Send()
+func (c *packetConn) SetReadDeadline(t time.Time) error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	c.readBy = t
+	c.changed.Send()
 	return nil
 }

@@ -43,8 +43,8 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 
 // connect queues one end of a new connection for Accept, and returns the other.
 func (l *listener) connect(from *Host) *conn {
-	there := &stream{from: from, to: l.host}
-	back := &stream{from: l.host, to: from}
+	there := &oneWayStream{from: from, to: l.host}
+	back := &oneWayStream{from: l.host, to: from}
 	near := &conn{net: from.net, local: from.ephemeral(), remote: l.at, in: back, out: there}
 	far := &conn{net: from.net, local: l.at, remote: near.local, in: there, out: back}
 	from.conns[near] = struct{}{}
@@ -85,8 +85,8 @@ func (l *listener) Close() error {
 
 func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
 
-// stream is one direction of a connection.
-type stream struct {
+// oneWayStream is one direction of a connection.
+type oneWayStream struct {
 	from, to *Host
 	buffer   bytes.Buffer
 	arrived  int    // so many bytes of the buffer can be read; the others are in transit
@@ -97,7 +97,7 @@ type stream struct {
 	readable, writable clock.Signal
 }
 
-func (s *stream) end(err error) {
+func (s *oneWayStream) end(err error) {
 	if s.err == nil {
 		s.err = err
 	}
@@ -106,7 +106,7 @@ func (s *stream) end(err error) {
 	s.from.net.routes.Send()
 }
 
-func (s *stream) send() {
+func (s *oneWayStream) send() {
 	if !s.carrying {
 		s.carrying = true
 		time.AfterFunc(s.from.delay(s.to), s.carry)
@@ -114,7 +114,7 @@ func (s *stream) send() {
 }
 
 // carry lets the bytes in transit arrive, and ends when there are none.
-func (s *stream) carry() {
+func (s *oneWayStream) carry() {
 	n := s.from.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -146,7 +146,7 @@ func (s *stream) carry() {
 type conn struct {
 	net             *Network
 	local, remote   netip.AddrPort
-	in, out         *stream
+	in, out         *oneWayStream
 	readBy, writeBy time.Time
 	closed          bool
 	abortive        bool // see SetLinger

@@ -27,39 +27,39 @@ const (
 	lendsMax = 64 // dials at once for peers that ask; further questions are dropped
 )
 
-// ticket belongs to one question to dial.
-type ticket [16]byte
+// dialTicket belongs to one question to dial.
+type dialTicket [16]byte
 
-// dialMe is the content of the notice kindDialMe.
-type dialMe struct{ ticket }
+// dialBackRequest is the content of the notice kindDialMe.
+type dialBackRequest struct{ dialTicket }
 
-func (*dialMe) Kind() wire.Kind          { return kindDialMe }
-func (m *dialMe) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *dialMe) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
-func (m *dialMe) fields(f *wire.Fields)  { wire.Fixed(f, m.ticket[:]) }
+func (*dialBackRequest) Kind() wire.Kind             { return kindDialMe }
+func (r *dialBackRequest) Append(b []byte) []byte    { return wire.AppendFields(b, r.fields) }
+func (r *dialBackRequest) Decode(b []byte) error     { return wire.ReadKnownFields(b, r.fields) }
+func (r *dialBackRequest) fields(f *wire.FieldCodec) { wire.Fixed(f, r.dialTicket[:]) }
 
-// tickets holds the tickets whose connections have not arrived yet. Safe for concurrent use.
-type tickets struct {
+// ticketTable holds the tickets whose connections have not arrived yet. Safe for concurrent use.
+type ticketTable struct {
 	mu  sync.Mutex
-	all map[ticket]chan net.Conn
+	all map[dialTicket]chan net.Conn
 }
 
 // issue returns a new ticket, and the channel that gets its connection.
-func (t *tickets) issue() (ticket, <-chan net.Conn) {
-	var k ticket
+func (t *ticketTable) issue() (dialTicket, <-chan net.Conn) {
+	var k dialTicket
 	rand.Read(k[:])
 	c := make(chan net.Conn, 1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.all == nil {
-		t.all = map[ticket]chan net.Conn{}
+		t.all = map[dialTicket]chan net.Conn{}
 	}
 	t.all[k] = c
 	return k, c
 }
 
 // redeem passes the connection for a ticket on. It returns false if nobody waits for it.
-func (t *tickets) redeem(k ticket, raw net.Conn) bool {
+func (t *ticketTable) redeem(k dialTicket, raw net.Conn) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c, ok := t.all[k]
@@ -71,7 +71,7 @@ func (t *tickets) redeem(k ticket, raw net.Conn) bool {
 }
 
 // void ends a ticket. It reports whether no connection has come for it.
-func (t *tickets) void(k ticket) bool {
+func (t *ticketTable) void(k dialTicket) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, open := t.all[k]
@@ -107,7 +107,7 @@ func (n *Net) askBack(ctx context.Context, to cluster.PeerID) (net.Conn, error) 
 	}
 
 	k, came := n.tickets.issue()
-	o, err := n.encode(wire.Header{Type: wire.Notice, Kind: kindDialMe}, &dialMe{k})
+	o, err := n.encode(wire.Header{Type: wire.Notice, Kind: kindDialMe}, &dialBackRequest{k})
 	if err == nil && !c.offer(o) {
 		err = fault.New("ask to dial", fault.Busy, "the link of %s is busy", to.Short())
 	}
@@ -131,7 +131,7 @@ func (n *Net) askBack(ctx context.Context, to cluster.PeerID) (net.Conn, error) 
 
 // takeBack passes a connection that this peer asked for to the call that waits for it.
 func (n *Net) takeBack(c *tls.Conn, raw net.Conn) {
-	var k ticket
+	var k dialTicket
 	c.SetDeadline(time.Now().Add(n.Stretch(n.o.Handshake)))
 	_, err := io.ReadFull(c, k[:])
 	c.SetDeadline(time.Time{})
@@ -141,7 +141,7 @@ func (n *Net) takeBack(c *tls.Conn, raw net.Conn) {
 }
 
 // lend dials the peer at the other end of c, which asked for it, and serves the connection.
-func (n *Net) lend(c *conn, m dialMe) {
+func (n *Net) lend(c *conn, m dialBackRequest) {
 	ctx, err := n.running()
 	if err != nil || c.way != Direct {
 		return
@@ -156,7 +156,7 @@ func (n *Net) lend(c *conn, m dialMe) {
 	}
 
 	ok := n.own(func() {
-		err := n.dialBack(ctx, s, c.wire.RemoteAddr().String(), m.ticket)
+		err := n.dialBack(ctx, s, c.wire.RemoteAddr().String(), m.dialTicket)
 		n.lending.Add(-1)
 		if err != nil {
 			n.o.Log.Debug("cannot dial a peer that asked for it", "peer", c.peer.Short(), "err", err)
@@ -171,7 +171,7 @@ func (n *Net) lend(c *conn, m dialMe) {
 }
 
 // dialBack opens the connection of s and shows the ticket.
-func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k ticket) error {
+func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k dialTicket) error {
 	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
 	defer cancel()
 	raw, err := n.o.Network.Dial(ctx, addr)

@@ -29,15 +29,15 @@ var (
 )
 
 // improve replaces the connections of a link once there is a better way than that of c, the control connection.
-func (p *pipe) improve(ctx context.Context, c *conn) {
+func (s *connSlot) improve(ctx context.Context, c *conn) {
 	pings := betterFirst
-	next := time.NewTimer(time.Duration(pings) * p.net.o.Ping)
+	next := time.NewTimer(time.Duration(pings) * s.net.o.Ping)
 	defer next.Stop()
 
 	for due := false; ; {
-		called := p.net.calls()
-		came := c.way == Relayed && p.net.caller(p.peer) != nil // now it can be asked to dial
-		if (due || came) && p.reachable(ctx, c.way-1) {
+		called := s.net.calls()
+		came := c.way == Relayed && s.net.caller(s.peer) != nil // now it can be asked to dial
+		if (due || came) && s.reachable(ctx, c.way-1) {
 			break
 		}
 
@@ -49,40 +49,40 @@ func (p *pipe) improve(ctx context.Context, c *conn) {
 		case <-next.C:
 			due = true
 			pings = min(2*pings, betterLast)
-			next.Reset(time.Duration(pings) * p.net.o.Ping)
+			next.Reset(time.Duration(pings) * s.net.o.Ping)
 		}
 	}
 
 	c.leave(errBetter)
 	// The other side keeps only one control connection, so the old one must end first.
 	for wait := holdFirst; !c.endsWithin(wait); wait = min(2*wait, holdLast) {
-		c.holdCalls(c.stretch(p.net.o.Quiet / 4)) // far less than a lease
+		c.holdCalls(c.stretch(s.net.o.Quiet / 4)) // far less than a lease
 	}
 
-	for _, q := range p.link.bulks() {
+	for _, q := range s.link.bulks() {
 		q.retire(c.way)
 	}
-	p.peek()
+	s.peek()
 }
 
 // retire gives up a bulk connection of the given way or a worse one. Its calls finish, and new ones dial again.
-func (p *pipe) retire(way Way) {
-	p.mu.Lock()
-	old := p.conn
+func (s *connSlot) retire(way ConnKind) {
+	s.mu.Lock()
+	old := s.conn
 	if old == nil || old.way < way {
-		p.mu.Unlock()
+		s.mu.Unlock()
 		return
 	}
-	p.conn = nil
-	p.mu.Unlock()
+	s.conn = nil
+	s.mu.Unlock()
 	old.leave(errBetter)
 }
 
 // reachable reports whether a connection to the peer can be opened by the worst way given, or a better one.
-func (p *pipe) reachable(ctx context.Context, worst Way) bool {
-	ctx, cancel := context.WithTimeout(ctx, p.net.Stretch(p.net.o.Handshake))
+func (s *connSlot) reachable(ctx context.Context, worst ConnKind) bool {
+	ctx, cancel := context.WithTimeout(ctx, s.net.Stretch(s.net.o.Handshake))
 	defer cancel()
-	raw, err := p.net.pass(ctx, p.peer, p.peer, worst)
+	raw, err := s.net.pass(ctx, s.peer, s.peer, worst)
 	if err != nil {
 		return false
 	}
@@ -90,7 +90,7 @@ func (p *pipe) reachable(ctx context.Context, worst Way) bool {
 	return true
 }
 
-func (l *link) bulks() (all []*pipe) {
+func (l *link) bulks() (all []*connSlot) {
 	for i := range l.bulk {
 		all = append(all, &l.bulk[i])
 	}

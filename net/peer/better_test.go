@@ -65,7 +65,7 @@ func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.
 		})
 		time.Sleep(time.Millisecond)
 	}
-	for i, want := range []Way{Relayed, Inbound, Direct} {
+	for i, want := range []ConnKind{Relayed, Inbound, Direct} {
 		opened.Store(int32(i))
 		eventually(t, want.String(), func() bool { return from.wayTo(to) == want })
 		eventually(t, "the worse connections end", func() bool { return from.worstWayTo(to) == want })
@@ -77,7 +77,7 @@ func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.
 }
 
 // worstWayTo returns the worst way among the connections on which n calls a peer.
-func (n *Net) worstWayTo(to *Net) (worst Way) {
+func (n *Net) worstWayTo(to *Net) (worst ConnKind) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for c := range n.conns {

@@ -41,7 +41,7 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 		return contextError(ctx)
 	}
 
-	var a answer
+	var a callResult
 	if to == n.self {
 		a = n.askSelf(ctx, req)
 	} else {
@@ -60,7 +60,7 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 }
 
 // ask sends a request on one of the connections and waits for the answer.
-func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a answer) {
+func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a callResult) {
 	bulk := isBulk(req)
 	began := time.Now()
 	l.used.Store(true)
@@ -70,7 +70,7 @@ func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a
 	payload := payloadBytes(req)
 	l.payloads.Add(payload)
 	defer l.payloads.Add(-payload)
-	if w, ok := req.(Awaiter); ok {
+	if w, ok := req.(DependentRequest); ok {
 		l.sending.Add(w.Awaits())
 		defer l.sending.Add(-w.Awaits())
 	}
@@ -84,7 +84,7 @@ func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a
 	return a
 }
 
-func (l *link) askOnce(ctx context.Context, req wire.Message, bulk bool, deadline time.Time) answer {
+func (l *link) askOnce(ctx context.Context, req wire.Message, bulk bool, deadline time.Time) callResult {
 	if bulk {
 		if c := l.overtaking(ctx, req); c != nil {
 			return c.ask(ctx, req, deadline)
@@ -95,7 +95,7 @@ func (l *link) askOnce(ctx context.Context, req wire.Message, bulk bool, deadlin
 	}
 	c, err := l.pipe(bulk).get(ctx)
 	if err != nil {
-		return answer{err: err}
+		return callResult{err: err}
 	}
 	if bulk { // large requests may have waited for the same dial
 		c = cmp.Or(l.overtaking(ctx, req), c)
@@ -122,7 +122,7 @@ func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
 		return
 	}
 
-	var piece *outgoing // small notices that are sent together
+	var piece *outgoingFrame // small notices that are sent together
 	flush := func() {
 		if piece != nil && !c.post(piece) {
 			n.o.Log.Debug("notice dropped", "peer", to.Short(), "kind", piece.header.Kind)
@@ -152,12 +152,12 @@ func isBulk(m wire.Message) bool {
 	if k := m.Kind(); k >= wire.KindBlock && k < wire.KindRecall {
 		return true
 	}
-	b, ok := m.(wire.Bulk)
+	b, ok := m.(wire.BulkMessage)
 	return ok && len(b.Payload()) > 0
 }
 
 // beginCall registers a call. Unless it fails, endCall must follow.
-func (c *conn) beginCall(ctx context.Context, done chan answer) (id uint64, err error) {
+func (c *conn) beginCall(ctx context.Context, done chan callResult) (id uint64, err error) {
 	c.mu.Lock()
 	if held := c.held; held != nil {
 		c.mu.Unlock()
@@ -187,11 +187,11 @@ func (c *conn) endCall(id uint64) {
 }
 
 // ask sends a request on this connection and waits for the answer.
-func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) answer {
-	done := make(chan answer, 1)
+func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) callResult {
+	done := make(chan callResult, 1)
 	id, err := c.beginCall(ctx, done)
 	if err != nil {
-		return answer{err: err}
+		return callResult{err: err}
 	}
 	defer c.endCall(id)
 
@@ -202,7 +202,7 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) an
 		err = c.send(ctx, o)
 	}
 	if err != nil {
-		return answer{err: err}
+		return callResult{err: err}
 	}
 
 	select {
@@ -219,7 +219,7 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) an
 		c.offer(cancel)
 	}
 	c.reclaim(o)
-	return answer{err: contextError(ctx)}
+	return callResult{err: contextError(ctx)}
 }
 
 // waitUntil returns the milliseconds left until the deadline, rounded up.
@@ -234,7 +234,7 @@ func contextError(ctx context.Context) error {
 }
 
 // handle finds the handler for a request and calls it.
-func (n *Net) handle(ctx context.Context, from cluster.PeerID, r note) (wire.Message, error) {
+func (n *Net) handle(ctx context.Context, from cluster.PeerID, r receivedNotice) (wire.Message, error) {
 	if r.kind == kindRelayQuery {
 		return n.meets(r.body)
 	}
@@ -246,7 +246,7 @@ func (n *Net) handle(ctx context.Context, from cluster.PeerID, r note) (wire.Mes
 }
 
 // notify handles a notice. It can only log an error, because the sender does not wait for an answer.
-func (n *Net) notify(ctx context.Context, from cluster.PeerID, r note) {
+func (n *Net) notify(ctx context.Context, from cluster.PeerID, r receivedNotice) {
 	if _, err := n.handle(ctx, from, r); err != nil {
 		n.o.Log.Debug("notice failed", "peer", from.Short(), "kind", r.kind, "err", err)
 	}

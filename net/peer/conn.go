@@ -24,12 +24,12 @@ const (
 type conn struct {
 	net     *Net
 	tls     *tls.Conn
-	wire    *watched
+	wire    *monitoredConn
 	peer    cluster.PeerID
 	bulk    bool
 	dialled bool
 	number  uint64
-	way     Way
+	way     ConnKind
 	by      cluster.PeerID // the relay, if this side dialled
 	link    *link          // if this side dialled
 
@@ -37,7 +37,7 @@ type conn struct {
 
 	ctx  context.Context // ends with the connection; its cause is the reason
 	end  context.CancelCauseFunc
-	out  chan *outgoing
+	out  chan *outgoingFrame
 	room *semaphore.Weighted // bytes in out
 
 	turn    sync.Mutex       // held while writing to tls; write holds it until its frames have been sent
@@ -48,7 +48,7 @@ type conn struct {
 	// Fields of the accepting side.
 	handlers    chan struct{} // a token for each running handler
 	memory      *semaphore.Weighted
-	notices     chan note
+	notices     chan receivedNotice
 	unhandled   atomic.Int64 // notices queued or being handled
 	pongWaits   atomic.Bool  // the answer to a ping waits for room in out
 	noticeRoom  *semaphore.Weighted
@@ -65,7 +65,7 @@ type conn struct {
 	lastPing atomic.Int64 // how long the last answer to a ping took
 	delay    atomic.Int64 // Net.Delay of the peer at the last tick
 
-	flow flow // used only by watch
+	flow flowSample // used only by watch
 
 	mu      sync.Mutex
 	lastID  uint64
@@ -79,28 +79,28 @@ type conn struct {
 // call is a request that waits for its answer.
 type call struct {
 	ctx  context.Context // gets the reports of progress
-	done chan answer
+	done chan callResult
 }
 
-// answer is the result of a call.
-type answer struct {
+// callResult is the result of a call.
+type callResult struct {
 	kind wire.Kind
 	body wire.Body
 	err  error
 }
 
-// note is a received notice.
-type note struct {
+// receivedNotice is a received notice.
+type receivedNotice struct {
 	kind wire.Kind
 	body wire.Body
 }
 
-func (n note) bytes() int64 { return int64(len(n.body.Fields) + len(n.body.Payload)) }
+func (n receivedNotice) bytes() int64 { return int64(len(n.body.Fields) + len(n.body.Payload)) }
 
-func newConn(n *Net, t *tls.Conn, w *watched, peer cluster.PeerID, bulk, dialled bool) *conn {
+func newConn(n *Net, t *tls.Conn, w *monitoredConn, peer cluster.PeerID, bulk, dialled bool) *conn {
 	c := &conn{
 		net: n, tls: t, wire: w, peer: peer, bulk: bulk, dialled: dialled,
-		out: make(chan *outgoing, outFrames), room: semaphore.NewWeighted(outBytes),
+		out: make(chan *outgoingFrame, outFrames), room: semaphore.NewWeighted(outBytes),
 		noticesDone: make(chan struct{}),
 	}
 	if dialled {
@@ -109,7 +109,7 @@ func newConn(n *Net, t *tls.Conn, w *watched, peer cluster.PeerID, bulk, dialled
 	} else {
 		c.handlers = make(chan struct{}, n.o.Handlers)
 		c.memory = semaphore.NewWeighted(inBytes)
-		c.notices = make(chan note, noticeFrames)
+		c.notices = make(chan receivedNotice, noticeFrames)
 		c.noticeRoom = semaphore.NewWeighted(noticeBytes)
 		c.serving = map[uint64]context.CancelFunc{}
 	}
@@ -155,7 +155,7 @@ func (c *conn) run(ctx context.Context) {
 	c.calls = nil
 	c.mu.Unlock()
 	for _, call := range calls {
-		call.done <- answer{err: c.broken(cause)}
+		call.done <- callResult{err: c.broken(cause)}
 	}
 	c.net.o.Log.Debug("link ended", "peer", c.peer.Short(), "bulk", c.bulk, "dialled", c.dialled, "err", cause)
 }

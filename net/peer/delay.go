@@ -8,7 +8,7 @@ import (
 )
 
 // Delay returns how long a peer often takes to answer a ping, or how long this process itself often has to wait for a
-// processor, whichever is longer. See latency.Delay.
+// processor, whichever is longer. See latency.DelayEstimator.
 func (n *Net) Delay(id cluster.PeerID) time.Duration {
 	if l := n.known(id); l != nil {
 		return l.delay()

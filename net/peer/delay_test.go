@@ -17,7 +17,7 @@ func TestSilenceFollowsTheDelay(t *testing.T) {
 		{0, 0, 5 * time.Second},
 		{1600 * time.Millisecond, 0, 8 * time.Second},
 	} {
-		c := &conn{net: n, wire: &watched{}, dialled: true, link: &link{control: pipe{net: n}}}
+		c := &conn{net: n, wire: &monitoredConn{}, dialled: true, link: &link{control: connSlot{net: n}}}
 		c.pinged.Store(1)
 		c.lastPing.Store(int64(test.last))
 		c.delay.Store(int64(test.delay))

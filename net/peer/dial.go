@@ -11,10 +11,10 @@ import (
 	"dfs/net/fault"
 )
 
-// secured is a connection after its handshake.
-type secured struct {
+// securedConn is a connection after its handshake.
+type securedConn struct {
 	tls  *tls.Conn
-	wire *watched
+	wire *monitoredConn
 }
 
 // errLost is the error of a dial whose peer has already proved its identity at another address.
@@ -44,11 +44,11 @@ func toFront[T comparable](list []T, first T) []T {
 // come from the function once, which lets only one handshake finish. Something is sent to found, if there is room, when
 // an address accepts the connection.
 func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want cluster.PeerID,
-	found chan<- struct{}) (*tls.Conn, *watched, error) {
+	found chan<- struct{}) (*tls.Conn, *monitoredConn, error) {
 	if len(addrs) == 0 {
 		return nil, nil, fault.New("dial", fault.Unreachable, "no address is known")
 	}
-	c, at, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (c secured, err error) {
+	c, at, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (c securedConn, err error) {
 		raw, err := n.o.Network.Dial(ctx, at)
 		if err != nil {
 			return c, err
@@ -56,7 +56,7 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 		clock.Wake(found)
 		c.tls, c.wire, err = n.secure(ctx, raw, config)
 		return c, err
-	}, func(c secured) { c.wire.Conn.Close() })
+	}, func(c securedConn) { c.wire.Conn.Close() })
 	if at == "" {
 		return nil, nil, mostInformative(errs)
 	}

@@ -133,7 +133,7 @@ func (*epochMessage) Kind() wire.Kind          { return kindOtherEpoch }
 func (m *epochMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *epochMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *epochMessage) fields(f *wire.Fields) {
+func (m *epochMessage) fields(f *wire.FieldCodec) {
 	wire.Field(f, &m.epoch, wire.AppendEpoch, (*wire.Reader).Epoch)
 	wire.Bools(f, &m.member)
 	if f.More(m.answer != "") {

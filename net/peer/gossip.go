@@ -12,9 +12,9 @@ import (
 	"dfs/net/fault"
 )
 
-// stream is a gossip connection. Its user owns it, but the end of Run, Recheck and too many newer streams close it
-// too.
-type stream struct {
+// gossipStream is a gossip connection. Its user owns it, but the end of Run, Recheck and too many newer streams close
+// it too.
+type gossipStream struct {
 	net.Conn
 	in   io.Reader // reads from Conn
 	net  *Net
@@ -45,9 +45,9 @@ func (n *Net) openStream(c *tls.Conn, id cluster.PeerID) (net.Conn, error) {
 }
 
 // newStream registers a stream, and closes the peer's oldest one if there are too many.
-func (n *Net) newStream(c *tls.Conn, id cluster.PeerID) (*stream, error) {
-	s := &stream{Conn: c, in: n.recorded(c), net: n, peer: id}
-	var oldest *stream
+func (n *Net) newStream(c *tls.Conn, id cluster.PeerID) (*gossipStream, error) {
+	s := &gossipStream{Conn: c, in: n.recorded(c), net: n, peer: id}
+	var oldest *gossipStream
 	n.mu.Lock()
 	if n.ctx == nil {
 		n.mu.Unlock()
@@ -66,21 +66,21 @@ func (n *Net) newStream(c *tls.Conn, id cluster.PeerID) (*stream, error) {
 }
 
 // Read implements net.Conn.
-func (s *stream) Read(p []byte) (int, error) { return s.in.Read(p) }
+func (s *gossipStream) Read(p []byte) (int, error) { return s.in.Read(p) }
 
 // Close sends TLS's closing message, for which it waits no longer than TLS allows, and closes the stream.
-func (s *stream) Close() error { return s.end(s.Conn.Close) }
+func (s *gossipStream) Close() error { return s.end(s.Conn.Close) }
 
 // cut closes the stream at once.
-func (s *stream) cut() { s.end(s.Conn.(*tls.Conn).NetConn().Close) }
+func (s *gossipStream) cut() { s.end(s.Conn.(*tls.Conn).NetConn().Close) }
 
-func (s *stream) end(close func() error) error {
+func (s *gossipStream) end(close func() error) error {
 	err := net.ErrClosed
 	s.once.Do(func() {
 		s.stop()
 		n := s.net
 		n.mu.Lock()
-		rest := slices.DeleteFunc(n.gossip[s.peer], func(other *stream) bool { return other == s })
+		rest := slices.DeleteFunc(n.gossip[s.peer], func(other *gossipStream) bool { return other == s })
 		n.gossip[s.peer] = rest
 		if len(rest) == 0 {
 			delete(n.gossip, s.peer)

@@ -21,13 +21,13 @@ import (
 
 // link holds the connections that this side dials to one peer: one pipe for control, and some for bulk.
 type link struct {
-	control  pipe
-	bulk     [bulkConns]pipe
-	express  pipe          // a further bulk pipe; see link.overtaking
+	control  connSlot
+	bulk     [bulkConns]connSlot
+	express  connSlot      // a further bulk pipe; see link.overtaking
 	turn     atomic.Uint32 // selects the next bulk pipe
 	rtt      atomic.Int64  // smoothed round-trip time in nanoseconds
 	least    atomic.Int64  // see Net.Distance
-	pings    latency.Delay
+	pings    latency.DelayEstimator
 	at       atomic.Value  // string: the address that answered last
 	used     atomic.Bool   // since the last tick
 	asking   atomic.Int32  // calls in progress
@@ -39,13 +39,13 @@ type link struct {
 	broke    atomic.Int64  // see Net.Broke; clock
 }
 
-// pipe keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
+// connSlot keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
 // connection broke, but not during a back-off.
-type pipe struct {
+type connSlot struct {
 	net  *Net
 	peer cluster.PeerID
 	link *link
-	lead *pipe // the control pipe of a bulk pipe, whose pings cover both; nil for the control pipe
+	lead *connSlot // the control pipe of a bulk pipe, whose pings cover both; nil for the control pipe
 
 	mu     sync.Mutex
 	conn   *conn          // the latest one; may have ended
@@ -64,9 +64,9 @@ func (n *Net) link(to cluster.PeerID) *link {
 	l := n.links[to]
 	if l == nil {
 		l = &link{}
-		l.control = pipe{net: n, peer: to, link: l}
+		l.control = connSlot{net: n, peer: to, link: l}
 		for _, p := range l.bulks() {
-			*p = pipe{net: n, peer: to, link: l, lead: &l.control}
+			*p = connSlot{net: n, peer: to, link: l, lead: &l.control}
 		}
 		n.links[to] = l
 	}
@@ -106,7 +106,7 @@ func isCertDateError(err error) bool {
 }
 
 // Way returns how a peer is reached, and the relay if there is one; 0 without a link.
-func (n *Net) Way(to cluster.PeerID) (w Way, by cluster.PeerID) {
+func (n *Net) Way(to cluster.PeerID) (w ConnKind, by cluster.PeerID) {
 	l := n.known(to)
 	if l == nil {
 		return 0, by
@@ -115,13 +115,13 @@ func (n *Net) Way(to cluster.PeerID) (w Way, by cluster.PeerID) {
 }
 
 // way is Net.Way for the connection of one pipe.
-func (p *pipe) way() (w Way, by cluster.PeerID) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.conn == nil || p.conn.ctx.Err() != nil {
+func (s *connSlot) way() (w ConnKind, by cluster.PeerID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.conn == nil || s.conn.ctx.Err() != nil {
 		return 0, by
 	}
-	return p.conn.way, p.conn.by
+	return s.conn.way, s.conn.by
 }
 
 // Broke reports whether a connection to a peer has ended, or dials have begun to fail, within the given time. A restart
@@ -176,7 +176,7 @@ func (n *Net) Links() []LinkState {
 }
 
 // pipe returns the pipe for a call.
-func (l *link) pipe(bulk bool) *pipe {
+func (l *link) pipe(bulk bool) *connSlot {
 	if !bulk {
 		return &l.control
 	}
@@ -208,7 +208,7 @@ func (l *link) overtaking(ctx context.Context, req wire.Message) *conn {
 		return nil
 	}
 	c := l.express.peek()
-	if b, ok := req.(Brief); !ok || !b.Brief() {
+	if b, ok := req.(BriefRequest); !ok || !b.Brief() {
 		return nil
 	}
 	if c == nil {
@@ -220,7 +220,7 @@ func (l *link) overtaking(ctx context.Context, req wire.Message) *conn {
 }
 
 func payloadBytes(m wire.Message) (bytes int64) {
-	if b, ok := m.(wire.Bulk); ok {
+	if b, ok := m.(wire.BulkMessage); ok {
 		for _, p := range b.Payload() {
 			bytes += int64(len(p))
 		}
@@ -230,21 +230,21 @@ func payloadBytes(m wire.Message) (bytes int64) {
 
 // get returns a live connection. If necessary it waits for a dial, but only for a short time if the previous dial
 // failed or the old connection still lives. During a back-off it fails at once. After errLeft, ask again.
-func (p *pipe) get(ctx context.Context) (*conn, error) {
-	if p.lead != nil {
-		if _, err := p.lead.get(ctx); err != nil {
+func (s *connSlot) get(ctx context.Context) (*conn, error) {
+	if s.lead != nil {
+		if _, err := s.lead.get(ctx); err != nil {
 			return nil, err
 		}
 	}
 
-	c, dial, briefly, err := p.look()
+	c, dial, briefly, err := s.look()
 	if c != nil || err != nil {
 		return c, err
 	}
 
 	var limit <-chan time.Time
 	if briefly {
-		timer := time.NewTimer(latency.Stretch(redialWait, p.net.orCongested(p.link.delay())))
+		timer := time.NewTimer(latency.Stretch(redialWait, s.net.orCongested(s.link.delay())))
 		defer timer.Stop()
 		limit = timer.C
 	}
@@ -255,68 +255,68 @@ func (p *pipe) get(ctx context.Context) (*conn, error) {
 		return nil, contextError(ctx)
 	}
 
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	switch {
-	case p.conn != nil && p.conn.ctx.Err() == nil:
-		return p.conn, nil
-	case p.failed != nil:
-		return nil, unreachable(p.peer, p.failed)
-	case p.conn == nil || p.conn.left():
+	case s.conn != nil && s.conn.ctx.Err() == nil:
+		return s.conn, nil
+	case s.failed != nil:
+		return nil, unreachable(s.peer, s.failed)
+	case s.conn == nil || s.conn.left():
 		return nil, errLeft
 	}
-	return nil, unreachable(p.peer, context.Cause(p.conn.ctx))
+	return nil, unreachable(s.peer, context.Cause(s.conn.ctx))
 }
 
 // look returns the live connection, or the dial to wait for and whether to wait only briefly, or an error. It
 // starts a dial if there is none. It also dials for a live bulk connection if the control connection has changed its
 // relay, because the old relay could die unnoticed. It does so once for each change, or every call might dial.
-func (p *pipe) look() (c *conn, dial <-chan struct{}, briefly bool, err error) {
-	ctx, err := p.net.running()
+func (s *connSlot) look() (c *conn, dial <-chan struct{}, briefly bool, err error) {
+	ctx, err := s.net.running()
 	if err != nil {
 		return nil, nil, false, err
 	}
-	var pinged Way
+	var pinged ConnKind
 	var by cluster.PeerID
-	if p.lead != nil {
-		pinged, by = p.lead.way()
+	if s.lead != nil {
+		pinged, by = s.lead.way()
 	}
 
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	live := p.conn != nil && p.conn.ctx.Err() == nil
-	if live && p.dial == nil && (pinged == 0 || by == p.conn.by || by == p.wanted || p.net.clock() < p.after) {
-		return p.conn, nil, false, nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	live := s.conn != nil && s.conn.ctx.Err() == nil
+	if live && s.dial == nil && (pinged == 0 || by == s.conn.by || by == s.wanted || s.net.clock() < s.after) {
+		return s.conn, nil, false, nil
 	}
 
-	if p.dial == nil {
-		if p.net.clock() < p.after {
-			return nil, nil, false, unreachable(p.peer, p.failed)
+	if s.dial == nil {
+		if s.net.clock() < s.after {
+			return nil, nil, false, unreachable(s.peer, s.failed)
 		}
 		done := make(chan struct{})
-		if !p.net.own(func() { p.connect(ctx, done) }) {
+		if !s.net.own(func() { s.connect(ctx, done) }) {
 			return nil, nil, false, fault.New("transport", fault.Closed, "stopped")
 		}
-		p.dial = done
-		p.began = p.net.clock()
-		p.wanted = by
+		s.dial = done
+		s.began = s.net.clock()
+		s.wanted = by
 	}
 	// A bulk connection falls silent with its control connection. That one is up again, so this dial will succeed.
-	revived := p.lead != nil && silent(p.failed)
-	return nil, p.dial, (p.fails > 0 && !revived) || live, nil
+	revived := s.lead != nil && silent(s.failed)
+	return nil, s.dial, (s.fails > 0 && !revived) || live, nil
 }
 
 // peek returns the live connection or nil. Like get, it starts a dial if necessary.
-func (p *pipe) peek() *conn {
-	c, _, _, _ := p.look()
+func (s *connSlot) peek() *conn {
+	c, _, _, _ := s.look()
 	return c
 }
 
 // connect dials once, wakes the waiting calls and runs the connection.
-func (p *pipe) connect(ctx context.Context, done chan struct{}) {
-	limit := latency.Stretch(p.net.o.Handshake, p.net.orCongested(p.link.delay()))
+func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
+	limit := latency.Stretch(s.net.o.Handshake, s.net.orCongested(s.link.delay()))
 	hctx, cancel := context.WithTimeout(ctx, limit)
-	c, err := p.handshake(hctx)
+	c, err := s.handshake(hctx)
 	cancel()
 
 	hctx, cancel = context.WithTimeout(ctx, limit) // the handshake may have taken nearly all of its time
@@ -324,8 +324,8 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 		// The server checks our certificate after our side of the handshake has ended: only its first answer proves
 		// that it has accepted us.
 		up := make(chan struct{})
-		c.pong = p.measure(sync.OnceFunc(func() { close(up) }))
-		if !p.net.own(func() { c.run(ctx); p.lost(c) }) {
+		c.pong = s.measure(sync.OnceFunc(func() { close(up) }))
+		if !s.net.own(func() { c.run(ctx); s.lost(c) }) {
 			c.close(fault.New("link", fault.Closed, "transport stopped"))
 			err = context.Cause(c.ctx)
 		} else {
@@ -342,97 +342,97 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 	}
 	cancel()
 
-	if p.lead == nil {
-		p.net.dialled(p.peer, err) // before the waiting calls return, whose callers may ask for it
+	if s.lead == nil {
+		s.net.dialled(s.peer, err) // before the waiting calls return, whose callers may ask for it
 	}
 
-	p.mu.Lock()
-	old := p.conn
+	s.mu.Lock()
+	old := s.conn
 	live := old != nil && old.ctx.Err() == nil // see look: it stays unless the dial has succeeded
 	if err == nil {
-		p.conn = c
-		p.fails = 0
-		p.failed = nil
-		if p.lead == nil {
-			p.net.tallies.of(p.peer).opened.Add(1)
+		s.conn = c
+		s.fails = 0
+		s.failed = nil
+		if s.lead == nil {
+			s.net.tallies.of(s.peer).opened.Add(1)
 		}
 	} else {
 		if !live {
-			p.conn = nil
+			s.conn = nil
 		}
-		if !live && p.fails == 0 {
-			p.link.broke.Store(p.net.clock())
+		if !live && s.fails == 0 {
+			s.link.broke.Store(s.net.clock())
 		}
-		p.backOff(err)
+		s.backOff(err)
 	}
-	p.dial = nil
-	p.mu.Unlock()
+	s.dial = nil
+	s.mu.Unlock()
 	close(done)
 
 	if live && err == nil {
 		old.leave(errReplaced)
 	}
-	if p.lead == nil && err == nil && c.way > Direct {
-		p.net.own(func() { p.improve(ctx, c) })
+	if s.lead == nil && err == nil && c.way > Direct {
+		s.net.own(func() { s.improve(ctx, c) })
 	}
 	if err != nil {
-		p.net.o.Log.Debug("dial failed", "peer", p.peer.Short(), "err", err)
+		s.net.o.Log.Debug("dial failed", "peer", s.peer.Short(), "err", err)
 	}
 }
 
-func (p *pipe) backOff(err error) { // with mu held
-	p.fails++
-	p.failed = err
-	p.after = p.net.clock() + int64(p.net.o.backoff(p.fails))
+func (s *connSlot) backOff(err error) { // with mu held
+	s.fails++
+	s.failed = err
+	s.after = s.net.clock() + int64(s.net.o.backoff(s.fails))
 }
 
 // lost handles the end of a connection. If the peer fell silent, that counts as a failed dial, because the next dial
 // would hang too.
-func (p *pipe) lost(c *conn) {
+func (s *connSlot) lost(c *conn) {
 	if !silent(context.Cause(c.ctx)) {
 		return
 	}
-	p.mu.Lock()
-	if p.conn == c {
-		p.backOff(context.Cause(c.ctx))
+	s.mu.Lock()
+	if s.conn == c {
+		s.backOff(context.Cause(c.ctx))
 	}
-	p.mu.Unlock()
-	for _, q := range p.link.bulks() {
+	s.mu.Unlock()
+	for _, q := range s.link.bulks() {
 		q.cut(context.Cause(c.ctx))
 	}
-	if p.lead == nil {
-		p.net.cutLeaving(p.peer)
+	if s.lead == nil {
+		s.net.cutLeaving(s.peer)
 	}
 }
 
 // hear ends the back-off, because the peer has just shown that it is alive.
-func (p *pipe) hear() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.after = 0
-	p.link.used.Store(true) // if the peer has restarted or moved, this side's connection is dead
+func (s *connSlot) hear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.after = 0
+	s.link.used.Store(true) // if the peer has restarted or moved, this side's connection is dead
 }
 
 // cut ends a bulk connection whose control connection has died.
-func (p *pipe) cut(err error) {
-	p.mu.Lock()
-	c := p.conn
-	p.mu.Unlock()
+func (s *connSlot) cut(err error) {
+	s.mu.Lock()
+	c := s.conn
+	s.mu.Unlock()
 	if c != nil {
 		c.close(err)
 	}
 }
 
 // handshake dials the peer and verifies its certificate.
-func (p *pipe) handshake(ctx context.Context) (*conn, error) {
+func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 	proto := protoControl
 	best := Direct
 	worst := Relayed
-	if p.lead != nil {
+	if s.lead != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = p.lead.untilSilent(ctx)
+		ctx, cancel = s.lead.untilSilent(ctx)
 		defer cancel()
-		way, _ := p.lead.way()
+		way, _ := s.lead.way()
 		proto = protoBulk
 		worst = max(way, Inbound)
 		if way == Relayed { // pings through a relay would not notice the death of a direct connection
@@ -440,37 +440,37 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 		}
 	}
 
-	l, err := p.net.open(ctx, p.peer, proto, best, worst)
+	l, err := s.net.open(ctx, s.peer, proto, best, worst)
 	if err != nil {
 		return nil, err
 	}
 
-	c := newConn(p.net, l.tls, l.wire, p.peer, p.lead != nil, true)
+	c := newConn(s.net, l.tls, l.wire, s.peer, s.lead != nil, true)
 	c.way = l.way
 	c.by = l.by
-	c.link = p.link
+	c.link = s.link
 	c.wire.relayed = c.way == Relayed
 	if c.bulk {
-		c.wire.fetched = &p.link.fetched
+		c.wire.fetched = &s.link.fetched
 	} else {
-		p.link.external.Store(!isLoopback(c.wire))
+		s.link.external.Store(!isLoopback(c.wire))
 	}
 
 	c.greet() // before watch can ping
-	if !p.net.add(c) {
+	if !s.net.add(c) {
 		l.raw().Close()
 		return nil, fault.New("dial", fault.Closed, "transport stopped")
 	}
 	return c, nil
 }
 
-// untilSilent returns a context for a bulk dial, which ends when the connection of the control pipe p falls silent.
+// untilSilent returns a context for a bulk dial, which ends when the connection of the control pipe s falls silent.
 // The dial would hang, and hold up the calls that the next control connection could serve by another way.
-func (p *pipe) untilSilent(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *connSlot) untilSilent(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	p.mu.Lock()
-	c := p.conn
-	p.mu.Unlock()
+	s.mu.Lock()
+	c := s.conn
+	s.mu.Unlock()
 	if c == nil {
 		return ctx, cancel
 	}
@@ -484,19 +484,19 @@ func (p *pipe) untilSilent(ctx context.Context) (context.Context, context.Cancel
 
 // measure returns a function to call for each answer to a ping, with the clock time at which the ping was sent. That
 // function updates the round-trip time and then calls first.
-func (p *pipe) measure(first func()) func(sent int64) {
+func (s *connSlot) measure(first func()) func(sent int64) {
 	var least int64 // of this connection alone, because a machine may have moved since the last one
 	return func(sent int64) {
-		if p.lead == nil {
-			now := p.net.clock()
+		if s.lead == nil {
+			now := s.net.clock()
 			took := max(now-sent, 1)
-			p.link.pings.Took(time.Duration(now), time.Duration(took))
+			s.link.pings.Took(time.Duration(now), time.Duration(took))
 			least = nextLeast(least, took)
-			p.link.least.Store(least)
-			if old := p.link.rtt.Load(); old != 0 {
+			s.link.least.Store(least)
+			if old := s.link.rtt.Load(); old != 0 {
 				took = max(old+(took-old)/8, 1)
 			}
-			p.link.rtt.Store(took)
+			s.link.rtt.Store(took)
 		}
 		first()
 	}

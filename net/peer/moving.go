@@ -35,8 +35,8 @@ const (
 	congestedDelay = 5 * latency.Usual
 )
 
-// flow is what watch knows of a connection from the last tick.
-type flow struct {
+// flowSample is what watch knows of a connection from the last tick.
+type flowSample struct {
 	received uint64
 	frame    int64 // conn.reading
 	ticks    int   // in which bytes of that frame have arrived

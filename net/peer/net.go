@@ -31,11 +31,11 @@ import (
 //
 // Locks, in order; none is held during network operations:
 //
-//	pipe.mu
+//	connSlot.mu
 //	    Net.mu
 //	        conn.mu
 //
-// conn.turn and watched.mu are separate: they serialize writes.
+// conn.turn and monitoredConn.mu are separate: they serialize writes.
 type Net struct {
 	o       Options
 	self    cluster.PeerID
@@ -43,8 +43,8 @@ type Net struct {
 	wg      sync.WaitGroup
 
 	// Set before Run, only read afterwards.
-	routes   []route
-	prompts  []route
+	routes   []handlerRoute
+	prompts  []handlerRoute
 	onJoin   func(context.Context, *tls.Conn)
 	onGossip func(net.Conn, cluster.PeerID)
 	onPacket func(cluster.PeerID, []byte)
@@ -53,13 +53,13 @@ type Net struct {
 	onOtherEpoch func(greeting []byte) (answer []byte)
 
 	apart   otherEpochPeers
-	paths   paths
-	tickets tickets
-	traffic traffic
-	tallies tallies
-	pauses  latency.Delay // of this process
+	paths   connKindCache
+	tickets ticketTable
+	traffic relayTable
+	tallies counterTable
+	pauses  latency.DelayEstimator // of this process
 	server  *tls.Config
-	toSelf  chan note
+	toSelf  chan receivedNotice
 	begun   chan struct{} // closed when Run starts
 
 	accepted atomic.Uint64 // connections accepted so far; numbers them in order
@@ -83,14 +83,14 @@ type Net struct {
 	inbound   map[cluster.PeerID][]*conn // accepted, oldest first
 	control   map[cluster.PeerID]*conn   // the latest accepted control connection
 	newest    map[cluster.PeerID]uint64  // number of the latest control connection ever accepted
-	gossip    map[cluster.PeerID][]*stream
+	gossip    map[cluster.PeerID][]*gossipStream
 	strangers unidentifiedConns
 	calling   clock.Signal // some peer has dialled a control connection
 }
 
 var _ Transport = (*Net)(nil)
 
-type route struct {
+type handlerRoute struct {
 	lo, hi wire.Kind
 	h      Handler
 }
@@ -100,14 +100,14 @@ func New(o Options) *Net {
 	o = o.withDefaults()
 	n := &Net{
 		o: o, self: o.Identity.ID(), started: time.Now(),
-		toSelf:  make(chan note, noticeFrames),
+		toSelf:  make(chan receivedNotice, noticeFrames),
 		begun:   make(chan struct{}),
 		links:   map[cluster.PeerID]*link{},
 		conns:   map[*conn]struct{}{},
 		inbound: map[cluster.PeerID][]*conn{},
 		control: map[cluster.PeerID]*conn{},
 		newest:  map[cluster.PeerID]uint64{},
-		gossip:  map[cluster.PeerID][]*stream{},
+		gossip:  map[cluster.PeerID][]*gossipStream{},
 	}
 	n.server = n.serverTLS()
 	return n
@@ -126,15 +126,15 @@ func (n *Net) Serve(lo, hi wire.Kind, h Handler) {
 	if lo < wire.KindJoin {
 		panic("peer: the link's own kinds")
 	}
-	n.routes = append(n.routes, route{lo, hi, h})
+	n.routes = append(n.routes, handlerRoute{lo, hi, h})
 }
 
 // Prompt makes the goroutine that reads notices of kinds lo..hi also handle them. Their handlers must take only
 // microseconds, because the connection is not read meanwhile. Call it before Run.
-func (n *Net) Prompt(lo, hi wire.Kind) { n.prompts = append(n.prompts, route{lo: lo, hi: hi}) }
+func (n *Net) Prompt(lo, hi wire.Kind) { n.prompts = append(n.prompts, handlerRoute{lo: lo, hi: hi}) }
 
 func (n *Net) isPrompt(k wire.Kind) bool {
-	return slices.ContainsFunc(n.prompts, func(r route) bool { return r.lo <= k && k <= r.hi })
+	return slices.ContainsFunc(n.prompts, func(r handlerRoute) bool { return r.lo <= k && k <= r.hi })
 }
 
 // OnJoin passes the connections of peers that want to become members to f, which may use them until it returns or ctx
@@ -251,7 +251,7 @@ func (n *Net) handler(k wire.Kind) Handler {
 func (n *Net) Recheck() {
 	n.mu.Lock()
 	conns := slices.Collect(maps.Keys(n.conns))
-	var streams []*stream
+	var streams []*gossipStream
 	for _, s := range n.gossip {
 		streams = append(streams, s...)
 	}

@@ -13,23 +13,25 @@ type Network interface {
 	ListenPacket(addr string) (net.PacketConn, error)
 }
 
-// System is the Network of the operating system: TCP and UDP.
-type System struct{}
+// SystemNetwork is the Network of the operating system: TCP and UDP.
+type SystemNetwork struct{}
 
-var _ Network = System{}
+var _ Network = SystemNetwork{}
 
 // keepAlive is the silence after which TCP probes a connection. Links are pinged earlier, so they need no such packets.
 const keepAlive = 30 * time.Second
 
 // Dial implements Network.
-func (System) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (SystemNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return (&net.Dialer{KeepAlive: keepAlive}).DialContext(ctx, "tcp", addr)
 }
 
 // Listen implements Network.
-func (System) Listen(addr string) (net.Listener, error) {
+func (SystemNetwork) Listen(addr string) (net.Listener, error) {
 	return (&net.ListenConfig{KeepAlive: keepAlive}).Listen(context.Background(), "tcp", addr)
 }
 
 // ListenPacket implements Network.
-func (System) ListenPacket(addr string) (net.PacketConn, error) { return net.ListenPacket("udp", addr) }
+func (SystemNetwork) ListenPacket(addr string) (net.PacketConn, error) {
+	return net.ListenPacket("udp", addr)
+}

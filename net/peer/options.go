@@ -26,7 +26,7 @@ type Identity interface {
 // limits are those for healthy machines and links, see Net.Delay.
 type Options struct {
 	Identity Identity
-	Network  Network // default System
+	Network  Network // default SystemNetwork
 
 	// Addrs returns the addresses, HOST:PORT, at which a peer may listen, the most promising first; none if it is
 	// unknown. It is called at every dial.
@@ -106,7 +106,7 @@ func (o Options) withDefaults() Options {
 	o.Handlers = cmp.Or(o.Handlers, 256)
 
 	if o.Network == nil {
-		o.Network = System{}
+		o.Network = SystemNetwork{}
 	}
 	if o.Allowed == nil {
 		o.Allowed = func(cluster.PeerID) bool { return true }

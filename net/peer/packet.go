@@ -8,12 +8,12 @@ import (
 // kindPacket is a notice with a gossip packet. Only peers that cannot be dialled get it, and these know it.
 const kindPacket = wire.KindLink + 6
 
-// packet is the content of the notice kindPacket.
-type packet []byte
+// gossipPacket is the content of the notice kindPacket.
+type gossipPacket []byte
 
-func (packet) Kind() wire.Kind          { return kindPacket }
-func (p packet) Append(b []byte) []byte { return append(b, p...) }
-func (p *packet) Decode(b []byte) error { *p = b; return nil }
+func (gossipPacket) Kind() wire.Kind          { return kindPacket }
+func (p gossipPacket) Append(b []byte) []byte { return append(b, p...) }
+func (p *gossipPacket) Decode(b []byte) error { *p = b; return nil }
 
 // OnPacket passes the gossip packets that come over links to f, which must not wait. Call it before Run.
 func (n *Net) OnPacket(f func(from cluster.PeerID, packet []byte)) { n.onPacket = f }
@@ -24,7 +24,7 @@ func (n *Net) SendPacket(to cluster.PeerID, b []byte) bool {
 	if to == n.self || n.paths.to(to) <= Direct {
 		return false
 	}
-	p := packet(b)
+	p := gossipPacket(b)
 	n.Send(to, &p)
 	return true
 }

@@ -28,12 +28,12 @@ type Caller interface {
 	Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error
 }
 
-// Awaiter is a request whose answer waits for bytes that the caller sends in other requests, perhaps to another peer.
-// They count as load of the link (Net.Loaded).
-type Awaiter interface{ Awaits() (bytes int64) }
+// DependentRequest is a request whose answer waits for bytes that the caller sends in other requests, perhaps to
+// another peer. They count as load of the link (Net.Loaded).
+type DependentRequest interface{ Awaits() (bytes int64) }
 
-// Brief is a bulk request that may move few bytes, also in its answer. If so, it overtakes large requests.
-type Brief interface{ Brief() bool }
+// BriefRequest is a bulk request that may move few bytes, also in its answer. If so, it overtakes large requests.
+type BriefRequest interface{ Brief() bool }
 
 // Sender sends notices to other peers and does not wait. A notice may be lost, but is never duplicated, and never
 // overtakes another notice to the same peer. Send never blocks: when a queue is full, it drops the new notice. Before

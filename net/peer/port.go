@@ -5,8 +5,8 @@ import (
 	"net"
 )
 
-// Port is the port of a peer: one number for the transport's connections and for the packets of gossip.
-type Port struct {
+// Listeners is the port of a peer: one number for the transport's connections and for the packets of gossip.
+type Listeners struct {
 	Streams net.Listener
 	Packets net.PacketConn
 }
@@ -15,7 +15,7 @@ type Port struct {
 const portTries = 16
 
 // OpenPort listens on addr with TCP and UDP. For port 0 it chooses a port that is free for both.
-func OpenPort(on Network, addr string) (*Port, error) {
+func OpenPort(on Network, addr string) (*Listeners, error) {
 	_, number, _ := net.SplitHostPort(addr)
 	for try := 1; ; try++ {
 		streams, err := on.Listen(addr)
@@ -24,7 +24,7 @@ func OpenPort(on Network, addr string) (*Port, error) {
 		}
 		packets, err := on.ListenPacket(streams.Addr().String())
 		if err == nil {
-			return &Port{streams, packets}, nil
+			return &Listeners{streams, packets}, nil
 		}
 		streams.Close()
 		if number != "0" || try == portTries {
@@ -34,11 +34,11 @@ func OpenPort(on Network, addr string) (*Port, error) {
 }
 
 // Addr returns the address, with the chosen port.
-func (p *Port) Addr() string { return p.Streams.Addr().String() }
+func (l *Listeners) Addr() string { return l.Streams.Addr().String() }
 
 // Close closes the sockets that their users have not closed.
-func (p *Port) Close() (err error) {
-	for _, e := range []error{p.Streams.Close(), p.Packets.Close()} {
+func (l *Listeners) Close() (err error) {
+	for _, e := range []error{l.Streams.Close(), l.Packets.Close()} {
 		if !errors.Is(e, net.ErrClosed) {
 			err = errors.Join(err, e)
 		}

@@ -63,9 +63,9 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 		return err
 	}
 
-	a := answer{kind: h.Kind, body: body}
+	a := callResult{kind: h.Kind, body: body}
 	if h.Type == wire.Failure {
-		var f wire.Failed
+		var f wire.ErrorReply
 		if err := f.Decode(body.Fields); err != nil {
 			return err
 		}
@@ -109,7 +109,7 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 	case h.Kind == kindGreeting && c.net.greeter != nil:
 		return c.greeted(body.Fields)
 	case h.Kind == kindDialMe && c.dialled:
-		var m dialMe
+		var m dialBackRequest
 		if err := body.Into(&m); err != nil {
 			return err
 		}
@@ -122,14 +122,14 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 	case c.dialled || c.bulk:
 		return fault.New("link", fault.Invalid, "notice on the wrong connection")
 	default:
-		c.receive(note{kind: h.Kind, body: body})
+		c.receive(receivedNotice{kind: h.Kind, body: body})
 	}
 	return nil
 }
 
 // receive handles a notice at once if its kind is prompt and no other notice waits. Otherwise it queues the notice,
 // or drops it when the queue is full.
-func (c *conn) receive(n note) {
+func (c *conn) receive(n receivedNotice) {
 	if c.net.isPrompt(n.kind) && c.unhandled.Load() == 0 && c.first() {
 		c.net.notify(c.ctx, c.peer, n)
 		return
@@ -273,7 +273,7 @@ func (c *conn) serve(h wire.Header, body wire.Body, bytes int64) {
 	c.mu.Lock()
 	c.serving[h.ID] = cancel
 	c.mu.Unlock()
-	reply, err := c.net.handle(c.withReceipts(ctx, h.ID), c.peer, note{kind: h.Kind, body: body})
+	reply, err := c.net.handle(c.withReceipts(ctx, h.ID), c.peer, receivedNotice{kind: h.Kind, body: body})
 	c.mu.Lock()
 	delete(c.serving, h.ID)
 	c.mu.Unlock()
@@ -288,19 +288,19 @@ func (c *conn) serve(h wire.Header, body wire.Body, bytes int64) {
 }
 
 // encodeAnswer makes the frame that answers h. If the reply exceeds its limit, the answer is that error.
-func (n *Net) encodeAnswer(h wire.Header, reply wire.Message, err error) (*outgoing, error) {
+func (n *Net) encodeAnswer(h wire.Header, reply wire.Message, err error) (*outgoingFrame, error) {
 	if err == nil {
 		kind := h.Kind
 		if reply != nil {
 			kind = reply.Kind()
 		}
-		var o *outgoing
+		var o *outgoingFrame
 		if o, err = n.encode(wire.Header{Type: wire.Reply, Kind: kind, ID: h.ID}, reply); err == nil {
-			o.lender, _ = reply.(wire.Lender)
+			o.lender, _ = reply.(wire.PayloadLender)
 			return o, nil
 		}
 	}
-	return n.encode(wire.Header{Type: wire.Failure, Kind: h.Kind, ID: h.ID}, &wire.Failed{For: h.Kind, Err: err})
+	return n.encode(wire.Header{Type: wire.Failure, Kind: h.Kind, ID: h.ID}, &wire.ErrorReply{For: h.Kind, Err: err})
 }
 
 func unserved(k wire.Kind) error {

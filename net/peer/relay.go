@@ -34,10 +34,10 @@ const (
 // relayQuery is the question to a possible relay.
 type relayQuery struct{ with cluster.PeerID }
 
-func (*relayQuery) Kind() wire.Kind          { return kindRelayQuery }
-func (m *relayQuery) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *relayQuery) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
-func (m *relayQuery) fields(f *wire.Fields)  { wire.Fixed(f, m.with[:]) }
+func (*relayQuery) Kind() wire.Kind             { return kindRelayQuery }
+func (m *relayQuery) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *relayQuery) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *relayQuery) fields(f *wire.FieldCodec) { wire.Fixed(f, m.with[:]) }
 
 // relayAnswer is the answer: whether there is a link, and its round-trip time.
 type relayAnswer struct {
@@ -49,7 +49,7 @@ func (*relayAnswer) Kind() wire.Kind          { return kindRelayQuery }
 func (m *relayAnswer) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *relayAnswer) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *relayAnswer) fields(f *wire.Fields) {
+func (m *relayAnswer) fields(f *wire.FieldCodec) {
 	wire.Bools(f, &m.linked)
 	wire.Ints(f, &m.rtt)
 }
@@ -108,17 +108,19 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	ids := slices.Collect(maps.Keys(n.links))
 	n.mu.Unlock()
 
-	type relay struct {
+	type relayCandidate struct {
 		conn *conn
 		rtt  time.Duration // of both links together
 	}
-	var all []relay
+	var all []relayCandidate
 	for _, id := range ids {
 		if c := n.near(id); c != nil && id != to {
-			all = append(all, relay{c, n.RTT(id)})
+			all = append(all, relayCandidate{c, n.RTT(id)})
 		}
 	}
-	nearest := func(a, b relay) int { return cmp.Or(cmp.Compare(a.rtt, b.rtt), a.conn.peer.Compare(b.conn.peer)) }
+	nearest := func(a, b relayCandidate) int {
+		return cmp.Or(cmp.Compare(a.rtt, b.rtt), a.conn.peer.Compare(b.conn.peer))
+	}
 	slices.SortFunc(all, nearest)
 	all = all[:min(len(all), askedMax)]
 
@@ -140,7 +142,7 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 		})
 	}
 	asking.Wait()
-	all = slices.DeleteFunc(all, func(r relay) bool { return r.conn == nil })
+	all = slices.DeleteFunc(all, func(r relayCandidate) bool { return r.conn == nil })
 	slices.SortFunc(all, nearest)
 	found := make([]cluster.PeerID, len(all))
 	for i, r := range all {
@@ -150,7 +152,7 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 }
 
 // pass returns a TCP connection that by serves itself, or passes on to another member. It reaches by without a relay.
-func (n *Net) pass(ctx context.Context, by, to cluster.PeerID, worst Way) (net.Conn, error) {
+func (n *Net) pass(ctx context.Context, by, to cluster.PeerID, worst ConnKind) (net.Conn, error) {
 	l, err := n.open(ctx, by, protoPass, Direct, worst)
 	if err != nil {
 		return nil, err

@@ -9,34 +9,34 @@ import (
 
 // askSelf is ask for a call to this peer itself, without a network. The message is still encoded, checked against its
 // limits and decoded, so that a call to self behaves like any other.
-func (n *Net) askSelf(ctx context.Context, req wire.Message) answer {
+func (n *Net) askSelf(ctx context.Context, req wire.Message) callResult {
 	if _, err := n.running(); err != nil {
-		return answer{err: err}
+		return callResult{err: err}
 	}
 	o, err := n.encode(wire.Header{Type: wire.Request, Kind: req.Kind()}, req)
 	if err != nil {
-		return answer{err: err}
+		return callResult{err: err}
 	}
 
 	r := o.received(req.Kind())
-	done := make(chan answer, 1)
+	done := make(chan callResult, 1)
 	if !n.own(func() { done <- n.serveCall(ctx, r) }) {
 		_, err := n.running()
-		return answer{err: err}
+		return callResult{err: err}
 	}
 	select {
 	case a := <-done:
 		return a
 	case <-ctx.Done():
 	}
-	return answer{err: contextError(ctx)}
+	return callResult{err: contextError(ctx)}
 }
 
 // serveCall is serve for a call to self.
-func (n *Net) serveCall(ctx context.Context, r note) answer {
+func (n *Net) serveCall(ctx context.Context, r receivedNotice) callResult {
 	run, err := n.running()
 	if err != nil {
-		return answer{err: err}
+		return callResult{err: err}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -46,23 +46,24 @@ func (n *Net) serveCall(ctx context.Context, r note) answer {
 	reply, err := n.handle(ctx, n.self, r)
 	o, err := n.encodeAnswer(wire.Header{Kind: r.kind}, reply, err)
 	if err != nil {
-		return answer{err: err}
+		return callResult{err: err}
 	}
 
 	if o.header.Type == wire.Failure {
-		var f wire.Failed
+		var f wire.ErrorReply
 		if err := f.Decode(o.frame[wire.HeaderBytes:]); err != nil {
-			return answer{err: err}
+			return callResult{err: err}
 		}
-		return answer{err: f.Err}
+		return callResult{err: f.Err}
 	}
 	a := o.received(o.header.Kind)
-	return answer{kind: a.kind, body: a.body}
+	return callResult{kind: a.kind, body: a.body}
 }
 
 // received returns the message as another peer would receive it, with a copy of the payload.
-func (o *outgoing) received(kind wire.Kind) note {
-	return note{kind: kind, body: wire.Body{Fields: o.frame[wire.HeaderBytes:], Payload: bytes.Join(o.payload, nil)}}
+func (o *outgoingFrame) received(kind wire.Kind) receivedNotice {
+	return receivedNotice{kind: kind,
+		body: wire.Body{Fields: o.frame[wire.HeaderBytes:], Payload: bytes.Join(o.payload, nil)}}
 }
 
 // sendSelf queues a notice to self, or drops it when the queue is full.

@@ -163,7 +163,7 @@ func TestBytesDoNotWaitForADial(t *testing.T) {
 	run(t, nets...)
 	mustCall(t, nets[0], nets[1])
 	l := nets[0].link(nets[1].self)
-	dialling := func(p *pipe, yes bool) {
+	dialling := func(p *connSlot, yes bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.dial = nil

@@ -12,18 +12,18 @@ import (
 	"dfs/net/latency"
 )
 
-// Figures count the traffic between this peer and another one since this peer started.
-type Figures struct {
+// TrafficStats count the traffic between this peer and another one since this peer started.
+type TrafficStats struct {
 	Peer           cluster.PeerID
-	Sent, Received uint64          // bytes, over all connections
-	Relayed        uint64          // of those, bytes that a third peer copied
-	Reconnects     uint64          // how often the control link was opened again
-	Blocks         latency.Figures // answered requests of this peer for blocks
-	Unanswered     uint64          // other such requests: the peer was out of reach, or too slow
+	Sent, Received uint64        // bytes, over all connections
+	Relayed        uint64        // of those, bytes that a third peer copied
+	Reconnects     uint64        // how often the control link was opened again
+	Blocks         latency.Stats // answered requests of this peer for blocks
+	Unanswered     uint64        // other such requests: the peer was out of reach, or too slow
 }
 
-// tally collects the Figures of one peer. Its methods may be called concurrently.
-type tally struct {
+// peerCounters collects the Figures of one peer. Its methods may be called concurrently.
+type peerCounters struct {
 	sent, received, relayed, opened, unanswered atomic.Uint64
 	blocks                                      latency.Histogram
 	moved                                       atomic.Int64 // the latest conn.moved of its bulk connections
@@ -31,38 +31,38 @@ type tally struct {
 }
 
 // asked counts a request for blocks. An error that the other peer returned is an answer, too.
-func (t *tally) asked(took time.Duration, err error) {
+func (c *peerCounters) asked(took time.Duration, err error) {
 	switch fault.KindOf(err) {
 	case fault.Canceled: // nobody waits for it any more
 	case fault.Unreachable, fault.Timeout:
-		t.unanswered.Add(1)
+		c.unanswered.Add(1)
 	default:
-		t.blocks.Took(took)
+		c.blocks.Took(took)
 	}
 }
 
-// tallies has a tally for each peer with which this one has had a connection. The zero value is ready.
-type tallies struct {
+// counterTable has a tally for each peer with which this one has had a connection. The zero value is ready.
+type counterTable struct {
 	mu  sync.Mutex
-	all map[cluster.PeerID]*tally
+	all map[cluster.PeerID]*peerCounters
 }
 
-func (t *tallies) of(id cluster.PeerID) *tally {
+func (t *counterTable) of(id cluster.PeerID) *peerCounters {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	one := t.all[id]
 	if one == nil {
 		if t.all == nil {
-			t.all = map[cluster.PeerID]*tally{}
+			t.all = map[cluster.PeerID]*peerCounters{}
 		}
-		one = &tally{}
+		one = &peerCounters{}
 		t.all[id] = one
 	}
 	return one
 }
 
 // recheck forgets peers that are no members any more.
-func (t *tallies) recheck(allowed func(cluster.PeerID) bool) {
+func (t *counterTable) recheck(allowed func(cluster.PeerID) bool) {
 	t.mu.Lock()
 	ids := slices.Collect(maps.Keys(t.all))
 	t.mu.Unlock()
@@ -75,16 +75,16 @@ func (t *tallies) recheck(allowed func(cluster.PeerID) bool) {
 }
 
 // Figures returns the figures of all peers, by id.
-func (n *Net) Figures() []Figures {
+func (n *Net) Figures() []TrafficStats {
 	n.tallies.mu.Lock()
 	defer n.tallies.mu.Unlock()
-	out := make([]Figures, 0, len(n.tallies.all))
+	out := make([]TrafficStats, 0, len(n.tallies.all))
 	for id, t := range n.tallies.all {
-		out = append(out, Figures{
+		out = append(out, TrafficStats{
 			Peer: id, Sent: t.sent.Load(), Received: t.received.Load(), Relayed: t.relayed.Load(),
 			Reconnects: max(t.opened.Load(), 1) - 1, Blocks: t.blocks.Figures(), Unanswered: t.unanswered.Load(),
 		})
 	}
-	slices.SortFunc(out, func(a, b Figures) int { return a.Peer.Compare(b.Peer) })
+	slices.SortFunc(out, func(a, b TrafficStats) int { return a.Peer.Compare(b.Peer) })
 	return out
 }

@@ -18,7 +18,7 @@ func (m blocks) Append(b []byte) []byte { return append(b, m...) }
 func (m blocks) Decode([]byte) error    { return nil }
 
 // figuresOf returns what from has counted for to.
-func figuresOf(from, to *Net) (f Figures) {
+func figuresOf(from, to *Net) (f TrafficStats) {
 	for _, f := range from.Figures() {
 		if f.Peer == to.self {
 			return f
@@ -72,7 +72,7 @@ func TestRelayedTrafficIsCounted(t *testing.T) {
 	awaitLink(t, all[1], all[0])
 	awaitLink(t, all[2], all[0])
 	mustCall(t, all[1], all[2])
-	for _, f := range []Figures{figuresOf(all[1], all[2]), figuresOf(all[2], all[1])} {
+	for _, f := range []TrafficStats{figuresOf(all[1], all[2]), figuresOf(all[2], all[1])} {
 		if f.Relayed == 0 || f.Relayed > f.Sent+f.Received {
 			t.Errorf("%+v", f)
 		}

@@ -21,15 +21,15 @@ const (
 	relayedLast = 5 * time.Second // for the rest of the answer after one side has ended
 )
 
-// Relay counts the traffic that this peer has relayed between two others.
-type Relay struct {
+// RelayStats counts the traffic that this peer has relayed between two others.
+type RelayStats struct {
 	A, B  cluster.PeerID // A is the lower id
 	Conns int            // now
 	Bytes uint64         // both ways, since the start of this process
 }
 
-// traffic counts and limits relayed traffic. Safe for concurrent use.
-type traffic struct {
+// relayTable counts and limits relayed traffic. Safe for concurrent use.
+type relayTable struct {
 	mu    sync.Mutex
 	conns []*relayedConn // oldest first
 	pairs map[[2]cluster.PeerID]*atomic.Uint64
@@ -37,7 +37,7 @@ type traffic struct {
 
 // relayedConn is one relayed connection.
 type relayedConn struct {
-	in    *traffic
+	in    *relayTable
 	pair  [2]cluster.PeerID
 	bytes *atomic.Uint64 // of the pair
 
@@ -54,7 +54,7 @@ func pairOf(a, b cluster.PeerID) [2]cluster.PeerID {
 }
 
 // begin registers a connection between two peers, and closes an older one if there are too many.
-func (t *traffic) begin(a, b cluster.PeerID, end net.Conn) *relayedConn {
+func (t *relayTable) begin(a, b cluster.PeerID, end net.Conn) *relayedConn {
 	p := &relayedConn{in: t, pair: pairOf(a, b), ends: []net.Conn{end}}
 	t.mu.Lock()
 	if t.pairs == nil {
@@ -80,7 +80,7 @@ func (t *traffic) begin(a, b cluster.PeerID, end net.Conn) *relayedConn {
 	return p
 }
 
-func (t *traffic) count(pair [2]cluster.PeerID) (n int) { // with mu held
+func (t *relayTable) count(pair [2]cluster.PeerID) (n int) { // with mu held
 	for _, p := range t.conns {
 		if p.pair == pair {
 			n++
@@ -90,7 +90,7 @@ func (t *traffic) count(pair [2]cluster.PeerID) (n int) { // with mu held
 }
 
 // recheck closes the connections of peers that allowed denies.
-func (t *traffic) recheck(allowed func(cluster.PeerID) bool) {
+func (t *relayTable) recheck(allowed func(cluster.PeerID) bool) {
 	t.mu.Lock()
 	conns := slices.Clone(t.conns)
 	t.mu.Unlock()
@@ -102,17 +102,17 @@ func (t *traffic) recheck(allowed func(cluster.PeerID) bool) {
 }
 
 // Relays returns the relayed traffic for each pair of peers. It leaves out pairs that it has never connected.
-func (n *Net) Relays() []Relay {
+func (n *Net) Relays() []RelayStats {
 	t := &n.traffic
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make([]Relay, 0, len(t.pairs))
+	all := make([]RelayStats, 0, len(t.pairs))
 	for pair, bytes := range t.pairs {
 		if sum := bytes.Load(); sum > 0 {
-			all = append(all, Relay{A: pair[0], B: pair[1], Conns: t.count(pair), Bytes: sum})
+			all = append(all, RelayStats{A: pair[0], B: pair[1], Conns: t.count(pair), Bytes: sum})
 		}
 	}
-	slices.SortFunc(all, func(x, y Relay) int {
+	slices.SortFunc(all, func(x, y RelayStats) int {
 		if c := x.A.Compare(y.A); c != 0 {
 			return c
 		}
@@ -148,7 +148,7 @@ func (p *relayedConn) end() {
 // copy copies bytes until from ends. Then to has a moment for the rest of its answer.
 func (p *relayedConn) copy(to, from net.Conn) {
 	b := make([]byte, 32<<10)
-	var pace pace
+	var pace ratePacer
 	for {
 		from.SetDeadline(time.Now().Add(relayedIdle)) // bytes in one direction keep the other one open
 		n, err := from.Read(b)
@@ -174,11 +174,11 @@ func (p *relayedConn) copy(to, from net.Conn) {
 	}
 }
 
-// pace keeps one direction of a connection below relayedRate.
-type pace struct{ free time.Time } // when the bytes so far would have passed at that rate
+// ratePacer keeps one direction of a connection below relayedRate.
+type ratePacer struct{ free time.Time } // when the bytes so far would have passed at that rate
 
 // after returns how long to wait with the next n bytes.
-func (p *pace) after(n int64, now time.Time) time.Duration {
+func (p *ratePacer) after(n int64, now time.Time) time.Duration {
 	const jump = time.Second * relayedJump / relayedRate
 	if early := now.Add(-jump); p.free.Before(early) {
 		p.free = early

@@ -21,7 +21,7 @@ type unidentifiedConn struct {
 }
 
 // wayTo returns how the stranger with this id reached this peer.
-func (s *unidentifiedConn) wayTo(id cluster.PeerID) Way {
+func (s *unidentifiedConn) wayTo(id cluster.PeerID) ConnKind {
 	switch s.by {
 	case cluster.PeerID{}:
 		return Direct

@@ -13,19 +13,19 @@ import (
 	"dfs/net/fault"
 )
 
-// Way is how the bytes of a connection reach the other peer. Above the TCP connection there is no difference: the side
-// that asks does the client's handshake. So identity, epochs, pings and the order of notices are the same.
-type Way uint8
+// ConnKind is how the bytes of a connection reach the other peer. Above the TCP connection there is no difference: the
+// side that asks does the client's handshake. So identity, epochs, pings and the order of notices are the same.
+type ConnKind uint8
 
 // The ways, best first.
 const (
-	Direct  Way = iota + 1 // this peer dialled
-	Inbound                // the other peer dialled, because this one asked for it: see back.go
-	Relayed                // both dialled a third member, which copies the bytes: see relay.go
+	Direct  ConnKind = iota + 1 // this peer dialled
+	Inbound                     // the other peer dialled, because this one asked for it: see back.go
+	Relayed                     // both dialled a third member, which copies the bytes: see relay.go
 )
 
-func (w Way) String() string {
-	switch w {
+func (k ConnKind) String() string {
+	switch k {
 	case Direct:
 		return "direct"
 	case Inbound:
@@ -45,63 +45,64 @@ const (
 	answerTime = 2 * time.Second        // for the handshake at an address that accepts connections
 )
 
-// paths remembers by which way each peer was reached last. Safe for concurrent use.
-type paths struct {
+// connKindCache remembers by which way each peer was reached last. Safe for concurrent use.
+type connKindCache struct {
 	mu   sync.Mutex
-	last map[cluster.PeerID]Way
+	last map[cluster.PeerID]ConnKind
 }
 
-func (p *paths) found(to cluster.PeerID, w Way) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.last == nil {
-		p.last = map[cluster.PeerID]Way{}
+func (c *connKindCache) found(to cluster.PeerID, w ConnKind) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last == nil {
+		c.last = map[cluster.PeerID]ConnKind{}
 	}
-	p.last[to] = w
+	c.last[to] = w
 }
 
 // to returns the last way to a peer; 0 if it was never reached.
-func (p *paths) to(id cluster.PeerID) Way {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.last[id]
+func (c *connKindCache) to(id cluster.PeerID) ConnKind {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.last[id]
 }
 
-// line is a connection after the client's handshake.
-type line struct {
+// openedConn is a connection after the client's handshake.
+type openedConn struct {
 	tls  *tls.Conn
-	wire *watched
-	way  Way
+	wire *monitoredConn
+	way  ConnKind
 	by   cluster.PeerID // the relay
 }
 
 // raw returns the TCP connection.
-func (l line) raw() net.Conn { return l.wire.Conn }
+func (c openedConn) raw() net.Conn { return c.wire.Conn }
 
-// opening is one attempt to open a connection to a peer by every way.
-type opening struct {
+// dialAttempt is one attempt to open a connection to a peer by every way.
+type dialAttempt struct {
 	net    *Net
 	to     cluster.PeerID
-	best   Way // no better way is tried
-	worst  Way // no worse way is tried
+	best   ConnKind // no better way is tried
+	worst  ConnKind // no worse way is tried
 	config *tls.Config
 	found  chan struct{} // an address of the peer accepts connections
-	ended  chan outcome
+	ended  chan dialResult
 	trying sync.WaitGroup
 
 	running [Relayed + 1]bool
 	errs    [Relayed + 1]error
 }
 
-// outcome is the end of one way.
-type outcome struct {
-	line
+// dialResult is the end of one way.
+type dialResult struct {
+	openedConn
 	err error
 }
 
 // open opens a connection to a peer for one protocol, by the first of the ways from best to worst that leads there.
-func (n *Net) open(ctx context.Context, to cluster.PeerID, proto string, best, worst Way) (line, error) {
-	o := &opening{net: n, to: to, best: best, worst: worst, found: make(chan struct{}, 1), ended: make(chan outcome)}
+func (n *Net) open(ctx context.Context, to cluster.PeerID, proto string, best, worst ConnKind) (openedConn, error) {
+	o := &dialAttempt{net: n, to: to, best: best, worst: worst, found: make(chan struct{}, 1),
+		ended: make(chan dialResult)}
 	o.config = once(n.clientTLS(inEpoch(proto, n.o.Epoch), to))
 	defer o.trying.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -113,8 +114,8 @@ func (n *Net) open(ctx context.Context, to cluster.PeerID, proto string, best, w
 	return l, err
 }
 
-func (o *opening) run(ctx context.Context) (line, error) {
-	last := o.net.paths.to(o.to)
+func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
+	last := a.net.paths.to(a.to)
 	afar := last > Direct
 	ask := backAfter
 	search := relayAfter
@@ -130,37 +131,37 @@ func (o *opening) run(ctx context.Context) (line, error) {
 	defer back.Stop()
 	defer relay.Stop()
 
-	called := o.net.calls()
-	o.begin(ctx, o.best)
+	called := a.net.calls()
+	a.begin(ctx, a.best)
 	for {
 		select {
 		case <-ctx.Done():
-			if o.errs[Direct] == nil {
-				o.errs[Direct] = fault.Because("no answer", fault.Timeout, ctx.Err())
+			if a.errs[Direct] == nil {
+				a.errs[Direct] = fault.Because("no answer", fault.Timeout, ctx.Err())
 			}
-			return line{}, o.failure()
-		case <-o.found:
+			return openedConn{}, a.failure()
+		case <-a.found:
 			if !afar { // one of the two machines is busy: the other ways would not be faster
 				back.Reset(answerTime)
 				relay.Reset(answerTime)
 			}
 		case <-called:
-			called = o.net.calls()
-			if o.net.caller(o.to) != nil {
-				o.begin(ctx, Inbound)
+			called = a.net.calls()
+			if a.net.caller(a.to) != nil {
+				a.begin(ctx, Inbound)
 			}
 		case <-back.C:
-			o.begin(ctx, Inbound)
+			a.begin(ctx, Inbound)
 		case <-relay.C:
-			o.begin(ctx, Relayed)
-		case e := <-o.ended:
+			a.begin(ctx, Relayed)
+		case e := <-a.ended:
 			if e.err == nil {
-				return e.line, nil
+				return e.openedConn, nil
 			}
-			o.running[e.way] = false
-			o.errs[e.way] = e.err
-			if !o.next(ctx) && o.best != Relayed { // with only this way, a relay is known to exist: search again
-				return line{}, o.failure()
+			a.running[e.way] = false
+			a.errs[e.way] = e.err
+			if !a.next(ctx) && a.best != Relayed { // with only this way, a relay is known to exist: search again
+				return openedConn{}, a.failure()
 			}
 			if e.way == Relayed {
 				relay.Reset(relayAgain)
@@ -170,13 +171,13 @@ func (o *opening) run(ctx context.Context) (line, error) {
 }
 
 // next begins the next way if every better one has failed. It returns false when all have failed.
-func (o *opening) next(ctx context.Context) bool {
-	for w := o.best; w <= o.worst; w++ {
-		if o.running[w] {
+func (a *dialAttempt) next(ctx context.Context) bool {
+	for w := a.best; w <= a.worst; w++ {
+		if a.running[w] {
 			return true
 		}
-		if o.errs[w] == nil {
-			o.begin(ctx, w)
+		if a.errs[w] == nil {
+			a.begin(ctx, w)
 			return true
 		}
 	}
@@ -184,16 +185,16 @@ func (o *opening) next(ctx context.Context) bool {
 }
 
 // begin tries one way, unless it is being tried or not allowed.
-func (o *opening) begin(ctx context.Context, w Way) {
-	if o.running[w] || w < o.best || w > o.worst {
+func (a *dialAttempt) begin(ctx context.Context, w ConnKind) {
+	if a.running[w] || w < a.best || w > a.worst {
 		return
 	}
-	o.running[w] = true
-	o.trying.Go(func() {
-		l, err := o.try(ctx, w)
+	a.running[w] = true
+	a.trying.Go(func() {
+		l, err := a.try(ctx, w)
 		l.way = w
 		select {
-		case o.ended <- outcome{l, err}:
+		case a.ended <- dialResult{l, err}:
 		case <-ctx.Done():
 			if err == nil {
 				l.raw().Close()
@@ -202,27 +203,27 @@ func (o *opening) begin(ctx context.Context, w Way) {
 	})
 }
 
-func (o *opening) try(ctx context.Context, w Way) (l line, err error) {
+func (a *dialAttempt) try(ctx context.Context, w ConnKind) (l openedConn, err error) {
 	var raw net.Conn
 	switch w {
 	case Direct:
-		l.tls, l.wire, err = o.net.dial(ctx, o.net.addrs(o.to), o.config, o.to, o.found)
+		l.tls, l.wire, err = a.net.dial(ctx, a.net.addrs(a.to), a.config, a.to, a.found)
 		return l, err
 	case Inbound:
-		raw, err = o.net.askBack(ctx, o.to)
+		raw, err = a.net.askBack(ctx, a.to)
 	case Relayed:
-		raw, l.by, err = o.net.through(ctx, o.to)
+		raw, l.by, err = a.net.through(ctx, a.to)
 	}
 	if err != nil {
 		return l, err
 	}
-	l.tls, l.wire, err = o.net.secure(ctx, raw, o.config)
+	l.tls, l.wire, err = a.net.secure(ctx, raw, a.config)
 	return l, err
 }
 
 // failure returns the error that explains most.
-func (o *opening) failure() error {
-	return mostInformative(slices.DeleteFunc(slices.Clone(o.errs[:]), func(err error) bool { return err == nil }))
+func (a *dialAttempt) failure() error {
+	return mostInformative(slices.DeleteFunc(slices.Clone(a.errs[:]), func(err error) bool { return err == nil }))
 }
 
 // once returns a configuration with which only one handshake succeeds. The other side takes the newest control
@@ -243,7 +244,7 @@ func once(c *tls.Config) *tls.Config {
 }
 
 // secure does the client's handshake. It closes raw after an error.
-func (n *Net) secure(ctx context.Context, raw net.Conn, config *tls.Config) (*tls.Conn, *watched, error) {
+func (n *Net) secure(ctx context.Context, raw net.Conn, config *tls.Config) (*tls.Conn, *monitoredConn, error) {
 	w := n.watched(raw)
 	secure := tls.Client(w, config)
 	if err := secure.HandshakeContext(ctx); err != nil {

@@ -53,7 +53,7 @@ func awaitLink(t testing.TB, from, to *Net) {
 }
 
 // wayTo returns how n reaches a peer, 0 without a link.
-func (n *Net) wayTo(to *Net) Way {
+func (n *Net) wayTo(to *Net) ConnKind {
 	w, _ := n.Way(to.self)
 	return w
 }
@@ -121,7 +121,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 	run(t, all...)
 	awaitLink(t, all[1], all[2]) // over which it can be asked to dial
 	sent := int64(0)
-	seen := map[Way]bool{}
+	seen := map[ConnKind]bool{}
 	for round := range 30 {
 		mode.Store(int32(round % 3))
 		before := got.Load()
@@ -186,8 +186,10 @@ func TestAnotherRelayTakesOver(t *testing.T) {
 			t.Error("a connection was relayed to the stopped peer")
 		}
 		r := all[1-relay].Relays() // at the start it may also have connected the other relay
-		carried := func(r Relay) bool { return pairOf(r.A, r.B) == pairOf(all[2].self, all[3].self) && r.Conns > 0 }
-		if !slices.ContainsFunc(r, carried) || slices.ContainsFunc(r, func(r Relay) bool { return r.Bytes == 0 }) {
+		carried := func(r RelayStats) bool {
+			return pairOf(r.A, r.B) == pairOf(all[2].self, all[3].self) && r.Conns > 0
+		}
+		if !slices.ContainsFunc(r, carried) || slices.ContainsFunc(r, func(r RelayStats) bool { return r.Bytes == 0 }) {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -223,7 +225,7 @@ func TestPacketsUseLinksToClosedPeers(t *testing.T) {
 
 // One pair cannot fill a relay, with connections or with bytes.
 func TestARelayHasLimits(t *testing.T) {
-	var tr traffic
+	var tr relayTable
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	var ends []net.Conn
 	begin := func(a, b cluster.PeerID) {
@@ -246,7 +248,7 @@ func TestARelayHasLimits(t *testing.T) {
 	}
 
 	now := time.Unix(0, 0)
-	var p pace
+	var p ratePacer
 	if d := p.after(relayedJump, now); d != 0 {
 		t.Errorf("a first megabyte waits for %v", d)
 	}

@@ -11,15 +11,15 @@ import (
 	"dfs/net/wire"
 )
 
-// outgoing is one frame to be sent on a connection.
-type outgoing struct {
+// outgoingFrame is one frame to be sent on a connection.
+type outgoingFrame struct {
 	header  wire.Header
 	frame   []byte // header and fields
 	payload [][]byte
 	bytes   int64
 	state   atomic.Int32
-	done    chan struct{} // closed when the payload is no longer read; nil without a payload
-	lender  wire.Lender   // gets the payload back when it was written; nil: nobody does
+	done    chan struct{}      // closed when the payload is no longer read; nil without a payload
+	lender  wire.PayloadLender // gets the payload back when it was written; nil: nobody does
 }
 
 // States of an outgoing frame. The side that changes the state from queued owns the payload.
@@ -30,15 +30,15 @@ const (
 )
 
 // encode makes a frame, or returns fault.TooBig.
-func (n *Net) encode(h wire.Header, m wire.Message) (*outgoing, error) {
+func (n *Net) encode(h wire.Header, m wire.Message) (*outgoingFrame, error) {
 	return n.encodeAfter(nil, h, m)
 }
 
 // encodeAfter appends a frame to those in before, which must have no payload or be nil.
-func (n *Net) encodeAfter(before *outgoing, h wire.Header, m wire.Message) (*outgoing, error) {
+func (n *Net) encodeAfter(before *outgoingFrame, h wire.Header, m wire.Message) (*outgoingFrame, error) {
 	o := before
 	if o == nil {
-		o = &outgoing{header: h, frame: make([]byte, 0, 192)}
+		o = &outgoingFrame{header: h, frame: make([]byte, 0, 192)}
 	}
 	frame, payload, err := wire.Encode(o.frame, h, m, n.o.Limits.For(h.Type, h.Kind))
 	if err != nil {
@@ -58,7 +58,7 @@ func (n *Net) encodeAfter(before *outgoing, h wire.Header, m wire.Message) (*out
 
 // send is post, but waits for room if necessary. It copies a small payload, because that costs less than waiting
 // until it is sent.
-func (c *conn) send(ctx context.Context, o *outgoing) error {
+func (c *conn) send(ctx context.Context, o *outgoingFrame) error {
 	if len(o.payload) > 0 && o.bytes <= promptMax {
 		o.frame = slices.Concat(append([][]byte{o.frame}, o.payload...)...)
 		o.payload = nil
@@ -71,7 +71,7 @@ func (c *conn) send(ctx context.Context, o *outgoing) error {
 }
 
 // enqueue passes o to the writer. It waits for room until ctx or the connection ends.
-func (c *conn) enqueue(ctx context.Context, o *outgoing) error {
+func (c *conn) enqueue(ctx context.Context, o *outgoingFrame) error {
 	if c.room.TryAcquire(o.bytes) || c.waitForRoom(ctx, o.bytes) {
 		select {
 		case <-c.ctx.Done():
@@ -102,7 +102,7 @@ func (c *conn) waitForRoom(ctx context.Context, bytes int64) bool {
 }
 
 // offer is enqueue without waiting. It reports whether there was room.
-func (c *conn) offer(o *outgoing) bool {
+func (c *conn) offer(o *outgoingFrame) bool {
 	if c.ctx.Err() != nil || !c.room.TryAcquire(o.bytes) {
 		return false
 	}
@@ -120,7 +120,7 @@ func (c *conn) offer(o *outgoing) bool {
 // post is offer, but writes a small frame itself if no frame waits before it, because a switch to the writer's
 // goroutine costs more than the write. It never waits: the writer sends the bytes that the system does not accept at
 // once.
-func (c *conn) post(o *outgoing) bool {
+func (c *conn) post(o *outgoingFrame) bool {
 	if o.bytes > promptMax || len(o.payload) > 0 || !c.wire.prompt() || c.waiting.Load() > 0 || !c.turn.TryLock() {
 		return c.offer(o)
 	}
@@ -138,14 +138,14 @@ func (c *conn) post(o *outgoing) bool {
 		return false
 	}
 	if left {
-		c.offer(&outgoing{}) // wakes the writer; there is room, because no frame was waiting
+		c.offer(&outgoingFrame{}) // wakes the writer; there is room, because no frame was waiting
 	}
 	return true
 }
 
 // reclaim returns once o's payload is no longer read. If the writer is sending the payload, reclaim waits for
 // reclaimTime, and then makes it write the rest into memory. The connection stays, because other calls need it.
-func (c *conn) reclaim(o *outgoing) {
+func (c *conn) reclaim(o *outgoingFrame) {
 	if o.done == nil || o.state.CompareAndSwap(queued, abandoned) {
 		return
 	}
@@ -193,7 +193,7 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 	}
 
 	for {
-		var o *outgoing
+		var o *outgoingFrame
 		select {
 		case o = <-c.out:
 		default:
@@ -236,7 +236,7 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 	}
 }
 
-func (c *conn) writeFrame(w *bufio.Writer, o *outgoing) error {
+func (c *conn) writeFrame(w *bufio.Writer, o *outgoingFrame) error {
 	if _, err := w.Write(o.frame); err != nil {
 		return err
 	}
@@ -262,7 +262,7 @@ func (c *conn) writeFrame(w *bufio.Writer, o *outgoing) error {
 }
 
 // finish releases o's room and payload.
-func (c *conn) finish(o *outgoing) {
+func (c *conn) finish(o *outgoingFrame) {
 	c.room.Release(o.bytes)
 	if o.done != nil {
 		close(o.done)

@@ -16,34 +16,35 @@ const (
 	pollEvery = 200 * time.Millisecond
 )
 
-type key struct{}
+type observerKey struct{}
 
-// observed is a context that receives reports.
-type observed struct {
+// observedContext is a context that receives reports.
+type observedContext struct {
 	context.Context
 	report func()
 }
 
-func (o *observed) Value(k any) any {
-	if k == (key{}) {
+func (o *observedContext) Value(k any) any {
+	if k == (observerKey{}) {
 		return o
 	}
 	return o.Context.Value(k)
 }
 
 // Observe returns a context whose reports call fn, which must not block and may be called concurrently.
-func Observe(ctx context.Context, fn func()) context.Context { return &observed{ctx, fn} }
+func Observe(ctx context.Context, fn func()) context.Context { return &observedContext{ctx, fn} }
 
 // Report tells ctx and its ancestors that their work has advanced.
 func Report(ctx context.Context) {
-	for o, ok := ctx.Value(key{}).(*observed); ok; o, ok = o.Context.Value(key{}).(*observed) {
+	for o, ok := ctx.Value(observerKey{}).(*observedContext); ok; o, ok = o.Context.Value(
+		observerKey{}).(*observedContext) {
 		o.report()
 	}
 }
 
 // Follow reports progress to ctx whenever a counter changes, until stop is called. Quick work never reads the counter.
 func Follow(ctx context.Context, counter func() uint64) (stop func()) {
-	if ctx.Value(key{}) == nil {
+	if ctx.Value(observerKey{}) == nil {
 		return func() {}
 	}
 	var last uint64
@@ -89,8 +90,8 @@ func Repeat(first time.Duration, check func() time.Duration) (stop func()) {
 func WithPatience(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
 	began := time.Now()
 	life, end := context.WithCancelCause(ctx)
-	p := &patient{life: life, deadline: began.Add(patience).Add(longest)}
-	p.observed = observed{ctx, func() { p.moved.Store(int64(min(time.Since(began), longest))) }}
+	p := &idleTimeoutContext{life: life, deadline: began.Add(patience).Add(longest)}
+	p.observedContext = observedContext{ctx, func() { p.moved.Store(int64(min(time.Since(began), longest))) }}
 	if d, ok := ctx.Deadline(); ok && d.Before(p.deadline) {
 		p.deadline = d
 	}
@@ -105,22 +106,22 @@ func WithPatience(ctx context.Context, patience time.Duration) (context.Context,
 	return p, func() { stop(); end(nil) }
 }
 
-// patient is the context of WithPatience. Value hides life, because derived contexts would attach themselves to it, and
-// end with context.Canceled. They use AfterFunc and Err instead.
-type patient struct {
-	observed
+// idleTimeoutContext is the context of WithPatience. Value hides life, because derived contexts would attach themselves
+// to it, and end with context.Canceled. They use AfterFunc and Err instead.
+type idleTimeoutContext struct {
+	observedContext
 	life     context.Context
 	deadline time.Time
 	moved    atomic.Int64 // time from the start to the last report
 }
 
-func (p *patient) Deadline() (time.Time, bool)     { return p.deadline, true }
-func (p *patient) Done() <-chan struct{}           { return p.life.Done() }
-func (p *patient) AfterFunc(fn func()) func() bool { return context.AfterFunc(p.life, fn) }
+func (c *idleTimeoutContext) Deadline() (time.Time, bool)     { return c.deadline, true }
+func (c *idleTimeoutContext) Done() <-chan struct{}           { return c.life.Done() }
+func (c *idleTimeoutContext) AfterFunc(fn func()) func() bool { return context.AfterFunc(c.life, fn) }
 
-func (p *patient) Err() error {
-	err := p.life.Err()
-	if err != nil && context.Cause(p.life) == context.DeadlineExceeded {
+func (c *idleTimeoutContext) Err() error {
+	err := c.life.Err()
+	if err != nil && context.Cause(c.life) == context.DeadlineExceeded {
 		return context.DeadlineExceeded
 	}
 	return err

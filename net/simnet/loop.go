@@ -21,140 +21,141 @@ const (
 	callDefault = 5 * time.Second // deadline of a call whose context has none
 )
 
-// Loop is a network in real time. Safe for concurrent use.
-type Loop struct {
+// RealTimeNet is a network in real time. Safe for concurrent use.
+type RealTimeNet struct {
 	mu      sync.Mutex
-	ports   map[cluster.PeerID]*Port
-	links   links
-	weather Conditions
+	ports   map[cluster.PeerID]*Endpoint
+	links   linkFaults
+	weather LinkConditions
 	rng     *rand.Rand
 }
 
 // NewLoop returns a network without peers, delays or losses. The seed draws delays and losses.
-func NewLoop(seed uint64) *Loop {
-	return &Loop{ports: map[cluster.PeerID]*Port{}, links: newLinks(), rng: rand.New(rand.NewPCG(seed, seed))}
+func NewLoop(seed uint64) *RealTimeNet {
+	return &RealTimeNet{ports: map[cluster.PeerID]*Endpoint{}, links: newLinks(),
+		rng: rand.New(rand.NewPCG(seed, seed))}
 }
 
 // Port returns a new transport for the peer. It replaces an earlier port of the same peer, which receives no more
 // messages.
-func (l *Loop) Port(id cluster.PeerID) *Port {
-	p := &Port{loop: l, id: id, inbox: map[cluster.PeerID]chan notice{}, begun: make(chan struct{})}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ports[id] = p
+func (n *RealTimeNet) Port(id cluster.PeerID) *Endpoint {
+	p := &Endpoint{loop: n, id: id, inbox: map[cluster.PeerID]chan queuedNotice{}, begun: make(chan struct{})}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.ports[id] = p
 	return p
 }
 
 // SetConditions changes how all links treat messages from now on.
-func (l *Loop) SetConditions(w Conditions) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.weather = w
+func (n *RealTimeNet) SetConditions(w LinkConditions) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.weather = w
 }
 
 // Cut drops every message from one peer to another, until Heal.
-func (l *Loop) Cut(from, to cluster.PeerID) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.links.cut[way{from, to}] = true
+func (n *RealTimeNet) Cut(from, to cluster.PeerID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.links.cut[direction{from, to}] = true
 }
 
 // Isolate drops every message from and to a peer, until Heal.
-func (l *Loop) Isolate(id cluster.PeerID) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.links.down[id] = true
+func (n *RealTimeNet) Isolate(id cluster.PeerID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.links.down[id] = true
 }
 
 // Heal opens every link.
-func (l *Loop) Heal() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.links = newLinks()
+func (n *RealTimeNet) Heal() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.links = newLinks()
 }
 
 // pass decides whether a message arrives, where, and after which delay.
-func (l *Loop) pass(from, to cluster.PeerID) (at *Port, delay time.Duration, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	at = l.ports[to]
-	if at == nil || !l.links.open(from, to) || (l.weather.Loss > 0 && l.rng.Float64() < l.weather.Loss) {
+func (n *RealTimeNet) pass(from, to cluster.PeerID) (at *Endpoint, delay time.Duration, ok bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	at = n.ports[to]
+	if at == nil || !n.links.open(from, to) || (n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss) {
 		return nil, 0, false
 	}
-	return at, l.weather.delay(l.rng), true
+	return at, n.weather.delay(n.rng), true
 }
 
-// Port is one peer's transport on a Loop.
-type Port struct {
-	loop   *Loop
+// Endpoint is one peer's transport on a RealTimeNet.
+type Endpoint struct {
+	loop   *RealTimeNet
 	id     cluster.PeerID
-	served []service // fixed once Run has started
+	served []handlerRoute // fixed once Run has started
 	begun  chan struct{}
 
 	mu    sync.Mutex
 	ctx   context.Context // nil unless running
 	wg    sync.WaitGroup
-	inbox map[cluster.PeerID]chan notice
+	inbox map[cluster.PeerID]chan queuedNotice
 }
 
-var _ peer.Transport = (*Port)(nil)
+var _ peer.Transport = (*Endpoint)(nil)
 
-type service struct {
+type handlerRoute struct {
 	lo, hi wire.Kind
 	handle peer.Handler
 }
 
-type notice struct {
+type queuedNotice struct {
 	at   time.Time
 	kind wire.Kind
 	body wire.Body
 }
 
 // Serve implements peer.Transport.
-func (p *Port) Serve(lo, hi wire.Kind, h peer.Handler) {
-	p.served = append(p.served, service{lo, hi, h})
+func (e *Endpoint) Serve(lo, hi wire.Kind, h peer.Handler) {
+	e.served = append(e.served, handlerRoute{lo, hi, h})
 }
 
 // RTT implements peer.Transport. It returns twice the mean delay.
-func (p *Port) RTT(cluster.PeerID) time.Duration {
-	p.loop.mu.Lock()
-	defer p.loop.mu.Unlock()
-	return p.loop.weather.Min + p.loop.weather.Max
+func (e *Endpoint) RTT(cluster.PeerID) time.Duration {
+	e.loop.mu.Lock()
+	defer e.loop.mu.Unlock()
+	return e.loop.weather.Min + e.loop.weather.Max
 }
 
 // Run implements peer.Transport. Notices that arrive before Run, and all messages after the end of ctx, are lost.
-func (p *Port) Run(ctx context.Context) error {
-	p.mu.Lock()
-	p.ctx = ctx
-	p.mu.Unlock()
-	close(p.begun)
+func (e *Endpoint) Run(ctx context.Context) error {
+	e.mu.Lock()
+	e.ctx = ctx
+	e.mu.Unlock()
+	close(e.begun)
 	<-ctx.Done()
-	p.mu.Lock()
-	p.ctx = nil
-	p.mu.Unlock()
-	p.wg.Wait()
+	e.mu.Lock()
+	e.ctx = nil
+	e.mu.Unlock()
+	e.wg.Wait()
 	return nil
 }
 
 // begin runs fn in a goroutine that Run waits for. It returns false if the port is not running.
-func (p *Port) begin(fn func(context.Context)) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.ctx == nil || p.ctx.Err() != nil {
+func (e *Endpoint) begin(fn func(context.Context)) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.ctx == nil || e.ctx.Err() != nil {
 		return false
 	}
-	p.wg.Add(1)
-	ctx := p.ctx
+	e.wg.Add(1)
+	ctx := e.ctx
 	go func() {
-		defer p.wg.Done()
+		defer e.wg.Done()
 		fn(ctx)
 	}()
 	return true
 }
 
-func (p *Port) awaitRun(ctx context.Context) bool {
+func (e *Endpoint) awaitRun(ctx context.Context) bool {
 	select {
-	case <-p.begun:
+	case <-e.begun:
 		return true
 	case <-ctx.Done():
 		return false
@@ -162,17 +163,17 @@ func (p *Port) awaitRun(ctx context.Context) bool {
 }
 
 // running returns the context of Run, or nil if the port is not running.
-func (p *Port) running() context.Context {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.ctx == nil || p.ctx.Err() != nil {
+func (e *Endpoint) running() context.Context {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.ctx == nil || e.ctx.Err() != nil {
 		return nil
 	}
-	return p.ctx
+	return e.ctx
 }
 
-func (p *Port) handler(kind wire.Kind) peer.Handler {
-	for _, s := range p.served {
+func (e *Endpoint) handler(kind wire.Kind) peer.Handler {
+	for _, s := range e.served {
 		if s.lo <= kind && kind <= s.hi {
 			return s.handle
 		}
@@ -181,54 +182,54 @@ func (p *Port) handler(kind wire.Kind) peer.Handler {
 }
 
 // Send implements peer.Transport.
-func (p *Port) Send(to cluster.PeerID, ms ...wire.Message) {
+func (e *Endpoint) Send(to cluster.PeerID, ms ...wire.Message) {
 	for _, m := range ms {
-		p.send(to, m)
+		e.send(to, m)
 	}
 }
 
-func (p *Port) send(to cluster.PeerID, m wire.Message) {
-	at, delay, ok := p.loop.pass(p.id, to)
-	if !ok || p.running() == nil {
+func (e *Endpoint) send(to cluster.PeerID, m wire.Message) {
+	at, delay, ok := e.loop.pass(e.id, to)
+	if !ok || e.running() == nil {
 		return
 	}
 	body := encode(m)
 	if check(m.Kind(), body) != nil {
 		return
 	}
-	queue := at.queue(p.id)
+	queue := at.queue(e.id)
 	if queue == nil {
 		return
 	}
 	select {
-	case queue <- notice{time.Now().Add(delay), m.Kind(), body}:
+	case queue <- queuedNotice{time.Now().Add(delay), m.Kind(), body}:
 	default:
 	}
 }
 
-// queue returns the queue for notices from one sender to p, or nil if p is not running.
-func (p *Port) queue(from cluster.PeerID) chan notice {
-	p.mu.Lock()
-	queue, known := p.inbox[from]
-	p.mu.Unlock()
+// queue returns the queue for notices from one sender to e, or nil if e is not running.
+func (e *Endpoint) queue(from cluster.PeerID) chan queuedNotice {
+	e.mu.Lock()
+	queue, known := e.inbox[from]
+	e.mu.Unlock()
 	if known {
 		return queue
 	}
-	queue = make(chan notice, noticesMax)
-	ok := p.begin(func(ctx context.Context) { p.drain(ctx, from, queue) })
+	queue = make(chan queuedNotice, noticesMax)
+	ok := e.begin(func(ctx context.Context) { e.drain(ctx, from, queue) })
 	if !ok {
 		return nil
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if first, known := p.inbox[from]; known { // a concurrent call made a queue first; this one stays empty
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if first, known := e.inbox[from]; known { // a concurrent call made a queue first; this one stays empty
 		return first
 	}
-	p.inbox[from] = queue
+	e.inbox[from] = queue
 	return queue
 }
 
-func (p *Port) drain(ctx context.Context, from cluster.PeerID, queue chan notice) {
+func (e *Endpoint) drain(ctx context.Context, from cluster.PeerID, queue chan queuedNotice) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -237,39 +238,39 @@ func (p *Port) drain(ctx context.Context, from cluster.PeerID, queue chan notice
 			if !clock.Sleep(ctx, time.Until(n.at)) {
 				return
 			}
-			if handle := p.handler(n.kind); handle != nil {
+			if handle := e.handler(n.kind); handle != nil {
 				handle(ctx, from, n.kind, n.body)
 			}
 		}
 	}
 }
 
-type answer struct {
+type callResult struct {
 	kind wire.Kind
 	body wire.Body
 	err  error
 }
 
 // Call implements peer.Transport. It waits until Run has started on both ends.
-func (p *Port) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
+func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, callDefault)
 		defer cancel()
 	}
-	if !p.awaitRun(ctx) {
+	if !e.awaitRun(ctx) {
 		return ended(ctx)
 	}
 
 	calling, cancel := context.WithCancel(ctx)
 	defer cancel()
-	own := p.running()
+	own := e.running()
 	if own == nil {
 		return unreachable(to)
 	}
 	defer context.AfterFunc(own, cancel)()
 
-	a := p.ask(calling, to, req)
+	a := e.ask(calling, to, req)
 	switch {
 	case ctx.Err() != nil:
 		return ended(ctx)
@@ -286,61 +287,61 @@ func (p *Port) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Mess
 }
 
 // ask delivers a request and returns the answer.
-func (p *Port) ask(ctx context.Context, to cluster.PeerID, req wire.Message) answer {
-	at, delay, ok := p.loop.pass(p.id, to)
+func (e *Endpoint) ask(ctx context.Context, to cluster.PeerID, req wire.Message) callResult {
+	at, delay, ok := e.loop.pass(e.id, to)
 	if !ok || !at.awaitRun(ctx) {
-		return answer{err: unreachable(to)}
+		return callResult{err: unreachable(to)}
 	}
 
 	body := encode(req)
 	if err := check(req.Kind(), body); err != nil {
-		return answer{err: err}
+		return callResult{err: err}
 	}
 	if !clock.Sleep(ctx, delay) {
-		return answer{err: ctx.Err()}
+		return callResult{err: ctx.Err()}
 	}
 
-	answers := make(chan answer, 1)
+	answers := make(chan callResult, 1)
 	ok = at.begin(func(serving context.Context) {
 		deadline, _ := ctx.Deadline()
 		handling, cancel := context.WithDeadline(serving, deadline)
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
-		answers <- at.answer(handling, p.id, req.Kind(), body)
+		answers <- at.answer(handling, e.id, req.Kind(), body)
 	})
 	if !ok {
-		return answer{err: unreachable(to)}
+		return callResult{err: unreachable(to)}
 	}
 
 	select {
 	case <-ctx.Done():
-		return answer{err: ctx.Err()}
+		return callResult{err: ctx.Err()}
 	case a := <-answers:
-		if _, delay, ok = p.loop.pass(to, p.id); !ok || at.running() == nil {
-			return answer{err: unreachable(to)}
+		if _, delay, ok = e.loop.pass(to, e.id); !ok || at.running() == nil {
+			return callResult{err: unreachable(to)}
 		}
 		clock.Sleep(ctx, delay)
 		return a
 	}
 }
 
-func (p *Port) answer(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) answer {
-	handle := p.handler(kind)
+func (e *Endpoint) answer(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) callResult {
+	handle := e.handler(kind)
 	if handle == nil {
-		return answer{err: fault.New(op, fault.Unsupported, "kind %v", kind)}
+		return callResult{err: fault.New(op, fault.Unsupported, "kind %v", kind)}
 	}
 	m, err := handle(ctx, from, kind, body)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return answer{err: fault.Because(op, fault.Timeout, err)}
+		return callResult{err: fault.Because(op, fault.Timeout, err)}
 	case err != nil:
-		return answer{err: fault.New(op, fault.KindOf(err), "%s", err)}
+		return callResult{err: fault.New(op, fault.KindOf(err), "%s", err)}
 	}
 	if m == nil {
-		return answer{kind: kind}
+		return callResult{kind: kind}
 	}
 	body = encode(m)
-	return answer{kind: m.Kind(), body: body, err: check(m.Kind(), body)}
+	return callResult{kind: m.Kind(), body: body, err: check(m.Kind(), body)}
 }
 
 // check returns fault.TooBig for a message that a real link would refuse.

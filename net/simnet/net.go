@@ -17,52 +17,52 @@ type Event struct {
 	Body     wire.Body
 }
 
-// Net is a network in virtual time, for a simulator with one thread. The caller owns the clock: it passes now to
+// VirtualNet is a network in virtual time, for a simulator with one thread. The caller owns the clock: it passes now to
 // Send, and sets its clock to the time of each event it takes out.
-type Net struct {
+type VirtualNet struct {
 	rng     *rand.Rand
-	links   links
-	weather Conditions
-	events  agenda.Agenda[Event]
+	links   linkFaults
+	weather LinkConditions
+	events  agenda.Queue[Event]
 	// arrival of the latest notice in each direction; the next one does not arrive earlier
-	last map[way]time.Duration
+	last map[direction]time.Duration
 }
 
 // NewNet returns a network without delays or losses. rng draws both; no other goroutine may use it.
-func NewNet(rng *rand.Rand) *Net {
-	return &Net{rng: rng, links: newLinks(), last: map[way]time.Duration{}}
+func NewNet(rng *rand.Rand) *VirtualNet {
+	return &VirtualNet{rng: rng, links: newLinks(), last: map[direction]time.Duration{}}
 }
 
 // SetConditions sets how all links treat notices from now on.
-func (n *Net) SetConditions(w Conditions) { n.weather = w }
+func (n *VirtualNet) SetConditions(w LinkConditions) { n.weather = w }
 
 // Cut drops every notice from one peer to another, including those in flight, until Heal.
-func (n *Net) Cut(from, to cluster.PeerID) { n.links.cut[way{from, to}] = true }
+func (n *VirtualNet) Cut(from, to cluster.PeerID) { n.links.cut[direction{from, to}] = true }
 
 // Down drops every notice from and to a peer, including those in flight, until Up.
-func (n *Net) Down(id cluster.PeerID) { n.links.down[id] = true }
+func (n *VirtualNet) Down(id cluster.PeerID) { n.links.down[id] = true }
 
 // Up ends Down. Notices still in flight arrive then, unless Forget drops them.
-func (n *Net) Up(id cluster.PeerID) { delete(n.links.down, id) }
+func (n *VirtualNet) Up(id cluster.PeerID) { delete(n.links.down, id) }
 
 // Heal opens every link that was Cut.
-func (n *Net) Heal() { n.links.cut = map[way]bool{} }
+func (n *VirtualNet) Heal() { n.links.cut = map[direction]bool{} }
 
 // Open reports whether a message from one peer would reach the other.
-func (n *Net) Open(from, to cluster.PeerID) bool { return n.links.open(from, to) }
+func (n *VirtualNet) Open(from, to cluster.PeerID) bool { return n.links.open(from, to) }
 
 // Send starts the delivery of a notice, or drops it.
-func (n *Net) Send(now time.Duration, from, to cluster.PeerID, m wire.Message) {
+func (n *VirtualNet) Send(now time.Duration, from, to cluster.PeerID, m wire.Message) {
 	if !n.links.open(from, to) || (n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss) {
 		return
 	}
-	at := max(now+n.weather.delay(n.rng), n.last[way{from, to}])
-	n.last[way{from, to}] = at
+	at := max(now+n.weather.delay(n.rng), n.last[direction{from, to}])
+	n.last[direction{from, to}] = at
 	n.events.Add(at, Event{at, from, to, m.Kind(), encode(m)})
 }
 
 // Due returns the time of the next event, if there is one. It drops earlier events whose direction is closed.
-func (n *Net) Due() (at time.Duration, ok bool) {
+func (n *VirtualNet) Due() (at time.Duration, ok bool) {
 	for {
 		e, ok := n.events.Peek()
 		if !ok || n.links.open(e.What.From, e.What.To) {
@@ -73,7 +73,7 @@ func (n *Net) Due() (at time.Duration, ok bool) {
 }
 
 // Next removes and returns the next event.
-func (n *Net) Next() (Event, bool) {
+func (n *VirtualNet) Next() (Event, bool) {
 	if _, ok := n.Due(); !ok {
 		return Event{}, false
 	}
@@ -81,6 +81,6 @@ func (n *Net) Next() (Event, bool) {
 }
 
 // Forget drops every notice in flight from or to a peer whose process ended.
-func (n *Net) Forget(id cluster.PeerID) {
+func (n *VirtualNet) Forget(id cluster.PeerID) {
 	n.events.DeleteFunc(func(e Event) bool { return e.From == id || e.To == id })
 }

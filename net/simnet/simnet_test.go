@@ -32,13 +32,13 @@ func (m *number) Decode(b []byte) error {
 var a, b, c = cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 
 // inLoop runs fn with running ports, in a bubble of virtual time.
-func inLoop(t *testing.T, serve func(p *simnet.Port, id cluster.PeerID),
-	fn func(l *simnet.Loop, ports map[cluster.PeerID]*simnet.Port)) {
+func inLoop(t *testing.T, serve func(p *simnet.Endpoint, id cluster.PeerID),
+	fn func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint)) {
 	clocktest.Run(t, func(t *testing.T) {
 		loop := simnet.NewLoop(1)
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
-		ports := map[cluster.PeerID]*simnet.Port{}
+		ports := map[cluster.PeerID]*simnet.Endpoint{}
 		for _, id := range []cluster.PeerID{a, b, c} {
 			p := loop.Port(id)
 			serve(p, id)
@@ -53,7 +53,7 @@ func inLoop(t *testing.T, serve func(p *simnet.Port, id cluster.PeerID),
 }
 
 func TestCallsAreAnswered(t *testing.T) {
-	double := func(p *simnet.Port, id cluster.PeerID) {
+	double := func(p *simnet.Endpoint, id cluster.PeerID) {
 		p.Serve(wire.KindAdmin, wire.KindAdmin, func(
 			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body,
 		) (wire.Message, error) {
@@ -67,9 +67,9 @@ func TestCallsAreAnswered(t *testing.T) {
 			return &number{2 * m.n}, nil
 		})
 	}
-	inLoop(t, double, func(l *simnet.Loop, ports map[cluster.PeerID]*simnet.Port) {
+	inLoop(t, double, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
 		ctx := context.Background()
-		l.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 3 * time.Millisecond})
+		l.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 3 * time.Millisecond})
 		var reply number
 		if err := ports[a].Call(ctx, b, &number{21}, &reply); err != nil || reply.n != 42 {
 			t.Fatal(reply, err)
@@ -101,7 +101,7 @@ func TestCallsAreAnswered(t *testing.T) {
 func TestNoticesKeepTheirOrder(t *testing.T) {
 	got := map[string][]uint64{}
 	var mu sync.Mutex
-	note := func(p *simnet.Port, id cluster.PeerID) {
+	note := func(p *simnet.Endpoint, id cluster.PeerID) {
 		p.Serve(wire.KindAdmin, wire.KindAdmin, func(
 			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body,
 		) (wire.Message, error) {
@@ -116,8 +116,8 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 			return nil, nil
 		})
 	}
-	inLoop(t, note, func(l *simnet.Loop, ports map[cluster.PeerID]*simnet.Port) {
-		l.SetConditions(simnet.Conditions{Max: 5 * time.Millisecond, Loss: 0.1})
+	inLoop(t, note, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
+		l.SetConditions(simnet.LinkConditions{Max: 5 * time.Millisecond, Loss: 0.1})
 		for n := range uint64(500) {
 			ports[a].Send(b, &number{n})
 			ports[c].Send(b, &number{n})
@@ -146,7 +146,7 @@ func TestNetIsDeterministic(t *testing.T) {
 	history := func() (events []string) {
 		rng := rand.New(rand.NewPCG(7, 7))
 		net := simnet.NewNet(rng)
-		net.SetConditions(simnet.Conditions{Min: 1, Max: 100, Loss: 0.05})
+		net.SetConditions(simnet.LinkConditions{Min: 1, Max: 100, Loss: 0.05})
 		ids := []cluster.PeerID{a, b, c}
 		now := time.Duration(0)
 		for n := range uint64(3000) {
@@ -175,7 +175,7 @@ func TestNetIsDeterministic(t *testing.T) {
 	}
 }
 
-var _ peer.Transport = (*simnet.Port)(nil)
+var _ peer.Transport = (*simnet.Endpoint)(nil)
 
 func TestLoopIsATransport(t *testing.T) {
 	peertest.Run(t, func(t *testing.T, n int) []peertest.Member {

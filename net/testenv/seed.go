@@ -66,34 +66,34 @@ func FirstSeed() uint64 {
 
 // Rand returns random numbers from Seed. Goroutines may share them. A test calls it once: a second call would give the
 // same numbers again.
-func Rand(t testing.TB) *Chance {
+func Rand(t testing.TB) *SharedRand {
 	t.Helper()
 	var seed [32]byte
 	binary.LittleEndian.PutUint64(seed[:], Seed(t))
-	c := &Chance{source: source{stream: rand.NewChaCha8(seed)}}
+	c := &SharedRand{source: lockedSource{stream: rand.NewChaCha8(seed)}}
 	c.Rand = rand.New(&c.source)
 	return c
 }
 
-// Chance gives seeded numbers and bytes. It is safe for concurrent use.
-type Chance struct {
+// SharedRand gives seeded numbers and bytes. It is safe for concurrent use.
+type SharedRand struct {
 	*rand.Rand
-	source source
+	source lockedSource
 }
 
 // Read fills p and never fails.
-func (c *Chance) Read(p []byte) (int, error) {
-	c.source.mu.Lock()
-	defer c.source.mu.Unlock()
-	return c.source.stream.Read(p)
+func (r *SharedRand) Read(p []byte) (int, error) {
+	r.source.mu.Lock()
+	defer r.source.mu.Unlock()
+	return r.source.stream.Read(p)
 }
 
-type source struct {
+type lockedSource struct {
 	mu     sync.Mutex
 	stream *rand.ChaCha8
 }
 
-func (s *source) Uint64() uint64 {
+func (s *lockedSource) Uint64() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.stream.Uint64()

@@ -8,8 +8,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Failed sends an error to the peer that asked. Kind, operation and detail arrive; causes arrive as text.
-type Failed struct {
+// ErrorReply sends an error to the peer that asked. Kind, operation and detail arrive; causes arrive as text.
+type ErrorReply struct {
 	For Kind // kind of the request
 	Err error
 }
@@ -20,18 +20,18 @@ const (
 )
 
 // Kind returns the kind of the request.
-func (f *Failed) Kind() Kind { return f.For }
+func (e *ErrorReply) Kind() Kind { return e.For }
 
 // Append encodes kind, operation and detail, the last two cut to their limits.
-func (f *Failed) Append(b []byte) []byte {
-	kind, op, detail := parts(f.Err)
+func (e *ErrorReply) Append(b []byte) []byte {
+	kind, op, detail := parts(e.Err)
 	b = AppendUint(b, uint64(kind))
 	b = AppendString(b, op[:min(len(op), failedOpMax)])
 	return AppendString(b, detail[:min(len(detail), failedDetailMax)])
 }
 
 // Decode stores a *fault.Error in Err. It keeps the number of a kind that only newer versions know.
-func (f *Failed) Decode(b []byte) error {
+func (e *ErrorReply) Decode(b []byte) error {
 	r := NewReader(b)
 	kind := r.Uint()
 	op := r.String(failedOpMax)
@@ -42,7 +42,7 @@ func (f *Failed) Decode(b []byte) error {
 	if kind > 255 {
 		kind = uint64(fault.Other)
 	}
-	f.Err = &fault.Error{Op: op, Kind: fault.Kind(kind), Detail: detail}
+	e.Err = &fault.Error{Op: op, Kind: fault.Kind(kind), Detail: detail}
 	return nil
 }
 

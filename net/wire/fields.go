@@ -1,40 +1,40 @@
 package wire
 
-// Fields reads or writes the fields of a value. So a codec lists them once, for both directions.
-type Fields struct {
+// FieldCodec reads or writes the fields of a value. So a codec lists them once, for both directions.
+type FieldCodec struct {
 	out []byte
 	in  *Reader // nil: it writes
 }
 
 // AppendFields appends the fields that list names.
-func AppendFields(b []byte, list func(*Fields)) []byte {
-	f := &Fields{out: b}
+func AppendFields(b []byte, list func(*FieldCodec)) []byte {
+	f := &FieldCodec{out: b}
 	list(f)
 	return f.out
 }
 
 // Fields returns Fields that read from r. An error stays in r.
-func (r *Reader) Fields() *Fields { return &Fields{in: r} }
+func (r *Reader) Fields() *FieldCodec { return &FieldCodec{in: r} }
 
 // ReadFields reads the fields that list names, which must be all of b.
-func ReadFields(b []byte, list func(*Fields)) error {
+func ReadFields(b []byte, list func(*FieldCodec)) error {
 	r := NewReader(b)
 	list(r.Fields())
 	return r.Done()
 }
 
 // ReadKnownFields is ReadFields that skips the fields which a later version has added at the end.
-func ReadKnownFields(b []byte, list func(*Fields)) error {
+func ReadKnownFields(b []byte, list func(*FieldCodec)) error {
 	r := NewReader(b)
 	list(r.Fields())
 	return r.Err()
 }
 
 // Reading reports whether f reads.
-func (f *Fields) Reading() bool { return f.in != nil }
+func (f *FieldCodec) Reading() bool { return f.in != nil }
 
 // Fail ends the reading with an error, unless err is nil or there is one already.
-func (f *Fields) Fail(err error) {
+func (f *FieldCodec) Fail(err error) {
 	if err != nil && f.in != nil && f.in.err == nil {
 		f.in.err = err
 		f.in.b = nil
@@ -42,7 +42,7 @@ func (f *Fields) Fail(err error) {
 }
 
 // More reports whether fields follow that a later version has added at the end. A writer says so with present.
-func (f *Fields) More(present bool) bool {
+func (f *FieldCodec) More(present bool) bool {
 	if f.in == nil {
 		return present
 	}
@@ -50,7 +50,7 @@ func (f *Fields) More(present bool) bool {
 }
 
 // Field is a field with its own pair of functions.
-func Field[T any](f *Fields, v *T, write func([]byte, T) []byte, read func(*Reader) T) {
+func Field[T any](f *FieldCodec, v *T, write func([]byte, T) []byte, read func(*Reader) T) {
 	if f.in == nil {
 		f.out = write(f.out, *v)
 	} else {
@@ -59,7 +59,7 @@ func Field[T any](f *Fields, v *T, write func([]byte, T) []byte, read func(*Read
 }
 
 // Checked is Field for a value that may be well-formed and still invalid.
-func Checked[T any](f *Fields, v *T, write func(T, []byte) []byte, read func(*Reader) (T, error)) {
+func Checked[T any](f *FieldCodec, v *T, write func(T, []byte) []byte, read func(*Reader) (T, error)) {
 	if f.in == nil {
 		f.out = write(*v, f.out)
 		return
@@ -70,7 +70,7 @@ func Checked[T any](f *Fields, v *T, write func(T, []byte) []byte, read func(*Re
 }
 
 // Uints are unsigned varints.
-func Uints[T ~uint64](f *Fields, vs ...*T) {
+func Uints[T ~uint64](f *FieldCodec, vs ...*T) {
 	for _, v := range vs {
 		if f.in == nil {
 			f.out = AppendUint(f.out, uint64(*v))
@@ -81,7 +81,7 @@ func Uints[T ~uint64](f *Fields, vs ...*T) {
 }
 
 // Uint32s are unsigned varints that must fit 32 bits.
-func Uint32s[T ~uint32](f *Fields, vs ...*T) {
+func Uint32s[T ~uint32](f *FieldCodec, vs ...*T) {
 	for _, v := range vs {
 		if f.in == nil {
 			f.out = AppendUint(f.out, uint64(*v))
@@ -92,7 +92,7 @@ func Uint32s[T ~uint32](f *Fields, vs ...*T) {
 }
 
 // Ints are zig-zag varints.
-func Ints[T ~int64](f *Fields, vs ...*T) {
+func Ints[T ~int64](f *FieldCodec, vs ...*T) {
 	for _, v := range vs {
 		if f.in == nil {
 			f.out = AppendInt(f.out, int64(*v))
@@ -103,7 +103,7 @@ func Ints[T ~int64](f *Fields, vs ...*T) {
 }
 
 // Byte is one byte.
-func Byte[T ~uint8](f *Fields, v *T) {
+func Byte[T ~uint8](f *FieldCodec, v *T) {
 	if f.in == nil {
 		f.out = append(f.out, byte(*v))
 	} else {
@@ -112,14 +112,14 @@ func Byte[T ~uint8](f *Fields, v *T) {
 }
 
 // Bools are one byte each.
-func Bools(f *Fields, vs ...*bool) {
+func Bools(f *FieldCodec, vs ...*bool) {
 	for _, v := range vs {
 		Field(f, v, AppendBool, (*Reader).Bool)
 	}
 }
 
 // Fixed is an array, which has no length before it.
-func Fixed(f *Fields, v []byte) {
+func Fixed(f *FieldCodec, v []byte) {
 	if f.in == nil {
 		f.out = append(f.out, v...)
 	} else {
@@ -128,7 +128,7 @@ func Fixed(f *Fields, v []byte) {
 }
 
 // String is a string of at most limit bytes.
-func String[T ~string](f *Fields, v *T, limit int) {
+func String[T ~string](f *FieldCodec, v *T, limit int) {
 	if f.in == nil {
 		f.out = AppendString(f.out, string(*v))
 	} else {
@@ -137,13 +137,13 @@ func String[T ~string](f *Fields, v *T, limit int) {
 }
 
 // Clipped is a text for people, which a writer cuts at the limit.
-func Clipped(f *Fields, v *string, limit int) {
+func Clipped(f *FieldCodec, v *string, limit int) {
 	*v = (*v)[:min(len(*v), limit)]
 	String(f, v, limit)
 }
 
 // Bytes is a byte string of at most limit bytes. A slice that was read aliases the input.
-func Bytes(f *Fields, v *[]byte, limit int) {
+func Bytes(f *FieldCodec, v *[]byte, limit int) {
 	if f.in == nil {
 		f.out = AppendBytes(f.out, *v)
 	} else {
@@ -152,7 +152,7 @@ func Bytes(f *Fields, v *[]byte, limit int) {
 }
 
 // OwnBytes is Bytes that reads into a new slice. An empty one becomes nil.
-func OwnBytes(f *Fields, v *[]byte, limit int) {
+func OwnBytes(f *FieldCodec, v *[]byte, limit int) {
 	Bytes(f, v, limit)
 	if f.in != nil {
 		*v = append([]byte(nil), *v...)
@@ -160,7 +160,7 @@ func OwnBytes(f *Fields, v *[]byte, limit int) {
 }
 
 // List is a list of at most limit elements, each with the fields that one names. An empty list is read as nil.
-func List[T any](f *Fields, v *[]T, limit int, one func(*T)) {
+func List[T any](f *FieldCodec, v *[]T, limit int, one func(*T)) {
 	if f.in == nil {
 		f.out = AppendUint(f.out, uint64(len(*v)))
 		for i := range *v {

@@ -34,17 +34,17 @@ var magic = [2]byte{0xD5, 0xF5}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Type is the role of a frame in a conversation.
-type Type uint8
+// FrameType is the role of a frame in a conversation.
+type FrameType uint8
 
 const (
-	Request Type = iota + 1 // expects a reply or an error
-	Reply                   // answers a request
-	Failure                 // answers a request with an error
-	Notice                  // expects no answer
+	Request FrameType = iota + 1 // expects a reply or an error
+	Reply                        // answers a request
+	Failure                      // answers a request with an error
+	Notice                       // expects no answer
 )
 
-func (t Type) String() string {
+func (t FrameType) String() string {
 	switch t {
 	case Request:
 		return "request"
@@ -60,7 +60,7 @@ func (t Type) String() string {
 
 // Header describes a frame.
 type Header struct {
-	Type    Type
+	Type    FrameType
 	Kind    Kind
 	ID      uint64
 	Wait    uint32 // milliseconds
@@ -81,7 +81,7 @@ func Encode(b []byte, h Header, m Message, limit Limit) (frame []byte, payload [
 	b = append(b, make([]byte, HeaderBytes)...)
 	if m != nil {
 		b = m.Append(b)
-		if bulk, ok := m.(Bulk); ok {
+		if bulk, ok := m.(BulkMessage); ok {
 			payload = bulk.Payload()
 		}
 	}
@@ -123,7 +123,7 @@ func parseHeader(b *[HeaderBytes]byte, limits Limits) (Header, error) {
 	}
 
 	h := Header{
-		Type:    Type(b[3]),
+		Type:    FrameType(b[3]),
 		Kind:    Kind(binary.BigEndian.Uint16(b[4:])),
 		Wait:    binary.BigEndian.Uint32(b[8:]),
 		ID:      binary.BigEndian.Uint64(b[12:]),

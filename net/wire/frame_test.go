@@ -179,8 +179,8 @@ func TestErrorsKeepKindOperationAndDetail(t *testing.T) {
 		{fmt.Errorf("so: %w", context.Canceled), fault.Canceled, "remote: so: context canceled: canceled"},
 		{&fault.Error{Op: "future", Kind: 200}, 200, "future: fault kind 200"},
 	} {
-		var got wire.Failed
-		if err := got.Decode((&wire.Failed{Err: c.err}).Append(nil)); err != nil {
+		var got wire.ErrorReply
+		if err := got.Decode((&wire.ErrorReply{Err: c.err}).Append(nil)); err != nil {
 			t.Fatal(err)
 		}
 		if !errors.Is(got.Err, c.kind) || got.Err.Error() != c.text {
@@ -188,7 +188,7 @@ func TestErrorsKeepKindOperationAndDetail(t *testing.T) {
 		}
 	}
 	long := string(bytes.Repeat([]byte("é"), 4000))
-	if n := len((&wire.Failed{Err: fault.New(long, fault.Other, "%s", long)}).Append(nil)); n > 4<<10 {
+	if n := len((&wire.ErrorReply{Err: fault.New(long, fault.Other, "%s", long)}).Append(nil)); n > 4<<10 {
 		t.Errorf("an error took %d bytes", n)
 	}
 }
@@ -220,7 +220,7 @@ func FuzzFrame(f *testing.F) {
 	f.Add(encode(f, wire.Header{Type: wire.Reply, Kind: wire.KindBlock, ID: 7},
 		&blob{Parts: [][]byte{make([]byte, 1000)}}))
 	b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Failure, Kind: wire.KindRaft},
-		&wire.Failed{Err: fault.NoSpace}, wire.Limit{Fields: 4096})
+		&wire.ErrorReply{Err: fault.NoSpace}, wire.Limit{Fields: 4096})
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		fr := wire.NewFrameReader(bytes.NewReader(b), nil)
@@ -237,7 +237,7 @@ func FuzzFrame(f *testing.F) {
 				t.Fatalf("a body of %d+%d bytes for %+v out of %d", len(body.Fields), len(body.Payload), h, len(b))
 			}
 			if h.Type == wire.Failure {
-				var e wire.Failed
+				var e wire.ErrorReply
 				if e.Decode(body.Fields) == nil && e.Err == nil {
 					t.Fatal("a decoded failure without an error")
 				}

@@ -36,7 +36,7 @@ func DefaultLimits(k Kind) Limit {
 var errorLimit = Limit{Fields: 4 << 10}
 
 // For returns the limit of a frame of type t and kind k.
-func (l Limits) For(t Type, k Kind) Limit {
+func (l Limits) For(t FrameType, k Kind) Limit {
 	if t == Failure {
 		return errorLimit
 	}

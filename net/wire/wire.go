@@ -22,7 +22,7 @@ const (
 	KindPlane  Kind = 0x100 // sched
 )
 
-// Message is one request, reply or notice. A message with a large payload also implements Bulk.
+// Message is one request, reply or notice. A message with a large payload also implements BulkMessage.
 type Message interface {
 	Kind() Kind
 	// Append appends the encoded fields to b, without the payload.
@@ -32,9 +32,9 @@ type Message interface {
 	Decode(b []byte) error
 }
 
-// Bulk is a message with a payload, which is sent after the fields without being copied into the frame. The receiver
-// gets the payload in one slice, which it owns.
-type Bulk interface {
+// BulkMessage is a message with a payload, which is sent after the fields without being copied into the frame. The
+// receiver gets the payload in one slice, which it owns.
+type BulkMessage interface {
 	Message
 	Payload() [][]byte
 	SetPayload(p []byte) error
@@ -42,24 +42,24 @@ type Bulk interface {
 
 func (k Kind) String() string { return fmt.Sprintf("%#03x", uint16(k)) }
 
-// Copier is a Bulk whose receiver copies the payload. It gets the body before SetPayload, and calls Body.Reuse when it
-// no longer needs the payload.
-type Copier interface {
-	Bulk
+// PayloadCopier is a BulkMessage whose receiver copies the payload. It gets the body before SetPayload, and calls
+// Body.Reuse when it no longer needs the payload.
+type PayloadCopier interface {
+	BulkMessage
 	Received(Body)
 }
 
-// Lender is a Bulk reply that wants the memory of its payload back. A transport may call Sent, once, when it no longer
-// reads the payload.
-type Lender interface {
-	Bulk
+// PayloadLender is a BulkMessage reply that wants the memory of its payload back. A transport may call Sent, once, when
+// it no longer reads the payload.
+type PayloadLender interface {
+	BulkMessage
 	Sent()
 }
 
 // Body is a received message that is not yet decoded. The receiver owns Fields and Payload.
 type Body struct {
 	Fields  []byte
-	Payload []byte // empty unless the message is a Bulk
+	Payload []byte // empty unless the message is a BulkMessage
 
 	spare bool // Payload's memory can be reused
 }
@@ -78,10 +78,10 @@ func (b Body) Into(m Message) error {
 	if err := m.Decode(b.Fields); err != nil {
 		return err
 	}
-	if c, ok := m.(Copier); ok {
+	if c, ok := m.(PayloadCopier); ok {
 		c.Received(b)
 	}
-	if bulk, ok := m.(Bulk); ok {
+	if bulk, ok := m.(BulkMessage); ok {
 		return bulk.SetPayload(b.Payload)
 	}
 	return nil

@@ -17,9 +17,9 @@ type SetAbilities struct {
 	Runtimes uint64 // as in Report, but Unmounted means that the member is set up without a mount
 }
 
-func (o *SetAbilities) fields(f *wire.Fields) { wire.Uints(f, &o.Runtimes) }
-func (*SetAbilities) check() error            { return nil }
-func (*SetAbilities) level() uint32           { return level.NoSurprises }
+func (o *SetAbilities) fields(f *wire.FieldCodec) { wire.Uints(f, &o.Runtimes) }
+func (*SetAbilities) check() error                { return nil }
+func (*SetAbilities) level() uint32               { return level.NoSurprises }
 
 func (o *SetAbilities) apply(m *machine) (Result, error) {
 	m.save(key(keyAbilities, string(m.c.Peer[:])), o)

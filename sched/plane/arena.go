@@ -27,7 +27,7 @@ type ArenaBlock struct {
 	Start, Size, Requested int64
 }
 
-func (a *Arena) fields(f *wire.Fields) {
+func (a *Arena) fields(f *wire.FieldCodec) {
 	wire.String(f, &a.Name, NameMax)
 	wire.String(f, &a.Fit, NameMax)
 	wire.Ints(f, &a.Size)
@@ -56,7 +56,7 @@ type CreateArena struct {
 	Size      int64
 }
 
-func (o *CreateArena) fields(f *wire.Fields) {
+func (o *CreateArena) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
 	wire.String(f, &o.Fit, NameMax)
 	wire.Ints(f, &o.Size)
@@ -91,8 +91,8 @@ func (o *CreateArena) apply(m *machine) (Result, error) {
 // DeleteArena removes a memory with all its blocks.
 type DeleteArena struct{ Name string }
 
-func (o *DeleteArena) fields(f *wire.Fields) { wire.String(f, &o.Name, NameMax) }
-func (o *DeleteArena) check() error          { return checkReference("memory", o.Name) }
+func (o *DeleteArena) fields(f *wire.FieldCodec) { wire.String(f, &o.Name, NameMax) }
+func (o *DeleteArena) check() error              { return checkReference("memory", o.Name) }
 
 func (o *DeleteArena) apply(m *machine) (Result, error) {
 	if _, err := m.arena(o.Name); err != nil {
@@ -110,7 +110,7 @@ type Allocate struct {
 	Size        int64
 }
 
-func (o *Allocate) fields(f *wire.Fields) {
+func (o *Allocate) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Arena, NameMax)
 	wire.String(f, &o.Name, NameMax+1)
 	wire.Ints(f, &o.Size)
@@ -137,7 +137,7 @@ func (o *Allocate) apply(m *machine) (Result, error) {
 // Free frees the block with a name. fault.NotExist: it was never allocated, or is free already.
 type Free struct{ Arena, Name string }
 
-func (o *Free) fields(f *wire.Fields) {
+func (o *Free) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Arena, NameMax)
 	wire.String(f, &o.Name, NameMax+1)
 }
@@ -167,8 +167,8 @@ func (o *Free) apply(m *machine) (Result, error) {
 // blocks.
 type Compact struct{ Arena string }
 
-func (o *Compact) fields(f *wire.Fields) { wire.String(f, &o.Arena, NameMax) }
-func (o *Compact) check() error          { return checkReference("memory", o.Arena) }
+func (o *Compact) fields(f *wire.FieldCodec) { wire.String(f, &o.Arena, NameMax) }
+func (o *Compact) check() error              { return checkReference("memory", o.Arena) }
 
 func (o *Compact) apply(m *machine) (Result, error) {
 	a, err := m.arena(o.Arena)

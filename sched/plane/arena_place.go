@@ -18,7 +18,7 @@ type Place struct {
 	Fit            string
 }
 
-func (o *Place) fields(f *wire.Fields) {
+func (o *Place) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Arena, NameMax)
 	wire.String(f, &o.Process, NameMax+1)
 	wire.Ints(f, &o.Size)
@@ -93,7 +93,7 @@ type Vacate struct {
 	All            bool
 }
 
-func (o *Vacate) fields(f *wire.Fields) {
+func (o *Vacate) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Arena, NameMax)
 	wire.String(f, &o.Process, NameMax+1)
 	wire.Ints(f, &o.Address)

@@ -59,7 +59,7 @@ func AskTaskWithProgram(id uint64) Ask { return Ask{What: AskTask, Number: id, V
 // AskAllWork returns the question for the running attempts and all ready tasks.
 func AskAllWork() Ask { return Ask{What: AskWork, Variant: true} }
 
-func (a *Ask) fields(f *wire.Fields) {
+func (a *Ask) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &a.What)
 	wire.String(f, &a.Name, KeyMax)
 	wire.String(f, &a.After, KeyMax)
@@ -104,7 +104,7 @@ type Lock struct {
 	Waits    bool
 }
 
-func (r *Reply) fields(f *wire.Fields) {
+func (r *Reply) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.Revision)
 	wire.Bools(f, &r.More, &r.Ready)
 	wire.List(f, &r.Entries, replyMax, func(e *kv.Entry) { (*entry)(e).fields(f) })

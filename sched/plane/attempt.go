@@ -23,7 +23,7 @@ type Take struct {
 	Why     []string // for each of IDs, a text that tells users why this peer was chosen
 }
 
-func (o *Take) fields(f *wire.Fields) {
+func (o *Take) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.Session)
 	wire.String(f, &o.Peer, OwnerMax)
 	wire.List(f, &o.IDs, renewedMax, func(v *uint64) { wire.Uints(f, v) })
@@ -103,7 +103,7 @@ type Finish struct {
 	Ending
 }
 
-func (o *Finish) fields(f *wire.Fields) {
+func (o *Finish) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.ID)
 	wire.Uints(f, &o.Token)
 	wire.Bools(f, &o.NoRetry, &o.GiveBack)
@@ -254,8 +254,8 @@ func (m *machine) loseTask(id uint64) {
 // Repeat.
 type Cancel struct{ ID uint64 }
 
-func (o *Cancel) fields(f *wire.Fields) { wire.Uints(f, &o.ID) }
-func (*Cancel) check() error            { return nil }
+func (o *Cancel) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
+func (*Cancel) check() error                { return nil }
 
 func (o *Cancel) apply(m *machine) (Result, error) {
 	t, err := m.task(o.ID)
@@ -305,7 +305,7 @@ type Move struct {
 	Peer string
 }
 
-func (o *Move) fields(f *wire.Fields) {
+func (o *Move) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.ID)
 	wire.String(f, &o.Peer, OwnerMax)
 }
@@ -347,8 +347,8 @@ func (o *Move) apply(m *machine) (Result, error) {
 // Retry runs a failed or cancelled task again, with the same id. For any other task the error is fault.Conflict.
 type Retry struct{ ID uint64 }
 
-func (o *Retry) fields(f *wire.Fields) { wire.Uints(f, &o.ID) }
-func (*Retry) check() error            { return nil }
+func (o *Retry) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
+func (*Retry) check() error                { return nil }
 
 func (o *Retry) apply(m *machine) (Result, error) {
 	t, err := m.task(o.ID)
@@ -399,7 +399,7 @@ type Keep struct {
 	State     []byte // JSON
 }
 
-func (o *Keep) fields(f *wire.Fields) {
+func (o *Keep) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.ID)
 	wire.Uints(f, &o.Token)
 	wire.OwnBytes(f, &o.State, ValueMax+1)

@@ -36,7 +36,7 @@ type BankWait struct {
 	Overtaken uint64
 }
 
-func (b *Bank) fields(f *wire.Fields) {
+func (b *Bank) fields(f *wire.FieldCodec) {
 	wire.List(f, &b.Types, ResourcesMax, func(s *string) { wire.String(f, s, NameMax) })
 	amounts(f, &b.Total)
 	wire.List(f, &b.Processes, BankersMax, func(p *Banker) {
@@ -52,7 +52,7 @@ func (b *Bank) fields(f *wire.Fields) {
 	})
 }
 
-func amounts(f *wire.Fields, v *[]int64) {
+func amounts(f *wire.FieldCodec, v *[]int64) {
 	wire.List(f, v, ResourcesMax, func(v *int64) { wire.Ints(f, v) })
 }
 
@@ -75,7 +75,7 @@ type Amount struct {
 	N        int64
 }
 
-func amountList(f *wire.Fields, v *[]Amount) {
+func amountList(f *wire.FieldCodec, v *[]Amount) {
 	wire.List(f, v, ResourcesMax, func(a *Amount) {
 		wire.String(f, &a.Resource, NameMax)
 		wire.Ints(f, &a.N)
@@ -101,7 +101,7 @@ type SetResource struct {
 	Total int64
 }
 
-func (o *SetResource) fields(f *wire.Fields) {
+func (o *SetResource) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
 	wire.Ints(f, &o.Total)
 }
@@ -156,7 +156,7 @@ type Register struct {
 	Claim   []Amount
 }
 
-func (o *Register) fields(f *wire.Fields) {
+func (o *Register) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
 	wire.Uints(f, &o.Session)
 	amountList(f, &o.Claim)
@@ -210,7 +210,7 @@ type RequestUnits struct {
 	Try  bool
 }
 
-func (o *RequestUnits) fields(f *wire.Fields) {
+func (o *RequestUnits) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
 	amountList(f, &o.Want)
 	wire.Bools(f, &o.Try)
@@ -257,7 +257,7 @@ type ReleaseUnits struct {
 	All  bool
 }
 
-func (o *ReleaseUnits) fields(f *wire.Fields) {
+func (o *ReleaseUnits) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
 	amountList(f, &o.Give)
 	wire.Bools(f, &o.All)
@@ -298,8 +298,8 @@ func (o *ReleaseUnits) apply(m *machine) (Result, error) {
 // granted.
 type CancelRequest struct{ Name string }
 
-func (o *CancelRequest) fields(f *wire.Fields) { wire.String(f, &o.Name, NameMax+1) }
-func (o *CancelRequest) check() error          { return checkReference("bank", o.Name) }
+func (o *CancelRequest) fields(f *wire.FieldCodec) { wire.String(f, &o.Name, NameMax+1) }
+func (o *CancelRequest) check() error              { return checkReference("bank", o.Name) }
 
 func (o *CancelRequest) apply(m *machine) (Result, error) {
 	b := m.bank()

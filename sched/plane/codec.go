@@ -14,14 +14,14 @@ import (
 )
 
 // message is an op, a result or a record.
-type message interface{ fields(*wire.Fields) }
+type message interface{ fields(*wire.FieldCodec) }
 
 func encode(m message) []byte { return wire.AppendFields(nil, m.fields) }
 
 func decode(b []byte, m message) error { return wire.ReadFields(b, m.fields) }
 
 // optional is a value that may be missing.
-func optional[T any](f *wire.Fields, v **T, one func(*T)) {
+func optional[T any](f *wire.FieldCodec, v **T, one func(*T)) {
 	there := *v != nil
 	wire.Bools(f, &there)
 	if there && *v == nil {

@@ -18,9 +18,9 @@ func WorkerHome(peer string) string { return "tasks:" + peer }
 // session has ended.
 type Excuse struct{ Session uint64 }
 
-func (o *Excuse) fields(f *wire.Fields) { wire.Uints(f, &o.Session) }
-func (*Excuse) check() error            { return nil }
-func (*Excuse) level() uint32           { return level.Everyday }
+func (o *Excuse) fields(f *wire.FieldCodec) { wire.Uints(f, &o.Session) }
+func (*Excuse) check() error                { return nil }
+func (*Excuse) level() uint32               { return level.Everyday }
 
 func (o *Excuse) apply(m *machine) (Result, error) {
 	if _, err := m.session(o.Session); err != nil {

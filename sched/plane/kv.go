@@ -14,7 +14,7 @@ type (
 	event kv.Event
 )
 
-func (e *entry) fields(f *wire.Fields) {
+func (e *entry) fields(f *wire.FieldCodec) {
 	wire.String(f, &e.Key, KeyMax)
 	wire.OwnBytes(f, &e.Value, ValueMax)
 	wire.Uints(f, &e.Created)
@@ -23,7 +23,7 @@ func (e *entry) fields(f *wire.Fields) {
 	wire.Uints(f, &e.Lease)
 }
 
-func (e *event) fields(f *wire.Fields) {
+func (e *event) fields(f *wire.FieldCodec) {
 	(*entry)(&e.Entry).fields(f)
 	wire.Bools(f, &e.Deleted)
 }
@@ -34,7 +34,7 @@ type owned struct {
 	User, Peer string
 }
 
-func (e *owned) fields(f *wire.Fields) {
+func (e *owned) fields(f *wire.FieldCodec) {
 	e.entry.fields(f)
 	wire.String(f, &e.User, OwnerMax)
 	wire.String(f, &e.Peer, OwnerMax)
@@ -54,7 +54,7 @@ type Commit struct {
 	Peer   string // the peer whose quota counts them
 }
 
-func (o *Commit) fields(f *wire.Fields) {
+func (o *Commit) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.If, StepsMax, func(c *kv.Condition) {
 		wire.String(f, &c.Key, KeyMax+1) // one byte more, so that check can report a key that is too long
 		wire.Byte(f, &c.Field)

@@ -48,7 +48,7 @@ type replica struct {
 // peers are three voters on a network whose links can be cut.
 type peers struct {
 	t   *testing.T
-	net *simnet.Loop
+	net *simnet.RealTimeNet
 	all []*replica
 }
 

@@ -9,7 +9,7 @@ import (
 // still holds others. The error is fault.Stale if Token does not belong to the running attempt.
 type Lose struct{ ID, Token uint64 }
 
-func (o *Lose) fields(f *wire.Fields) {
+func (o *Lose) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.ID)
 	wire.Uints(f, &o.Token)
 }

@@ -88,7 +88,7 @@ type counters struct {
 	Accounts   uint64
 }
 
-func (c *counters) fields(f *wire.Fields) {
+func (c *counters) fields(f *wire.FieldCodec) {
 	for _, v := range []*uint64{&c.Last, &c.Revision, &c.Compacted, &c.Keys, &c.KeyBytes, &c.Events, &c.EventLen,
 		&c.Sessions, &c.Semaphores, &c.Queues, &c.Arenas, &c.Accounts} {
 		wire.Uints(f, v)
@@ -193,7 +193,7 @@ type Alarm struct {
 	Queue string // of a message
 }
 
-func (a *Alarm) fields(f *wire.Fields) {
+func (a *Alarm) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &a.ID)
 	wire.Uints(f, &a.Stamp)
 	wire.Ints(f, &a.After)
@@ -216,7 +216,7 @@ func (m *machine) disarm(id uint64) {
 // Ring says that the time of an alarm is over. It does nothing if the stamp has changed.
 type Ring struct{ ID, Stamp uint64 }
 
-func (o *Ring) fields(f *wire.Fields) {
+func (o *Ring) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.ID)
 	wire.Uints(f, &o.Stamp)
 }

@@ -186,8 +186,8 @@ func stoppedError(why string) error {
 // Resume makes the control plane accept ops again after a panic has stopped it.
 type Resume struct{}
 
-func (*Resume) fields(*wire.Fields) {}
-func (*Resume) check() error        { return nil }
+func (*Resume) fields(*wire.FieldCodec) {}
+func (*Resume) check() error            { return nil }
 func (*Resume) apply(m *machine) (Result, error) {
 	m.delete(stoppedKey)
 	m.topic(TopicPlane)

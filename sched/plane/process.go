@@ -29,7 +29,7 @@ type Process struct {
 	Task uint64 // 0 none
 }
 
-func (p *Process) fields(f *wire.Fields) {
+func (p *Process) fields(f *wire.FieldCodec) {
 	for _, v := range []*int64{(*int64)(&p.PID), (*int64)(&p.Parent), (*int64)(&p.Group)} {
 		wire.Ints(f, v)
 	}
@@ -88,7 +88,7 @@ func (m *machine) processes() *processes {
 // count is a number as a record.
 type count uint64
 
-func (c *count) fields(f *wire.Fields) { wire.Uints(f, (*uint64)(c)) }
+func (c *count) fields(f *wire.FieldCodec) { wire.Uints(f, (*uint64)(c)) }
 
 // saveProcesses stores the processes that have changed.
 func (m *machine) saveProcesses(ps *processes) {
@@ -185,7 +185,7 @@ type Processes struct {
 	Status     int64
 }
 
-func (o *Processes) fields(f *wire.Fields) {
+func (o *Processes) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &o.Do)
 	wire.Uints(f, &o.PID)
 	wire.Uints(f, &o.Other)

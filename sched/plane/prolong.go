@@ -12,7 +12,7 @@ type Prolong struct {
 	TTL     int64
 }
 
-func (o *Prolong) fields(f *wire.Fields) {
+func (o *Prolong) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.Session)
 	wire.Ints(f, &o.TTL)
 }

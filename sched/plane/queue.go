@@ -37,7 +37,7 @@ type Queue struct {
 	Subscribers            []uint64
 }
 
-func (q *Queue) fields(f *wire.Fields) {
+func (q *Queue) fields(f *wire.FieldCodec) {
 	wire.String(f, &q.Name, NameMax)
 	wire.Ints(f, &q.Visible)
 	wire.String(f, &q.Dead, NameMax)
@@ -62,7 +62,7 @@ type Message struct {
 	Key     string // idempotency key
 }
 
-func (m *Message) fields(f *wire.Fields) {
+func (m *Message) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Number)
 	wire.OwnBytes(f, &m.Body, MessageMax)
 	wire.Ints(f, &m.Sent)
@@ -83,7 +83,7 @@ type CreateQueue struct {
 	Dead        string
 }
 
-func (o *CreateQueue) fields(f *wire.Fields) {
+func (o *CreateQueue) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
 	wire.Uints(f, &o.MessagesMax)
 	wire.Ints(f, &o.Visible)
@@ -161,7 +161,7 @@ type DeleteQueue struct {
 	Force bool
 }
 
-func (o *DeleteQueue) fields(f *wire.Fields) {
+func (o *DeleteQueue) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Bools(f, &o.Force)
 }

@@ -25,7 +25,7 @@ type Listener struct {
 	Open    bool     // of an answer: the session can go on, whatever they do
 }
 
-func (l *Listener) fields(f *wire.Fields) {
+func (l *Listener) fields(f *wire.FieldCodec) {
 	wire.String(f, &l.Queue, NameMax)
 	wire.Uints(f, &l.Session)
 	wire.Uints(f, &l.Ask)
@@ -43,7 +43,7 @@ type Listen struct {
 	Stop         bool
 }
 
-func (o *Listen) fields(f *wire.Fields) {
+func (o *Listen) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Uints(f, &o.Session)
 	wire.Uints(f, &o.Ask)

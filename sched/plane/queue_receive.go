@@ -19,7 +19,7 @@ type Receive struct {
 	Visible int64 // 0: the value of the queue
 }
 
-func (o *Receive) fields(f *wire.Fields) {
+func (o *Receive) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Uints(f, &o.Session)
 	wire.Bools(f, &o.Own)
@@ -115,7 +115,7 @@ type Settle struct {
 	Visible int64 // of Extend; 0: the value of the queue
 }
 
-func (o *Settle) fields(f *wire.Fields) {
+func (o *Settle) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Uints(f, &o.Receipt)
 	wire.Byte(f, &o.How)

@@ -16,7 +16,7 @@ type Send struct {
 	Key  string
 }
 
-func (o *Send) fields(f *wire.Fields) {
+func (o *Send) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.OwnBytes(f, &o.Body, MessageMax+1)
 	wire.String(f, &o.Key, NameMax+1)
@@ -100,7 +100,7 @@ type Broadcast struct {
 	Body []byte
 }
 
-func (o *Broadcast) fields(f *wire.Fields) {
+func (o *Broadcast) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.OwnBytes(f, &o.Body, MessageMax+1)
 }
@@ -129,7 +129,7 @@ type Subscribe struct {
 	Session uint64
 }
 
-func (o *Subscribe) fields(f *wire.Fields) {
+func (o *Subscribe) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Uints(f, &o.Session)
 }

@@ -37,7 +37,7 @@ type Limit struct {
 	Within int64 // nanoseconds; only of tasks
 }
 
-func (l *Limit) fields(f *wire.Fields) {
+func (l *Limit) fields(f *wire.FieldCodec) {
 	wire.String(f, &l.Of, NameMax)
 	wire.Uints(f, &l.Most)
 	wire.Ints(f, &l.Within)
@@ -55,7 +55,7 @@ type Account struct {
 	stored bool
 }
 
-func (a *Account) fields(f *wire.Fields) {
+func (a *Account) fields(f *wire.FieldCodec) {
 	wire.String(f, &a.Name, accountMax)
 	wire.List(f, &a.Limits, 3, func(l *Limit) { l.fields(f) })
 	wire.Uints(f, &a.Keys)
@@ -96,7 +96,7 @@ type SetQuota struct {
 	Lift    []string
 }
 
-func (o *SetQuota) fields(f *wire.Fields) {
+func (o *SetQuota) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Account, accountMax)
 	wire.List(f, &o.Limits, 3, func(l *Limit) { l.fields(f) })
 	wire.List(f, &o.Lift, 3, func(s *string) { wire.String(f, s, NameMax) })

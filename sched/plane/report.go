@@ -30,7 +30,7 @@ const RootSquashed = 1 << 24
 // Draining reports whether the peer is being drained, so that its tasks have to run elsewhere.
 func (w *Report) Draining() bool { return w.Slots > 0 && w.Capacity == 0 }
 
-func (w *Report) fields(f *wire.Fields) {
+func (w *Report) fields(f *wire.FieldCodec) {
 	wire.String(f, &w.Peer, OwnerMax)
 	wire.Bools(f, &w.Available)
 	wire.String(f, &w.Gate, KeyMax)

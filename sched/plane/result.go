@@ -33,7 +33,7 @@ type Result struct {
 	Tokens   []uint64    // of Take: one for each task, 0 if it was not taken
 }
 
-func (r *Result) fields(f *wire.Fields) {
+func (r *Result) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.Index)
 	wire.String(f, &r.Stopped, whyMax)
 	wire.Uints(f, &r.ID)

@@ -32,7 +32,7 @@ type cachedResult struct {
 	Number uint64
 }
 
-func (x *cachedResult) fields(f *wire.Fields) {
+func (x *cachedResult) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &x.Task)
 	wire.Ints(f, &x.At)
 	wire.Uints(f, &x.Number)
@@ -112,7 +112,7 @@ type SetResults struct {
 	Fresh int64 // nanoseconds
 }
 
-func (o *SetResults) fields(f *wire.Fields) {
+func (o *SetResults) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.Most)
 	wire.Ints(f, &o.Fresh)
 }

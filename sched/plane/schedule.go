@@ -33,7 +33,7 @@ type Schedule struct {
 	cached  uint64
 }
 
-func (s *Schedule) fields(f *wire.Fields) {
+func (s *Schedule) fields(f *wire.FieldCodec) {
 	wire.String(f, &s.Discipline, NameMax)
 	wire.Ints(f, &s.Quantum)
 	wire.Ints(f, &s.Aging)
@@ -152,7 +152,7 @@ type SetDiscipline struct {
 	Aging      int64 // below 0: never
 }
 
-func (o *SetDiscipline) fields(f *wire.Fields) {
+func (o *SetDiscipline) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Discipline, NameMax)
 	wire.Ints(f, &o.Quantum)
 	wire.Ints(f, &o.Aging)

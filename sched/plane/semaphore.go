@@ -29,14 +29,14 @@ type Claimant struct {
 	Token   uint64 // of a holder: it grows with every grant in the cluster
 }
 
-func (c *Claimant) fields(f *wire.Fields) {
+func (c *Claimant) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &c.Session)
 	wire.Uints(f, &c.Ask)
 	wire.Uints(f, &c.Permits)
 	wire.Uints(f, &c.Token)
 }
 
-func (s *Semaphore) fields(f *wire.Fields) {
+func (s *Semaphore) fields(f *wire.FieldCodec) {
 	wire.String(f, &s.Name, NameMax)
 	wire.Uints(f, &s.Permits)
 	wire.Bools(f, &s.Binary)
@@ -61,7 +61,7 @@ type CreateSemaphore struct {
 	Binary  bool
 }
 
-func (o *CreateSemaphore) fields(f *wire.Fields) {
+func (o *CreateSemaphore) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
 	wire.Uints(f, &o.Permits)
 	wire.Bools(f, &o.Binary)
@@ -98,7 +98,7 @@ type DeleteSemaphore struct {
 	Force bool
 }
 
-func (o *DeleteSemaphore) fields(f *wire.Fields) {
+func (o *DeleteSemaphore) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Bools(f, &o.Force)
 }
@@ -136,7 +136,7 @@ type Wait struct {
 	Avoid   bool
 }
 
-func (o *Wait) fields(f *wire.Fields) {
+func (o *Wait) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Uints(f, &o.Session)
 	wire.Uints(f, &o.Ask)
@@ -213,7 +213,7 @@ type CancelWait struct {
 	Session, Ask uint64
 }
 
-func (o *CancelWait) fields(f *wire.Fields) {
+func (o *CancelWait) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Uints(f, &o.Session)
 	wire.Uints(f, &o.Ask)
@@ -246,7 +246,7 @@ type Signal struct {
 	Permits uint64 // number of permits to add without a token
 }
 
-func (o *Signal) fields(f *wire.Fields) {
+func (o *Signal) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Uints(f, &o.Token)
 	wire.Uints(f, &o.Permits)
@@ -292,7 +292,7 @@ type UseUp struct {
 	Token uint64
 }
 
-func (o *UseUp) fields(f *wire.Fields) {
+func (o *UseUp) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
 	wire.Uints(f, &o.Token)
 }

@@ -20,7 +20,7 @@ type Session struct {
 	CancelledWaits []uint64 // its newest cancelled waits, which are refused if they arrive late
 }
 
-func (s *Session) fields(f *wire.Fields) {
+func (s *Session) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.ID)
 	wire.Ints(f, &s.TTL)
 	wire.String(f, &s.Owner, OwnerMax)
@@ -44,7 +44,7 @@ type Open struct {
 	Home  string
 }
 
-func (o *Open) fields(f *wire.Fields) {
+func (o *Open) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &o.TTL)
 	wire.String(f, &o.Owner, OwnerMax)
 	wire.String(f, &o.Home, OwnerMax)
@@ -76,7 +76,7 @@ func (o *Open) apply(m *machine) (Result, error) {
 // Renew renews sessions. Result: Gone has those that have ended.
 type Renew struct{ Sessions []uint64 }
 
-func (o *Renew) fields(f *wire.Fields) {
+func (o *Renew) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.Sessions, renewedMax, func(v *uint64) { wire.Uints(f, v) })
 }
 func (*Renew) check() error { return nil }
@@ -97,8 +97,8 @@ func (o *Renew) apply(m *machine) (Result, error) {
 // Close ends a session. If it has ended already, nothing happens.
 type Close struct{ Session uint64 }
 
-func (o *Close) fields(f *wire.Fields) { wire.Uints(f, &o.Session) }
-func (*Close) check() error            { return nil }
+func (o *Close) fields(f *wire.FieldCodec) { wire.Uints(f, &o.Session) }
+func (*Close) check() error                { return nil }
 
 func (o *Close) apply(m *machine) (Result, error) {
 	m.endSession(o.Session)

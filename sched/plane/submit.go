@@ -21,7 +21,7 @@ type Submit struct {
 	onlyPeer string // set by the op SubmitTo: the only peer that may run the tasks; "": any peer
 }
 
-func (o *Submit) fields(f *wire.Fields) {
+func (o *Submit) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Owner, OwnerMax)
 	wire.String(f, &o.Key, NameMax)
 	wire.OwnBytes(f, &o.Program, ProgramMax+1)
@@ -145,7 +145,7 @@ type SubmitTo struct {
 	Peer string
 }
 
-func (o *SubmitTo) fields(f *wire.Fields) {
+func (o *SubmitTo) fields(f *wire.FieldCodec) {
 	o.Submit.fields(f)
 	wire.String(f, &o.Peer, OwnerMax)
 }

@@ -133,7 +133,7 @@ type Spec struct {
 	Like       []uint64 // keys under which the run times of similar tasks are stored, the most specific first
 }
 
-func (s *Spec) fields(f *wire.Fields) {
+func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.String(f, &s.Name, NameMax+1)
 	wire.String(f, &s.Runtime, NameMax)
 	wire.String(f, &s.Function, NameMax+1)
@@ -252,7 +252,7 @@ type Ending struct {
 	Repeatable bool // the result depends only on program and arguments, and the attempt had no other effect
 }
 
-func (e *Ending) fields(f *wire.Fields) {
+func (e *Ending) fields(f *wire.FieldCodec) {
 	wire.String(f, &e.Cause, NameMax)
 	wire.Ints(f, &e.ExitCode)
 	wire.OwnBytes(f, &e.Result, ResultMax)
@@ -302,7 +302,7 @@ type Task struct {
 	end   uint64 // sequence number among ended tasks
 }
 
-func (t *Task) fields(f *wire.Fields) {
+func (t *Task) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &t.ID)
 	wire.Uints(f, &t.Batch)
 	wire.String(f, &t.Owner, OwnerMax)
@@ -335,7 +335,7 @@ type Batch struct {
 	Size   uint64 // number of submitted tasks
 }
 
-func (b *Batch) fields(f *wire.Fields) {
+func (b *Batch) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &b.First)
 	wire.String(f, &b.Key, NameMax)
 	wire.Uints(f, &b.AtOnce)
@@ -359,7 +359,7 @@ type Ready struct {
 	sortKey []byte // its position among all ready tasks
 }
 
-func (r *Ready) fields(f *wire.Fields) {
+func (r *Ready) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.ID)
 	wire.String(f, &r.Runtime, NameMax)
 	wire.Ints(f, &r.Memory)
@@ -399,7 +399,7 @@ type Attempt struct {
 	Terminal  bool // it has a terminal
 }
 
-func (a *Attempt) fields(f *wire.Fields) {
+func (a *Attempt) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &a.ID)
 	wire.Uints(f, &a.Token)
 	wire.Uints(f, &a.Session)

@@ -11,7 +11,7 @@ import (
 // FinishAll reports the ends of several attempts. Result.Gone lists the tasks whose ends were refused as stale.
 type FinishAll struct{ Ends []Finish }
 
-func (o *FinishAll) fields(f *wire.Fields) {
+func (o *FinishAll) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.Ends, TogetherMax, func(e *Finish) { e.fields(f) })
 }
 func (*FinishAll) level() uint32 { return level.TaskBatches }
@@ -39,7 +39,7 @@ func (o *FinishAll) apply(m *machine) (res Result, err error) {
 // id of the first task of each Submit.
 type SubmitAll struct{ All []Submit }
 
-func (o *SubmitAll) fields(f *wire.Fields) {
+func (o *SubmitAll) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.All, TogetherMax, func(s *Submit) { s.fields(f) })
 }
 
@@ -78,7 +78,7 @@ func (o *SubmitAll) apply(m *machine) (res Result, err error) {
 // have ended or are forgotten.
 type CancelAll struct{ IDs []uint64 }
 
-func (o *CancelAll) fields(f *wire.Fields) {
+func (o *CancelAll) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.IDs, TasksAtOnce, func(v *uint64) { wire.Uints(f, v) })
 }
 func (*CancelAll) level() uint32 { return level.Programs }

@@ -23,7 +23,7 @@ type runTime struct {
 	Takes int64 // nanoseconds
 }
 
-func (h *runTime) fields(f *wire.Fields) {
+func (h *runTime) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &h.Hash)
 	wire.Ints(f, &h.Takes)
 }

@@ -15,7 +15,7 @@ type Input struct {
 	Near    []PeerBlocks // the peers that hold them
 }
 
-func (i *Input) fields(f *wire.Fields) {
+func (i *Input) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &i.Ino)
 	wire.Uints(f, &i.Written)
 	wire.Bools(f, &i.Dir)
@@ -29,7 +29,7 @@ type PeerBlocks struct {
 	Blocks uint64
 }
 
-func peerBlocksList(f *wire.Fields, v *[]PeerBlocks) {
+func peerBlocksList(f *wire.FieldCodec, v *[]PeerBlocks) {
 	wire.List(f, v, replyMax, func(h *PeerBlocks) {
 		wire.String(f, &h.Peer, OwnerMax)
 		wire.Uints(f, &h.Blocks)

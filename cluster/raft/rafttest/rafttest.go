@@ -1,8 +1,9 @@
 // Package rafttest runs several raft.Cores against each other in virtual time, for simulators.
 //
-// Each Replica has a real Core, and a real log on a disk in memory. The replicas talk through a simnet.Net, and their
-// clocks have different speeds. Writes, applies and snapshots take random times. The simulator supplies a Host for each
-// replica: its state machine and its mount. The package itself checks that all replicas apply the same entries.
+// Each Replica has a real Core, and a real log on a disk in memory. The replicas talk through a simnet.VirtualNet, and
+// their clocks have different speeds. Writes, applies and snapshots take random times. The simulator supplies a Host
+// for each replica: its state machine and its mount. The package itself checks that all replicas apply the same
+// entries.
 //
 // The same random numbers give the same run if the test also fixes the election timeouts, see raft.Core.
 package rafttest
@@ -25,7 +26,7 @@ import (
 // Cluster is the replicas, their network and the clock. It is not safe for concurrent use.
 type Cluster struct {
 	Rand     *rand.Rand
-	Net      *simnet.Net
+	Net      *simnet.VirtualNet
 	Now      time.Duration
 	Replicas []*Replica
 	History  map[uint64]string // the Bodies of every entry that some replica has applied
@@ -38,7 +39,7 @@ type Cluster struct {
 	failed   bool
 	snapshot int64 // weight of a snapshot
 	far      bool  // proposals take shortcuts
-	events   agenda.Agenda[func()]
+	events   agenda.Queue[func()]
 	trace    hash.Hash
 }
 
@@ -71,7 +72,7 @@ func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
 	c := &Cluster{Rand: rng, Net: simnet.NewNet(rng), History: map[uint64]string{}, fail: fail, trace: sha256.New()}
 	c.snapshot = []int64{16 << 20, 400 << 10, 80 << 10, 1}[rng.IntN(4)] // as heavy as 2000, 50, 10 and no entries
 	c.far = rng.IntN(3) != 0
-	c.Net.SetConditions(simnet.Conditions{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})
+	c.Net.SetConditions(simnet.LinkConditions{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})
 	return c
 }
 
@@ -175,7 +176,7 @@ func (c *Cluster) Disturb() {
 	case 5:
 		c.Net.Heal()
 	case 6:
-		c.Net.SetConditions(simnet.Conditions{
+		c.Net.SetConditions(simnet.LinkConditions{
 			Min: 100 * time.Microsecond, Max: c.Between(time.Millisecond, 60*time.Millisecond),
 			Loss: c.Rand.Float64() / 15,
 		})
@@ -194,7 +195,7 @@ func (c *Cluster) Disturb() {
 func (c *Cluster) Calm() {
 	c.Quiet = true
 	c.Net.Heal()
-	c.Net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
+	c.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	for _, r := range c.Replicas {
 		clear(r.delays)
 		r.Start()

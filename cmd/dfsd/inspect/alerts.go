@@ -23,10 +23,10 @@ const (
 // receiptsMessage is the empty question, and the answer.
 type receiptsMessage struct{ Words []byte }
 
-func (*receiptsMessage) Kind() wire.Kind          { return KindReceipts }
-func (m *receiptsMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *receiptsMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
-func (m *receiptsMessage) fields(f *wire.Fields)  { wire.OwnBytes(f, &m.Words, receiptsMax) }
+func (*receiptsMessage) Kind() wire.Kind             { return KindReceipts }
+func (m *receiptsMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *receiptsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *receiptsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Words, receiptsMax) }
 
 // Alerts carries receipts between the hooks of the admins' peers.
 type Alerts struct {

@@ -34,10 +34,10 @@ const (
 // clockMessage is the empty question, and the answer.
 type clockMessage struct{ Now int64 }
 
-func (*clockMessage) Kind() wire.Kind          { return KindClock }
-func (m *clockMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *clockMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
-func (m *clockMessage) fields(f *wire.Fields)  { wire.Ints(f, &m.Now) }
+func (*clockMessage) Kind() wire.Kind             { return KindClock }
+func (m *clockMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *clockMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *clockMessage) fields(f *wire.FieldCodec) { wire.Ints(f, &m.Now) }
 
 // clockReading is the time that another peer's clock has shown. It stays true when this machine's clock is set.
 type clockReading struct {

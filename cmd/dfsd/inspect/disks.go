@@ -26,10 +26,10 @@ const (
 // disksMessage is the question, which is empty, and the answer: a list of admin.Disk in JSON.
 type disksMessage struct{ Doc []byte }
 
-func (*disksMessage) Kind() wire.Kind          { return KindDisks }
-func (m *disksMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *disksMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
-func (m *disksMessage) fields(f *wire.Fields)  { wire.OwnBytes(f, &m.Doc, disksMax) }
+func (*disksMessage) Kind() wire.Kind             { return KindDisks }
+func (m *disksMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *disksMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *disksMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, disksMax) }
 
 // ServeDisks answers KindDisks.
 func (o *Observer) ServeDisks(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {

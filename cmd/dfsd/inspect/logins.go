@@ -55,10 +55,10 @@ func (d loginsDoc) message() *loginsMessage {
 // loginsMessage is the question and the answer: the sender's loginsDoc in JSON.
 type loginsMessage struct{ Doc []byte }
 
-func (*loginsMessage) Kind() wire.Kind          { return KindLogins }
-func (m *loginsMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *loginsMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
-func (m *loginsMessage) fields(f *wire.Fields)  { wire.OwnBytes(f, &m.Doc, loginsMax) }
+func (*loginsMessage) Kind() wire.Kind             { return KindLogins }
+func (m *loginsMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *loginsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *loginsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, loginsMax) }
 
 // Logins compares the users and groups of all peers. A peer exchanges its own with each other one after its start, and
 // again when they change. They are kept in memory only. The register travels with them, and is kept on disk.

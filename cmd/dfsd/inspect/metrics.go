@@ -93,13 +93,13 @@ func mountMetrics(f mount.Figures) []admin.Metric {
 		out = append(out, admin.Metric{Name: "dfs_mount_request_seconds",
 			Help:   "Time until a request of the kernel was answered.",
 			Labels: []admin.Label{{Name: "request", Value: k.Name}},
-			Times:  histogram(k.Figures)})
+			Times:  histogram(k.Stats)})
 	}
 	return out
 }
 
 // histogram returns the figures in the form of the metrics, where each class includes the faster ones.
-func histogram(f latency.Figures) *admin.Times {
+func histogram(f latency.Stats) *admin.Times {
 	t := &admin.Times{Sum: f.Spent.Seconds(), Upto: map[float64]uint64{}}
 	for i, n := range f.Slots {
 		t.Count += n

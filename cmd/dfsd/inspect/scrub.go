@@ -30,15 +30,15 @@ type scrubAsk struct{ Verb string }
 // scrubAnswer is the answer: an admin.ScrubPeer in JSON.
 type scrubAnswer struct{ Doc []byte }
 
-func (*scrubAsk) Kind() wire.Kind          { return KindScrub }
-func (m *scrubAsk) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *scrubAsk) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
-func (m *scrubAsk) fields(f *wire.Fields)  { wire.String(f, &m.Verb, 16) }
+func (*scrubAsk) Kind() wire.Kind             { return KindScrub }
+func (m *scrubAsk) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *scrubAsk) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *scrubAsk) fields(f *wire.FieldCodec) { wire.String(f, &m.Verb, 16) }
 
-func (*scrubAnswer) Kind() wire.Kind          { return KindScrub }
-func (m *scrubAnswer) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *scrubAnswer) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
-func (m *scrubAnswer) fields(f *wire.Fields)  { wire.Bytes(f, &m.Doc, scrubMax) }
+func (*scrubAnswer) Kind() wire.Kind             { return KindScrub }
+func (m *scrubAnswer) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *scrubAnswer) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *scrubAnswer) fields(f *wire.FieldCodec) { wire.Bytes(f, &m.Doc, scrubMax) }
 
 func (u scrubs) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
 	var m scrubAsk

@@ -300,7 +300,7 @@ func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.P
 	s.Cluster.NextFailure = e.nextFailure(v)
 	s.Repair.Uncounted = e.bounds
 	s.Self.IfStopped = o.ifStopped(v, e)
-	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.Relay) bool { return r.Conns > 0 })
+	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, relays); relay != "" {
 		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
 	}

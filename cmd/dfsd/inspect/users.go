@@ -33,16 +33,16 @@ type users struct{ Ino meta.Ino }
 // usedBy is its answer.
 type usedBy struct{ Users []admin.User }
 
-func (*users) Kind() wire.Kind          { return KindUsers }
-func (m *users) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *users) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
-func (m *users) fields(f *wire.Fields)  { wire.Uints(f, &m.Ino) }
+func (*users) Kind() wire.Kind             { return KindUsers }
+func (m *users) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *users) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *users) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Ino) }
 
 func (*usedBy) Kind() wire.Kind          { return KindUsers }
 func (m *usedBy) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *usedBy) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *usedBy) fields(f *wire.Fields) {
+func (m *usedBy) fields(f *wire.FieldCodec) {
 	wire.List(f, &m.Users, usersMax, func(u *admin.User) {
 		wire.Uint32s(f, &u.PID)
 		wire.String(f, &u.Program, 64)

@@ -36,7 +36,7 @@ func (*writersMessage) Kind() wire.Kind          { return KindWriters }
 func (m *writersMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *writersMessage) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *writersMessage) fields(f *wire.Fields) {
+func (m *writersMessage) fields(f *wire.FieldCodec) {
 	wire.List(f, &m.Inos, writersMax, func(ino *meta.Ino) { wire.Uints(f, ino) })
 	wire.Uints(f, &m.Redone)
 }

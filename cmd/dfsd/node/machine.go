@@ -35,7 +35,7 @@ type Machine struct {
 
 // thisMachine returns the machine on which this process runs.
 func thisMachine() *Machine {
-	return &Machine{ID: hostID(), Network: peer.System{}, Now: time.Now, NoAES: !crypt.HasAES(),
+	return &Machine{ID: hostID(), Network: peer.SystemNetwork{}, Now: time.Now, NoAES: !crypt.HasAES(),
 		FollowAddrs: addr.Follow, WatchSleep: suspend.Watch, ListenLocal: localrpc.Listen}
 }
 

@@ -110,14 +110,14 @@ type Config struct {
 	RestAfter     time.Duration // a mount gives up its lease after this time without use; default 5 min
 	// Number of log entries kept for absent peers; 0: many. A peer that lacks more gets a snapshot (tests).
 	LogKeep     uint64
-	Calm        time.Duration // a window is defragmented after this time without writes; default 1 min
-	StripeAfter time.Duration // data is erasure-coded after this time without writes; default 1 h
-	SweepEvery  time.Duration // between two looks for orphaned extents; default 1 h (tests)
-	UpkeepHours clock.Hours   // of the daily scrub and sweep; zero: upkeep.DefaultHours
-	Existing    bool          // a peer has lived in Data before: do not create a new one there
-	BeginOld    bool          // a new cluster begins at the first format level, without encryption (tests)
-	Record      io.Writer     // receives everything that other members send, decrypted (tests)
-	Machine     *Machine      // nil: the one on which this process runs
+	Calm        time.Duration     // a window is defragmented after this time without writes; default 1 min
+	StripeAfter time.Duration     // data is erasure-coded after this time without writes; default 1 h
+	SweepEvery  time.Duration     // between two looks for orphaned extents; default 1 h (tests)
+	UpkeepHours clock.DailyWindow // of the daily scrub and sweep; zero: upkeep.DefaultHours
+	Existing    bool              // a peer has lived in Data before: do not create a new one there
+	BeginOld    bool              // a new cluster begins at the first format level, without encryption (tests)
+	Record      io.Writer         // receives everything that other members send, decrypted (tests)
+	Machine     *Machine          // nil: the one on which this process runs
 	Version     string
 	Log         *slog.Logger
 	// Opening gets the progress of a long step of Open. It may be nil.
@@ -138,7 +138,7 @@ type Node struct {
 	session statelog.Session
 
 	// Others.
-	port          *peer.Port
+	port          *peer.Listeners
 	net           *peer.Net
 	location      *roster.Location
 	roster        *roster.Roster

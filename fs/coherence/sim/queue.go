@@ -14,7 +14,7 @@ import (
 type queue struct {
 	now    time.Duration
 	rng    *rand.Rand
-	events agenda.Agenda[func()]
+	events agenda.Queue[func()]
 	cur    *process
 	all    []*process
 	idle   []*process // their bodies have returned

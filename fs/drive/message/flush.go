@@ -28,7 +28,7 @@ func (m *Flush) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) 
 // Decode implements wire.Message.
 func (m *Flush) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
 
-func (m *Flush) fields(f *wire.Fields) {
+func (m *Flush) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Hold)
 	wire.Bools(f, &m.End)
 	if f.More(m.Owed) {

@@ -30,7 +30,7 @@ func (m *Recall) Append(b []byte) []byte { return wire.AppendFields(b, m.fields)
 // Decode implements wire.Message.
 func (m *Recall) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
 
-func (m *Recall) fields(f *wire.Fields) {
+func (m *Recall) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Session, (*uint64)(&m.Ino))
 	wire.Bools(f, &m.PassOn)
 	if f.More(m.Closes || m.InUse) {

@@ -32,7 +32,7 @@ func DecodeNote(b []byte) (n Note, err error) {
 	return n, err
 }
 
-func (n *Note) fields(f *wire.Fields) {
+func (n *Note) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &n.Session, &n.Acked, &n.Synced, &n.Confirmed)
 	wire.Bools(f, &n.Mounted, &n.Many)
 	wire.List(f, &n.Held, HeldMax, func(ino *meta.Ino) { wire.Uints(f, ino) })

@@ -10,41 +10,41 @@ const (
 	blobLast = wire.KindBlock + 15
 )
 
-// Text is a small message.
-type Text struct {
+// TextMessage is a small message.
+type TextMessage struct {
 	Verb string // command for the suite's handler
 	N    uint64
 }
 
-func (m *Text) Kind() wire.Kind { return kindText }
+func (m *TextMessage) Kind() wire.Kind { return kindText }
 
-func (m *Text) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *Text) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (m *TextMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *TextMessage) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *Text) fields(f *wire.Fields) {
+func (m *TextMessage) fields(f *wire.FieldCodec) {
 	wire.String(f, &m.Verb, 1<<20)
 	wire.Uints(f, &m.N)
 }
 
-// Blob is a message with a payload.
-type Blob struct {
+// BlobMessage is a message with a payload.
+type BlobMessage struct {
 	Name  string
 	Parts [][]byte
 }
 
-func (m *Blob) Kind() wire.Kind        { return kindBlob }
-func (m *Blob) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *Blob) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
-func (m *Blob) fields(f *wire.Fields)  { wire.String(f, &m.Name, 1<<10) }
+func (m *BlobMessage) Kind() wire.Kind           { return kindBlob }
+func (m *BlobMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *BlobMessage) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *BlobMessage) fields(f *wire.FieldCodec) { wire.String(f, &m.Name, 1<<10) }
 
-func (m *Blob) Payload() [][]byte { return m.Parts }
+func (m *BlobMessage) Payload() [][]byte { return m.Parts }
 
-func (m *Blob) SetPayload(p []byte) error {
+func (m *BlobMessage) SetPayload(p []byte) error {
 	m.Parts = [][]byte{p}
 	return nil
 }
 
 var (
-	_ wire.Message = (*Text)(nil)
-	_ wire.Bulk    = (*Blob)(nil)
+	_ wire.Message     = (*TextMessage)(nil)
+	_ wire.BulkMessage = (*BlobMessage)(nil)
 )

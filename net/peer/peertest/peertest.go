@@ -26,15 +26,15 @@ type Member struct {
 	Ready func() // returns once this member can call the others; nil if it can as soon as all run
 }
 
-// Make returns n transports that can reach each other once they run. The suite calls Serve and Run on them.
-type Make func(t *testing.T, n int) []Member
+// TransportFactory returns n transports that can reach each other once they run. The suite calls Serve and Run on them.
+type TransportFactory func(t *testing.T, n int) []Member
 
 // patience limits every wait of the suite; no step should take that long.
 const patience = 20 * time.Second
 
 // Run runs the whole contract suite.
-func Run(t *testing.T, make Make) {
-	for name, test := range map[string]func(*testing.T, Make){
+func Run(t *testing.T, make TransportFactory) {
+	for name, test := range map[string]func(*testing.T, TransportFactory){
 		"Call":              testCall,
 		"CallSelf":          testCallSelf,
 		"Errors":            testErrors,
@@ -58,8 +58,8 @@ func Run(t *testing.T, make Make) {
 	}
 }
 
-// group is a set of running transports with the suite's handlers.
-type group struct {
+// transportGroup is a set of running transports with the suite's handlers.
+type transportGroup struct {
 	*testing.T
 	all  []Member
 	stop []func() // ends one member and waits for its Run
@@ -73,8 +73,8 @@ type group struct {
 	arrived chan struct{}
 }
 
-func start(t *testing.T, make_ Make, n int) *group {
-	g := &group{
+func start(t *testing.T, make_ TransportFactory, n int) *transportGroup {
+	g := &transportGroup{
 		T: t, all: make_(t, n),
 		blocked: make(chan struct{}, 1000), ended: make(chan error, 1000), release: make(chan struct{}),
 		arrived: make(chan struct{}, 1),
@@ -106,10 +106,10 @@ func start(t *testing.T, make_ Make, n int) *group {
 	return g
 }
 
-func (g *group) handleText(
+func (g *transportGroup) handleText(
 	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
 ) (wire.Message, error) {
-	var m Text
+	var m TextMessage
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (g *group) handleText(
 	verb, rest, _ := strings.Cut(m.Verb, " ")
 	switch verb {
 	case "double":
-		return &Text{Verb: from.String(), N: 2 * m.N}, nil
+		return &TextMessage{Verb: from.String(), N: 2 * m.N}, nil
 	case "nothing":
 		return nil, nil
 	case "fail":
@@ -140,9 +140,9 @@ func (g *group) handleText(
 		if d, ok := ctx.Deadline(); ok {
 			left = time.Until(d)
 		}
-		return &Text{N: uint64(max(left, 0))}, nil
+		return &TextMessage{N: uint64(max(left, 0))}, nil
 	case "blob":
-		return &Blob{}, nil
+		return &BlobMessage{}, nil
 	case "notice":
 		g.mu.Lock()
 		g.notices = append(g.notices, m.N)
@@ -153,10 +153,10 @@ func (g *group) handleText(
 	return nil, fault.New("suite", fault.Unsupported, "%s", m.Verb)
 }
 
-func (g *group) handleBlob(
+func (g *transportGroup) handleBlob(
 	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
 ) (wire.Message, error) {
-	var m Blob
+	var m BlobMessage
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
@@ -164,30 +164,30 @@ func (g *group) handleBlob(
 	if m.Name == "huge" {
 		p = make([]byte, 64<<20)
 	}
-	return &Blob{Name: m.Name + "!", Parts: [][]byte{p[:len(p)/3], p[len(p)/3:]}}, nil
+	return &BlobMessage{Name: m.Name + "!", Parts: [][]byte{p[:len(p)/3], p[len(p)/3:]}}, nil
 }
 
-func (g *group) ctx() context.Context {
+func (g *transportGroup) ctx() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	g.Cleanup(cancel)
 	return ctx
 }
 
-func (g *group) call(from, to int, verb string, n uint64) (Text, error) {
-	var reply Text
-	err := g.all[from].Call(g.ctx(), g.all[to].ID, &Text{Verb: verb, N: n}, &reply)
+func (g *transportGroup) call(from, to int, verb string, n uint64) (TextMessage, error) {
+	var reply TextMessage
+	err := g.all[from].Call(g.ctx(), g.all[to].ID, &TextMessage{Verb: verb, N: n}, &reply)
 	return reply, err
 }
 
 // mustCall calls to from from, which also establishes the link.
-func (g *group) mustCall(from, to int) {
+func (g *transportGroup) mustCall(from, to int) {
 	g.Helper()
 	if r, err := g.call(from, to, "double", 21); err != nil || r.N != 42 || r.Verb != g.all[from].ID.String() {
 		g.Fatalf("double 21 from %d to %d: %+v, %v", from, to, r, err)
 	}
 }
 
-func (g *group) await(event string, c <-chan struct{}) {
+func (g *transportGroup) await(event string, c <-chan struct{}) {
 	g.Helper()
 	select {
 	case <-c:
@@ -196,24 +196,24 @@ func (g *group) await(event string, c <-chan struct{}) {
 	}
 }
 
-func testCall(t *testing.T, make Make) {
+func testCall(t *testing.T, make TransportFactory) {
 	g := start(t, make, 3)
 	for from := range g.all {
 		for to := range g.all {
 			g.mustCall(from, to)
 		}
 	}
-	if err := g.all[0].Call(context.Background(), g.all[1].ID, &Text{Verb: "nothing"}, nil); err != nil {
+	if err := g.all[0].Call(context.Background(), g.all[1].ID, &TextMessage{Verb: "nothing"}, nil); err != nil {
 		t.Errorf("an empty reply and no deadline: %v", err)
 	}
 }
 
-func testCallSelf(t *testing.T, make Make) {
+func testCallSelf(t *testing.T, make TransportFactory) {
 	g := start(t, make, 1)
 	g.mustCall(0, 0)
 	sent := []byte("payload")
-	var got Blob
-	if err := g.all[0].Call(g.ctx(), g.all[0].ID, &Blob{Name: "x", Parts: [][]byte{sent}}, &got); err != nil {
+	var got BlobMessage
+	if err := g.all[0].Call(g.ctx(), g.all[0].ID, &BlobMessage{Name: "x", Parts: [][]byte{sent}}, &got); err != nil {
 		t.Fatal(err)
 	}
 	if string(got.Parts[0]) != "payload" || got.Name != "x!" || &got.Parts[0][0] == &sent[0] {
@@ -224,7 +224,7 @@ func testCallSelf(t *testing.T, make Make) {
 	}
 }
 
-func testErrors(t *testing.T, make Make) {
+func testErrors(t *testing.T, make TransportFactory) {
 	g := start(t, make, 2)
 	for k := fault.Other; k <= fault.Damaged; k++ {
 		_, err := g.call(0, 1, "fail because of this", uint64(k))
@@ -235,12 +235,12 @@ func testErrors(t *testing.T, make Make) {
 	g.mustCall(0, 1)
 }
 
-func testPayloads(t *testing.T, make Make) {
+func testPayloads(t *testing.T, make TransportFactory) {
 	g := start(t, make, 2)
 	for _, n := range []int{0, 1, 511, 512, 16<<10 - 1, 16 << 10, 16<<10 + 1, 64<<10 + 1, 1 << 20, 4 << 20} {
 		p := bytes.Repeat([]byte("0123456789abcdef."), n/17+1)[:n]
-		var got Blob
-		if err := g.all[0].Call(g.ctx(), g.all[1].ID, &Blob{Name: "b", Parts: [][]byte{p[:n/2], nil, p[n/2:]}},
+		var got BlobMessage
+		if err := g.all[0].Call(g.ctx(), g.all[1].ID, &BlobMessage{Name: "b", Parts: [][]byte{p[:n/2], nil, p[n/2:]}},
 			&got); err != nil {
 			t.Fatalf("%d bytes: %v", n, err)
 		}
@@ -250,14 +250,14 @@ func testPayloads(t *testing.T, make Make) {
 	}
 }
 
-func testTooBig(t *testing.T, make Make) {
+func testTooBig(t *testing.T, make TransportFactory) {
 	g := start(t, make, 2)
 	g.mustCall(0, 1)
-	err := g.all[0].Call(g.ctx(), g.all[1].ID, &Blob{Parts: [][]byte{make64()}}, &Blob{})
+	err := g.all[0].Call(g.ctx(), g.all[1].ID, &BlobMessage{Parts: [][]byte{make64()}}, &BlobMessage{})
 	if !errors.Is(err, fault.TooBig) {
 		t.Errorf("request: %v, want TooBig", err)
 	}
-	err = g.all[0].Call(g.ctx(), g.all[1].ID, &Blob{Name: "huge", Parts: [][]byte{nil}}, &Blob{})
+	err = g.all[0].Call(g.ctx(), g.all[1].ID, &BlobMessage{Name: "huge", Parts: [][]byte{nil}}, &BlobMessage{})
 	if !errors.Is(err, fault.TooBig) {
 		t.Errorf("reply: %v, want TooBig", err)
 	}
@@ -266,7 +266,7 @@ func testTooBig(t *testing.T, make Make) {
 
 func make64() []byte { return make([]byte, 64<<20) }
 
-func testConcurrent(t *testing.T, make Make) {
+func testConcurrent(t *testing.T, make TransportFactory) {
 	g := start(t, make, 3)
 	var wg sync.WaitGroup
 	for worker := range 24 {
@@ -276,8 +276,9 @@ func testConcurrent(t *testing.T, make Make) {
 				n := uint64(worker*1000 + i)
 				if i%10 == 0 {
 					p := bytes.Repeat([]byte{byte(n)}, 30_000+i)
-					var got Blob
-					if err := g.all[from].Call(g.ctx(), g.all[to].ID, &Blob{Name: fmt.Sprint(n), Parts: [][]byte{p}},
+					var got BlobMessage
+					if err := g.all[from].Call(g.ctx(), g.all[to].ID,
+						&BlobMessage{Name: fmt.Sprint(n), Parts: [][]byte{p}},
 						&got); err != nil || got.Name != fmt.Sprint(n)+"!" || !bytes.Equal(got.Parts[0], p) {
 						t.Errorf("worker %d: blob %d: %v", worker, n, err)
 					}
@@ -292,7 +293,7 @@ func testConcurrent(t *testing.T, make Make) {
 	wg.Wait()
 }
 
-func testOutOfOrder(t *testing.T, make_ Make) {
+func testOutOfOrder(t *testing.T, make_ TransportFactory) {
 	g := start(t, make_, 2)
 	slow := make(chan error, 20)
 	for range 20 {
@@ -315,7 +316,7 @@ func testOutOfOrder(t *testing.T, make_ Make) {
 
 // testNotices never has more notices in flight than any transport's queue must hold, so none may be lost. It checks
 // their order and number.
-func testNotices(t *testing.T, make Make) {
+func testNotices(t *testing.T, make TransportFactory) {
 	g := start(t, make, 2)
 	g.mustCall(0, 1)
 
@@ -324,7 +325,7 @@ func testNotices(t *testing.T, make Make) {
 	for range batches {
 		for range batch {
 			sent++
-			g.all[0].Send(g.all[1].ID, &Text{Verb: "notice", N: sent})
+			g.all[0].Send(g.all[1].ID, &TextMessage{Verb: "notice", N: sent})
 		}
 		for {
 			g.mu.Lock()
@@ -344,13 +345,13 @@ func testNotices(t *testing.T, make Make) {
 	}
 }
 
-func testCancel(t *testing.T, make_ Make) {
+func testCancel(t *testing.T, make_ TransportFactory) {
 	g := start(t, make_, 2)
 	g.mustCall(0, 1)
 
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- g.all[0].Call(ctx, g.all[1].ID, &Text{Verb: "block"}, &Text{}) }()
+	go func() { done <- g.all[0].Call(ctx, g.all[1].ID, &TextMessage{Verb: "block"}, &TextMessage{}) }()
 	g.await("the handler begins", g.blocked)
 	cancel()
 	if err := <-done; !errors.Is(err, fault.Canceled) {
@@ -365,17 +366,18 @@ func testCancel(t *testing.T, make_ Make) {
 
 	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := g.all[0].Call(canceled, g.all[1].ID, &Text{Verb: "double"}, nil); !errors.Is(err, fault.Canceled) {
+	if err := g.all[0].Call(canceled, g.all[1].ID, &TextMessage{Verb: "double"}, nil); !errors.Is(err, fault.Canceled) {
 		t.Errorf("with a context that had ended: %v, want Canceled", err)
 	}
 }
 
-func testDeadline(t *testing.T, make Make) {
+func testDeadline(t *testing.T, make TransportFactory) {
 	g := start(t, make, 2)
 	g.mustCall(0, 1)
 	for _, to := range g.all {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Millisecond)
-		if err := g.all[0].Call(ctx, to.ID, &Text{Verb: "block"}, &Text{}); !errors.Is(err, fault.Timeout) {
+		if err := g.all[0].Call(ctx, to.ID, &TextMessage{Verb: "block"}, &TextMessage{}); !errors.Is(err,
+			fault.Timeout) {
 			t.Errorf("%v, want Timeout", err)
 		}
 		cancel()
@@ -387,53 +389,53 @@ func testDeadline(t *testing.T, make Make) {
 	}
 }
 
-func testHandlersDeadline(t *testing.T, make Make) {
+func testHandlersDeadline(t *testing.T, make TransportFactory) {
 	g := start(t, make, 2)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
 	for _, to := range g.all {
-		var left Text
-		if err := g.all[0].Call(ctx, to.ID, &Text{Verb: "deadline"}, &left); err != nil {
+		var left TextMessage
+		if err := g.all[0].Call(ctx, to.ID, &TextMessage{Verb: "deadline"}, &left); err != nil {
 			t.Fatal(err)
 		}
 		if d := time.Duration(left.N); d < 50*time.Minute || d > time.Hour {
 			t.Errorf("the handler was given %v of an hour", d)
 		}
-		if err := g.all[0].Call(context.Background(), to.ID, &Text{Verb: "deadline"}, &left); err != nil ||
+		if err := g.all[0].Call(context.Background(), to.ID, &TextMessage{Verb: "deadline"}, &left); err != nil ||
 			left.N == 0 {
 			t.Errorf("the handler was given no time limit by default: %d, %v", left.N, err)
 		}
 	}
 }
 
-func testUnknownPeer(t *testing.T, make Make) {
+func testUnknownPeer(t *testing.T, make TransportFactory) {
 	g := start(t, make, 1)
 	stranger := cluster.PeerID{1, 2, 3}
-	if err := g.all[0].Call(g.ctx(), stranger, &Text{}, nil); !errors.Is(err, fault.Unreachable) {
+	if err := g.all[0].Call(g.ctx(), stranger, &TextMessage{}, nil); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("%v, want Unreachable", err)
 	}
-	g.all[0].Send(stranger, &Text{Verb: "notice"})
+	g.all[0].Send(stranger, &TextMessage{Verb: "notice"})
 	if rtt := g.all[0].RTT(stranger); rtt != 0 {
 		t.Errorf("RTT of a stranger: %v", rtt)
 	}
 }
 
-func testUnservedKind(t *testing.T, make Make) {
+func testUnservedKind(t *testing.T, make TransportFactory) {
 	g := start(t, make, 2)
 	for _, to := range g.all {
-		if err := g.all[0].Call(g.ctx(), to.ID, &unserved{}, nil); !errors.Is(err, fault.Unsupported) {
+		if err := g.all[0].Call(g.ctx(), to.ID, &unservedMessage{}, nil); !errors.Is(err, fault.Unsupported) {
 			t.Errorf("%v, want Unsupported", err)
 		}
 	}
 	g.mustCall(0, 1)
 }
 
-type unserved struct{ Text }
+type unservedMessage struct{ TextMessage }
 
-func (*unserved) Kind() wire.Kind        { return wire.KindAdmin }
-func (*unserved) Append(b []byte) []byte { return b }
+func (*unservedMessage) Kind() wire.Kind        { return wire.KindAdmin }
+func (*unservedMessage) Append(b []byte) []byte { return b }
 
-func testStoppedPeer(t *testing.T, make_ Make) {
+func testStoppedPeer(t *testing.T, make_ TransportFactory) {
 	g := start(t, make_, 2)
 	g.mustCall(0, 1)
 
@@ -454,10 +456,10 @@ func testStoppedPeer(t *testing.T, make_ Make) {
 			t.Errorf("%v, want Unreachable", err)
 		}
 	}
-	g.all[0].Send(g.all[1].ID, &Text{Verb: "notice"})
+	g.all[0].Send(g.all[1].ID, &TextMessage{Verb: "notice"})
 }
 
-func testStoppedCaller(t *testing.T, make_ Make) {
+func testStoppedCaller(t *testing.T, make_ TransportFactory) {
 	g := start(t, make_, 2)
 	g.mustCall(0, 1)
 
@@ -479,10 +481,10 @@ func testStoppedCaller(t *testing.T, make_ Make) {
 	if _, err := g.call(0, 1, "double", 0); err == nil {
 		t.Error("a call was made on a stopped transport")
 	}
-	g.all[0].Send(g.all[1].ID, &Text{Verb: "notice"})
+	g.all[0].Send(g.all[1].ID, &TextMessage{Verb: "notice"})
 }
 
-func testRunEndsHandlers(t *testing.T, make_ Make) {
+func testRunEndsHandlers(t *testing.T, make_ TransportFactory) {
 	g := start(t, make_, 2)
 	go g.call(0, 1, "block", 0)
 	g.await("the handler begins", g.blocked)
@@ -494,10 +496,11 @@ func testRunEndsHandlers(t *testing.T, make_ Make) {
 	}
 }
 
-func testWrongReply(t *testing.T, make Make) {
+func testWrongReply(t *testing.T, make TransportFactory) {
 	g := start(t, make, 2)
 	for _, to := range g.all {
-		if err := g.all[0].Call(g.ctx(), to.ID, &Text{Verb: "blob"}, &Text{}); !errors.Is(err, fault.Invalid) {
+		if err := g.all[0].Call(g.ctx(), to.ID, &TextMessage{Verb: "blob"}, &TextMessage{}); !errors.Is(err,
+			fault.Invalid) {
 			t.Errorf("a reply of another kind: %v, want Invalid", err)
 		}
 	}
@@ -505,12 +508,12 @@ func testWrongReply(t *testing.T, make Make) {
 
 // testPayloadIsReusable cancels calls at different moments and overwrites their payloads. With the race detector it
 // proves that no payload is read after Call has returned.
-func testPayloadIsReusable(t *testing.T, make_ Make) {
+func testPayloadIsReusable(t *testing.T, make_ TransportFactory) {
 	g := start(t, make_, 2)
 	p := make([]byte, 4<<20)
 	for i := range 8 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(i*i)*200*time.Microsecond)
-		g.all[0].Call(ctx, g.all[1].ID, &Blob{Name: "b", Parts: [][]byte{p}}, &Blob{})
+		g.all[0].Call(ctx, g.all[1].ID, &BlobMessage{Name: "b", Parts: [][]byte{p}}, &BlobMessage{})
 		cancel()
 		for j := 0; j < len(p); j += 4096 {
 			p[j]++
