@@ -89,22 +89,23 @@ type Extent struct {
 	ID   ID
 	Data []byte // 1..MaxBlocks blocks
 	Sums []Sum  // one for each block
-	Note Note
+	Note ExtentOwner
 	Key  uint32 // number of the key that the extent is sealed with; 0: it is plain
 }
 
-// Note records the file, offset and session that an extent was written for. It is stored in the extent's header. With
-// it, fs/repair finds the place in a file's map that should refer to the extent, and whether the writer still lives.
-type Note struct {
+// ExtentOwner records the file, offset and session that an extent was written for. It is stored in the extent's header.
+// With it, fs/repair finds the place in a file's map that should refer to the extent, and whether the writer still
+// lives.
+type ExtentOwner struct {
 	Ino     uint64 // inode, metadata shard in the top 8 bits
 	Off     int64  // byte offset in the file at writing time, of the first block
 	Session uint64 // of the writing mount
 	Time    int64  // UTC nanoseconds
 }
 
-// Gathered is a flag in the lowest bit of Note.Off. That bit is free, because offsets are multiples of Size. The flag
-// marks an extent whose blocks are not consecutive in the file. Note.Off is then only the offset of the first block,
-// and the file's map has the offsets of the others.
+// Gathered is a flag in the lowest bit of ExtentOwner.Off. That bit is free, because offsets are multiples of Size. The
+// flag marks an extent whose blocks are not consecutive in the file. ExtentOwner.Off is then only the offset of the
+// first block, and the file's map has the offsets of the others.
 const Gathered = 1
 
 // Store keeps extents. All methods are safe for concurrent use.
@@ -145,17 +146,17 @@ func PutSynced(ctx context.Context, s Store, b ...Extent) error {
 	return s.Sync(ctx)
 }
 
-// Raw is implemented by stores that can return blocks unverified. The final reader verifies them instead. That single
-// check finds damage from the disk, the memory and the network.
-type Raw interface {
+// RawReader is implemented by stores that can return blocks unverified. The final reader verifies them instead. That
+// single check finds damage from the disk, the memory and the network.
+type RawReader interface {
 	// GetRaw is Get without the check: it fills p with the blocks as the disk has them, and sums with the sum that
 	// was stored for each.
 	GetRaw(ctx context.Context, s Span, p []byte, sums []Sum) error
 }
 
-// Lender is implemented by stores that can show unverified blocks in their own memory. That saves a copy for a reader
-// that decrypts the blocks into another buffer.
-type Lender interface {
+// BlockLender is implemented by stores that can show unverified blocks in their own memory. That saves a copy for a
+// reader that decrypts the blocks into another buffer.
+type BlockLender interface {
 	// Lend is like GetRaw, but passes the blocks and their sums to the callback use, and returns the callback's error.
 	// The blocks may be in p or in the store's memory. The callback must not change or keep them. If the callback
 	// fails, Lend may read the blocks again and call it once more.
@@ -169,11 +170,11 @@ type Lister interface {
 	List(ctx context.Context, after ID, fn func(id ID, blocks uint32) bool) error
 }
 
-// NoteReader is implemented by stores that can return an extent's note, for fs/repair.
-type NoteReader interface {
+// OwnerReader is implemented by stores that can return an extent's note, for fs/repair.
+type OwnerReader interface {
 	// NoteOf returns the note an extent was put with and how many blocks it had then. It fails with fault.NotExist or
 	// fault.Corrupt.
-	NoteOf(ctx context.Context, id ID) (n Note, blocks uint32, err error)
+	NoteOf(ctx context.Context, id ID) (n ExtentOwner, blocks uint32, err error)
 }
 
 // Usage is the space that a store takes, and its limit, in bytes.
@@ -183,5 +184,5 @@ type Usage struct {
 	Capacity int64 // limit of Disk; 0 means unlimited
 }
 
-// Sizer is implemented by stores that know their usage.
-type Sizer interface{ Usage() Usage }
+// UsageReporter is implemented by stores that know their usage.
+type UsageReporter interface{ Usage() Usage }

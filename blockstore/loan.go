@@ -4,7 +4,7 @@ import "context"
 
 // A full store keeps an allowance free, so that a file can be saved while its old contents still take their room.
 
-// Borrows is a flag in Note.Off, like Gathered. Such a put may use the allowance. The flag is not stored.
+// Borrows is a flag in ExtentOwner.Off, like Gathered. Such a put may use the allowance. The flag is not stored.
 const Borrows = 2
 
 type loanKey struct{}

@@ -45,10 +45,10 @@ type Options struct {
 type Cache struct {
 	o         Options
 	piecesMax int
-	doubted   chan struct{} // one slot
-	syncing   chan struct{} // one slot, taken during Sync
-	hot       chan *piece   // to be read ahead
-	queue     chan queued   // see AddWritten
+	doubted   chan struct{}    // one slot
+	syncing   chan struct{}    // one slot, taken during Sync
+	hot       chan *cachedSpan // to be read ahead
+	queue     chan queuedWrite // see AddWritten
 	queueRoom *semaphore.Weighted
 	stuck     atomic.Bool // the last writer found no room in the queue
 
@@ -56,9 +56,9 @@ type Cache struct {
 	logged                                atomic.Int64 // clock.Boot at the last warning
 
 	mu       sync.Mutex
-	extents  map[blockstore.ID]*entry
-	reads    map[*piece]int // see countLocked
-	ranks    [firm + 1]tier
+	extents  map[blockstore.ID]*extentEntry
+	reads    map[*cachedSpan]int // see countLocked
+	ranks    [firm + 1]evictionTier
 	bytes    int64 // of all pieces
 	pieces   int
 	serial   uint64 // of the newest piece
@@ -66,15 +66,15 @@ type Cache struct {
 	unsynced bool   // a piece has become sound since the last Sync
 }
 
-// entry is one extent that has pieces or holds.
-type entry struct {
+// extentEntry is one extent that has pieces or holds.
+type extentEntry struct {
 	id                blockstore.ID
-	pieces            []*piece // disjoint, in order
+	pieces            []*cachedSpan // disjoint, in order
 	bytes             int64
 	holds, looseHolds int
 	busy              int           // pieces that are being claimed or written
 	awaited           time.Duration // by clock.Boot: until then the extent waits for the hold of a pin; 0: it does not
-	rank              rank
+	rank              evictionRank
 	place             *list.Element // in the tier of its rank; nil if it cannot be evicted
 }
 
@@ -88,9 +88,9 @@ func Open(o Options) *Cache {
 		o.Spare = func() int64 { return math.MaxInt64 }
 	}
 
-	c := &Cache{o: o, piecesMax: smallPieces + int(min(o.Size>>20, 1<<24)), extents: map[blockstore.ID]*entry{},
-		doubted: make(chan struct{}, 1), syncing: make(chan struct{}, 1), hot: make(chan *piece, hotQueue),
-		reads: map[*piece]int{}, queue: make(chan queued, queueBytes/queuedMin),
+	c := &Cache{o: o, piecesMax: smallPieces + int(min(o.Size>>20, 1<<24)), extents: map[blockstore.ID]*extentEntry{},
+		doubted: make(chan struct{}, 1), syncing: make(chan struct{}, 1), hot: make(chan *cachedSpan, hotQueue),
+		reads: map[*cachedSpan]int{}, queue: make(chan queuedWrite, queueBytes/queuedMin),
 		queueRoom: semaphore.NewWeighted(queueBytes)}
 
 	names, err := disk.Dir(o.Dir).Names()
@@ -98,7 +98,7 @@ func Open(o Options) *Cache {
 		c.warn("cannot list the cache", err)
 	}
 
-	var twice []*piece
+	var twice []*cachedSpan
 	for _, name := range names { // sorted, so the oldest comes first
 		p, ok := parseName(name)
 		if !ok {
@@ -145,7 +145,7 @@ func (c *Cache) Run(ctx context.Context) error {
 // Read fills dst with the blocks of s, and reports whether the cache had all of them undamaged. Otherwise the content
 // of dst is undefined.
 func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
-	var few [2]*piece
+	var few [2]*cachedSpan
 	c.mu.Lock()
 	pieces := append(few[:0], c.overlapLocked(s)...)
 	present, _ := coverage(pieces, s)
@@ -198,7 +198,7 @@ func (c *Cache) Usage() Usage {
 }
 
 // overlapLocked returns the pieces that have blocks of s, as a part of the index.
-func (c *Cache) overlapLocked(s blockstore.Span) []*piece {
+func (c *Cache) overlapLocked(s blockstore.Span) []*cachedSpan {
 	e := c.extents[s.Extent]
 	if e == nil {
 		return nil
@@ -212,15 +212,15 @@ func (c *Cache) overlapLocked(s blockstore.Span) []*piece {
 }
 
 // after returns the position of the first piece that ends after the beginning of a block.
-func (e *entry) after(block uint32) int {
-	i, _ := slices.BinarySearchFunc(e.pieces, block, func(p *piece, b uint32) int {
+func (e *extentEntry) after(block uint32) int {
+	i, _ := slices.BinarySearchFunc(e.pieces, block, func(p *cachedSpan, b uint32) int {
 		return cmp.Compare(end(p.span)-1, b)
 	})
 	return i
 }
 
 // coverage returns how many blocks of s the pieces have, and how many of these are sound. The caller holds Cache.mu.
-func coverage(pieces []*piece, s blockstore.Span) (present, sound uint32) {
+func coverage(pieces []*cachedSpan, s blockstore.Span) (present, sound uint32) {
 	for _, p := range pieces {
 		n := common(p.span, s).Count
 		if p.writing == nil {

@@ -296,7 +296,7 @@ func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 
 func TestForeignNamesAreLeftAlone(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	good := (&piece{serial: 7, span: span(1, 8000, 192), cipher: ownCipher}).name()
+	good := (&cachedSpan{serial: 7, span: span(1, 8000, 192), cipher: ownCipher}).name()
 	for range 20000 {
 		b := []byte(good + "0")[:len(good)-1+rnd.IntN(3)]
 		for range rnd.IntN(4) {

@@ -25,12 +25,12 @@ func (c *Cache) Has(s blockstore.Span) (present, sound uint32) {
 	return coverage(c.overlapLocked(s), s)
 }
 
-// Fetch fills dst with the blocks of s from the peers.
-type Fetch func(ctx context.Context, s blockstore.Span, dst []byte) error
+// FetchFunc fills dst with the blocks of s from the peers.
+type FetchFunc func(ctx context.Context, s blockstore.Span, dst []byte) error
 
 // Keep makes all blocks of s sound. It reads those that are present, and fetches those that are missing or damaged. It
 // does nothing if the extent has no hold. Errors: those of fetch and of the disk, ErrFull and ErrDiskFull.
-func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch Fetch) error {
+func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch FetchFunc) error {
 	for {
 		c.mu.Lock()
 		e := c.extents[s.Extent]
@@ -68,7 +68,7 @@ func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch Fetch) error 
 }
 
 // fill fetches, writes and syncs a new piece. For checked see piece.
-func (c *Cache) fill(ctx context.Context, p *piece, fetch Fetch) (checked int64, err error) {
+func (c *Cache) fill(ctx context.Context, p *cachedSpan, fetch FetchFunc) (checked int64, err error) {
 	data := bufpool.Get(int(p.span.Bytes()))
 	defer bufpool.Put(data)
 	if err := fetch(ctx, p.span, data); err != nil {
@@ -85,7 +85,7 @@ func (c *Cache) fill(ctx context.Context, p *piece, fetch Fetch) (checked int64,
 }
 
 // check makes a piece sound, or drops it if it is damaged.
-func (c *Cache) check(ctx context.Context, p *piece) error {
+func (c *Cache) check(ctx context.Context, p *cachedSpan) error {
 	c.mu.Lock()
 	writing := p.writing
 	c.mu.Unlock()
@@ -122,14 +122,14 @@ func (c *Cache) check(ctx context.Context, p *piece) error {
 	return nil
 }
 
-func (c *Cache) markLocked(p *piece, checked int64) {
+func (c *Cache) markLocked(p *cachedSpan, checked int64) {
 	p.checked = checked
 	c.unsynced = c.unsynced || checked != 0
 }
 
 // distrust is called when p could not be read, and reports whether it has left the cache. It stays unless the error
 // proves damage: the process may only lack file descriptors.
-func (c *Cache) distrust(p *piece, err error) (gone bool) {
+func (c *Cache) distrust(p *cachedSpan, err error) (gone bool) {
 	damage := errors.Is(err, fault.Corrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) ||
 		oserr.Is(err, syscall.EIO)
 
@@ -148,7 +148,7 @@ func (c *Cache) distrust(p *piece, err error) (gone bool) {
 	c.damaged.Add(1)
 	c.warn("a file of the cache cannot be read; its bytes come from the other peers", err)
 	if damage {
-		c.remove([]*piece{p})
+		c.remove([]*cachedSpan{p})
 	}
 	if wasSound {
 		clock.Wake(c.doubted)
@@ -197,7 +197,7 @@ func (c *Cache) Doubt() {
 
 // DoubtChanged is Doubt for the pieces whose files were removed or written by others. It reads no file.
 func (c *Cache) DoubtChanged(ctx context.Context) error {
-	sound := map[*piece]int64{}
+	sound := map[*cachedSpan]int64{}
 	c.mu.Lock()
 	for _, e := range c.extents {
 		for _, p := range e.pieces {

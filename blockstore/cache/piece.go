@@ -15,12 +15,12 @@ import (
 	"dfs/net/bufpool"
 )
 
-// piece is one file of the cache. The file has the blocks of span, sealed like an extent of their own. Its key depends
-// on its whole name, so a file cannot pass for another one.
-type piece struct {
+// cachedSpan is one file of the cache. The file has the blocks of span, sealed like an extent of their own. Its key
+// depends on its whole name, so a file cannot pass for another one.
+type cachedSpan struct {
 	serial uint64 // tells the order in which pieces were added, and makes their names unique
 	span   blockstore.Span
-	cipher crypt.Number
+	cipher crypt.KeyNumber
 
 	// Guarded by Cache.mu.
 	writing chan struct{} // not nil until the file is written; then it is closed
@@ -40,43 +40,43 @@ const (
 )
 
 // name returns the serial number, the extent, the first block, the number of blocks and the cipher, in hex.
-func (p *piece) name() string {
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, nameBytes), p.serial)
-	b = append(b, p.span.Extent[:]...)
-	b = binary.BigEndian.AppendUint16(b, uint16(p.span.First))
-	b = binary.BigEndian.AppendUint16(b, uint16(p.span.Count))
-	return hex.EncodeToString(append(b, byte(p.cipher)))
+func (s *cachedSpan) name() string {
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, nameBytes), s.serial)
+	b = append(b, s.span.Extent[:]...)
+	b = binary.BigEndian.AppendUint16(b, uint16(s.span.First))
+	b = binary.BigEndian.AppendUint16(b, uint16(s.span.Count))
+	return hex.EncodeToString(append(b, byte(s.cipher)))
 }
 
 // parseName returns the piece with a name. Other files are left alone.
-func parseName(name string) (p *piece, ok bool) {
+func parseName(name string) (p *cachedSpan, ok bool) {
 	b, err := hex.DecodeString(name)
 	if err != nil || len(b) != nameBytes {
 		return nil, false
 	}
-	p = &piece{serial: binary.BigEndian.Uint64(b), cipher: crypt.Number(b[28]), span: blockstore.Span{
+	p = &cachedSpan{serial: binary.BigEndian.Uint64(b), cipher: crypt.KeyNumber(b[28]), span: blockstore.Span{
 		Extent: blockstore.ID(b[8:24]), First: uint32(binary.BigEndian.Uint16(b[24:])),
 		Count: uint32(binary.BigEndian.Uint16(b[26:]))}}
 	return p, p.span.Count > 0 && end(p.span) <= blockstore.MaxBlocks && p.serial < 1<<63 && p.name() == name
 }
 
-// room returns the bytes that p takes on the disk.
-func (p *piece) room() int64 { return Room(p.span) }
+// room returns the bytes that s takes on the disk.
+func (s *cachedSpan) room() int64 { return Room(s.span) }
 
 // Room returns the bytes of the cache that the blocks of s take at least.
 func Room(s blockstore.Span) int64 {
 	return (blockstore.SealedBytes(s.Count) + pageBytes - 1) / pageBytes * pageBytes
 }
 
-func (c *Cache) cipherOf(p *piece, name string) (*crypt.Extent, error) {
+func (c *Cache) cipherOf(p *cachedSpan, name string) (*crypt.ExtentCipher, error) {
 	sum := sha256.Sum256([]byte(name))
 	return c.o.Key.Extent(p.cipher, blockstore.ID(sum[:16]))
 }
 
-func (c *Cache) pathOf(p *piece) string { return filepath.Join(c.o.Dir, p.name()) }
+func (c *Cache) pathOf(p *cachedSpan) string { return filepath.Join(c.o.Dir, p.name()) }
 
 // read decrypts a part of p into dst.
-func (c *Cache) read(p *piece, part blockstore.Span, dst []byte) error {
+func (c *Cache) read(p *cachedSpan, part blockstore.Span, dst []byte) error {
 	name := p.name()
 	x, err := c.cipherOf(p, name)
 	if err != nil {
@@ -96,7 +96,7 @@ func (c *Cache) read(p *piece, part blockstore.Span, dst []byte) error {
 	b := bufpool.Get(n + disk.Slack)
 	defer bufpool.Put(b)
 
-	if cold, can := f.(disk.Bypasser); can && n >= coldBytes { // the kernel caches the decrypted bytes
+	if cold, can := f.(disk.UncachedReader); can && n >= coldBytes { // the kernel caches the decrypted bytes
 		if sealed, ok := cold.ReadCold(b, off, n); ok {
 			return x.Open(dst, part, sealed)
 		}
@@ -108,7 +108,7 @@ func (c *Cache) read(p *piece, part blockstore.Span, dst []byte) error {
 }
 
 // write creates the file of p.
-func (c *Cache) write(p *piece, data []byte) error {
+func (c *Cache) write(p *cachedSpan, data []byte) error {
 	x, err := c.cipherOf(p, p.name())
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (c *Cache) write(p *piece, data []byte) error {
 }
 
 // sync makes the file of p durable. It drops the file's pages, because nobody has asked for them.
-func (c *Cache) sync(p *piece) error {
+func (c *Cache) sync(p *cachedSpan) error {
 	f, err := disk.Dir(c.o.Dir).Open(p.name(), false)
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func (c *Cache) sync(p *piece) error {
 }
 
 // modified returns the modification time of the file of p, which is never 0.
-func (c *Cache) modified(p *piece) (int64, error) {
+func (c *Cache) modified(p *cachedSpan) (int64, error) {
 	info, err := os.Stat(c.pathOf(p))
 	if err != nil {
 		return 0, err
@@ -155,7 +155,7 @@ func (c *Cache) modified(p *piece) (int64, error) {
 }
 
 // remove deletes the files of pieces that are not in the index. The next Open finds a file that stays.
-func (c *Cache) remove(pieces []*piece) {
+func (c *Cache) remove(pieces []*cachedSpan) {
 	for _, p := range pieces {
 		if err := disk.Dir(c.o.Dir).Remove(p.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			c.warn("cannot remove a file of the cache", err)

@@ -15,19 +15,19 @@ var (
 	ErrDiskFull = fault.New("cache", fault.NoSpace, "its disk is nearly full")
 )
 
-// rank is the order of eviction.
-type rank int
+// evictionRank is the order of eviction.
+type evictionRank int
 
 const (
-	idle    rank = iota // no pin needs it
-	loose               // see HoldLoosely
-	written             // see AddWritten
-	firm                // never evicted: it has a Hold, or is busy
+	idle    evictionRank = iota // no pin needs it
+	loose                       // see HoldLoosely
+	written                     // see AddWritten
+	firm                        // never evicted: it has a Hold, or is busy
 )
 
-// tier is the entries of one rank.
-type tier struct {
-	order list.List // of *entry: those that can be evicted, the most recently used first
+// evictionTier is the entries of one rank.
+type evictionTier struct {
+	order list.List // of *extentEntry: those that can be evicted, the most recently used first
 	bytes int64
 }
 
@@ -90,7 +90,7 @@ func (c *Cache) trim() {
 
 // claim makes room for the blocks of s that are in no piece, and returns new pieces for them. The caller must write
 // each of them and call finish. It evicts extents up to the given rank.
-func (c *Cache) claim(s blockstore.Span, evict rank) (fresh []*piece, err error) {
+func (c *Cache) claim(s blockstore.Span, evict evictionRank) (fresh []*cachedSpan, err error) {
 	spare := c.o.Spare()
 	c.mu.Lock()
 	c.expireLocked()
@@ -98,7 +98,7 @@ func (c *Cache) claim(s blockstore.Span, evict rank) (fresh []*piece, err error)
 
 	var need int64
 	for _, gap := range gaps(c.overlapLocked(s), s) {
-		p := &piece{span: gap, cipher: ownCipher, writing: make(chan struct{})}
+		p := &cachedSpan{span: gap, cipher: ownCipher, writing: make(chan struct{})}
 		fresh = append(fresh, p)
 		need = need + p.room()
 	}
@@ -108,7 +108,7 @@ func (c *Cache) claim(s blockstore.Span, evict rank) (fresh []*piece, err error)
 		evictable += c.ranks[r].bytes
 	}
 
-	var victims []*piece
+	var victims []*cachedSpan
 	switch {
 	case len(fresh) == 0:
 	case c.bytes+need-c.o.Size > evictable:
@@ -139,7 +139,7 @@ func (c *Cache) claim(s blockstore.Span, evict rank) (fresh []*piece, err error)
 }
 
 // gaps returns the parts of s that are in none of the pieces.
-func gaps(pieces []*piece, s blockstore.Span) (list []blockstore.Span) {
+func gaps(pieces []*cachedSpan, s blockstore.Span) (list []blockstore.Span) {
 	at := s.First
 	upTo := func(block uint32) {
 		if block > at {
@@ -155,7 +155,7 @@ func gaps(pieces []*piece, s blockstore.Span) (list []blockstore.Span) {
 }
 
 // finish ends the writing of a piece from claim. After an error the piece is dropped. For checked see piece.
-func (c *Cache) finish(p *piece, checked int64, err error) {
+func (c *Cache) finish(p *cachedSpan, checked int64, err error) {
 	c.mu.Lock()
 	if err != nil {
 		c.dropLocked(p)
@@ -167,17 +167,17 @@ func (c *Cache) finish(p *piece, checked int64, err error) {
 	c.busyLocked(p.span.Extent, -1)
 	c.mu.Unlock()
 	if gone {
-		c.remove([]*piece{p})
+		c.remove([]*cachedSpan{p})
 	}
 }
 
 // evictLocked drops extents up to a rank until so many bytes are freed and so many more pieces fit. It returns their
 // pieces, whose files the caller must remove.
-func (c *Cache) evictLocked(bytes int64, pieces int, upTo rank) (victims []*piece) {
+func (c *Cache) evictLocked(bytes int64, pieces int, upTo evictionRank) (victims []*cachedSpan) {
 	goal := c.bytes - max(0, bytes)
 	for r := idle; c.evicting && r <= upTo; r++ {
 		for order := &c.ranks[r].order; order.Len() > 0 && (c.bytes > goal || c.pieces+pieces > c.piecesMax); {
-			victims = c.emptyLocked(order.Back().Value.(*entry), victims)
+			victims = c.emptyLocked(order.Back().Value.(*extentEntry), victims)
 			if r == loose {
 				clock.Wake(c.doubted)
 			}
@@ -186,7 +186,7 @@ func (c *Cache) evictLocked(bytes int64, pieces int, upTo rank) (victims []*piec
 	return victims
 }
 
-func (c *Cache) emptyLocked(e *entry, victims []*piece) []*piece {
+func (c *Cache) emptyLocked(e *extentEntry, victims []*cachedSpan) []*cachedSpan {
 	c.evicted.Add(e.bytes)
 	victims = append(victims, e.pieces...)
 	for len(e.pieces) > 0 {
@@ -195,10 +195,10 @@ func (c *Cache) emptyLocked(e *entry, victims []*piece) []*piece {
 	return victims
 }
 
-func (c *Cache) entryLocked(id blockstore.ID) *entry {
+func (c *Cache) entryLocked(id blockstore.ID) *extentEntry {
 	e := c.extents[id]
 	if e == nil {
-		e = &entry{id: id}
+		e = &extentEntry{id: id}
 		c.extents[id] = e
 	}
 	return e
@@ -210,7 +210,7 @@ func (c *Cache) busyLocked(id blockstore.ID, change int) {
 	c.placeLocked(e)
 }
 
-func (c *Cache) insertLocked(p *piece) {
+func (c *Cache) insertLocked(p *cachedSpan) {
 	e := c.entryLocked(p.span.Extent)
 	e.pieces = slices.Insert(e.pieces, e.after(p.span.First), p)
 	c.pieces++
@@ -218,7 +218,7 @@ func (c *Cache) insertLocked(p *piece) {
 }
 
 // dropLocked takes p out of the index, and reports whether it was there.
-func (c *Cache) dropLocked(p *piece) bool {
+func (c *Cache) dropLocked(p *cachedSpan) bool {
 	if p.gone {
 		return false
 	}
@@ -231,7 +231,7 @@ func (c *Cache) dropLocked(p *piece) bool {
 	return true
 }
 
-func (c *Cache) growLocked(e *entry, bytes int64) {
+func (c *Cache) growLocked(e *extentEntry, bytes int64) {
 	e.bytes += bytes
 	c.bytes += bytes
 	c.ranks[e.rank].bytes += bytes
@@ -239,7 +239,7 @@ func (c *Cache) growLocked(e *entry, bytes int64) {
 }
 
 // placeLocked makes an entry the most recently used one of its rank, or forgets it if it has neither pieces nor holds.
-func (c *Cache) placeLocked(e *entry) {
+func (c *Cache) placeLocked(e *extentEntry) {
 	if e.place != nil {
 		c.ranks[e.rank].order.Remove(e.place)
 		e.place = nil

@@ -16,7 +16,7 @@ const (
 )
 
 // countLocked counts a small read of p.
-func (c *Cache) countLocked(p *piece) {
+func (c *Cache) countLocked(p *cachedSpan) {
 	if p.span.Bytes() < coldBytes {
 		return
 	}
@@ -41,7 +41,7 @@ func (c *Cache) warm(ctx context.Context) {
 			if err != nil { // it was evicted, or the next read reports the error
 				continue
 			}
-			if h, can := f.(disk.Hinter); can {
+			if h, can := f.(disk.PageCacheHinter); can {
 				h.Warm(0, p.room())
 			}
 			f.Close()

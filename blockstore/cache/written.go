@@ -20,9 +20,9 @@ const (
 	awaitedBytes = 256 << 20
 )
 
-// queued is a claimed piece with its blocks.
-type queued struct {
-	piece *piece
+// queuedWrite is a claimed piece with its blocks.
+type queuedWrite struct {
+	piece *cachedSpan
 	data  []byte
 }
 
@@ -52,7 +52,7 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 		c.mu.Unlock()
 	}
 
-	q := queued{fresh[0], bufpool.Get(len(data))} // a new extent is a single gap
+	q := queuedWrite{fresh[0], bufpool.Get(len(data))} // a new extent is a single gap
 	copy(q.data, data)
 	c.queue <- q
 }
@@ -85,7 +85,7 @@ func (c *Cache) storeQueued(ctx context.Context) {
 // expireLocked makes the written extents idle that exceed the limits of their wait.
 func (c *Cache) expireLocked() {
 	for t := &c.ranks[written]; t.order.Len() > 0; {
-		e := t.order.Back().Value.(*entry)
+		e := t.order.Back().Value.(*extentEntry)
 		if t.bytes <= awaitedBytes && clock.Boot() < e.awaited {
 			return
 		}

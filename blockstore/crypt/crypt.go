@@ -38,18 +38,18 @@ func (Key) GoString() string             { return redacted }
 func (Key) Format(f fmt.State, _ rune)   { f.Write([]byte(redacted)) }
 func (Key) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 
-// Number identifies the data key and the cipher of an extent: twice the generation of the key, plus 1 for
+// KeyNumber identifies the data key and the cipher of an extent: twice the generation of the key, plus 1 for
 // ChaCha20-Poly1305 instead of AES-256-GCM. 0 means that the extent is not encrypted.
-type Number uint32
+type KeyNumber uint32
 
-const chaCha Number = 1
+const chaCha KeyNumber = 1
 
 // Generation returns the generation of the data key. The first one is 1.
-func (n Number) Generation() uint32 { return uint32(n) / 2 }
+func (n KeyNumber) Generation() uint32 { return uint32(n) / 2 }
 
 // NumberOf returns the number for a generation with the cipher that is faster on this machine.
-func NumberOf(generation uint32) Number {
-	n := Number(generation * 2)
+func NumberOf(generation uint32) KeyNumber {
+	n := KeyNumber(generation * 2)
 	if !HasAES() {
 		n |= chaCha
 	}
@@ -71,20 +71,20 @@ func HasAES() bool {
 
 const purpose = "dfs extent 1"
 
-// Extent encrypts and decrypts the runs of one extent. One goroutine may use it at a time.
-type Extent struct {
+// ExtentCipher encrypts and decrypts the runs of one extent. One goroutine may use it at a time.
+type ExtentCipher struct {
 	aead  cipher.AEAD
 	place [20]byte // the extent's id, and the number of a run: the associated data
 	nonce [12]byte // ends with the number of the run
 }
 
 // Extent returns the cipher of an extent. k is the data key of n.
-func (k Key) Extent(n Number, id blockstore.ID) (*Extent, error) {
+func (k Key) Extent(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) {
 	own, err := hkdf.Expand(sha256.New, k[:], purpose+string(id[:]), 32)
 	if err != nil {
 		return nil, fault.Because("extent key", fault.Other, err)
 	}
-	x := &Extent{}
+	x := &ExtentCipher{}
 	copy(x.place[:], id[:])
 	if n&chaCha != 0 {
 		x.aead, err = chacha20poly1305.New(own)
@@ -97,20 +97,20 @@ func (k Key) Extent(n Number, id blockstore.ID) (*Extent, error) {
 	return x, fault.Because("extent key", fault.Other, err)
 }
 
-func (x *Extent) at(run uint32) {
-	binary.BigEndian.PutUint32(x.place[16:], run)
-	binary.BigEndian.PutUint32(x.nonce[8:], run)
+func (c *ExtentCipher) at(run uint32) {
+	binary.BigEndian.PutUint32(c.place[16:], run)
+	binary.BigEndian.PutUint32(c.nonce[8:], run)
 }
 
 const runBytes = blockstore.RunBlocks * blockstore.Size
 
 // Seal encrypts the whole extent in plain into sealed, which has blockstore.SealedBytes, and returns its sums.
-func (x *Extent) Seal(sealed, plain []byte) []blockstore.Sum {
+func (c *ExtentCipher) Seal(sealed, plain []byte) []blockstore.Sum {
 	sums := make([]blockstore.Sum, 0, len(plain)/blockstore.Size)
 	for run := uint32(0); len(plain) > 0; run++ {
 		n := min(len(plain), runBytes)
-		x.at(run)
-		out := x.aead.Seal(sealed[:0], x.nonce[:], plain[:n], x.place[:])
+		c.at(run)
+		out := c.aead.Seal(sealed[:0], c.nonce[:], plain[:n], c.place[:])
 		for i := range n / blockstore.Size {
 			sums = append(sums, blockstore.SumOf(blockstore.BlockOf(out, i, true)))
 		}
@@ -122,7 +122,7 @@ func (x *Extent) Seal(sealed, plain []byte) []blockstore.Sum {
 
 // Open decrypts the blocks of s into plain, which has s.Bytes(). sealed has the runs that contain s. It returns
 // fault.Corrupt if the bytes are not those that were sealed there.
-func (x *Extent) Open(plain []byte, s blockstore.Span, sealed []byte) error {
+func (c *ExtentCipher) Open(plain []byte, s blockstore.Span, sealed []byte) error {
 	var whole []byte // of a run that s contains in part
 	skip := int(s.First%blockstore.RunBlocks) * blockstore.Size
 	for run := s.First / blockstore.RunBlocks; len(plain) > 0; run++ {
@@ -131,7 +131,7 @@ func (x *Extent) Open(plain []byte, s blockstore.Span, sealed []byte) error {
 			return fault.New("decrypt", fault.Invalid, "%d bytes are left for run %d of %v", n, run, s.Extent)
 		}
 
-		x.at(run)
+		c.at(run)
 		into := plain
 		part := skip > 0 || len(plain) < n-blockstore.TagBytes
 		if part {
@@ -141,7 +141,7 @@ func (x *Extent) Open(plain []byte, s blockstore.Span, sealed []byte) error {
 			into = whole
 		}
 
-		out, err := x.aead.Open(into[:0], x.nonce[:], sealed[:n], x.place[:])
+		out, err := c.aead.Open(into[:0], c.nonce[:], sealed[:n], c.place[:])
 		if err != nil {
 			return fault.New("decrypt", fault.Corrupt, "run %d of extent %v was changed", run, s.Extent)
 		}

@@ -24,7 +24,7 @@ func plainOf(blocks int) []byte {
 	return b
 }
 
-func cipherOf(t testing.TB, k Key, n Number, id blockstore.ID) *Extent {
+func cipherOf(t testing.TB, k Key, n KeyNumber, id blockstore.ID) *ExtentCipher {
 	t.Helper()
 	x, err := k.Extent(n, id)
 	if err != nil {
@@ -37,7 +37,7 @@ func cipherOf(t testing.TB, k Key, n Number, id blockstore.ID) *Extent {
 func TestSpans(t *testing.T) {
 	k := NewKey()
 	id := blockstore.ID{1, 2}
-	for _, n := range []Number{2, 3} {
+	for _, n := range []KeyNumber{2, 3} {
 		for _, blocks := range []int{1, 7, 8, 9, 27} {
 			plain := plainOf(blocks)
 			sealed := make([]byte, blockstore.SealedBytes(uint32(blocks)))
@@ -72,7 +72,7 @@ func TestForgeriesAreRefused(t *testing.T) {
 	changed := bytes.Clone(sealed)
 	changed[half+5000-len(sealed)/2] ^= 1
 	for name, c := range map[string]struct {
-		x    *Extent
+		x    *ExtentCipher
 		data []byte
 	}{
 		"changed":        {cipherOf(t, k, 2, id), changed},
@@ -93,7 +93,7 @@ func TestForgeriesAreRefused(t *testing.T) {
 // The format must not change: disks have it.
 func TestFormat(t *testing.T) {
 	sealed := make([]byte, blockstore.SealedBytes(1))
-	for n, want := range map[Number]string{2: golden2, 3: golden3} {
+	for n, want := range map[KeyNumber]string{2: golden2, 3: golden3} {
 		cipherOf(t, Key{1, 2, 3}, n, blockstore.ID{4, 5, 6}).Seal(sealed, make([]byte, blockstore.Size))
 		if got := fmt.Sprintf("%x", sealed[len(sealed)-24:]); got != want {
 			t.Errorf("number %d: the last bytes are %s, want %s", n, got, want)
@@ -114,7 +114,7 @@ func TestChaChaWithoutAES(t *testing.T) {
 	before := cpu.X86
 	defer func() { cpu.X86 = before }()
 	cpu.X86.HasPCLMULQDQ = true
-	for aes, want := range map[bool]Number{true: 10, false: 11} {
+	for aes, want := range map[bool]KeyNumber{true: 10, false: 11} {
 		cpu.X86.HasAES = aes
 		if n := NumberOf(5); n != want || n.Generation() != 5 {
 			t.Errorf("AES %v: number %d", aes, n)
@@ -174,7 +174,7 @@ func TestRing(t *testing.T) {
 }
 
 func BenchmarkSeal(b *testing.B) {
-	for _, n := range []Number{2, 3} {
+	for _, n := range []KeyNumber{2, 3} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			plain := plainOf(blockstore.MaxBlocks)
 			sealed := make([]byte, blockstore.SealedBytes(blockstore.MaxBlocks))

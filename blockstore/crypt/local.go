@@ -14,9 +14,9 @@ import (
 	"dfs/net/fault"
 )
 
-// Local encrypts records that only this peer reads, with XChaCha20-Poly1305. It can always decrypt them, but new
-// records stay plain until Begin. A nil Local encrypts nothing. It is safe for concurrent use.
-type Local struct {
+// LocalCipher encrypts records that only this peer reads, with XChaCha20-Poly1305. It can always decrypt them, but new
+// records stay plain until Begin. A nil LocalCipher encrypts nothing. It is safe for concurrent use.
+type LocalCipher struct {
 	aead cipher.AEAD
 	on   atomic.Bool
 }
@@ -40,24 +40,24 @@ func derived(peer Key, use string) Key {
 }
 
 // NewLocal returns the cipher for records. peer is the peer's key for local data.
-func NewLocal(peer Key) *Local {
+func NewLocal(peer Key) *LocalCipher {
 	k := derived(peer, "records")
 	aead, err := chacha20poly1305.NewX(k[:])
 	if err != nil {
 		panic(err) // only for invalid key lengths; 32 is valid
 	}
-	return &Local{aead: aead}
+	return &LocalCipher{aead: aead}
 }
 
 // Begin makes On return true.
-func (l *Local) Begin() { l.on.Store(true) }
+func (l *LocalCipher) Begin() { l.on.Store(true) }
 
 // On reports whether new records must be encrypted.
-func (l *Local) On() bool { return l != nil && l.on.Load() }
+func (l *LocalCipher) On() bool { return l != nil && l.on.Load() }
 
 // Seal appends the encrypted plain to dst. Open needs the same place, which tells the record from all others of this
 // peer. plain and dst must not overlap.
-func (l *Local) Seal(dst, plain, place []byte) []byte {
+func (l *LocalCipher) Seal(dst, plain, place []byte) []byte {
 	start := len(dst)
 	dst = appendNonce(dst)
 	return l.aead.Seal(dst, dst[start:len(dst):len(dst)], plain, place)
@@ -74,7 +74,7 @@ func appendNonce(dst []byte) []byte {
 
 // Open appends the decrypted bytes to dst. It returns fault.Corrupt if sealed was changed, moved from another place, or
 // written by another peer, and fault.Refused if this peer has no key.
-func (l *Local) Open(dst, sealed, place []byte) ([]byte, error) {
+func (l *LocalCipher) Open(dst, sealed, place []byte) ([]byte, error) {
 	if l == nil {
 		return nil, fault.New("decrypt", fault.Refused, "the record is encrypted, and there is no key")
 	}

@@ -15,7 +15,7 @@ import (
 
 func TestLocalRecords(t *testing.T) {
 	l, again := NewLocal(Key{1}), NewLocal(Key{1})
-	if off := l.On() || (*Local)(nil).On(); off {
+	if off := l.On() || (*LocalCipher)(nil).On(); off {
 		t.Error("records are encrypted before Begin")
 	}
 	l.Begin()
@@ -37,7 +37,7 @@ func TestLocalRecords(t *testing.T) {
 	changed := bytes.Clone(one)
 	changed[30] ^= 1
 	for name, c := range map[string]struct {
-		l             *Local
+		l             *LocalCipher
 		sealed, place []byte
 		want          error
 	}{
@@ -80,18 +80,18 @@ func BenchmarkLocal(b *testing.B) {
 	}
 }
 
-// A virtual machine that is restored with its memory has the same Local twice. If its kernel is not told of that, it
-// also gets the same random bytes twice.
+// A virtual machine that is restored with its memory has the same LocalCipher twice. If its kernel is not told of that,
+// it also gets the same random bytes twice.
 func TestNoncesDifferAfterARestore(t *testing.T) {
 	running := NewLocal(Key{1})
 	nonces := map[string]bool{}
 	for range 2 {
 		cryptotest.SetGlobalRandom(t, 1)
-		restored := reflect.New(reflect.TypeFor[Local]())
+		restored := reflect.New(reflect.TypeFor[LocalCipher]())
 		restored.Elem().Set(reflect.ValueOf(running).Elem())
 		for began := time.Now().UnixNano(); time.Now().UnixNano() == began; { // a restore outlasts a tick of the clock
 		}
-		nonces[string(restored.Interface().(*Local).Seal(nil, []byte("a name"), nil)[:24])] = true
+		nonces[string(restored.Interface().(*LocalCipher).Seal(nil, []byte("a name"), nil)[:24])] = true
 	}
 	if len(nonces) != 2 {
 		t.Error("a nonce was used twice")

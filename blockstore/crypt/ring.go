@@ -6,8 +6,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Ring knows the data keys of the cluster by their generations. It is safe for concurrent use.
-type Ring struct {
+// KeyRing knows the data keys of the cluster by their generations. It is safe for concurrent use.
+type KeyRing struct {
 	// AvoidAES reports whether some reader has no instructions for AES. It may be set before the first use.
 	AvoidAES func() bool
 
@@ -21,10 +21,10 @@ type Ring struct {
 }
 
 // NewRing returns a ring that gets all keys of the cluster from load when it needs them.
-func NewRing(load func() (map[uint32]Key, error)) *Ring { return &Ring{load: load, changes: 1} }
+func NewRing(load func() (map[uint32]Key, error)) *KeyRing { return &KeyRing{load: load, changes: 1} }
 
 // Changed says that the cluster may have a new key.
-func (r *Ring) Changed() {
+func (r *KeyRing) Changed() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.changes++
@@ -32,11 +32,11 @@ func (r *Ring) Changed() {
 
 // Current returns the key for new extents, and 0 if the cluster does not encrypt. After an error nothing may be
 // written: the cluster may have a key that this peer cannot read.
-func (r *Ring) Current() (Number, Key, error) {
+func (r *KeyRing) Current() (KeyNumber, Key, error) {
 	if err := r.refresh(false); err != nil {
 		return 0, Key{}, err
 	}
-	var cipher Number
+	var cipher KeyNumber
 	if r.AvoidAES != nil && r.AvoidAES() {
 		cipher = chaCha
 	}
@@ -49,7 +49,7 @@ func (r *Ring) Current() (Number, Key, error) {
 }
 
 // Key returns the data key of n.
-func (r *Ring) Key(n Number) (Key, error) {
+func (r *KeyRing) Key(n KeyNumber) (Key, error) {
 	r.mu.Lock()
 	k, ok := r.keys[n.Generation()]
 	r.mu.Unlock()
@@ -69,7 +69,7 @@ func (r *Ring) Key(n Number) (Key, error) {
 
 // refresh loads the keys if they may be outdated, or in any case. Concurrent calls load them more than once, because
 // none may go on before it has the keys.
-func (r *Ring) refresh(anyway bool) error {
+func (r *KeyRing) refresh(anyway bool) error {
 	r.mu.Lock()
 	covers := r.changes
 	fresh := r.loaded == covers

@@ -6,35 +6,35 @@ const aheadBytes = 256 << 10
 
 var zeros [aheadBytes]byte
 
-// Ahead appends records to a file that is synced after each one, and now and then writes zeros behind them. The next
-// records then overwrite allocated blocks, so their syncs need not update the file's metadata, such as its length:
-// that is one disk write instead of two or more. A reader of the file must be able to tell zeros from records. The
-// zero value has written nothing ahead.
-type Ahead struct{ to int64 }
+// PreallocWriter appends records to a file that is synced after each one, and now and then writes zeros behind them.
+// The next records then overwrite allocated blocks, so their syncs need not update the file's metadata, such as its
+// length: that is one disk write instead of two or more. A reader of the file must be able to tell zeros from records.
+// The zero value has written nothing ahead.
+type PreallocWriter struct{ to int64 }
 
 // WriteAll is f.WriteAll for bytes that are synced next. It writes no zeros beyond limit. After an error some of the
 // zeros may have been written too.
-func (a *Ahead) WriteAll(f File, limit, off int64, parts ...[]byte) error {
+func (w *PreallocWriter) WriteAll(f File, limit, off int64, parts ...[]byte) error {
 	end := off
 	for _, p := range parts {
 		end += int64(len(p))
 	}
-	if end <= a.to {
+	if end <= w.to {
 		return f.WriteAll(off, parts...)
 	}
 	to := max(end, min(end+aheadBytes, limit))
 	if err := f.WriteAll(off, append(parts[:len(parts):len(parts)], zeros[:to-end])...); err != nil {
 		return err
 	}
-	a.to = to
+	w.to = to
 	return nil
 }
 
 // Trim cuts off the zeros behind end, where the last record ends.
-func (a *Ahead) Trim(f File, end int64) error {
-	if a.to <= end {
+func (w *PreallocWriter) Trim(f File, end int64) error {
+	if w.to <= end {
 		return nil
 	}
-	a.to = 0
+	w.to = 0
 	return f.Truncate(end)
 }

@@ -14,7 +14,7 @@ func TestAhead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var a Ahead
+		var a PreallocWriter
 		var want []byte
 		grown := 0
 		before := int64(0)

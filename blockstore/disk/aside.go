@@ -15,15 +15,15 @@ const (
 	keptPrefix    = "kept-"    // only a person removes these
 )
 
-// aside is one such directory.
-type aside struct {
+// quarantineDir is one such directory.
+type quarantineDir struct {
 	path   string
 	number int
 	kept   bool
 }
 
-func asidesOf(dir string) (all []aside, err error) {
-	entries, err := ReadOnly(dir).Entries()
+func asidesOf(dir string) (all []quarantineDir, err error) {
+	entries, err := ReadOnlyDir(dir).Entries()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -31,11 +31,11 @@ func asidesOf(dir string) (all []aside, err error) {
 		for _, prefix := range []string{damagedPrefix, keptPrefix} {
 			text, ok := strings.CutPrefix(e.Name(), prefix)
 			if n, err := strconv.Atoi(text); ok && err == nil && e.IsDir() {
-				all = append(all, aside{filepath.Join(dir, e.Name()), n, prefix == keptPrefix})
+				all = append(all, quarantineDir{filepath.Join(dir, e.Name()), n, prefix == keptPrefix})
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b aside) int { return a.number - b.number })
+	slices.SortFunc(all, func(a, b quarantineDir) int { return a.number - b.number })
 	return all, err
 }
 
@@ -51,7 +51,7 @@ func Asides(dir string) (paths []string) {
 // HasDamaged reports whether DropAsides has anything to remove in dir.
 func HasDamaged(dir string) bool {
 	all, _ := asidesOf(dir)
-	return slices.ContainsFunc(all, func(a aside) bool { return !a.kept })
+	return slices.ContainsFunc(all, func(a quarantineDir) bool { return !a.kept })
 }
 
 // PutAside moves files or directories of dir into a new directory there, in the given order, and returns its path. It
@@ -93,17 +93,17 @@ func moveAside(dir, prefix string, names []string) (string, error) {
 
 // DropAsides removes the files that PutAside has moved. Call it only when their replacement is complete and synced.
 func DropAsides(dir string) error {
-	return eachDamaged(dir, func(a aside) error { return RemoveAll(a.path) })
+	return eachDamaged(dir, func(a quarantineDir) error { return RemoveAll(a.path) })
 }
 
 // KeepAsides protects the files that PutAside has moved so far from DropAsides.
 func KeepAsides(dir string) error {
-	return eachDamaged(dir, func(a aside) error {
+	return eachDamaged(dir, func(a quarantineDir) error {
 		return Rename(a.path, filepath.Join(dir, keptPrefix+strconv.Itoa(a.number)))
 	})
 }
 
-func eachDamaged(dir string, fn func(aside) error) error {
+func eachDamaged(dir string, fn func(quarantineDir) error) error {
 	all, err := asidesOf(dir)
 	for _, a := range all {
 		if err == nil && !a.kept {

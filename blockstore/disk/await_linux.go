@@ -6,10 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var _ Awaiter = file{}
+var _ WritebackWaiter = file{}
 
-// Await implements Awaiter. The kernel reports a failed write once to each open file, and sync_file_range would use
-// that report up. So Await opens the file again, and a Sync at the same time still fails.
+// Await implements WritebackWaiter. The kernel reports a failed write once to each open file, and sync_file_range would
+// use that report up. So Await opens the file again, and a Sync at the same time still fails.
 func (f file) Await(off, n int64) error {
 	fd, err := unix.Open(f.Name(), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -10,10 +10,10 @@ import (
 )
 
 // BootOf returns the current Boot of the file system that contains dir. Before Linux 6.8 it is UnknownBoot, unless dir
-// is on the mount of a trusted Pin: older kernels may reuse the id of a mount that has ended, and a disk that was
+// is on the mount of a trusted MountPin: older kernels may reuse the id of a mount that has ended, and a disk that was
 // unplugged and came back would pass for the same mount. A private mount namespace counts as another mount too; that
 // costs a replay.
-func BootOf(dir string) Boot {
+func BootOf(dir string) MountID {
 	if d := DriverOf(dir); d != nil {
 		return d.Boot()
 	}
@@ -26,7 +26,9 @@ func KernelRun() string {
 	return strings.TrimSpace(string(id))
 }
 
-func bootOf(dir string, pin *Pin, statx func(dirfd int, path string, flags, mask int, x *unix.Statx_t) error) Boot {
+func bootOf(
+	dir string, pin *MountPin, statx func(dirfd int, path string, flags, mask int, x *unix.Statx_t) error,
+) MountID {
 	kernel := KernelRun()
 	if kernel == "" {
 		return UnknownBoot
@@ -37,27 +39,27 @@ func bootOf(dir string, pin *Pin, statx func(dirfd int, path string, flags, mask
 		return UnknownBoot
 	}
 
-	boot := Boot(fmt.Sprintf("%s mount %d", kernel, x.Mnt_id))
+	boot := MountID(fmt.Sprintf("%s mount %d", kernel, x.Mnt_id))
 	switch {
 	case x.Mask&unix.STATX_MNT_ID_UNIQUE != 0:
 		return boot
 	case x.Mask&unix.STATX_MNT_ID != 0 && pin != nil && pin.Token != "" && pin.Mount == x.Mnt_id:
-		return boot + " pin " + Boot(pin.Token)
+		return boot + " pin " + MountID(pin.Token)
 	}
 	return UnknownBoot
 }
 
-// PinMount keeps the mount that contains dir until release is called. It returns the zero Pin if dir cannot be opened,
-// and before Linux 5.8, which does not tell the id.
-func PinMount(dir string) (p Pin, release func()) {
+// PinMount keeps the mount that contains dir until release is called. It returns the zero MountPin if dir cannot be
+// opened, and before Linux 5.8, which does not tell the id.
+func PinMount(dir string) (p MountPin, release func()) {
 	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return Pin{}, func() {}
+		return MountPin{}, func() {}
 	}
 	var x unix.Statx_t
 	err = unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &x)
 	if err == nil && x.Mask&unix.STATX_MNT_ID != 0 {
-		p = Pin{Mount: x.Mnt_id, Token: rand.Text()}
+		p = MountPin{Mount: x.Mnt_id, Token: rand.Text()}
 	}
 	return p, func() { unix.Close(fd) }
 }

@@ -10,7 +10,7 @@ import (
 
 // Only an id that is never reused tells a mount from a later one.
 func TestBootNeedsUniqueMountID(t *testing.T) {
-	answer := func(mask uint32, id uint64, err error) Boot {
+	answer := func(mask uint32, id uint64, err error) MountID {
 		return bootOf("/", nil, func(_ int, _ string, _, _ int, x *unix.Statx_t) error {
 			x.Mask = mask
 			x.Mnt_id = id
@@ -18,7 +18,7 @@ func TestBootNeedsUniqueMountID(t *testing.T) {
 		})
 	}
 	const basic = unix.STATX_BASIC_STATS
-	for name, b := range map[string]Boot{
+	for name, b := range map[string]MountID{
 		"Linux 5.8 to 6.7": answer(basic|unix.STATX_MNT_ID, 31, nil),
 		"before Linux 5.8": answer(basic, 0, nil),
 		"no answer":        answer(0, 0, unix.EIO),
@@ -54,7 +54,7 @@ func TestPinProvesThatAMountLasted(t *testing.T) {
 		must(unix.Unmount(dir, unix.MNT_DETACH))
 		must(unix.Mount("none", dir, "tmpfs", 0, ""))
 	}
-	with := func(p Pin) Boot {
+	with := func(p MountPin) MountID {
 		return bootOf(dir, &p, func(fd int, path string, flags, mask int, x *unix.Statx_t) error {
 			return unix.Statx(fd, path, flags, mask&^unix.STATX_MNT_ID_UNIQUE, x)
 		})
@@ -65,7 +65,7 @@ func TestPinProvesThatAMountLasted(t *testing.T) {
 	if !with(pin).Lasted(first) {
 		t.Errorf("the pinned mount has not lasted: %q", first)
 	}
-	if b := with(Pin{Mount: pin.Mount}); b != UnknownBoot {
+	if b := with(MountPin{Mount: pin.Mount}); b != UnknownBoot {
 		t.Errorf("an id without a token gives %q", b)
 	}
 	replug()

@@ -20,24 +20,24 @@ const (
 )
 
 // pinByLock is PinMount for systems without ids of mounts.
-func pinByLock(dir string) (p Pin, release func()) {
-	p = Pin{Dir: filepath.Join(dir, pinDir), Token: rand.Text()}
+func pinByLock(dir string) (p MountPin, release func()) {
+	p = MountPin{Dir: filepath.Join(dir, pinDir), Token: rand.Text()}
 	lock, err := Dir(p.Dir).Lock()
 	if err != nil {
-		return Pin{}, func() {}
+		return MountPin{}, func() {}
 	}
 	release = func() {
 		lock.Close()
 		os.RemoveAll(p.Dir)
 	}
 	if os.WriteFile(filepath.Join(p.Dir, pinToken), []byte(p.Token), 0o600) != nil {
-		return Pin{}, release
+		return MountPin{}, release
 	}
 	return p, release
 }
 
-// bootByLock is BootOf for a Pin of pinByLock.
-func bootByLock(dir string, p *Pin) Boot {
+// bootByLock is BootOf for a MountPin of pinByLock.
+func bootByLock(dir string, p *MountPin) MountID {
 	if p == nil || p.Dir == "" || FileSystemOf(dir) != FileSystemOf(p.Dir) {
 		return UnknownBoot
 	}
@@ -49,5 +49,5 @@ func bootByLock(dir string, p *Pin) Boot {
 	if token, err := os.ReadFile(filepath.Join(p.Dir, pinToken)); err != nil || string(token) != p.Token {
 		return UnknownBoot
 	}
-	return Boot("pin " + p.Token)
+	return MountID("pin " + p.Token)
 }

@@ -26,7 +26,7 @@ func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := bootByLock(dir, &Pin{Dir: files, Token: pin.Token}); got != UnknownBoot {
+	if got := bootByLock(dir, &MountPin{Dir: files, Token: pin.Token}); got != UnknownBoot {
 		t.Errorf("boot %q without the lock", got)
 	}
 	release()
@@ -45,7 +45,7 @@ func TestBootIsKnownWithAPin(t *testing.T) {
 	dir := t.TempDir()
 	pin, release := PinMount(dir)
 	defer release()
-	if pin == (Pin{}) {
+	if pin == (MountPin{}) {
 		t.Skip("Linux before 5.8 does not tell the id of a mount")
 	}
 	defer trusted.Store(trusted.Load())

@@ -2,9 +2,9 @@ package disk
 
 import "golang.org/x/sys/unix"
 
-var _ Bypasser = file{}
+var _ UncachedReader = file{}
 
-// ReadCold implements Bypasser. It needs cachestat(2), which Linux has since 6.5.
+// ReadCold implements UncachedReader. It needs cachestat(2), which Linux has since 6.5.
 func (f file) ReadCold(b []byte, off int64, n int) (data []byte, ok bool) {
 	var in unix.Cachestat_t
 	err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &in, 0)

@@ -78,7 +78,7 @@ func withLower(device string) []string {
 }
 
 // activityOf reads the counters of the devices of devicesOf. The kernel's Documentation/block/stat.rst describes them.
-func activityOf(devices []string) (a activity) {
+func activityOf(devices []string) (a deviceActivity) {
 	const readSectors, writeSectors, inFlight, discards = 2, 6, 8, 11
 	for i, device := range devices {
 		text, _ := os.ReadFile(filepath.Join(device, "stat")) // a device that is gone makes no progress

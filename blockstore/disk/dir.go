@@ -34,7 +34,7 @@ func (h dirLock) Close() error { return h.l.Release() }
 
 // Names implements Disk. It keeps the access time, whose update would wake a sleeping disk.
 func (d Dir) Names() ([]string, error) {
-	names, err := ReadOnly(d).Names()
+	names, err := ReadOnlyDir(d).Names()
 	slices.Sort(names)
 	return names, err
 }
@@ -53,7 +53,7 @@ func (d Dir) Remove(name string) error { return Remove(d.path(name)) }
 
 // Sync implements Disk: it makes the names in d durable.
 func (d Dir) Sync() error {
-	return Call{Op: OpSyncDir, Path: string(d)}.do(func() error { return syncDir(string(d)) })
+	return Syscall{Op: OpSyncDir, Path: string(d)}.do(func() error { return syncDir(string(d)) })
 }
 
 func (f file) Size() (int64, error) {
@@ -103,13 +103,13 @@ func (f file) Refresh() error {
 	return callOn(f.File, OpForget, 0, 0).do(func() error { return forget(f.File) })
 }
 
-// Warm implements Hinter.
+// Warm implements PageCacheHinter.
 func (f file) Warm(off, n int64) { willNeed(f.File, off, n) }
 
-// Begin implements Hinter.
+// Begin implements PageCacheHinter.
 func (f file) Begin(off, n int64) { beginWrite(f.File, off, n) }
 
-// Forget implements Hinter.
+// Forget implements PageCacheHinter.
 func (f file) Forget(off, n int64) { dontNeed(f.File, off, n) }
 
 // writeEach writes the parts one by one.

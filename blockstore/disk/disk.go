@@ -3,7 +3,7 @@
 // with Replace.
 //
 // So a test can fail any system call, or cut the power between any two. Package disktest has a Disk in memory for one
-// store, and a Driver for all files of a machine.
+// store, and an Interceptor for all files of a machine.
 //
 // After a loss of power, a name that was made or removed, and bytes and sizes that were written, may be old, new or
 // torn (in sectors of 512 bytes) unless Disk.Sync, or File.Sync, returned nil after the change. Bytes that a failed
@@ -53,25 +53,25 @@ type File interface {
 	Refresh() error
 }
 
-// Hinter is implemented by files whose share of the page cache can be advised on. A hint promises nothing and loses
-// nothing: the next Sync reports a disk error that a hint ran into.
-type Hinter interface {
+// PageCacheHinter is implemented by files whose share of the page cache can be advised on. A hint promises nothing and
+// loses nothing: the next Sync reports a disk error that a hint ran into.
+type PageCacheHinter interface {
 	Warm(off, n int64)   // start reading this range: it will be needed soon
 	Begin(off, n int64)  // start writing this range out, before a Sync waits for it
 	Forget(off, n int64) // drop the written pages of this range: it will not be needed soon
 }
 
-// Awaiter is implemented by files that can wait for the writes of Begin.
-type Awaiter interface {
+// WritebackWaiter is implemented by files that can wait for the writes of Begin.
+type WritebackWaiter interface {
 	File
-	Hinter
+	PageCacheHinter
 	// Await waits while this range is being written out, if the system can tell. That makes nothing durable. An error
 	// means that written bytes of the file are lost, as after a failed Sync.
 	Await(off, n int64) error
 }
 
-// Bypasser is implemented by files that can be read past the page cache.
-type Bypasser interface {
+// UncachedReader is implemented by files that can be read past the page cache.
+type UncachedReader interface {
 	// ReadCold reads n bytes at off from the disk into a part of b, which has Slack more, and returns that part. ok is
 	// false if ReadAt must read them: they are in the page cache, the system cannot do that, or the read has failed.
 	ReadCold(b []byte, off int64, n int) (data []byte, ok bool)

@@ -8,21 +8,21 @@ import (
 	"sync/atomic"
 )
 
-// Driver stands between this package and the files below one directory. It imitates the disks of a machine: see
+// Interceptor stands between this package and the files below one directory. It imitates the disks of a machine: see
 // disktest.Driver. A real machine has none.
-type Driver interface {
+type Interceptor interface {
 	// Root returns that directory, as a clean path.
 	Root() string
 	// Begin comes before each call, and may wait. Its error fails the call. Otherwise end gets the call's result.
-	Begin(Call) (end func(error), err error)
+	Begin(Syscall) (end func(error), err error)
 	// Boot replaces BootOf.
-	Boot() Boot
+	Boot() MountID
 	// Free returns an upper limit of the free bytes in a directory.
 	Free(dir string) int64
 }
 
-// Call is a request to a disk.
-type Call struct {
+// Syscall is a request to a disk.
+type Syscall struct {
 	Op     Op
 	Path   string
 	To     string   // of OpRename
@@ -31,7 +31,7 @@ type Call struct {
 	Off, N int64    // the bytes of OpRead and OpWrite; Off is also the size of OpResize
 }
 
-// Op is the kind of a Call.
+// Op is the kind of a Syscall.
 type Op string
 
 const (
@@ -53,13 +53,13 @@ var drivers struct {
 	all atomic.Value
 }
 
-func attached() []Driver {
-	all, _ := drivers.all.Load().([]Driver)
+func attached() []Interceptor {
+	all, _ := drivers.all.Load().([]Interceptor)
 	return all
 }
 
 // Attach passes the calls below the root of d through d, until detach is called. It does nothing if d is nil.
-func Attach(d Driver) (detach func()) {
+func Attach(d Interceptor) (detach func()) {
 	if d == nil {
 		return func() {}
 	}
@@ -69,12 +69,14 @@ func Attach(d Driver) (detach func()) {
 	return func() {
 		drivers.mu.Lock()
 		defer drivers.mu.Unlock()
-		drivers.all.Store(slices.DeleteFunc(slices.Clone(attached()), func(other Driver) bool { return other == d }))
+		drivers.all.Store(slices.DeleteFunc(slices.Clone(attached()), func(other Interceptor) bool {
+			return other == d
+		}))
 	}
 }
 
 // DriverOf returns the driver of a path, or nil.
-func DriverOf(path string) Driver {
+func DriverOf(path string) Interceptor {
 	for _, d := range attached() {
 		if rest, ok := strings.CutPrefix(path, d.Root()); ok && (rest == "" || os.IsPathSeparator(rest[0])) {
 			return d
@@ -83,21 +85,21 @@ func DriverOf(path string) Driver {
 	return nil
 }
 
-// do makes the system call that c describes.
-func (c Call) do(call func() error) error {
-	d := DriverOf(c.Path)
+// do makes the system call that s describes.
+func (s Syscall) do(call func() error) error {
+	d := DriverOf(s.Path)
 	if d == nil {
 		return call()
 	}
-	end, err := d.Begin(c)
+	end, err := d.Begin(s)
 	if err != nil {
-		return &os.PathError{Op: string(c.Op), Path: c.Path, Err: err}
+		return &os.PathError{Op: string(s.Op), Path: s.Path, Err: err}
 	}
 	err = call()
 	end(err)
 	return err
 }
 
-func callOn(f *os.File, op Op, off, n int64) Call {
-	return Call{Op: op, Path: f.Name(), File: f, Off: off, N: n}
+func callOn(f *os.File, op Op, off, n int64) Syscall {
+	return Syscall{Op: op, Path: f.Name(), File: f, Off: off, N: n}
 }

@@ -14,11 +14,11 @@ import (
 // would wait for each other, and for writes and syncs.
 type file struct {
 	*os.File
-	reader *reader
+	reader *overlappedReader
 }
 
-// reader is a handle for overlapped reads.
-type reader struct {
+// overlappedReader is a handle for overlapped reads.
+type overlappedReader struct {
 	mu     sync.RWMutex   // reads share it, and Close waits for them
 	handle windows.Handle // InvalidHandle once closed
 }
@@ -29,7 +29,7 @@ func newFile(f *os.File) (file, error) {
 	if err != nil {
 		return file{}, errors.Join(err, f.Close())
 	}
-	return file{f, &reader{handle: h}}, nil
+	return file{f, &overlappedReader{handle: h}}, nil
 }
 
 func (f file) readAt(b []byte, off int64) (n int, err error) {
@@ -48,7 +48,7 @@ func (f file) readAt(b []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-func (r *reader) read(b []byte, off int64) (int, error) {
+func (r *overlappedReader) read(b []byte, off int64) (int, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	switch {

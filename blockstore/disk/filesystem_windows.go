@@ -25,9 +25,9 @@ func FileSystemOf(dir string) string {
 }
 
 // MediumOf identifies the file system of dir. It does not know the hardware.
-func MediumOf(dir string) Medium {
+func MediumOf(dir string) MediumID {
 	if volume := FileSystemOf(dir); volume != dir {
-		return Medium{FileSystem: volume}
+		return MediumID{FileSystem: volume}
 	}
-	return Medium{}
+	return MediumID{}
 }

@@ -5,36 +5,37 @@ import (
 	"slices"
 )
 
-// Medium identifies the hardware and the file system that hold a directory. No part of it depends on a device's number
-// or port. Unknown parts are empty, and prove no difference.
-type Medium struct {
-	Devices []Serials `json:"devices,omitempty"` // several for a RAID
+// MediumID identifies the hardware and the file system that hold a directory. No part of it depends on a device's
+// number or port. Unknown parts are empty, and prove no difference.
+type MediumID struct {
+	Devices []SerialNumbers `json:"devices,omitempty"` // several for a RAID
 
 	// A copy of a whole device has the same values here.
 	FileSystem string `json:"file_system,omitempty"` // according to the kernel
 	UUID       string `json:"uuid,omitempty"`        // according to udev
 }
 
-// Serials are the serial numbers of one device, the most reliable first. An update of the system may add or remove one.
-type Serials struct {
+// SerialNumbers are the serial numbers of one device, the most reliable first. An update of the system may add or
+// remove one.
+type SerialNumbers struct {
 	ATA  string `json:"ata,omitempty"`  // of the disk itself, even in an enclosure
 	Unit string `json:"unit,omitempty"` // as the kernel's driver has it
 	USB  string `json:"usb,omitempty"`  // of the stick or the enclosure
 }
 
 // same compares the most reliable number that both have. Without one, they are different kinds of devices.
-func (a Serials) same(b Serials) bool {
+func (n SerialNumbers) same(b SerialNumbers) bool {
 	switch {
-	case a.ATA != "" && b.ATA != "":
-		return a.ATA == b.ATA
-	case a.Unit != "" && b.Unit != "":
-		return a.Unit == b.Unit
+	case n.ATA != "" && b.ATA != "":
+		return n.ATA == b.ATA
+	case n.Unit != "" && b.Unit != "":
+		return n.Unit == b.Unit
 	}
-	return a.USB != "" && a.USB == b.USB
+	return n.USB != "" && n.USB == b.USB
 }
 
 // NewDevices counts the devices of m that an earlier medium is known to lack.
-func (m Medium) NewDevices(earlier Medium) (n int) {
+func (m MediumID) NewDevices(earlier MediumID) (n int) {
 	for _, d := range m.Devices {
 		if len(earlier.Devices) > 0 && !slices.ContainsFunc(earlier.Devices, d.same) {
 			n++
@@ -44,14 +45,14 @@ func (m Medium) NewDevices(earlier Medium) (n int) {
 }
 
 // OtherFileSystem reports whether m is known to be another file system than an earlier one, or a clone of it.
-func (m Medium) OtherFileSystem(earlier Medium) bool {
+func (m MediumID) OtherFileSystem(earlier MediumID) bool {
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 	cloned := len(m.Devices) > 0 && m.NewDevices(earlier) == len(m.Devices)
 	return cloned || differ(m.FileSystem, earlier.FileSystem) || differ(m.UUID, earlier.UUID)
 }
 
 // Completed returns m with the serials that an earlier look at the same medium has seen, and this one has missed.
-func (m Medium) Completed(earlier Medium) Medium {
+func (m MediumID) Completed(earlier MediumID) MediumID {
 	if len(earlier.Devices) == 0 || m.NewDevices(earlier) > 0 || m.OtherFileSystem(earlier) {
 		return m
 	}
@@ -62,7 +63,7 @@ func (m Medium) Completed(earlier Medium) Medium {
 			all = append(all, d)
 			continue
 		}
-		all[i] = Serials{cmp.Or(d.ATA, all[i].ATA), cmp.Or(d.Unit, all[i].Unit), cmp.Or(d.USB, all[i].USB)}
+		all[i] = SerialNumbers{cmp.Or(d.ATA, all[i].ATA), cmp.Or(d.Unit, all[i].Unit), cmp.Or(d.USB, all[i].USB)}
 	}
 	m.Devices = all
 	return m

@@ -14,7 +14,7 @@ import (
 )
 
 // MediumOf identifies the medium of dir. It needs no privileges.
-func MediumOf(dir string) (m Medium) {
+func MediumOf(dir string) (m MediumID) {
 	if DriverOf(dir) != nil {
 		return m
 	}
@@ -26,11 +26,11 @@ func MediumOf(dir string) (m Medium) {
 }
 
 // mediumAt describes a block device, given by its directory in sysfs. sys and run lie in root.
-func mediumAt(root, device string) Medium {
-	m := Medium{UUID: udevProperties(root, device)["ID_FS_UUID"]}
+func mediumAt(root, device string) MediumID {
+	m := MediumID{UUID: udevProperties(root, device)["ID_FS_UUID"]}
 	for _, member := range btrfsMembers(root, device) {
 		for _, lower := range withLower(member) {
-			if s := serialsOf(root, lower); s != (Serials{}) && !slices.Contains(m.Devices, s) {
+			if s := serialsOf(root, lower); s != (SerialNumbers{}) && !slices.Contains(m.Devices, s) {
 				m.Devices = append(m.Devices, s)
 			}
 		}
@@ -49,7 +49,7 @@ func btrfsMembers(root, device string) []string {
 }
 
 // serialsOf returns zero for a partition, and for a device without hardware of its own.
-func serialsOf(root, device string) (s Serials) {
+func serialsOf(root, device string) (s SerialNumbers) {
 	if attribute(device, "partition") != "" {
 		return s
 	}

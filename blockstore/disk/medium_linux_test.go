@@ -45,7 +45,7 @@ func TestSerialsInSysfs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for device, want := range map[string][]Serials{
+	for device, want := range map[string][]SerialNumbers{
 		"sda/sda1":            {{Unit: "WD-123"}},
 		"dm-0":                {{Unit: "S4EW"}, {Unit: "WD-123"}},
 		"hub/1/host/sdb/sdb1": {{ATA: "INSIDE", USB: "BOX"}},
@@ -60,23 +60,23 @@ func TestSerialsInSysfs(t *testing.T) {
 }
 
 func TestMediumOverSeveralStarts(t *testing.T) {
-	var known Medium
+	var known MediumID
 	for _, c := range []struct {
 		name    string
-		devices []Serials
+		devices []SerialNumbers
 		fresh   int
 	}{
-		{"the first look", []Serials{{USB: "box"}}, 0},
-		{"udev sees into the enclosure", []Serials{{ATA: "a", USB: "box"}}, 0},
-		{"without udev", []Serials{{USB: "box"}}, 0},
-		{"another disk in the enclosure", []Serials{{ATA: "b", USB: "box"}}, 1},
-		{"that disk without it", []Serials{{ATA: "b", Unit: "b"}}, 0},
-		{"a RAID", []Serials{{Unit: "b"}, {Unit: "c"}}, 1},
-		{"a member is late", []Serials{{Unit: "c"}}, 0},
-		{"and back", []Serials{{Unit: "c"}, {Unit: "b"}}, 0},
-		{"a stick", []Serials{{USB: "stick"}}, 1},
+		{"the first look", []SerialNumbers{{USB: "box"}}, 0},
+		{"udev sees into the enclosure", []SerialNumbers{{ATA: "a", USB: "box"}}, 0},
+		{"without udev", []SerialNumbers{{USB: "box"}}, 0},
+		{"another disk in the enclosure", []SerialNumbers{{ATA: "b", USB: "box"}}, 1},
+		{"that disk without it", []SerialNumbers{{ATA: "b", Unit: "b"}}, 0},
+		{"a RAID", []SerialNumbers{{Unit: "b"}, {Unit: "c"}}, 1},
+		{"a member is late", []SerialNumbers{{Unit: "c"}}, 0},
+		{"and back", []SerialNumbers{{Unit: "c"}, {Unit: "b"}}, 0},
+		{"a stick", []SerialNumbers{{USB: "stick"}}, 1},
 	} {
-		now := Medium{Devices: c.devices}
+		now := MediumID{Devices: c.devices}
 		if got := now.NewDevices(known); got != c.fresh {
 			t.Errorf("%s: %d new devices", c.name, got)
 		}

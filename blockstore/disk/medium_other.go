@@ -3,4 +3,4 @@
 package disk
 
 // MediumOf returns zero: media are not identified on this system.
-func MediumOf(string) Medium { return Medium{} }
+func MediumOf(string) MediumID { return MediumID{} }

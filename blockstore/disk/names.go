@@ -10,7 +10,7 @@ import (
 // OpenFile is os.OpenFile without O_APPEND. Only its owner may access a new file.
 func OpenFile(path string, flags int) (File, error) {
 	var f *os.File
-	err := Call{Op: OpOpen, Path: path, Flags: flags}.do(func() (err error) {
+	err := Syscall{Op: OpOpen, Path: path, Flags: flags}.do(func() (err error) {
 		f, err = os.OpenFile(path, flags, 0o600)
 		return err
 	})
@@ -27,7 +27,7 @@ func OpenFile(path string, flags int) (File, error) {
 // Mkdir creates a private directory unless the name exists, and makes the name durable.
 func Mkdir(path string) error {
 	path = filepath.Clean(path)
-	err := Call{Op: OpMkdir, Path: path}.do(func() error { return os.Mkdir(path, 0o700) })
+	err := Syscall{Op: OpMkdir, Path: path}.do(func() error { return os.Mkdir(path, 0o700) })
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -51,17 +51,17 @@ func MkdirAll(path string) error {
 
 // Rename is os.Rename. On Windows it waits a moment for other programs to close the files.
 func Rename(from, to string) error {
-	return Call{Op: OpRename, Path: from, To: to}.do(func() error { return rename(from, to) })
+	return Syscall{Op: OpRename, Path: from, To: to}.do(func() error { return rename(from, to) })
 }
 
 // Remove is os.Remove, and waits like Rename. A power cut may bring the name back.
 func Remove(path string) error {
-	return Call{Op: OpRemove, Path: path}.do(func() error { return remove(path) })
+	return Syscall{Op: OpRemove, Path: path}.do(func() error { return remove(path) })
 }
 
 // RemoveAll is os.RemoveAll. A power cut may bring back any part of the tree.
 func RemoveAll(path string) error {
-	return Call{Op: OpRemove, Path: path}.do(func() error { return os.RemoveAll(path) })
+	return Syscall{Op: OpRemove, Path: path}.do(func() error { return os.RemoveAll(path) })
 }
 
 // RemoveSynced removes a file for good. A missing file is no error.

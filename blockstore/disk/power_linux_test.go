@@ -44,7 +44,7 @@ func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
 	step("kept-1/f", "new", "none", func() error { return disk.RemoveSynced(dir + "/kept-1/f") })
 	for _, sync := range []func(disk.File) error{disk.File.Sync, disk.File.Refresh} {
 		step("g", "none", "new", func() error {
-			d := &disk.Watched{Dir: disk.Dir(dir)}
+			d := &disk.WatchedDir{Dir: disk.Dir(dir)}
 			f, err := d.Open("h", true)
 			must(t, err)
 			return errors.Join(f.WriteAll(0, []byte("new")), sync(f), f.Close(), disk.Rename(dir+"/h", dir+"/g"),
@@ -56,7 +56,7 @@ func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
 func TestNoRenameFollowsAFailedSync(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	must(t, disk.Replace(m.Root(), "f", []byte("old")))
-	m.Before(func(c disk.Call) error {
+	m.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpSync {
 			return syscall.EIO
 		}

@@ -8,8 +8,8 @@ import (
 
 const sampleEvery = 100 * time.Millisecond // at most
 
-// activity is a sample of the counters of a block device.
-type activity struct {
+// deviceActivity is a sample of the counters of a block device.
+type deviceActivity struct {
 	written uint64 // rises when it completes a write
 	all     uint64 // rises when it, or a device beneath it, completes any transfer
 	queued  bool   // it has requests
@@ -17,24 +17,24 @@ type activity struct {
 
 // advanced reports whether the requests of a file system have come closer to their end since an earlier sample. They
 // may wait behind reads, or behind the requests of another partition. But these also go on beside a frozen file system.
-func (a activity) advanced(before activity, frozen bool) bool {
+func (a deviceActivity) advanced(before deviceActivity, frozen bool) bool {
 	return a.written > before.written || (a.all > before.all && a.queued && !frozen)
 }
 
-// meter counts the progress of the device beneath a Watched.
-type meter struct {
+// progressMeter counts the progress of the device beneath a WatchedDir.
+type progressMeter struct {
 	devices atomic.Pointer[[]string] // nil: not looked up yet
 	thawing atomic.Bool              // a goroutine waits in AwaitThaw
 
 	mu    sync.Mutex
 	at    time.Time
-	last  activity
+	last  deviceActivity
 	count uint64
 }
 
 // Progress returns a counter that rises while the disk works, also for other programs. So it tells a busy disk from
 // one that hangs. Where the device is unknown, only finished syncs count. It never waits for the disk.
-func (w *Watched) Progress() uint64 {
+func (w *WatchedDir) Progress() uint64 {
 	m := &w.meter
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -54,7 +54,7 @@ func (w *Watched) Progress() uint64 {
 
 		if devices := m.devices.Load(); devices != nil {
 			now := activityOf(*devices)
-			if m.last != (activity{}) && now.advanced(m.last, frozen) {
+			if m.last != (deviceActivity{}) && now.advanced(m.last, frozen) {
 				m.count++
 			}
 			m.last = now

@@ -10,18 +10,18 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// ReadOnly is a directory of the operating system that is never changed. Calls that would change it fail with EROFS.
+// ReadOnlyDir is a directory of the operating system that is never changed. Calls that would change it fail with EROFS.
 // Where the system permits it, even the access times stay.
-type ReadOnly string
+type ReadOnlyDir string
 
-var _ Disk = ReadOnly("")
+var _ Disk = ReadOnlyDir("")
 
-func (ReadOnly) Lock() (io.Closer, error) { return nil, syscall.EROFS }
-func (ReadOnly) Remove(string) error      { return syscall.EROFS }
-func (ReadOnly) Sync() error              { return syscall.EROFS }
+func (ReadOnlyDir) Lock() (io.Closer, error) { return nil, syscall.EROFS }
+func (ReadOnlyDir) Remove(string) error      { return syscall.EROFS }
+func (ReadOnlyDir) Sync() error              { return syscall.EROFS }
 
 // Entries returns all entries of the directory, in no order.
-func (d ReadOnly) Entries() ([]fs.DirEntry, error) {
+func (d ReadOnlyDir) Entries() ([]fs.DirEntry, error) {
 	f, err := openUntouched(string(d))
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func (d ReadOnly) Entries() ([]fs.DirEntry, error) {
 }
 
 // Names implements Disk.
-func (d ReadOnly) Names() (names []string, err error) {
+func (d ReadOnlyDir) Names() (names []string, err error) {
 	entries, err := d.Entries()
 	for _, e := range entries {
 		if e.Type().IsRegular() {
@@ -42,7 +42,7 @@ func (d ReadOnly) Names() (names []string, err error) {
 }
 
 // Open implements Disk. It creates no file.
-func (d ReadOnly) Open(name string, _ bool) (File, error) {
+func (d ReadOnlyDir) Open(name string, _ bool) (File, error) {
 	f, err := openUntouched(filepath.Join(string(d), name))
 	if err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func (d ReadOnly) Open(name string, _ bool) (File, error) {
 }
 
 // ReadAll returns the bytes of a small file.
-func (d ReadOnly) ReadAll(name string) ([]byte, error) {
+func (d ReadOnlyDir) ReadAll(name string) ([]byte, error) {
 	f, err := openUntouched(filepath.Join(string(d), name))
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (d ReadOnly) ReadAll(name string) ([]byte, error) {
 }
 
 // ReadFile returns at most limit bytes from the start of a file. Pages that the disk cannot read are zeros.
-func (d ReadOnly) ReadFile(name string, limit int64) ([]byte, error) {
+func (d ReadOnlyDir) ReadFile(name string, limit int64) ([]byte, error) {
 	f, err := d.Open(name, false)
 	if err != nil {
 		return nil, err

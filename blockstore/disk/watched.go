@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// Watched is a Dir that helps to tell whether its disk still answers: it knows for how long calls have been waiting,
+// WatchedDir is a Dir that helps to tell whether its disk still answers: it knows for how long calls have been waiting,
 // and it can probe the disk.
-type Watched struct {
+type WatchedDir struct {
 	Dir
 
-	writes, syncs calls // apart, because writes to the page cache go on while a sync hangs
-	reads         calls
-	meter         meter
+	writes, syncs callTracker // apart, because writes to the page cache go on while a sync hangs
+	reads         callTracker
+	meter         progressMeter
 
 	probe *os.File // nil before OpenProbe; its methods fail then
 	named bool     // the probe keeps its name, because the system does not remove open files
 }
 
-var _ Disk = (*Watched)(nil)
+var _ Disk = (*WatchedDir)(nil)
 
 // Open implements Disk.
-func (w *Watched) Open(name string, create bool) (File, error) {
+func (w *WatchedDir) Open(name string, create bool) (File, error) {
 	w.writes.begin()
 	defer w.writes.end()
 	f, err := w.Dir.Open(name, create)
@@ -33,28 +33,28 @@ func (w *Watched) Open(name string, create bool) (File, error) {
 }
 
 // Remove implements Disk.
-func (w *Watched) Remove(name string) error {
+func (w *WatchedDir) Remove(name string) error {
 	w.writes.begin()
 	defer w.writes.end()
 	return w.Dir.Remove(name)
 }
 
 // Sync implements Disk.
-func (w *Watched) Sync() error {
+func (w *WatchedDir) Sync() error {
 	w.syncs.begin()
 	defer w.syncs.end()
 	return w.Dir.Sync()
 }
 
 // Waiting returns for how long writes or syncs have been in progress without one of them returning.
-func (w *Watched) Waiting() time.Duration { return max(w.writes.waiting(), w.syncs.waiting()) }
+func (w *WatchedDir) Waiting() time.Duration { return max(w.writes.waiting(), w.syncs.waiting()) }
 
 // Reading is Waiting for reads. Those that the page cache answers can hide one that hangs.
-func (w *Watched) Reading() time.Duration { return w.reads.waiting() }
+func (w *WatchedDir) Reading() time.Duration { return w.reads.waiting() }
 
 type watchedFile struct {
 	file
-	w *Watched
+	w *WatchedDir
 }
 
 func (f watchedFile) WriteAll(off int64, parts ...[]byte) error {
@@ -96,26 +96,26 @@ func (f watchedFile) Sync() error {
 // origin is the zero of the times in calls. It makes them monotonic.
 var origin = time.Now()
 
-// calls counts system calls in progress.
-type calls struct {
+// callTracker counts system calls in progress.
+type callTracker struct {
 	running  atomic.Int32
 	ended    atomic.Uint64
 	progress atomic.Int64 // when the last call returned, or the first of the running ones began
 }
 
-func (c *calls) begin() {
+func (c *callTracker) begin() {
 	if c.running.Add(1) == 1 {
 		c.progress.Store(int64(time.Since(origin)))
 	}
 }
 
-func (c *calls) end() {
+func (c *callTracker) end() {
 	c.progress.Store(int64(time.Since(origin)))
 	c.ended.Add(1)
 	c.running.Add(-1)
 }
 
-func (c *calls) waiting() time.Duration {
+func (c *callTracker) waiting() time.Duration {
 	if c.running.Load() == 0 {
 		return 0
 	}
@@ -124,7 +124,7 @@ func (c *calls) waiting() time.Duration {
 
 // OpenProbe makes the file that Probe needs. The directory must exist. Where the system allows it, the file
 // has no name. It holds no data.
-func (w *Watched) OpenProbe() (err error) {
+func (w *WatchedDir) OpenProbe() (err error) {
 	w.probe, err = os.OpenFile(w.path("probe"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err == nil {
 		w.named = os.Remove(w.probe.Name()) != nil
@@ -133,7 +133,7 @@ func (w *Watched) OpenProbe() (err error) {
 }
 
 // CloseProbe removes the file of OpenProbe, if there is one.
-func (w *Watched) CloseProbe() {
+func (w *WatchedDir) CloseProbe() {
 	if w.probe == nil {
 		return
 	}
@@ -144,7 +144,7 @@ func (w *Watched) CloseProbe() {
 }
 
 // Probe writes one sector and syncs it. That is the least that a working disk can be asked for.
-func (w *Watched) Probe() error {
+func (w *WatchedDir) Probe() error {
 	if _, err := w.probe.WriteAt(make([]byte, sector), 0); err != nil {
 		return err
 	}

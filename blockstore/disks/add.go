@@ -121,7 +121,7 @@ func isCopy(path, of string) error {
 
 // checkShared refuses a disk on the file system of one of the others, because it is probably not mounted. A limit that
 // fits shows that the user means it.
-func (o *Options) checkShared(at Setting, others []string) error {
+func (o *Options) checkShared(at DiskSpec, others []string) error {
 	own := disk.FileSystemOf(at.Path)
 	i := slices.IndexFunc(others, func(p string) bool { return disk.FileSystemOf(p) == own })
 	if i < 0 {
@@ -136,22 +136,22 @@ func (o *Options) checkShared(at Setting, others []string) error {
 }
 
 // Check returns an error if Apply would refuse a new disk. It changes nothing, and needs no peer in o.Data.
-func Check(o Options, settings []Setting) error {
+func Check(o Options, settings []DiskSpec) error {
 	o = o.filled()
 	l, err := readList(o.Data)
 	if err != nil {
 		return err
 	}
 
-	settings = slices.DeleteFunc(slices.Clone(settings), func(at Setting) bool {
+	settings = slices.DeleteFunc(slices.Clone(settings), func(at DiskSpec) bool {
 		return slices.Contains(l.Given, at) ||
-			slices.ContainsFunc(l.Disks, func(e entry) bool { return e.Path == at.Path })
+			slices.ContainsFunc(l.Disks, func(e listEntry) bool { return e.Path == at.Path })
 	})
 	if len(settings) == 0 {
 		return nil
 	}
 
-	own, _ := segment.ReadIdentity(disk.ReadOnly(filepath.Join(o.Data, "blocks"))) // a new peer owns nothing
+	own, _ := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(o.Data, "blocks"))) // a new peer owns nothing
 	others := []string{o.Data}
 	for _, e := range l.Disks {
 		if IDAt(e.Path) == e.Store.String() {
@@ -174,10 +174,10 @@ func Check(o Options, settings []Setting) error {
 
 // Apply adds the disks of a start's settings. It skips a setting that the last start had too, so that a flag in a
 // script does not undo what Add and Remove have done since. No disk is removed because its setting is gone.
-func (s *Store) Apply(settings []Setting) error {
+func (s *Store) Apply(settings []DiskSpec) error {
 	s.admin.Lock()
 	defer s.admin.Unlock()
-	var applied []Setting
+	var applied []DiskSpec
 	var errs []error
 
 	for _, at := range settings {
@@ -188,7 +188,7 @@ func (s *Store) Apply(settings []Setting) error {
 				"dir", at.Path)
 		case known:
 		case m != nil && m != s.first: // it may be away
-			err = s.update(m, func(e *entry) { e.Limit = at.Limit })
+			err = s.update(m, func(e *listEntry) { e.Limit = at.Limit })
 		default:
 			err = s.add(at)
 		}
@@ -206,7 +206,7 @@ func (s *Store) Apply(settings []Setting) error {
 }
 
 // at returns the disk with a path, or nil.
-func (s *Store) at(path string) *member {
+func (s *Store) at(path string) *memberDisk {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.members {
@@ -219,7 +219,7 @@ func (s *Store) at(path string) *member {
 
 // Add makes a directory a disk. If it has a disk of this peer, Add sets its limit and its path, ends its removal, and
 // tries it again if it has failed. It returns the ID of the disk.
-func (s *Store) Add(at Setting) (string, error) {
+func (s *Store) Add(at DiskSpec) (string, error) {
 	s.admin.Lock()
 	defer s.admin.Unlock()
 	if err := s.add(at); err != nil {
@@ -228,7 +228,7 @@ func (s *Store) Add(at Setting) (string, error) {
 	return IDAt(at.Path), nil
 }
 
-func (s *Store) add(at Setting) error {
+func (s *Store) add(at DiskSpec) error {
 	if s.at(at.Path) == s.first {
 		return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is the data directory, which stores data already",
 			at.Path), "its size is set with dfsd config set capacity SIZE")
@@ -240,7 +240,7 @@ func (s *Store) add(at Setting) error {
 	}
 
 	members := s.all()
-	if i := slices.IndexFunc(members, func(m *member) bool { return m.id == id.Store }); i >= 0 {
+	if i := slices.IndexFunc(members, func(m *memberDisk) bool { return m.id == id.Store }); i >= 0 {
 		return s.addAgain(members[i], at)
 	}
 	if s.at(at.Path) != nil {
@@ -265,12 +265,12 @@ func (s *Store) add(at Setting) error {
 		rand.Read(id.Store[:])
 	}
 
-	return s.addNew(s.newMember(entry{Store: id.Store, Setting: at}), create)
+	return s.addNew(s.newMember(listEntry{Store: id.Store, DiskSpec: at}), create)
 }
 
 // addNew opens a disk that is not in the list, and enters it. It gets data only once the list is saved.
-func (s *Store) addNew(m *member, create bool) error {
-	d, err := s.openAt(m, m.Setting, create)
+func (s *Store) addNew(m *memberDisk, create bool) error {
+	d, err := s.openAt(m, m.DiskSpec, create)
 	if err != nil {
 		_ = disk.RemoveAll(s.home(m.id)) // it has only an index
 		return unusable(m.Path, err)
@@ -281,7 +281,7 @@ func (s *Store) addNew(m *member, create bool) error {
 		err = s.o.BeforeAdd()
 	}
 	if err == nil {
-		err = s.save(func(all []entry) []entry { return append(all, m.entry) })
+		err = s.save(func(all []listEntry) []listEntry { return append(all, m.listEntry) })
 	}
 	if err != nil {
 		return errors.Join(err, d.Store.Close())
@@ -308,7 +308,7 @@ func (s *Store) addNew(m *member, create bool) error {
 }
 
 // addAgain is add for a directory that has the store of m.
-func (s *Store) addAgain(m *member, at Setting) error {
+func (s *Store) addAgain(m *memberDisk, at DiskSpec) error {
 	s.mu.Lock()
 	d := m.open
 	usable := m.state == OK
@@ -330,7 +330,7 @@ func (s *Store) addAgain(m *member, at Setting) error {
 	s.placeLocked(m, at.Path)
 	m.reopen = !usable
 	s.mu.Unlock()
-	if err := s.update(m, func(e *entry) {
+	if err := s.update(m, func(e *listEntry) {
 		e.Limit = at.Limit
 		e.Removal = nil
 	}); err != nil {

@@ -16,19 +16,20 @@ import (
 // These files are in the home of a disk.
 const (
 	changedFile = "lost"        // exists if the disk may have changed, and no scrub has been ordered for that yet
-	mediumFile  = "medium.json" // the disk.Medium of its last opening
+	mediumFile  = "medium.json" // the disk.MediumID of its last opening
 )
 
-// changeNote says that a disk may have changed. It outlasts a restart, unless the data directory is full or has failed.
-type changeNote struct {
+// changeMarker says that a disk may have changed. It outlasts a restart, unless the data directory is full or has
+// failed.
+type changeMarker struct {
 	mu      clock.Mutex
 	unsaved bool
 }
 
 // set notes a change of the disk with a home.
-func (n *changeNote) set(home string) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (m *changeMarker) set(home string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if _, err := os.Stat(filepath.Join(home, changedFile)); err == nil {
 		return nil
 	}
@@ -36,19 +37,19 @@ func (n *changeNote) set(home string) error {
 	if err == nil {
 		err = disk.Replace(home, changedFile, nil)
 	}
-	n.unsaved = err != nil
+	m.unsaved = err != nil
 	return err
 }
 
-func (n *changeNote) isSet(home string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (m *changeMarker) isSet(home string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	_, err := os.Stat(filepath.Join(home, changedFile))
-	return n.unsaved || !errors.Is(err, fs.ErrNotExist)
+	return m.unsaved || !errors.Is(err, fs.ErrNotExist)
 }
 
 // noteChange records a reason for judge, and reports whether that is durable. The disk must open all the same.
-func (s *Store) noteChange(m *member) bool {
+func (s *Store) noteChange(m *memberDisk) bool {
 	err := m.note.set(s.home(m.id))
 	if err != nil {
 		s.log.Warn("cannot note that a disk needs a scrub", "err", err)
@@ -67,7 +68,7 @@ func (s *Store) NoteLost() (err error) {
 }
 
 // isLost reports whether a disk has failed, or is away beyond its grace time.
-func (s *Store) isLost(m *member) bool {
+func (s *Store) isLost(m *memberDisk) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -81,18 +82,18 @@ func (s *Store) isLost(m *member) bool {
 
 // judge decides whether a disk that was just opened may have changed. added says that a person has named it. Its note
 // is set already if it has needed a new index, or was lost before a restart.
-func (s *Store) judge(d *opened, added bool) {
+func (s *Store) judge(d *openDisk, added bool) {
 	home := s.home(d.id)
-	known := s.knownMedium(d.member)
+	known := s.knownMedium(d.memberDisk)
 	now := s.o.Medium(d.dir)
 	noted := true
 	switch {
 	case d.Usage().Live == 0:
 		_ = s.forgetChange(d) // a note that stays costs only a scrub
-	case added, s.isLost(d.member), now.NewDevices(known) > 0, d.note.isSet(home):
+	case added, s.isLost(d.memberDisk), now.NewDevices(known) > 0, d.note.isSet(home):
 		s.log.Info("a disk may have changed, and is unverified until a scrub has read it", "dir", d.dir)
 		d.changed.Store(true)
-		noted = s.noteChange(d.member)
+		noted = s.noteChange(d.memberDisk)
 	}
 
 	now = now.Completed(known)
@@ -105,15 +106,15 @@ func (s *Store) judge(d *opened, added bool) {
 }
 
 // knownMedium returns zero if the record is absent or damaged.
-func (s *Store) knownMedium(m *member) (known disk.Medium) {
+func (s *Store) knownMedium(m *memberDisk) (known disk.MediumID) {
 	text, err := os.ReadFile(filepath.Join(s.home(m.id), mediumFile))
 	if err != nil || json.Unmarshal(text, &known) != nil {
-		return disk.Medium{}
+		return disk.MediumID{}
 	}
 	return known
 }
 
-func saveMedium(home string, m disk.Medium) error {
+func saveMedium(home string, m disk.MediumID) error {
 	text, err := json.Marshal(m)
 	if err = errors.Join(err, disk.MkdirAll(home)); err != nil {
 		return err
@@ -122,13 +123,13 @@ func saveMedium(home string, m disk.Medium) error {
 }
 
 // isCopied reports whether the store of m in path is on another file system than at its last opening.
-func (s *Store) isCopied(m *member, path string) bool {
+func (s *Store) isCopied(m *memberDisk, path string) bool {
 	return s.o.Medium(filepath.Join(path, Folder)).OtherFileSystem(s.knownMedium(m))
 }
 
 // MayHaveChanged reports whether a disk in use waits for OrderScrub.
 func (s *Store) MayHaveChanged() bool {
-	return slices.ContainsFunc(s.now.Load().usable, func(d *opened) bool { return d.changed.Load() })
+	return slices.ContainsFunc(s.now.Load().usable, func(d *openDisk) bool { return d.changed.Load() })
 }
 
 // OrderScrub calls order for each disk in use that may have changed. Once that succeeds, it is the caller's duty to
@@ -148,7 +149,7 @@ func (s *Store) OrderScrub(order func() error) error {
 	return nil
 }
 
-func (s *Store) forgetChange(d *opened) error {
+func (s *Store) forgetChange(d *openDisk) error {
 	d.note.mu.Lock()
 	defer d.note.mu.Unlock()
 	if clock.Closed(d.lost) { // the note may have a new reason

@@ -13,14 +13,14 @@ import (
 
 // setMedium puts one disk of the rig on a medium. The others have no serial.
 func (r *rig) setMedium(path, serial, fileSystem string) {
-	r.o.Medium = func(dir string) disk.Medium {
+	r.o.Medium = func(dir string) disk.MediumID {
 		switch {
 		case filepath.Dir(dir) != path:
-			return disk.Medium{}
+			return disk.MediumID{}
 		case serial == "":
-			return disk.Medium{FileSystem: fileSystem}
+			return disk.MediumID{FileSystem: fileSystem}
 		}
-		return disk.Medium{Devices: []disk.Serials{{Unit: serial}}, FileSystem: fileSystem}
+		return disk.MediumID{Devices: []disk.SerialNumbers{{Unit: serial}}, FileSystem: fileSystem}
 	}
 	r.Store.o.Medium = r.o.Medium
 }
@@ -47,7 +47,7 @@ func (r *rig) whileOff(fn func() error) {
 }
 
 func (r *rig) addB() {
-	_, err := r.Add(Setting{r.b, limit})
+	_, err := r.Add(DiskSpec{r.b, limit})
 	must(r.t, err)
 }
 

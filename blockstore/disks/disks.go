@@ -18,8 +18,8 @@
 // # Locks
 //
 //	admin          one change of the list at a time
-//	  member.busy  one opening, check or closing of a disk at a time
-//	    missed.mu, changeNote.mu
+//	  memberDisk.busy  one opening, check or closing of a disk at a time
+//	    missedDeletes.mu, changeMarker.mu
 //	    mu         everything in memory; never held during disk calls
 package disks
 
@@ -73,8 +73,8 @@ type Options struct {
 	OnChange func(losses uint64)
 	Tell     func(text, path string) // reports an event about a disk
 
-	Now    func() time.Time             // default time.Now
-	Medium func(dir string) disk.Medium // default disk.MediumOf
+	Now    func() time.Time               // default time.Now
+	Medium func(dir string) disk.MediumID // default disk.MediumOf
 }
 
 func (o Options) filled() Options {
@@ -102,24 +102,24 @@ func (o Options) filled() Options {
 	return o
 }
 
-// State is the condition of a disk.
-type State string
+// DiskState is the condition of a disk.
+type DiskState string
 
 // The states of a disk.
 const (
-	OK       State = "ok"
-	Removing State = "removing" // its data moves to the other disks
-	Missing  State = "missing"  // it is not in its directory, or does not answer
-	Failed   State = "failed"   // it has returned errors
+	OK       DiskState = "ok"
+	Removing DiskState = "removing" // its data moves to the other disks
+	Missing  DiskState = "missing"  // it is not in its directory, or does not answer
+	Failed   DiskState = "failed"   // it has returned errors
 )
 
 // Store is a blockstore.Store on all disks of a peer. Run must run for background work.
 type Store struct {
 	o     Options
 	log   *slog.Logger
-	first *member
+	first *memberDisk
 
-	now    atomic.Pointer[layout]
+	now    atomic.Pointer[diskLayout]
 	losses atomic.Uint64
 	moves  atomic.Uint64 // rises before extents that have moved are deleted from their old disk
 	kick   chan struct{} // wakes Run
@@ -128,39 +128,39 @@ type Store struct {
 	begun, closing atomic.Bool // Open has returned; Close was called
 
 	admin clock.Mutex
-	given []Setting // the settings of the last start; guarded by admin
+	given []DiskSpec // the settings of the last start; guarded by admin
 
 	mu      sync.Mutex
-	members []*member // the first disk, then the others in the order of the list
+	members []*memberDisk // the first disk, then the others in the order of the list
 }
 
-// member is a disk of this peer, whether or not it is there.
-type member struct {
+// memberDisk is a disk of this peer, whether or not it is there.
+type memberDisk struct {
 	id     [16]byte
-	missed *missed
-	note   changeNote
+	missed *missedDeletes
+	note   changeMarker
 	wake   chan struct{} // makes its watcher look at once
 	busy   clock.Mutex
 
 	// Guarded by Store.mu.
-	entry
-	open    *opened // nil: its store is closed
-	state   State   // OK, Missing or Failed; "" before the first look
+	listEntry
+	open    *openDisk // nil: its store is closed
+	state   DiskState // OK, Missing or Failed; "" before the first look
 	problem string
-	since   time.Time // when it was lost
-	retry   time.Time // the next attempt to open it
-	rebuild *rebuild  // nil unless an opening rebuilds its index
-	late    bool      // it has been missing since Open, and no event has said so
-	reopen  bool      // a person has asked for another attempt
-	dropped bool      // it is not in the list any more
+	since   time.Time        // when it was lost
+	retry   time.Time        // the next attempt to open it
+	rebuild *rebuildProgress // nil unless an opening rebuilds its index
+	late    bool             // it has been missing since Open, and no event has said so
+	reopen  bool             // a person has asked for another attempt
+	dropped bool             // it is not in the list any more
 }
 
-// opened is a disk from the opening of its store to the closing.
-type opened struct {
+// openDisk is a disk from the opening of its store to the closing.
+type openDisk struct {
 	*segment.Store
-	*member
-	watched    *disk.Watched // nil for the first disk
-	dir        string        // of the segments
+	*memberDisk
+	watched    *disk.WatchedDir // nil for the first disk
+	dir        string           // of the segments
 	fileSystem string
 	stamp      string
 	stampFile  fs.FileInfo
@@ -172,7 +172,7 @@ type opened struct {
 	overdue  atomic.Bool   // it has stood still for longer than waking explains
 	promised atomic.Uint64 // the store's Mark after the last change that has succeeded
 	usedAt   atomic.Int64  // the last read or write of blocks, in Unix nanoseconds
-	measured atomic.Pointer[space]
+	measured atomic.Pointer[diskSpace]
 	stop     func() // ends the store's Run; nil: it does not run. Guarded by busy
 
 	reclaimed atomic.Bool // see Returning
@@ -184,12 +184,12 @@ type opened struct {
 	sealed  bool // it is empty and about to be closed; guarded by Store.mu
 }
 
-// layout says which disks are used for what. It never changes.
-type layout struct {
+// diskLayout says which disks are used for what. It never changes.
+type diskLayout struct {
 	only   *segment.Store // not nil if this peer has a single disk
-	usable []*opened
-	failed []*opened // their synced extents may still be readable
-	out    []*member // all that are not usable
+	usable []*openDisk
+	failed []*openDisk   // their synced extents may still be readable
+	out    []*memberDisk // all that are not usable
 }
 
 // openWithin is how long Open waits for further disks. A slower one counts as missing until it is open.
@@ -208,7 +208,7 @@ func Open(o Options) (*Store, error) {
 	}
 
 	s.given = l.Given
-	s.members = []*member{s.first}
+	s.members = []*memberDisk{s.first}
 	for _, e := range l.Disks {
 		m := s.newMember(e)
 		m.state = ""
@@ -236,11 +236,11 @@ func Open(o Options) (*Store, error) {
 func (s *Store) openFirst() error {
 	dir := filepath.Join(s.o.Data, "blocks")
 	o := s.o.First
-	o.Capacity = s.initialCapacity(Setting{s.o.Data, o.Capacity})
+	o.Capacity = s.initialCapacity(DiskSpec{s.o.Data, o.Capacity})
 
-	identified := func(id segment.Identity) *member {
+	identified := func(id segment.Identity) *memberDisk {
 		if s.first == nil {
-			s.first = s.newMember(entry{Store: id.Store, Setting: Setting{s.o.Data, s.o.First.Capacity}})
+			s.first = s.newMember(listEntry{Store: id.Store, DiskSpec: DiskSpec{s.o.Data, s.o.First.Capacity}})
 		}
 		return s.first
 	}
@@ -250,7 +250,7 @@ func (s *Store) openFirst() error {
 	if err != nil {
 		return err
 	}
-	d := &opened{Store: store, member: identified(store.Identity()), dir: dir, fileSystem: disk.FileSystemOf(dir),
+	d := &openDisk{Store: store, memberDisk: identified(store.Identity()), dir: dir, fileSystem: disk.FileSystemOf(dir),
 		lost: make(chan struct{})}
 	if err := d.missed.load(store); err != nil {
 		return errors.Join(err, store.Close())
@@ -263,8 +263,9 @@ func (s *Store) openFirst() error {
 	return nil
 }
 
-func (s *Store) newMember(e entry) *member {
-	return &member{id: e.Store, entry: e, wake: make(chan struct{}, 1), missed: &missed{dir: s.home(e.Store)}}
+func (s *Store) newMember(e listEntry) *memberDisk {
+	return &memberDisk{id: e.Store, listEntry: e, wake: make(chan struct{}, 1),
+		missed: &missedDeletes{dir: s.home(e.Store)}}
 }
 
 // home returns the directory in which the data directory keeps what it knows of a disk.
@@ -272,7 +273,7 @@ func (s *Store) home(id storeID) string { return filepath.Join(s.o.Data, "disks"
 
 // publishLocked makes calls use the members as they are now.
 func (s *Store) publishLocked() {
-	l := &layout{}
+	l := &diskLayout{}
 	for _, m := range s.members {
 		switch {
 		case m.state == OK && m.open == nil: // its removal is ending
@@ -292,10 +293,10 @@ func (s *Store) publishLocked() {
 }
 
 // all returns the members.
-func (s *Store) all() []*member {
+func (s *Store) all() []*memberDisk {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]*member(nil), s.members...)
+	return append([]*memberDisk(nil), s.members...)
 }
 
 // Identity returns the identity of the first store.
@@ -331,7 +332,7 @@ func (s *Store) Awaits() bool {
 }
 
 // repairAtLocked returns the end of a disk's grace time, or zero if it has none now.
-func (s *Store) repairAtLocked(m *member) time.Time {
+func (s *Store) repairAtLocked(m *memberDisk) time.Time {
 	end := m.since.Add(s.o.Grace)
 	if m.state == OK || m.state == Failed || !s.o.Now().Before(end) {
 		return time.Time{}
@@ -382,7 +383,7 @@ func (s *Store) Close() error {
 	}
 	closing.Wait()
 
-	s.now.Store(&layout{only: s.first.open.Store})
+	s.now.Store(&diskLayout{only: s.first.open.Store})
 	errs[0] = s.first.open.Store.Close()
 	return errors.Join(errs...)
 }
@@ -392,7 +393,7 @@ const hungAfter = 2 * time.Second
 
 // unlessHung returns the result of fn. It abandons fn if m is not usable and fn takes long, because a call to a dead
 // disk may never return.
-func (s *Store) unlessHung(m *member, fn func() error) error {
+func (s *Store) unlessHung(m *memberDisk, fn func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- fn() }()
 	for {

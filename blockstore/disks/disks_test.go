@@ -48,7 +48,7 @@ func newRig(t *testing.T) *rig {
 		Now:   func() time.Time { return time.Now().Add(time.Duration(r.later.Load())) }}
 	r.reopen()
 	t.Cleanup(func() { must(t, r.Close()) })
-	must(t, r.Apply([]Setting{{r.b, limit}, {r.c, limit}}))
+	must(t, r.Apply([]DiskSpec{{r.b, limit}, {r.c, limit}}))
 	return r
 }
 
@@ -110,7 +110,7 @@ func (r *rig) lacks(n int) {
 	}
 }
 
-func (r *rig) info(path string) Info {
+func (r *rig) info(path string) DiskInfo {
 	r.t.Helper()
 	i, err := r.Find(path)
 	must(r.t, err)
@@ -146,7 +146,7 @@ func TestContract(t *testing.T) {
 			Free: func(string) (int64, error) { return 1 << 40, nil }})
 		must(t, err)
 		t.Cleanup(func() { must(t, s.Close()) })
-		must(t, s.Apply([]Setting{{t.TempDir(), limit}}))
+		must(t, s.Apply([]DiskSpec{{t.TempDir(), limit}}))
 		return s
 	})
 }
@@ -169,7 +169,7 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 	r.fill()
 	r.reopen()
 	r.fill()
-	if _, err := r.Add(Setting{r.b, limit}); !errors.Is(err, fault.Conflict) {
+	if _, err := r.Add(DiskSpec{r.b, limit}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("adding the empty mount point: %v", err)
 	}
 	if left, _ := os.ReadDir(r.b); len(left) > 0 {
@@ -237,7 +237,7 @@ func TestSwappedClonedAndForeignDisks(t *testing.T) {
 
 	clone := t.TempDir()
 	must(t, os.CopyFS(clone, os.DirFS(r.b)))
-	if _, err := r.Add(Setting{clone, limit}); !errors.Is(err, fault.Conflict) {
+	if _, err := r.Add(DiskSpec{clone, limit}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("adding a clone: %v", err)
 	}
 	// The clone and the original each get extents that the other lacks. The original's stream is the longer one.
@@ -259,7 +259,7 @@ func TestSwappedClonedAndForeignDisks(t *testing.T) {
 	foreign, err := segment.Open(filepath.Join(other, Folder), segment.Options{Owner: "you"})
 	must(t, err)
 	must(t, foreign.Close())
-	if _, err := r.Add(Setting{other, limit}); !errors.Is(err, fault.Conflict) {
+	if _, err := r.Add(DiskSpec{other, limit}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("adding another peer's disk: %v", err)
 	}
 	r.unmount(r.b)
@@ -275,7 +275,7 @@ func TestRefusedDirectories(t *testing.T) {
 	r := newRig(t)
 	file := filepath.Join(r.b, "file")
 	must(t, os.WriteFile(file, nil, 0o600))
-	for at, want := range map[Setting]fault.Kind{
+	for at, want := range map[DiskSpec]fault.Kind{
 		{t.TempDir(), 0}:                 fault.Refused, // the same file system
 		{t.TempDir(), 1 << 50}:           fault.Refused,
 		{filepath.Join(r.b, "x"), limit}: fault.NotExist,
@@ -284,7 +284,7 @@ func TestRefusedDirectories(t *testing.T) {
 		{r.b + "\x1b[2J", limit}:         fault.Invalid,
 	} {
 		_, err := r.Add(at)
-		if checked := Check(r.o, []Setting{at}); !errors.Is(err, want) || !errors.Is(checked, want) {
+		if checked := Check(r.o, []DiskSpec{at}); !errors.Is(err, want) || !errors.Is(checked, want) {
 			t.Errorf("%+v: %v and %v, want %v", at, err, checked, want)
 		}
 	}
@@ -331,7 +331,7 @@ func TestFailedDisk(t *testing.T) {
 	if used, err := segment.Used(filepath.Join(r.b, Folder)); err != nil || !used {
 		t.Errorf("the files of a disk that was given up are gone: %v", err)
 	}
-	_, err := r.Add(Setting{r.b, limit})
+	_, err := r.Add(DiskSpec{r.b, limit})
 	must(t, err)
 	r.lacks(0)
 }
@@ -344,7 +344,7 @@ func TestHungDiskIsLost(t *testing.T) {
 	defer close(release)
 	wait := r.unlessLost(t.Context(), d, func() error { <-release; return nil })
 	d.looking.Add(1)
-	var hangs map[*opened]hang
+	var hangs map[*openDisk]hangState
 	for range hangLooks + 1 {
 		if !r.Whole() {
 			t.Fatal("it was lost too early")
@@ -381,7 +381,7 @@ func TestRemoval(t *testing.T) {
 		t.Fatalf("%d of %d bytes: %+v", r.Usage().Live, live, r.Disks())
 	}
 	r.reopen()
-	must(t, r.Apply([]Setting{{r.b, limit}, {r.c, limit}}))
+	must(t, r.Apply([]DiskSpec{{r.b, limit}, {r.c, limit}}))
 	r.lacks(0)
 	if left, _ := os.ReadDir(r.b); len(left) > 0 || len(r.Disks()) != 2 {
 		t.Errorf("%v is left: %+v", left, r.Disks())

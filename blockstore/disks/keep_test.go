@@ -20,7 +20,7 @@ func TestNoDiskInsideAnother(t *testing.T) {
 	inner := filepath.Join(r.b, Folder, "inner")
 	must(t, os.Mkdir(inner, 0o700))
 	for _, path := range []string{filepath.Dir(inner), inner, filepath.Join(r.o.Data, "disks")} {
-		if _, err := r.Add(Setting{path, limit}); !errors.Is(err, fault.Invalid) {
+		if _, err := r.Add(DiskSpec{path, limit}); !errors.Is(err, fault.Invalid) {
 			t.Errorf("adding %s: %v", path, err)
 		}
 	}
@@ -74,7 +74,7 @@ func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
 	r.lookAtAll()
 	must(t, r.Remove(r.info(r.b).ID, true))
 	must(t, r.Put(ctx, r.lacking()...))
-	_, err := r.Add(Setting{away, limit})
+	_, err := r.Add(DiskSpec{away, limit})
 	must(t, err)
 	if !r.doChores(ctx) || r.Usage().Live != live {
 		t.Errorf("%d bytes are stored, want %d", r.Usage().Live, live)
@@ -90,12 +90,13 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	from := r.Store.all()[1].open
 	r.all = append(r.all, b)
 	heal := func(first, end uint32) error {
-		return from.Mend(ctx, blockstore.Patch{ID: b.ID, Blocks: 20, Set: blockset.Of(first, end-first), Note: b.Note,
+		return from.Mend(ctx, blockstore.RepairPatch{ID: b.ID, Blocks: 20, Set: blockset.Of(first, end-first),
+			Note: b.Note,
 			Data: b.Data[first*blockstore.Size : end*blockstore.Size], Sums: b.Sums[first:end]})
 	}
 	must(t, heal(0, 10))
 	must(t, r.Remove(r.info(r.b).ID, false))
-	_, err := r.moveAll(ctx, from, func() bool { return true }, func(id blockstore.ID) (*opened, error) {
+	_, err := r.moveAll(ctx, from, func() bool { return true }, func(id blockstore.ID) (*openDisk, error) {
 		to, err := r.copy(ctx, from, id, false)
 		return to, errors.Join(err, heal(10, 20))
 	})
@@ -123,7 +124,7 @@ func TestDiskThatIsTakenBackKeepsItsLimit(t *testing.T) {
 	r.fill()
 	add := func(path string, want int64) {
 		t.Helper()
-		_, err := r.Add(Setting{Path: path})
+		_, err := r.Add(DiskSpec{Path: path})
 		must(t, err)
 		if got := r.info(path).Limit; got != want {
 			t.Errorf("the limit is %d, want %d", got, want)

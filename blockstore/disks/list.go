@@ -20,28 +20,28 @@ const (
 	disksMax = 64 // further disks of a peer
 )
 
-// Setting names a further disk.
-type Setting struct {
+// DiskSpec names a further disk.
+type DiskSpec struct {
 	Path  string `json:"path"`            // absolute
 	Limit int64  `json:"limit,omitempty"` // bytes that it may take; 0: it follows the free space
 }
 
-// list is the content of ListFile.
-type list struct {
-	Schema int       `json:"schema"`
-	Disks  []entry   `json:"disks"`
-	Given  []Setting `json:"given,omitempty"` // the settings that were applied; see Apply
+// diskList is the content of ListFile.
+type diskList struct {
+	Schema int         `json:"schema"`
+	Disks  []listEntry `json:"disks"`
+	Given  []DiskSpec  `json:"given,omitempty"` // the settings that were applied; see Apply
 }
 
-// entry is a further disk in the list.
-type entry struct {
+// listEntry is a further disk in the list.
+type listEntry struct {
 	Store storeID `json:"store"`
-	Setting
-	Removal *removal `json:"removal,omitempty"`
+	DiskSpec
+	Removal *removalOrder `json:"removal,omitempty"`
 }
 
-// removal is the order to empty a disk. It never changes.
-type removal struct {
+// removalOrder is the order to empty a disk. It never changes.
+type removalOrder struct {
 	Bytes int64 `json:"bytes"`           // on the disk when the removal began
 	Force bool  `json:"force,omitempty"` // give up blocks that cannot be read
 }
@@ -60,7 +60,7 @@ func (id *storeID) UnmarshalText(b []byte) error {
 	return err
 }
 
-func readList(data string) (l list, err error) {
+func readList(data string) (l diskList, err error) {
 	path := filepath.Join(data, ListFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,12 +80,12 @@ func readList(data string) (l list, err error) {
 }
 
 // Listed returns the further disks of a peer that does not run. Each is OK if it is in its directory, or else Missing.
-func Listed(data string) ([]Info, error) {
+func Listed(data string) ([]DiskInfo, error) {
 	l, err := readList(data)
-	var all []Info
+	var all []DiskInfo
 	for _, e := range l.Disks {
-		i := Info{ID: e.Store.String(), Setting: e.Setting, State: OK}
-		if !slices.ContainsFunc(l.Disks, func(at entry) bool { return IDAt(at.Path) == i.ID }) {
+		i := DiskInfo{ID: e.Store.String(), DiskSpec: e.DiskSpec, State: OK}
+		if !slices.ContainsFunc(l.Disks, func(at listEntry) bool { return IDAt(at.Path) == i.ID }) {
 			i.State = Missing
 			i.Problem = notThere
 		}
@@ -104,11 +104,11 @@ func IDAt(path string) string {
 }
 
 // save writes the list as edit changes it, and leaves the members as they are. admin is held.
-func (s *Store) save(edit func([]entry) []entry) error {
-	l := list{Schema: 1, Given: s.given, Disks: []entry{}}
+func (s *Store) save(edit func([]listEntry) []listEntry) error {
+	l := diskList{Schema: 1, Given: s.given, Disks: []listEntry{}}
 	s.mu.Lock()
 	for _, m := range s.members[1:] {
-		l.Disks = append(l.Disks, m.entry)
+		l.Disks = append(l.Disks, m.listEntry)
 	}
 	s.mu.Unlock()
 	if edit != nil {
@@ -122,8 +122,8 @@ func (s *Store) save(edit func([]entry) []entry) error {
 }
 
 // update changes the entry of m, first on disk. admin is held.
-func (s *Store) update(m *member, change func(*entry)) error {
-	err := s.save(func(all []entry) []entry {
+func (s *Store) update(m *memberDisk, change func(*listEntry)) error {
+	err := s.save(func(all []listEntry) []listEntry {
 		for i := range all {
 			if all[i].Store == m.id {
 				change(&all[i])
@@ -134,7 +134,7 @@ func (s *Store) update(m *member, change func(*entry)) error {
 	if err == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		change(&m.entry)
+		change(&m.listEntry)
 	}
 	return err
 }

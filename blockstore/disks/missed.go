@@ -32,10 +32,10 @@ const (
 // missedPage is the number of missed deletes that are in memory at once.
 var missedPage = caps.New("missed deletes in memory", 1<<18, 7)
 
-// missed remembers the deletes that a disk has missed, so that it can catch up when it is back. They stay in freedFile,
-// which consists of sorted runs once it is loaded. Losing a delete only wastes space, so additions are not synced.
-// Losing the cancellation of one would destroy a copy.
-type missed struct {
+// missedDeletes remembers the deletes that a disk has missed, so that it can catch up when it is back. They stay in
+// freedFile, which consists of sorted runs once it is loaded. Losing a delete only wastes space, so additions are not
+// synced. Losing the cancellation of one would destroy a copy.
+type missedDeletes struct {
 	dir  string
 	away atomic.Bool // the disk was lost since the last load
 	due  atomic.Bool // the disk is back, and has not caught up
@@ -75,7 +75,7 @@ func decodeSpans(b []byte) (spans []blockstore.Span, intact bool) {
 }
 
 // withFile calls fn with freedFile, under mu.
-func (m *missed) withFile(fn func(disk.File) error) error {
+func (m *missedDeletes) withFile(fn func(disk.File) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := disk.MkdirAll(m.dir); err != nil {
@@ -84,7 +84,7 @@ func (m *missed) withFile(fn func(disk.File) error) error {
 	return m.withFileLocked(fn)
 }
 
-func (m *missed) withFileLocked(fn func(disk.File) error) error {
+func (m *missedDeletes) withFileLocked(fn func(disk.File) error) error {
 	f, err := disk.Dir(m.dir).Open(freedFile, true)
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func writeSpans(f disk.File, at int64, list []blockstore.Span) error {
 }
 
 // end returns the end of the last run.
-func (m *missed) end() int64 {
+func (m *missedDeletes) end() int64 {
 	if len(m.runs) == 0 {
 		return 0
 	}
@@ -124,7 +124,7 @@ func (m *missed) end() int64 {
 }
 
 // addRun sorts spans, and writes them behind the last run.
-func (m *missed) addRun(f disk.File, list []blockstore.Span) error {
+func (m *missedDeletes) addRun(f disk.File, list []blockstore.Span) error {
 	if len(list) == 0 {
 		return nil
 	}
@@ -138,7 +138,7 @@ func (m *missed) addRun(f disk.File, list []blockstore.Span) error {
 }
 
 // add records deletes, unless the disk has come back and caught up meanwhile.
-func (m *missed) add(list []blockstore.Span) error {
+func (m *missedDeletes) add(list []blockstore.Span) error {
 	return m.withFile(func(f disk.File) error {
 		switch size, err := f.Size(); {
 		case err != nil || size >= freedMax || len(list) == 0:
@@ -153,7 +153,7 @@ func (m *missed) add(list []blockstore.Span) error {
 }
 
 // load sorts the deletes when the disk is opened. It keeps those of blocks that the store has now.
-func (m *missed) load(store *segment.Store) error {
+func (m *missedDeletes) load(store *segment.Store) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.runs = nil
@@ -175,7 +175,7 @@ func (m *missed) load(store *segment.Store) error {
 
 // filter turns freedFile into runs, and removes keptFile. It works in place, so it needs no room. An interruption may
 // repeat or lose some deletes.
-func (m *missed) filter(store *segment.Store, f disk.File) error {
+func (m *missedDeletes) filter(store *segment.Store, f disk.File) error {
 	b, err := os.ReadFile(filepath.Join(m.dir, keptFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -232,7 +232,7 @@ func (r sortedRun) mayHave(id blockstore.ID) bool {
 
 // find returns the deletes of an extent that are not canceled, and their offsets. If the file is damaged, a search may
 // miss some, so find cancels all deletes.
-func (m *missed) find(f disk.File, id blockstore.ID) (list []blockstore.Span, offsets []int64, err error) {
+func (m *missedDeletes) find(f disk.File, id blockstore.ID) (list []blockstore.Span, offsets []int64, err error) {
 	b := make([]byte, spanBytes)
 	intact := true
 	read := func(at int64) (s blockstore.Span) {
@@ -267,7 +267,7 @@ func (m *missed) find(f disk.File, id blockstore.ID) (list []blockstore.Span, of
 	return list, offsets, nil
 }
 
-func (m *missed) cancelAll(f disk.File) error {
+func (m *missedDeletes) cancelAll(f disk.File) error {
 	err := errors.Join(f.Truncate(0), f.Sync())
 	if err == nil {
 		m.runs = nil
@@ -277,12 +277,12 @@ func (m *missed) cancelAll(f disk.File) error {
 
 // keep cancels the deletes of an extent, which is about to be stored on the disk again. If there are any, it first
 // passes them to before, unless that is nil.
-func (m *missed) keep(id blockstore.ID, before func([]blockstore.Span) error) error {
+func (m *missedDeletes) keep(id blockstore.ID, before func([]blockstore.Span) error) error {
 	return m.keepAll([]blockstore.ID{id}, before)
 }
 
 // keepAll is keep for many extents, with one sync.
-func (m *missed) keepAll(ids []blockstore.ID, before func([]blockstore.Span) error) error {
+func (m *missedDeletes) keepAll(ids []blockstore.ID, before func([]blockstore.Span) error) error {
 	if !m.due.Load() {
 		return nil
 	}
@@ -317,7 +317,7 @@ func (m *missed) keepAll(ids []blockstore.ID, before func([]blockstore.Span) err
 
 // pending returns a page of the deletes, as far as the store has not carried them out, and the offset of the next
 // page. That is 0 after the last one.
-func (m *missed) pending(
+func (m *missedDeletes) pending(
 	ctx context.Context, store *segment.Store, at int64,
 ) (left []blockstore.Span, next int64, err error) {
 	var all []blockstore.Span
@@ -339,7 +339,7 @@ func (m *missed) pending(
 }
 
 // carryOut deletes the given spans, as far as they are among the deletes, and were not kept meanwhile.
-func (m *missed) carryOut(ctx context.Context, store *segment.Store, list []blockstore.Span) error {
+func (m *missedDeletes) carryOut(ctx context.Context, store *segment.Store, list []blockstore.Span) error {
 	for part := range slices.Chunk(list, listStep) {
 		if err := m.withFile(func(f disk.File) error {
 			var due []blockstore.Span
@@ -362,7 +362,7 @@ func (m *missed) carryOut(ctx context.Context, store *segment.Store, list []bloc
 }
 
 // forget syncs the deletes that were carried out, and forgets all.
-func (m *missed) forget(ctx context.Context, store *segment.Store) error {
+func (m *missedDeletes) forget(ctx context.Context, store *segment.Store) error {
 	if err := store.Sync(ctx); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // missAll deletes all extents while disk b is out of use. It returns those on b, and the folder with b's files.
-func (r *rig) missAll() (onB []listed, dir string) {
+func (r *rig) missAll() (onB []listedExtent, dir string) {
 	r.fill()
 	d := r.openOf(r.at(r.b))
 	onB, err := page(r.t.Context(), d.Store, blockstore.ID{})
@@ -92,7 +92,7 @@ func TestLossOfADiskOutlastsARestart(t *testing.T) {
 	r.o.Reclaims = true
 	r.o.Grace = time.Hour
 	r.reopen()
-	for _, state := range []State{Failed, Missing} { // the second one is within its grace time
+	for _, state := range []DiskState{Failed, Missing} { // the second one is within its grace time
 		r.lose(r.openOf(r.at(r.c)), Missing, "a test") // its grace time does not cover the other disk
 		r.lose(r.openOf(r.at(r.b)), state, "a test")
 		must(t, errors.Join(r.NoteAbsent(), r.NoteLost()))

@@ -23,14 +23,14 @@ const stampFile = "stamp"
 // identify returns the identity of the store in a disk's directory. It returns fs.ErrNotExist if there is none, and
 // changes nothing.
 func identify(path string) (segment.Identity, error) {
-	return segment.ReadIdentity(disk.ReadOnly(filepath.Join(path, Folder)))
+	return segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(path, Folder)))
 }
 
 // openAt opens the store of m, which is in path, or creates it there.
-func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
+func (s *Store) openAt(m *memberDisk, at DiskSpec, create bool) (*openDisk, error) {
 	dir := filepath.Join(at.Path, Folder)
 	home := s.home(m.id)
-	d := &opened{member: m, dir: dir, watched: &disk.Watched{Dir: disk.Dir(dir)},
+	d := &openDisk{memberDisk: m, dir: dir, watched: &disk.WatchedDir{Dir: disk.Dir(dir)},
 		fileSystem: disk.FileSystemOf(at.Path), lost: make(chan struct{})}
 
 	o := s.o.First
@@ -39,7 +39,7 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	o.IndexFree = s.o.First.Free
 	o.Free = func() (int64, error) { return s.o.Free(at.Path) }
 	o.Log = s.log.With("disk", at.Path)
-	o.OnReplay = func(p segment.Progress) bool { return s.onReplay(m, p) }
+	o.OnReplay = func(p segment.ReplayProgress) bool { return s.onReplay(m, p) }
 	o.OnNewIndex = func(segment.Identity) { s.noteChange(m) }
 	o.Capacity = s.initialCapacity(at)
 	if d.fileSystem != s.first.open.fileSystem {
@@ -76,7 +76,7 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 
 // restamp writes a new random stamp to the disk and beside its index. If the old stamps differ, the index was last used
 // with a clone of the disk, and is removed: the store then rebuilds it.
-func (d *opened) restamp(home, index string) error {
+func (d *openDisk) restamp(home, index string) error {
 	lock, err := d.watched.Lock() // a copy of the data directory must not disturb the peer that runs
 	if err != nil {
 		return err
@@ -126,12 +126,12 @@ func (d *opened) restamp(home, index string) error {
 
 // inPlace returns fault.NotExist if the disk's directory has lost the open store. The page cache answers it, and
 // the access time stays, so a sleeping disk does not wake up.
-func (d *opened) inPlace() error {
+func (d *openDisk) inPlace() error {
 	path := filepath.Join(d.dir, stampFile)
 	info, err := os.Stat(path)
 	var stamp []byte
 	if err == nil {
-		stamp, err = disk.ReadOnly(d.dir).ReadAll(stampFile)
+		stamp, err = disk.ReadOnlyDir(d.dir).ReadAll(stampFile)
 	}
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && (!os.SameFile(info, d.stampFile) || string(stamp) != d.stamp)) {
 		return fault.NotExist
@@ -140,8 +140,8 @@ func (d *opened) inPlace() error {
 }
 
 // probe writes a sector to the disk and syncs it.
-func (d *opened) probe() error {
-	w := &disk.Watched{Dir: d.watched.Dir}
+func (d *openDisk) probe() error {
+	w := &disk.WatchedDir{Dir: d.watched.Dir}
 	if err := w.OpenProbe(); err != nil {
 		return err
 	}
@@ -150,13 +150,13 @@ func (d *opened) probe() error {
 }
 
 // close ends the store's background work and closes it. busy is held.
-func (d *opened) close() error {
+func (d *openDisk) close() error {
 	d.halt()
 	return d.Store.Close()
 }
 
 // halt ends the store's background work. busy is held.
-func (d *opened) halt() {
+func (d *openDisk) halt() {
 	if d.stop != nil {
 		d.stop()
 		d.stop = nil

@@ -13,10 +13,10 @@ import (
 )
 
 var (
-	_ blockstore.Raw        = (*Store)(nil)
-	_ blockstore.Lender     = (*Store)(nil)
-	_ blockstore.Lister     = (*Store)(nil)
-	_ blockstore.NoteReader = (*Store)(nil)
+	_ blockstore.RawReader   = (*Store)(nil)
+	_ blockstore.BlockLender = (*Store)(nil)
+	_ blockstore.Lister      = (*Store)(nil)
+	_ blockstore.OwnerReader = (*Store)(nil)
 )
 
 // Get implements blockstore.Store.
@@ -24,20 +24,20 @@ func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
 	return s.read(ctx, span.Extent, func(d *segment.Store) error { return d.Get(ctx, span, p) })
 }
 
-// GetRaw implements blockstore.Raw.
+// GetRaw implements blockstore.RawReader.
 func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
 	return s.read(ctx, span.Extent, func(d *segment.Store) error { return d.GetRaw(ctx, span, p, sums) })
 }
 
-// Lend implements blockstore.Lender.
+// Lend implements blockstore.BlockLender.
 func (s *Store) Lend(
 	ctx context.Context, span blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
 ) error {
 	return s.read(ctx, span.Extent, func(d *segment.Store) error { return d.Lend(ctx, span, p, use) })
 }
 
-// NoteOf implements blockstore.NoteReader.
-func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.Note, blocks uint32, err error) {
+// NoteOf implements blockstore.OwnerReader.
+func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.ExtentOwner, blocks uint32, err error) {
 	err = s.read(ctx, id, func(d *segment.Store) (err error) {
 		n, blocks, err = d.NoteOf(ctx, id)
 		return err
@@ -84,7 +84,7 @@ func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Sto
 }
 
 // each calls fn for all usable disks. It calls reset and begins again if an extent may have moved meanwhile.
-func (s *Store) each(reset func(), fn func(*opened) error) error {
+func (s *Store) each(reset func(), fn func(*openDisk) error) error {
 	for {
 		moves := s.moves.Load()
 		l := s.now.Load()
@@ -117,7 +117,7 @@ func (s *Store) union(
 	if only := s.now.Load().only; only != nil {
 		return ask(only, ctx, id)
 	}
-	err = s.each(func() { all = nil }, func(d *opened) error {
+	err = s.each(func() { all = nil }, func(d *openDisk) error {
 		set, err := ask(d.Store, ctx, id)
 		all = all.Union(set)
 		return err
@@ -127,11 +127,11 @@ func (s *Store) union(
 
 // Examine implements blockstore.Mender. If several disks have the extent, a block is bad if one of them has let it rot,
 // because a reader may get that one.
-func (s *Store) Examine(ctx context.Context, id blockstore.ID) (all blockstore.Condition, err error) {
+func (s *Store) Examine(ctx context.Context, id blockstore.ID) (all blockstore.ExtentHealth, err error) {
 	if only := s.now.Load().only; only != nil {
 		return only.Examine(ctx, id)
 	}
-	err = s.each(func() { all = blockstore.Condition{} }, func(d *opened) error {
+	err = s.each(func() { all = blockstore.ExtentHealth{} }, func(d *openDisk) error {
 		c, err := d.Examine(ctx, id)
 		if len(c.Bad) > 0 {
 			d.doubted.Store(true)
@@ -149,8 +149,8 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (all blockstore.C
 	return all, err
 }
 
-// listed is an extent with its number of live blocks.
-type listed struct {
+// listedExtent is an extent with its number of live blocks.
+type listedExtent struct {
 	id     blockstore.ID
 	blocks uint32
 }
@@ -159,9 +159,9 @@ type listed struct {
 const listStep = 1024
 
 // page returns the next extents of a store, at most listStep.
-func page(ctx context.Context, store *segment.Store, after blockstore.ID) (list []listed, err error) {
+func page(ctx context.Context, store *segment.Store, after blockstore.ID) (list []listedExtent, err error) {
 	err = store.List(ctx, after, func(id blockstore.ID, blocks uint32) bool {
-		list = append(list, listed{id, blocks})
+		list = append(list, listedExtent{id, blocks})
 		return len(list) < listStep
 	})
 	return list, err
@@ -173,8 +173,8 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstor
 		return only.List(ctx, after, fn)
 	}
 	for {
-		var all []listed
-		err := s.each(func() { all = nil }, func(d *opened) error {
+		var all []listedExtent
+		err := s.each(func() { all = nil }, func(d *openDisk) error {
 			list, err := page(ctx, d.Store, after)
 			all = append(all, list...)
 			return err
@@ -182,8 +182,8 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstor
 		if err != nil || len(all) == 0 {
 			return err
 		}
-		slices.SortFunc(all, func(a, b listed) int { return bytes.Compare(a.id[:], b.id[:]) })
-		all = slices.CompactFunc(all, func(a, b listed) bool { return a.id == b.id })
+		slices.SortFunc(all, func(a, b listedExtent) int { return bytes.Compare(a.id[:], b.id[:]) })
+		all = slices.CompactFunc(all, func(a, b listedExtent) bool { return a.id == b.id })
 		for _, x := range all[:min(len(all), listStep)] { // beyond that, a disk may have more
 			after = x.id
 			if !fn(x.id, x.blocks) {
@@ -203,5 +203,5 @@ func (s *Store) Unread() (pages int) {
 
 // VerifyIndex reads all indexes from the disk and checks their sums; see segment.Store.VerifyIndex.
 func (s *Store) VerifyIndex() error {
-	return s.each(func() {}, func(d *opened) error { return d.VerifyIndex() })
+	return s.each(func() {}, func(d *openDisk) error { return d.VerifyIndex() })
 }

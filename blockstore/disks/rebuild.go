@@ -6,16 +6,16 @@ import (
 	"dfs/blockstore/segment"
 )
 
-// rebuild is the last report of a disk whose index is being rebuilt.
-type rebuild struct {
-	segment.Progress
+// rebuildProgress is the last report of a disk whose index is being rebuilt.
+type rebuildProgress struct {
+	segment.ReplayProgress
 	at time.Time
 }
 
 // onReplay is segment.Options.OnReplay for a further disk. The rebuild stops if the disk is no longer needed.
-func (s *Store) onReplay(m *member, p segment.Progress) bool {
+func (s *Store) onReplay(m *memberDisk, p segment.ReplayProgress) bool {
 	s.mu.Lock()
-	m.rebuild = &rebuild{p, s.o.Now()}
+	m.rebuild = &rebuildProgress{p, s.o.Now()}
 	dropped := m.dropped
 	s.mu.Unlock()
 	if dropped || s.closing.Load() {
@@ -28,12 +28,12 @@ func (s *Store) onReplay(m *member, p segment.Progress) bool {
 }
 
 // rebuildsLocked reports whether the index of a disk is being rebuilt. A disk that hangs meanwhile is missing.
-func (s *Store) rebuildsLocked(m *member) bool {
+func (s *Store) rebuildsLocked(m *memberDisk) bool {
 	return m.rebuild != nil && s.o.Now().Sub(m.rebuild.at) < hangLooks*lookEvery
 }
 
 // Trouble is Describe for this disk, under a path that may be shortened.
-func (i Info) Trouble(path string) string {
+func (i DiskInfo) Trouble(path string) string {
 	if i.Rebuilds {
 		return "disk " + path + ": " + i.Problem
 	}

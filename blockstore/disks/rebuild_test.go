@@ -23,7 +23,7 @@ func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 	r.move(away, r.b)
 	reports := 0
 	r.begun.Store(false) // so that the test hears of the progress
-	r.Store.o.First.OnReplay = func(segment.Progress) bool {
+	r.Store.o.First.OnReplay = func(segment.ReplayProgress) bool {
 		if i := r.info(r.b); !r.Awaits() || r.Whole() || !strings.Contains(i.Trouble(r.b), "being rebuilt") {
 			t.Errorf("during the rebuild: awaited %t, %+v", r.Awaits(), i)
 		}
@@ -52,7 +52,7 @@ func TestRebuildDoesNotDelayTheRepairOfAnotherDisk(t *testing.T) {
 	r.unmount(r.c)
 	r.lookAtAll()
 	r.later.Add(int64(r.o.Grace))
-	r.onReplay(r.at(r.b), segment.Progress{})
+	r.onReplay(r.at(r.b), segment.ReplayProgress{})
 	if r.Awaits() {
 		t.Error("a missing disk is awaited beyond its grace time")
 	}

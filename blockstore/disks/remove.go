@@ -27,14 +27,14 @@ const (
 const othersFull = "the other disks are full"
 
 // Find returns the disk with a path, or with an ID that begins with at least four given characters.
-func (s *Store) Find(name string) (Info, error) {
+func (s *Store) Find(name string) (DiskInfo, error) {
 	all := s.Disks()
-	i := slices.IndexFunc(all, func(i Info) bool { return i.Path == name })
+	i := slices.IndexFunc(all, func(i DiskInfo) bool { return i.Path == name })
 	if i < 0 {
-		i = slices.IndexFunc(all, func(i Info) bool { return len(name) >= 4 && strings.HasPrefix(i.ID, name) })
+		i = slices.IndexFunc(all, func(i DiskInfo) bool { return len(name) >= 4 && strings.HasPrefix(i.ID, name) })
 	}
 	if i < 0 {
-		return Info{}, fault.Advise(fault.New("disk", fault.NotExist, "this peer has no disk %q", name),
+		return DiskInfo{}, fault.Advise(fault.New("disk", fault.NotExist, "this peer has no disk %q", name),
 			"dfsctl disk list, on the machine that has the disk")
 	}
 	return all[i], nil
@@ -48,7 +48,7 @@ func (s *Store) Remove(id string, force bool) error {
 	defer s.admin.Unlock()
 
 	members := s.all()
-	i := slices.IndexFunc(members, func(m *member) bool { return storeID(m.id).String() == id })
+	i := slices.IndexFunc(members, func(m *memberDisk) bool { return storeID(m.id).String() == id })
 	switch {
 	case i < 0:
 		return nil
@@ -74,7 +74,7 @@ func (s *Store) Remove(id string, force bool) error {
 	}
 
 	s.measure(s.first.open)
-	order := &removal{Bytes: d.Usage().Live, Force: force}
+	order := &removalOrder{Bytes: d.Usage().Live, Force: force}
 	if begun != nil {
 		order.Bytes = begun.Bytes
 		order.Force = force || begun.Force
@@ -85,7 +85,7 @@ func (s *Store) Remove(id string, force bool) error {
 			"dfsctl disk add another disk; or make room with dfsctl trash empty or dfsctl snapshot remove; "+
 				"or move the data to other peers first, with dfsctl peer drain")
 	}
-	if err := s.update(m, func(e *entry) { e.Removal = order }); err != nil {
+	if err := s.update(m, func(e *listEntry) { e.Removal = order }); err != nil {
 		return err
 	}
 	clock.Wake(s.chores)
@@ -103,21 +103,23 @@ func (s *Store) expendable() int64 {
 func (s *Store) RemovalWaits() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.members, func(m *member) bool { return m.Removal != nil && m.problem == othersFull })
+	return slices.ContainsFunc(s.members, func(m *memberDisk) bool {
+		return m.Removal != nil && m.problem == othersFull
+	})
 }
 
 // unlist saves the list without a disk. admin is held.
-func (s *Store) unlist(m *member) error {
-	return s.save(func(all []entry) []entry {
-		return slices.DeleteFunc(all, func(e entry) bool { return e.Store == m.id })
+func (s *Store) unlist(m *memberDisk) error {
+	return s.save(func(all []listEntry) []listEntry {
+		return slices.DeleteFunc(all, func(e listEntry) bool { return e.Store == m.id })
 	})
 }
 
 // drop forgets an unlisted disk, and closes it if it is still open. admin is held.
-func (s *Store) drop(m *member, how string) {
+func (s *Store) drop(m *memberDisk, how string) {
 	s.mu.Lock()
 	m.dropped = true
-	s.members = slices.DeleteFunc(slices.Clone(s.members), func(o *member) bool { return o == m })
+	s.members = slices.DeleteFunc(slices.Clone(s.members), func(o *memberDisk) bool { return o == m })
 	d := m.open
 	path := m.Path
 	if d != nil && !clock.Closed(d.lost) { // it has come back just now
@@ -187,7 +189,7 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 
 // tidy deletes the extents on a returned disk that were made again on another disk while it was away, and those that
 // were freed, as far as Options.Outdated permits.
-func (s *Store) tidy(ctx context.Context, d *opened) error {
+func (s *Store) tidy(ctx context.Context, d *openDisk) error {
 	if time.Now().Before(d.tidyAt) || s.returning(d) {
 		return nil
 	}
@@ -221,7 +223,7 @@ func (s *Store) tidy(ctx context.Context, d *opened) error {
 		return nil
 	}
 	defer func() { s.o.OnChange(s.losses.Load()) }()
-	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*opened, error) {
+	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*openDisk, error) {
 		return s.twin(ctx, d, id)
 	})
 	if err != nil || !done {
@@ -231,9 +233,9 @@ func (s *Store) tidy(ctx context.Context, d *opened) error {
 }
 
 // empty moves all extents off a disk, as long as its removal is wanted.
-func (s *Store) empty(ctx context.Context, d *opened) error {
+func (s *Store) empty(ctx context.Context, d *openDisk) error {
 	wanted := func() bool { return s.removalOf(d) != nil }
-	left, err := s.moveAll(ctx, d, wanted, func(id blockstore.ID) (*opened, error) {
+	left, err := s.moveAll(ctx, d, wanted, func(id blockstore.ID) (*openDisk, error) {
 		if to, err := s.twin(ctx, d, id); to != nil || err != nil {
 			return to, err
 		}
@@ -252,7 +254,7 @@ func (s *Store) empty(ctx context.Context, d *opened) error {
 // moveAll deletes the extents from d for which move returns another disk, after that disk has synced them. It returns
 // the number of the others. If move returns d itself, the extent is given up. It stops when wanted returns false.
 func (s *Store) moveAll(
-	ctx context.Context, d *opened, wanted func() bool, move func(blockstore.ID) (*opened, error),
+	ctx context.Context, d *openDisk, wanted func() bool, move func(blockstore.ID) (*openDisk, error),
 ) (left int, err error) {
 	var after blockstore.ID
 	for wanted() && !clock.Closed(d.lost) {
@@ -261,10 +263,10 @@ func (s *Store) moveAll(
 			return left, err
 		}
 
-		moved := map[*opened][]blockstore.Span{}
+		moved := map[*openDisk][]blockstore.Span{}
 		bytes := 0
 		for _, x := range list {
-			var to *opened
+			var to *openDisk
 			var live blockset.Set // blocks that are healed from now on may miss the move, and stay for the next one
 			if live, err = d.Live(ctx, x.id); err != nil {
 				break
@@ -298,7 +300,7 @@ func (s *Store) moveAll(
 }
 
 // twin returns another disk that has a good copy of all blocks that d has of an extent, or nil.
-func (s *Store) twin(ctx context.Context, d *opened, id blockstore.ID) (*opened, error) {
+func (s *Store) twin(ctx context.Context, d *openDisk, id blockstore.ID) (*openDisk, error) {
 	holders, err := s.holders(ctx, id)
 	for _, other := range holders {
 		if other == d || s.removalOf(other) != nil {
@@ -320,7 +322,7 @@ func (s *Store) twin(ctx context.Context, d *opened, id blockstore.ID) (*opened,
 
 // copy copies an extent from d to another disk, which it returns. If some blocks are bad, it reports them and returns
 // nil. With force, or if they are bad everywhere, it copies the good blocks, and returns d if there are none.
-func (s *Store) copy(ctx context.Context, d *opened, id blockstore.ID, force bool) (*opened, error) {
+func (s *Store) copy(ctx context.Context, d *openDisk, id blockstore.ID, force bool) (*openDisk, error) {
 	p, c, err := d.Export(ctx, id)
 	if err != nil {
 		return nil, err
@@ -340,7 +342,7 @@ func (s *Store) copy(ctx context.Context, d *opened, id blockstore.ID, force boo
 		return d, nil
 	}
 
-	return s.place(id, []*opened{d}, func(to *opened) error {
+	return s.place(id, []*openDisk{d}, func(to *openDisk) error {
 		before, err := to.Live(ctx, id)
 		if err == nil {
 			err = to.mend(ctx, p)
@@ -372,7 +374,7 @@ func spans(id blockstore.ID, set blockset.Set) (all []blockstore.Span) {
 }
 
 // handOver syncs the disk that has got some blocks, reads them back, and then deletes them from their old one.
-func (s *Store) handOver(ctx context.Context, from, to *opened, blocks []blockstore.Span) error {
+func (s *Store) handOver(ctx context.Context, from, to *openDisk, blocks []blockstore.Span) error {
 	if err := s.write(to, func() error { return to.Sync(ctx) }); err != nil {
 		return err
 	}
@@ -394,7 +396,7 @@ func (s *Store) handOver(ctx context.Context, from, to *opened, blocks []blockst
 }
 
 // finish closes and drops a disk if it is empty and its removal is still wanted. It deletes the disk's folder.
-func (s *Store) finish(ctx context.Context, d *opened) error {
+func (s *Store) finish(ctx context.Context, d *openDisk) error {
 	s.admin.Lock()
 	defer s.admin.Unlock()
 	s.mu.Lock()
@@ -407,7 +409,7 @@ func (s *Store) finish(ctx context.Context, d *opened) error {
 
 	rest, err := page(ctx, d.Store, blockstore.ID{})
 	if err == nil && len(rest) == 0 {
-		err = s.unlist(d.member)
+		err = s.unlist(d.memberDisk)
 	}
 	if err != nil || len(rest) > 0 {
 		s.mu.Lock()
@@ -421,7 +423,7 @@ func (s *Store) finish(ctx context.Context, d *opened) error {
 			s.log.Warn("cannot delete the empty store of a removed disk", "dir", d.dir, "err", err)
 		}
 	}
-	s.drop(d.member, "was removed")
+	s.drop(d.memberDisk, "was removed")
 	return nil
 }
 
@@ -435,7 +437,7 @@ func removeStore(dir string) error {
 }
 
 // retire closes an empty disk without counting it as lost. It reports whether that has succeeded.
-func (s *Store) retire(d *opened) bool {
+func (s *Store) retire(d *openDisk) bool {
 	d.busy.Lock()
 	defer d.busy.Unlock()
 	s.mu.Lock()

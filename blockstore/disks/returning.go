@@ -10,7 +10,7 @@ import (
 // delete nothing, because the deletes of these copies may still be on their way. The caller enters the copies that are
 // needed in the maps again, and then calls end. After a restart, a disk that has not caught up is returning again.
 func (s *Store) Returning() (end func()) {
-	var back []*opened
+	var back []*openDisk
 	for _, d := range s.now.Load().usable {
 		if s.returning(d) {
 			back = append(back, d)
@@ -27,7 +27,7 @@ func (s *Store) Returning() (end func()) {
 	}
 }
 
-func (s *Store) returning(d *opened) bool {
+func (s *Store) returning(d *openDisk) bool {
 	return s.o.Reclaims && d.missed.due.Load() && !d.reclaimed.Load()
 }
 

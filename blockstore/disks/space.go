@@ -8,10 +8,10 @@ import (
 	"dfs/net/fault"
 )
 
-var _ blockstore.Sizer = (*Store)(nil)
+var _ blockstore.UsageReporter = (*Store)(nil)
 
-// space is how much a disk can store, in bytes.
-type space struct {
+// diskSpace is how much a disk can store, in bytes.
+type diskSpace struct {
 	capacity int64 // its limit, or less if other files have filled its file system
 	room     int64 // for more blocks
 	live     int64 // of blocks
@@ -22,14 +22,14 @@ type space struct {
 }
 
 // shareable returns the bytes of blocks that all stores on the disk's file system can take together.
-func (s space) shareable() int64 { return max(s.room, s.left-s.left/64) }
+func (s diskSpace) shareable() int64 { return max(s.room, s.left-s.left/64) }
 
 // DefaultOffer returns the capacity of a disk that was given none, from the free bytes of its file system and the
 // bytes that its store takes.
 func DefaultOffer(free, held int64) int64 { return max(1, (free+held)/10*9) }
 
 // initialCapacity returns the capacity with which a store is opened. It sets the least size of its segments.
-func (s *Store) initialCapacity(at Setting) int64 {
+func (s *Store) initialCapacity(at DiskSpec) int64 {
 	if at.Limit > 0 {
 		return at.Limit
 	}
@@ -51,7 +51,7 @@ func (s *Store) RaiseCapacity(limit int64) error {
 }
 
 // measure renews d.measured. A default capacity is adjusted to the file system first.
-func (s *Store) measure(d *opened) {
+func (s *Store) measure(d *openDisk) {
 	s.mu.Lock()
 	limit := d.Limit
 	s.mu.Unlock()
@@ -63,7 +63,7 @@ func (s *Store) measure(d *opened) {
 
 	u := d.Usage()
 	allowance := d.Allowance()
-	now := space{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
+	now := diskSpace{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
 	if left, err := d.Left(); err == nil {
 		left -= allowance
 		now.left = min(max(0, left), 1<<61)
@@ -85,7 +85,7 @@ func (s *Store) measure(d *opened) {
 }
 
 // space returns the last measurement, corrected by the blocks that were stored since. It does not use the disk.
-func (d *opened) space() space {
+func (d *openDisk) space() diskSpace {
 	now := *d.measured.Load()
 	live := d.Usage().Live
 	now.room = max(0, now.room-max(0, live-now.live))
@@ -96,9 +96,9 @@ func (d *opened) space() space {
 
 // total adds up the disks that take new data, without one that may be nil. Disks on one file system share its free
 // space, and the data of disks that are being removed needs room on the others.
-func (s *Store) total(without *opened) (sum space) {
-	type share struct{ room, most int64 }
-	shares := map[string]share{}
+func (s *Store) total(without *openDisk) (sum diskSpace) {
+	type fileSystemShare struct{ room, most int64 }
+	shares := map[string]fileSystemShare{}
 	var moving int64
 	for _, d := range s.now.Load().usable {
 		if d == without {
@@ -119,7 +119,7 @@ func (s *Store) total(without *opened) (sum space) {
 			sum.lendable = one.lendable
 		}
 		sh := shares[d.fileSystem]
-		shares[d.fileSystem] = share{sh.room + one.room, max(sh.most, one.shareable())}
+		shares[d.fileSystem] = fileSystemShare{sh.room + one.room, max(sh.most, one.shareable())}
 		sum.capacity += one.capacity
 	}
 
@@ -133,7 +133,7 @@ func (s *Store) total(without *opened) (sum space) {
 	return sum
 }
 
-func (s *Store) removalOf(d *opened) *removal {
+func (s *Store) removalOf(d *openDisk) *removalOrder {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return d.Removal
@@ -162,7 +162,7 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 		useful = make([]bool, len(spans))
 	}
 	reset()
-	err = s.each(reset, func(d *opened) error {
+	err = s.each(reset, func(d *openDisk) error {
 		gain, here, err := d.Gain(ctx, spans)
 		bytes += gain
 		for i, is := range here {
@@ -173,7 +173,7 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 	return bytes, useful, err
 }
 
-// Usage implements blockstore.Sizer for the usable disks.
+// Usage implements blockstore.UsageReporter for the usable disks.
 func (s *Store) Usage() (sum blockstore.Usage) {
 	for _, d := range s.now.Load().usable {
 		u := d.Usage()
@@ -184,12 +184,12 @@ func (s *Store) Usage() (sum blockstore.Usage) {
 	return sum
 }
 
-// Info describes a disk. Sizes are in bytes, and 0 if the disk is out of use.
-type Info struct {
+// DiskInfo describes a disk. Sizes are in bytes, and 0 if the disk is out of use.
+type DiskInfo struct {
 	ID string
-	Setting
+	DiskSpec
 	First   bool // it is the data directory
-	State   State
+	State   DiskState
 	Problem string // why it is out of use, or why its removal does not go on
 	Hangs   bool   // it does not answer, but is still in use
 	Shares  string // the path of an earlier disk on the same file system, or ""
@@ -204,14 +204,15 @@ type Info struct {
 }
 
 // Disks describes all disks, the data directory first. It uses none of them.
-func (s *Store) Disks() []Info {
+func (s *Store) Disks() []DiskInfo {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	var all []Info
+	var all []DiskInfo
 	fileSystems := map[string]string{}
 	for _, m := range s.members {
-		i := Info{ID: m.Store.String(), Setting: m.Setting, First: m == s.first, State: m.state, Problem: m.problem}
+		i := DiskInfo{ID: m.Store.String(), DiskSpec: m.DiskSpec, First: m == s.first, State: m.state,
+			Problem: m.problem}
 		switch d := m.open; {
 		case m.state != OK:
 			i.Since = m.since

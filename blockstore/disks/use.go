@@ -44,4 +44,4 @@ func (s *Store) InUse(disk int) bool {
 	return false
 }
 
-func (d *opened) noteUse() { d.usedAt.Store(time.Now().UnixNano()) }
+func (d *openDisk) noteUse() { d.usedAt.Store(time.Now().UnixNano()) }

@@ -47,11 +47,11 @@ func (s *Store) Run(ctx context.Context) error {
 	parts.Go(func() { _ = s.first.open.Run(ctx) }) // it returns no error
 	parts.Go(func() { s.moveLoop(ctx) })
 
-	watched := map[*member]bool{}
-	hangs := map[*opened]hang{}
+	watched := map[*memberDisk]bool{}
+	hangs := map[*openDisk]hangState{}
 	for {
 		var again <-chan time.Time
-		now := map[*member]bool{}
+		now := map[*memberDisk]bool{}
 		if s.now.Load().only == nil {
 			again = time.After(lookEvery)
 			for _, m := range s.all() {
@@ -73,9 +73,9 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// hang says for how long a disk has not answered.
-type hang struct {
-	looking  int64 // opened.looking at the last count
+// hangState says for how long a disk has not answered.
+type hangState struct {
+	looking  int64 // openDisk.looking at the last count
 	looks    int
 	progress uint64 // of the disk at the last count
 	synced   uint64 // its SyncedThrough
@@ -84,13 +84,13 @@ type hang struct {
 
 // loseHung counts another look, and loses the disks that have stood still for hangLooks. It counts instead of reading
 // the clock, because this process may have been stopped meanwhile.
-func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
-	after := map[*opened]hang{}
+func (s *Store) loseHung(before map[*openDisk]hangState) map[*openDisk]hangState {
+	after := map[*openDisk]hangState{}
 	for _, d := range s.now.Load().usable {
 		if d.watched == nil { // package stall watches the data directory
 			continue
 		}
-		h := hang{looking: d.looking.Load(), synced: d.SyncedThrough()}
+		h := hangState{looking: d.looking.Load(), synced: d.SyncedThrough()}
 		if h.synced == before[d].synced {
 			h.rested = before[d].rested + 1
 		}
@@ -116,17 +116,17 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 }
 
 // stalled reports whether writes should do without the disk if they can.
-func (d *opened) stalled() bool { return d.still.Load() >= avoidLooks }
+func (d *openDisk) stalled() bool { return d.still.Load() >= avoidLooks }
 
 // hangs reports whether people should know that the disk does not answer.
-func (d *opened) hangs() bool { return d.overdue.Load() }
+func (d *openDisk) hangs() bool { return d.overdue.Load() }
 
 // Hangs reports whether a disk does not answer, and is not lost yet.
-func (s *Store) Hangs() bool { return slices.ContainsFunc(s.now.Load().usable, (*opened).hangs) }
+func (s *Store) Hangs() bool { return slices.ContainsFunc(s.now.Load().usable, (*openDisk).hangs) }
 
 // follow reports the progress of a disk to ctx, until stop is called. A nil disk is the first one.
-func (s *Store) follow(ctx context.Context, d *opened) (stop func()) {
-	w, _ := s.o.First.Disk.(*disk.Watched)
+func (s *Store) follow(ctx context.Context, d *openDisk) (stop func()) {
+	w, _ := s.o.First.Disk.(*disk.WatchedDir)
 	if d != nil && d.watched != nil {
 		w = d.watched
 	}
@@ -137,7 +137,7 @@ func (s *Store) follow(ctx context.Context, d *opened) (stop func()) {
 }
 
 // watch looks at a disk regularly, and runs its store, until ctx ends or the disk is dropped.
-func (s *Store) watch(ctx context.Context, m *member) {
+func (s *Store) watch(ctx context.Context, m *memberDisk) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -161,14 +161,14 @@ func (s *Store) watch(ctx context.Context, m *member) {
 	}
 }
 
-func (s *Store) openOf(m *member) *opened {
+func (s *Store) openOf(m *memberDisk) *openDisk {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return m.open
 }
 
 // keepRunning starts the background work of a usable further disk, and ends that of a lost one.
-func (s *Store) keepRunning(ctx context.Context, m *member) {
+func (s *Store) keepRunning(ctx context.Context, m *memberDisk) {
 	m.busy.Lock()
 	defer m.busy.Unlock()
 	switch d := s.openOf(m); {
@@ -185,7 +185,7 @@ func (s *Store) keepRunning(ctx context.Context, m *member) {
 
 // look checks a disk once. It closes a disk that is gone, and opens one that is back. It returns false once the disk is
 // not in the list.
-func (s *Store) look(m *member) bool {
+func (s *Store) look(m *memberDisk) bool {
 	m.busy.Lock()
 	defer m.busy.Unlock()
 	if d := s.openOf(m); d != nil && !s.check(d) {
@@ -209,10 +209,10 @@ func (s *Store) look(m *member) bool {
 }
 
 // check examines an open disk, and reports whether it stays open. A failed disk stays open while it can be read.
-func (s *Store) check(d *opened) bool {
+func (s *Store) check(d *openDisk) bool {
 	d.looking.Add(1)
 	defer d.looking.Add(1)
-	if d.member == s.first {
+	if d.memberDisk == s.first {
 		s.blame(d, d.Failed())
 		return true
 	}
@@ -260,7 +260,7 @@ func cause(err error) string {
 
 // blame takes the error of a call to a disk. The disk is lost if its store has stopped, and probed if it may be the
 // cause.
-func (s *Store) blame(d *opened, err error) {
+func (s *Store) blame(d *openDisk, err error) {
 	switch kind := fault.KindOf(err); {
 	case err == nil:
 	case d.Failed() != nil:
@@ -271,7 +271,7 @@ func (s *Store) blame(d *opened, err error) {
 }
 
 // lose stops using a disk.
-func (s *Store) lose(d *opened, state State, problem string) {
+func (s *Store) lose(d *openDisk, state DiskState, problem string) {
 	s.mu.Lock()
 	if clock.Closed(d.lost) || s.now.Load().only != nil {
 		s.mu.Unlock()
@@ -294,14 +294,14 @@ func (s *Store) lose(d *opened, state State, problem string) {
 	s.tellLost(path, state, problem)
 }
 
-func (s *Store) tellLost(path string, state State, problem string) {
+func (s *Store) tellLost(path string, state DiskState, problem string) {
 	text := Describe(path, state) + ": " + problem
 	s.log.Error("a disk is out of use", "what", text)
 	s.o.Tell(text, path)
 }
 
 // Describe returns a sentence about a disk that is missing, has failed or hangs.
-func Describe(path string, state State) string {
+func Describe(path string, state DiskState) string {
 	if state == Failed {
 		return "disk " + path + " has failed"
 	}
@@ -314,9 +314,9 @@ func Describe(path string, state State) string {
 // takeUp opens a disk if it is there. busy is held.
 //
 // Only a start or a person opens a copy of the disk. It may still be growing, and opening would cut off its end.
-func (s *Store) takeUp(m *member) {
+func (s *Store) takeUp(m *memberDisk) {
 	s.mu.Lock()
-	at := m.Setting
+	at := m.DiskSpec
 	was := m.state
 	starting := m.state == ""
 	added := m.reopen
@@ -338,7 +338,7 @@ func (s *Store) takeUp(m *member) {
 		return
 	}
 
-	var d *opened
+	var d *openDisk
 	var retry time.Time
 	at.Path = path
 	if path != "" {
@@ -394,7 +394,7 @@ func (s *Store) takeUp(m *member) {
 }
 
 // placeLocked records where a disk was found. A disk that was expected there gets the old place in exchange.
-func (s *Store) placeLocked(m *member, path string) {
+func (s *Store) placeLocked(m *memberDisk, path string) {
 	for _, other := range s.members[1:] {
 		if other != m && other.Path == path {
 			other.Path = m.Path
@@ -405,7 +405,7 @@ func (s *Store) placeLocked(m *member, path string) {
 
 // find returns the directory that has a disk, or "" and the reason. Disks may have swapped their mount points, so it
 // also looks into the directories of the others.
-func (s *Store) find(m *member) (path string, state State, problem string) {
+func (s *Store) find(m *memberDisk) (path string, state DiskState, problem string) {
 	s.mu.Lock()
 	own := m.Path
 	var others []string

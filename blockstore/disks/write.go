@@ -27,8 +27,8 @@ var errLost = fault.New("disks", fault.ReadOnly, "the disk is not in use any mor
 // errStalled is the result of a put that has not waited for a stalled disk.
 var errStalled = fault.New("disks", fault.Timeout, "the disk does not answer")
 
-// putter is segment.Store.Put or PutSynced.
-type putter func(*segment.Store, context.Context, ...blockstore.Extent) error
+// putFunc is segment.Store.Put or PutSynced.
+type putFunc func(*segment.Store, context.Context, ...blockstore.Extent) error
 
 // Put implements blockstore.Store.
 func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
@@ -40,7 +40,7 @@ func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) err
 	return s.put(ctx, extents, (*segment.Store).PutSynced)
 }
 
-func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putter) error {
+func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putFunc) error {
 	if l := s.now.Load(); l.only != nil && !s.first.missed.due.Load() {
 		l.usable[0].noteUse()
 		defer s.follow(ctx, nil)()
@@ -61,7 +61,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putter
 }
 
 // putAgain puts an extent on the disk that has it already, and reports whether there is one.
-func (s *Store) putAgain(ctx context.Context, b blockstore.Extent, put putter) (known bool, err error) {
+func (s *Store) putAgain(ctx context.Context, b blockstore.Extent, put putFunc) (known bool, err error) {
 	holders, err := s.holders(ctx, b.ID)
 	if err != nil {
 		return false, err
@@ -82,7 +82,7 @@ func (s *Store) putAgain(ctx context.Context, b blockstore.Extent, put putter) (
 
 // dropUnlessWhole returns a function that carries out missed deletes of b, unless the disk has exactly b. The store
 // would take a part of an old copy for the new one.
-func (d *opened) dropUnlessWhole(ctx context.Context, b blockstore.Extent) func([]blockstore.Span) error {
+func (d *openDisk) dropUnlessWhole(ctx context.Context, b blockstore.Extent) func([]blockstore.Span) error {
 	return func(missed []blockstore.Span) error {
 		c, err := d.Examine(ctx, b.ID)
 		if err != nil || (int(c.Blocks) == len(b.Sums) && c.Live.Minus(c.Bad).Len() == c.Blocks) {
@@ -93,13 +93,13 @@ func (d *opened) dropUnlessWhole(ctx context.Context, b blockstore.Extent) func(
 }
 
 // putFresh puts extents that no disk has. They stay together if one disk has room for all.
-func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put putter) error {
+func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put putFunc) error {
 	if len(extents) == 0 {
 		return fault.Because("disks put", fault.Canceled, ctx.Err())
 	}
 
 	var patient, skipped bool
-	store := func(d *opened) error {
+	store := func(d *openDisk) error {
 		for _, b := range extents {
 			if err := d.missed.keep(b.ID, nil); err != nil {
 				return err
@@ -128,7 +128,7 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 
 // putOn puts extents on one disk. If a further disk hangs, it returns when ctx ends or the disk is lost, and unless it
 // is patient, when the disk is stalled. The write gets its own copy of the bytes, because the caller may reuse them.
-func (s *Store) putOn(ctx context.Context, d *opened, put putter, patient bool, extents ...blockstore.Extent) error {
+func (s *Store) putOn(ctx context.Context, d *openDisk, put putFunc, patient bool, extents ...blockstore.Extent) error {
 	defer s.follow(ctx, d)()
 	if d.watched == nil {
 		return put(d.Store, ctx, extents...)
@@ -171,8 +171,8 @@ func (s *Store) putOn(ctx context.Context, d *opened, put putter, patient bool, 
 }
 
 // holders returns the usable disks that have blocks of an extent.
-func (s *Store) holders(ctx context.Context, id blockstore.ID) (all []*opened, err error) {
-	err = s.each(func() { all = nil }, func(d *opened) error {
+func (s *Store) holders(ctx context.Context, id blockstore.ID) (all []*openDisk, err error) {
+	err = s.each(func() { all = nil }, func(d *openDisk) error {
 		live, err := d.Live(ctx, id)
 		if len(live) > 0 {
 			all = append(all, d)
@@ -183,7 +183,7 @@ func (s *Store) holders(ctx context.Context, id blockstore.ID) (all []*opened, e
 }
 
 // write calls fn, which changes d. It returns errLost if d is lost before or meanwhile, whatever fn has returned.
-func (s *Store) write(d *opened, fn func() error) error {
+func (s *Store) write(d *openDisk, fn func() error) error {
 	s.mu.Lock()
 	if d.sealed || clock.Closed(d.lost) {
 		s.mu.Unlock()
@@ -211,7 +211,7 @@ func (s *Store) write(d *opened, fn func() error) error {
 
 // place calls store with one disk after the other, until one takes an extent, and returns that disk. It does not try
 // the disks in avoid.
-func (s *Store) place(id blockstore.ID, avoid []*opened, store func(*opened) error) (*opened, error) {
+func (s *Store) place(id blockstore.ID, avoid []*openDisk, store func(*openDisk) error) (*openDisk, error) {
 	var full, other error
 	for {
 		d := s.choose(id, avoid)
@@ -243,8 +243,8 @@ func (s *Store) place(id blockstore.ID, avoid []*opened, store func(*opened) err
 
 // choose returns the disk for a new extent, or nil. A disk's chance is proportional to its room, so that all become
 // full at the same time. The extent's ID is the random number. Disks whose writes hang come last.
-func (s *Store) choose(id blockstore.ID, avoid []*opened) *opened {
-	var candidates []*opened
+func (s *Store) choose(id blockstore.ID, avoid []*openDisk) *openDisk {
+	var candidates []*openDisk
 	var upTo []float64 // sum of the weights
 	total := 0.0
 	s.mu.Lock()
@@ -270,7 +270,7 @@ func (s *Store) choose(id blockstore.ID, avoid []*opened) *opened {
 }
 
 // Mend implements blockstore.Mender. It mends the extent on each disk that has it, or else makes it on any disk.
-func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
+func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	if only := s.now.Load().only; only != nil && !s.first.missed.due.Load() {
 		return only.Mend(ctx, p)
 	}
@@ -288,12 +288,12 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 		}
 	}
 	if len(holders) == 0 {
-		_, err = s.place(p.ID, nil, func(d *opened) error { return d.mend(ctx, p) })
+		_, err = s.place(p.ID, nil, func(d *openDisk) error { return d.mend(ctx, p) })
 	}
 	return err
 }
 
-func (d *opened) mend(ctx context.Context, p blockstore.Patch) error {
+func (d *openDisk) mend(ctx context.Context, p blockstore.RepairPatch) error {
 	if err := d.missed.keep(p.ID, nil); err != nil {
 		return err
 	}
@@ -303,7 +303,7 @@ func (d *opened) mend(ctx context.Context, p blockstore.Patch) error {
 // Keep cancels the deletes of extents that returned disks have not carried out yet, and syncs the store. A disk that is
 // still Returning needs no cancellation: Options.Outdated is asked about its deletes only afterwards.
 func (s *Store) Keep(ctx context.Context, ids ...blockstore.ID) error {
-	if err := s.each(func() {}, func(d *opened) error {
+	if err := s.each(func() {}, func(d *openDisk) error {
 		if s.returning(d) {
 			return nil
 		}
@@ -323,7 +323,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 
 	for again := true; again; { // an extent that is being moved may reach another disk meanwhile
 		again = false
-		err := s.each(func() {}, func(d *opened) error {
+		err := s.each(func() {}, func(d *openDisk) error {
 			own, err := d.has(ctx, spans)
 			if err != nil || len(own) == 0 {
 				return err
@@ -349,7 +349,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 }
 
 // has returns the spans of which the disk has live blocks. It reads only the index.
-func (d *opened) has(ctx context.Context, spans []blockstore.Span) (own []blockstore.Span, err error) {
+func (d *openDisk) has(ctx context.Context, spans []blockstore.Span) (own []blockstore.Span, err error) {
 	for _, span := range spans {
 		live, err := d.Live(ctx, span.Extent)
 		if err != nil {
@@ -365,7 +365,7 @@ func (d *opened) has(ctx context.Context, spans []blockstore.Span) (own []blocks
 
 // unlessLost starts fn, a call to d, and returns a function that waits for its result. That result is nil once d is
 // lost, and then fn may never return. The wait also ends with ctx.
-func (s *Store) unlessLost(ctx context.Context, d *opened, fn func() error) (wait func() error) {
+func (s *Store) unlessLost(ctx context.Context, d *openDisk, fn func() error) (wait func() error) {
 	done := make(chan error, 1)
 	go func() { done <- s.write(d, fn) }()
 	return func() error {
@@ -419,7 +419,7 @@ func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, cont
 
 // Purge is segment.Store.Purge. A disk that is away counts as one segment with plain extents.
 func (s *Store) Purge(ctx context.Context) (left int, err error) {
-	err = s.each(func() { left++ }, func(d *opened) error {
+	err = s.each(func() { left++ }, func(d *openDisk) error {
 		n, err := d.Purge(ctx)
 		left += n
 		return err

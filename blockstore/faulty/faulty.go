@@ -49,10 +49,10 @@ type Store struct {
 }
 
 var (
-	_ blockstore.Store  = (*Store)(nil)
-	_ blockstore.Lister = (*Store)(nil)
-	_ blockstore.Sizer  = (*Store)(nil)
-	_ blockstore.Raw    = (*Store)(nil)
+	_ blockstore.Store         = (*Store)(nil)
+	_ blockstore.Lister        = (*Store)(nil)
+	_ blockstore.UsageReporter = (*Store)(nil)
+	_ blockstore.RawReader     = (*Store)(nil)
 )
 
 // New returns inner wrapped with rules.
@@ -140,7 +140,7 @@ func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
 // GetRaw is a Get under the same rules. It computes the sums if the inner store does not return them.
 func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
 	r, err := s.call(ctx, Get, func() error {
-		if raw, can := s.inner.(blockstore.Raw); can {
+		if raw, can := s.inner.(blockstore.RawReader); can {
 			return raw.GetRaw(ctx, span, p, sums)
 		}
 		err := s.inner.Get(ctx, span, p)
@@ -173,7 +173,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 
 // Usage returns zero when the inner store is no Sizer.
 func (s *Store) Usage() blockstore.Usage {
-	if z, can := s.inner.(blockstore.Sizer); can {
+	if z, can := s.inner.(blockstore.UsageReporter); can {
 		return z.Usage()
 	}
 	return blockstore.Usage{}

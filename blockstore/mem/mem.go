@@ -21,51 +21,51 @@ type Store struct {
 	Capacity int64 // bytes; 0 is unlimited; set before use
 
 	mu      sync.RWMutex
-	extents map[blockstore.ID]extent
-	synced  map[blockstore.ID]extent // the extents that Crash restores
+	extents map[blockstore.ID]storedExtent
+	synced  map[blockstore.ID]storedExtent // the extents that Crash restores
 	live    int64
 	puts    uint64
 	through uint64
 }
 
-// extent is a value: it is replaced, never changed.
-type extent struct {
+// storedExtent is a value: it is replaced, never changed.
+type storedExtent struct {
 	data []byte
 	sums []blockstore.Sum
 	dead blockset.Set
 	lost blockset.Set // neither present nor deleted: missing from a partly mended extent
-	note blockstore.Note
+	note blockstore.ExtentOwner
 	key  uint32
 }
 
 // at returns the position of a block in data. In a sealed extent the block must begin a run.
-func (e extent) at(block uint32) int64 { return blockstore.BytesOf(block, e.key != 0) }
+func (e storedExtent) at(block uint32) int64 { return blockstore.BytesOf(block, e.key != 0) }
 
-func (e extent) block(b uint32) []byte { return blockstore.BlockOf(e.data, int(b), e.key != 0) }
+func (e storedExtent) block(b uint32) []byte { return blockstore.BlockOf(e.data, int(b), e.key != 0) }
 
 // readable returns the blocks that a Get finds: the live ones, and in a sealed extent the rest of their runs.
-func (e extent) readable() blockset.Set {
+func (e storedExtent) readable() blockset.Set {
 	if e.key == 0 {
 		return e.alive()
 	}
 	return e.alive().Whole(blockstore.RunBlocks, uint32(len(e.sums)))
 }
 
-func (e extent) live() int64 {
+func (e storedExtent) live() int64 {
 	return int64(e.alive().Len()) * blockstore.Size
 }
 
-func (e extent) alive() blockset.Set {
+func (e storedExtent) alive() blockset.Set {
 	return blockset.Of(0, uint32(len(e.sums))).Minus(e.dead).Minus(e.lost)
 }
 
 var (
-	_ blockstore.Store      = (*Store)(nil)
-	_ blockstore.Lister     = (*Store)(nil)
-	_ blockstore.Sizer      = (*Store)(nil)
-	_ blockstore.Raw        = (*Store)(nil)
-	_ blockstore.NoteReader = (*Store)(nil)
-	_ blockstore.Mender     = (*Store)(nil)
+	_ blockstore.Store         = (*Store)(nil)
+	_ blockstore.Lister        = (*Store)(nil)
+	_ blockstore.UsageReporter = (*Store)(nil)
+	_ blockstore.RawReader     = (*Store)(nil)
+	_ blockstore.OwnerReader   = (*Store)(nil)
+	_ blockstore.Mender        = (*Store)(nil)
 )
 
 // New returns an empty, unlimited store.
@@ -84,7 +84,7 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.extents == nil {
-		s.extents = map[blockstore.ID]extent{}
+		s.extents = map[blockstore.ID]storedExtent{}
 	}
 
 	for _, b := range extents {
@@ -97,7 +97,7 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 		if s.Capacity > 0 && s.live+int64(len(b.Data)) > s.Capacity {
 			return fault.New("mem put", fault.NoSpace, "%d of %d bytes are taken", s.live, s.Capacity)
 		}
-		s.extents[b.ID] = extent{data: bytes.Clone(b.Data), sums: slices.Clone(b.Sums), note: b.Note, key: b.Key}
+		s.extents[b.ID] = storedExtent{data: bytes.Clone(b.Data), sums: slices.Clone(b.Sums), note: b.Note, key: b.Key}
 		s.live += int64(len(b.Sums)) * blockstore.Size
 		s.puts++
 	}
@@ -171,7 +171,7 @@ func (s *Store) Sync(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.synced = make(map[blockstore.ID]extent, len(s.extents))
+	s.synced = make(map[blockstore.ID]storedExtent, len(s.extents))
 	maps.Copy(s.synced, s.extents)
 	s.through = s.puts
 	return nil
@@ -194,7 +194,7 @@ func (s *Store) SyncedThrough() uint64 {
 func (s *Store) Crash() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.extents = make(map[blockstore.ID]extent, len(s.synced))
+	s.extents = make(map[blockstore.ID]storedExtent, len(s.synced))
 	s.live = 0
 	for id, e := range s.synced {
 		s.extents[id] = e
@@ -222,19 +222,19 @@ func (s *Store) Lose(id blockstore.ID) {
 }
 
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blockstore.ID, blocks uint32) bool) error {
-	type item struct {
+	type listedExtent struct {
 		id     blockstore.ID
 		blocks uint32
 	}
-	var items []item
+	var items []listedExtent
 	s.mu.RLock()
 	for id, e := range s.extents {
 		if bytes.Compare(id[:], after[:]) > 0 {
-			items = append(items, item{id, uint32(e.live() / blockstore.Size)})
+			items = append(items, listedExtent{id, uint32(e.live() / blockstore.Size)})
 		}
 	}
 	s.mu.RUnlock()
-	slices.SortFunc(items, func(a, b item) int { return bytes.Compare(a.id[:], b.id[:]) })
+	slices.SortFunc(items, func(a, b listedExtent) int { return bytes.Compare(a.id[:], b.id[:]) })
 	for _, i := range items {
 		if err := ctx.Err(); err != nil {
 			return fault.Because("mem list", fault.Canceled, err)
@@ -246,13 +246,13 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 	return nil
 }
 
-// NoteOf implements blockstore.NoteReader.
-func (s *Store) NoteOf(_ context.Context, id blockstore.ID) (blockstore.Note, uint32, error) {
+// NoteOf implements blockstore.OwnerReader.
+func (s *Store) NoteOf(_ context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	e, known := s.extents[id]
 	if !known {
-		return blockstore.Note{}, 0, fault.New("mem note", fault.NotExist, "%v", id)
+		return blockstore.ExtentOwner{}, 0, fault.New("mem note", fault.NotExist, "%v", id)
 	}
 	return e.note, uint32(len(e.sums)), nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Examine implements blockstore.Mender.
-func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Condition, err error) {
+func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.ExtentHealth, err error) {
 	if err := ctx.Err(); err != nil {
 		return c, fault.Because("mem examine", fault.Canceled, err)
 	}
@@ -22,7 +22,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Con
 		return c, nil
 	}
 
-	c = blockstore.Condition{Blocks: uint32(len(e.sums)), Live: e.alive(), Note: e.note, Noted: true,
+	c = blockstore.ExtentHealth{Blocks: uint32(len(e.sums)), Live: e.alive(), Note: e.note, Noted: true,
 		Key: e.key}
 	for _, run := range e.readable() {
 		for b := run.First; b < run.End; b++ {
@@ -48,7 +48,7 @@ func (s *Store) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error
 }
 
 // Mend implements blockstore.Mender.
-func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
+func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	if err := ctx.Err(); err != nil {
 		return fault.Because("mem mend", fault.Canceled, err)
 	}
@@ -59,13 +59,13 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.extents == nil {
-		s.extents = map[blockstore.ID]extent{}
+		s.extents = map[blockstore.ID]storedExtent{}
 	}
 
 	e, known := s.extents[p.ID]
 	if !known {
 		n := int(p.Blocks)
-		e = extent{data: make([]byte, blockstore.BytesOf(p.Blocks, p.Key != 0)), sums: make([]blockstore.Sum, n),
+		e = storedExtent{data: make([]byte, blockstore.BytesOf(p.Blocks, p.Key != 0)), sums: make([]blockstore.Sum, n),
 			note: p.Note, lost: blockset.Of(0, p.Blocks), key: p.Key}
 	} else if len(e.sums) != int(p.Blocks) || e.key != p.Key {
 		return fault.New("mem mend", fault.Exist, "extent %v has %d blocks and key %d, the patch says %d and %d",

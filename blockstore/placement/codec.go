@@ -30,7 +30,7 @@ func ReadLayout(r *wire.Reader) (Layout, error) {
 	format := r.Byte()
 	w := Layout{
 		Copies: r.Byte(), Zones: r.Byte(), Data: r.Byte(), Parity: r.Byte(),
-		UnitBlocks: r.Uint32(), Policy: Name(r.String(64)),
+		UnitBlocks: r.Uint32(), Policy: PolicyName(r.String(64)),
 	}
 	if err := r.Err(); err != nil {
 		return Layout{}, err

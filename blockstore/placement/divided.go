@@ -10,25 +10,25 @@ import (
 // Divided returns v with the room of each file system divided among the peers that store on it, as evenly as their
 // limits allow. It is for sums and promises. Policies do not use it, because one peer may take all the room.
 func Divided(v cluster.View) cluster.View {
-	type claim struct {
+	type volumeShare struct {
 		cluster.Volume
 		peer *cluster.Peer
 	}
 
 	v.Peers = slices.Clone(v.Peers)
-	byVolume := map[uint64][]claim{}
+	byVolume := map[uint64][]volumeShare{}
 	for i := range v.Peers {
 		p := &v.Peers[i]
 		for _, volume := range p.Volumes {
 			if volume.ID != 0 && takes(p) {
-				byVolume[volume.ID] = append(byVolume[volume.ID], claim{volume, p})
+				byVolume[volume.ID] = append(byVolume[volume.ID], volumeShare{volume, p})
 			}
 		}
 	}
 
 	for _, claims := range byVolume {
-		left := slices.MaxFunc(claims, func(a, b claim) int { return cmp.Compare(a.Left, b.Left) }).Left
-		slices.SortStableFunc(claims, func(a, b claim) int { return cmp.Compare(a.Room, b.Room) })
+		left := slices.MaxFunc(claims, func(a, b volumeShare) int { return cmp.Compare(a.Left, b.Left) }).Left
+		slices.SortStableFunc(claims, func(a, b volumeShare) int { return cmp.Compare(a.Room, b.Room) })
 		for i, c := range claims {
 			part := min(c.Room, left/int64(len(claims)-i))
 			c.peer.Reserve += c.Room - part

@@ -39,11 +39,11 @@ func OwnReplica(v cluster.View, w Layout, blocks uint32) bool {
 }
 
 // Far returns the far members, also the absent ones. The caller must not change the list.
-func (j *Judge) Far() []cluster.PeerID { return j.far }
+func (j *SafetyJudge) Far() []cluster.PeerID { return j.far }
 
 // FarFor returns Far, or nothing if the goal keeps data from the far members: it asks for one copy or for one zone.
 // They get no place in a stripe either; see Location.Far.
-func (j *Judge) FarFor(g Goal) []cluster.PeerID {
+func (j *SafetyJudge) FarFor(g RedundancyGoal) []cluster.PeerID {
 	if g.Parity > 0 || g.Copies == 1 || (g.Zones == 1 && !j.NeedsFar(g)) {
 		return nil
 	}
@@ -51,12 +51,12 @@ func (j *Judge) FarFor(g Goal) []cluster.PeerID {
 }
 
 // NeedsFar reports whether the near members are too few for the replicas of a goal, so that far ones stand in.
-func (j *Judge) NeedsFar(g Goal) bool {
+func (j *SafetyJudge) NeedsFar(g RedundancyGoal) bool {
 	return len(j.far) > 0 && len(j.awaited) < Target(Layout{Copies: g.Copies}, len(j.awaited)+len(j.far))
 }
 
 // FarAmong returns those of the peers that are far, and should have data with a goal.
-func (j *Judge) FarAmong(g Goal, peers []cluster.PeerID) (far []cluster.PeerID) {
+func (j *SafetyJudge) FarAmong(g RedundancyGoal, peers []cluster.PeerID) (far []cluster.PeerID) {
 	for _, id := range j.FarFor(g) {
 		if slices.Contains(peers, id) {
 			far = append(far, id)
@@ -66,7 +66,7 @@ func (j *Judge) FarAmong(g Goal, peers []cluster.PeerID) (far []cluster.PeerID) 
 }
 
 // MayStayNear reports whether a goal of replicas keeps data from far members, if the near ones are enough.
-func (g Goal) MayStayNear() bool { return g.Copies == 1 || g.Zones == 1 }
+func (g RedundancyGoal) MayStayNear() bool { return g.Copies == 1 || g.Zones == 1 }
 
 // HasFarCopy reports whether a peer has a shard as a part of the far copy of its stripe.
 func (l Location) HasFarCopy(shard blockstore.ID, peer cluster.PeerID) bool {

@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// Reasons why a peer is not eligible; they appear in Reason.Filter.
+// Reasons why a peer is not eligible; they appear in PeerEvaluation.Filter.
 const (
 	FilterAvoid       = "avoided: has it already, or just failed"
 	FilterDead        = "not alive"

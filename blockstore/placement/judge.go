@@ -7,12 +7,13 @@ import (
 	"dfs/net/cluster"
 )
 
-// Judge compares where data is with where its layout wants it: on different peers, and on different machines and zones
-// as far as the members offer them. Everything that calls data safe, and everything that repairs it, asks a Judge.
+// SafetyJudge compares where data is with where its layout wants it: on different peers, and on different machines and
+// zones as far as the members offer them. Everything that calls data safe, and everything that repairs it, asks a
+// SafetyJudge.
 //
 // It knows only the facts of the log. A member that is away for a moment still counts. Far members do not
 // count: a verdict lists their replicas separately.
-type Judge struct {
+type SafetyJudge struct {
 	members      map[cluster.PeerID]*cluster.Member // those that count
 	all          []*cluster.Member                  // the same as a list
 	hosts, zones []int                              // number of them in each machine and zone
@@ -30,8 +31,8 @@ type Judge struct {
 }
 
 // NewJudge returns the judge of a cluster with these members.
-func NewJudge(members []cluster.Member) *Judge {
-	j := &Judge{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
+func NewJudge(members []cluster.Member) *SafetyJudge {
+	j := &SafetyJudge{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
 	hosts := map[string]int{}
 	zones := map[string]int{}
 	awaited := map[string]bool{}
@@ -72,7 +73,7 @@ func NewJudge(members []cluster.Member) *Judge {
 }
 
 // JudgeOf returns the judge of the members in v.
-func JudgeOf(v cluster.View) *Judge {
+func JudgeOf(v cluster.View) *SafetyJudge {
 	members := make([]cluster.Member, len(v.Peers))
 	for i := range v.Peers {
 		members[i] = v.Peers[i].Member
@@ -82,24 +83,24 @@ func JudgeOf(v cluster.View) *Judge {
 
 // WithAbsent returns the judge for promises to the user. It asks for as many copies as if the members that were
 // declared dead were back. So one copy is not enough while one of two peers is off, although repair can do no more.
-func (j *Judge) WithAbsent() *Judge {
+func (j *SafetyJudge) WithAbsent() *SafetyJudge {
 	all := *j
 	all.size = len(j.awaited) + len(j.drained)
 	return &all
 }
 
 // Target returns the number of replicas that a layout asks of the near members.
-func (j *Judge) Target(l Layout) int {
+func (j *SafetyJudge) Target(l Layout) int {
 	n := Target(l, j.size)
 	return max(min(n, len(j.awaited)), n-len(j.far))
 }
 
 // TooFew reports whether the members cannot hold the replicas of a layout, even when the dead ones are back.
-func (j *Judge) TooFew(l Layout) bool { return len(j.awaited) < j.WithAbsent().Target(l) }
+func (j *SafetyJudge) TooFew(l Layout) bool { return len(j.awaited) < j.WithAbsent().Target(l) }
 
 // NeedsDrained reports whether data must not be written anew, because a drained member has a piece of it, and the
 // others are too few to keep it as safe.
-func (j *Judge) NeedsDrained(l Layout, at Location) bool {
+func (j *SafetyJudge) NeedsDrained(l Layout, at Location) bool {
 	drained := 0
 	for _, id := range at.Peers {
 		if slices.Contains(j.drained, id) {
@@ -115,7 +116,7 @@ func (j *Judge) NeedsDrained(l Layout, at Location) bool {
 
 // NamesSafe reports whether the names and maps of files with a layout are safe in the logs of the given peers. If the
 // bytes are to survive the loss of a peer, two storing members must have them.
-func (j *Judge) NamesSafe(l Layout, logs []cluster.PeerID) bool {
+func (j *SafetyJudge) NamesSafe(l Layout, logs []cluster.PeerID) bool {
 	have := 0
 	for _, m := range j.awaited {
 		if slices.Contains(logs, m.ID) {
@@ -126,13 +127,13 @@ func (j *Judge) NamesSafe(l Layout, logs []cluster.PeerID) bool {
 }
 
 // Members returns the number of members whose replicas count.
-func (j *Judge) Members() int { return len(j.all) }
+func (j *SafetyJudge) Members() int { return len(j.all) }
 
 // Zones returns the number of zones that these members are in.
-func (j *Judge) Zones() int { return len(j.zones) }
+func (j *SafetyJudge) Zones() int { return len(j.zones) }
 
 // Counts reports whether the replicas on a peer count.
-func (j *Judge) Counts(id cluster.PeerID) bool { return j.members[id] != nil }
+func (j *SafetyJudge) Counts(id cluster.PeerID) bool { return j.members[id] != nil }
 
 // Verdict is the judgement of one extent or stripe. Its pieces are the replicas or the shards.
 type Verdict struct {
@@ -158,7 +159,7 @@ func (v Verdict) Durable() bool { return v.Safe() && v.Late == 0 }
 func (v Verdict) Spare() int { return v.Have + v.Far - v.Need }
 
 // Verdict judges data with a goal, whose pieces are on the given peers.
-func (j *Judge) Verdict(g Goal, peers []cluster.PeerID) Verdict {
+func (j *SafetyJudge) Verdict(g RedundancyGoal, peers []cluster.PeerID) Verdict {
 	holders := j.find(peers)
 	v := Verdict{Have: len(holders), Want: j.Target(Layout{Copies: g.Copies}), Need: 1}
 	v.Far = len(j.FarAmong(g, peers))
@@ -191,7 +192,7 @@ func (j *Judge) Verdict(g Goal, peers []cluster.PeerID) Verdict {
 
 // Relief returns a crowded piece of data that lacks none, and the members that would be a better place for it. There
 // are none if nothing is crowded.
-func (j *Judge) Relief(g Goal, peers []cluster.PeerID) (from cluster.PeerID, to []cluster.PeerID) {
+func (j *SafetyJudge) Relief(g RedundancyGoal, peers []cluster.PeerID) (from cluster.PeerID, to []cluster.PeerID) {
 	v := j.Verdict(g, peers)
 	if v.Crowded == 0 {
 		return from, nil
@@ -214,7 +215,7 @@ func (j *Judge) Relief(g Goal, peers []cluster.PeerID) (from cluster.PeerID, to 
 }
 
 // Best returns n of the given peers that count, chosen so that they are as far apart as possible.
-func (j *Judge) Best(g Goal, peers []cluster.PeerID, n int) (ids []cluster.PeerID) {
+func (j *SafetyJudge) Best(g RedundancyGoal, peers []cluster.PeerID, n int) (ids []cluster.PeerID) {
 	s, _ := j.spread(g)
 	for _, m := range s.best(j.find(peers), n) {
 		ids = append(ids, m.ID)
@@ -223,7 +224,7 @@ func (j *Judge) Best(g Goal, peers []cluster.PeerID, n int) (ids []cluster.PeerI
 }
 
 // Weakens reports whether data would be less safe on the peers in "after" than it is on those in "before".
-func (j *Judge) Weakens(g Goal, before, after []cluster.PeerID) bool {
+func (j *SafetyJudge) Weakens(g RedundancyGoal, before, after []cluster.PeerID) bool {
 	was := j.Verdict(g, before)
 	now := j.Verdict(g, after)
 	return now.Have < min(was.Have, was.Want) || (was.Have >= was.Want && now.Crowded > was.Crowded) ||
@@ -232,14 +233,14 @@ func (j *Judge) Weakens(g Goal, before, after []cluster.PeerID) bool {
 
 // Crowding returns a function that tells the crowding of a piece on a member, if the other pieces are on the peers in
 // rest.
-func (j *Judge) Crowding(g Goal, rest []cluster.PeerID) func(*cluster.Member) Crowding {
+func (j *SafetyJudge) Crowding(g RedundancyGoal, rest []cluster.PeerID) func(*cluster.Member) Crowding {
 	s, _ := j.spread(g)
 	others := j.find(rest)
 	return func(m *cluster.Member) Crowding { return s.crowding(others, m) }
 }
 
 // find returns the members among peers that count.
-func (j *Judge) find(peers []cluster.PeerID) []*cluster.Member {
+func (j *SafetyJudge) find(peers []cluster.PeerID) []*cluster.Member {
 	found := make([]*cluster.Member, 0, len(peers))
 	for _, id := range peers {
 		if m := j.members[id]; m != nil {
@@ -250,8 +251,8 @@ func (j *Judge) find(peers []cluster.PeerID) []*cluster.Member {
 }
 
 // spread returns the rule for a goal, and the members that may serve it.
-func (j *Judge) spread(g Goal) (spread, []*cluster.Member) {
-	s := spread{hosts: len(j.hosts), zones: len(j.zones)}
+func (j *SafetyJudge) spread(g RedundancyGoal) (spreadRule, []*cluster.Member) {
+	s := spreadRule{hosts: len(j.hosts), zones: len(j.zones)}
 	switch {
 	case g.Parity > 0:
 		s.perHost = limit(g, j.hosts)
@@ -266,7 +267,7 @@ func (j *Judge) spread(g Goal) (spread, []*cluster.Member) {
 }
 
 // best returns n of the holders in a new slice. No swap with another holder would make them less crowded.
-func (s spread) best(holders []*cluster.Member, n int) []*cluster.Member {
+func (s spreadRule) best(holders []*cluster.Member, n int) []*cluster.Member {
 	set := slices.Clone(holders[:min(n, len(holders))])
 	for len(holders) > n {
 		at, to := s.bestSwap(set, holders)

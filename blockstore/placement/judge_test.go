@@ -34,10 +34,10 @@ func idsOf(numbers ...int) (ids []cluster.PeerID) {
 
 func TestVerdicts(t *testing.T) {
 	const threeZones = "x/a x/b x/c x/d y/e y/f z/g z/h"
-	two, wide := Goal{Copies: 2}, Goal{Data: 4, Parity: 2}
+	two, wide := RedundancyGoal{Copies: 2}, RedundancyGoal{Data: 4, Parity: 2}
 	for _, c := range []struct {
 		name, members    string
-		goal             Goal
+		goal             RedundancyGoal
 		on               []int
 		crowded          int
 		safe, repairable bool
@@ -46,15 +46,17 @@ func TestVerdicts(t *testing.T) {
 		{"a second machine does", "/a /a /b", two, []int{1, 2}, 1, false, true},
 		{"a second zone does", "x/a x/b y/c", two, []int{1, 2}, 1, false, true},
 		{"zones on one machine", "x/a x/a y/a", two, []int{1, 2}, 1, false, true},
-		{"one zone is enough", "x/a x/b y/c", Goal{Copies: 2, Zones: 1}, []int{1, 2}, 0, true, false},
-		{"two of three zones are enough", "x/a x/b y/c z/d", Goal{Copies: 3, Zones: 2}, []int{1, 2, 3}, 0, true, false},
-		{"more zones than there are", "x/a x/b y/c", Goal{Copies: 2, Zones: 5}, []int{1, 3}, 0, true, false},
-		{"more copies than peers", "/a /b", Goal{Copies: 3}, []int{1, 2}, 0, false, false},
+		{"one zone is enough", "x/a x/b y/c", RedundancyGoal{Copies: 2, Zones: 1}, []int{1, 2}, 0, true, false},
+		{"two of three zones are enough", "x/a x/b y/c z/d", RedundancyGoal{Copies: 3, Zones: 2}, []int{1, 2, 3}, 0,
+			true, false},
+		{"more zones than there are", "x/a x/b y/c", RedundancyGoal{Copies: 2, Zones: 5}, []int{1, 3}, 0, true, false},
+		{"more copies than peers", "/a /b", RedundancyGoal{Copies: 3}, []int{1, 2}, 0, false, false},
 		{"a missing copy", "/a /b /c", two, []int{1}, 0, false, true},
 		{"a copy on a dead member", "/a /b /c!", two, []int{1, 3}, 0, false, true},
 		{"a surplus copy is in the other zone", "x/a x/b y/c", two, []int{1, 2, 3}, 0, true, false},
 		{"a dead zone is not offered", "x/a x/b y/c!", two, []int{1, 2}, 0, true, false},
-		{"unless the layout names it", "x/a x/b y/c!", Goal{Copies: 2, Zones: 2}, []int{1, 2}, 1, false, true},
+		{"unless the layout names it", "x/a x/b y/c!", RedundancyGoal{Copies: 2, Zones: 2}, []int{1, 2}, 1, false,
+			true},
 		{"two shards in each zone", threeZones, wide, []int{1, 2, 5, 6, 7, 8}, 0, true, false},
 		{"four shards in one zone", threeZones, wide, []int{1, 2, 3, 4, 5, 7}, 2, false, true},
 		{"two zones cannot do better", "x/a x/b x/c x/d x/e y/f y/g", wide, []int{1, 2, 3, 4, 5, 6}, 0, true, false},
@@ -124,8 +126,9 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 	}
 }
 
-// survives tells, without a Judge, whether data can be read after the loss of any one machine, and of any one zone.
-func survives(v cluster.View, g Goal, on []cluster.PeerID) (s struct{ host, zone bool }) {
+// survives tells, without a SafetyJudge, whether data can be read after the loss of any one machine, and of any one
+// zone.
+func survives(v cluster.View, g RedundancyGoal, on []cluster.PeerID) (s struct{ host, zone bool }) {
 	hosts, zones := map[string]int{}, map[string]int{}
 	s.host = true
 	s.zone = true

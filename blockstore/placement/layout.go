@@ -19,13 +19,13 @@ const (
 )
 
 // Names lists the policies, as users write them.
-var Names = []Name{Balanced, LeastStored, LowestLatency, LocalFirst}
+var Names = []PolicyName{Balanced, LeastStored, LowestLatency, LocalFirst}
 
 const known = "known are copies=N|auto, policy=balanced|least-stored|lowest-latency|local-first, " +
 	"unit=512..4M, zones=N, commit=close|auto, ec=DATA+PARITY, trash=TIME|off|inherit"
 
 // PolicyName returns the requested policy, never "".
-func (l Layout) PolicyName() Name {
+func (l Layout) PolicyName() PolicyName {
 	if l.Policy == "" {
 		return Balanced
 	}
@@ -117,10 +117,10 @@ func (l *Layout) set(key, value string) error {
 		l.Data = 0
 		l.Parity = 0
 	case "policy":
-		if !slices.Contains(Names, Name(value)) {
+		if !slices.Contains(Names, PolicyName(value)) {
 			return bad("balanced, least-stored, lowest-latency or local-first")
 		}
-		l.Policy = Name(value)
+		l.Policy = PolicyName(value)
 	case "unit":
 		blocks, ok := parseUnit(value)
 		if !ok {

@@ -22,7 +22,7 @@ type Location struct {
 	// all distinct; for a stripe one for each shard, and the zero id for a shard without a peer
 	Peers []cluster.PeerID
 
-	Key    uint32 // number of the key that the extent is sealed with (crypt.Number); 0: it is not encrypted
+	Key    uint32 // number of the key that the extent is sealed with (crypt.KeyNumber); 0: it is not encrypted
 	Blocks uint32 // if it is sealed: the number of blocks in the whole extent, which ends its last run
 
 	// Far lists the peers that have all data shards of the stripe. Views of the metadata add it; it is not encoded.
@@ -79,32 +79,33 @@ func (l Location) Equal(o Location) bool {
 // the default of the drive: one copy on each peer but at most 2, balanced, units of 4 MiB. ParseLayout and String
 // convert it from and to the text form of `dfsctl layout set`.
 type Layout struct {
-	Copies       uint8  // 0 = auto: min(2, members)
-	Policy       Name   // "" = balanced
-	UnitBlocks   uint32 // maximum blocks in an extent; 0 = blockstore.MaxBlocks
-	Zones        uint8  // distinct zones requested; 0 = distinct where possible
-	Data, Parity uint8  // erasure coding; 0 = replicas
+	Copies       uint8      // 0 = auto: min(2, members)
+	Policy       PolicyName // "" = balanced
+	UnitBlocks   uint32     // maximum blocks in an extent; 0 = blockstore.MaxBlocks
+	Zones        uint8      // distinct zones requested; 0 = distinct where possible
+	Data, Parity uint8      // erasure coding; 0 = replicas
 	// CommitClose makes close wait for the commit. Otherwise a close in a delegated directory may return earlier.
 	CommitClose bool
 }
 
-// Name is the name of a policy as users write it.
-type Name string
+// PolicyName is the name of a policy as users write it.
+type PolicyName string
 
 const (
 	// Balanced prefers empty and fast peers. It puts one copy on the writing peer, until that peer is a tenth fuller
 	// than others.
-	Balanced      Name = "balanced"
-	LeastStored   Name = "least-stored"   // bytes stored and in flight, whatever the capacity
-	LowestLatency Name = "lowest-latency" // moving average of acknowledged block writes
-	LocalFirst    Name = "local-first"    // one copy on this peer, the others balanced
+	Balanced      PolicyName = "balanced"
+	LeastStored   PolicyName = "least-stored"   // bytes stored and in flight, whatever the capacity
+	LowestLatency PolicyName = "lowest-latency" // moving average of acknowledged block writes
+	LocalFirst    PolicyName = "local-first"    // one copy on this peer, the others balanced
 )
 
-// Why explains a choice with one Reason for each peer considered, for `dfsctl explain` and `layout plan`.
-type Why []Reason
+// Explanation explains a choice with one PeerEvaluation for each peer considered, for `dfsctl explain` and `layout
+// plan`.
+type Explanation []PeerEvaluation
 
-// Reason is the judgement of one peer.
-type Reason struct {
+// PeerEvaluation is the judgement of one peer.
+type PeerEvaluation struct {
 	Peer   cluster.PeerID
 	Chosen bool
 	Score  float64 // lower is better; meaningless if Filter is set
@@ -117,5 +118,5 @@ type Policy interface {
 	// Pick returns up to n distinct peers of v, best first, none of them in avoid. blocks is the size of the extent.
 	// Fewer than n peers, but at least one, is no error: the extent is degraded then. If there is none, Pick returns
 	// fault.NoSpace. Why has one entry for each peer of v, in v's order.
-	Pick(v cluster.View, n int, blocks uint32, avoid []cluster.PeerID) ([]cluster.PeerID, Why, error)
+	Pick(v cluster.View, n int, blocks uint32, avoid []cluster.PeerID) ([]cluster.PeerID, Explanation, error)
 }

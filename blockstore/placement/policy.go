@@ -17,8 +17,8 @@ const Candidates = 3
 
 // Options configure a policy. The zero value is Balanced.
 type Options struct {
-	Name      Name             // "" or an unknown name is Balanced
-	Goal      Goal             // says how far apart the chosen peers should be
+	Name      PolicyName       // "" or an unknown name is Balanced
+	Goal      RedundancyGoal   // says how far apart the chosen peers should be
 	Have      []cluster.PeerID // peers that have a replica already: their hosts and zones count as used
 	MaxErrors float64          // a peer with a larger share of failed requests is not eligible; 0 = ErrorsMax
 }
@@ -30,33 +30,35 @@ func (l Layout) Options(have []cluster.PeerID) Options {
 
 // For returns the policy called name; "" and unknown names mean Balanced. Every Pick draws from rng, so a Policy is
 // safe for concurrent use only if rng is.
-func For(name Name, rng *rand.Rand) Policy { return New(Options{Name: name}, rng) }
+func For(name PolicyName, rng *rand.Rand) Policy { return New(Options{Name: name}, rng) }
 
 // New returns the policy that o describes. It draws from rng.
 func New(o Options, rng *rand.Rand) Policy {
 	o.MaxErrors = cmp.Or(o.MaxErrors, ErrorsMax)
-	return &policy{o, rng}
+	return &scoringPolicy{o, rng}
 }
 
-type policy struct {
+type scoringPolicy struct {
 	Options
 	rng *rand.Rand
 }
 
-var _ Policy = (*policy)(nil)
+var _ Policy = (*scoringPolicy)(nil)
 
 // Pick filters the peers and then fills the n places one by one. For each place it considers only the best class of the
 // peers left: alive before suspect, then the least Crowding, then no maintenance, then no relay in between, then a peer
 // so large that it needs a replica of everything (largeRoom), then a fast link. From that class it compares Candidates
 // random members by score. Hosts and zones are preferences, so peers that all share one host still get replicas; the
 // filters always hold.
-func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.PeerID) ([]cluster.PeerID, Why, error) {
+func (p *scoringPolicy) Pick(
+	v cluster.View, n int, blocks uint32, avoid []cluster.PeerID,
+) ([]cluster.PeerID, Explanation, error) {
 	score := p.scorer(&v)
-	why := make(Why, len(v.Peers))
+	why := make(Explanation, len(v.Peers))
 	var left []int // indexes in v.Peers that are eligible and not chosen yet
 	for i := range v.Peers {
 		peer := &v.Peers[i]
-		why[i] = Reason{Peer: peer.ID, Filter: filter(peer, blocks, p.MaxErrors, avoid)}
+		why[i] = PeerEvaluation{Peer: peer.ID, Filter: filter(peer, blocks, p.MaxErrors, avoid)}
 		if peer.CopyLater > 0 && v.Far(peer.ID) {
 			why[i].Filter = FilterFar
 		}
@@ -96,7 +98,7 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 
 // local returns the index of this peer if the policy puts the first copy here and left contains this peer, or else
 // -1.
-func (p *policy) local(v *cluster.View, left []int, used []*cluster.Member) int {
+func (p *scoringPolicy) local(v *cluster.View, left []int, used []*cluster.Member) int {
 	if p.Name != LocalFirst || len(used) > 0 {
 		return -1
 	}
@@ -108,7 +110,7 @@ func (p *policy) local(v *cluster.View, left []int, used []*cluster.Member) int 
 }
 
 // preferFast returns the peers of class that are not slow, or class itself if there are none.
-func (p *policy) preferFast(v *cluster.View, class []int) []int {
+func (p *scoringPolicy) preferFast(v *cluster.View, class []int) []int {
 	slow := func(i int) bool { return v.Peers[i].Slow }
 	if p.Name == LeastStored || !slices.ContainsFunc(class, func(i int) bool { return !slow(i) }) {
 		return class
@@ -117,7 +119,7 @@ func (p *policy) preferFast(v *cluster.View, class []int) []int {
 }
 
 // draw compares Candidates random members of class and returns the one with the lowest score. It shuffles class.
-func (p *policy) draw(class []int, why Why) int {
+func (p *scoringPolicy) draw(class []int, why Explanation) int {
 	chosen := -1
 	for k := range min(Candidates, len(class)) {
 		at := k + p.rng.IntN(len(class)-k)
@@ -130,7 +132,7 @@ func (p *policy) draw(class []int, why Why) int {
 }
 
 // best returns the members of left that are in the best class, in a new slice.
-func best(v *cluster.View, left []int, used []*cluster.Member, apart spread) []int {
+func best(v *cluster.View, left []int, used []*cluster.Member, apart spreadRule) []int {
 	class := func(i int) int {
 		peer := &v.Peers[i]
 		c := int(apart.crowding(used, &peer.Member)) << 2
@@ -162,7 +164,7 @@ func best(v *cluster.View, left []int, used []*cluster.Member, apart spread) []i
 }
 
 // holders returns the members that have a replica already, if it counts.
-func (p *policy) holders(v *cluster.View) (list []*cluster.Member) {
+func (p *scoringPolicy) holders(v *cluster.View) (list []*cluster.Member) {
 	for _, id := range p.Have {
 		if peer := v.Find(id); peer != nil && peer.Counts() && !v.Far(id) {
 			list = append(list, &peer.Member)
@@ -173,9 +175,9 @@ func (p *policy) holders(v *cluster.View) (list []*cluster.Member) {
 
 // spread returns the rule that keeps the chosen peers apart. For replicas, which every write places, it need not know
 // what the members offer: if they offer nothing better, all of them are equally crowded.
-func (p *policy) spread(v cluster.View) spread {
+func (p *scoringPolicy) spread(v cluster.View) spreadRule {
 	if p.Goal.Parity == 0 {
-		return spread{hosts: math.MaxInt, zones: cmp.Or(int(p.Goal.Zones), math.MaxInt)}
+		return spreadRule{hosts: math.MaxInt, zones: cmp.Or(int(p.Goal.Zones), math.MaxInt)}
 	}
 	s, _ := JudgeOf(v).spread(p.Goal)
 	return s

@@ -79,7 +79,7 @@ func TestPoliciesFollowTheirNames(t *testing.T) {
 	full.Stored = 90 * gib
 	slow.Latency = 100 * time.Millisecond
 	for _, c := range []struct {
-		name  Name
+		name  PolicyName
 		peers []cluster.Peer
 		want  int
 	}{
@@ -142,7 +142,7 @@ func TestZones(t *testing.T) {
 	}
 	for _, c := range []struct{ zones, n, want int }{{0, 3, 3}, {2, 3, 2}, {1, 3, 1}, {3, 3, 3}, {9, 3, 3}} {
 		for seed := range uint64(20) {
-			o := Options{Name: LeastStored, Goal: Goal{Zones: uint8(c.zones)}}
+			o := Options{Name: LeastStored, Goal: RedundancyGoal{Zones: uint8(c.zones)}}
 			got := pick(t, New(o, rng(seed)), view(peers...), c.n)
 			if n := zones(got); n < c.want {
 				t.Fatalf("zones=%d: %d distinct, want %d", c.zones, n, c.want)
@@ -212,7 +212,7 @@ func TestPickProperties(t *testing.T) {
 		v := view(peers...)
 		n := 1 + r.IntN(4)
 		avoid := []cluster.PeerID{id(r.IntN(9))}
-		o := Options{Name: Names[r.IntN(len(Names))], Goal: Goal{Zones: uint8(r.IntN(4))}}
+		o := Options{Name: Names[r.IntN(len(Names))], Goal: RedundancyGoal{Zones: uint8(r.IntN(4))}}
 		got, why, err := New(o, rng(seed)).Pick(v, n, 8, avoid)
 		again, _, _ := New(o, rng(seed)).Pick(v, n, 8, avoid)
 		if !slices.Equal(got, again) {
@@ -287,7 +287,7 @@ func TestLeastStoredCountsBytes(t *testing.T) {
 
 // Reports do not change while 100 extents are sent, so bytes in flight must count.
 func TestWritersAtOnceSpread(t *testing.T) {
-	for _, name := range []Name{LeastStored, Balanced, LowestLatency} {
+	for _, name := range []PolicyName{LeastStored, Balanced, LowestLatency} {
 		fast := healthy(1)
 		fast.Latency = 900 * time.Microsecond
 		v := view(fast, healthy(2), healthy(3), healthy(4), healthy(5))

@@ -21,8 +21,8 @@ func KeepFree(v cluster.View) cluster.View {
 	return v
 }
 
-// Missing is data for which repair needs room.
-type Missing struct {
+// RepairNeed is data for which repair needs room.
+type RepairNeed struct {
 	Bytes    int64            // on each of its peers
 	From, To []cluster.PeerID // the peers that have it, and those that may take a further piece
 	Pieces   int              // how many of To must do so
@@ -31,9 +31,9 @@ type Missing struct {
 }
 
 // Missing describes the repair of data with a goal, of which each of the peers has so many bytes.
-func (j *Judge) Missing(g Goal, peers []cluster.PeerID, bytes int64) Missing {
+func (j *SafetyJudge) Missing(g RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairNeed {
 	v := j.Verdict(g, peers)
-	m := Missing{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
+	m := RepairNeed{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
 	tooWide := g.Parity > 0 && v.Want > len(j.all) // replicas take the place of its shards
 	for _, member := range j.all {
 		if tooWide || !slices.Contains(peers, member.ID) {
@@ -54,9 +54,9 @@ func (j *Judge) Missing(g Goal, peers []cluster.PeerID, bytes int64) Missing {
 
 // Repaired returns v as repair would leave it, and the part of the list that would not fit. Peers whose room is not
 // Known take any amount. Data that no present peer has is left out.
-func Repaired(v cluster.View, list []Missing) (_ cluster.View, left []Missing) {
+func Repaired(v cluster.View, list []RepairNeed) (_ cluster.View, left []RepairNeed) {
 	v.Peers = slices.Clone(v.Peers)
-	choices := func(a, b Missing) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
+	choices := func(a, b RepairNeed) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
 	for _, m := range slices.SortedStableFunc(slices.Values(list), choices) {
 		if !m.place(&v) {
 			left = append(left, m)
@@ -66,25 +66,25 @@ func Repaired(v cluster.View, list []Missing) (_ cluster.View, left []Missing) {
 }
 
 // place adds as much of m as fits to the peers with the most room, and reports whether that was all.
-func (m *Missing) place(v *cluster.View) bool {
+func (n *RepairNeed) place(v *cluster.View) bool {
 	readable := false
 	aroundDead := false
-	for _, id := range m.From {
+	for _, id := range n.From {
 		if p := v.Find(id); p != nil {
 			readable = readable || p.Seen != cluster.Dead
 			aroundDead = aroundDead || (p.State == cluster.Dead && !p.NoStore)
 		}
 	}
 
-	each := int64(float64(m.Bytes) * m.Growth)
+	each := int64(float64(n.Bytes) * n.Growth)
 	if !readable || each == 0 {
 		return true
 	}
 
-	need := each * int64(m.Pieces)
+	need := each * int64(n.Pieces)
 	rooms := map[*cluster.Peer]int64{}
 	most := int64(0)
-	for _, id := range m.To {
+	for _, id := range n.To {
 		p := v.Find(id)
 		if !Known(p) {
 			need -= each

@@ -24,7 +24,7 @@ const (
 )
 
 // scorer returns p's score function for v; lower is better. It computes the usual latency of v once.
-func (p *policy) scorer(v *cluster.View) func(*cluster.Peer) float64 {
+func (p *scoringPolicy) scorer(v *cluster.View) func(*cluster.Peer) float64 {
 	usual := usualLatency(v)
 	switch p.Name {
 	case LeastStored:

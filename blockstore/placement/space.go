@@ -9,8 +9,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Space is the size of the drive under one layout, in bytes of files.
-type Space struct {
+// DriveSpace is the size of the drive under one layout, in bytes of files.
+type DriveSpace struct {
 	Total, Free int64 // with parity: once all data is in stripes
 	// Writable is how much can be written now, at least. New data is replicated even if it is to become a stripe.
 	Writable int64
@@ -75,10 +75,10 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 }
 
 // SpaceOf returns the space of the peers in v under the layout w. Peers that are away, leaving or far take nothing.
-func SpaceOf(v cluster.View, w Layout) Space { return spaceOf(Near(Divided(v)), w, largestExtent) }
+func SpaceOf(v cluster.View, w Layout) DriveSpace { return spaceOf(Near(Divided(v)), w, largestExtent) }
 
 // spaceOf is SpaceOf for extents of at most grain bytes.
-func spaceOf(v cluster.View, w Layout, grain int64) Space {
+func spaceOf(v cluster.View, w Layout, grain int64) DriveSpace {
 	var stored int64
 	members := 0
 	for i := range v.Peers {
@@ -89,7 +89,7 @@ func spaceOf(v cluster.View, w Layout, grain int64) Space {
 	}
 
 	copies := Target(w, members)
-	var s Space
+	var s DriveSpace
 	s.Writable = writable(v, w, copies, grain)
 	s.Writable -= s.Writable / (int64(w.Unit())*blockstore.Size + recordBytes) * recordBytes
 	s.Free = s.Writable

@@ -50,7 +50,7 @@ func TestDf(t *testing.T) {
 		{"all are full", []cluster.Peer{peer(100, 100), peer(100, 120)}, 2, 110, 0},
 	} {
 		s := spaceOf(cluster.View{Peers: c.peers}, Layout{Copies: c.copies}, 0)
-		if s != (Space{c.total, c.free, c.free}) {
+		if s != (DriveSpace{c.total, c.free, c.free}) {
 			t.Errorf("%s: %+v, want %d of %d free", c.what, s, c.free, c.total)
 		}
 	}
@@ -79,7 +79,7 @@ func TestDfCountsStripes(t *testing.T) {
 		v := cluster.View{Peers: c.peers}
 		s := spaceOf(v, Layout{Data: 4, Parity: 2}, 0)
 		replicas := spaceOf(v, Layout{Copies: 3}, 0)
-		if s != (Space{c.total, c.free, replicas.Free}) {
+		if s != (DriveSpace{c.total, c.free, replicas.Free}) {
 			t.Errorf("%s: %+v, want %d of %d free, and %d at once", c.what, s, c.free, c.total, replicas.Free)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Goal is the part of a layout that says where one piece of data must be.
-type Goal struct {
+// RedundancyGoal is the part of a layout that says where one piece of data must be.
+type RedundancyGoal struct {
 	Copies       uint8 // of replicated data; 0: auto
 	Zones        uint8 // that are enough for replicas; 0: as many as possible
 	Data, Parity uint8 // of a stripe, which always uses as many zones as possible; 0: replicas
@@ -15,17 +15,17 @@ type Goal struct {
 }
 
 // Goal returns the goal of replicas under l. Data that is to become a stripe is spread like one.
-func (l Layout) Goal() Goal {
+func (l Layout) Goal() RedundancyGoal {
 	if l.Striped() {
-		return Goal{Copies: l.Replicas()}
+		return RedundancyGoal{Copies: l.Replicas()}
 	}
-	return Goal{Copies: l.Copies, Zones: l.Zones}
+	return RedundancyGoal{Copies: l.Copies, Zones: l.Zones}
 }
 
 // GoalOf returns the goal of data at a location in a file with the layout l.
-func (l Layout) GoalOf(at Location) Goal {
+func (l Layout) GoalOf(at Location) RedundancyGoal {
 	if at.Striped() {
-		return Goal{Data: at.Data, Parity: at.Parity}
+		return RedundancyGoal{Data: at.Data, Parity: at.Parity}
 	}
 	return l.Goal()
 }
@@ -43,8 +43,8 @@ const (
 // Worse reports whether c has a weakness that before does not have.
 func (c Crowding) Worse(before Crowding) bool { return c&^before != 0 }
 
-// spread is the rule by which replicas or shards are kept apart.
-type spread struct {
+// spreadRule is the rule by which replicas or shards are kept apart.
+type spreadRule struct {
 	hosts, zones     int // no more different ones than these are wanted
 	perHost, perZone int // most shards in one of them; 0: no limit
 }
@@ -55,7 +55,7 @@ func sameZone(a, b *cluster.Member) bool { return a.Zone == b.Zone }
 func sameHost(a, b *cluster.Member) bool { return (a.Host == b.Host && a.Host != "") || a.ID == b.ID }
 
 // crowding returns the crowding of a piece on m, if the other pieces are on rest.
-func (s spread) crowding(rest []*cluster.Member, m *cluster.Member) (c Crowding) {
+func (s spreadRule) crowding(rest []*cluster.Member, m *cluster.Member) (c Crowding) {
 	if n := count(rest, m, sameZone); n > 0 {
 		if distinct(rest, sameZone) < s.zones {
 			c |= sharesZone
@@ -77,7 +77,7 @@ func (s spread) crowding(rest []*cluster.Member, m *cluster.Member) (c Crowding)
 
 // bestSwap returns a piece in set, and the candidate that would take it with the largest gain. Each swap lowers the sum
 // of the crowdings in the order in which the pieces were added, so swaps always end.
-func (s spread) bestSwap(set, candidates []*cluster.Member) (at int, to *cluster.Member) {
+func (s spreadRule) bestSwap(set, candidates []*cluster.Member) (at int, to *cluster.Member) {
 	var buffer [8]*cluster.Member
 	gain := 0
 	for i, m := range set {
@@ -119,7 +119,7 @@ func distinct(list []*cluster.Member, same func(a, b *cluster.Member) bool) (n i
 
 // limit returns the most shards of a stripe that one machine or zone may have, so that the stripe survives its loss.
 // sizes has the number of members in each. If they do not allow such a stripe, there is no limit, and it returns 0.
-func limit(g Goal, sizes []int) int {
+func limit(g RedundancyGoal, sizes []int) int {
 	room := 0
 	for _, n := range sizes {
 		room += min(n, int(g.Parity))

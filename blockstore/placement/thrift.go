@@ -8,12 +8,12 @@ import (
 )
 
 // ignoresCapacity reports whether the policy may fill all other peers before it uses the largest ones.
-func (n Name) ignoresCapacity() bool { return n == LeastStored || n == LowestLatency }
+func (n PolicyName) ignoresCapacity() bool { return n == LeastStored || n == LowestLatency }
 
 // largeRoom returns the room from which a peer must get one of the n replicas of a new extent, or 0 if no peer must.
 // Such a peer has more room than the others can match. So each extent without a replica on it would shrink the drive by
 // more than its own size. left has the indexes of the eligible peers.
-func (p *policy) largeRoom(v *cluster.View, left []int, n int, blocks uint32) int64 {
+func (p *scoringPolicy) largeRoom(v *cluster.View, left []int, n int, blocks uint32) int64 {
 	bytes := int64(blocks) * blockstore.Size
 	var sum, most int64
 	for _, i := range left {

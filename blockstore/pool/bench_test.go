@@ -16,7 +16,7 @@ func BenchmarkWrite4MiB(b *testing.B) {
 			b.SetBytes(int64(len(data)))
 			b.ReportAllocs()
 			for b.Loop() {
-				pieces, err := r.Write(b.Context(), data, blockstore.Note{}, placement.Layout{UnitBlocks: unit})
+				pieces, err := r.Write(b.Context(), data, blockstore.ExtentOwner{}, placement.Layout{UnitBlocks: unit})
 				if err != nil {
 					b.Fatal(err)
 				}

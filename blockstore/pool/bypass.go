@@ -23,21 +23,21 @@ const (
 
 var errBypassed = fault.New("pool put", fault.Timeout, "given up for a faster peer")
 
-// sample is an acknowledged put.
-type sample struct {
+// putSample is an acknowledged put.
+type putSample struct {
 	bytes int64
 	took  time.Duration
 	at    time.Time
 }
 
-func (s *sample) add(next sample) {
+func (s *putSample) add(next putSample) {
 	if next.bytes*similarSize >= s.bytes || next.at.Sub(s.at) > sampleLife {
 		*s = next
 	}
 }
 
 // expect returns the longest time that the sample suggests for a put of so many bytes, if it suggests any.
-func (s sample) expect(bytes int64, now time.Time) (time.Duration, bool) {
+func (s putSample) expect(bytes int64, now time.Time) (time.Duration, bool) {
 	if s.bytes*similarSize < bytes || now.Sub(s.at) > sampleLife {
 		return 0, false
 	}
@@ -47,7 +47,7 @@ func (s sample) expect(bytes int64, now time.Time) (time.Duration, bool) {
 // putUnlessSlow is put for drafts that can do without the peer. It gives up if the peer is gone. It returns
 // errBypassed if there are spares, and the put stands still or is much slower than a put to them would be.
 func (p *Pool) putUnlessSlow(
-	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*draft, withSync bool,
+	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,
 	spares func() []cluster.PeerID,
 ) error {
 	began := time.Now()
@@ -117,7 +117,9 @@ func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64,
 
 // spares returns peers that could take over from peer without making a draft less safe, or nil unless each draft has
 // one. A peer is bypassed only once for a draft.
-func (p *Pool) spares(v cluster.View, w *placement.Layout, peer cluster.PeerID, ds []*draft) (all []cluster.PeerID) {
+func (p *Pool) spares(
+	v cluster.View, w *placement.Layout, peer cluster.PeerID, ds []*pendingExtent,
+) (all []cluster.PeerID) {
 	if w == nil || len(v.Peers) == 0 {
 		return nil
 	}

@@ -29,24 +29,24 @@ const (
 
 var errUnchained = fault.New("pool put", fault.Canceled, "the chain did not bring the bytes")
 
-// route is the way of forwarded bytes from one holder to the next.
-type route struct{ from, to cluster.PeerID }
+// forwardRoute is the way of forwarded bytes from one holder to the next.
+type forwardRoute struct{ from, to cluster.PeerID }
 
-// setbacks describes a route whose last use was late or has failed.
-type setbacks struct {
+// routeBackoff describes a route whose last use was late or has failed.
+type routeBackoff struct {
 	late  int
 	rest  time.Duration
 	until time.Time
 }
 
-// hop is one holder in a chain. As a store, it takes only the put that the chain was made for, and only once.
-type hop struct {
+// chainHop is one holder in a chain. As a store, it takes only the put that the chain was made for, and only once.
+type chainHop struct {
 	blockstore.Store
 	pool   *Pool
 	chain  *remote.Chain
 	index  int
 	peer   cluster.PeerID
-	before *hop // nil for the first
+	before *chainHop // nil for the first
 	began  time.Time
 
 	once    sync.Once
@@ -55,7 +55,7 @@ type hop struct {
 	took    time.Duration
 }
 
-var _ blockstore.SyncPutter = (*hop)(nil)
+var _ blockstore.SyncPutter = (*chainHop)(nil)
 
 // overLink returns the store of a peer that answers and takes chains and probes, or nil.
 func (p *Pool) overLink(peer *cluster.Peer) *remote.Store {
@@ -67,16 +67,16 @@ func (p *Pool) overLink(peer *cluster.Peer) *remote.Store {
 }
 
 // chains joins peers that get the same drafts, and returns their hops.
-func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*draft) map[cluster.PeerID]*hop {
-	type holder struct {
+func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*pendingExtent) map[cluster.PeerID]*chainHop {
+	type chainCandidate struct {
 		*cluster.Peer
 		store *remote.Store
 	}
-	var left []holder
+	var left []chainCandidate
 	for id, ds := range byPeer {
 		if peer := v.Find(id); bytesOf(ds) >= chainBytes {
 			if store := p.overLink(peer); store != nil {
-				left = append(left, holder{peer, store})
+				left = append(left, chainCandidate{peer, store})
 			}
 		}
 	}
@@ -85,16 +85,17 @@ func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*draft) map[cl
 	if len(left) < 2 || self == nil {
 		return nil
 	}
-	slices.SortFunc(left, func(a, b holder) int { return chainOrder(self.Zone, a.Peer, b.Peer) })
-	hops := map[cluster.PeerID]*hop{}
+	slices.SortFunc(left, func(a, b chainCandidate) int { return chainOrder(self.Zone, a.Peer, b.Peer) })
+	hops := map[cluster.PeerID]*chainHop{}
 	for len(left) > 1 {
 		last := left[0]
 		ds := byPeer[left[0].ID]
 		stores := []*remote.Store{last.store}
-		var others []holder
+		var others []chainCandidate
 		for _, next := range left[1:] {
 			// A restricted peer does not forward, because it could then spoil the replicas of others.
-			if last.Role == cluster.Admin && slices.Equal(ds, byPeer[next.ID]) && !p.rests(route{last.ID, next.ID}) {
+			if last.Role == cluster.Admin && slices.Equal(ds, byPeer[next.ID]) &&
+				!p.rests(forwardRoute{last.ID, next.ID}) {
 				last = next
 				stores = append(stores, next.store)
 			} else {
@@ -110,14 +111,14 @@ func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*draft) map[cl
 	return hops
 }
 
-func (p *Pool) addChain(hops map[cluster.PeerID]*hop, stores []*remote.Store, ds []*draft) {
+func (p *Pool) addChain(hops map[cluster.PeerID]*chainHop, stores []*remote.Store, ds []*pendingExtent) {
 	chain := remote.NewChain(p.o.Self, stores, extentsOf(ds))
 	if chain == nil {
 		return
 	}
-	var h *hop
+	var h *chainHop
 	for i, s := range stores {
-		h = &hop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), before: h, began: time.Now(),
+		h = &chainHop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), before: h, began: time.Now(),
 			settled: make(chan struct{})}
 		hops[h.peer] = h
 	}
@@ -140,7 +141,8 @@ func chainOrder(zone string, a, b *cluster.Peer) int {
 // putInChain is putUnlessSlow for a peer that may have a hop. If the chain fails, the peer gets an ordinary put. So it
 // neither loses its replica nor is bypassed for the fault of another holder.
 func (p *Pool) putInChain(
-	ctx context.Context, h *hop, peer cluster.PeerID, ds []*draft, withSync bool, spares func() []cluster.PeerID,
+	ctx context.Context, h *chainHop, peer cluster.PeerID, ds []*pendingExtent, withSync bool,
+	spares func() []cluster.PeerID,
 ) error {
 	if h != nil {
 		err := p.putUnlessSlow(ctx, peer, h, ds, withSync, func() []cluster.PeerID {
@@ -156,11 +158,13 @@ func (p *Pool) putInChain(
 	return p.putUnlessSlow(ctx, peer, p.o.Store(peer), ds, withSync, spares)
 }
 
-func (h *hop) Put(ctx context.Context, _ ...blockstore.Extent) error       { return h.put(ctx, false) }
-func (h *hop) PutSynced(ctx context.Context, _ ...blockstore.Extent) error { return h.put(ctx, true) }
+func (h *chainHop) Put(ctx context.Context, _ ...blockstore.Extent) error { return h.put(ctx, false) }
+func (h *chainHop) PutSynced(ctx context.Context, _ ...blockstore.Extent) error {
+	return h.put(ctx, true)
+}
 
 // put returns errUnchained if an ordinary put could do better.
-func (h *hop) put(caller context.Context, hard bool) error {
+func (h *chainHop) put(caller context.Context, hard bool) error {
 	ctx, cancel := context.WithCancelCause(caller)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -196,7 +200,7 @@ func (h *hop) put(caller context.Context, hard bool) error {
 	return errUnchained
 }
 
-func (h *hop) settle(arrived bool) {
+func (h *chainHop) settle(arrived bool) {
 	h.once.Do(func() {
 		if arrived && h.before != nil {
 			h.before.settle(true) // its own answer may come later
@@ -208,10 +212,10 @@ func (h *hop) settle(arrived bool) {
 }
 
 // depends reports whether the holder lacks bytes that another one must forward.
-func (h *hop) depends() bool { return h.before != nil && !(clock.Closed(h.settled) && h.arrived) }
+func (h *chainHop) depends() bool { return h.before != nil && !(clock.Closed(h.settled) && h.arrived) }
 
 // overdue waits until the holder before has failed, or this one is too late. It returns false if neither happens.
-func (h *hop) overdue(ctx context.Context) bool {
+func (h *chainHop) overdue(ctx context.Context) bool {
 	if !clock.Await(ctx, h.before.settled) {
 		return false
 	}
@@ -219,9 +223,9 @@ func (h *hop) overdue(ctx context.Context) bool {
 }
 
 // judgeRoute records how the route to a settled hop has served.
-func (h *hop) judgeRoute() {
+func (h *chainHop) judgeRoute() {
 	p := h.pool
-	r := route{h.before.peer, h.peer}
+	r := forwardRoute{h.before.peer, h.peer}
 	now := h.pool.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -240,7 +244,7 @@ func (h *hop) judgeRoute() {
 	}
 }
 
-func (p *Pool) rests(r route) bool {
+func (p *Pool) rests(r forwardRoute) bool {
 	now := p.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()

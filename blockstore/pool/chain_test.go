@@ -75,7 +75,7 @@ func (m *mesh) disturb(from, to int, f func(context.Context, string) error) {
 func (m *mesh) photo(t *testing.T, copies uint8) (holders []int) {
 	t.Helper()
 	data := blocks(2048, 1)
-	x, err := m.WriteSynced(t.Context(), data, blockstore.Note{}, placement.Layout{Copies: copies})
+	x, err := m.WriteSynced(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: copies})
 	if err != nil {
 		t.Fatal(err)
 	}

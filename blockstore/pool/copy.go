@@ -14,16 +14,16 @@ import (
 // pass through the caller, which syncs many at once.
 const pullFrom = 256 << 10
 
-// Order describes an extent that is to be copied.
-type Order struct {
+// CopyRequest describes an extent that is to be copied.
+type CopyRequest struct {
 	Span blockstore.Span // the whole extent
-	Note blockstore.Note
+	Note blockstore.ExtentOwner
 	From placement.Location
 }
 
-func (o Order) check() error {
-	s := o.Span
-	if s.First != 0 || s.Count == 0 || s.Count > blockstore.MaxBlocks || (o.From.Sealed() && s.Count != o.From.Blocks) {
+func (r CopyRequest) check() error {
+	s := r.Span
+	if s.First != 0 || s.Count == 0 || s.Count > blockstore.MaxBlocks || (r.From.Sealed() && s.Count != r.From.Blocks) {
 		return fault.New("pool copy", fault.Invalid, "not a whole extent: %+v", s)
 	}
 	return nil
@@ -36,9 +36,9 @@ func (o Order) check() error {
 // The receiver reads a large extent by itself, so that the caller's link does not limit a repair. If it cannot, because
 // it runs an older version or does not reach the holders, the bytes pass through the caller.
 func (p *Pool) Copy(
-	ctx context.Context, s blockstore.Span, note blockstore.Note, from placement.Location, to cluster.PeerID,
+	ctx context.Context, s blockstore.Span, note blockstore.ExtentOwner, from placement.Location, to cluster.PeerID,
 ) error {
-	o := Order{s, note, from}
+	o := CopyRequest{s, note, from}
 	if err := o.check(); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (p *Pool) Copy(
 
 // Pull copies an extent into this peer's own store, and syncs it. The peer that asked has not seen the put, so it could
 // not tell whether this store restarts before a later sync.
-func (p *Pool) Pull(ctx context.Context, o Order) error {
+func (p *Pool) Pull(ctx context.Context, o CopyRequest) error {
 	if err := o.check(); err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (p *Pool) Pull(ctx context.Context, o Order) error {
 }
 
 // ask makes a peer pull an extent. The bytes count as in flight to it, but the time says nothing about its store.
-func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) {
+func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o CopyRequest) (err error) {
 	bytes := o.Span.Bytes()
 	p.mu.Lock()
 	g := p.gaugeLocked(to)
@@ -84,7 +84,7 @@ func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) 
 	return p.o.Ask(ctx, to, o)
 }
 
-func (p *Pool) copy(ctx context.Context, o Order, to cluster.PeerID, hard bool) error {
+func (p *Pool) copy(ctx context.Context, o CopyRequest, to cluster.PeerID, hard bool) error {
 	store := p.o.Store(to)
 	if store == nil {
 		return unknownPeer(to)

@@ -73,12 +73,12 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 	armed.Store(true)
 	type written struct {
 		data   []byte
-		pieces []Piece
+		pieces []WrittenExtent
 	}
 	var all []written
 	for i := range 25 {
 		data := blocks(1+i%20, uint64(i))
-		pieces, err := r.Write(t.Context(), data, blockstore.Note{}, placement.Layout{Copies: 3})
+		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 		if err != nil {
 			t.Errorf("write %d: %v", i, err)
 			return 0

@@ -21,7 +21,7 @@ import (
 type store struct {
 	mu      sync.Mutex
 	extents map[blockstore.ID][]byte
-	notes   map[blockstore.ID]blockstore.Note
+	notes   map[blockstore.ID]blockstore.ExtentOwner
 	before  func(ctx context.Context, op string) error // called without mu; nil: none
 	calls   map[string]int
 }
@@ -175,7 +175,7 @@ func newRig(n int, seed uint64, change ...func(*Options)) *rig {
 		id := cluster.PeerID{byte(i + 1)}
 		r.ids = append(r.ids, id)
 		r.stores = append(r.stores, &store{extents: map[blockstore.ID][]byte{},
-			notes: map[blockstore.ID]blockstore.Note{}, calls: map[string]int{}})
+			notes: map[blockstore.ID]blockstore.ExtentOwner{}, calls: map[string]int{}})
 		r.peers = append(r.peers, cluster.Peer{Member: cluster.Member{ID: id, Host: fmt.Sprint(i), Capacity: 1 << 30}})
 	}
 	o := Options{
@@ -215,7 +215,7 @@ func blocks(n int, seed uint64) []byte {
 }
 
 // whole reads all pieces and returns their concatenation.
-func (r *rig) whole(t *testing.T, pieces []Piece) []byte {
+func (r *rig) whole(t *testing.T, pieces []WrittenExtent) []byte {
 	t.Helper()
 	var all []byte
 	for _, x := range pieces {

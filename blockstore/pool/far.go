@@ -17,7 +17,7 @@ const slicesPerSecond = 8
 
 // readCopy reads the extent of an order. A far peer reads its own copy in slices, at its rate. A whole extent would
 // fill its line for seconds, and delay the log, the pings, and everybody else who uses that line.
-func (p *Pool) readCopy(ctx context.Context, o Order, to cluster.PeerID, dst []byte) error {
+func (p *Pool) readCopy(ctx context.Context, o CopyRequest, to cluster.PeerID, dst []byte) error {
 	v := p.o.View()
 	if to != p.o.Self || !v.Far(to) {
 		return p.ReadStored(ctx, o.Span, o.From, dst)

@@ -23,16 +23,16 @@ const (
 	recheckMax   = time.Hour
 )
 
-// Stray is a replica that may be left over at a peer. For example, a put timed out, so the extent's location does not
-// list the peer, but the peer may have stored the bytes anyway.
-type Stray struct {
+// OrphanReplica is a replica that may be left over at a peer. For example, a put timed out, so the extent's location
+// does not list the peer, but the peer may have stored the bytes anyway.
+type OrphanReplica struct {
 	Span blockstore.Span
-	Note blockstore.Note // the note that it was written with
+	Note blockstore.ExtentOwner // the note that it was written with
 }
 
 // pendingDelete is a stray that is to be deleted.
 type pendingDelete struct {
-	Stray
+	OrphanReplica
 	peer         cluster.PeerID
 	due          time.Time
 	tries        int
@@ -54,21 +54,21 @@ func (p *Pool) Run(ctx context.Context) error {
 // orphaned.
 func (p *Pool) Forget(s blockstore.Span, peers ...cluster.PeerID) {
 	for _, peer := range peers {
-		p.forgetLater(peer, s, blockstore.Note{})
+		p.forgetLater(peer, s, blockstore.ExtentOwner{})
 	}
 }
 
 // Discard makes Run delete a span that was written with a note but was not, and never will be, committed. Run first
 // checks that no map names it.
-func (p *Pool) Discard(s blockstore.Span, n blockstore.Note, peers []cluster.PeerID) {
+func (p *Pool) Discard(s blockstore.Span, n blockstore.ExtentOwner, peers []cluster.PeerID) {
 	due := p.o.Now().Add(p.o.ForgetAfter).Truncate(discardEvery).Add(discardEvery)
 	for _, peer := range peers {
-		p.queueDelete(pendingDelete{Stray: Stray{s, n}, peer: peer, due: due})
+		p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, n}, peer: peer, due: due})
 	}
 }
 
-func (p *Pool) forgetLater(peer cluster.PeerID, s blockstore.Span, n blockstore.Note) {
-	p.queueDelete(pendingDelete{Stray: Stray{s, n}, peer: peer, due: p.o.Now().Add(p.o.ForgetAfter)})
+func (p *Pool) forgetLater(peer cluster.PeerID, s blockstore.Span, n blockstore.ExtentOwner) {
+	p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, n}, peer: peer, due: p.o.Now().Add(p.o.ForgetAfter)})
 }
 
 func (p *Pool) queueDelete(f pendingDelete) {
@@ -128,10 +128,10 @@ func (p *Pool) forgetAt(ctx context.Context, peer cluster.PeerID, all []pendingD
 // unreferenced returns the strays whose extents are in no file's map. It queues the other strays for a later check.
 // With an error it returns all strays.
 func (p *Pool) unreferenced(ctx context.Context, fs []pendingDelete, now time.Time) (free []pendingDelete, err error) {
-	var asked []Stray
+	var asked []OrphanReplica
 	for _, f := range fs {
 		if f.Note.Ino != 0 { // without a note the caller has checked already
-			asked = append(asked, f.Stray)
+			asked = append(asked, f.OrphanReplica)
 		}
 	}
 

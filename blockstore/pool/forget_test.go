@@ -20,7 +20,7 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 		var kept blockstore.ID
 		asked := 0
 		r := newRig(1, 1, func(o *Options) {
-			o.Named = func(_ context.Context, strays []Stray) ([]bool, error) {
+			o.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
 				asked++
 				named := make([]bool, len(strays))
 				for i, x := range strays {
@@ -29,7 +29,7 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 				return named, nil
 			}
 		})
-		note := blockstore.Note{Ino: 7}
+		note := blockstore.ExtentOwner{Ino: 7}
 		for i := range uint64(3) {
 			x, err := r.Write(t.Context(), blocks(8, i), note, placement.Layout{Copies: 1})
 			if err != nil {
@@ -58,7 +58,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		fail := error(nil)
 		r := newRig(2, 1, func(o *Options) {
 			o.Tries = 1
-			o.Named = func(_ context.Context, strays []Stray) ([]bool, error) {
+			o.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
 				mu.Lock()
 				defer mu.Unlock()
 				asked++
@@ -78,7 +78,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var run sync.WaitGroup
 		run.Go(func() { r.Run(ctx) })
-		note := blockstore.Note{Ino: 7}
+		note := blockstore.ExtentOwner{Ino: 7}
 		x, err := r.Write(ctx, blocks(8, 1), note, placement.Layout{Copies: 2})
 		if err != nil || !x[0].Degraded || !slices.Equal(x[0].Location.Peers, r.ids[:1]) {
 			t.Fatal(x, err)

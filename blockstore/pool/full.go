@@ -23,9 +23,9 @@ const (
 // WriteStrict is like Write, but fails with fault.NoSpace if full peers alone prevent the replicas or the zones that w
 // asks for (placement.Full). It still makes fewer replicas while peers are away.
 func (p *Pool) WriteStrict(
-	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
-) ([]Piece, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{strict: true}))
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+) ([]WrittenExtent, error) {
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{note}, w, writeMode{strict: true}))
 }
 
 // viewFor is View with the room that the loan of ctx adds.
@@ -35,13 +35,13 @@ func (p *Pool) viewFor(ctx context.Context) cluster.View {
 
 // awaitRoom waits a moment if a peer has refused drafts of so many bytes although it reports room for them, or if they
 // came before a peer's first report. It reports whether the drafts should be placed again.
-func (p *Pool) awaitRoom(ctx context.Context, drafts []*draft, bytes int64) bool {
+func (p *Pool) awaitRoom(ctx context.Context, drafts []*pendingExtent, bytes int64) bool {
 	v := p.viewFor(ctx)
 	hasRoom := func(id cluster.PeerID) bool {
 		peer := v.Find(id)
 		return peer != nil && !placement.Lacks(peer, bytes)
 	}
-	hopeful := func(d *draft) bool { return d.early || slices.ContainsFunc(d.full, hasRoom) }
+	hopeful := func(d *pendingExtent) bool { return d.early || slices.ContainsFunc(d.full, hasRoom) }
 	if !slices.ContainsFunc(drafts, hopeful) || !clock.Sleep(ctx, roomPoll) {
 		return false
 	}
@@ -55,7 +55,7 @@ func (p *Pool) awaitRoom(ctx context.Context, drafts []*draft, bytes int64) bool
 
 // markEarly marks the drafts if a peer seems too small for them and has not reported yet, because only reports count
 // further disks. v must be the view that places them: a later one may have the report, and show no reason to wait.
-func markEarly(v *cluster.View, drafts []*draft) {
+func markEarly(v *cluster.View, drafts []*pendingExtent) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; unreported(p) && placement.Lacks(p, bytesOf(drafts)) {
 			for _, d := range drafts {
@@ -88,7 +88,7 @@ func (p *Pool) Scarce(ctx context.Context, w placement.Layout, bytes int64) bool
 func lacks(p *cluster.Peer, bytes int64) bool { return placement.Lacks(p, bytes) && !unreported(p) }
 
 // checkRoom returns fault.NoSpace if full peers alone keep a draft from meeting the layout w.
-func checkRoom(v *cluster.View, drafts []*draft, w placement.Layout) error {
+func checkRoom(v *cluster.View, drafts []*pendingExtent, w placement.Layout) error {
 	for _, d := range drafts {
 		bytes := span(d).Bytes()
 		if placement.Full(v, w, func(p *cluster.Peer) bool {

@@ -62,7 +62,7 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 					p.Trouble = "its block store has stopped"
 				}
 			}
-			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, c.w)
+			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, c.w)
 			if (c.copies == 0 && !errors.Is(err, fault.NoSpace)) ||
 				(c.copies > 0 && (err != nil || len(x[0].Location.Peers) != c.copies)) {
 				t.Errorf("%s with %v: %v, %v; want %d copies", c.peers, c.w, x, err, c.copies)
@@ -76,7 +76,7 @@ func TestBytesCountedTwiceRefuseNoWrite(t *testing.T) {
 	r := newRig(2, 1)
 	r.peers[1].Capacity = 20 * blockstore.Size
 	for range 2 {
-		x, err := r.WriteStrict(t.Context(), blocks(10, 1), blockstore.Note{}, placement.Layout{})
+		x, err := r.WriteStrict(t.Context(), blocks(10, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if err != nil || x[0].Degraded {
 			t.Fatal(x, err)
 		}
@@ -94,7 +94,7 @@ func TestStrictWriteWaitsForCompaction(t *testing.T) {
 			}
 			return nil
 		})
-		x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{})
+		x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if err != nil || x[0].Degraded || r.stores[0].count("put") != 1 || r.forgetting() != 0 {
 			t.Error(x, err, r.stores[0].count("put"), r.forgetting())
 		}
@@ -118,7 +118,7 @@ func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
 				}
 				return v
 			}
-			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{})
+			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 			if err != nil || len(x[0].Location.Peers) != 2 {
 				t.Errorf("with a report after %d looks: %v, %v", before, x, err)
 			}

@@ -19,21 +19,21 @@ const (
 	reportMax  = 5 * time.Second  // after this time without a report, a new report is assumed
 )
 
-// Stats holds this peer's measurements of another peer's store.
-type Stats struct {
+// PeerStats holds this peer's measurements of another peer's store.
+type PeerStats struct {
 	Put      time.Duration // moving average of an acknowledged put of few bytes, disk included; 0: not measured
 	Get      time.Duration // moving average of a get of few bytes; 0: not measured
 	Errors   float64       // moving average of the share of failed requests, 0 to 1; fades with time
 	InFlight int64         // bytes sent that the peer's last report does not include yet
 }
 
-// gauge measures one peer. Invariants: sending, reading >= 0.
-type gauge struct {
-	write, read mean
+// peerGauge measures one peer. Invariants: sending, reading >= 0.
+type peerGauge struct {
+	write, read movingAverage
 	errors      float64
 	errorsAt    time.Time
 	sending     int64     // bytes of puts in progress
-	sample      sample    // a recent put, a large one if possible
+	sample      putSample // a recent put, a large one if possible
 	bypassed    time.Time // when a put was last given up for another peer
 	probed      time.Time // when its link was last compared with others
 	slowLink    bool      // the result
@@ -43,13 +43,13 @@ type gauge struct {
 	reading     int // gets in progress
 }
 
-// mean is a moving average of durations, and the time of its last change.
-type mean struct {
+// movingAverage is a moving average of durations, and the time of its last change.
+type movingAverage struct {
 	v  time.Duration // 0: not measured
 	at time.Time
 }
 
-func (m *mean) add(d time.Duration, now time.Time) {
+func (m *movingAverage) add(d time.Duration, now time.Time) {
 	if m.v == 0 {
 		m.v = d
 	} else {
@@ -61,12 +61,12 @@ func (m *mean) add(d time.Duration, now time.Time) {
 
 // decayed returns the mean for choosing a peer. It shrinks with time, so that a peer that was slow and then avoided is
 // tried again.
-func (m *mean) decayed(now time.Time) time.Duration {
+func (m *movingAverage) decayed(now time.Time) time.Duration {
 	return time.Duration(float64(m.v) * math.Exp2(-now.Sub(m.at).Seconds()/meanHalf.Seconds()))
 }
 
 // Stats returns the measurements of peer.
-func (p *Pool) Stats(peer cluster.PeerID) Stats {
+func (p *Pool) Stats(peer cluster.PeerID) PeerStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.gaugeLocked(peer).stats(p.o.Now())
@@ -118,7 +118,9 @@ func (p *Pool) prune() {
 	v := p.o.View()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.routes, func(r route, _ setbacks) bool { return v.Find(r.from) == nil || v.Find(r.to) == nil })
+	maps.DeleteFunc(p.routes, func(r forwardRoute, _ routeBackoff) bool {
+		return v.Find(r.from) == nil || v.Find(r.to) == nil
+	})
 	for id, g := range p.gauges {
 		if v.Find(id) == nil && g.sending == 0 && g.reading == 0 {
 			delete(p.gauges, id)
@@ -127,34 +129,34 @@ func (p *Pool) prune() {
 	}
 }
 
-func (p *Pool) gaugeLocked(peer cluster.PeerID) *gauge {
+func (p *Pool) gaugeLocked(peer cluster.PeerID) *peerGauge {
 	g := p.gauges[peer]
 	if g == nil {
-		g = &gauge{}
+		g = &peerGauge{}
 		p.gauges[peer] = g
 	}
 	return g
 }
 
-func (g *gauge) stats(now time.Time) Stats {
+func (g *peerGauge) stats(now time.Time) PeerStats {
 	if now.Sub(g.reportedAt) > reportMax {
 		g.turn(now)
 	}
-	return Stats{Put: g.write.v, Get: g.read.v, Errors: g.decayed(now), InFlight: g.sending + g.sent[0] + g.sent[1]}
+	return PeerStats{Put: g.write.v, Get: g.read.v, Errors: g.decayed(now), InFlight: g.sending + g.sent[0] + g.sent[1]}
 }
 
-func (g *gauge) turn(now time.Time) {
+func (g *peerGauge) turn(now time.Time) {
 	g.sent = [2]int64{0, g.sent[0]}
 	g.reportedAt = now
 }
 
 // decayed returns the current error rate.
-func (g *gauge) decayed(now time.Time) float64 {
+func (g *peerGauge) decayed(now time.Time) float64 {
 	return g.errors * math.Exp2(-now.Sub(g.errorsAt).Seconds()/errorHalf.Seconds())
 }
 
 // done records the outcome of a request that moved so many bytes in d, for the average m.
-func (g *gauge) done(m *mean, d time.Duration, bytes int64, err error, now time.Time) {
+func (g *peerGauge) done(m *movingAverage, d time.Duration, bytes int64, err error, now time.Time) {
 	d = max(1, time.Duration(float64(d)/scale(bytes)))
 	bad := 0.0
 	switch {
@@ -202,7 +204,7 @@ func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
 		g.sending -= bytes
 		if err == nil {
 			g.sent[0] += bytes
-			g.sample.add(sample{bytes, now.Sub(start), now})
+			g.sample.add(putSample{bytes, now.Sub(start), now})
 		}
 		g.done(&g.write, now.Sub(start), bytes, err, now)
 	}

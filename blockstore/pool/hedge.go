@@ -16,25 +16,25 @@ const (
 	queueLimit = 32 << 20               // a get is stuck if its peer has sent so many other bytes
 )
 
-// intake is the best recent rate at which answers have arrived, from all peers together. Guarded by Pool.mu.
-type intake struct {
+// inboundRate is the best recent rate at which answers have arrived, from all peers together. Guarded by Pool.mu.
+type inboundRate struct {
 	rate float64 // bytes a second
 	at   time.Time
 }
 
-func (i *intake) best(now time.Time) float64 {
+func (i *inboundRate) best(now time.Time) float64 {
 	return i.rate * math.Exp2(-now.Sub(i.at).Seconds()/rateHalf.Seconds())
 }
 
-func (i *intake) add(bytes uint64, took time.Duration, now time.Time) {
+func (i *inboundRate) add(bytes uint64, took time.Duration, now time.Time) {
 	if bytes >= rateBytes && took > 0 {
 		i.rate = max(i.best(now), float64(bytes)/took.Seconds())
 		i.at = now
 	}
 }
 
-// inflow watches the bytes that arrive while a get waits.
-type inflow struct {
+// inflowWatch watches the bytes that arrive while a get waits.
+type inflowWatch struct {
 	pool         *Pool
 	peer         cluster.PeerID
 	began, moved time.Time
@@ -42,26 +42,26 @@ type inflow struct {
 	seen         uint64 // from the peer, when it last moved
 }
 
-func (p *Pool) watchInflow(peer cluster.PeerID) inflow {
+func (p *Pool) watchInflow(peer cluster.PeerID) inflowWatch {
 	now := p.o.Now()
 	own, all := p.o.Fetched(peer)
-	return inflow{p, peer, now, now, own, all, own}
+	return inflowWatch{p, peer, now, now, own, all, own}
 }
 
 // queued reports whether the get is late only because this peer's own link is full. A second request would then make
 // all reads slower.
-func (f *inflow) queued() bool {
-	p := f.pool
-	now := f.pool.o.Now()
-	own, all := p.o.Fetched(f.peer)
-	if own-f.seen >= flowBytes {
-		f.seen = own
-		f.moved = now
+func (w *inflowWatch) queued() bool {
+	p := w.pool
+	now := w.pool.o.Now()
+	own, all := p.o.Fetched(w.peer)
+	if own-w.seen >= flowBytes {
+		w.seen = own
+		w.moved = now
 	}
-	if all-f.all < flowBytes || own-f.own > queueLimit || now.Sub(f.moved) > p.stretch(pauseLimit, f.peer) {
+	if all-w.all < flowBytes || own-w.own > queueLimit || now.Sub(w.moved) > p.stretch(pauseLimit, w.peer) {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return float64(all-f.all)*fullShare >= p.intake.best(now)*now.Sub(f.began).Seconds()
+	return float64(all-w.all)*fullShare >= p.intake.best(now)*now.Sub(w.began).Seconds()
 }

@@ -29,14 +29,14 @@ func TestNoHedgeOnFullLink(t *testing.T) {
 				}
 			})
 			r.intake.add(100e6, time.Second, began)
-			x, err := r.WriteTo(t.Context(), blocks(8, 1), blockstore.Note{}, r.ids[1:])
+			x, err := r.WriteTo(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, r.ids[1:])
 			if err != nil {
 				t.Fatal(err)
 			}
 			for _, s := range r.stores {
 				s.set(takes("get", 900*time.Millisecond))
 			}
-			r.whole(t, []Piece{x})
+			r.whole(t, []WrittenExtent{x})
 			if n := r.stores[1].count("get") + r.stores[2].count("get"); n != c.gets {
 				t.Errorf("%s: %d gets", name, n)
 			}

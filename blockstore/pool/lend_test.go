@@ -50,7 +50,7 @@ func TestRotInLentBlocksIsReported(t *testing.T) {
 				stores[id] = &lender{Store: mem.New()}
 			}
 			data := blocks(20, 1)
-			pieces, err := r.Write(t.Context(), data, blockstore.Note{}, placement.Layout{Copies: 3})
+			pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 			if err != nil {
 				t.Fatal(err)
 			}

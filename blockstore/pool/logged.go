@@ -11,8 +11,8 @@ import (
 // A logged extent reaches its peers through the log, and they put it into their stores a moment later. Until all of
 // them have done so, the replicated state has its bytes, and the pool reads them there.
 
-// Logged finds logged extents in a state that is at least as new as the map from which the caller knows them.
-type Logged interface {
+// LoggedExtents finds logged extents in a state that is at least as new as the map from which the caller knows them.
+type LoggedExtents interface {
 	// Logged returns the verified extent, or nil if the state does not have its bytes.
 	Logged(blockstore.ID) (*blockstore.Extent, error)
 	// Awaits reports whether a peer has yet to store the extent.
@@ -32,10 +32,10 @@ const loggedRoom = 64 << 20
 // Seal encrypts data as one extent for the log, and chooses the peers that are to hold it. It sends nothing. The result
 // is nil unless the cluster encrypts, and healthy peers with ample room meet the layout w. In all other cases only a
 // put can tell what becomes of the bytes.
-func (p *Pool) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, Piece) {
+func (p *Pool) Seal(data []byte, note blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, WrittenExtent) {
 	sealer, err := p.sealer()
 	if err != nil || sealer.number == 0 || len(data) > int(w.Unit())*blockstore.Size || w.Unit() == 1 {
-		return nil, Piece{}
+		return nil, WrittenExtent{}
 	}
 	defer sealer.close()
 
@@ -46,22 +46,22 @@ func (p *Pool) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blo
 			peer := v.Find(id)
 			return !peer.Available() || peer.Trouble != "" || placement.Lacks(peer, loggedRoom)
 		}) {
-		return nil, Piece{}
+		return nil, WrittenExtent{}
 	}
 
-	d := &draft{extent: blockstore.Extent{Data: data, Note: note}}
+	d := &pendingExtent{extent: blockstore.Extent{Data: data, Note: note}}
 	x := &d.extent
 	x.ID, err = p.newID()
 	if err != nil {
-		return nil, Piece{}
+		return nil, WrittenExtent{}
 	}
 
 	x.ID[loggedAt] = loggedMark
 	if sealer.fill(x) != nil {
-		return nil, Piece{}
+		return nil, WrittenExtent{}
 	}
 	x.Data = slices.Clone(x.Data) // the sealer takes its memory back
-	return x, Piece{Span: span(d), Location: locationOf(x, peers)}
+	return x, WrittenExtent{Span: span(d), Location: locationOf(x, peers)}
 }
 
 // readLogged fills dst with whole runs of a logged extent, and reports whether the state had them. If the state cannot

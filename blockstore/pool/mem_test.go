@@ -16,7 +16,7 @@ import (
 )
 
 // ring returns the keys of a cluster with so many generations.
-func ring(generations uint32) Keys {
+func ring(generations uint32) KeySource {
 	return crypt.NewRing(func() (map[uint32]crypt.Key, error) {
 		keys := map[uint32]crypt.Key{}
 		for g := range generations {
@@ -41,13 +41,13 @@ func TestEncrypted(t *testing.T) {
 	}
 	marker := bytes.Repeat([]byte("a marker"), 1000)
 	data := append(marker, blocks(3, 1)...)[:len(marker)/512*512]
-	pieces, err := r.Write(t.Context(), data, blockstore.Note{}, placement.Layout{Copies: 2})
+	pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
 	keys[2] = crypt.Key{2}
 	both.Changed()
-	if more, err := r.Write(t.Context(), data, blockstore.Note{}, placement.Layout{Copies: 2}); err != nil ||
+	if more, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2}); err != nil ||
 		more[0].Location.Key/2 != 2 || !bytes.Equal(r.whole(t, more), data) {
 		t.Fatalf("with the next key: %+v, %v", more, err)
 	}
@@ -112,7 +112,7 @@ func TestOverRealStores(t *testing.T) {
 			stores[id] = mem.New()
 		}
 		data := blocks(1+rng.IntN(40), seed)
-		pieces, err := r.Write(t.Context(), data, blockstore.Note{},
+		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{},
 			placement.Layout{Copies: 2, UnitBlocks: uint32(1 + rng.IntN(16))})
 		if err != nil {
 			t.Fatal(err)
@@ -134,7 +134,7 @@ func TestOverRealStores(t *testing.T) {
 				!bytes.Equal(p, data[off:off+part.Bytes()]) {
 				t.Fatalf("seed %d: one replica lost: %v", seed, err)
 			}
-			if err := r.Copy(t.Context(), x.Span, blockstore.Note{}, x.Location, lost); err != nil {
+			if err := r.Copy(t.Context(), x.Span, blockstore.ExtentOwner{}, x.Location, lost); err != nil {
 				t.Fatalf("seed %d: copy: %v", seed, err)
 			}
 			if err := r.Delete(t.Context(), kept, x.Span); err != nil {
@@ -172,7 +172,7 @@ func testRot(t *testing.T, keys uint32) {
 		stores[id] = mem.New()
 	}
 	data := blocks(100, 7)
-	pieces, err := r.Write(t.Context(), data, blockstore.Note{}, placement.Layout{Copies: 2, UnitBlocks: 128})
+	pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2, UnitBlocks: 128})
 	if err != nil {
 		t.Fatal(err)
 	}

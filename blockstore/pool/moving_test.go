@@ -35,7 +35,7 @@ func TestMovingRequestsHaveNoTimeLimit(t *testing.T) {
 			s.set(crawls(10 * time.Minute))
 		}
 		for i := range uint64(3) {
-			x, err := r.Write(t.Context(), blocks(64, i), blockstore.Note{}, placement.Layout{Copies: 2})
+			x, err := r.Write(t.Context(), blocks(64, i), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 			if err != nil || x[0].Degraded {
 				t.Fatal(x, err)
 			}
@@ -67,7 +67,7 @@ func TestMuchSlowerPeerIsBypassed(t *testing.T) {
 			r.stores[1].set(crawls(time.Minute))
 			c.change(r)
 			for i := range uint64(2) {
-				x, err := r.Write(t.Context(), blocks(64, i), blockstore.Note{},
+				x, err := r.Write(t.Context(), blocks(64, i), blockstore.ExtentOwner{},
 					placement.Layout{Copies: 2, Policy: placement.LeastStored})
 				if err != nil || x[0].Degraded || slices.Contains(x[0].Location.Peers, r.ids[1]) == c.bypassed {
 					t.Errorf("%s: %+v, %v", name, x, err)
@@ -104,7 +104,7 @@ func TestPutsOverThinLink(t *testing.T) {
 		for i := range 8 {
 			wg.Go(func() {
 				data := blocks(blockstore.MaxBlocks, uint64(i))
-				if _, err := r.Write(t.Context(), data, blockstore.Note{}, placement.Layout{}); err != nil {
+				if _, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 					t.Errorf("write %d: %v", i, err)
 				}
 			})
@@ -114,7 +114,7 @@ func TestPutsOverThinLink(t *testing.T) {
 			s.set(hangs("put"))
 		}
 		began := time.Now()
-		_, err := r.Write(t.Context(), blocks(blockstore.MaxBlocks, 9), blockstore.Note{}, placement.Layout{})
+		_, err := r.Write(t.Context(), blocks(blockstore.MaxBlocks, 9), blockstore.ExtentOwner{}, placement.Layout{})
 		if took := time.Since(began); fault.KindOf(err) != fault.Unreachable || took > 3*lastPatience {
 			t.Errorf("%v after %v", err, took)
 		}
@@ -126,7 +126,7 @@ func TestBypassedRelayComesBeforeThePeerBehindIt(t *testing.T) {
 	r = newRig(3, 1, func(o *Options) { o.Relayed = func(id cluster.PeerID) bool { return id == r.ids[2] } })
 	r.peers[1].Stored = 1 << 29
 	r.gaugeLocked(r.ids[1]).bypassed = r.o.Now()
-	x, err := r.Write(t.Context(), blocks(64, 1), blockstore.Note{},
+	x, err := r.Write(t.Context(), blocks(64, 1), blockstore.ExtentOwner{},
 		placement.Layout{Copies: 2, Policy: placement.LeastStored})
 	if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[1]) {
 		t.Errorf("%+v, %v", x, err)

@@ -9,7 +9,7 @@
 // Over a network, the holders of a large write forward its bytes to each other (chain.go), and probes find the peers
 // with slow links (probe.go).
 //
-// Locks: Pool.mu and syncer.mu are never held together, and neither is held during a call of a store.
+// Locks: Pool.mu and syncGroup.mu are never held together, and neither is held during a call of a store.
 package pool
 
 import (
@@ -80,18 +80,18 @@ type Options struct {
 	// for each stray whether a file's map refers to the stray's extent. It must use a state that is at least as new as
 	// the call. The pool keeps such a stray, because fs/repair may have chosen the same peer for a real replica of that
 	// extent. nil: always false.
-	Named func(ctx context.Context, strays []Stray) ([]bool, error)
+	Named func(ctx context.Context, strays []OrphanReplica) ([]bool, error)
 
 	// Ask tells another peer to fetch a replica directly from a peer that has one. The other peer does so with
 	// Pool.Pull. nil: all copies pass through this peer.
-	Ask func(ctx context.Context, to cluster.PeerID, o Order) error
+	Ask func(ctx context.Context, to cluster.PeerID, o CopyRequest) error
 
 	// Intact makes a peer read an extent from its store, and returns the blocks that match their sums. nil: new shards
 	// are read back over the network.
 	Intact func(ctx context.Context, peer cluster.PeerID, id blockstore.ID) (blockset.Set, error)
 
-	Keys   Keys   // nil: extents are not encrypted
-	Logged Logged // nil: no extent is logged
+	Keys   KeySource     // nil: extents are not encrypted
+	Logged LoggedExtents // nil: no extent is logged
 
 	// PutTimeout is the time after which a put may be given up for another peer, if it stands still or is much slower
 	// than puts to others. A put is one request that stores extents on one peer. Default 1 s.
@@ -107,8 +107,8 @@ type Options struct {
 	Log    *slog.Logger     // default: discard
 }
 
-// Piece is one extent that a Write made: its place in the data and its location.
-type Piece struct {
+// WrittenExtent is one extent that a Write made: its place in the data and its location.
+type WrittenExtent struct {
 	Off      int64 // in bytes from the start of the data
 	Span     blockstore.Span
 	Location placement.Location
@@ -125,13 +125,13 @@ type Pool struct {
 
 	mu      sync.Mutex // guards the fields below
 	rng     *mathrand.Rand
-	gauges  map[cluster.PeerID]*gauge
-	syncs   map[cluster.PeerID]*syncer
+	gauges  map[cluster.PeerID]*peerGauge
+	syncs   map[cluster.PeerID]*syncGroup
 	forget  []pendingDelete
-	starts  starts
-	routes  map[route]setbacks
-	probing probing
-	intake  intake
+	starts  restartTracker
+	routes  map[forwardRoute]routeBackoff
+	probing probeState
+	intake  inboundRate
 }
 
 // New returns a Pool. The caller must start Pool.Run, which deletes the extents of failed writes.
@@ -173,7 +173,7 @@ func New(o Options) *Pool {
 	}
 
 	if o.Keys == nil {
-		o.Keys = unsealed{}
+		o.Keys = noKeys{}
 	}
 	if o.OnBad == nil {
 		o.OnBad = func(cluster.PeerID, blockstore.Span, fault.Kind) {}
@@ -186,15 +186,15 @@ func New(o Options) *Pool {
 		bytes:      semaphore.NewWeighted(o.Bytes),
 		rebuilding: semaphore.NewWeighted(o.Bytes),
 		rng:        mathrand.New(mathrand.NewPCG(binary.BigEndian.Uint64(seed[:]), binary.BigEndian.Uint64(seed[8:]))),
-		gauges:     map[cluster.PeerID]*gauge{},
-		routes:     map[route]setbacks{},
-		syncs:      map[cluster.PeerID]*syncer{},
-		starts:     starts{last: map[cluster.PeerID]uint64{}, restarted: map[cluster.PeerID]uint64{}},
+		gauges:     map[cluster.PeerID]*peerGauge{},
+		routes:     map[forwardRoute]routeBackoff{},
+		syncs:      map[cluster.PeerID]*syncGroup{},
+		starts:     restartTracker{last: map[cluster.PeerID]uint64{}, restarted: map[cluster.PeerID]uint64{}},
 	}
 }
 
 // Plan returns the peers that an extent of so many blocks would be written to now, and the reasons.
-func (p *Pool) Plan(w placement.Layout, blocks uint32) ([]cluster.PeerID, placement.Why, error) {
+func (p *Pool) Plan(w placement.Layout, blocks uint32) ([]cluster.PeerID, placement.Explanation, error) {
 	v := p.View()
 	p.markSlow(v)
 	return p.Policy(w, nil).Pick(v, target(w, &v), blocks, nil)

@@ -24,8 +24,8 @@ const (
 	probeSlack  = 20 * time.Millisecond // a busy processor may delay an answer by so much
 )
 
-// probing says when links are compared. Guarded by Pool.mu.
-type probing struct {
+// probeState says when links are compared. Guarded by Pool.mu.
+type probeState struct {
 	running chan struct{} // closed at the end of the comparison; nil if there is none
 	began   time.Time     // of the last comparison
 	written int64         // bytes of large writes since then
@@ -128,16 +128,16 @@ func raceProbes(
 	began := time.Now()
 	limit := time.NewTimer(probeLimit)
 	defer limit.Stop()
-	type result struct {
+	type probeResult struct {
 		peer cluster.PeerID
 		err  error
 	}
 
-	results := make(chan result, len(stores))
+	results := make(chan probeResult, len(stores))
 	slow = map[cluster.PeerID]bool{}
 	for _, s := range stores {
 		slow[s.Peer()] = true
-		go func() { results <- result{s.Peer(), s.Probe(ctx, bytes)} }() // ends with ctx, and borrows nothing
+		go func() { results <- probeResult{s.Peer(), s.Probe(ctx, bytes)} }() // ends with ctx, and borrows nothing
 	}
 
 	for left := len(stores); left > 0; {

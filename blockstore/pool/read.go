@@ -40,7 +40,7 @@ func (p *Pool) Read(ctx context.Context, s blockstore.Span, l placement.Location
 }
 
 // readWhole reads the whole span from one replica.
-func (p *Pool) readWhole(ctx context.Context, s blockstore.Span, from []cluster.PeerID, dst []byte, by getter) error {
+func (p *Pool) readWhole(ctx context.Context, s blockstore.Span, from []cluster.PeerID, dst []byte, by getFunc) error {
 	peers := p.order(from)
 	var causes []error
 	if len(peers) > 0 && peers[0] == p.o.Self {
@@ -54,8 +54,8 @@ func (p *Pool) readWhole(ctx context.Context, s blockstore.Span, from []cluster.
 	return p.race(ctx, by, peers, s, dst, causes)
 }
 
-// answer is the result of one get in a race.
-type answer struct {
+// getResult is the result of one get in a race.
+type getResult struct {
 	err  error
 	into []byte
 }
@@ -64,11 +64,11 @@ type answer struct {
 // hedgeDelay and is not merely queued. Only one get at a time writes to dst; a parallel get has a buffer of its own.
 // race returns when every get that it started has returned. causes are the errors of earlier attempts.
 func (p *Pool) race(
-	ctx context.Context, by getter, peers []cluster.PeerID, s blockstore.Span, dst []byte, causes []error,
+	ctx context.Context, by getFunc, peers []cluster.PeerID, s blockstore.Span, dst []byte, causes []error,
 ) error {
 	raceCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan answer, len(peers))
+	answers := make(chan getResult, len(peers))
 	running, won := 0, []byte(nil)
 	dstFree := true // no get is writing to dst
 
@@ -81,7 +81,7 @@ func (p *Pool) race(
 
 	hedge := time.NewTimer(time.Hour)
 	defer hedge.Stop()
-	var last inflow // of the peer that was asked last
+	var last inflowWatch // of the peer that was asked last
 
 	ask := func() {
 		if len(peers) == 0 || won != nil || raceCtx.Err() != nil {
@@ -108,7 +108,7 @@ func (p *Pool) race(
 		}
 		hedge.Reset(delay)
 		last = p.watchInflow(peer)
-		go func() { answers <- answer{p.getBy(raceCtx, by, peer, s, into), into} }() // the loop below waits for it
+		go func() { answers <- getResult{p.getBy(raceCtx, by, peer, s, into), into} }() // the loop below waits for it
 	}
 
 	for ask(); running > 0; {
@@ -160,10 +160,10 @@ func (p *Pool) get(ctx context.Context, peer cluster.PeerID, s blockstore.Span, 
 	return p.getBy(ctx, blockstore.Store.Get, peer, s, into)
 }
 
-// getter is Store.Get, or a function with the same errors.
-type getter func(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error
+// getFunc is Store.Get, or a function with the same errors.
+type getFunc func(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error
 
-func (p *Pool) getBy(ctx context.Context, by getter, peer cluster.PeerID, s blockstore.Span, into []byte) error {
+func (p *Pool) getBy(ctx context.Context, by getFunc, peer cluster.PeerID, s blockstore.Span, into []byte) error {
 	store := p.o.Store(peer)
 	if store == nil {
 		return unknownPeer(peer)
@@ -219,14 +219,14 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 		relayed[i] = p.o.Relayed(id)
 	}
 
-	type rank struct {
+	type readRank struct {
 		class int // four times the class, plus two for a far peer, plus one for a relayed link
 		wait  time.Duration
 	}
-	ranks := map[cluster.PeerID]rank{}
+	ranks := map[cluster.PeerID]readRank{}
 	p.mu.Lock()
 	for i, id := range peers {
-		r := rank{class: 2}
+		r := readRank{class: 2}
 		switch peer := v.Find(id); {
 		case id == p.o.Self:
 			r.class = -1

@@ -19,14 +19,14 @@ import (
 )
 
 // kept puts one extent of 8 blocks on the given stores and returns it with a layout that lists them.
-func kept(t *testing.T, r *rig, on ...int) (Piece, []byte) {
+func kept(t *testing.T, r *rig, on ...int) (WrittenExtent, []byte) {
 	t.Helper()
 	data := blocks(8, 1)
 	id, err := r.newID()
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := Piece{Span: blockstore.Span{Extent: id, Count: 8}, Location: placement.Location{Data: 1}}
+	x := WrittenExtent{Span: blockstore.Span{Extent: id, Count: 8}, Location: placement.Location{Data: 1}}
 	for _, i := range on {
 		if err := r.stores[i].Put(t.Context(),
 			blockstore.Extent{ID: id, Data: data, Sums: blockstore.Sums(data)}); err != nil {
@@ -40,7 +40,7 @@ func kept(t *testing.T, r *rig, on ...int) (Piece, []byte) {
 func TestReadPrefersTheLocalReplica(t *testing.T) {
 	r := newRig(3, 1)
 	x, data := kept(t, r, 2, 0, 1)
-	if !bytes.Equal(r.whole(t, []Piece{x}), data) || r.stores[0].count("get") != 1 ||
+	if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) || r.stores[0].count("get") != 1 ||
 		r.stores[1].count("get")+r.stores[2].count("get") != 0 {
 		t.Error("not read here")
 	}
@@ -57,7 +57,7 @@ func TestReadFailsOver(t *testing.T) {
 		x, data := kept(t, r, 0, 1, 2)
 		r.stores[0].set(fails("get", kind))
 		r.stores[1].set(fails("get", kind))
-		if !bytes.Equal(r.whole(t, []Piece{x}), data) {
+		if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
 		}
 		want := 0
@@ -108,14 +108,14 @@ func TestHedge(t *testing.T) {
 		x, data := kept(t, r, 1, 2)
 		r.stores[1].set(hangs("get"))
 		start := time.Now()
-		if !bytes.Equal(r.whole(t, []Piece{x}), data) {
+		if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
 		}
 		if d := time.Since(start); d != hedgeMin {
 			t.Errorf("took %v, want %v", d, hedgeMin)
 		}
 		start = time.Now()
-		r.whole(t, []Piece{x})
+		r.whole(t, []WrittenExtent{x})
 		if time.Since(start) != 0 || r.stores[1].count("get") != 1 {
 			t.Errorf("the slow one was asked first again")
 		}
@@ -130,13 +130,13 @@ func TestSlowIsNotDead(t *testing.T) {
 		x, data := kept(t, r, 1, 2)
 		r.stores[1].set(takes("get", 40*time.Millisecond))
 		r.stores[2].set(takes("get", 40*time.Millisecond))
-		r.whole(t, []Piece{x})
-		r.whole(t, []Piece{x})
+		r.whole(t, []WrittenExtent{x})
+		r.whole(t, []WrittenExtent{x})
 		for _, s := range r.stores[1:] {
 			s.set(takes("get", 100*time.Millisecond))
 		}
 		start := time.Now()
-		if !bytes.Equal(r.whole(t, []Piece{x}), data) {
+		if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
 		}
 		if d := time.Since(start); d != 100*time.Millisecond || r.stores[1].count("get")+r.stores[2].count("get") != 3 {
@@ -167,7 +167,7 @@ func TestAllHang(t *testing.T) {
 func TestCopy(t *testing.T) {
 	r := newRig(3, 1)
 	x, data := kept(t, r, 1)
-	note := blockstore.Note{Ino: 3}
+	note := blockstore.ExtentOwner{Ino: 3}
 	if err := r.Copy(t.Context(), x.Span, note, x.Location, r.ids[2]); err != nil {
 		t.Fatal(err)
 	}
@@ -197,13 +197,14 @@ func TestTheReceiverPullsALargeCopy(t *testing.T) {
 		o := r.o
 		o.Self = r.ids[2]
 		receiver := New(o)
-		r.o.Ask = func(ctx context.Context, _ cluster.PeerID, o Order) error {
+		r.o.Ask = func(ctx context.Context, _ cluster.PeerID, o CopyRequest) error {
 			if answer != nil {
 				return answer
 			}
 			return receiver.Pull(ctx, o)
 		}
-		err := r.Copy(t.Context(), s, blockstore.Note{}, placement.Location{Data: 1, Peers: r.ids[1:2]}, r.ids[2])
+		err := r.Copy(t.Context(), s, blockstore.ExtentOwner{}, placement.Location{Data: 1, Peers: r.ids[1:2]},
+			r.ids[2])
 		readHere := r.Stats(r.ids[1]).Get > 0
 		copied := bytes.Equal(r.stores[2].extents[s.Extent], data)
 		switch answer {

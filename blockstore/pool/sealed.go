@@ -14,19 +14,19 @@ import (
 	"dfs/net/fault"
 )
 
-// Keys are the data keys of the cluster.
-type Keys interface {
+// KeySource are the data keys of the cluster.
+type KeySource interface {
 	// Current returns the key for new extents, or 0 if they are not encrypted.
-	Current() (crypt.Number, crypt.Key, error)
+	Current() (crypt.KeyNumber, crypt.Key, error)
 	// Key returns the data key of a number from a location.
-	Key(crypt.Number) (crypt.Key, error)
+	Key(crypt.KeyNumber) (crypt.Key, error)
 }
 
-// unsealed is the Keys of a pool that does not encrypt.
-type unsealed struct{}
+// noKeys is the Keys of a pool that does not encrypt.
+type noKeys struct{}
 
-func (unsealed) Current() (n crypt.Number, k crypt.Key, err error) { return 0, k, nil }
-func (unsealed) Key(n crypt.Number) (k crypt.Key, err error) {
+func (noKeys) Current() (n crypt.KeyNumber, k crypt.Key, err error) { return 0, k, nil }
+func (noKeys) Key(n crypt.KeyNumber) (k crypt.Key, err error) {
 	return k, fault.New("data key", fault.Refused, "the extent is encrypted with key %d, and this pool has no keys", n)
 }
 
@@ -45,27 +45,27 @@ func locationOf(b *blockstore.Extent, peers []cluster.PeerID) placement.Location
 	return l
 }
 
-// sealer encrypts extents before they are placed.
-type sealer struct {
-	number   crypt.Number
+// extentSealer encrypts extents before they are placed.
+type extentSealer struct {
+	number   crypt.KeyNumber
 	key      crypt.Key
 	releases []func()
 }
 
-func (p *Pool) sealer() (*sealer, error) {
+func (p *Pool) sealer() (*extentSealer, error) {
 	n, k, err := p.o.Keys.Current()
-	return &sealer{number: n, key: k}, fault.Wrap("pool write", err)
+	return &extentSealer{number: n, key: k}, fault.Wrap("pool write", err)
 }
 
 // close releases the memory of the encrypted extents. Call it when every put has returned.
-func (s *sealer) close() {
+func (s *extentSealer) close() {
 	for _, release := range s.releases {
 		release()
 	}
 }
 
 // fill completes b, which has plain data: it encrypts the data if the cluster does so, and computes the sums.
-func (s *sealer) fill(b *blockstore.Extent) error {
+func (s *extentSealer) fill(b *blockstore.Extent) error {
 	if s.number == 0 {
 		b.Sums = blockstore.Sums(b.Data)
 		return nil
@@ -84,11 +84,11 @@ func (s *sealer) fill(b *blockstore.Extent) error {
 
 // readSealed reads the runs around s and decrypts s into dst.
 func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	key, err := p.o.Keys.Key(crypt.Number(l.Key))
+	key, err := p.o.Keys.Key(crypt.KeyNumber(l.Key))
 	if err != nil {
 		return fault.Wrap("pool read", err)
 	}
-	x, err := key.Extent(crypt.Number(l.Key), s.Extent)
+	x, err := key.Extent(crypt.KeyNumber(l.Key), s.Extent)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 		return nil
 	}
 
-	o := opener{x: x, span: s, dst: dst}
+	o := replicaDecrypter{x: x, span: s, dst: dst}
 	if err := p.readStored(ctx, whole, l, sealed, o.get); o.done {
 		return nil
 	} else if err != nil {
@@ -119,10 +119,10 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 	return changed(err)
 }
 
-// opener decrypts the runs of a replica where the store has them. The tags prove more than the sums do, so it computes
-// the sums only if a tag is wrong.
-type opener struct {
-	x    *crypt.Extent
+// replicaDecrypter decrypts the runs of a replica where the store has them. The tags prove more than the sums do, so it
+// computes the sums only if a tag is wrong.
+type replicaDecrypter struct {
+	x    *crypt.ExtentCipher
 	span blockstore.Span
 	dst  []byte
 
@@ -130,14 +130,14 @@ type opener struct {
 	done bool       // dst has the blocks of span
 }
 
-// get is a getter. If it sets o.done, it need not fill the buffer.
-func (o *opener) get(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error {
-	lender, can := store.(blockstore.Lender)
+// get is a getter. If it sets d.done, it need not fill the buffer.
+func (d *replicaDecrypter) get(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error {
+	lender, can := store.(blockstore.BlockLender)
 	if !can {
 		return store.Get(ctx, s, into)
 	}
 	return lender.Lend(ctx, s, into, func(sealed []byte, sums []blockstore.Sum) error {
-		if o.open(sealed) {
+		if d.open(sealed) {
 			return nil
 		}
 		copy(into, sealed)
@@ -146,11 +146,11 @@ func (o *opener) get(store blockstore.Store, ctx context.Context, s blockstore.S
 }
 
 // open decrypts sealed unless another answer was good, and reports whether dst has the blocks.
-func (o *opener) open(sealed []byte) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.done = o.done || o.x.Open(o.dst, o.span, sealed) == nil
-	return o.done
+func (d *replicaDecrypter) open(sealed []byte) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.done = d.done || d.x.Open(d.dst, d.span, sealed) == nil
+	return d.done
 }
 
 func changed(err error) error { return fault.Because("pool read", fault.Damaged, err) }
@@ -170,7 +170,7 @@ func (p *Pool) readReplicas(ctx context.Context, s blockstore.Span, l placement.
 }
 
 // readStored uses the given getter for its first try with replicas.
-func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, by getter) error {
+func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, by getFunc) error {
 	if s.Count == 0 || s != l.Stored(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, l.Sealed()) {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
 	}
@@ -215,7 +215,7 @@ func (p *Pool) assemble(ctx context.Context, s blockstore.Span, peers []cluster.
 	good := make([]bool, s.Count)
 	missing := len(good)
 	for _, peer := range peers {
-		store, can := p.o.Store(peer).(blockstore.Raw)
+		store, can := p.o.Store(peer).(blockstore.RawReader)
 		if !can {
 			continue
 		}

@@ -37,7 +37,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 			}
 			hush(r, "put", 300*time.Millisecond)
 			start := time.Now()
-			x, err := r.Write(t.Context(), blocks(8, 1), blockstore.Note{},
+			x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{},
 				placement.Layout{Copies: uint8(c.copies), Policy: placement.LeastStored})
 			if err != nil || x[0].Degraded != c.degraded || len(x[0].Location.Peers) != len(c.want) {
 				t.Fatal(x, err)
@@ -52,7 +52,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 			}
 			// The next write does not even try peer 1.
 			start = time.Now()
-			if _, err := r.Write(t.Context(), blocks(8, 2), blockstore.Note{},
+			if _, err := r.Write(t.Context(), blocks(8, 2), blockstore.ExtentOwner{},
 				placement.Layout{Copies: uint8(c.copies)}); err != nil || time.Since(start) > 0 {
 				t.Error(err, time.Since(start))
 			}
@@ -69,7 +69,7 @@ func TestSilenceOfAFullLinkCostsNoCopy(t *testing.T) {
 			r.stores[1].set(takes("put", 3*time.Second))
 			time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
 			start := time.Now()
-			x, err := r.Write(t.Context(), blocks(8, 1), blockstore.Note{},
+			x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{},
 				placement.Layout{Copies: 2, Policy: placement.LeastStored})
 			if err != nil || x[0].Degraded || time.Since(start) != want {
 				t.Errorf("%d peers: %+v, %v after %v", peers, x, err, time.Since(start))
@@ -85,7 +85,7 @@ func TestWriteWaitsForLastPeer(t *testing.T) {
 		r.stores[0].set(fails("put", fault.NoSpace))
 		r.stores[1].set(takes("put", 700*time.Millisecond))
 		r.silent.Store(true)
-		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.Note{}, placement.Layout{Copies: 1})
+		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 1})
 		if err != nil || len(x[0].Location.Peers) != 1 {
 			t.Fatal(x, err)
 		}
@@ -114,7 +114,7 @@ func TestAnsweringPeerIsNotDead(t *testing.T) {
 	for _, answers := range []bool{false, true} {
 		r := newRig(2, 1, func(o *Options) { o.Answers = func(cluster.PeerID) bool { return answers } })
 		r.peers[1].Seen = cluster.Dead
-		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.Note{}, placement.Layout{Copies: 2})
+		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 		if err != nil || x[0].Degraded == answers || slices.Contains(x[0].Location.Peers, r.ids[1]) != answers {
 			t.Errorf("answers %v: %+v, %v", answers, x, err)
 		}
@@ -146,7 +146,7 @@ func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 		r.gaugeLocked(r.ids[2]).bypassed = r.o.Now()
 		r.stores[1].set(takes("put", 3*time.Second))
 		time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
-		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.Note{}, placement.Layout{Copies: 2})
+		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 		if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[2]) {
 			t.Errorf("%+v, %v", x, err)
 		}

@@ -51,7 +51,7 @@ func TestWriteWaitsForSlowPeers(t *testing.T) {
 				return takes(op, 40*time.Second)(ctx, op)
 			})
 		}
-		pieces, err := r.Write(t.Context(), blocks(2048, 1), blockstore.Note{}, placement.Layout{Copies: 3})
+		pieces, err := r.Write(t.Context(), blocks(2048, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 		if err != nil || pieces[0].Degraded {
 			t.Fatalf("%+v, %v", pieces, err)
 		}

@@ -6,8 +6,8 @@ import "dfs/net/cluster"
 // of a store contains a number that changes whenever the store starts (remote.Options.OnStart). After a sync, the
 // caller asks StartedSince whether the store has restarted since the put.
 
-// starts records which run of each peer's store answered last. Guarded by Pool.mu.
-type starts struct {
+// restartTracker records which run of each peer's store answered last. Guarded by Pool.mu.
+type restartTracker struct {
 	count     uint64                    // restarts noticed, of all stores
 	last      map[cluster.PeerID]uint64 // the run that answered last
 	restarted map[cluster.PeerID]uint64 // value of count at the peer's last restart

@@ -48,7 +48,7 @@ func TestRestartedStoreIsDetected(t *testing.T) {
 		}
 		restart(c.before)
 		at := p.Moment()
-		if _, err := p.Write(t.Context(), blocks(3, 1), blockstore.Note{}, placement.Layout{}); err != nil {
+		if _, err := p.Write(t.Context(), blocks(3, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
 		restart(c.between)

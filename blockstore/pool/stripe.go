@@ -36,7 +36,7 @@ type Stripe struct {
 // one, and fault.Unreachable when too many of those did not answer. If the caller does not commit the shards to a map,
 // it must call Forget. The peers in relieved are asked even if they are full; see placement.Relieved.
 func (p *Pool) WriteStripe(
-	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, relieved ...cluster.PeerID,
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, relieved ...cluster.PeerID,
 ) (s Stripe, err error) {
 	k := int(w.Data)
 	n := int(w.Data) + int(w.Parity)
@@ -357,13 +357,13 @@ func (p *Pool) gather(
 ) ([][]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	type piece struct {
+	type shardResult struct {
 		shard int
 		data  []byte
 		err   error
 	}
 
-	answers := make(chan piece, len(peers))
+	answers := make(chan shardResult, len(peers))
 	running := 0
 	defer func() {
 		cancel()
@@ -381,7 +381,7 @@ func (p *Pool) gather(
 		running++
 		late.Reset(shardPatience * p.hedgeDelay(peer, s))
 		go func() {
-			x := piece{shard: i, data: make([]byte, bytes)}
+			x := shardResult{shard: i, data: make([]byte, bytes)}
 			of := s
 			of.Extent = placement.ShardOf(s.Extent, i)
 			x.err = p.get(ctx, peer, of, x.data)

@@ -21,7 +21,7 @@ var twoAndOne = placement.Layout{Data: 2, Parity: 1}
 func (r *rig) stripeOf(t *testing.T, w placement.Layout, n int) (Stripe, placement.Location, []byte) {
 	t.Helper()
 	data := blocks(int(w.Data)*n, 7)
-	s, err := r.WriteStripe(t.Context(), data, blockstore.Note{Ino: 9}, w)
+	s, err := r.WriteStripe(t.Context(), data, blockstore.ExtentOwner{Ino: 9}, w)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestCopyRebuildsShard(t *testing.T) {
 		lost := r.at(s.Peers[i])
 		want := bytes.Clone(lost.extents[s.span(i).Extent])
 		lost.set(fails("get", fault.Unreachable))
-		if err := r.Copy(t.Context(), s.span(i), blockstore.Note{}, l, to); err != nil {
+		if err := r.Copy(t.Context(), s.span(i), blockstore.ExtentOwner{}, l, to); err != nil {
 			t.Fatal(err)
 		}
 		if got := r.at(to).extents[s.span(i).Extent]; !bytes.Equal(got, want) || len(got) == 0 {
@@ -180,12 +180,12 @@ func TestCopyRebuildsShard(t *testing.T) {
 
 func TestStripesNeedTheirPeers(t *testing.T) {
 	r := newRig(2, 3)
-	if _, err := r.WriteStripe(t.Context(), blocks(4, 1), blockstore.Note{}, twoAndOne); !errors.Is(err,
+	if _, err := r.WriteStripe(t.Context(), blocks(4, 1), blockstore.ExtentOwner{}, twoAndOne); !errors.Is(err,
 		fault.NoSpace) {
 		t.Errorf("three shards on two peers: %v", err)
 	}
 	r = newRig(4, 3)
-	if _, err := r.WriteStripe(t.Context(), blocks(3, 1), blockstore.Note{}, twoAndOne); !errors.Is(err,
+	if _, err := r.WriteStripe(t.Context(), blocks(3, 1), blockstore.ExtentOwner{}, twoAndOne); !errors.Is(err,
 		fault.Invalid) {
 		t.Errorf("shards of unequal length: %v", err)
 	}
@@ -198,7 +198,7 @@ func TestStripesNeedTheirPeers(t *testing.T) {
 	r.wantShards(t, s, l, data)
 	r.stores[2].set(fails("sync", fault.ReadOnly))
 	waiting := r.forgetting()
-	_, err := r.WriteStripe(t.Context(), blocks(4, 1), blockstore.Note{}, twoAndOne)
+	_, err := r.WriteStripe(t.Context(), blocks(4, 1), blockstore.ExtentOwner{}, twoAndOne)
 	if err == nil || r.forgetting() == waiting {
 		t.Errorf("a shard that is not on disk: %v, %d wait to be deleted", err, r.forgetting()-waiting)
 	}
@@ -210,7 +210,7 @@ func TestABusyPeerIsNotAFullOne(t *testing.T) {
 	for put, want := range map[fault.Kind]fault.Kind{fault.Timeout: fault.Unreachable, fault.NoSpace: fault.NoSpace} {
 		r := newRig(3, 3)
 		r.stores[1].set(fails("put", put))
-		_, err := r.WriteStripe(t.Context(), blocks(4, 7), blockstore.Note{Ino: 9}, twoAndOne)
+		_, err := r.WriteStripe(t.Context(), blocks(4, 7), blockstore.ExtentOwner{Ino: 9}, twoAndOne)
 		if !errors.Is(err, want) || (want != fault.NoSpace && errors.Is(err, fault.NoSpace)) {
 			t.Errorf("a put fails with %v, the stripe with %v", put, err)
 		}

@@ -160,7 +160,7 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	p.mu.Lock()
 	g := p.syncs[peer]
 	if g == nil {
-		g = &syncer{}
+		g = &syncGroup{}
 		p.syncs[peer] = g
 	}
 	p.mu.Unlock()
@@ -179,28 +179,28 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	}))
 }
 
-// syncer runs one sync at a time. All callers that arrive meanwhile share the next one. They cannot share the running
-// one, because it might not cover their bytes.
-type syncer struct {
+// syncGroup runs one sync at a time. All callers that arrive meanwhile share the next one. They cannot share the
+// running one, because it might not cover their bytes.
+type syncGroup struct {
 	moves atomic.Uint64 // counts the progress of all syncs
 
 	mu      sync.Mutex
 	running bool
-	next    *turn // has callers, but has not started
+	next    *syncRound // has callers, but has not started
 }
 
-// turn is one future sync. The caller that takes its token runs it.
-type turn struct {
+// syncRound is one future sync. The caller that takes its token runs it.
+type syncRound struct {
 	token chan struct{} // capacity 1
 	done  chan struct{}
 	err   error // set before done is closed
 }
 
-func (g *syncer) do(ctx context.Context, run func() error) error {
+func (g *syncGroup) do(ctx context.Context, run func() error) error {
 	g.mu.Lock()
 	t := g.next
 	if t == nil {
-		t = &turn{token: make(chan struct{}, 1), done: make(chan struct{})}
+		t = &syncRound{token: make(chan struct{}, 1), done: make(chan struct{})}
 		g.next = t
 		if !g.running {
 			t.token <- struct{}{}

@@ -15,12 +15,12 @@ import (
 	"dfs/net/fault"
 )
 
-// draft is an extent that is being written. A peer is in at most one of the lists "have" and "failed".
+// pendingExtent is an extent that is being written. A peer is in at most one of the lists "have" and "failed".
 //
 // A peer may have stored the extent although its answer never came. So the list "tried" has every peer that was sent
 // the extent, and the pool later deletes the extent from those that did not acknowledge it. A peer that answers
 // fault.Exist is left out of that list. It has a different extent with the same ID, which must not be deleted.
-type draft struct {
+type pendingExtent struct {
 	extent blockstore.Extent
 	have   []cluster.PeerID // peers that have acknowledged it
 	failed []cluster.PeerID // peers not to ask again
@@ -43,53 +43,58 @@ type draft struct {
 // (Pool.Run). The error is fault.NoSpace when no peer may take an extent, and fault.Unreachable when the chosen peers
 // did not answer. Write makes replicas even if the layout w asks for erasure coding; fs/rewrite converts them later.
 // The caller owns data and must not change it before Write has returned.
-func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{}))
+func (p *Pool) Write(
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+) ([]WrittenExtent, error) {
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{note}, w, writeMode{}))
 }
 
 // WriteAll is like WriteStrict, for several buffers. Each buffer gets its own extents and its own note. Each peer gets
 // one request for all buffers. After an error, none of the buffers counts as written.
 func (p *Pool) WriteAll(
-	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
-) ([][]Piece, error) {
+	ctx context.Context, data [][]byte, notes []blockstore.ExtentOwner, w placement.Layout,
+) ([][]WrittenExtent, error) {
 	return p.write(ctx, data, notes, w, writeMode{strict: true})
 }
 
 // WriteSynced is like WriteStrict, but the peers also sync the extents, in the same requests.
 func (p *Pool) WriteSynced(
-	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
-) ([]Piece, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{sync: true, strict: true}))
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+) ([]WrittenExtent, error) {
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{note}, w,
+		writeMode{sync: true, strict: true}))
 }
 
 // WriteKeepingFree is like Write, but leaves a reserve of disk space free on each peer (placement.KeepFree).
 func (p *Pool) WriteKeepingFree(
-	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
-) ([]Piece, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{keepFree: true}))
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+) ([]WrittenExtent, error) {
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{note}, w, writeMode{keepFree: true}))
 }
 
 // WriteTo stores data as one extent on exactly these peers, and syncs it there. If one of them fails, nothing counts as
 // written, and the replicas that were stored are deleted in the background (Pool.Run).
-func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID) (Piece, error) {
+func (p *Pool) WriteTo(
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
+) (WrittenExtent, error) {
 	if n := len(data); n == 0 || n%blockstore.Size != 0 || n > blockstore.MaxBlocks*blockstore.Size || len(peers) == 0 {
-		return Piece{}, fault.New("pool write", fault.Invalid, "%d bytes for %d peers", n, len(peers))
+		return WrittenExtent{}, fault.New("pool write", fault.Invalid, "%d bytes for %d peers", n, len(peers))
 	}
 
 	release, err := p.reserveBytes(ctx, len(data))
 	if err != nil {
-		return Piece{}, err
+		return WrittenExtent{}, err
 	}
 	defer release()
 	sealer, err := p.sealer()
 	if err != nil {
-		return Piece{}, err
+		return WrittenExtent{}, err
 	}
 	defer sealer.close()
 
 	drafts, err := p.cut(nil, data, note, blockstore.MaxBlocks, sealer)
 	if err != nil {
-		return Piece{}, err
+		return WrittenExtent{}, err
 	}
 
 	d := drafts[0]
@@ -98,16 +103,16 @@ func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, p
 		for _, peer := range d.tried {
 			p.forgetLater(peer, span(d), note)
 		}
-		return Piece{}, fault.Wrap("pool write", errors.Join(failed...))
+		return WrittenExtent{}, fault.Wrap("pool write", errors.Join(failed...))
 	}
-	return Piece{Span: span(d), Location: locationOf(&d.extent, slices.Clone(peers))}, nil
+	return WrittenExtent{Span: span(d), Location: locationOf(&d.extent, slices.Clone(peers))}, nil
 }
 
 // writeMode distinguishes Write, WriteStrict, WriteSynced and WriteKeepingFree.
 type writeMode struct{ sync, strict, keepFree bool }
 
 // singleBuffer returns the pieces of a write that had a single buffer.
-func singleBuffer(pieces [][]Piece, err error) ([]Piece, error) {
+func singleBuffer(pieces [][]WrittenExtent, err error) ([]WrittenExtent, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -115,8 +120,8 @@ func singleBuffer(pieces [][]Piece, err error) ([]Piece, error) {
 }
 
 func (p *Pool) write(
-	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout, m writeMode,
-) ([][]Piece, error) {
+	ctx context.Context, data [][]byte, notes []blockstore.ExtentOwner, w placement.Layout, m writeMode,
+) ([][]WrittenExtent, error) {
 	bytes := 0
 	for _, d := range data {
 		if len(d) == 0 || len(d)%blockstore.Size != 0 {
@@ -136,7 +141,7 @@ func (p *Pool) write(
 	}
 	defer sealer.close()
 
-	drafts := make([]*draft, 0, len(data))
+	drafts := make([]*pendingExtent, 0, len(data))
 	for i, d := range data {
 		if drafts, err = p.cut(drafts, d, notes[i], w.Unit(), sealer); err != nil {
 			return nil, err
@@ -153,7 +158,7 @@ func (p *Pool) write(
 		want, err = p.place(ctx, drafts, w, m)
 	}
 
-	pieces := make([][]Piece, len(data))
+	pieces := make([][]WrittenExtent, len(data))
 	i := 0
 	off := int64(0)
 	for _, d := range drafts {
@@ -163,7 +168,7 @@ func (p *Pool) write(
 		}
 
 		s := span(d)
-		pieces[i] = append(pieces[i], Piece{off, s, locationOf(&d.extent, d.have), len(d.have) < want})
+		pieces[i] = append(pieces[i], WrittenExtent{off, s, locationOf(&d.extent, d.have), len(d.have) < want})
 		off += s.Bytes()
 
 		// Delete the replicas that will not be listed in a location. A bypassed put may arrive much later, so it gets a
@@ -173,7 +178,7 @@ func (p *Pool) write(
 				p.forgetLater(peer, s, d.extent.Note)
 				if slices.Contains(d.slow, peer) {
 					due := p.o.Now().Add(lateMax)
-					p.queueDelete(pendingDelete{Stray: Stray{s, d.extent.Note}, peer: peer, due: due})
+					p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, d.extent.Note}, peer: peer, due: due})
 				}
 			}
 		}
@@ -188,15 +193,15 @@ func (p *Pool) write(
 // cut divides data into extents of at most unit blocks, and appends them to drafts. It encrypts the extents if the
 // cluster uses encryption. Otherwise the extents share the memory of data.
 func (p *Pool) cut(
-	drafts []*draft, data []byte, note blockstore.Note, unit uint32, sealer *sealer,
-) ([]*draft, error) {
+	drafts []*pendingExtent, data []byte, note blockstore.ExtentOwner, unit uint32, sealer *extentSealer,
+) ([]*pendingExtent, error) {
 	for first := 0; first < len(data); first += int(unit) * blockstore.Size {
 		end := min(first+int(unit)*blockstore.Size, len(data))
 		id, err := p.newID()
 		if err != nil {
 			return nil, err
 		}
-		d := &draft{extent: blockstore.Extent{ID: id, Data: data[first:end:end], Note: note}}
+		d := &pendingExtent{extent: blockstore.Extent{ID: id, Data: data[first:end:end], Note: note}}
 		d.extent.Note.Off += int64(first)
 		if err := sealer.fill(&d.extent); err != nil {
 			return nil, err
@@ -219,7 +224,9 @@ func (p *Pool) newID() (blockstore.ID, error) {
 // place stores the new extents (drafts) on peers. It returns the number of replicas that the layout w asks for, even if
 // it has made fewer. It works in rounds. Each round chooses peers for the missing replicas and sends to them. It fails
 // if an extent has no replica at all after the last round.
-func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m writeMode) (want int, err error) {
+func (p *Pool) place(
+	ctx context.Context, drafts []*pendingExtent, w placement.Layout, m writeMode,
+) (want int, err error) {
 	var causes []error
 	for try := 0; ; try++ {
 		v := p.viewFor(ctx)
@@ -262,7 +269,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 	if slices.ContainsFunc(causes, func(err error) bool { return errors.Is(err, fault.Exist) }) {
 		return want, fault.Because("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
 	}
-	if !slices.ContainsFunc(drafts, func(d *draft) bool { return len(d.have) == 0 }) {
+	if !slices.ContainsFunc(drafts, func(d *pendingExtent) bool { return len(d.have) == 0 }) {
 		return want, nil
 	}
 
@@ -279,7 +286,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 // chosen peers in v, so that the following drafts spread over other peers. It returns the number of replicas that the
 // layout w asks for, and whether it has chosen any peer. If it found no peer for some draft, the error says why.
 func (p *Pool) pick(
-	v cluster.View, drafts []*draft, w placement.Layout, m writeMode,
+	v cluster.View, drafts []*pendingExtent, w placement.Layout, m writeMode,
 ) (want int, anyChosen bool, err error) {
 	want = target(w, &v)
 	p.demoteBypassed(v)
@@ -362,9 +369,9 @@ func (p *Pool) forgive(v cluster.View, w placement.Layout, have, picked []cluste
 // soon gives up its request. But it keeps waiting if one of the peer's drafts has no replica yet, and no other peer
 // could take that draft. It bypasses a slow peer if the layout w permits another one; with nil it does not.
 func (p *Pool) putAll(
-	ctx context.Context, v cluster.View, drafts []*draft, w *placement.Layout, withSync bool,
+	ctx context.Context, v cluster.View, drafts []*pendingExtent, w *placement.Layout, withSync bool,
 ) (failed []error) {
-	byPeer := map[cluster.PeerID][]*draft{}
+	byPeer := map[cluster.PeerID][]*pendingExtent{}
 	for _, d := range drafts {
 		for _, peer := range d.next {
 			byPeer[peer] = append(byPeer[peer], d)
@@ -379,7 +386,7 @@ func (p *Pool) putAll(
 	hops := p.chains(v, byPeer)
 	var mu sync.Mutex // guards the drafts and the list of failures
 	var wg sync.WaitGroup
-	one := func(peer cluster.PeerID, ds []*draft) {
+	one := func(peer cluster.PeerID, ds []*pendingExtent) {
 		var err error
 		if onlyChoice[peer] && hops[peer] == nil {
 			err = p.put(ctx, peer, p.o.Store(peer), ds, withSync, lastPatience)
@@ -435,8 +442,8 @@ func (p *Pool) putAll(
 
 // isOnlyChoice reports whether peer is the only choice for some draft: the draft is not stored anywhere yet, and no
 // other peer is left to take it.
-func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
-	return slices.ContainsFunc(ds, func(d *draft) bool {
+func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*pendingExtent) bool {
+	return slices.ContainsFunc(ds, func(d *pendingExtent) bool {
 		return len(d.have) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
 			return q.ID != peer && q.Counts() && q.Available() && !slices.Contains(d.failed, q.ID) && !v.Far(q.ID)
 		})
@@ -445,7 +452,7 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 
 // put sends drafts to one peer. It fails if the request stands still for the patience.
 func (p *Pool) put(
-	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*draft, withSync bool,
+	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,
 	patience time.Duration,
 ) error {
 	if store == nil {
@@ -493,18 +500,18 @@ func classifyError(caller, ours context.Context, err error) error {
 	return err
 }
 
-func span(d *draft) blockstore.Span {
+func span(d *pendingExtent) blockstore.Span {
 	return blockstore.Span{Extent: d.extent.ID, Count: uint32(len(d.extent.Sums))}
 }
 
-func bytesOf(ds []*draft) (bytes int64) {
+func bytesOf(ds []*pendingExtent) (bytes int64) {
 	for _, d := range ds {
 		bytes += int64(len(d.extent.Data))
 	}
 	return bytes
 }
 
-func extentsOf(ds []*draft) []blockstore.Extent {
+func extentsOf(ds []*pendingExtent) []blockstore.Extent {
 	extents := make([]blockstore.Extent, len(ds))
 	for i, d := range ds {
 		extents[i] = d.extent

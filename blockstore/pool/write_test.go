@@ -24,7 +24,7 @@ func TestWriteCutsExtentsAtUnit(t *testing.T) {
 	} {
 		r := newRig(3, 1)
 		data := blocks(c.blocks, 5)
-		note := blockstore.Note{Ino: 7, Off: 4096, Session: 9}
+		note := blockstore.ExtentOwner{Ino: 7, Off: 4096, Session: 9}
 		pieces, err := r.Write(t.Context(), data, note, placement.Layout{UnitBlocks: uint32(c.unit)})
 		if err != nil || len(pieces) != c.pieces {
 			t.Fatalf("%+v: %d pieces, %v", c, len(pieces), err)
@@ -53,10 +53,10 @@ func TestWriteCutsExtentsAtUnit(t *testing.T) {
 func TestWriteAll(t *testing.T) {
 	r := newRig(3, 1)
 	var data [][]byte
-	var notes []blockstore.Note
+	var notes []blockstore.ExtentOwner
 	for i := range 50 {
 		data = append(data, blocks(i%7+1, uint64(i)))
-		notes = append(notes, blockstore.Note{Ino: uint64(i), Off: 512})
+		notes = append(notes, blockstore.ExtentOwner{Ino: uint64(i), Off: 512})
 	}
 	all, err := r.WriteAll(t.Context(), data, notes, placement.Layout{UnitBlocks: 3})
 	if err != nil || len(all) != len(data) {
@@ -87,7 +87,7 @@ func TestWriteAll(t *testing.T) {
 func TestWriteRefuses(t *testing.T) {
 	r := newRig(1, 1)
 	for n, kind := range map[int]fault.Kind{0: fault.Invalid, 511: fault.Invalid, 513: fault.Invalid} {
-		_, err := r.Write(t.Context(), make([]byte, n), blockstore.Note{}, placement.Layout{})
+		_, err := r.Write(t.Context(), make([]byte, n), blockstore.ExtentOwner{}, placement.Layout{})
 		if !errors.Is(err, kind) {
 			t.Error(n, err)
 		}
@@ -97,7 +97,7 @@ func TestWriteRefuses(t *testing.T) {
 // Until data becomes a stripe, it survives as many failures as the stripe will.
 func TestDataForStripeIsReplicatedFirst(t *testing.T) {
 	r := newRig(5, 1)
-	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{Data: 4, Parity: 2})
+	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Data: 4, Parity: 2})
 	if err != nil || x[0].Degraded || x[0].Location.Striped() || len(x[0].Location.Peers) != 3 {
 		t.Fatalf("%+v %v", x, err)
 	}
@@ -105,11 +105,11 @@ func TestDataForStripeIsReplicatedFirst(t *testing.T) {
 
 func TestOnePeerIsEnough(t *testing.T) {
 	r := newRig(1, 1)
-	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{})
+	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 	if err != nil || x[0].Degraded {
 		t.Error("one copy is all that auto means in a cluster of one:", x, err)
 	}
-	x, err = r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{Copies: 3})
+	x, err = r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 	if err != nil || !x[0].Degraded || len(x[0].Location.Peers) != 1 {
 		t.Error("want a degraded piece:", x, err)
 	}
@@ -119,7 +119,8 @@ func TestFailedPeerIsReplaced(t *testing.T) {
 	r := newRig(3, 1)
 	r.stores[1].set(fails("put", fault.Unreachable))
 	for range 10 {
-		pieces, err := r.Write(t.Context(), blocks(4, 1), blockstore.Note{}, placement.Layout{Copies: 2, UnitBlocks: 1})
+		pieces, err := r.Write(t.Context(), blocks(4, 1), blockstore.ExtentOwner{},
+			placement.Layout{Copies: 2, UnitBlocks: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,7 +141,7 @@ func TestFarWriterReplacesAFailedPeer(t *testing.T) {
 		r := newRig(4, 1)
 		r.peers[0].CopyLater = 1 << 20
 		r.stores[failing].set(fails("put", fault.Unreachable))
-		x, err := r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{Copies: 2})
+		x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 		if err != nil || len(x[0].Location.Peers) != 3 {
 			t.Error(x, err)
 		}
@@ -150,7 +151,7 @@ func TestFarWriterReplacesAFailedPeer(t *testing.T) {
 func TestDegradedWithoutOtherPeers(t *testing.T) {
 	r := newRig(2, 1)
 	r.stores[1].set(fails("put", fault.NoSpace))
-	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{})
+	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 	if err != nil || !x[0].Degraded || !slices.Equal(x[0].Location.Peers, r.ids[:1]) {
 		t.Error(x, err)
 	}
@@ -165,7 +166,7 @@ func TestWriteFailsByKind(t *testing.T) {
 		for _, s := range r.stores {
 			s.set(fails("put", c.each))
 		}
-		x, err := r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{})
+		x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if x != nil || fault.KindOf(err) != c.want {
 			t.Errorf("%v: %v, %v", c.each, x, err)
 		}
@@ -173,7 +174,7 @@ func TestWriteFailsByKind(t *testing.T) {
 	r := newRig(2, 1)
 	r.peers[0].Capacity = 100
 	r.peers[1].State = cluster.Draining
-	if _, err := r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{}); !errors.Is(err,
+	if _, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{}); !errors.Is(err,
 		fault.NoSpace) {
 		t.Error(err)
 	}
@@ -189,7 +190,7 @@ func TestWriteRetriesFailedPeer(t *testing.T) {
 		failed = true
 		return fault.New("put", fault.Unreachable, "once")
 	})
-	if x, err := r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{}); err != nil ||
+	if x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil ||
 		len(x[0].Location.Peers) != 1 {
 		t.Error(x, err)
 	}
@@ -225,7 +226,7 @@ func TestStraggler(t *testing.T) {
 		var run sync.WaitGroup
 		run.Go(func() { r.Run(ctx) })
 		start := time.Now()
-		x, err := r.Write(ctx, blocks(8, 1), blockstore.Note{}, placement.Layout{Copies: 3})
+		x, err := r.Write(ctx, blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 		if err != nil || !x[0].Degraded || len(x[0].Location.Peers) != 2 ||
 			slices.Contains(x[0].Location.Peers, r.ids[1]) {
 			t.Error(x, err)
@@ -264,7 +265,7 @@ func TestForgottenExtentsAreDeleted(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var run sync.WaitGroup
 		run.Go(func() { r.Run(ctx) })
-		x, err := r.Write(ctx, blocks(1, 1), blockstore.Note{}, placement.Layout{})
+		x, err := r.Write(ctx, blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -285,7 +286,7 @@ func TestCanceledWrite(t *testing.T) {
 		r.stores[1].set(hangs("put"))
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		_, err := r.Write(ctx, blocks(1, 1), blockstore.Note{}, placement.Layout{})
+		_, err := r.Write(ctx, blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if !errors.Is(err, fault.Timeout) {
 			t.Error(err)
 		}
@@ -304,7 +305,8 @@ func TestBytesAreBounded(t *testing.T) {
 		var wg sync.WaitGroup
 		for range 4 {
 			wg.Go(func() {
-				if _, err := r.Write(t.Context(), blocks(5, 1), blockstore.Note{}, placement.Layout{}); err != nil {
+				if _, err := r.Write(t.Context(), blocks(5, 1), blockstore.ExtentOwner{},
+					placement.Layout{}); err != nil {
 					t.Error(err)
 				}
 			})
@@ -313,7 +315,7 @@ func TestBytesAreBounded(t *testing.T) {
 		if d := time.Since(start); d != 200*time.Millisecond {
 			t.Errorf("4 writes, two at a time: %v", d)
 		}
-		if _, err := r.Write(t.Context(), blocks(50, 1), blockstore.Note{}, placement.Layout{}); err != nil {
+		if _, err := r.Write(t.Context(), blocks(50, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 			t.Error("a write larger than the bound goes alone:", err)
 		}
 	})
@@ -330,7 +332,7 @@ func TestWritersAtOnceUseAllPeers(t *testing.T) {
 		for i := range 40 {
 			time.Sleep(time.Millisecond)
 			wg.Go(func() {
-				if _, err := r.Write(t.Context(), blocks(8, uint64(i)), blockstore.Note{},
+				if _, err := r.Write(t.Context(), blocks(8, uint64(i)), blockstore.ExtentOwner{},
 					placement.Layout{Copies: 1, Policy: placement.LeastStored}); err != nil {
 					t.Error(err)
 				}
@@ -350,7 +352,7 @@ func TestInFlightUntilReported(t *testing.T) {
 		r := newRig(1, 1)
 		inFlight := func() int64 { return r.Stats(r.ids[0]).InFlight }
 		r.Reported(r.ids[0], 1000)
-		if _, err := r.Write(t.Context(), blocks(2, 1), blockstore.Note{}, placement.Layout{}); err != nil {
+		if _, err := r.Write(t.Context(), blocks(2, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
 		for _, c := range []struct{ report, want int64 }{{1000, 1024}, {1500, 1024}, {1500, 1024}, {2024, 0}} {
@@ -359,7 +361,7 @@ func TestInFlightUntilReported(t *testing.T) {
 				t.Errorf("report %d: %d in flight, want %d", c.report, inFlight(), c.want)
 			}
 		}
-		if _, err := r.Write(t.Context(), blocks(2, 2), blockstore.Note{}, placement.Layout{}); err != nil {
+		if _, err := r.Write(t.Context(), blocks(2, 2), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
@@ -393,7 +395,7 @@ func TestWriteProperties(t *testing.T) {
 		}
 		w := placement.Layout{Copies: uint8(1 + seed%3), UnitBlocks: uint32(1 + seed%4)}
 		data := blocks(1+int(seed%7), seed)
-		pieces, err := r.Write(t.Context(), data, blockstore.Note{}, w)
+		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, w)
 		forgetting := map[cluster.PeerID][]blockstore.ID{}
 		for _, f := range r.forget {
 			forgetting[f.peer] = append(forgetting[f.peer], f.Span.Extent)

@@ -7,12 +7,12 @@ import "dfs/net/peer"
 const briefBlocks = 512
 
 var (
-	_ peer.BriefRequest = (*put)(nil)
-	_ peer.BriefRequest = (*get)(nil)
-	_ peer.BriefRequest = (*syncStore)(nil)
+	_ peer.BriefRequest = (*putRequest)(nil)
+	_ peer.BriefRequest = (*getRequest)(nil)
+	_ peer.BriefRequest = (*syncRequest)(nil)
 )
 
-func (m *put) Brief() bool {
+func (m *putRequest) Brief() bool {
 	blocks := 0
 	for i := range m.extents {
 		blocks += len(m.extents[i].Sums)
@@ -20,6 +20,6 @@ func (m *put) Brief() bool {
 	return blocks <= briefBlocks
 }
 
-func (m *get) Brief() bool { return m.span.Count <= briefBlocks }
+func (m *getRequest) Brief() bool { return m.span.Count <= briefBlocks }
 
-func (*syncStore) Brief() bool { return true }
+func (*syncRequest) Brief() bool { return true }

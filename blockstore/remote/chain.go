@@ -17,7 +17,7 @@ import (
 type Chain struct {
 	self   cluster.PeerID
 	stores []*Store
-	first  transfer // as the writer sends it
+	first  chainTransfer // as the writer sends it
 	data   [][]byte
 }
 
@@ -26,9 +26,10 @@ func NewChain(self cluster.PeerID, stores []*Store, extents []blockstore.Extent)
 	if fitting(extents) < len(extents) {
 		return nil
 	}
-	m := put{extents: extents}
+	m := putRequest{extents: extents}
 	fields := m.Append(nil)
-	t := transfer{fields: uint32(len(fields)), sum: uint32(blockstore.SumOf(fields)), further: uint8(len(stores) - 1)}
+	t := chainTransfer{fields: uint32(len(fields)), sum: uint32(blockstore.SumOf(fields)),
+		further: uint8(len(stores) - 1)}
 	rand.Read(t.ticket[:])
 	for i := range extents {
 		t.payload += uint32(len(extents[i].Data))
@@ -37,7 +38,7 @@ func NewChain(self cluster.PeerID, stores []*Store, extents []blockstore.Extent)
 }
 
 // at returns the transfer as store i knows it.
-func (c *Chain) at(i int) transfer {
+func (c *Chain) at(i int) chainTransfer {
 	t := c.first
 	t.ticket = t.ticket.from(c.self)
 	for _, s := range c.stores[:i] {
@@ -50,7 +51,7 @@ func (c *Chain) at(i int) transfer {
 // Feed brings the bytes into the memory of holder i. Unless that is the first one, it depends on Feed(i-1).
 func (c *Chain) Feed(ctx context.Context, i int) error {
 	if i > 0 {
-		return c.stores[i-1].call(ctx, "remote forward", &forward{c.at(i - 1), c.stores[i].to}, &done{})
+		return c.stores[i-1].call(ctx, "remote forward", &forwardRequest{c.at(i - 1), c.stores[i].to}, &emptyReply{})
 	}
 	n := -1
 	return c.stores[0].sendParts(ctx, c.first, c.data, func(context.Context) (int, error) { n++; return n, nil })
@@ -58,17 +59,17 @@ func (c *Chain) Feed(ctx context.Context, i int) error {
 
 // Put is Store.Put at store i, or PutSynced if hard is set, with the bytes that Feed brings. The store itself answers.
 func (c *Chain) Put(ctx context.Context, i int, hard bool) error {
-	return c.stores[i].store(ctx, "remote put", &putParts{c.at(i), hard})
+	return c.stores[i].store(ctx, "remote put", &putPartsRequest{c.at(i), hard})
 }
 
 // sendParts sends all parts of t, in the order in which next names them. It does not read data after its return.
 func (s *Store) sendParts(
-	ctx context.Context, t transfer, data [][]byte, next func(context.Context) (int, error),
+	ctx context.Context, t chainTransfer, data [][]byte, next func(context.Context) (int, error),
 ) error {
 	calls, ctx := errgroup.WithContext(ctx)
-	w := window{extra: int(s.window.Load())}
+	w := sendWindow{extra: int(s.window.Load())}
 	open := 0
-	answers := make(chan trip, t.parts())
+	answers := make(chan partRoundTrip, t.parts())
 	for range t.parts() {
 		i, err := next(ctx)
 		if err != nil {
@@ -88,10 +89,10 @@ func (s *Store) sendParts(
 		full := open >= w.parts()
 		began := time.Now()
 		from, to := t.bounds(i)
-		m := &part{t, uint32(i), between(data, from, to)}
+		m := &partRequest{t, uint32(i), between(data, from, to)}
 		calls.Go(func() error {
-			defer func() { answers <- trip{time.Since(began), parts, full} }()
-			return s.call(ctx, "remote part", m, &done{})
+			defer func() { answers <- partRoundTrip{time.Since(began), parts, full} }()
+			return s.call(ctx, "remote part", m, &emptyReply{})
 		})
 	}
 	return calls.Wait()

@@ -13,32 +13,34 @@ import (
 // partBytes is the size of each part of a transfer but the last. A holder is one part behind its predecessor.
 const partBytes = 64 << 10
 
-// ticket names a transfer.
-type ticket [16]byte
+// transferID names a transfer.
+type transferID [16]byte
 
 // from returns the name under which a receiver keeps the parts that sender has sent under t. So no third peer can add
 // parts to a transfer, even if it knows the name.
-func (t ticket) from(sender cluster.PeerID) ticket {
+func (t transferID) from(sender cluster.PeerID) transferID {
 	sum := sha256.Sum256(slices.Concat(t[:], sender[:]))
-	return ticket(sum[:len(t)])
+	return transferID(sum[:len(t)])
 }
 
-// transfer describes an encoded put that travels in parts: first its payload, then its fields. Each request about it
-// has the whole description, because any of them may arrive first.
-type transfer struct {
-	ticket          ticket
+// chainTransfer describes an encoded put that travels in parts: first its payload, then its fields. Each request about
+// it has the whole description, because any of them may arrive first.
+type chainTransfer struct {
+	ticket          transferID
 	payload, fields uint32 // bytes
 	sum             uint32 // of the fields, which have the sums of the payload
 	further         uint8  // holders after the receiver
 }
 
-func (t transfer) bytes() int { return int(t.payload) + int(t.fields) }
-func (t transfer) parts() int { return (t.bytes() + partBytes - 1) / partBytes }
+func (t chainTransfer) bytes() int { return int(t.payload) + int(t.fields) }
+func (t chainTransfer) parts() int { return (t.bytes() + partBytes - 1) / partBytes }
 
 // bounds returns the range of bytes of part i.
-func (t transfer) bounds(i int) (from, to int) { return i * partBytes, min((i+1)*partBytes, t.bytes()) }
+func (t chainTransfer) bounds(i int) (from, to int) {
+	return i * partBytes, min((i+1)*partBytes, t.bytes())
+}
 
-func (t *transfer) list(f *wire.FieldCodec) {
+func (t *chainTransfer) list(f *wire.FieldCodec) {
 	wire.Fixed(f, t.ticket[:])
 	wire.Uint32s(f, &t.payload, &t.fields, &t.sum)
 	wire.Byte(f, &t.further)
@@ -48,24 +50,24 @@ func (t *transfer) list(f *wire.FieldCodec) {
 	}
 }
 
-// part carries bytes of a transfer into the receiver's memory.
-type part struct {
-	transfer
+// partRequest carries bytes of a transfer into the receiver's memory.
+type partRequest struct {
+	chainTransfer
 	number uint32
 	data   [][]byte
 }
 
-func (*part) Kind() wire.Kind          { return kindPart }
-func (m *part) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
-func (m *part) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
-func (m *part) Payload() [][]byte      { return m.data }
+func (*partRequest) Kind() wire.Kind          { return kindPart }
+func (m *partRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
+func (m *partRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
+func (m *partRequest) Payload() [][]byte      { return m.data }
 
-func (m *part) list(f *wire.FieldCodec) {
-	m.transfer.list(f)
+func (m *partRequest) list(f *wire.FieldCodec) {
+	m.chainTransfer.list(f)
 	wire.Uint32s(f, &m.number)
 }
 
-func (m *part) SetPayload(p []byte) error {
+func (m *partRequest) SetPayload(p []byte) error {
 	if from, to := m.bounds(int(m.number)); m.number >= uint32(m.parts()) || len(p) != to-from {
 		return fault.New("decode part", fault.Invalid, "%d bytes as part %d of %d", len(p), m.number, m.parts())
 	}
@@ -73,37 +75,38 @@ func (m *part) SetPayload(p []byte) error {
 	return nil
 }
 
-// forward asks the receiver to send each part on as it arrives. The answer says that the next holder has them all.
-type forward struct {
-	transfer
+// forwardRequest asks the receiver to send each part on as it arrives. The answer says that the next holder has them
+// all.
+type forwardRequest struct {
+	chainTransfer
 	to cluster.PeerID
 }
 
-func (*forward) Kind() wire.Kind          { return kindForward }
-func (m *forward) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
-func (m *forward) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
+func (*forwardRequest) Kind() wire.Kind          { return kindForward }
+func (m *forwardRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
+func (m *forwardRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 
-func (m *forward) list(f *wire.FieldCodec) {
-	m.transfer.list(f)
+func (m *forwardRequest) list(f *wire.FieldCodec) {
+	m.chainTransfer.list(f)
 	wire.Fixed(f, m.to[:])
 }
 
-// putParts asks the receiver to await all parts, and then to carry out their put.
-type putParts struct {
-	transfer
+// putPartsRequest asks the receiver to await all parts, and then to carry out their put.
+type putPartsRequest struct {
+	chainTransfer
 	hard bool
 }
 
-var _ peer.DependentRequest = (*putParts)(nil)
+var _ peer.DependentRequest = (*putPartsRequest)(nil)
 
-func (*putParts) Kind() wire.Kind          { return kindPutParts }
-func (m *putParts) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
-func (m *putParts) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
+func (*putPartsRequest) Kind() wire.Kind          { return kindPutParts }
+func (m *putPartsRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
+func (m *putPartsRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 
 // Awaits implements peer.DependentRequest.
-func (m *putParts) Awaits() int64 { return int64(m.bytes()) }
+func (m *putPartsRequest) Awaits() int64 { return int64(m.bytes()) }
 
-func (m *putParts) list(f *wire.FieldCodec) {
-	m.transfer.list(f)
+func (m *putPartsRequest) list(f *wire.FieldCodec) {
+	m.chainTransfer.list(f)
 	wire.Bools(f, &m.hard)
 }

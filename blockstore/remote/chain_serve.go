@@ -28,25 +28,27 @@ var errIndirect = fault.New("forward", fault.Refused, "no direct link to the nex
 // Chained returns h, which must be a Handler, with the requests of a Chain. It forwards parts with caller, to the
 // peers for which direct returns true.
 func Chained(h peer.Handler, caller peer.Caller, direct func(cluster.PeerID) bool) peer.Handler {
-	return (&holder{store: h, caller: caller, direct: direct, arrivals: map[transfer]*arrival{}}).handle
+	return (&chainServer{store: h, caller: caller, direct: direct,
+		arrivals: map[chainTransfer]*incomingTransfer{}}).handle
 }
 
-// holder is one peer's side of all chains.
-type holder struct {
+// chainServer is one peer's side of all chains.
+type chainServer struct {
 	store  peer.Handler
 	caller peer.Caller
 	direct func(cluster.PeerID) bool
 	next   sync.Map // the *Store of each member that parts were forwarded to
 
 	mu       sync.Mutex
-	arrivals map[transfer]*arrival
+	arrivals map[chainTransfer]*incomingTransfer
 	count    int // arrivals that have memory, including dropped ones that are still in use
 	bytes    int // their size
 }
 
-// arrival is a transfer in memory. holder.mu guards it, except for the bytes of arrived parts, which never change.
-type arrival struct {
-	transfer
+// incomingTransfer is a transfer in memory. chainServer.mu guards it, except for the bytes of arrived parts, which
+// never change.
+type incomingTransfer struct {
+	chainTransfer
 	data    []byte
 	order   []int       // numbers of the arrived parts
 	awaited []wire.Kind // requests that have not begun
@@ -56,36 +58,38 @@ type arrival struct {
 	idle    *time.Timer
 }
 
-func (h *holder) handle(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (message, error) {
+func (s *chainServer) handle(
+	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
+) (message, error) {
 	switch kind {
 	case kindPart:
 		defer body.Reuse()
-		var m part
+		var m partRequest
 		if err := body.Into(&m); err != nil {
 			return nil, err
 		}
 		m.ticket = m.ticket.from(from)
-		return &done{}, h.keep(&m)
+		return &emptyReply{}, s.keep(&m)
 	case kindForward:
-		var m forward
+		var m forwardRequest
 		if err := body.Into(&m); err != nil {
 			return nil, err
 		}
-		return &done{}, h.forward(ctx, &m)
+		return &emptyReply{}, s.forward(ctx, &m)
 	case kindPutParts:
-		var m putParts
+		var m putPartsRequest
 		if err := body.Into(&m); err != nil {
 			return nil, err
 		}
-		return h.put(ctx, from, &m)
+		return s.put(ctx, from, &m)
 	}
-	return h.store(ctx, from, kind, body)
+	return s.store(ctx, from, kind, body)
 }
 
-func (h *holder) keep(m *part) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	a, err := h.findLocked(m.transfer)
+func (s *chainServer) keep(m *partRequest) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a, err := s.findLocked(m.chainTransfer)
 	if err != nil {
 		return err
 	}
@@ -100,39 +104,39 @@ func (h *holder) keep(m *part) error {
 	return nil
 }
 
-func (h *holder) forward(ctx context.Context, m *forward) error {
-	a, err := h.use(m.transfer, kindForward)
+func (s *chainServer) forward(ctx context.Context, m *forwardRequest) error {
+	a, err := s.use(m.chainTransfer, kindForward)
 	if err != nil {
 		return err
 	}
-	defer h.release(a)
-	if !h.direct(m.to) {
+	defer s.release(a)
+	if !s.direct(m.to) {
 		return errIndirect
 	}
-	to, _ := h.next.LoadOrStore(m.to, New(h.caller, m.to, Options{}))
+	to, _ := s.next.LoadOrStore(m.to, New(s.caller, m.to, Options{}))
 
-	onward := m.transfer
+	onward := m.chainTransfer
 	n := -1
 	onward.further--
 	next := func(ctx context.Context) (int, error) {
-		if !h.direct(m.to) { // the first part may have opened the link
+		if !s.direct(m.to) { // the first part may have opened the link
 			return 0, errIndirect
 		}
 		n++
-		return h.await(ctx, a, n)
+		return s.await(ctx, a, n)
 	}
 	return to.(*Store).sendParts(ctx, onward, [][]byte{a.data}, next)
 }
 
-func (h *holder) put(ctx context.Context, from cluster.PeerID, m *putParts) (message, error) {
-	a, err := h.use(m.transfer, kindPutParts)
+func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsRequest) (message, error) {
+	a, err := s.use(m.chainTransfer, kindPutParts)
 	if err != nil {
 		return nil, err
 	}
-	defer h.release(a)
+	defer s.release(a)
 
 	for n := range a.parts() {
-		if _, err := h.await(ctx, a, n); err != nil {
+		if _, err := s.await(ctx, a, n); err != nil {
 			return nil, err
 		}
 		progress.Report(ctx)
@@ -142,17 +146,17 @@ func (h *holder) put(ctx context.Context, from cluster.PeerID, m *putParts) (mes
 	if uint32(blockstore.SumOf(body.Fields)) != a.sum {
 		return nil, fault.New("remote serve", fault.Corrupt, "a put has changed on its way")
 	}
-	return h.store(ctx, from, (&put{hard: m.hard}).Kind(), body)
+	return s.store(ctx, from, (&putRequest{hard: m.hard}).Kind(), body)
 }
 
 // await returns the number of the part that arrives after n others.
-func (h *holder) await(ctx context.Context, a *arrival, n int) (int, error) {
+func (s *chainServer) await(ctx context.Context, a *incomingTransfer, n int) (int, error) {
 	for {
-		h.mu.Lock()
+		s.mu.Lock()
 		order := a.order
 		dropped := a.dropped
 		changed := a.changed.C()
-		h.mu.Unlock()
+		s.mu.Unlock()
 		switch {
 		case n < len(order):
 			return order[n], nil
@@ -165,35 +169,35 @@ func (h *holder) await(ctx context.Context, a *arrival, n int) (int, error) {
 }
 
 // findLocked returns the arrival of t. It makes one if there is none.
-func (h *holder) findLocked(t transfer) (*arrival, error) {
-	if a := h.arrivals[t]; a != nil {
+func (s *chainServer) findLocked(t chainTransfer) (*incomingTransfer, error) {
+	if a := s.arrivals[t]; a != nil {
 		return a, nil
 	}
-	if h.count >= arrivalsMax || h.bytes+t.bytes() > arrivalBytes {
-		return nil, fault.New("remote serve", fault.Busy, "%d puts are arriving already", h.count)
+	if s.count >= arrivalsMax || s.bytes+t.bytes() > arrivalBytes {
+		return nil, fault.New("remote serve", fault.Busy, "%d puts are arriving already", s.count)
 	}
 
-	a := &arrival{transfer: t, data: bufpool.Get(t.bytes()), awaited: []wire.Kind{kindPutParts}}
+	a := &incomingTransfer{chainTransfer: t, data: bufpool.Get(t.bytes()), awaited: []wire.Kind{kindPutParts}}
 	if t.further > 0 {
 		a.awaited = append(a.awaited, kindForward)
 	}
 	a.idle = time.AfterFunc(arrivalIdle, func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.dropLocked(a)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.dropLocked(a)
 	})
 
-	h.arrivals[t] = a
-	h.count = h.count + 1
-	h.bytes = h.bytes + t.bytes()
+	s.arrivals[t] = a
+	s.count = s.count + 1
+	s.bytes = s.bytes + t.bytes()
 	return a, nil
 }
 
 // use begins a request for t. Unless it fails, release must follow.
-func (h *holder) use(t transfer, kind wire.Kind) (*arrival, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	a, err := h.findLocked(t)
+func (s *chainServer) use(t chainTransfer, kind wire.Kind) (*incomingTransfer, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a, err := s.findLocked(t)
 	if err != nil {
 		return nil, err
 	}
@@ -207,27 +211,27 @@ func (h *holder) use(t transfer, kind wire.Kind) (*arrival, error) {
 	return a, nil
 }
 
-func (h *holder) release(a *arrival) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (s *chainServer) release(a *incomingTransfer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	a.users--
 	if a.users == 0 && (a.dropped || len(a.awaited) == 0) {
-		h.dropLocked(a)
+		s.dropLocked(a)
 	}
 }
 
 // dropLocked ends the wait for parts, and frees the memory unless a request still uses it.
-func (h *holder) dropLocked(a *arrival) {
+func (s *chainServer) dropLocked(a *incomingTransfer) {
 	if !a.dropped {
 		a.dropped = true
-		delete(h.arrivals, a.transfer)
+		delete(s.arrivals, a.chainTransfer)
 		a.idle.Stop()
 		a.changed.Send()
 	}
 	if a.users == 0 && a.data != nil {
 		bufpool.Put(a.data)
 		a.data = nil
-		h.count = h.count - 1
-		h.bytes = h.bytes - a.bytes()
+		s.count = s.count - 1
+		s.bytes = s.bytes - a.bytes()
 	}
 }

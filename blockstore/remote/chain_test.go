@@ -51,26 +51,26 @@ func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
 
 func TestBadRequestsOfChains(t *testing.T) {
 	h := Chained(Handler(mem.New()), nil, nil)
-	call := func(m message) error { return safe{h}.Call(context.Background(), cluster.PeerID{2}, m, &done{}) }
-	small := transfer{payload: 1}
+	call := func(m message) error { return safe{h}.Call(context.Background(), cluster.PeerID{2}, m, &emptyReply{}) }
+	small := chainTransfer{payload: 1}
 	one := [][]byte{{0}}
-	if err := call(&part{small, 0, one}); err != nil {
+	if err := call(&partRequest{small, 0, one}); err != nil {
 		t.Fatal(err)
 	}
 	for name, m := range map[string]message{
-		"a part twice":            &part{small, 0, one},
-		"a part after the end":    &part{transfer{payload: partBytes}, 1, nil},
-		"a short part":            &part{transfer{payload: 2}, 0, one},
-		"an empty transfer":       &putParts{},
-		"a huge transfer":         &putParts{transfer: transfer{payload: 1 << 31}},
-		"a holder after the last": &forward{transfer: small},
+		"a part twice":            &partRequest{small, 0, one},
+		"a part after the end":    &partRequest{chainTransfer{payload: partBytes}, 1, nil},
+		"a short part":            &partRequest{chainTransfer{payload: 2}, 0, one},
+		"an empty transfer":       &putPartsRequest{},
+		"a huge transfer":         &putPartsRequest{chainTransfer: chainTransfer{payload: 1 << 31}},
+		"a holder after the last": &forwardRequest{chainTransfer: small},
 	} {
 		if err := call(m); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	h = Guard(h, func(cluster.PeerID) error { return fault.ReadOnly }, nil)
-	for _, m := range []message{&part{}, &forward{}, &putParts{}, &probe{}} {
+	for _, m := range []message{&partRequest{}, &forwardRequest{}, &putPartsRequest{}, &probeRequest{}} {
 		if err := call(m); !errors.Is(err, fault.ReadOnly) {
 			t.Errorf("%T of a reader: %v", m, err)
 		}

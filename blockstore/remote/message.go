@@ -32,40 +32,41 @@ const (
 	kindProbe    = wire.KindBlock + 15
 )
 
-// stored answers put and sync. start identifies the run of the store that answers.
-type stored struct{ start uint64 }
+// storedReply answers put and sync. start identifies the run of the store that answers.
+type storedReply struct{ start uint64 }
 
-func (*stored) Kind() wire.Kind          { return kindStored }
-func (m *stored) Append(b []byte) []byte { return wire.AppendUint(b, m.start) }
-func (m *stored) Decode(b []byte) error {
+func (*storedReply) Kind() wire.Kind          { return kindStored }
+func (m *storedReply) Append(b []byte) []byte { return wire.AppendUint(b, m.start) }
+func (m *storedReply) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.start = r.Uint()
 	return r.Done()
 }
 
-// done answers requests that have no result.
-type done struct{}
+// emptyReply answers requests that have no result.
+type emptyReply struct{}
 
-func (*done) Kind() wire.Kind        { return kindDone }
-func (*done) Append(b []byte) []byte { return b }
-func (*done) Decode(b []byte) error  { return wire.NewReader(b).Done() }
+func (*emptyReply) Kind() wire.Kind        { return kindDone }
+func (*emptyReply) Append(b []byte) []byte { return b }
+func (*emptyReply) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 
-// put carries whole extents, at most MaxBlocks blocks in all. The fields hold their sums, the payload their bytes.
-type put struct {
+// putRequest carries whole extents, at most MaxBlocks blocks in all. The fields hold their sums, the payload their
+// bytes.
+type putRequest struct {
 	extents []blockstore.Extent
 	blocks  int   // number of blocks that the fields announce
 	bytes   int64 // length of these blocks
 	hard    bool  // sync after storing; sent as a kind of its own, not as a field
 }
 
-func (m *put) Kind() wire.Kind {
+func (m *putRequest) Kind() wire.Kind {
 	if m.hard {
 		return kindHard
 	}
 	return kindPut
 }
 
-func (m *put) Append(b []byte) []byte {
+func (m *putRequest) Append(b []byte) []byte {
 	size := 0
 	for i := range m.extents {
 		size += 64 + 4*len(m.extents[i].Sums)
@@ -91,7 +92,7 @@ func (m *put) Append(b []byte) []byte {
 	return b
 }
 
-func (m *put) Decode(b []byte) error {
+func (m *putRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	n := r.Count(blockstore.MaxBlocks)
 	m.extents = nil
@@ -100,7 +101,7 @@ func (m *put) Decode(b []byte) error {
 
 	for range n {
 		x := blockstore.Extent{ID: blockstore.ID(r.Fixed(len(blockstore.ID{})))}
-		x.Note = blockstore.Note{Ino: r.Uint(), Off: r.Int(), Session: r.Uint(), Time: r.Int()}
+		x.Note = blockstore.ExtentOwner{Ino: r.Uint(), Off: r.Int(), Session: r.Uint(), Time: r.Int()}
 		x.Sums = readSums(r, blockstore.MaxBlocks-m.blocks)
 		if r.Err() != nil {
 			break
@@ -123,7 +124,7 @@ func (m *put) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (m *put) Payload() [][]byte {
+func (m *putRequest) Payload() [][]byte {
 	parts := make([][]byte, len(m.extents))
 	for i := range m.extents {
 		parts[i] = m.extents[i].Data
@@ -131,7 +132,7 @@ func (m *put) Payload() [][]byte {
 	return parts
 }
 
-func (m *put) SetPayload(p []byte) error {
+func (m *putRequest) SetPayload(p []byte) error {
 	if int64(len(p)) != m.bytes {
 		return fault.New("decode put", fault.Invalid, "%d bytes for %d blocks", len(p), m.blocks)
 	}
@@ -144,16 +145,16 @@ func (m *put) SetPayload(p []byte) error {
 	return nil
 }
 
-// get asks for one span.
-type get struct {
+// getRequest asks for one span.
+type getRequest struct {
 	span   blockstore.Span
 	sealed bool // of a sealed extent
 }
 
-func (*get) Kind() wire.Kind { return kindGet }
+func (*getRequest) Kind() wire.Kind { return kindGet }
 
 // Append ends a request for a plain span with the span, as before level.Sealed.
-func (m *get) Append(b []byte) []byte {
+func (m *getRequest) Append(b []byte) []byte {
 	b = appendSpan(b, m.span)
 	if m.sealed {
 		b = wire.AppendBool(b, true)
@@ -161,7 +162,7 @@ func (m *get) Append(b []byte) []byte {
 	return b
 }
 
-func (m *get) Decode(b []byte) error {
+func (m *getRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.span = readSpan(r)
 	m.sealed = r.Len() > 0 && r.Bool()
@@ -174,32 +175,34 @@ func (m *get) Decode(b []byte) error {
 	return nil
 }
 
-// blocks answers get with the bytes and the sums they were stored with.
-type blocks struct {
+// blocksReply answers get with the bytes and the sums they were stored with.
+type blocksReply struct {
 	sums []blockstore.Sum
 	data []byte
 	most uint32    // number of blocks requested
 	body wire.Body // has the memory of data
 }
 
-var _ wire.PayloadCopier = (*blocks)(nil)
+var _ wire.PayloadCopier = (*blocksReply)(nil)
 
 // Received implements wire.PayloadCopier.
-func (m *blocks) Received(b wire.Body) { m.body = b }
+func (m *blocksReply) Received(b wire.Body) { m.body = b }
 
-func (*blocks) Kind() wire.Kind { return kindBlocks }
+func (*blocksReply) Kind() wire.Kind { return kindBlocks }
 
-func (m *blocks) Append(b []byte) []byte { return appendSums(slices.Grow(b, 4*len(m.sums)+4), m.sums) }
+func (m *blocksReply) Append(b []byte) []byte {
+	return appendSums(slices.Grow(b, 4*len(m.sums)+4), m.sums)
+}
 
-func (m *blocks) Decode(b []byte) error {
+func (m *blocksReply) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.sums = readSums(r, int(m.most))
 	return r.Done()
 }
 
-func (m *blocks) Payload() [][]byte { return [][]byte{m.data} }
+func (m *blocksReply) Payload() [][]byte { return [][]byte{m.data} }
 
-func (m *blocks) SetPayload(p []byte) error {
+func (m *blocksReply) SetPayload(p []byte) error {
 	n := uint32(len(m.sums))
 	if size := int64(len(p)); size != blockstore.BytesOf(n, false) && size != blockstore.BytesOf(n, true) {
 		return fault.New("decode blocks", fault.Invalid, "%d bytes for %d blocks", len(p), n)
@@ -208,32 +211,32 @@ func (m *blocks) SetPayload(p []byte) error {
 	return nil
 }
 
-// lent is a reply whose data is a spare buffer.
-type lent struct{ blocks }
+// pooledBlocksReply is a reply whose data is a spare buffer.
+type pooledBlocksReply struct{ blocksReply }
 
-var _ wire.PayloadLender = (*lent)(nil)
+var _ wire.PayloadLender = (*pooledBlocksReply)(nil)
 
 // Sent implements wire.PayloadLender.
-func (m *lent) Sent() { bufpool.Put(m.data) }
+func (m *pooledBlocksReply) Sent() { bufpool.Put(m.data) }
 
-// remove deletes at most spansMax spans.
-type remove struct{ spans []blockstore.Span }
+// deleteRequest deletes at most spansMax spans.
+type deleteRequest struct{ spans []blockstore.Span }
 
-func (*remove) Kind() wire.Kind { return kindDelete }
+func (*deleteRequest) Kind() wire.Kind { return kindDelete }
 
-func (m *remove) Append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(m.spans)))
-	for _, s := range m.spans {
+func (d *deleteRequest) Append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(len(d.spans)))
+	for _, s := range d.spans {
 		b = appendSpan(b, s)
 	}
 	return b
 }
 
-func (m *remove) Decode(b []byte) error {
+func (d *deleteRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	m.spans = nil
+	d.spans = nil
 	for range r.Count(spansMax) {
-		m.spans = append(m.spans, readSpan(r))
+		d.spans = append(d.spans, readSpan(r))
 		if r.Err() != nil {
 			break
 		}
@@ -241,26 +244,26 @@ func (m *remove) Decode(b []byte) error {
 	return r.Done()
 }
 
-// syncStore asks for a sync.
-type syncStore struct{}
+// syncRequest asks for a sync.
+type syncRequest struct{}
 
-func (*syncStore) Kind() wire.Kind        { return kindSync }
-func (*syncStore) Append(b []byte) []byte { return b }
-func (*syncStore) Decode(b []byte) error  { return wire.NewReader(b).Done() }
+func (*syncRequest) Kind() wire.Kind        { return kindSync }
+func (*syncRequest) Append(b []byte) []byte { return b }
+func (*syncRequest) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 
-// list asks for one page of the store's extents.
-type list struct {
+// listRequest asks for one page of the store's extents.
+type listRequest struct {
 	after blockstore.ID
 	most  uint32
 }
 
-func (*list) Kind() wire.Kind { return kindList }
+func (*listRequest) Kind() wire.Kind { return kindList }
 
-func (m *list) Append(b []byte) []byte {
+func (m *listRequest) Append(b []byte) []byte {
 	return wire.AppendUint(append(b, m.after[:]...), uint64(m.most))
 }
 
-func (m *list) Decode(b []byte) error {
+func (m *listRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.after = blockstore.ID(r.Fixed(len(m.after)))
 	m.most = r.Uint32()
@@ -273,17 +276,17 @@ func (m *list) Decode(b []byte) error {
 	return nil
 }
 
-// page answers list, in ID order.
-type page struct{ items []item }
+// listReply answers list, in ID order.
+type listReply struct{ items []listedExtent }
 
-type item struct {
+type listedExtent struct {
 	id     blockstore.ID
 	blocks uint32
 }
 
-func (*page) Kind() wire.Kind { return kindPage }
+func (*listReply) Kind() wire.Kind { return kindPage }
 
-func (m *page) Append(b []byte) []byte {
+func (m *listReply) Append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(len(m.items)))
 	for _, i := range m.items {
 		b = wire.AppendUint(append(b, i.id[:]...), uint64(i.blocks))
@@ -291,11 +294,11 @@ func (m *page) Append(b []byte) []byte {
 	return b
 }
 
-func (m *page) Decode(b []byte) error {
+func (m *listReply) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.items = nil
 	for range r.Count(pageExtents) {
-		i := item{id: blockstore.ID(r.Fixed(len(blockstore.ID{}))), blocks: r.Uint32()}
+		i := listedExtent{id: blockstore.ID(r.Fixed(len(blockstore.ID{}))), blocks: r.Uint32()}
 		if r.Err() != nil {
 			break
 		}

@@ -10,16 +10,18 @@ import (
 // Probe sends about so many bytes, which the peer discards. Its duration shows the speed of the link. It needs
 // level.Homes.
 func (s *Store) Probe(ctx context.Context, bytes int) error {
-	return s.call(ctx, "remote probe", &probe{bytes: bytes}, &done{})
+	return s.call(ctx, "remote probe", &probeRequest{bytes: bytes}, &emptyReply{})
 }
 
-type probe struct {
-	done  // it has no fields either
-	bytes int
+type probeRequest struct {
+	emptyReply // it has no fields either
+	bytes      int
 }
 
 var filler [32 << 10]byte
 
-func (*probe) Kind() wire.Kind         { return kindProbe }
-func (m *probe) Payload() [][]byte     { return slices.Repeat([][]byte{filler[:]}, m.bytes/len(filler)) }
-func (*probe) SetPayload([]byte) error { return nil }
+func (*probeRequest) Kind() wire.Kind { return kindProbe }
+func (m *probeRequest) Payload() [][]byte {
+	return slices.Repeat([][]byte{filler[:]}, m.bytes/len(filler))
+}
+func (*probeRequest) SetPayload([]byte) error { return nil }

@@ -2,8 +2,8 @@
 //
 // A put is one request of at most 8,192 blocks (4 MiB), however many extents they belong to; its bytes are sent
 // without a copy. A get is one request; the answer has the bytes and the sums they were stored with. The serving peer
-// does not verify the blocks that it reads where its store allows that (blockstore.Raw): the reader's check covers
-// the disk, both memories and the network. The store that takes a put verifies its blocks.
+// does not verify the blocks that it reads where its store allows that (blockstore.RawReader): the reader's check
+// covers the disk, both memories and the network. The store that takes a put verifies its blocks.
 //
 // A Chain brings one put to several stores, and sends its bytes only once.
 package remote
@@ -32,15 +32,15 @@ type Store struct {
 	to     cluster.PeerID
 	caller peer.Caller
 	o      Options
-	window atomic.Int64 // window.extra of the latest transfer, with which the next one begins
+	window atomic.Int64 // sendWindow.extra of the latest transfer, with which the next one begins
 }
 
 var (
-	_ blockstore.Store      = (*Store)(nil)
-	_ blockstore.Lister     = (*Store)(nil)
-	_ blockstore.SyncPutter = (*Store)(nil)
-	_ blockstore.Raw        = (*Store)(nil)
-	_ blockstore.Lender     = (*Store)(nil)
+	_ blockstore.Store       = (*Store)(nil)
+	_ blockstore.Lister      = (*Store)(nil)
+	_ blockstore.SyncPutter  = (*Store)(nil)
+	_ blockstore.RawReader   = (*Store)(nil)
+	_ blockstore.BlockLender = (*Store)(nil)
 )
 
 // New returns the store of peer to. It does not connect: caller does that.
@@ -64,7 +64,7 @@ func (s *Store) call(ctx context.Context, op string, req, reply message) error {
 
 // store sends a request that changes or syncs the store, and reports the store's start to OnStart.
 func (s *Store) store(ctx context.Context, op string, req message) error {
-	var reply stored
+	var reply storedReply
 	err := s.call(ctx, op, req, &reply)
 	if err == nil {
 		s.o.OnStart(reply.start)
@@ -108,7 +108,7 @@ func (s *Store) put(ctx context.Context, hard bool, extents []blockstore.Extent)
 
 	for len(extents) > 0 {
 		n := fitting(extents)
-		m := &put{extents: extents[:n], hard: hard && n == len(extents)}
+		m := &putRequest{extents: extents[:n], hard: hard && n == len(extents)}
 		if err := s.store(ctx, "remote put", m); err != nil {
 			return err
 		}
@@ -129,7 +129,7 @@ func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
 	})
 }
 
-// GetRaw implements blockstore.Raw.
+// GetRaw implements blockstore.RawReader.
 func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
 	return s.Lend(ctx, span, p, func(data []byte, stored []blockstore.Sum) error {
 		copy(p, data)
@@ -138,7 +138,7 @@ func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums
 	})
 }
 
-// Lend implements blockstore.Lender.
+// Lend implements blockstore.BlockLender.
 func (s *Store) Lend(
 	ctx context.Context, span blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
 ) error {
@@ -146,8 +146,8 @@ func (s *Store) Lend(
 		return err
 	}
 
-	reply := &blocks{most: span.Count}
-	req := &get{span: span, sealed: span.Sealed(len(p))}
+	reply := &blocksReply{most: span.Count}
+	req := &getRequest{span: span, sealed: span.Sealed(len(p))}
 	if err := s.call(ctx, "remote get", req, reply); err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ const spansMax = 8192
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	for len(spans) > 0 {
 		n := min(len(spans), spansMax)
-		if err := s.call(ctx, "remote delete", &remove{spans: spans[:n]}, &done{}); err != nil {
+		if err := s.call(ctx, "remote delete", &deleteRequest{spans: spans[:n]}, &emptyReply{}); err != nil {
 			return err
 		}
 		spans = spans[n:]
@@ -178,7 +178,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 }
 
 func (s *Store) Sync(ctx context.Context) error {
-	return s.store(ctx, "remote sync", &syncStore{})
+	return s.store(ctx, "remote sync", &syncRequest{})
 }
 
 // pageExtents is the number of extents in a full page of a list.
@@ -187,8 +187,8 @@ const pageExtents = 4096
 // List asks for one page at a time: it may or may not see changes made between pages.
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blockstore.ID, blocks uint32) bool) error {
 	for {
-		var p page
-		if err := s.call(ctx, "remote list", &list{after: after, most: pageExtents}, &p); err != nil {
+		var p listReply
+		if err := s.call(ctx, "remote list", &listRequest{after: after, most: pageExtents}, &p); err != nil {
 			return err
 		}
 		for _, i := range p.items {

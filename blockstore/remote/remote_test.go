@@ -98,7 +98,7 @@ func TestRequests(t *testing.T) {
 	var spans []blockstore.Span
 	for i := range blockstore.MaxBlocks + 1 {
 		b := blockstore.Extent{ID: blockstore.ID{byte(i >> 8), byte(i), 1}, Data: data, Sums: sums}
-		b.Note = blockstore.Note{Ino: 1 << 63, Off: 1 << 50, Session: 1 << 63, Time: 1 << 62}
+		b.Note = blockstore.ExtentOwner{Ino: 1 << 63, Off: 1 << 50, Session: 1 << 63, Time: 1 << 62}
 		extents = append(extents, b)
 		spans = append(spans, blockstore.Span{Extent: b.ID, Count: 1})
 	}
@@ -198,7 +198,7 @@ func TestSyncsReachTheStore(t *testing.T) {
 func TestLyingPeer(t *testing.T) {
 	ctx := context.Background()
 	data := make([]byte, 3*blockstore.Size)
-	for name, m := range map[string]*blocks{
+	for name, m := range map[string]*blocksReply{
 		"too many blocks": {data: data, sums: blockstore.Sums(data)},
 		"too few":         {data: data[:512], sums: blockstore.Sums(data[:512])},
 		"none":            {},
@@ -218,12 +218,12 @@ func TestLyingPeer(t *testing.T) {
 func FuzzHandler(f *testing.F) {
 	b := storetest.Extent(1, 3)
 	for _, m := range []wire.Message{
-		&put{extents: []blockstore.Extent{b, storetest.Extent(2, 1)}},
-		&put{extents: []blockstore.Extent{b, storetest.Sealed(2, 9)}},
-		&get{span: blockstore.Span{Extent: b.ID, First: 1, Count: 2}},
-		&get{span: blockstore.Span{Extent: b.ID, Count: 3}, sealed: true},
-		&remove{[]blockstore.Span{{Extent: b.ID, Count: 9}}}, &syncStore{}, &list{most: 5},
-		&page{[]item{{b.ID, 3}}}, &blocks{sums: b.Sums, data: b.Data},
+		&putRequest{extents: []blockstore.Extent{b, storetest.Extent(2, 1)}},
+		&putRequest{extents: []blockstore.Extent{b, storetest.Sealed(2, 9)}},
+		&getRequest{span: blockstore.Span{Extent: b.ID, First: 1, Count: 2}},
+		&getRequest{span: blockstore.Span{Extent: b.ID, Count: 3}, sealed: true},
+		&deleteRequest{[]blockstore.Span{{Extent: b.ID, Count: 9}}}, &syncRequest{}, &listRequest{most: 5},
+		&listReply{[]listedExtent{{b.ID, 3}}}, &blocksReply{sums: b.Sums, data: b.Data},
 	} {
 		body, err := travel(m)
 		if err != nil {
@@ -244,8 +244,9 @@ func FuzzHandler(f *testing.F) {
 		body := wire.Body{Fields: fields, Payload: payload}
 		k := wire.KindBlock + wire.Kind(kind)
 		_, _ = Handler(store)(context.Background(), cluster.PeerID{}, k, body)
-		for _, m := range []wire.Message{&put{}, &put{hard: true}, &get{}, &remove{}, &syncStore{}, &list{}, &page{},
-			&blocks{most: 100}, &done{}} {
+		for _, m := range []wire.Message{&putRequest{}, &putRequest{hard: true}, &getRequest{}, &deleteRequest{},
+			&syncRequest{}, &listRequest{}, &listReply{},
+			&blocksReply{most: 100}, &emptyReply{}} {
 			if m.Kind() != k || body.Into(m) != nil {
 				continue
 			}
@@ -255,11 +256,11 @@ func FuzzHandler(f *testing.F) {
 			}
 			other := reflect.New(reflect.TypeOf(m).Elem()).Interface().(wire.Message)
 			switch x := other.(type) {
-			case *blocks:
+			case *blocksReply:
 				x.most = 100
-				m.(*blocks).body = again // the raw bytes may differ, because a number has several encodings
-			case *put:
-				x.hard = m.(*put).hard
+				m.(*blocksReply).body = again // the raw bytes may differ, because a number has several encodings
+			case *putRequest:
+				x.hard = m.(*putRequest).hard
 			}
 			if err := again.Into(other); err != nil || !reflect.DeepEqual(m, other) {
 				t.Fatalf("%#v decodes as %#v, %v", m, other, err)

@@ -17,8 +17,9 @@ func Serve(t peer.Transport, s blockstore.Store) {
 	t.Serve(wire.KindBlock, wire.KindRecall-1, Handler(s))
 }
 
-// Loser is implemented by stores that can lose unsynced extents without a restart, because one of their disks fails.
-type Loser interface {
+// LossCounter is implemented by stores that can lose unsynced extents without a restart, because one of their disks
+// fails.
+type LossCounter interface {
 	// Losses returns a number that changes before a Sync succeeds without such extents. To other peers, a change looks
 	// like a restart.
 	Losses() uint64
@@ -29,48 +30,48 @@ type Loser interface {
 func Handler(s blockstore.Store) peer.Handler {
 	opening := rand.Uint64()
 	start := func() uint64 { return opening }
-	if l, can := s.(Loser); can {
+	if l, can := s.(LossCounter); can {
 		start = func() uint64 { return opening + l.Losses() }
 	}
 
 	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
 		switch kind {
 		case kindPut, kindHard:
-			m := put{hard: kind == kindHard}
+			m := putRequest{hard: kind == kindHard}
 			defer body.Reuse() // no store keeps the memory of a put
 			if err := body.Into(&m); err != nil {
 				return nil, err
 			}
 
-			before := &stored{start()}
+			before := &storedReply{start()}
 			if m.hard {
 				return before, blockstore.PutSynced(ctx, s, m.extents...)
 			}
 			return before, s.Put(ctx, m.extents...)
 		case kindGet:
-			var m get
+			var m getRequest
 			if err := body.Into(&m); err != nil {
 				return nil, err
 			}
 			return read(ctx, s, m)
 		case kindDelete:
-			var m remove
+			var m deleteRequest
 			if err := body.Into(&m); err != nil {
 				return nil, err
 			}
-			return &done{}, s.Delete(ctx, m.spans...)
+			return &emptyReply{}, s.Delete(ctx, m.spans...)
 		case kindSync:
-			var m syncStore
+			var m syncRequest
 			if err := body.Into(&m); err != nil {
 				return nil, err
 			}
 			err := s.Sync(ctx)
-			return &stored{start()}, err
+			return &storedReply{start()}, err
 		case kindProbe:
 			body.Reuse()
-			return &done{}, nil
+			return &emptyReply{}, nil
 		case kindList:
-			var m list
+			var m listRequest
 			if err := body.Into(&m); err != nil {
 				return nil, err
 			}
@@ -81,10 +82,10 @@ func Handler(s blockstore.Store) peer.Handler {
 }
 
 // read leaves the verification to the reader if the store can. Otherwise it computes the sums of the verified blocks.
-func read(ctx context.Context, s blockstore.Store, req get) (wire.Message, error) {
+func read(ctx context.Context, s blockstore.Store, req getRequest) (wire.Message, error) {
 	span := req.span
-	m := &lent{blocks{data: bufpool.Get(int(blockstore.BytesOf(span.Count, req.sealed)))}}
-	if raw, can := s.(blockstore.Raw); can {
+	m := &pooledBlocksReply{blocksReply{data: bufpool.Get(int(blockstore.BytesOf(span.Count, req.sealed)))}}
+	if raw, can := s.(blockstore.RawReader); can {
 		m.sums = make([]blockstore.Sum, span.Count)
 		return m, raw.GetRaw(ctx, span, m.data, m.sums)
 	}
@@ -95,14 +96,14 @@ func read(ctx context.Context, s blockstore.Store, req get) (wire.Message, error
 	return m, nil
 }
 
-func listPage(ctx context.Context, s blockstore.Store, m list) (wire.Message, error) {
+func listPage(ctx context.Context, s blockstore.Store, m listRequest) (wire.Message, error) {
 	l, can := s.(blockstore.Lister)
 	if !can {
 		return nil, fault.New("remote serve", fault.Unsupported, "this store does not list")
 	}
-	p := &page{}
+	p := &listReply{}
 	err := l.List(ctx, m.after, func(id blockstore.ID, n uint32) bool {
-		p.items = append(p.items, item{id, n})
+		p.items = append(p.items, listedExtent{id, n})
 		return len(p.items) < int(m.most)
 	})
 	return p, err

@@ -8,24 +8,24 @@ const (
 	queueTime   = 8 * time.Millisecond // parts may wait for so long, plus half a round trip
 )
 
-// window limits the unanswered bytes of one transfer, so that they fill the link but not its queue (see DESIGN.md of
-// package pool).
-type window struct {
+// sendWindow limits the unanswered bytes of one transfer, so that they fill the link but not its queue (see DESIGN.md
+// of package pool).
+type sendWindow struct {
 	extra   int           // bytes above windowLeast
 	fastest time.Duration // of the answers so far; it includes the queues that other traffic causes
 }
 
-func (w *window) parts() int { return (windowLeast + w.extra) / partBytes }
+func (w *sendWindow) parts() int { return (windowLeast + w.extra) / partBytes }
 
-// trip describes an answered part.
-type trip struct {
+// partRoundTrip describes an answered part.
+type partRoundTrip struct {
 	took  time.Duration
 	parts int  // the window when it was sent
 	full  bool // it filled that window
 }
 
 // answered moves the window one step towards the size at which the part would have been just in time.
-func (w *window) answered(t trip) {
+func (w *sendWindow) answered(t partRoundTrip) {
 	took := max(t.took, 1)
 	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took

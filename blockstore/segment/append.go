@@ -15,18 +15,18 @@ import (
 	"dfs/net/fault"
 )
 
-// record is a record to be appended to the stream.
-type record struct {
-	header header
+// pendingRecord is a record to be appended to the stream.
+type pendingRecord struct {
+	header recordHeader
 	set    blockset.Set // blocks it is about; nil: all
 	sums   []blockstore.Sum
 	data   []byte
-	next   *entry // new entry of the extent; nil: none. append fills in its place
-	before *entry // previous entry; nil: none
-	hard   bool   // a sync follows
+	next   *indexEntry // new entry of the extent; nil: none. append fills in its place
+	before *indexEntry // previous entry; nil: none
+	hard   bool        // a sync follows
 }
 
-func (r record) bulk() bool { return r.header.size() >= bulkBytes }
+func (r pendingRecord) bulk() bool { return r.header.size() >= bulkBytes }
 
 // Put implements blockstore.Store. It writes chunks of about 8 MiB. Large extents may wait for the disk.
 func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
@@ -61,7 +61,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 		return err
 	}
 
-	var records []record
+	var records []pendingRecord
 	var need int64
 	use := borrowing
 	mine := map[blockstore.ID][]blockstore.Sum{}
@@ -89,8 +89,9 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 		}
 
 		n := uint32(len(b.Sums))
-		r := record{header: header{kind: kindPut, extent: b.ID, note: b.Note, blocks: n, held: n, key: b.Key},
-			sums: b.Sums, data: b.Data, next: &entry{blocks: n, sealed: b.Key != 0}, hard: hard}
+		r := pendingRecord{header: recordHeader{kind: kindPut, extent: b.ID, note: b.Note, blocks: n, held: n,
+			key: b.Key},
+			sums: b.Sums, data: b.Data, next: &indexEntry{blocks: n, sealed: b.Key != 0}, hard: hard}
 		need += r.header.size()
 		records = append(records, r)
 	}
@@ -165,7 +166,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 		dead[span.Extent] = dead[span.Extent].Add(blockset.Run{First: min(span.First, end), End: end})
 	}
 
-	var records []record
+	var records []pendingRecord
 	for _, id := range ids {
 		e, err := s.lookup(id)
 		if err != nil {
@@ -179,7 +180,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 		if len(newly) == 0 {
 			continue
 		}
-		records = append(records, record{header: header{kind: kindTombstone, extent: id, blocks: e.blocks,
+		records = append(records, pendingRecord{header: recordHeader{kind: kindTombstone, extent: id, blocks: e.blocks,
 			from: e.segment},
 			set: newly, next: e.without(newly), before: e})
 	}
@@ -187,7 +188,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 }
 
 // without returns e with more dead blocks, or nil if none is left alive.
-func (e *entry) without(dead blockset.Set) *entry {
+func (e *indexEntry) without(dead blockset.Set) *indexEntry {
 	next := *e
 	next.dead = e.dead.Union(dead)
 	if next.liveBytes() == 0 {
@@ -198,7 +199,7 @@ func (e *entry) without(dead blockset.Set) *entry {
 
 // append writes records to the end of the stream and then puts them into effect. appendMu is held. Records written
 // before a failure remain.
-func (s *Store) append(ctx context.Context, op string, records []record) error {
+func (s *Store) append(ctx context.Context, op string, records []pendingRecord) error {
 	for len(records) > 0 {
 		if err := s.roll(); err != nil {
 			return err
@@ -215,7 +216,7 @@ func (s *Store) append(ctx context.Context, op string, records []record) error {
 }
 
 // appendChunk writes the first few records with one write and returns their number.
-func (s *Store) appendChunk(op string, records []record) (int, error) {
+func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 	seg := s.active
 	s.mu.Lock()
 	at := seg.size
@@ -275,7 +276,7 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 		if r.header.kind == kindTombstone {
 			seg.tombstones += r.header.size()
 		} else {
-			s.sums.add(place{r.header.segment, r.header.offset}, slices.Clone(r.sums))
+			s.sums.add(recordAddr{r.header.segment, r.header.offset}, slices.Clone(r.sums))
 		}
 	}
 	return n, nil
@@ -283,8 +284,8 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 
 // write writes size bytes at the end of seg. For a small put that is synced at once, it also writes zeros behind
 // them.
-func (s *Store) write(seg *segment, at, size int64, records []record, parts [][]byte) error {
-	if slices.ContainsFunc(records, record.bulk) {
+func (s *Store) write(seg *segmentFile, at, size int64, records []pendingRecord, parts [][]byte) error {
+	if slices.ContainsFunc(records, pendingRecord.bulk) {
 		return s.writeBulk(seg, at, size, parts)
 	}
 	if records[0].hard && size < bulkBytes {
@@ -296,21 +297,21 @@ func (s *Store) write(seg *segment, at, size int64, records []record, parts [][]
 	return seg.file.WriteAll(at, parts...)
 }
 
-func (s *Store) grewLocked(seg *segment, n int64) {
+func (s *Store) grewLocked(seg *segmentFile, n int64) {
 	seg.size += n
 	s.diskBytes += n
 	s.unsynced += n
 }
 
 // setLocked makes next the entry of id and updates the accounts.
-func (s *Store) setLocked(id blockstore.ID, before, next *entry) {
+func (s *Store) setLocked(id blockstore.ID, before, next *indexEntry) {
 	s.pending[id] = next
 	s.entries.set(id)
 	s.accountLocked(before, -1)
 	s.accountLocked(next, +1)
 }
 
-func (s *Store) accountLocked(e *entry, sign int64) {
+func (s *Store) accountLocked(e *indexEntry, sign int64) {
 	if e == nil {
 		return
 	}
@@ -380,12 +381,12 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 		s.finishList(s.active)
 	}
 
-	seg := &segment{number: number, file: f, refs: 1}
+	seg := &segmentFile{number: number, file: f, refs: 1}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.segments[number] = seg
 	s.active = seg
-	s.safeLocked(position{segment: number})
+	s.safeLocked(streamPosition{segment: number})
 	s.wakeLocked()
 	return nil
 }

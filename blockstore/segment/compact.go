@@ -136,7 +136,7 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 		return false, nil
 	}
 
-	_, _, err := s.scan(victim, 0, scanning{past: true}, func(r *scanned) error {
+	_, _, err := s.scan(victim, 0, scanOptions{past: true}, func(r *scannedRecord) error {
 		n, err := s.copyNeeded(ctx, victim, r)
 		if err != nil || n == 0 {
 			return err
@@ -157,7 +157,7 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 }
 
 // markIfUnreadable marks a segment that could not be read, so that compaction leaves its records where they are.
-func (s *Store) markIfUnreadable(seg *segment, err error) error {
+func (s *Store) markIfUnreadable(seg *segmentFile, err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		s.mu.Lock()
 		s.doneLocked(seg)
@@ -170,14 +170,14 @@ func (s *Store) markIfUnreadable(seg *segment, err error) error {
 
 // reportUnread reports the extents that are still in victim after a scan of the whole segment: the headers of their
 // records are rotten or unreadable.
-func (s *Store) reportUnread(victim *segment) {
+func (s *Store) reportUnread(victim *segmentFile) {
 	s.mu.Lock()
 	left := victim.live
 	s.mu.Unlock()
 	if left == 0 {
 		return
 	}
-	err := s.each(blockstore.ID{}, func(id blockstore.ID, e *entry) bool {
+	err := s.each(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
 		if e.segment == victim.number {
 			s.o.OnBad(id)
 		}
@@ -225,7 +225,7 @@ func (s *Store) worthCompacting(needed, size int64) bool {
 
 // chooseVictim returns the segment to compact next, with a reference, or nil. It prefers one whose compaction was
 // interrupted.
-func (s *Store) chooseVictim() *segment {
+func (s *Store) chooseVictim() *segmentFile {
 	most := s.compactableBytes()
 	left, err := s.Left()
 	s.mu.Lock()
@@ -259,7 +259,7 @@ func (s *Store) chooseVictim() *segment {
 
 // emptiestLocked returns the segment with the smallest live share, or nil. The share must be below the given one,
 // unless the segment is untidy or must be purged, and the live bytes at most most.
-func (s *Store) emptiestLocked(share float64, most int64) (best *segment) {
+func (s *Store) emptiestLocked(share float64, most int64) (best *segmentFile) {
 	var least float64
 	for _, seg := range s.segments {
 		if seg == s.active || (seg.stuck && (seg.live > 0 || seg.spent)) || seg.live > most ||
@@ -279,7 +279,7 @@ func (s *Store) emptiestLocked(share float64, most int64) (best *segment) {
 }
 
 // doneLocked records that compaction moves no more records out of seg.
-func (s *Store) doneLocked(seg *segment) {
+func (s *Store) doneLocked(seg *segmentFile) {
 	if s.victim == seg.number {
 		s.victim = 0
 	}
@@ -299,7 +299,7 @@ func (s *Store) compactableBytes() int64 {
 }
 
 // copyNeeded appends the part of r that is still needed, and returns the number of bytes appended.
-func (s *Store) copyNeeded(ctx context.Context, victim *segment, r *scanned) (int64, error) {
+func (s *Store) copyNeeded(ctx context.Context, victim *segmentFile, r *scannedRecord) (int64, error) {
 	if r.kind == kindTombstone {
 		return s.copyTombstone(ctx, victim, r)
 	}
@@ -325,7 +325,7 @@ func (s *Store) copyNeeded(ctx context.Context, victim *segment, r *scanned) (in
 
 // moved returns the record for e's live blocks. It copies them with their stored sums, so that rotten blocks remain
 // detectable, and reports them.
-func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
+func (s *Store) moved(victim *segmentFile, r *scannedRecord, e *indexEntry) (*pendingRecord, error) {
 	if s.compactableBytes() == 0 {
 		return nil, fault.New("segment compact", fault.NoSpace, "others have filled the disk meanwhile")
 	}
@@ -338,7 +338,7 @@ func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
 		return nil, err
 	}
 
-	rec := &record{header: r.header, before: e, next: &entry{blocks: e.blocks, sealed: e.sealed}}
+	rec := &pendingRecord{header: r.recordHeader, before: e, next: &indexEntry{blocks: e.blocks, sealed: e.sealed}}
 	rec.header.kind = kindMove
 	rec.header.from = victim.number
 	if alive.Len() < e.blocks {
@@ -373,7 +373,7 @@ func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
 
 // readTwice fills b and reports whether it matches its sums. If it does not, it reads b again from the disk: the old
 // record is about to be removed, so a single misread would become permanent rot.
-func (s *Store) readTwice(seg *segment, b []byte, off int64, sums []blockstore.Sum) (sound bool, err error) {
+func (s *Store) readTwice(seg *segmentFile, b []byte, off int64, sums []blockstore.Sum) (sound bool, err error) {
 	if err := readAt(seg, b, off); err != nil || blockstore.Verify(b, sums) == nil {
 		return err == nil, err
 	}
@@ -383,7 +383,7 @@ func (s *Store) readTwice(seg *segment, b []byte, off int64, sums []blockstore.S
 }
 
 // appendMove appends rec unless the extent has changed since rec was made.
-func (s *Store) appendMove(ctx context.Context, rec *record) (bool, error) {
+func (s *Store) appendMove(ctx context.Context, rec *pendingRecord) (bool, error) {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	if err := s.usable(); err != nil {
@@ -393,11 +393,11 @@ func (s *Store) appendMove(ctx context.Context, rec *record) (bool, error) {
 	if err != nil || !sameEntry(e, rec.before) {
 		return false, err
 	}
-	return true, s.append(ctx, "segment compact", []record{*rec})
+	return true, s.append(ctx, "segment compact", []pendingRecord{*rec})
 }
 
 // copyTombstone copies a tombstone as long as the record that it deletes is on disk.
-func (s *Store) copyTombstone(ctx context.Context, victim *segment, r *scanned) (int64, error) {
+func (s *Store) copyTombstone(ctx context.Context, victim *segmentFile, r *scannedRecord) (int64, error) {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	if err := s.usable(); err != nil {
@@ -418,9 +418,9 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segment, r *scanned) 
 	if err != nil {
 		return 0, err
 	}
-	rec := record{header: r.header, set: r.set, before: e, next: e}
+	rec := pendingRecord{header: r.recordHeader, set: r.set, before: e, next: e}
 	rec.header.note = r.writtenAt().note() // the extent may have been put again since
-	if err := s.append(ctx, "segment compact", []record{rec}); err != nil {
+	if err := s.append(ctx, "segment compact", []pendingRecord{rec}); err != nil {
 		return 0, err
 	}
 	return rec.header.size(), nil
@@ -428,7 +428,7 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segment, r *scanned) 
 
 // retire removes a segment whose live records have all been moved and synced, and releases the caller's reference. If
 // live records are left, the scan could not read them, and the segment stays.
-func (s *Store) retire(victim *segment) error {
+func (s *Store) retire(victim *segmentFile) error {
 	s.mu.Lock()
 	if left := victim.live; left != 0 {
 		victim.stuck = true

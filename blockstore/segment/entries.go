@@ -8,7 +8,7 @@ const entriesMax = 16384
 
 // entryCache keeps the index entries of extents that were read lately. The store's mu guards it.
 type entryCache struct {
-	known map[blockstore.ID]*entry
+	known map[blockstore.ID]*indexEntry
 	moves uint64 // counts calls of set: an entry read from the index before such a call may be outdated
 }
 
@@ -19,12 +19,12 @@ func (c *entryCache) set(id blockstore.ID) {
 }
 
 // learn stores the entry of id from the index, unless an entry has changed since moves was read.
-func (c *entryCache) learn(id blockstore.ID, e *entry, moves uint64) {
+func (c *entryCache) learn(id blockstore.ID, e *indexEntry, moves uint64) {
 	if c.moves != moves {
 		return
 	}
 	if c.known == nil || len(c.known) >= entriesMax {
-		c.known = map[blockstore.ID]*entry{} // drop all at once: entries in use are soon cached again
+		c.known = map[blockstore.ID]*indexEntry{} // drop all at once: entries in use are soon cached again
 	}
 	c.known[id] = e
 }

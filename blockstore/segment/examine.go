@@ -14,8 +14,8 @@ var _ blockstore.Mender = (*Store)(nil)
 // Examine implements blockstore.Mender. It reads the record's head once, and each run of live blocks once. It
 // bypasses the cache of sums and the page cache, because only bytes on disk survive a restart. For the last segment,
 // which may be unsynced, it accepts the page cache.
-func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Condition, err error) {
-	err = s.withRecord(ctx, "segment examine", id, func(seg *segment, e *entry) error {
+func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.ExtentHealth, err error) {
+	err = s.withRecord(ctx, "segment examine", id, func(seg *segmentFile, e *indexEntry) error {
 		c, _ = s.examine(seg, id, e)
 		return nil
 	})
@@ -41,8 +41,10 @@ func (f *examinedBlocks) block(b uint32) ([]byte, blockstore.Sum, bool) {
 
 // examine reads the record of e, and returns the blocks that a Get would find. There are none if the sums themselves
 // are rotten; then all live blocks count as bad.
-func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.Condition, f examinedBlocks) {
-	c = blockstore.Condition{Blocks: e.blocks, Live: e.alive()}
+func (s *Store) examine(
+	seg *segmentFile, id blockstore.ID, e *indexEntry,
+) (c blockstore.ExtentHealth, f examinedBlocks) {
+	c = blockstore.ExtentHealth{Blocks: e.blocks, Live: e.alive()}
 	h := e.header()
 	s.forget(seg, e.offset, h.size())
 
@@ -101,7 +103,7 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 
 // directReader returns the ReadDirect of a segment. The kernel's read-ahead would be wasted, because the next record is
 // dropped from the page cache before it is examined. The result always fails where forget keeps the page cache.
-func (s *Store) directReader(seg *segment) func(b []byte, off int64) bool {
+func (s *Store) directReader(seg *segmentFile) func(b []byte, off int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f, can := seg.file.(disk.DirectReader); can && seg != s.active && s.failed == nil {
@@ -112,15 +114,16 @@ func (s *Store) directReader(seg *segment) func(b []byte, off int64) bool {
 
 // readHead checks that b is the head of the record that e refers to, and returns the header and sums. If only the
 // runs or sums are rotten, it returns the header with the error.
-func (s *Store) readHead(b []byte, id blockstore.ID, e *entry) (header, []blockstore.Sum, error) {
+func (s *Store) readHead(b []byte, id blockstore.ID, e *indexEntry) (recordHeader, []blockstore.Sum, error) {
 	h, err := decodeHeader(s.id.Store, b)
 	if err != nil {
-		return header{}, nil, err
+		return recordHeader{}, nil, err
 	}
 	want := e.header()
 	if h.extent != id || h.segment != e.segment || h.offset != e.offset || h.cluster != s.id.Cluster ||
 		h.held != want.held || h.runs != want.runs || (h.key != 0) != e.sealed {
-		return header{}, nil, fault.New("segment read", fault.Corrupt, "extent %v lies where %v should", h.extent, id)
+		return recordHeader{}, nil, fault.New("segment read", fault.Corrupt, "extent %v lies where %v should", h.extent,
+			id)
 	}
 	_, sums, err := h.decodeMeta(b[headerSize : headerSize+h.metaLen()])
 	return h, sums, err
@@ -128,7 +131,7 @@ func (s *Store) readHead(b []byte, id blockstore.ID, e *entry) (header, []blocks
 
 // Live returns the blocks of an extent that a Get should find, according to the index.
 func (s *Store) Live(ctx context.Context, id blockstore.ID) (live blockset.Set, err error) {
-	err = s.withRecord(ctx, "segment live", id, func(_ *segment, e *entry) error {
+	err = s.withRecord(ctx, "segment live", id, func(_ *segmentFile, e *indexEntry) error {
 		live = e.alive()
 		return nil
 	})

@@ -13,8 +13,8 @@ import (
 	"dfs/net/wire"
 )
 
-// entry is the index entry of an extent. It is a value: changes make a new one.
-type entry struct {
+// indexEntry is the index entry of an extent. It is a value: changes make a new one.
+type indexEntry struct {
 	segment uint64
 	offset  int64 // offset of the record
 	blocks  uint32
@@ -24,7 +24,7 @@ type entry struct {
 }
 
 // coveredBlocks returns the blocks that the record is about.
-func (e *entry) coveredBlocks() blockset.Set {
+func (e *indexEntry) coveredBlocks() blockset.Set {
 	if e.kept == nil {
 		return blockset.Of(0, e.blocks)
 	}
@@ -32,15 +32,15 @@ func (e *entry) coveredBlocks() blockset.Set {
 }
 
 // held returns the blocks in the record.
-func (e *entry) held() blockset.Set { return stored(e.coveredBlocks(), e.blocks, e.sealed) }
+func (e *indexEntry) held() blockset.Set { return stored(e.coveredBlocks(), e.blocks, e.sealed) }
 
 // alive returns the blocks that were not deleted.
-func (e *entry) alive() blockset.Set { return e.coveredBlocks().Minus(e.dead) }
+func (e *indexEntry) alive() blockset.Set { return e.coveredBlocks().Minus(e.dead) }
 
 // readable returns the blocks that a Get would find.
-func (e *entry) readable() blockset.Set { return stored(e.alive(), e.blocks, e.sealed) }
+func (e *indexEntry) readable() blockset.Set { return stored(e.alive(), e.blocks, e.sealed) }
 
-func (e *entry) liveBytes() int64 {
+func (e *indexEntry) liveBytes() int64 {
 	held := e.blocks
 	if e.kept != nil {
 		held = e.kept.Len()
@@ -50,7 +50,7 @@ func (e *entry) liveBytes() int64 {
 
 // neededBytes returns the length of a record with only the live blocks of e. Small extents need much more than their
 // blocks, and compaction cannot free that.
-func (e *entry) neededBytes() int64 {
+func (e *indexEntry) neededBytes() int64 {
 	h := e.header()
 	switch {
 	case e.liveBytes() == 0:
@@ -62,8 +62,8 @@ func (e *entry) neededBytes() int64 {
 }
 
 // header returns the part of the record's header that determines its lengths. The key is only zero or not.
-func (e *entry) header() header {
-	h := header{held: e.blocks}
+func (e *indexEntry) header() recordHeader {
+	h := recordHeader{held: e.blocks}
 	if e.kept != nil {
 		h.held = e.held().Len()
 		h.runs = uint32(len(e.kept))
@@ -77,7 +77,7 @@ func (e *entry) header() header {
 // sealedBit is set next to the blocks of a sealed extent.
 const sealedBit = 1 << 14
 
-func (e *entry) append(b []byte) []byte {
+func (e *indexEntry) append(b []byte) []byte {
 	b = wire.AppendUint(b, e.segment)
 	b = wire.AppendUint(b, uint64(e.offset)/alignment)
 	blocks := uint64(e.blocks)
@@ -88,9 +88,9 @@ func (e *entry) append(b []byte) []byte {
 	return e.dead.Append(e.kept.Append(b))
 }
 
-func decodeEntry(b []byte) (*entry, error) {
+func decodeEntry(b []byte) (*indexEntry, error) {
 	r := wire.NewReader(b)
-	e := &entry{segment: r.Uint(), offset: int64(min(r.Uint(), 1<<56) * alignment), blocks: r.Uint32()}
+	e := &indexEntry{segment: r.Uint(), offset: int64(min(r.Uint(), 1<<56) * alignment), blocks: r.Uint32()}
 	e.sealed = e.blocks&sealedBit != 0
 	e.blocks &^= sealedBit
 	var err error
@@ -114,8 +114,8 @@ func decodeEntry(b []byte) (*entry, error) {
 	return e, nil
 }
 
-// changes maps extents to entries that differ from the index; nil means deleted.
-type changes map[blockstore.ID]*entry
+// entryChanges maps extents to entries that differ from the index; nil means deleted.
+type entryChanges map[blockstore.ID]*indexEntry
 
 // Keys of the index.
 var (
@@ -137,7 +137,7 @@ const (
 
 // lookup returns the entry of id, or nil. It checks memory before the index, so it finds an entry that a flush is
 // moving from one to the other.
-func (s *Store) lookup(id blockstore.ID) (*entry, error) {
+func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 	s.mu.Lock()
 	e, known := s.pending[id]
 	if !known {
@@ -162,7 +162,7 @@ func (s *Store) lookup(id blockstore.ID) (*entry, error) {
 }
 
 // look returns the entry of id in the index, or nil.
-func (s *Store) look(id blockstore.ID) (*entry, error) {
+func (s *Store) look(id blockstore.ID) (*indexEntry, error) {
 	r := s.index.At(newest)
 	defer r.Close()
 	b, found, err := r.Get(entryKey(id))
@@ -175,7 +175,7 @@ func (s *Store) look(id blockstore.ID) (*entry, error) {
 
 // flush writes changes to the index, and the stream position that they reach. It uses transactions of limited size.
 // The last one contains the position, so an interrupted flush is replayed.
-func (s *Store) flush(c changes, to position, victim uint64) error {
+func (s *Store) flush(c entryChanges, to streamPosition, victim uint64) error {
 	if err := s.flushInventory(); err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ func (s *Store) flush(c changes, to position, victim uint64) error {
 }
 
 // readPosition returns the position and the victim stored in the index, or zeros if it is empty.
-func (s *Store) readPosition() (p position, victim uint64, err error) {
+func (s *Store) readPosition() (p streamPosition, victim uint64, err error) {
 	r := s.index.At(newest)
 	defer r.Close()
 	b, found, err := r.Get(positionKey)
@@ -233,7 +233,7 @@ func (s *Store) readPosition() (p position, victim uint64, err error) {
 		return p, 0, err
 	}
 	d := wire.NewReader(b)
-	p = position{d.Uint(), int64(d.Uint()), d.Uint()}
+	p = streamPosition{d.Uint(), int64(d.Uint()), d.Uint()}
 	if err := d.Done(); err != nil {
 		return p, 0, fault.Because("segment index", fault.Corrupt, err)
 	}
@@ -248,7 +248,7 @@ func (s *Store) readPosition() (p position, victim uint64, err error) {
 }
 
 // each calls fn for every entry after the given id, in order. Entries in memory replace those in the index.
-func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *entry) bool) error {
+func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *indexEntry) bool) error {
 	s.mu.Lock()
 	over := maps.Clone(s.flushing)
 	maps.Copy(over, s.pending)
@@ -286,7 +286,7 @@ func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *entry) bo
 		if _, shadowed := over[id]; shadowed {
 			return true
 		}
-		var e *entry
+		var e *indexEntry
 		if e, bad = decodeEntry(v); bad != nil {
 			return false
 		}
@@ -305,7 +305,7 @@ func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *entry) bo
 
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blockstore.ID, blocks uint32) bool) error {
 	var canceled error
-	err := s.each(after, func(id blockstore.ID, e *entry) bool {
+	err := s.each(after, func(id blockstore.ID, e *indexEntry) bool {
 		if canceled = ctx.Err(); canceled != nil {
 			return false
 		}

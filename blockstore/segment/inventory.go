@@ -16,18 +16,18 @@ import (
 // last opened. A segment that has come back shows as a difference, and the index is rebuilt. A segment with
 // an unreadable header counts as cut short there, and as back once that header can be read.
 
-// inventory maps the numbers of segments to their sizes.
-type inventory map[uint64]int64
+// segmentInventory maps the numbers of segments to their sizes.
+type segmentInventory map[uint64]int64
 
 // absent is the size of a segment that leaves the inventory.
 const absent = -1
 
 var inventoryPrefix = []byte("s")
 
-func (s *Store) readInventory() (inventory, error) {
+func (s *Store) readInventory() (segmentInventory, error) {
 	r := s.index.At(newest)
 	defer r.Close()
-	known := inventory{}
+	known := segmentInventory{}
 	sound := true
 	err := r.Scan(inventoryPrefix, nil, func(k, v []byte) bool {
 		d := wire.NewReader(v)
@@ -64,8 +64,8 @@ func (s *Store) checkInventory() error {
 }
 
 // headerUnreadable reports whether the disk answers EIO for the header at an offset, or for the sums that follow it.
-func (s *Store) headerUnreadable(seg *segment, at int64) bool {
-	w := &window{file: seg.file, size: seg.size}
+func (s *Store) headerUnreadable(seg *segmentFile, at int64) bool {
+	w := &fileWindow{file: seg.file, size: seg.size}
 	if at+headerSize > seg.size {
 		return false
 	}
@@ -84,7 +84,7 @@ func (s *Store) takeInventory() error {
 	if err != nil {
 		return err
 	}
-	s.unlisted = inventory{}
+	s.unlisted = segmentInventory{}
 	for n := range known {
 		s.unlisted[n] = absent
 	}
@@ -131,7 +131,7 @@ const lostRecords = 1 << 32
 
 // leaveLost makes sure that a lost end of the stream can be put back. The stream had reached the given position. It
 // continues in a later segment, with higher sequence numbers.
-func (s *Store) leaveLost(reached position) error {
+func (s *Store) leaveLost(reached streamPosition) error {
 	s.seq = max(s.seq, reached.seq)
 	if s.reaches(reached) {
 		return nil

@@ -32,26 +32,26 @@ func listName(n uint64) string { return strings.TrimSuffix(segmentName(n), suffi
 // listMax bounds the list of a segment with so many bytes. Records that need more lie too close to cost seeks.
 func listMax(bytes int64) int64 { return max(bytes/64, page) }
 
-// draft is the list of the records between two offsets of a segment.
-type draft struct {
+// recordListBuilder is the list of the records between two offsets of a segment.
+type recordListBuilder struct {
 	from, to int64
 	records  []byte
 }
 
 // add appends a record, unless it leaves a gap or the list is full. The draft then never reaches the segment's end.
-func (d *draft) add(h *header, set blockset.Set, most int64) {
-	if h.offset != d.to || int64(len(d.records)) > most {
-		d.to = -1
-		d.records = nil
+func (r *recordListBuilder) add(h *recordHeader, set blockset.Set, most int64) {
+	if h.offset != r.to || int64(len(r.records)) > most {
+		r.to = -1
+		r.records = nil
 		return
 	}
-	b := append(d.records, h.extent[:]...)
+	b := append(r.records, h.extent[:]...)
 	for _, n := range [...]uint64{uint64(h.kind), h.seq, h.note.Ino, uint64(h.note.Off), h.note.Session,
 		uint64(h.note.Time), uint64(h.blocks), uint64(h.held), uint64(h.key), h.from, uint64(h.metaSum)} {
 		b = wire.AppendUint(b, n)
 	}
-	d.records = set.Append(b)
-	d.to = h.offset + h.size()
+	r.records = set.Append(b)
+	r.to = h.offset + h.size()
 }
 
 func listSum(store [16]byte, b []byte) uint32 {
@@ -66,7 +66,7 @@ func encodeList(store [16]byte, records []byte) []byte {
 var errList = errors.New("not a list of records")
 
 // decodeList calls fn for the records in the list of a segment. They have no meta, and are valid only during the call.
-func decodeList(id Identity, number uint64, b []byte, fn func(*scanned) error) error {
+func decodeList(id Identity, number uint64, b []byte, fn func(*scannedRecord) error) error {
 	end := len(b) - 4
 	if end < len(listMagic) || string(b[:len(listMagic)]) != listMagic ||
 		binary.LittleEndian.Uint32(b[end:]) != listSum(id.Store, b[:end]) {
@@ -74,11 +74,12 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scanned) error) e
 	}
 
 	d := wire.NewReader(b[len(listMagic):end])
-	for r := (scanned{header: header{segment: number, cluster: id.Cluster}}); d.Len() > 0; r.offset += r.size() {
+	for r := (scannedRecord{recordHeader: recordHeader{segment: number, cluster: id.Cluster}}); d.Len() >
+		0; r.offset += r.size() {
 		copy(r.extent[:], d.Fixed(len(r.extent)))
-		r.kind = kind(min(d.Uint(), 255))
+		r.kind = recordKind(min(d.Uint(), 255))
 		r.seq = d.Uint()
-		r.note = blockstore.Note{Ino: d.Uint(), Off: int64(d.Uint()), Session: d.Uint(), Time: int64(d.Uint())}
+		r.note = blockstore.ExtentOwner{Ino: d.Uint(), Off: int64(d.Uint()), Session: d.Uint(), Time: int64(d.Uint())}
 		r.blocks = d.Uint32()
 		r.held = d.Uint32()
 		r.key = d.Uint32()
@@ -99,7 +100,7 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scanned) error) e
 
 // readList returns the list of seg, or nil unless it is whole and ends with the same record as seg. The header of that
 // record has its place and sequence number, so it tells seg from another file that once had its name.
-func readList(d disk.Disk, id Identity, seg *segment) []byte {
+func readList(d disk.Disk, id Identity, seg *segmentFile) []byte {
 	f, err := d.Open(listName(seg.number), false)
 	if err != nil {
 		return nil
@@ -113,8 +114,8 @@ func readList(d disk.Disk, id Identity, seg *segment) []byte {
 	list := make([]byte, size)
 	head := make([]byte, headerSize)
 	_, _ = f.ReadAt(list, 0) // the sum decides
-	var last header
-	err = decodeList(id, seg.number, list, func(r *scanned) error { last = r.header; return nil })
+	var last recordHeader
+	err = decodeList(id, seg.number, list, func(r *scannedRecord) error { last = r.recordHeader; return nil })
 	if err != nil || last.offset+last.size() != seg.size || readAt(seg, head, last.offset) != nil {
 		return nil
 	}
@@ -126,7 +127,7 @@ func readList(d disk.Disk, id Identity, seg *segment) []byte {
 }
 
 // finishList saves the list of a segment that is synced and no longer the last. appendMu is held.
-func (s *Store) finishList(seg *segment) {
+func (s *Store) finishList(seg *segmentFile) {
 	if seg.draft.from > 0 {
 		select {
 		case s.begunEarlier <- seg:
@@ -135,41 +136,41 @@ func (s *Store) finishList(seg *segment) {
 		return
 	}
 	s.saveList(seg, seg.draft)
-	seg.draft = draft{}
+	seg.draft = recordListBuilder{}
 }
 
 // completeList waits for the end of the segment that was the last at the opening. It reads the headers from before the
 // opening, and saves the list.
 func (s *Store) completeList(ctx context.Context) {
-	var seg *segment
+	var seg *segmentFile
 	select {
 	case <-ctx.Done():
 		return
 	case seg = <-s.begunEarlier:
 	}
 
-	var early draft
+	var early recordListBuilder
 	late := seg.draft
-	seg.draft = (draft{})
+	seg.draft = (recordListBuilder{})
 	if late.to != seg.size || s.acquire(seg.number) == nil {
 		return
 	}
 	defer s.release(seg)
 
-	part := &segment{number: seg.number, file: seg.file, size: late.from}
-	_, _, err := s.scan(part, 0, scanning{}, func(r *scanned) error {
-		early.add(&r.header, r.set, listMax(seg.size))
+	part := &segmentFile{number: seg.number, file: seg.file, size: late.from}
+	_, _, err := s.scan(part, 0, scanOptions{}, func(r *scannedRecord) error {
+		early.add(&r.recordHeader, r.set, listMax(seg.size))
 		if early.records == nil {
 			return errList
 		}
 		return ctx.Err()
 	})
 	if err == nil && early.to == late.from {
-		s.saveList(seg, draft{to: late.to, records: append(early.records, late.records...)})
+		s.saveList(seg, recordListBuilder{to: late.to, records: append(early.records, late.records...)})
 	}
 }
 
-func (s *Store) saveList(seg *segment, d draft) {
+func (s *Store) saveList(seg *segmentFile, d recordListBuilder) {
 	b := encodeList(s.id.Store, d.records)
 	if d.to != seg.size || d.to == 0 || int64(len(b)) > listMax(seg.size) {
 		return

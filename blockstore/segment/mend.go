@@ -12,7 +12,7 @@ const mendTries = 8 // attempts while deletes and compaction change the extent
 
 // Mend implements blockstore.Mender. It appends a new record with the patch and the other live blocks of the extent,
 // and points the index to it. The old record stays until its segment is compacted.
-func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
+func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	const op = "segment mend"
 	if err := p.Check(); err != nil {
 		return err
@@ -23,8 +23,8 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 			return fault.Because(op, fault.Canceled, err)
 		}
 
-		var rec *record
-		err := s.withRecord(ctx, op, p.ID, func(seg *segment, e *entry) error {
+		var rec *pendingRecord
+		err := s.withRecord(ctx, op, p.ID, func(seg *segmentFile, e *indexEntry) error {
 			rec = s.patched(seg, e, p)
 			return nil
 		})
@@ -49,7 +49,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 }
 
 // remade returns the record for an extent whose old record, if any, is lost.
-func (s *Store) remade(p blockstore.Patch) (*record, error) {
+func (s *Store) remade(p blockstore.RepairPatch) (*pendingRecord, error) {
 	before, err := s.lookup(p.ID)
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func (s *Store) remade(p blockstore.Patch) (*record, error) {
 }
 
 // patched returns the record that replaces e's.
-func (s *Store) patched(seg *segment, e *entry, p blockstore.Patch) *record {
+func (s *Store) patched(seg *segmentFile, e *indexEntry, p blockstore.RepairPatch) *pendingRecord {
 	c, own := s.examine(seg, p.ID, e)
 	if own.sums == nil {
 		c.Live = nil // without sums no block can be trusted
@@ -76,16 +76,18 @@ func (s *Store) patched(seg *segment, e *entry, p blockstore.Patch) *record {
 
 // mended returns the blocks of a patch that are alive once it is applied. Deleted ones stay deleted, also those that a
 // sealed extent's record still holds, or no longer is about.
-func (e *entry) mended(patch blockset.Set) blockset.Set {
+func (e *indexEntry) mended(patch blockset.Set) blockset.Set {
 	return e.alive().And(patch).Union(patch.Minus(e.held()))
 }
 
 // newRecord returns a record about the blocks in set. It takes their bytes from p, and those that p lacks from own.
-func newRecord(p blockstore.Patch, note blockstore.Note, set blockset.Set, own *examinedBlocks, before *entry) *record {
+func newRecord(
+	p blockstore.RepairPatch, note blockstore.ExtentOwner, set blockset.Set, own *examinedBlocks, before *indexEntry,
+) *pendingRecord {
 	sealed := p.Key != 0
-	rec := &record{
-		header: header{kind: kindMove, extent: p.ID, note: note, blocks: p.Blocks, key: p.Key},
-		next:   &entry{blocks: p.Blocks, sealed: sealed}, before: before,
+	rec := &pendingRecord{
+		header: recordHeader{kind: kindMove, extent: p.ID, note: note, blocks: p.Blocks, key: p.Key},
+		next:   &indexEntry{blocks: p.Blocks, sealed: sealed}, before: before,
 	}
 	if set.Len() < p.Blocks {
 		rec.set = set
@@ -112,7 +114,7 @@ func newRecord(p blockstore.Patch, note blockstore.Note, set blockset.Set, own *
 
 // appendMended appends rec unless the extent has changed since rec was made. It skips an empty record, whose blocks
 // were all deleted.
-func (s *Store) appendMended(ctx context.Context, op string, rec *record) (bool, error) {
+func (s *Store) appendMended(ctx context.Context, op string, rec *pendingRecord) (bool, error) {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	if err := s.usable(); err != nil {
@@ -135,7 +137,7 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *record) (bool,
 		return false, err
 	}
 
-	if err := s.append(ctx, op, []record{*rec}); err != nil {
+	if err := s.append(ctx, op, []pendingRecord{*rec}); err != nil {
 		return false, err
 	}
 	s.retryCompaction(e)
@@ -143,7 +145,7 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *record) (bool,
 }
 
 // retryCompaction lets compaction retry the segment of e's old record.
-func (s *Store) retryCompaction(e *entry) {
+func (s *Store) retryCompaction(e *indexEntry) {
 	if e == nil {
 		return
 	}
@@ -155,7 +157,7 @@ func (s *Store) retryCompaction(e *entry) {
 	}
 }
 
-func sameEntry(a, b *entry) bool {
+func sameEntry(a, b *indexEntry) bool {
 	if a == nil || b == nil {
 		return a == b
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 // patchOf returns a patch with the blocks of b in set.
-func patchOf(b blockstore.Extent, set blockset.Set) blockstore.Patch {
-	p := blockstore.Patch{ID: b.ID, Blocks: uint32(len(b.Sums)), Set: set, Note: b.Note, Key: b.Key}
+func patchOf(b blockstore.Extent, set blockset.Set) blockstore.RepairPatch {
+	p := blockstore.RepairPatch{ID: b.ID, Blocks: uint32(len(b.Sums)), Set: set, Note: b.Note, Key: b.Key}
 	for _, r := range set {
 		p.Data = append(p.Data, bytesOf(b, r)...)
 		p.Sums = append(p.Sums, b.Sums[r.First:r.End]...)
@@ -105,7 +105,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 }
 
 // flip inverts one bit in the live part of e's record and returns the blocks that it damages.
-func flip(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *entry) (bad blockset.Set) {
+func flip(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *indexEntry) (bad blockset.Set) {
 	t.Helper()
 	h := e.header()
 	live := e.alive()
@@ -143,7 +143,7 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 		ok(t, err)
 		ok(t, f.WriteAll(to, p))
 	}
-	h := header{held: 4}
+	h := recordHeader{held: 4}
 	misdirect(h.size()+h.dataAt(), h.dataAt(), 512) // writes a's first block over b's
 	c, err := s.Examine(ctx, b.ID)
 	ok(t, err)

@@ -7,12 +7,12 @@ import (
 	"dfs/net/fault"
 )
 
-var _ blockstore.NoteReader = (*Store)(nil)
+var _ blockstore.OwnerReader = (*Store)(nil)
 
-// NoteOf implements blockstore.NoteReader. It reads the header of the extent's record.
-func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.Note, blocks uint32, err error) {
+// NoteOf implements blockstore.OwnerReader. It reads the header of the extent's record.
+func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.ExtentOwner, blocks uint32, err error) {
 	const op = "segment note"
-	err = s.withRecord(ctx, op, id, func(seg *segment, e *entry) (err error) {
+	err = s.withRecord(ctx, op, id, func(seg *segmentFile, e *indexEntry) (err error) {
 		blocks = e.blocks
 		n, err = s.readNote(seg, id, e)
 		return err
@@ -23,10 +23,10 @@ func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.Note
 	return n, blocks, err
 }
 
-func (s *Store) readNote(seg *segment, id blockstore.ID, e *entry) (blockstore.Note, error) {
+func (s *Store) readNote(seg *segmentFile, id blockstore.ID, e *indexEntry) (blockstore.ExtentOwner, error) {
 	b := make([]byte, headerSize)
 	if err := readAt(seg, b, e.offset); err != nil {
-		return blockstore.Note{}, err
+		return blockstore.ExtentOwner{}, err
 	}
 	h, err := decodeHeader(s.id.Store, b)
 	if err == nil && h.extent != id {

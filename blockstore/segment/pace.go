@@ -16,25 +16,25 @@ const (
 	noWait     = 500 * time.Microsecond // after a shorter wait, the disk had probably finished earlier
 )
 
-// pace keeps the queue of the disk short, because a sync of the log waits behind it, and all mounts wait for that sync.
-// Bulk records are written in slices, and a slow disk has two slices to write at most. appendMu guards it.
-type pace struct {
-	slice    int64         // bytes; see learn
-	queue    []begun       // oldest first
-	queued   int64         // their bytes
-	finished time.Time     // when a wait last saw a range finish
-	took     time.Duration // the time of the last range
+// writePacer keeps the queue of the disk short, because a sync of the log waits behind it, and all mounts wait for that
+// sync. Bulk records are written in slices, and a slow disk has two slices to write at most. appendMu guards it.
+type writePacer struct {
+	slice    int64           // bytes; see learn
+	queue    []inFlightRange // oldest first
+	queued   int64           // their bytes
+	finished time.Time       // when a wait last saw a range finish
+	took     time.Duration   // the time of the last range
 }
 
-// begun is a range of the last segment that the disk may still be writing.
-type begun struct {
+// inFlightRange is a range of the last segment that the disk may still be writing.
+type inFlightRange struct {
 	off, n int64
 	at     time.Time
 }
 
 // writePaced writes parts, which have size bytes, at the end of the last segment. It cannot give them to the page cache
 // all at once: any sync of the segment would then queue them all.
-func (s *Store) writePaced(f disk.Awaiter, at, size int64, parts [][]byte) error {
+func (s *Store) writePaced(f disk.WritebackWaiter, at, size int64, parts [][]byte) error {
 	p := &s.pace
 	for end := at + size; at < end; {
 		to := min(end, wholePages(at+p.slice))
@@ -47,7 +47,7 @@ func (s *Store) writePaced(f disk.Awaiter, at, size int64, parts [][]byte) error
 			return err
 		}
 		if off, n := beginPages(f, at, to); n > 0 {
-			p.queue = append(p.queue, begun{off, n, time.Now()})
+			p.queue = append(p.queue, inFlightRange{off, n, time.Now()})
 			p.queued = p.queued + n
 		}
 		at = to
@@ -56,7 +56,7 @@ func (s *Store) writePaced(f disk.Awaiter, at, size int64, parts [][]byte) error
 }
 
 // limit returns the most bytes in the queue. A fast disk needs a deep queue for its full rate, and soon empties it.
-func (p *pace) limit() int64 {
+func (p *writePacer) limit() int64 {
 	if p.slice >= sliceFast {
 		return 8 * p.slice
 	}
@@ -64,7 +64,7 @@ func (p *pace) limit() int64 {
 }
 
 // makeRoom waits until the queue has room for n bytes. One range always stays, so that the disk never runs dry.
-func (p *pace) makeRoom(f disk.Awaiter, n int64) error {
+func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
 	for len(p.queue) > 1 && p.queued+n > p.limit() {
 		b := p.queue[0]
 		p.queue = p.queue[1:]
@@ -82,7 +82,7 @@ func (p *pace) makeRoom(f disk.Awaiter, n int64) error {
 //
 // Behind the requests of other programs, ranges finish in bunches: the first one seems slow, and the next one fast.
 // Holding back would then only give the disk away. So a slice may take a part of the time that the first one has lost.
-func (p *pace) learn(b begun, asked, now time.Time) {
+func (p *writePacer) learn(b inFlightRange, asked, now time.Time) {
 	took := min(now.Sub(b.at), now.Sub(p.finished))
 	waited := now.Sub(asked) >= noWait
 	limit := max(sliceTime, p.took/crowded)

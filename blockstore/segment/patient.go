@@ -17,14 +17,16 @@ const (
 	postponeMax = 5 // Run updates the index after so many times SyncEvery at the latest
 )
 
-// rhythm has the times of recent writes and syncs. Store.mu guards it.
-type rhythm struct {
+// writeTimes has the times of recent writes and syncs. Store.mu guards it.
+type writeTimes struct {
 	bulk     time.Time // end of the last write of a bulk record
 	rolled   time.Time // begin of the sync that ended the previous segment
 	syncTook time.Duration
 }
 
-func (r *rhythm) streaming() bool { return time.Since(r.bulk) < min(lullFactor*r.syncTook, lullMax) }
+func (t *writeTimes) streaming() bool {
+	return time.Since(t.bulk) < min(lullFactor*t.syncTook, lullMax)
+}
 
 // SyncPatiently is Sync for a caller that can wait about SyncEvery.
 func (s *Store) SyncPatiently(ctx context.Context) error {
@@ -61,7 +63,7 @@ func (s *Store) syncLast() error {
 	if s.syncing == nil && s.failed == nil { // of two syncs at the same time, only one gets the disk's error
 		s.synced = s.seq
 		s.unsynced = 0
-		s.safeLocked(position{segment: s.active.number, offset: s.active.size})
+		s.safeLocked(streamPosition{segment: s.active.number, offset: s.active.size})
 		s.rhythm.rolled = began
 		s.rhythm.syncTook = time.Since(began)
 	}

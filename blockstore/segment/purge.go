@@ -15,7 +15,7 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 	}
 
 	s.mu.Lock()
-	var all []*segment
+	var all []*segmentFile
 	for _, seg := range s.segments {
 		if seg != s.active {
 			seg.refs++
@@ -23,7 +23,7 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 		}
 	}
 	s.mu.Unlock()
-	slices.SortFunc(all, func(x, y *segment) int { return int(x.number) - int(y.number) })
+	slices.SortFunc(all, func(x, y *segmentFile) int { return int(x.number) - int(y.number) })
 	for _, seg := range all {
 		if err == nil {
 			var plain, dead bool
@@ -63,8 +63,8 @@ func (s *Store) endActive() error {
 }
 
 // remains reports whether seg has plain extents, and whether any of them was deleted or moved, at least in part.
-func (s *Store) remains(ctx context.Context, seg *segment) (plain, dead bool, err error) {
-	_, _, err = s.scan(seg, 0, scanning{past: true}, func(r *scanned) error {
+func (s *Store) remains(ctx context.Context, seg *segmentFile) (plain, dead bool, err error) {
+	_, _, err = s.scan(seg, 0, scanOptions{past: true}, func(r *scannedRecord) error {
 		if r.kind == kindTombstone || r.key != 0 {
 			return fault.Because("segment purge", fault.Canceled, ctx.Err())
 		}

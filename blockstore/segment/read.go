@@ -18,7 +18,7 @@ func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
 	return s.get(ctx, span, p, func(sums []blockstore.Sum) error { return blockstore.Verify(p, sums) })
 }
 
-// GetRaw implements blockstore.Raw. It does not verify the blocks.
+// GetRaw implements blockstore.RawReader. It does not verify the blocks.
 func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
 	return s.get(ctx, span, p, func(stored []blockstore.Sum) error {
 		copy(sums, stored)
@@ -26,11 +26,11 @@ func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums
 	})
 }
 
-// Lend implements blockstore.Lender. It reads large spans past the page cache, unless they are in it (DESIGN.md).
+// Lend implements blockstore.BlockLender. It reads large spans past the page cache, unless they are in it (DESIGN.md).
 func (s *Store) Lend(
 	ctx context.Context, span blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
 ) error {
-	return s.withSpan(ctx, span, p, func(seg *segment, e *entry) error {
+	return s.withSpan(ctx, span, p, func(seg *segmentFile, e *indexEntry) error {
 		if s.lendCold(seg, span, e, len(p), use) {
 			return nil
 		}
@@ -42,9 +42,9 @@ func (s *Store) Lend(
 // reads them again through the page cache before it reports rot. After a disk failure, the page cache may have good
 // bytes that the disk lacks.
 func (s *Store) lendCold(
-	seg *segment, span blockstore.Span, e *entry, n int, use func([]byte, []blockstore.Sum) error,
+	seg *segmentFile, span blockstore.Span, e *indexEntry, n int, use func([]byte, []blockstore.Sum) error,
 ) (accepted bool) {
-	f, can := seg.file.(disk.Bypasser)
+	f, can := seg.file.(disk.UncachedReader)
 	if !can || span.Bytes() < warmBytes {
 		return false
 	}
@@ -63,11 +63,15 @@ func (s *Store) lendCold(
 
 // get fills p and passes the sums of its blocks to done.
 func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte, done func([]blockstore.Sum) error) error {
-	return s.withSpan(ctx, span, p, func(seg *segment, e *entry) error { return s.read(seg, span, e, p, done) })
+	return s.withSpan(ctx, span, p, func(seg *segmentFile, e *indexEntry) error {
+		return s.read(seg, span, e, p, done)
+	})
 }
 
 // withSpan calls read with the record that has a span, if p suits the span.
-func (s *Store) withSpan(ctx context.Context, span blockstore.Span, p []byte, read func(*segment, *entry) error) error {
+func (s *Store) withSpan(
+	ctx context.Context, span blockstore.Span, p []byte, read func(*segmentFile, *indexEntry) error,
+) error {
 	const op = "segment get"
 	if err := span.Check(p); err != nil {
 		return err
@@ -75,7 +79,7 @@ func (s *Store) withSpan(ctx context.Context, span blockstore.Span, p []byte, re
 
 	want := blockset.Run{First: span.First, End: span.First + span.Count}
 	found := false
-	err := s.withRecord(ctx, op, span.Extent, func(seg *segment, e *entry) error {
+	err := s.withRecord(ctx, op, span.Extent, func(seg *segmentFile, e *indexEntry) error {
 		if found = e.readable().Covers(want); !found {
 			return nil
 		}
@@ -92,8 +96,10 @@ func (s *Store) withSpan(ctx context.Context, span blockstore.Span, p []byte, re
 
 // withRecord calls fn with an extent's entry and the segment of its record. It does not call fn when the extent is
 // unknown or the segment is lost.
-func (s *Store) withRecord(ctx context.Context, op string, id blockstore.ID, fn func(*segment, *entry) error) error {
-	var last *entry
+func (s *Store) withRecord(
+	ctx context.Context, op string, id blockstore.ID, fn func(*segmentFile, *indexEntry) error,
+) error {
+	var last *indexEntry
 	for {
 		if err := ctx.Err(); err != nil {
 			return fault.Because(op, fault.Canceled, err)
@@ -126,13 +132,15 @@ func (s *Store) isClosed() bool { return fault.KindOf(s.usable()) == fault.Close
 // wholeBytes is the largest size of a record that is read in one piece when its sums are needed too.
 const wholeBytes = 64 << 10
 
-func (s *Store) read(seg *segment, span blockstore.Span, e *entry, p []byte, done func([]blockstore.Sum) error) error {
+func (s *Store) read(
+	seg *segmentFile, span blockstore.Span, e *indexEntry, p []byte, done func([]blockstore.Sum) error,
+) error {
 	s.warm(seg, span, e)
 	first := e.held().Rank(span.First)
 	h := e.header()
 	at := e.offset + h.dataAt() + h.lenOf(first)
 
-	sums, cached := s.sums.get(place{e.segment, e.offset})
+	sums, cached := s.sums.get(recordAddr{e.segment, e.offset})
 	if !cached && h.size() <= wholeBytes {
 		b := make([]byte, h.size())
 		if readAt(seg, b, e.offset) == nil {
@@ -160,7 +168,7 @@ func (s *Store) read(seg *segment, span blockstore.Span, e *entry, p []byte, don
 }
 
 // readAt fills b. Unreadable bytes count as rotten, because in both cases another replica is needed.
-func readAt(seg *segment, b []byte, off int64) error {
+func readAt(seg *segmentFile, b []byte, off int64) error {
 	if n, err := seg.file.ReadAt(b, off); n < len(b) {
 		return fault.Because("segment read", fault.Corrupt, err)
 	}
@@ -170,18 +178,18 @@ func readAt(seg *segment, b []byte, off int64) error {
 // forget drops a range from the page cache, where the system supports that, so that the next read comes from the
 // disk. It does nothing for the last segment, nor after the disk has failed: bytes that could not be written, or can
 // no longer be read, may exist only in the page cache.
-func (s *Store) forget(seg *segment, off, n int64) {
+func (s *Store) forget(seg *segmentFile, off, n int64) {
 	s.mu.Lock()
 	keep := seg == s.active || s.failed != nil
 	s.mu.Unlock()
-	if f, can := seg.file.(disk.Hinter); can && !keep {
+	if f, can := seg.file.(disk.PageCacheHinter); can && !keep {
 		f.Forget(off, n)
 	}
 }
 
 // readSums returns the sums of the record's blocks, from the cache or the disk.
-func (s *Store) readSums(seg *segment, id blockstore.ID, e *entry) ([]blockstore.Sum, error) {
-	if sums, cached := s.sums.get(place{e.segment, e.offset}); cached {
+func (s *Store) readSums(seg *segmentFile, id blockstore.ID, e *indexEntry) ([]blockstore.Sum, error) {
+	if sums, cached := s.sums.get(recordAddr{e.segment, e.offset}); cached {
 		return sums, nil
 	}
 	h := e.header()
@@ -193,16 +201,16 @@ func (s *Store) readSums(seg *segment, id blockstore.ID, e *entry) ([]blockstore
 }
 
 // decodeSums returns only the sums from readHead, and caches them.
-func (s *Store) decodeSums(b []byte, id blockstore.ID, e *entry) ([]blockstore.Sum, error) {
+func (s *Store) decodeSums(b []byte, id blockstore.ID, e *indexEntry) ([]blockstore.Sum, error) {
 	_, sums, err := s.readHead(b, id, e)
 	if err == nil {
-		s.sums.add(place{e.segment, e.offset}, sums)
+		s.sums.add(recordAddr{e.segment, e.offset}, sums)
 	}
 	return sums, err
 }
 
-// place identifies a record.
-type place struct {
+// recordAddr identifies a record.
+type recordAddr struct {
 	segment uint64
 	offset  int64
 }
@@ -214,21 +222,21 @@ type sumCache struct {
 	most   int64
 	bytes  int64
 	order  *list.List // most recently used first
-	places map[place]*list.Element
+	places map[recordAddr]*list.Element
 }
 
-type cached struct {
-	place place
+type cachedSums struct {
+	place recordAddr
 	sums  []blockstore.Sum
 }
 
-func (c *cached) bytes() int64 { return 128 + 4*int64(len(c.sums)) }
+func (c *cachedSums) bytes() int64 { return 128 + 4*int64(len(c.sums)) }
 
 func newSumCache(most int64) *sumCache {
-	return &sumCache{most: most, order: list.New(), places: map[place]*list.Element{}}
+	return &sumCache{most: most, order: list.New(), places: map[recordAddr]*list.Element{}}
 }
 
-func (c *sumCache) get(p place) ([]blockstore.Sum, bool) {
+func (c *sumCache) get(p recordAddr) ([]blockstore.Sum, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	el := c.places[p]
@@ -236,19 +244,19 @@ func (c *sumCache) get(p place) ([]blockstore.Sum, bool) {
 		return nil, false
 	}
 	c.order.MoveToFront(el)
-	return el.Value.(*cached).sums, true
+	return el.Value.(*cachedSums).sums, true
 }
 
-func (c *sumCache) add(p place, sums []blockstore.Sum) {
+func (c *sumCache) add(p recordAddr, sums []blockstore.Sum) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.places[p] != nil {
 		return
 	}
-	item := &cached{p, sums}
+	item := &cachedSums{p, sums}
 	c.places[p] = c.order.PushFront(item)
 	for c.bytes += item.bytes(); c.bytes > c.most; {
-		old := c.order.Remove(c.order.Back()).(*cached)
+		old := c.order.Remove(c.order.Back()).(*cachedSums)
 		delete(c.places, old.place)
 		c.bytes -= old.bytes()
 	}

@@ -19,14 +19,14 @@ const (
 // ErrStopped is the error of an opening that Options.OnReplay has stopped.
 var ErrStopped = fault.New("segment open", fault.Canceled, "the index is not rebuilt yet")
 
-// Progress says how far an opening has got with the records that the index lacks.
-type Progress struct {
+// ReplayProgress says how far an opening has got with the records that the index lacks.
+type ReplayProgress struct {
 	Done, Total int64         // bytes of segments; Done includes the work of earlier openings
 	Left        time.Duration // 0: not known yet
 }
 
 // String returns a text such as "12 %, about 3 min left".
-func (p Progress) String() string {
+func (p ReplayProgress) String() string {
 	text := fmt.Sprintf("%d %%", p.Done*100/max(p.Total, 1))
 	switch minutes := p.Left.Round(time.Minute) / time.Minute; {
 	case p.Left == 0:
@@ -38,17 +38,17 @@ func (p Progress) String() string {
 	}
 }
 
-// meter reports the progress of one replay.
-type meter struct {
+// replayMeter reports the progress of one replay.
+type replayMeter struct {
 	o                   *Options
 	first, total        int64 // bytes that were done before, and all bytes
 	began, told, logged time.Time
 }
 
 // newMeter returns the meter of a replay from a position. A rebuild is reported at once, others only if they last.
-func (s *Store) newMeter(from position) *meter {
+func (s *Store) newMeter(from streamPosition) *replayMeter {
 	now := time.Now()
-	m := &meter{o: &s.o, total: s.diskBytes, began: now, told: now}
+	m := &replayMeter{o: &s.o, total: s.diskBytes, began: now, told: now}
 	for n, seg := range s.segments {
 		if n < from.segment {
 			m.first += seg.size
@@ -56,20 +56,20 @@ func (s *Store) newMeter(from position) *meter {
 			m.first += from.offset
 		}
 	}
-	if s.noted || (from == (position{}) && len(s.segments) > 1) {
+	if s.noted || (from == (streamPosition{}) && len(s.segments) > 1) {
 		m.told = time.Time{}
 	}
 	return m
 }
 
 // reach notes that so many bytes are done. It returns ErrStopped if the replay must stop.
-func (m *meter) reach(done int64) error {
+func (m *replayMeter) reach(done int64) error {
 	if time.Since(m.told) < tellEvery {
 		return nil
 	}
 
 	m.told = time.Now()
-	p := Progress{Done: done, Total: m.total}
+	p := ReplayProgress{Done: done, Total: m.total}
 	if spent := time.Since(m.began); done > m.first && spent >= tellEvery {
 		p.Left = time.Duration(min(float64(spent)/float64(done-m.first)*float64(m.total-done), 1<<62))
 	}
@@ -90,7 +90,7 @@ var replayKey = []byte("r")
 
 // saveReplay makes the index durable with all records before at, so that the next opening continues there. The
 // inventory shows that opening whether an earlier segment has come back.
-func (s *Store) saveReplay(at, reached position) error {
+func (s *Store) saveReplay(at, reached streamPosition) error {
 	var note []byte
 	for _, n := range []uint64{reached.segment, uint64(reached.offset), reached.seq, uint64(s.unread)} {
 		note = wire.AppendUint(note, n)
@@ -105,14 +105,14 @@ func (s *Store) saveReplay(at, reached position) error {
 		err = s.flush(s.pending, at, s.victim)
 	}
 	if err == nil {
-		s.pending = changes{}
+		s.pending = entryChanges{}
 		err = s.persistReplay()
 	}
 	return unlessFull(err)
 }
 
 // resumeReplay takes over the findings of an unfinished replay. It returns how far the stream is known to have reached.
-func (s *Store) resumeReplay(from position) (position, error) {
+func (s *Store) resumeReplay(from streamPosition) (streamPosition, error) {
 	r := s.index.At(newest)
 	defer r.Close()
 	note, found, err := r.Get(replayKey)
@@ -120,7 +120,7 @@ func (s *Store) resumeReplay(from position) (position, error) {
 		return from, err
 	}
 	d := wire.NewReader(note)
-	reached := position{d.Uint(), int64(d.Uint()), d.Uint()}
+	reached := streamPosition{d.Uint(), int64(d.Uint()), d.Uint()}
 	unread := d.Uint32()
 	if err := d.Done(); err != nil {
 		return from, fault.Because("segment index", fault.Corrupt, err)

@@ -36,7 +36,7 @@ func fillSegments(t testing.TB, d disk.Disk, first, n int) {
 // entriesOf returns the index of a store, and closes it.
 func entriesOf(t *testing.T, s *Store) map[blockstore.ID]string {
 	all := map[blockstore.ID]string{}
-	ok(t, s.each(blockstore.ID{}, func(id blockstore.ID, e *entry) bool {
+	ok(t, s.each(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
 		all[id] = string(e.append(nil))
 		return true
 	}))
@@ -129,7 +129,7 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 		once("the rebuild")
 		r := NewRemains(mem.New())
 		found := 0
-		r.OnExtent = func(blockstore.ID, blockstore.Note) { found++ }
+		r.OnExtent = func(blockstore.ID, blockstore.ExtentOwner) { found++ }
 		ok(t, r.Add(ctx, counted, func(_ string, err error) { ok(t, err) }))
 		once("salvage")
 		if found != len(want) {
@@ -210,7 +210,7 @@ func rebuildWithCuts(t *testing.T, rng *rand.Rand, d *faults) *Store {
 	for try := 1; ; try++ {
 		d.offAt = d.calls + 1 + rng.IntN(40*try)
 		s, err := Open("", Options{Disk: slow(d, saveEvery/4), KV: allVersions{index},
-			OnReplay: func(Progress) bool { return rng.IntN(20) > 0 }})
+			OnReplay: func(ReplayProgress) bool { return rng.IntN(20) > 0 }})
 		d.offAt = 0
 		if err == nil && !d.off {
 			return s
@@ -237,9 +237,9 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 		d := newFaults(1)
 		index := &flushed{allVersions: allVersions{mem.New()}}
 		fillSegments(t, withoutLists(d), 1, 10*perSegment+1)
-		var last Progress
+		var last ReplayProgress
 		o := Options{Disk: slow(d, time.Second), KV: index,
-			OnReplay: func(p Progress) bool { last, d.off = p, p.Done > p.Total/2; return true }}
+			OnReplay: func(p ReplayProgress) bool { last, d.off = p, p.Done > p.Total/2; return true }}
 		if _, err := Open("", o); err == nil || last.String() != "50 %, about 3 min left" {
 			t.Fatalf("%v at %v", err, last)
 		}
@@ -249,12 +249,12 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 				t.Fatalf("%s is read again", name)
 			}
 		})
-		o.OnReplay = func(p Progress) bool { last = p; return true }
+		o.OnReplay = func(p ReplayProgress) bool { last = p; return true }
 		likeFullScan(t, d, open(t, "", o))
 		if last.String() != "49 %" {
 			t.Errorf("resumed at %v", last)
 		}
-		o.OnReplay = func(Progress) bool { return false }
+		o.OnReplay = func(ReplayProgress) bool { return false }
 		open(t, "", o)
 	})
 }
@@ -265,7 +265,7 @@ func TestResumedRebuildKeepsItsFindings(t *testing.T) {
 		fillSegments(t, d, 1, 8*perSegment)
 		stopHalfway := func(o Options) Options {
 			_, err := Open("", Options{Disk: slow(d, time.Second), KV: o.KV,
-				OnReplay: func(p Progress) bool { return p.Done < p.Total/2 }})
+				OnReplay: func(p ReplayProgress) bool { return p.Done < p.Total/2 }})
 			if !errors.Is(err, ErrStopped) {
 				t.Fatal(err)
 			}
@@ -294,8 +294,8 @@ func FuzzList(f *testing.F) {
 	f.Add(list[len(listMagic) : len(list)-4])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, list := range [][]byte{b, encodeList([16]byte{}, b)} {
-			_ = decodeList(Identity{}, 1, list, func(r *scanned) error {
-				e := entry{segment: 1, offset: r.offset, blocks: r.blocks, kept: r.set, sealed: r.key != 0}
+			_ = decodeList(Identity{}, 1, list, func(r *scannedRecord) error {
+				e := indexEntry{segment: 1, offset: r.offset, blocks: r.blocks, kept: r.set, sealed: r.key != 0}
 				_, err := decodeEntry(e.append(nil))
 				ok(t, err)
 				return nil

@@ -9,13 +9,13 @@ import (
 	"dfs/net/fault"
 )
 
-// kind is the kind of a record.
-type kind uint8
+// recordKind is the kind of a record.
+type recordKind uint8
 
 const (
-	kindPut       kind = 1
-	kindMove      kind = 2
-	kindTombstone kind = 3
+	kindPut       recordKind = 1
+	kindMove      recordKind = 2
+	kindTombstone recordKind = 3
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// header is the fixed part of a record. Runs and sums follow it.
+// recordHeader is the fixed part of a record. Runs and sums follow it.
 //
 //	 0 magic 4 | format 1 | kind 1 | flags 2 | segment 8 | offset 8 | seq 8 | cluster 16 | extent 16
 //	64 inode 8 | file offset 8 | session 8 | time 8 | blocks 4 | held 4 | runs 4 | key 4 | from 8 | meta sum 4 | sum 4
@@ -37,14 +37,14 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // whose key is not zero, the blocks follow the sums directly, and the zeros up to the next record come last: so a small
 // extent takes no more room than a plain one. A sealed extent can only be decrypted in units of blockstore.RunBlocks
 // blocks. So a record with a part of such an extent holds whole units, including their dead blocks.
-type header struct {
-	kind    kind
+type recordHeader struct {
+	kind    recordKind
 	segment uint64 // the record's own place, which reveals bytes that a disk returns from elsewhere
 	offset  int64
 	seq     uint64
 	cluster [16]byte
 	extent  blockstore.ID
-	note    blockstore.Note
+	note    blockstore.ExtentOwner
 	blocks  uint32 // in the whole extent
 	held    uint32 // in this record; 0 in a tombstone
 	runs    uint32 // number of runs that follow; 0 means all blocks
@@ -56,24 +56,26 @@ type header struct {
 // writtenAt returns the place where a tombstone was first written. The tombstone affects only records before that
 // place, wherever compaction has copied it since. A copied tombstone stores the place in its note, which it does not
 // need otherwise.
-func (h *header) writtenAt() place {
+func (h *recordHeader) writtenAt() recordAddr {
 	if h.note.Session != 0 {
-		return place{h.note.Session, h.note.Off}
+		return recordAddr{h.note.Session, h.note.Off}
 	}
-	return place{h.segment, h.offset}
+	return recordAddr{h.segment, h.offset}
 }
 
-// note encodes p for the note of a copied tombstone.
-func (p place) note() blockstore.Note { return blockstore.Note{Session: p.segment, Off: p.offset} }
-
-func (p place) before(q place) bool {
-	return p.segment < q.segment || (p.segment == q.segment && p.offset < q.offset)
+// note encodes a for the note of a copied tombstone.
+func (a recordAddr) note() blockstore.ExtentOwner {
+	return blockstore.ExtentOwner{Session: a.segment, Off: a.offset}
 }
 
-func (h *header) metaLen() int { return int(h.runs)*8 + int(h.held)*4 }
+func (a recordAddr) before(q recordAddr) bool {
+	return a.segment < q.segment || (a.segment == q.segment && a.offset < q.offset)
+}
+
+func (h *recordHeader) metaLen() int { return int(h.runs)*8 + int(h.held)*4 }
 
 // dataAt returns the offset of the blocks from the start of the record.
-func (h *header) dataAt() int64 {
+func (h *recordHeader) dataAt() int64 {
 	at := headerSize + int64(h.metaLen())
 	if h.key != 0 {
 		return at
@@ -82,13 +84,13 @@ func (h *header) dataAt() int64 {
 }
 
 // dataLen returns the length of the blocks.
-func (h *header) dataLen() int64 { return h.lenOf(h.held) }
+func (h *recordHeader) dataLen() int64 { return h.lenOf(h.held) }
 
 // lenOf returns the length of the first n blocks held. In a sealed extent they must be whole runs.
-func (h *header) lenOf(n uint32) int64 { return blockstore.BytesOf(n, h.key != 0) }
+func (h *recordHeader) lenOf(n uint32) int64 { return blockstore.BytesOf(n, h.key != 0) }
 
 // size returns the length of the record.
-func (h *header) size() int64 { return aligned(h.dataAt() + h.dataLen()) }
+func (h *recordHeader) size() int64 { return aligned(h.dataAt() + h.dataLen()) }
 
 // stored returns the blocks whose bytes belong to those in set: in a sealed extent, all of their runs.
 func stored(set blockset.Set, blocks uint32, sealed bool) blockset.Set {
@@ -102,7 +104,7 @@ func aligned(n int64) int64 { return (n + alignment - 1) &^ (alignment - 1) }
 
 // encode returns the record without its blocks. set lists the blocks that the record is about (nil: all), and sums
 // those of the blocks held.
-func (h *header) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum) []byte {
+func (h *recordHeader) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum) []byte {
 	h.runs = uint32(len(set))
 	h.held = uint32(len(sums))
 	b := make([]byte, h.dataAt())
@@ -151,16 +153,16 @@ func headSum(store [16]byte, b []byte) uint32 {
 }
 
 // decodeHeader returns fault.Corrupt unless b starts with a whole header with valid numbers.
-func decodeHeader(store [16]byte, b []byte) (h header, err error) {
+func decodeHeader(store [16]byte, b []byte) (h recordHeader, err error) {
 	le := binary.LittleEndian
 	if len(b) < headerSize || le.Uint32(b) != magic || headSum(store, b) != le.Uint32(b[124:]) {
 		return h, fault.New("segment header", fault.Corrupt, "not a record")
 	}
 
-	h = header{
-		kind: kind(b[5]), segment: le.Uint64(b[8:]), offset: int64(le.Uint64(b[16:])), seq: le.Uint64(b[24:]),
+	h = recordHeader{
+		kind: recordKind(b[5]), segment: le.Uint64(b[8:]), offset: int64(le.Uint64(b[16:])), seq: le.Uint64(b[24:]),
 		cluster: [16]byte(b[32:]), extent: blockstore.ID(b[48:]),
-		note: blockstore.Note{Ino: le.Uint64(b[64:]), Off: int64(le.Uint64(b[72:])),
+		note: blockstore.ExtentOwner{Ino: le.Uint64(b[64:]), Off: int64(le.Uint64(b[72:])),
 			Session: le.Uint64(b[80:]), Time: int64(le.Uint64(b[88:]))},
 		blocks: le.Uint32(b[96:]), held: le.Uint32(b[100:]), runs: le.Uint32(b[104:]),
 		key: le.Uint32(b[108:]), from: le.Uint64(b[112:]), metaSum: le.Uint32(b[120:]),
@@ -178,7 +180,7 @@ func decodeHeader(store [16]byte, b []byte) (h header, err error) {
 }
 
 // sound reports whether the numbers of h fit its kind.
-func (h *header) sound() bool {
+func (h *recordHeader) sound() bool {
 	sound := h.blocks > 0 && h.blocks <= blockstore.MaxBlocks && h.held <= h.blocks && h.runs <= runsMax
 	switch h.kind {
 	case kindPut:
@@ -194,12 +196,12 @@ func (h *header) sound() bool {
 }
 
 // holds reports whether the record has as many blocks as its runs need.
-func (h *header) holds(set blockset.Set) bool {
+func (h *recordHeader) holds(set blockset.Set) bool {
 	return h.kind != kindMove || h.runs == 0 || stored(set, h.blocks, h.key != 0).Len() == h.held
 }
 
 // decodeMeta returns the runs (nil: all blocks) and sums that follow h.
-func (h *header) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, error) {
+func (h *recordHeader) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, error) {
 	if len(meta) != h.metaLen() || crc32.Checksum(meta, castagnoli) != h.metaSum {
 		return nil, nil, fault.New("segment header", fault.Corrupt, "runs or sums of extent %v", h.extent)
 	}

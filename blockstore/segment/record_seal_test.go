@@ -6,7 +6,7 @@ import (
 )
 
 // peek decodes a header whose sum may be wrong.
-func peek(b []byte) (header, error) {
+func peek(b []byte) (recordHeader, error) {
 	c := append([]byte{}, b[:headerSize]...)
 	sealHead(c)
 	return decodeHeader(storeID, c)

@@ -15,7 +15,8 @@ var storeID = [16]byte{7, 7, 7}
 
 func TestHeader(t *testing.T) {
 	b := storetest.Extent(3, 40)
-	h := header{kind: kindMove, segment: 9, offset: 4096, seq: 77, cluster: [16]byte{1}, extent: b.ID, note: b.Note,
+	h := recordHeader{kind: kindMove, segment: 9, offset: 4096, seq: 77, cluster: [16]byte{1}, extent: b.ID,
+		note:   b.Note,
 		blocks: 60, from: 8}
 	set := blockset.Set{{First: 0, End: 30}, {First: 50, End: 60}}
 	enc := h.encode(storeID, set, b.Sums)
@@ -50,13 +51,13 @@ func TestHeader(t *testing.T) {
 func FuzzSegmentHeader(f *testing.F) {
 	b := storetest.Extent(1, 5)
 	for _, c := range []struct {
-		h    header
+		h    recordHeader
 		set  blockset.Set
 		sums []blockstore.Sum
 	}{
-		{header{kind: kindPut, blocks: 5}, nil, b.Sums},
-		{header{kind: kindMove, blocks: 9}, blockset.Set{{First: 1, End: 3}, {First: 5, End: 8}}, b.Sums},
-		{header{kind: kindTombstone, blocks: 9}, blockset.Set{{First: 1, End: 3}}, nil},
+		{recordHeader{kind: kindPut, blocks: 5}, nil, b.Sums},
+		{recordHeader{kind: kindMove, blocks: 9}, blockset.Set{{First: 1, End: 3}, {First: 5, End: 8}}, b.Sums},
+		{recordHeader{kind: kindTombstone, blocks: 9}, blockset.Set{{First: 1, End: 3}}, nil},
 	} {
 		f.Add(c.h.encode(storeID, c.set, c.sums), true)
 	}
@@ -99,8 +100,8 @@ func FuzzSegmentHeader(f *testing.F) {
 
 // FuzzEntry does the same for entries of the index.
 func FuzzEntry(f *testing.F) {
-	f.Add((&entry{segment: 3, offset: 640, blocks: 20, dead: blockset.Set{{First: 2, End: 5}}}).append(nil))
-	f.Add((&entry{segment: 3, blocks: 20, kept: blockset.Set{{First: 0, End: 9}},
+	f.Add((&indexEntry{segment: 3, offset: 640, blocks: 20, dead: blockset.Set{{First: 2, End: 5}}}).append(nil))
+	f.Add((&indexEntry{segment: 3, blocks: 20, kept: blockset.Set{{First: 0, End: 9}},
 		dead: blockset.Set{{First: 2, End: 5}}}).append(nil))
 	f.Add([]byte("00\x00\x00\x0100")) // more blocks than an extent can have
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -23,7 +23,7 @@ func (s *Store) recover() error {
 
 	from, victim, err := s.readPosition()
 	if err != nil {
-		from = position{}
+		from = streamPosition{}
 	}
 
 	reached := from
@@ -49,7 +49,7 @@ func (s *Store) recover() error {
 		return err
 	}
 
-	s.pending = changes{}
+	s.pending = entryChanges{}
 	s.unlisted = nil
 	s.liveBytes = 0
 	s.victim = 0
@@ -59,12 +59,12 @@ func (s *Store) recover() error {
 		seg.hidden = 0
 	}
 
-	return s.catchUp(position{}, reached, 0)
+	return s.catchUp(streamPosition{}, reached, 0)
 }
 
 // catchUp replays the records after a position and counts the live blocks. The stream is known to have been at
 // least as long as reached.
-func (s *Store) catchUp(from, reached position, victim uint64) error {
+func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
 	s.seq = from.seq
 	if s.segments[victim] != nil {
 		s.victim = victim
@@ -74,7 +74,7 @@ func (s *Store) catchUp(from, reached position, victim uint64) error {
 		return err
 	}
 	if s.active != nil {
-		s.active.draft = draft{from: s.active.size, to: s.active.size}
+		s.active.draft = recordListBuilder{from: s.active.size, to: s.active.size}
 	}
 
 	if err := s.leaveLost(reached); err != nil {
@@ -90,7 +90,8 @@ func (s *Store) catchUp(from, reached position, victim uint64) error {
 		return err
 	}
 
-	if s.active != nil && (from != position{s.active.number, s.active.size, s.seq} || s.mended || len(s.pending) > 0) {
+	if s.active != nil &&
+		(from != streamPosition{s.active.number, s.active.size, s.seq} || s.mended || len(s.pending) > 0) {
 		if err := s.syncOnce(true); err != nil {
 			return err
 		}
@@ -99,7 +100,7 @@ func (s *Store) catchUp(from, reached position, victim uint64) error {
 	s.synced = s.seq
 	s.indexed = s.seq
 	if s.active != nil {
-		s.safe = position{segment: s.active.number, offset: s.active.size}
+		s.safe = streamPosition{segment: s.active.number, offset: s.active.size}
 	}
 	return s.endReplay()
 }
@@ -128,7 +129,7 @@ func (s *Store) openSegments() error {
 			return disk.Error("segment open", err)
 		}
 
-		seg := &segment{number: n, file: f, refs: 1}
+		seg := &segmentFile{number: n, file: f, refs: 1}
 		s.segments[n] = seg
 		seg.size, err = f.Size()
 		if err != nil {
@@ -167,8 +168,8 @@ func (s *Store) settle() error {
 }
 
 // reaches reports whether the stream extends to p, which was synced before p was stored.
-func (s *Store) reaches(p position) bool {
-	if p == (position{}) {
+func (s *Store) reaches(p streamPosition) bool {
+	if p == (streamPosition{}) {
 		return true
 	}
 	if s.active == nil || s.active.number < p.segment {
@@ -179,7 +180,7 @@ func (s *Store) reaches(p position) bool {
 }
 
 // replay applies every record after from to the index. It saves its position now and then, and when it is stopped.
-func (s *Store) replay(from, reached position) error {
+func (s *Store) replay(from, reached streamPosition) error {
 	m := s.newMeter(from)
 	saved := time.Now()
 	done := m.first
@@ -188,7 +189,7 @@ func (s *Store) replay(from, reached position) error {
 			continue
 		}
 
-		at := position{segment: n, seq: s.seq}
+		at := streamPosition{segment: n, seq: s.seq}
 		if n == from.segment {
 			at = from
 		}
@@ -199,7 +200,7 @@ func (s *Store) replay(from, reached position) error {
 			saved = time.Now()
 		}
 
-		err := s.replaySegment(s.segments[n], at.offset, func(r *scanned) error {
+		err := s.replaySegment(s.segments[n], at.offset, func(r *scannedRecord) error {
 			if err := m.reach(done + r.offset - at.offset); err != nil {
 				return err
 			}
@@ -222,10 +223,10 @@ func (s *Store) replay(from, reached position) error {
 
 // replaySegment applies the records of seg from start on. In the last segment it applies only records whose blocks are
 // whole, and cuts off everything after the last one.
-func (s *Store) replaySegment(seg *segment, start int64, apply func(*scanned) error) error {
+func (s *Store) replaySegment(seg *segmentFile, start int64, apply func(*scannedRecord) error) error {
 	if seg != s.active {
 		if list := readList(s.disk, s.id, seg); list != nil {
-			return decodeList(s.id, seg.number, list, func(r *scanned) error {
+			return decodeList(s.id, seg.number, list, func(r *scannedRecord) error {
 				if r.offset < start {
 					return nil
 				}
@@ -235,7 +236,7 @@ func (s *Store) replaySegment(seg *segment, start int64, apply func(*scanned) er
 	}
 
 	unread := s.unread
-	end, torn, err := s.scan(seg, start, scanning{whole: seg == s.active, opening: true}, apply)
+	end, torn, err := s.scan(seg, start, scanOptions{whole: seg == s.active, opening: true}, apply)
 	if err != nil {
 		return err
 	}
@@ -262,7 +263,7 @@ func (s *Store) Unread() int { return s.unread }
 
 // clearTorn clears the headers of torn records, because a later replay would accept them once another segment is the
 // last. It also cuts off the bytes after the end of the last segment.
-func (s *Store) clearTorn(seg *segment, end int64, torn []int64) error {
+func (s *Store) clearTorn(seg *segmentFile, end int64, torn []int64) error {
 	for _, at := range torn {
 		if at >= end {
 			continue
@@ -283,15 +284,15 @@ func (s *Store) clearTorn(seg *segment, end int64, torn []int64) error {
 	return nil
 }
 
-// scanned is a record found by scan, without its blocks.
-type scanned struct {
-	header
+// scannedRecord is a record found by scan, without its blocks.
+type scannedRecord struct {
+	recordHeader
 	set  blockset.Set // blocks that it is about; nil: all
 	meta []byte
 }
 
-// scanning configures a scan.
-type scanning struct {
+// scanOptions configures a scan.
+type scanOptions struct {
 	whole   bool // the blocks must match their sums too
 	past    bool // skip unreadable pages, up to unreadMax of them
 	opening bool // skip and count pages for which the disk reports EIO; any other error ends the opening
@@ -305,9 +306,9 @@ const (
 // scan calls fn for each valid record of seg from start on, and returns the end of the last one. It skips other bytes
 // in steps of the alignment. torn lists the records whose blocks do not match their sums.
 func (s *Store) scan(
-	seg *segment, start int64, how scanning, fn func(*scanned) error,
+	seg *segmentFile, start int64, how scanOptions, fn func(*scannedRecord) error,
 ) (end int64, torn []int64, err error) {
-	w := &window{file: seg.file, size: seg.size}
+	w := &fileWindow{file: seg.file, size: seg.size}
 	end = start
 	var data []byte
 	unread := 0
@@ -387,7 +388,7 @@ func (s *Store) scan(
 			}
 		}
 
-		if err := fn(&scanned{h, set, slices.Clone(meta)}); err != nil {
+		if err := fn(&scannedRecord{h, set, slices.Clone(meta)}); err != nil {
 			return end, torn, err
 		}
 		at += h.size()
@@ -440,22 +441,22 @@ func matches(data []byte, sums []blockstore.Sum, missing blockset.Set, sealed bo
 
 // apply applies r to the index. It ignores records whose sequence number goes back, because they remain from failed
 // writes.
-func (s *Store) apply(r *scanned) error {
+func (s *Store) apply(r *scannedRecord) error {
 	if r.seq <= s.seq {
 		return nil
 	}
 
 	s.seq = r.seq
-	var next *entry
+	var next *indexEntry
 	switch r.kind {
 	case kindPut, kindMove:
-		next = &entry{segment: r.segment, offset: r.offset, blocks: r.blocks, kept: r.set, sealed: r.key != 0}
+		next = &indexEntry{segment: r.segment, offset: r.offset, blocks: r.blocks, kept: r.set, sealed: r.key != 0}
 		if r.kind == kindMove && s.segments[r.from] != nil {
 			s.victim = r.from
 		}
 	case kindTombstone:
 		e, err := s.lookup(r.extent)
-		if err != nil || e == nil || !(place{e.segment, e.offset}).before(r.writtenAt()) {
+		if err != nil || e == nil || !(recordAddr{e.segment, e.offset}).before(r.writtenAt()) {
 			return err
 		}
 		next = e.without(r.set.And(e.coveredBlocks()))
@@ -479,15 +480,15 @@ func (s *Store) flushUnplaced() error {
 	if err := s.flush(s.pending, from, s.victim); err != nil {
 		return err
 	}
-	s.pending = changes{}
+	s.pending = entryChanges{}
 	return nil
 }
 
 // count walks over the index once. It counts the live bytes of each segment, and drops entries whose segment is gone.
 // (Compaction had dropped their deletes after the last flush of the index.)
 func (s *Store) count() error {
-	lost := changes{}
-	err := s.each(blockstore.ID{}, func(id blockstore.ID, e *entry) bool {
+	lost := entryChanges{}
+	err := s.each(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
 		seg := s.segments[e.segment]
 		h := e.header()
 		if seg == nil || e.offset+h.size() > seg.size {
@@ -503,8 +504,8 @@ func (s *Store) count() error {
 	return err
 }
 
-// window reads a file through a small buffer.
-type window struct {
+// fileWindow reads a file through a small buffer.
+type fileWindow struct {
 	file  disk.File
 	size  int64
 	ahead int // bytes to read beyond the requested ones; 0 means 4 KiB in all
@@ -513,7 +514,7 @@ type window struct {
 	near  int64 // end of a range with an unreadable page, in which window does not read ahead
 }
 
-func (w *window) bytes(at, n int64) ([]byte, error) {
+func (w *fileWindow) bytes(at, n int64) ([]byte, error) {
 	if at < w.at || at+n > w.at+int64(len(w.buf)) {
 		want := min(max(n, int64(w.ahead), page), w.size-at)
 		least := min(pageEnd(at+n), w.size) - at
@@ -532,7 +533,7 @@ func (w *window) bytes(at, n int64) ([]byte, error) {
 	return w.buf[at-w.at : at-w.at+n], nil
 }
 
-func (w *window) read(at, n int64) error {
+func (w *fileWindow) read(at, n int64) error {
 	w.buf = slices.Grow(w.buf[:0], int(n))[:n]
 	w.at = at
 	if got, err := w.file.ReadAt(w.buf, at); got < len(w.buf) && err != nil && !errors.Is(err, io.EOF) {

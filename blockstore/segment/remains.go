@@ -15,31 +15,31 @@ import (
 	"dfs/net/fault"
 )
 
-// Remains is a read-only blockstore.Store over the segments of any number of stopped stores, however damaged they are.
-// It needs neither their indexes nor their identities, and never changes them.
+// SalvageStore is a read-only blockstore.Store over the segments of any number of stopped stores, however damaged they
+// are. It needs neither their indexes nor their identities, and never changes them.
 //
 // It ignores tombstones, and uses every record of an extent. An extent never changes, so each block that matches its
 // sum is right, even if it was deleted since. Get is safe for concurrent use once the last Add has returned.
-type Remains struct {
+type SalvageStore struct {
 	// OnExtent is called for each record that Add finds. It may be nil.
-	OnExtent func(blockstore.ID, blockstore.Note)
+	OnExtent func(blockstore.ID, blockstore.ExtentOwner)
 
 	index    kv.Store // a key for each record: the extent, the number in segments, the offset
-	segments []remaining
+	segments []salvagedSegment
 	bytes    int64
 }
 
-// remaining is one segment of Remains. Its file is open only during a call, because there may be thousands.
-type remaining struct {
+// salvagedSegment is one segment of SalvageStore. Its file is open only during a call, because there may be thousands.
+type salvagedSegment struct {
 	disk   disk.Disk
 	number uint64
 	reader *Store // has only an identity
 }
 
-var _ blockstore.Store = (*Remains)(nil)
+var _ blockstore.Store = (*SalvageStore)(nil)
 
-// NewRemains returns an empty Remains. index must be empty, and is for it alone.
-func NewRemains(index kv.Store) *Remains { return &Remains{index: index} }
+// NewRemains returns an empty SalvageStore. index must be empty, and is for it alone.
+func NewRemains(index kv.Store) *SalvageStore { return &SalvageStore{index: index} }
 
 // ReadIdentity is IdentityOf for any disk.
 func ReadIdentity(d disk.Disk) (Identity, error) {
@@ -48,11 +48,11 @@ func ReadIdentity(d disk.Disk) (Identity, error) {
 }
 
 // Bytes returns the size of all added segments.
-func (r *Remains) Bytes() int64 { return r.bytes }
+func (s *SalvageStore) Bytes() int64 { return s.bytes }
 
 // Add finds the records in the segments on d. It calls done after each segment, with the error that has made it skip
 // all or a part of that segment. Add itself fails only if the index does, or if ctx ends.
-func (r *Remains) Add(ctx context.Context, d disk.Disk, done func(name string, skipped error)) error {
+func (s *SalvageStore) Add(ctx context.Context, d disk.Disk, done func(name string, skipped error)) error {
 	names, err := d.Names()
 	if err != nil {
 		done("", err)
@@ -66,7 +66,7 @@ func (r *Remains) Add(ctx context.Context, d disk.Disk, done func(name string, s
 		}
 		f, skipped := d.Open(name, false)
 		if skipped == nil {
-			skipped, err = r.addSegment(ctx, d, id, &segment{number: number, file: f})
+			skipped, err = s.addSegment(ctx, d, id, &segmentFile{number: number, file: f})
 			f.Close()
 			if err != nil {
 				return err
@@ -80,10 +80,12 @@ func (r *Remains) Add(ctx context.Context, d disk.Disk, done func(name string, s
 // recordMax is more than the size of the largest record.
 const recordMax = blockstore.MaxBlocks*(blockstore.Size+16) + page
 
-// indexBatch is the number of records that Remains enters in one transaction.
+// indexBatch is the number of records that SalvageStore enters in one transaction.
 const indexBatch = 2048
 
-func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg *segment) (skipped, err error) {
+func (s *SalvageStore) addSegment(
+	ctx context.Context, d disk.Disk, id Identity, seg *segmentFile,
+) (skipped, err error) {
 	size, skipped := seg.file.Size()
 	if skipped != nil || size == 0 {
 		return skipped, nil
@@ -95,27 +97,28 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 	}
 
 	reader := &Store{id: id}
-	place := binary.BigEndian.AppendUint32(nil, uint32(len(r.segments)))
-	r.segments = append(r.segments, remaining{d, seg.number, reader})
-	r.bytes = r.bytes + size
+	place := binary.BigEndian.AppendUint32(nil, uint32(len(s.segments)))
+	s.segments = append(s.segments, salvagedSegment{d, seg.number, reader})
+	s.bytes = s.bytes + size
 
-	x := r.index.Begin(r.index.Newest() + 1)
+	x := s.index.Begin(s.index.Newest() + 1)
 	pending := 0
 	defer func() { x.Close() }()
-	found := func(rec *scanned) error {
+	found := func(rec *scannedRecord) error {
 		if err = ctx.Err(); err != nil || rec.kind == kindTombstone {
 			return err
 		}
-		if r.OnExtent != nil {
-			r.OnExtent(rec.extent, rec.note)
+		if s.OnExtent != nil {
+			s.OnExtent(rec.extent, rec.note)
 		}
-		e := entry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: rec.set, sealed: rec.key != 0}
+		e := indexEntry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: rec.set,
+			sealed: rec.key != 0}
 		err = x.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)), e.append(nil))
 		pending++
 		if err == nil && pending%indexBatch == 0 {
 			err = x.Commit()
 			x.Close()
-			x = r.index.Begin(r.index.Newest() + 1)
+			x = s.index.Begin(s.index.Newest() + 1)
 		}
 		return err
 	}
@@ -130,7 +133,7 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 
 	seg.size = size + recordMax // a truncated file still has the first blocks of its last record
 	for start := int64(0); start < size; {
-		end, _, stopped := reader.scan(seg, start, scanning{past: true}, found)
+		end, _, stopped := reader.scan(seg, start, scanOptions{past: true}, found)
 		if err != nil {
 			return nil, err
 		}
@@ -145,7 +148,7 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 
 // identityIn returns an identity under which the first record of seg is valid. Only the CRC of a store's id enters
 // the sums of its headers, and a CRC can be computed backwards. So the result works like the lost identity.
-func identityIn(seg *segment) (id Identity, err error) {
+func identityIn(seg *segmentFile) (id Identity, err error) {
 	b := make([]byte, headerSize)
 	if err := readAt(seg, b, 0); err != nil {
 		return id, err
@@ -175,7 +178,7 @@ func identityIn(seg *segment) (id Identity, err error) {
 
 // Get implements blockstore.Store. It takes each block from any record in which the block is good. It returns
 // fault.NotExist if no record has a block of the span, and fault.Corrupt if only some blocks are missing or bad.
-func (r *Remains) Get(_ context.Context, span blockstore.Span, p []byte) error {
+func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) error {
 	const op = "segment get"
 	if err := span.Check(p); err != nil {
 		return err
@@ -183,17 +186,17 @@ func (r *Remains) Get(_ context.Context, span blockstore.Span, p []byte) error {
 
 	lacking := blockset.Of(span.First, span.Count)
 	kind := fault.NotExist
-	index := r.index.At(newest)
+	index := s.index.At(newest)
 	defer index.Close()
 	var bad error
 	err := index.Scan(bytes.Clone(span.Extent[:]), nil, func(k, v []byte) bool {
-		var e *entry
+		var e *indexEntry
 		if e, bad = decodeEntry(v); bad != nil {
 			return false
 		}
 		if span.CheckRead(p, e.blocks, e.sealed) == nil && len(e.held().And(lacking)) > 0 {
 			kind = fault.Corrupt
-			lacking = r.segments[binary.BigEndian.Uint32(k[len(span.Extent):])].fill(span, p, e, lacking)
+			lacking = s.segments[binary.BigEndian.Uint32(k[len(span.Extent):])].fill(span, p, e, lacking)
 		}
 		return len(lacking) > 0
 	})
@@ -208,14 +211,14 @@ func (r *Remains) Get(_ context.Context, span blockstore.Span, p []byte) error {
 }
 
 // fill copies the lacking blocks that are good in the record of e into p, which is for span. It returns the others.
-func (m remaining) fill(span blockstore.Span, p []byte, e *entry, lacking blockset.Set) (left blockset.Set) {
-	f, err := m.disk.Open(segmentName(m.number), false)
+func (s salvagedSegment) fill(span blockstore.Span, p []byte, e *indexEntry, lacking blockset.Set) (left blockset.Set) {
+	f, err := s.disk.Open(segmentName(s.number), false)
 	if err != nil {
 		return lacking
 	}
 	defer f.Close()
 	e.dead = e.coveredBlocks().Minus(stored(lacking, e.blocks, e.sealed)) // examine reads only live blocks
-	_, read := m.reader.examine(&segment{number: m.number, file: f}, span.Extent, e)
+	_, read := s.reader.examine(&segmentFile{number: s.number, file: f}, span.Extent, e)
 	for _, run := range lacking {
 		for b := run.First; b < run.End; b++ {
 			if block, sum, ok := read.block(b); ok && blockstore.SumOf(block) == sum {
@@ -230,6 +233,6 @@ func (m remaining) fill(span blockstore.Span, p []byte, e *entry, lacking blocks
 
 var errRemains = fault.New("segment", fault.ReadOnly, "the remains of a store")
 
-func (*Remains) Put(context.Context, ...blockstore.Extent) error  { return errRemains }
-func (*Remains) Delete(context.Context, ...blockstore.Span) error { return errRemains }
-func (*Remains) Sync(context.Context) error                       { return errRemains }
+func (*SalvageStore) Put(context.Context, ...blockstore.Extent) error  { return errRemains }
+func (*SalvageStore) Delete(context.Context, ...blockstore.Span) error { return errRemains }
+func (*SalvageStore) Sync(context.Context) error                       { return errRemains }

@@ -82,9 +82,9 @@ func (s *Store) Room() (int64, error) {
 // Gain predicts by how much the deletion of spans would raise the Room of a full store. Dead bytes count only in
 // segments that are worth a compaction. useful says which spans lie in such segments.
 func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
-	dying := map[uint64]int64{}         // bytes, by segment
-	homes := make([]*entry, len(spans)) // nil: the store lacks the extent
-	after := map[blockstore.ID]*entry{}
+	dying := map[uint64]int64{}              // bytes, by segment
+	homes := make([]*indexEntry, len(spans)) // nil: the store lacks the extent
+	after := map[blockstore.ID]*indexEntry{}
 	for i, span := range spans {
 		e := after[span.Extent]
 		if e == nil {
@@ -124,7 +124,7 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 }
 
 // compactedLocked returns the bytes that a full store frees in a segment of which so many are alive.
-func (s *Store) compactedLocked(seg *segment, live int64) int64 {
+func (s *Store) compactedLocked(seg *segmentFile, live int64) int64 {
 	worth := float64(live) < mostAlive*float64(seg.size)
 	if seg == s.active {
 		worth = s.worthCompacting(live+seg.tombstones, seg.size)

@@ -166,7 +166,7 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 			d := &scratched{Disk: withoutLists(m)}
 			o := Options{Disk: d, KV: mem.New(), SegmentBytes: 40 << 10}
 			s := open(t, "", o)
-			places := map[blockstore.ID]*entry{}
+			places := map[blockstore.ID]*indexEntry{}
 			var kept []blockstore.Extent
 			for i := range 20 {
 				b, gone := storetest.Extent(uint64(i+1), 1+i%12), storetest.Extent(uint64(i+100), 1)

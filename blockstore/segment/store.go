@@ -14,7 +14,7 @@
 //	           zeros up to a multiple of 64
 //	512 a block  the blocks held; encrypted ones follow the sums directly, and have tags (blockstore.RunBlocks)
 //
-// Zeros may follow the last record (disk.Ahead) until its segment ends.
+// Zeros may follow the last record (disk.PreallocWriter) until its segment ends.
 //
 // # The index
 //
@@ -50,8 +50,8 @@
 // A put of 4 MiB takes 8192 sums of 512 bytes (0.2 ms) and one gathered write (1-2 ms), without a copy of the data
 // and without a sync. The disk starts to write it at once. Of such large puts, only the newest 64 MiB stay in the page
 // cache. A put of 4 KiB is one write of 4.3 KiB, about 5 us. When small puts are synced one by one, the file is filled
-// with zeros in advance (disk.Ahead). Each sync is then a single write of the disk, because the file's length does not
-// change.
+// with zeros in advance (disk.PreallocWriter). Each sync is then a single write of the disk, because the file's length
+// does not change.
 //
 // A get of 4 KiB takes one index look-up, in memory for extents that were read lately, and one read. One read
 // suffices if the sums are cached (8 MiB of them), and for a small record, which is read whole (up to 64 KiB). If a
@@ -137,7 +137,7 @@ type Options struct {
 
 	// OnReplay is called about once a second while Open rebuilds the index, or takes long to update it. If it returns
 	// false, Open saves its position and fails with ErrStopped. It may be nil.
-	OnReplay func(Progress) bool
+	OnReplay func(ReplayProgress) bool
 
 	// Index is the directory of the index; default: the folder index beside the segments. If it is on another disk,
 	// IndexFree replaces Free for it.
@@ -153,7 +153,7 @@ type Options struct {
 
 	// Frees reports whether an extent is written in order to free others. It may then use a part of the room that is
 	// kept for compaction. Frees may be nil.
-	Frees func(blockstore.Note) bool
+	Frees func(blockstore.ExtentOwner) bool
 	// Lends keeps an allowance free for puts with the flag blockstore.Borrows.
 	Lends bool
 }
@@ -199,22 +199,22 @@ type Store struct {
 	heat  *readCounter
 	hot   chan hotRecord
 
-	begunEarlier chan *segment // see completeList
+	begunEarlier chan *segmentFile // see completeList
 
 	segmentBytes atomic.Int64 // see Options.SegmentBytes
 	starved      atomic.Bool  // a put was refused for lack of room, and compaction has not caught up since
 
 	bulkMu      clock.Mutex // see the package comment
 	appendMu    clock.Mutex
-	pace        pace
-	writeBehind writeBehind
+	pace        writePacer
+	writeBehind writeBehindQueue
 	mu          sync.Mutex
 
-	segments  map[uint64]*segment
-	active    *segment // the last one; nil until the first append
-	seq       uint64   // sequence number of the last record; Mark returns it
-	pending   changes  // changes since the last sync began
-	flushing  changes  // changes being written to the index
+	segments  map[uint64]*segmentFile
+	active    *segmentFile // the last one; nil until the first append
+	seq       uint64       // sequence number of the last record; Mark returns it
+	pending   entryChanges // changes since the last sync began
+	flushing  entryChanges // changes being written to the index
 	entries   entryCache
 	mended    bool   // opening has changed the last segment
 	noted     bool   // opening has found or written replayKey
@@ -225,39 +225,39 @@ type Store struct {
 	liveBytes int64  // bytes of all live blocks
 	unsynced  int64  // bytes appended since the last sync began
 
-	partlyUnreadable []blockstore.ID // extents with blocks that opening could not read
-	unlisted         inventory       // changes that the index's inventory lacks; used only by opening and by flush
+	partlyUnreadable []blockstore.ID  // extents with blocks that opening could not read
+	unlisted         segmentInventory // changes that the index's inventory lacks; used only by opening and by flush
 
-	syncing chan struct{} // closed when the current sync ends; nil: none
-	synced  uint64        // highest sequence number that is durable
-	safe    position      // all records before this place are durable; its seq is not used
-	indexed uint64        // highest sequence number in the index; never above synced
-	rhythm  rhythm        // see patient.go
-	failed  error         // fault.ReadOnly after a failed sync; fault.Closed after Close
-	kick    chan struct{} // wakes compaction
+	syncing chan struct{}  // closed when the current sync ends; nil: none
+	synced  uint64         // highest sequence number that is durable
+	safe    streamPosition // all records before this place are durable; its seq is not used
+	indexed uint64         // highest sequence number in the index; never above synced
+	rhythm  writeTimes     // see patient.go
+	failed  error          // fault.ReadOnly after a failed sync; fault.Closed after Close
+	kick    chan struct{}  // wakes compaction
 }
 
-// segment is one file of the stream. mu guards all fields except number, file, ahead and draft.
-type segment struct {
+// segmentFile is one file of the stream. mu guards all fields except number, file, ahead and draft.
+type segmentFile struct {
 	number uint64
 	file   disk.File
-	size   int64         // end of the last record
-	live   int64         // bytes that its live blocks need, according to the index
-	refs   int           // users of file, including the store
-	ahead  disk.Ahead    // guarded by appendMu
-	draft  draft         // of its list; guarded by appendMu until the segment ends
-	stuck  bool          // compaction could not read all of it: skip it until it has no live blocks
-	purge  bool          // compaction must remove it, because it has plain bytes of deleted extents
-	untidy bool          // compact it although more than half of it is alive: see tidy
-	spent  bool          // it had no live blocks when it got stuck: skip it until the store is reopened
-	hidden int64         // bytes from the first unreadable header on: the index may lack records among them
-	idle   chan struct{} // closed by the last release while the segment is being retired; otherwise nil
+	size   int64               // end of the last record
+	live   int64               // bytes that its live blocks need, according to the index
+	refs   int                 // users of file, including the store
+	ahead  disk.PreallocWriter // guarded by appendMu
+	draft  recordListBuilder   // of its list; guarded by appendMu until the segment ends
+	stuck  bool                // compaction could not read all of it: skip it until it has no live blocks
+	purge  bool                // compaction must remove it, because it has plain bytes of deleted extents
+	untidy bool                // compact it although more than half of it is alive: see tidy
+	spent  bool                // it had no live blocks when it got stuck: skip it until the store is reopened
+	hidden int64               // bytes from the first unreadable header on: the index may lack records among them
+	idle   chan struct{}       // closed by the last release while the segment is being retired; otherwise nil
 
 	tombstones int64 // bytes of those that were appended since the store was opened
 }
 
-// position is a place in the stream.
-type position struct {
+// streamPosition is a place in the stream.
+type streamPosition struct {
 	segment uint64
 	offset  int64
 	seq     uint64 // sequence number of the last record before it
@@ -271,25 +271,25 @@ const (
 )
 
 var (
-	_ blockstore.Store      = (*Store)(nil)
-	_ blockstore.Lister     = (*Store)(nil)
-	_ blockstore.Sizer      = (*Store)(nil)
-	_ blockstore.Raw        = (*Store)(nil)
-	_ blockstore.Lender     = (*Store)(nil)
-	_ blockstore.SyncPutter = (*Store)(nil)
+	_ blockstore.Store         = (*Store)(nil)
+	_ blockstore.Lister        = (*Store)(nil)
+	_ blockstore.UsageReporter = (*Store)(nil)
+	_ blockstore.RawReader     = (*Store)(nil)
+	_ blockstore.BlockLender   = (*Store)(nil)
+	_ blockstore.SyncPutter    = (*Store)(nil)
 )
 
 // Open opens the store in dir, or makes one in an empty or missing dir. It returns fault.Busy when the store is open
 // already, and fault.Conflict when dir belongs to another store or cluster or has lost its identity. It changes
 // nothing then.
 func Open(dir string, o Options) (*Store, error) {
-	s := &Store{o: o.filled(), segments: map[uint64]*segment{}, kick: make(chan struct{}, 1),
-		pending: changes{}, flushing: changes{}, pace: pace{slice: sliceFirst}}
+	s := &Store{o: o.filled(), segments: map[uint64]*segmentFile{}, kick: make(chan struct{}, 1),
+		pending: entryChanges{}, flushing: entryChanges{}, pace: writePacer{slice: sliceFirst}}
 	s.sums = newSumCache(s.o.SumsBytes)
 	s.heat = newReadCounter()
 	s.SetCapacity(o.Capacity)
 	s.hot = make(chan hotRecord, hotQueue)
-	s.begunEarlier = make(chan *segment, 1)
+	s.begunEarlier = make(chan *segmentFile, 1)
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.closeFiles())
 	}
@@ -405,7 +405,7 @@ func (s *Store) closeFiles() error {
 	var errs []error
 	s.mu.Lock()
 	segments := s.segments
-	s.segments = map[uint64]*segment{}
+	s.segments = map[uint64]*segmentFile{}
 	s.mu.Unlock()
 	for _, seg := range segments {
 		errs = append(errs, s.release(seg))
@@ -420,7 +420,7 @@ func (s *Store) closeFiles() error {
 }
 
 // acquire returns the segment with a reference, or nil if it is gone.
-func (s *Store) acquire(number uint64) *segment {
+func (s *Store) acquire(number uint64) *segmentFile {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seg := s.segments[number]
@@ -431,7 +431,7 @@ func (s *Store) acquire(number uint64) *segment {
 }
 
 // release releases a reference. The last one closes the file, or lets retire close it.
-func (s *Store) release(seg *segment) error {
+func (s *Store) release(seg *segmentFile) error {
 	s.mu.Lock()
 	seg.refs--
 	last := seg.refs == 0

@@ -160,7 +160,7 @@ func TestRot(t *testing.T) {
 	f, err := os.OpenFile(filepath.Join(dir, segmentName(1)), os.O_RDWR, 0)
 	ok(t, err)
 	defer f.Close()
-	h := header{held: 4}
+	h := recordHeader{held: 4}
 	at := h.size()
 	for _, c := range []struct {
 		name  string

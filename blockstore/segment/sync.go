@@ -86,12 +86,12 @@ func (s *Store) syncOnce(index bool) error {
 	}
 
 	seg.refs++
-	to := position{seg.number, seg.size, s.seq}
+	to := streamPosition{seg.number, seg.size, s.seq}
 	victim := s.victim
 	fresh := s.synced < s.seq || s.mended
 	if index {
 		s.flushing = s.pending
-		s.pending = changes{}
+		s.pending = entryChanges{}
 	}
 	s.unsynced = 0
 	s.mu.Unlock()
@@ -126,14 +126,14 @@ func (s *Store) syncOnce(index bool) error {
 	}
 	s.safeLocked(to)
 	if index && later == nil {
-		s.flushing = changes{}
+		s.flushing = entryChanges{}
 		s.indexed = to.seq
 	}
 	return nil
 }
 
 // safeLocked records that all records before a place are on disk. Syncs may end in a different order than they began.
-func (s *Store) safeLocked(to position) {
+func (s *Store) safeLocked(to streamPosition) {
 	if to.segment > s.safe.segment || (to.segment == s.safe.segment && to.offset > s.safe.offset) {
 		s.safe = to
 	}
@@ -141,7 +141,7 @@ func (s *Store) safeLocked(to position) {
 
 // Safe returns the live blocks that survive a crash of the machine: none, if the extent's record may not be on disk.
 func (s *Store) Safe(ctx context.Context, id blockstore.ID) (live blockset.Set, err error) {
-	err = s.withRecord(ctx, "segment safe", id, func(_ *segment, e *entry) error {
+	err = s.withRecord(ctx, "segment safe", id, func(_ *segmentFile, e *indexEntry) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if e.segment < s.safe.segment || (e.segment == s.safe.segment && e.offset < s.safe.offset) {
@@ -158,7 +158,7 @@ func (s *Store) keepFlushing() {
 	defer s.mu.Unlock()
 	maps.Copy(s.flushing, s.pending)
 	s.pending = s.flushing
-	s.flushing = changes{}
+	s.flushing = entryChanges{}
 }
 
 // syncIfBacklog syncs when too many changes wait for it.

@@ -61,19 +61,19 @@ func (h *readCounter) read(id blockstore.ID) bool {
 
 // hotRecord locates the blocks of a record to be read ahead.
 type hotRecord struct {
-	place
+	recordAddr
 	n int64
 }
 
 // warm queues e's record for read-ahead if small reads return to it often.
-func (s *Store) warm(seg *segment, span blockstore.Span, e *entry) {
+func (s *Store) warm(seg *segmentFile, span blockstore.Span, e *indexEntry) {
 	h := e.header()
 	data := h.dataLen()
 	if data < warmBytes || span.Bytes() >= warmBytes || !s.heat.read(span.Extent) {
 		return
 	}
 	select {
-	case s.hot <- hotRecord{place{seg.number, e.offset + h.dataAt()}, data}:
+	case s.hot <- hotRecord{recordAddr{seg.number, e.offset + h.dataAt()}, data}:
 	default:
 	}
 }
@@ -97,7 +97,7 @@ func (s *Store) readAhead(r hotRecord) {
 		return // compacted since
 	}
 	defer s.release(seg)
-	if f, can := seg.file.(disk.Hinter); can {
+	if f, can := seg.file.(disk.PageCacheHinter); can {
 		f.Warm(r.offset, r.n)
 	}
 }

@@ -13,12 +13,12 @@ const (
 
 // writeBulk is write for a chunk with a bulk record. The disk begins to write it at once, so that a sync has little
 // left to do. Only the disk of the data directory is paced, because further disks have no log.
-func (s *Store) writeBulk(seg *segment, at, size int64, parts [][]byte) error {
-	if f, can := seg.file.(disk.Awaiter); can && s.o.Index == "" {
+func (s *Store) writeBulk(seg *segmentFile, at, size int64, parts [][]byte) error {
+	if f, can := seg.file.(disk.WritebackWaiter); can && s.o.Index == "" {
 		return s.writePaced(f, at, size, parts)
 	}
 	err := seg.file.WriteAll(at, parts...)
-	if f, can := seg.file.(disk.Hinter); can && err == nil {
+	if f, can := seg.file.(disk.PageCacheHinter); can && err == nil {
 		beginPages(f, at, at+size)
 	}
 	return err
@@ -26,7 +26,7 @@ func (s *Store) writeBulk(seg *segment, at, size int64, parts [][]byte) error {
 
 // beginPages starts to write out the pages that a write from one offset to another has filled, and returns their range.
 // The next record changes the last page again, and a hard disk would have to go back for it.
-func beginPages(f disk.Hinter, from, to int64) (off, n int64) {
+func beginPages(f disk.PageCacheHinter, from, to int64) (off, n int64) {
 	off = wholePages(from)
 	if n = wholePages(to) - off; n > 0 {
 		f.Begin(off, n)
@@ -36,22 +36,22 @@ func beginPages(f disk.Hinter, from, to int64) (off, n int64) {
 
 func wholePages(bytes int64) int64 { return bytes &^ int64(os.Getpagesize()-1) }
 
-// writeBehind tracks records that were written in bulk. It drops them from the page cache once writeBehindBytes of
+// writeBehindQueue tracks records that were written in bulk. It drops them from the page cache once writeBehindBytes of
 // later ones have been written: data that is read again soon comes from the memory of the mount that wrote it, not from
 // here. appendMu guards it.
-type writeBehind struct {
+type writeBehindQueue struct {
 	records []bulkRecord // oldest first
 	bytes   int64
 }
 
 type bulkRecord struct {
-	seg    *segment
+	seg    *segmentFile
 	off, n int64
 }
 
 // wrote records a write of n bytes at off.
-func (b *writeBehind) wrote(seg *segment, off, n int64) {
-	if _, can := seg.file.(disk.Hinter); !can || n < bulkBytes {
+func (b *writeBehindQueue) wrote(seg *segmentFile, off, n int64) {
+	if _, can := seg.file.(disk.PageCacheHinter); !can || n < bulkBytes {
 		return
 	}
 	b.records = append(b.records, bulkRecord{seg, off, n})
@@ -60,6 +60,6 @@ func (b *writeBehind) wrote(seg *segment, off, n int64) {
 		old := b.records[0]
 		b.records = b.records[1:]
 		b.bytes -= old.n
-		old.seg.file.(disk.Hinter).Forget(old.off, old.n)
+		old.seg.file.(disk.PageCacheHinter).Forget(old.off, old.n)
 	}
 }

@@ -25,7 +25,7 @@ func Extent(n uint64, blocks int) blockstore.Extent {
 		binary.LittleEndian.PutUint64(b.Data[i:], rng.Uint64())
 	}
 	b.Sums = blockstore.Sums(b.Data)
-	b.Note = blockstore.Note{Ino: n, Off: int64(n) * 512, Session: 3, Time: 4}
+	b.Note = blockstore.ExtentOwner{Ino: n, Off: int64(n) * 512, Session: 3, Time: 4}
 	return b
 }
 
@@ -51,8 +51,8 @@ func Any(rng *rand.Rand, n uint64, blocks int) blockstore.Extent {
 func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 	sample := open(t)
 	lacks := map[string]bool{
-		"list": !is[blockstore.Lister](sample), "usage": !is[blockstore.Sizer](sample),
-		"raw": !is[blockstore.Raw](sample), "note": !is[blockstore.NoteReader](sample),
+		"list": !is[blockstore.Lister](sample), "usage": !is[blockstore.UsageReporter](sample),
+		"raw": !is[blockstore.RawReader](sample), "note": !is[blockstore.OwnerReader](sample),
 	}
 
 	for _, c := range []struct {
@@ -273,13 +273,13 @@ func testWholeDelete(t *testing.T, s blockstore.Store) {
 
 func testList(t *testing.T, s blockstore.Store) {
 	l := s.(blockstore.Lister)
-	type item struct {
+	type listedExtent struct {
 		id     blockstore.ID
 		blocks uint32
 	}
-	list := func(after blockstore.ID, most int) (out []item) {
+	list := func(after blockstore.ID, most int) (out []listedExtent) {
 		ok(t, l.List(ctx, after, func(id blockstore.ID, blocks uint32) bool {
-			out = append(out, item{id, blocks})
+			out = append(out, listedExtent{id, blocks})
 			return len(out) < most
 		}))
 		return out
@@ -294,7 +294,7 @@ func testList(t *testing.T, s blockstore.Store) {
 	ok(t, s.Sync(ctx))
 	ok(t, s.Put(ctx, d, b))
 	ok(t, s.Delete(ctx, span(b, 0, 1), span(c, 2, 3)))
-	want := []item{{a.ID, 3}, {c.ID, 5}, {d.ID, 2}}
+	want := []listedExtent{{a.ID, 3}, {c.ID, 5}, {d.ID, 2}}
 	if got := list(blockstore.ID{}, 99); !slices.Equal(got, want) {
 		t.Fatalf("list %v, want %v", got, want)
 	}
@@ -313,7 +313,7 @@ func testList(t *testing.T, s blockstore.Store) {
 }
 
 func testUsage(t *testing.T, s blockstore.Store) {
-	z := s.(blockstore.Sizer)
+	z := s.(blockstore.UsageReporter)
 	live := func(blocks int64) {
 		t.Helper()
 		u := z.Usage()
@@ -342,7 +342,7 @@ func testUsage(t *testing.T, s blockstore.Store) {
 }
 
 func testRaw(t *testing.T, s blockstore.Store) {
-	raw := s.(blockstore.Raw)
+	raw := s.(blockstore.RawReader)
 	for _, n := range []int{20, 1000} {
 		b := Extent(uint64(n), n)
 		ok(t, s.Put(ctx, b))
@@ -478,7 +478,7 @@ func runsAre(t testing.TB, s blockstore.Store, b blockstore.Extent, there func(r
 
 // The note of an extent stays available while any of its blocks exists.
 func testNote(t *testing.T, s blockstore.Store) {
-	n := s.(blockstore.NoteReader)
+	n := s.(blockstore.OwnerReader)
 	b := Extent(5, 6)
 	ok(t, s.Put(ctx, b))
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 0, Count: 3}))

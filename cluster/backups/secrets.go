@@ -21,7 +21,7 @@ const secretSuffix = ".secret"
 // that is derived from the peer's private key, so a lock of that key also protects the backups.
 type Secrets struct {
 	Data   string // the data directory
-	Cipher *crypt.Local
+	Cipher *crypt.LocalCipher
 }
 
 // Scheduled returns the ids of the backups whose secrets are in a data directory.

@@ -14,7 +14,7 @@ type Extent struct {
 	// Others are further peers that must not get it, because they have other shards of its stripe, or replicas that
 	// stay.
 	Others []cluster.PeerID
-	Goal   placement.Goal
+	Goal   placement.RedundancyGoal
 }
 
 // Move decides whether one of e's holders gives its replica away, and to which peer. The choice is spread evenly over

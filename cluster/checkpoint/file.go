@@ -77,14 +77,14 @@ func sum(frame uint64, payload []byte) uint32 {
 type Reader struct {
 	Head
 	f      *os.File
-	cipher *crypt.Local
+	cipher *crypt.LocalCipher
 	frames uint64 // read so far
 	ended  bool
 }
 
 // Open opens the checkpoint at path. It returns fault.NotExist if there is none, and fault.Corrupt if its head is
 // damaged.
-func Open(path string, cipher *crypt.Local) (*Reader, error) {
+func Open(path string, cipher *crypt.LocalCipher) (*Reader, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.New("checkpoint", fault.NotExist, "%s", path)
@@ -183,7 +183,7 @@ func (r *Reader) damaged(how string) error {
 func (r *Reader) Close() error { return r.f.Close() }
 
 // Verify reads the whole checkpoint at path. It returns the errors of Open and Next.
-func Verify(path string, cipher *crypt.Local) (Head, error) {
+func Verify(path string, cipher *crypt.LocalCipher) (Head, error) {
 	r, err := Open(path, cipher)
 	if err != nil {
 		return Head{}, err
@@ -198,7 +198,9 @@ func Verify(path string, cipher *crypt.Local) (Head, error) {
 
 // writeFresh writes the chunks from next to freshName in dir, syncs them, and verifies them on the disk. It calls room
 // before it writes more bytes. After an error the file is gone.
-func writeFresh(dir string, h Head, cipher *crypt.Local, next func() ([]byte, error), room func(int64) error) error {
+func writeFresh(
+	dir string, h Head, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
+) error {
 	if err := disk.MkdirAll(dir); err != nil {
 		return disk.Error("checkpoint", err)
 	}
@@ -206,7 +208,9 @@ func writeFresh(dir string, h Head, cipher *crypt.Local, next func() ([]byte, er
 }
 
 // writeFreshIn is writeFresh for a directory that must exist, because its disk may not be mounted.
-func writeFreshIn(dir string, h Head, cipher *crypt.Local, next func() ([]byte, error), room func(int64) error) error {
+func writeFreshIn(
+	dir string, h Head, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
+) error {
 	f, err := disk.Dir(dir).Open(freshName, true)
 	if err != nil {
 		return disk.Error("checkpoint", err)
@@ -233,7 +237,7 @@ type writer struct {
 	frames uint64
 }
 
-func (w *writer) all(h Head, cipher *crypt.Local, next func() ([]byte, error)) error {
+func (w *writer) all(h Head, cipher *crypt.LocalCipher, next func() ([]byte, error)) error {
 	if err := w.f.Truncate(0); err != nil {
 		return err
 	}
@@ -268,7 +272,7 @@ func (w *writer) frame(payload []byte) error {
 	if err := w.f.WriteAll(w.at, header, payload); err != nil {
 		return err
 	}
-	if h, ok := w.f.(disk.Hinter); ok { // otherwise one large sync at the end would delay the syncs of the log
+	if h, ok := w.f.(disk.PageCacheHinter); ok { // otherwise one large sync at the end would delay the syncs of the log
 		h.Begin(w.at, size)
 	}
 

@@ -29,7 +29,7 @@ const (
 type Options struct {
 	Dir    string
 	Owner  string // see Head
-	Cipher *crypt.Local
+	Cipher *crypt.LocalCipher
 	Log    *slog.Logger
 
 	// Verify checks the files of the state. A state that has rotted may still be read, so a checkpoint counts only if
@@ -369,7 +369,7 @@ func (sv *Saver) Restore(index uint64, next func() ([]byte, error)) error {
 }
 
 // Install replaces the state of m with the checkpoint at path. It calls onChunk for each chunk.
-func Install(path string, cipher *crypt.Local, m *state.Machine, onChunk func()) error {
+func Install(path string, cipher *crypt.LocalCipher, m *state.Machine, onChunk func()) error {
 	r, err := Open(path, cipher)
 	if err != nil {
 		return err

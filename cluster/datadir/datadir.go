@@ -35,7 +35,7 @@ type Dir struct {
 	existing bool        // a peer has lived here before
 	log      *slog.Logger
 	id       *identity.Identity // nil until this peer knows who it is
-	Cipher   *crypt.Local       // encrypts what only this peer reads
+	Cipher   *crypt.LocalCipher // encrypts what only this peer reads
 
 	Stalls *Stalls // nil until the state is open
 
@@ -66,7 +66,7 @@ func (d *Dir) BelongTo(id *identity.Identity) {
 	d.Cipher = cipherOf(id)
 }
 
-func cipherOf(id *identity.Identity) *crypt.Local {
+func cipherOf(id *identity.Identity) *crypt.LocalCipher {
 	c := crypt.NewLocal(id.LocalKey())
 	if id.Encrypts.Load() {
 		c.Begin()

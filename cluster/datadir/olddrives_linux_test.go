@@ -55,7 +55,7 @@ func TestPowerCutWhileADriveIsPutAside(t *testing.T) {
 
 func TestDriveStaysWholeIfAPartCannotMove(t *testing.T) {
 	data := oldDrive(t)
-	disktest.Attach(t, data).Before(func(c disk.Call) error {
+	disktest.Attach(t, data).Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpRename && filepath.Base(c.Path) == "log" { // as for a mount point
 			return syscall.EBUSY
 		}

@@ -20,7 +20,7 @@ const NoAnswer = "disk does not answer"
 // makes the decisions.
 type Stalls struct {
 	*stall.Watch
-	Entries, Blocks *disk.Watched
+	Entries, Blocks *disk.WatchedDir
 	roster          *roster.Roster
 	log             *slog.Logger
 }
@@ -37,7 +37,7 @@ func (s *Stalls) Stalled(id cluster.PeerID) bool {
 
 // Run watches until ctx ends.
 func (s *Stalls) Run(ctx context.Context) error {
-	for _, d := range []*disk.Watched{s.Entries, s.Blocks} {
+	for _, d := range []*disk.WatchedDir{s.Entries, s.Blocks} {
 		if err := d.OpenProbe(); err != nil {
 			s.log.Warn("cannot watch whether a disk answers", "dir", string(d.Dir), "err", err)
 		}
@@ -49,8 +49,8 @@ func (s *Stalls) Run(ctx context.Context) error {
 // WatchDisks creates the watch of the disks, which begins with its run.
 func (d *Dir) WatchDisks(members *roster.Roster, levels level.Source, net *peer.Net) {
 	s := &Stalls{
-		Entries: &disk.Watched{Dir: disk.Dir(d.At("log"))},
-		Blocks:  &disk.Watched{Dir: disk.Dir(d.At("blocks"))},
+		Entries: &disk.WatchedDir{Dir: disk.Dir(d.At("log"))},
+		Blocks:  &disk.WatchedDir{Dir: disk.Dir(d.At("blocks"))},
 		roster:  members, log: d.log,
 	}
 	s.Watch = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: levels,

@@ -19,7 +19,7 @@ const pathsFile = "event-paths"
 // other peers must not learn the names.
 type Paths struct {
 	Dir    string
-	Cipher *crypt.Local
+	Cipher *crypt.LocalCipher
 
 	kept []details // the oldest first
 }

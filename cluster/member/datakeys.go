@@ -14,7 +14,7 @@ import (
 )
 
 // NewRing returns the data keys of the cluster. They are read from the state, and unwrapped.
-func NewRing(id *identity.Identity, s *statelog.Client) *crypt.Ring {
+func NewRing(id *identity.Identity, s *statelog.Client) *crypt.KeyRing {
 	return crypt.NewRing(func() (keys map[uint32]crypt.Key, err error) {
 		err = s.Facts(func(v state.View) (err error) {
 			keys, err = keyring.DataKeys(id, v)
@@ -136,7 +136,7 @@ func dueKeys(id *identity.Identity, v state.View) (state.Fact, error) {
 
 // Inlines returns a function that reports whether tiny files may live in their inodes. Their bytes are then in the log
 // and the state of every peer. So if the cluster encrypts, they stay in extents until this peer's state is encrypted.
-func Inlines(levels level.Source, keys *crypt.Ring, encrypted func() bool) func() bool {
+func Inlines(levels level.Source, keys *crypt.KeyRing, encrypted func() bool) func() bool {
 	return func() bool {
 		if levels.Level() < level.Inline {
 			return false

@@ -29,7 +29,7 @@ type Records struct {
 	Disk   *badger.Store
 	State  *statelog.Client
 	Roster *roster.Roster
-	Keys   *crypt.Ring
+	Keys   *crypt.KeyRing
 	Events *events.List
 }
 

@@ -54,7 +54,7 @@ type Options struct {
 	DiskNearlyFull func() bool
 	SegmentBytes   int64 // see wal.Options
 	CacheBytes     int64
-	Cipher         *crypt.Local // encrypts proposals in the log; nil: they are stored as they are
+	Cipher         *crypt.LocalCipher // encrypts proposals in the log; nil: they are stored as they are
 
 	// Far reports whether a peer gets shortcuts (shortcut.go). It must be false until all members understand them. nil:
 	// never.
@@ -217,7 +217,7 @@ func owner(cluster string, self cluster.PeerID) string { return cluster + "/" + 
 // OwnerOf returns the cluster and the peer to which the log in dir belongs. Both are empty if there is no log or the
 // log does not name an owner. OwnerOf changes nothing.
 func OwnerOf(dir string) (name string, peer cluster.PeerID, err error) {
-	id, err := wal.Owner(disk.ReadOnly(dir))
+	id, err := wal.Owner(disk.ReadOnlyDir(dir))
 	if err != nil || id == "" {
 		return "", cluster.PeerID{}, err
 	}

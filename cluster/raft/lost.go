@@ -147,8 +147,8 @@ func SpanOf(o Options) (Span, error) {
 // ReplayRemains applies to m the readable entries after its state of the corrupt log in dir, up to the first one that
 // is lost. Unless all is set, it stops at the last one that is known to be committed. It returns the index at which it
 // would have stopped if no entry were lost.
-func ReplayRemains(dir string, cipher *crypt.Local, m Machine, all bool) (last uint64, err error) {
-	log, err := wal.OpenReadOnly(disk.ReadOnly(dir), cipher)
+func ReplayRemains(dir string, cipher *crypt.LocalCipher, m Machine, all bool) (last uint64, err error) {
+	log, err := wal.OpenReadOnly(disk.ReadOnlyDir(dir), cipher)
 	if err != nil {
 		log.Close() // it holds the segments that could be read
 		return 0, fault.Wrap("log replay", err)

@@ -35,7 +35,7 @@ type Survivor struct {
 
 // OpenSurvivor opens the log in dir, which must not be open. The cipher is that of Options. It returns the errors of
 // Open.
-func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.Local) (*Survivor, error) {
+func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalCipher) (*Survivor, error) {
 	log, err := wal.Open(disk.Dir(dir), owner(cluster, self), wal.Options{Cipher: cipher, Secret: proposals})
 	if err != nil {
 		return nil, err

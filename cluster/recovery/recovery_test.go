@@ -82,7 +82,7 @@ func newHome(t *testing.T, tokens int) *home {
 }
 
 // cipher returns a new cipher, as each start makes one. It encrypts.
-func (h *home) cipher() *crypt.Local {
+func (h *home) cipher() *crypt.LocalCipher {
 	c := crypt.NewLocal(h.id.LocalKey())
 	c.Begin()
 	return c

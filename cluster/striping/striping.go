@@ -126,7 +126,8 @@ func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32
 	}
 
 	if err == nil && len(picked) >= shards {
-		if silent > 0 && !placement.JudgeOf(v).Verdict(placement.Goal{Data: w.Data, Parity: w.Parity}, picked).Safe() {
+		if silent > 0 &&
+			!placement.JudgeOf(v).Verdict(placement.RedundancyGoal{Data: w.Data, Parity: w.Parity}, picked).Safe() {
 			return nil, fault.New("convert", fault.Unreachable, "a stripe needs a machine or a zone that is away")
 		}
 		return picked, nil

@@ -208,7 +208,7 @@ func judgeFiles(cfg peerconf.Config, limit uint64) finding {
 			bytes, _ := datadir.FreeSpace(peerconf.Existing(dir)) // other checks report the error
 			return bytes
 		}
-		need += uint64(disks.Descriptors(disks.Setting{Path: cfg.Data, Limit: cfg.Capacity}, peerdir.DiskSettings(cfg),
+		need += uint64(disks.Descriptors(disks.DiskSpec{Path: cfg.Data, Limit: cfg.Capacity}, peerdir.DiskSettings(cfg),
 			free))
 	}
 

@@ -74,7 +74,7 @@ type durability struct {
 	Drive
 	v       *meta.Image
 	members cluster.View
-	judge   *placement.Judge
+	judge   *placement.SafetyJudge
 	hints   map[cluster.PeerID]roster.Hints
 	known   verified
 	mounts  Mounts
@@ -84,11 +84,11 @@ type durability struct {
 	missed   map[cluster.PeerID]*inoList // files with commits that became stable while a member was away
 	safe     map[placing]bool            // at most placingsMax
 
-	named   bool                    // two storing members are known to have the log up to v
-	sent    bool                    // so are the far members
-	inlined map[placement.Goal]bool // goals that the peers with that log are known to meet
-	hasLog  map[cluster.PeerID]bool // the answers of single peers about that log
-	changed uint64                  // index of the last change of the inodes seen that far peers get
+	named   bool                              // two storing members are known to have the log up to v
+	sent    bool                              // so are the far members
+	inlined map[placement.RedundancyGoal]bool // goals that the peers with that log are known to meet
+	hasLog  map[cluster.PeerID]bool           // the answers of single peers about that log
+	changed uint64                            // index of the last change of the inodes seen that far peers get
 }
 
 // placing is all that the verdict on an extent depends on.
@@ -107,7 +107,7 @@ func (c Drive) durability(v *meta.Image) *durability {
 		missed[p.ID] = &inoList{after: func(i meta.Ino, n int) ([]meta.Ino, error) { return v.Missed(p.ID, i, n) }}
 	}
 	return &durability{Drive: c, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
-		hints: c.Roster.AllHints(), inlined: map[placement.Goal]bool{}, hasLog: map[cluster.PeerID]bool{},
+		hints: c.Roster.AllHints(), inlined: map[placement.RedundancyGoal]bool{}, hasLog: map[cluster.PeerID]bool{},
 		unsynced: inoList{after: v.UnsyncedInos}, missed: missed, safe: map[placing]bool{}, known: verified{once: true}}
 }
 
@@ -263,7 +263,7 @@ func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) 
 }
 
 // matters reports whether the replicas on a peer have a part in verdicts.
-func matters(j *placement.Judge, id cluster.PeerID) bool {
+func matters(j *placement.SafetyJudge, id cluster.PeerID) bool {
 	return j.Counts(id) || slices.Contains(j.Far(), id)
 }
 
@@ -313,7 +313,7 @@ func stranded(e extent.Extent, answers func(k int) bool) bool {
 
 // unsafeBecause says why an extent is not as safe as its file's layout asks, or returns "". has reports whether the
 // peer at a place of its location has the replica or shard.
-func unsafeBecause(j *placement.Judge, w placement.Layout, e extent.Extent, has func(k int) bool) string {
+func unsafeBecause(j *placement.SafetyJudge, w placement.Layout, e extent.Extent, has func(k int) bool) string {
 	if e.Inline != "" { // see inlineSafe
 		return ""
 	}

@@ -184,7 +184,7 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 	if err := r.blocks.Read(t.Context(), old[0].Span, old[0].Location, data); err != nil {
 		t.Fatal(err)
 	}
-	w, err := r.blocks.Write(t.Context(), data, blockstore.Note{}, placement.Layout{}, false)
+	w, err := r.blocks.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{}, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ type oneCopy struct {
 }
 
 func (b *oneCopy) Write(
-	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, hard bool,
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
 	if w.Copies != 1 {
 		return nil, fault.NoSpace

@@ -26,7 +26,7 @@ import (
 )
 
 // on makes a journal believe that its directory lies on boot b.
-func on(b disk.Boot) func(string) disk.Boot { return func(string) disk.Boot { return b } }
+func on(b disk.MountID) func(string) disk.MountID { return func(string) disk.MountID { return b } }
 
 // built returns the parts of a rig with another coherence and other options.
 func built(

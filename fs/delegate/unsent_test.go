@@ -11,7 +11,7 @@ import (
 )
 
 // unsent counts what the journal in dir has and the log lacks.
-func (r *rig) unsent(dir string, boot disk.Boot) delegate.Unsent {
+func (r *rig) unsent(dir string, boot disk.MountID) delegate.Unsent {
 	r.t.Helper()
 	_, left, err := journal.Open(dir, 99, journal.Options{Boot: on(boot)})
 	if err != nil {

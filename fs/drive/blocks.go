@@ -75,7 +75,9 @@ func (d Blocks) waiter(ctx context.Context, w placement.Layout, bytes int) *tras
 }
 
 // Write implements vfs.Blocks. If the drive is full, it waits while the trash gives way.
-func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placement.Layout, hard bool) ([]extent.Extent,
+func (d Blocks) Write(
+	ctx context.Context, p []byte, n blockstore.ExtentOwner, w placement.Layout, hard bool,
+) ([]extent.Extent,
 	error) {
 	write := d.Pool.WriteStrict
 	if hard {
@@ -110,7 +112,7 @@ func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placem
 
 // WriteAll implements vfs.Blocks.
 func (d Blocks) WriteAll(
-	ctx context.Context, p [][]byte, n []blockstore.Note, w placement.Layout,
+	ctx context.Context, p [][]byte, n []blockstore.ExtentOwner, w placement.Layout,
 ) ([][]extent.Extent, error) {
 	pieces, err := d.Pool.WriteAll(ctx, p, n, w)
 	if err != nil {
@@ -123,7 +125,7 @@ func (d Blocks) WriteAll(
 	return out, nil
 }
 
-func extents(pieces []pool.Piece) []extent.Extent {
+func extents(pieces []pool.WrittenExtent) []extent.Extent {
 	out := make([]extent.Extent, len(pieces))
 	for i, piece := range pieces {
 		out[i] = extent.Extent{Off: piece.Off, Span: piece.Span, Location: piece.Location}

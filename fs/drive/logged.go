@@ -37,7 +37,9 @@ type Carrier struct {
 var _ vfs.Carrier = Carrier{}
 
 // Seal implements vfs.Carrier.
-func (c Carrier) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent) {
+func (c Carrier) Seal(
+	data []byte, note blockstore.ExtentOwner, w placement.Layout,
+) (*blockstore.Extent, extent.Extent) {
 	if c.Store.Machine.Level() < level.Safety || c.Store.Cramped.Load() {
 		return nil, extent.Extent{}
 	}
@@ -90,7 +92,9 @@ func secondLogMeets(members cluster.View, w placement.Layout, voter cluster.Peer
 }
 
 // majoritiesMeet reports whether every majority of the voters, together with self, meets a goal.
-func majoritiesMeet(j *placement.Judge, g placement.Goal, self cluster.PeerID, voters []cluster.PeerID) bool {
+func majoritiesMeet(
+	j *placement.SafetyJudge, g placement.RedundancyGoal, self cluster.PeerID, voters []cluster.PeerID,
+) bool {
 	return everyMajority(self, voters, func(have []cluster.PeerID) bool { return j.Verdict(g, have).Safe() })
 }
 
@@ -158,9 +162,9 @@ func (d *Mount) newest() (meta.View, error) {
 	return d.Delegations.At(0)
 }
 
-var _ pool.Logged = (*Mount)(nil)
+var _ pool.LoggedExtents = (*Mount)(nil)
 
-// Logged implements pool.Logged.
+// Logged implements pool.LoggedExtents.
 func (d *Mount) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	v, err := d.newest()
 	if err != nil {
@@ -174,7 +178,7 @@ func (d *Mount) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	return x, err
 }
 
-// Awaits implements pool.Logged.
+// Awaits implements pool.LoggedExtents.
 func (d *Mount) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	v, err := d.newest()
 	if err != nil {

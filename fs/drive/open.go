@@ -154,9 +154,11 @@ func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
 	o.DiskAway = d.Blocks.Blocks.diskAway
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Cramped = d.Store.Cramped.Load
-	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
-	o.WithoutTrash = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }
-	o.ShownSpace = func(ctx context.Context, w placement.Layout) placement.Space {
+	o.Space = func(w placement.Layout) placement.DriveSpace { return placement.SpaceOf(d.Pool.View(), w) }
+	o.WithoutTrash = func(w placement.Layout) placement.DriveSpace {
+		return d.Store.SpaceWithoutTrash(d.Pool.View(), w)
+	}
+	o.ShownSpace = func(ctx context.Context, w placement.Layout) placement.DriveSpace {
 		return d.Store.shownSpace(ctx, d.Pool.View(), w)
 	}
 	return o

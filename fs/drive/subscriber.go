@@ -21,7 +21,7 @@ type Subscriber struct {
 	Store   *Store
 	Roster  *roster.Roster
 	Members *member.Membership
-	Keys    *crypt.Ring
+	Keys    *crypt.KeyRing
 	Claims  *repair.Claims
 	Mounted *Mount
 

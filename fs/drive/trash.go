@@ -20,14 +20,14 @@ func (s *Store) Trash() meta.Trash {
 }
 
 // SpaceWithoutTrash returns the space of the members under a layout. The trash counts as free.
-func (s *Store) SpaceWithoutTrash(members cluster.View, w placement.Layout) placement.Space {
+func (s *Store) SpaceWithoutTrash(members cluster.View, w placement.Layout) placement.DriveSpace {
 	v := s.Image(0)
 	defer v.Close()
 	return placement.SpaceOf(s.TrashSize.AsFree(members, v), w)
 }
 
 // shownSpace is like SpaceWithoutTrash, but shows a removal at once, before the peers report it.
-func (s *Store) shownSpace(ctx context.Context, members cluster.View, w placement.Layout) placement.Space {
+func (s *Store) shownSpace(ctx context.Context, members cluster.View, w placement.Layout) placement.DriveSpace {
 	v := s.Image(0)
 	defer v.Close()
 	members, _ = s.Forecast.Members(members, v)

@@ -19,7 +19,7 @@ type Pins interface {
 
 // Write implements vfs.Blocks.
 func (b *MountBlocks) Write(
-	ctx context.Context, p []byte, n blockstore.Note, w placement.Layout, hard bool,
+	ctx context.Context, p []byte, n blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) (stored []extent.Extent, err error) {
 	err = b.retry(ctx, nil, func() (err error) {
 		stored, err = b.Blocks.Write(ctx, p, n, w, hard)
@@ -31,7 +31,7 @@ func (b *MountBlocks) Write(
 
 // WriteAll implements vfs.Blocks.
 func (b *MountBlocks) WriteAll(
-	ctx context.Context, p [][]byte, n []blockstore.Note, w placement.Layout,
+	ctx context.Context, p [][]byte, n []blockstore.ExtentOwner, w placement.Layout,
 ) (stored [][]extent.Extent, err error) {
 	err = b.retry(ctx, nil, func() (err error) {
 		stored, err = b.Blocks.WriteAll(ctx, p, n, w)
@@ -60,7 +60,7 @@ func (b *MountBlocks) Sync(
 
 // cachePinned puts the new extents of a pinned file into the cache. The network may be gone before the pin could fetch
 // them.
-func (b *MountBlocks) cachePinned(ctx context.Context, p []byte, n blockstore.Note, stored []extent.Extent) {
+func (b *MountBlocks) cachePinned(ctx context.Context, p []byte, n blockstore.ExtentOwner, stored []extent.Extent) {
 	elsewhere := func(e extent.Extent) bool { return !slices.Contains(e.Holders(), b.Self) }
 	if b.Cache == nil || !slices.ContainsFunc(stored, elsewhere) {
 		return
@@ -82,7 +82,9 @@ type mountCarrier struct {
 var _ vfs.Carrier = mountCarrier{}
 
 // Seal implements vfs.Carrier.
-func (c mountCarrier) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent) {
+func (c mountCarrier) Seal(
+	data []byte, note blockstore.ExtentOwner, w placement.Layout,
+) (*blockstore.Extent, extent.Extent) {
 	x, e := c.Carrier.Seal(data, note, w)
 	if x != nil {
 		c.blocks.cachePinned(context.Background(), data, note, []extent.Extent{e})

@@ -42,7 +42,7 @@ func NewBlocks() *Blocks {
 
 // Write implements vfs.Blocks.
 func (b *Blocks) Write(
-	ctx context.Context, data []byte, _ blockstore.Note, w placement.Layout, hard bool,
+	ctx context.Context, data []byte, _ blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
 	if len(data) == 0 || len(data)%blockstore.Size != 0 {
 		return nil, fault.New("blocks write", fault.Invalid, "%d bytes", len(data))
@@ -88,7 +88,7 @@ func (b *Blocks) Write(
 
 // WriteAll implements vfs.Blocks.
 func (b *Blocks) WriteAll(
-	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
+	ctx context.Context, data [][]byte, notes []blockstore.ExtentOwner, w placement.Layout,
 ) (all [][]extent.Extent, err error) {
 	for i, p := range data {
 		es, err := b.Write(ctx, p, notes[i], w, false)
@@ -124,7 +124,7 @@ func (b *Blocks) Read(_ context.Context, s blockstore.Span, _ placement.Location
 }
 
 // Discard implements vfs.Blocks. It deletes the extent at once, so that a test notices if the extent is still needed.
-func (b *Blocks) Discard(s blockstore.Span, _ blockstore.Note, _ []cluster.PeerID) {
+func (b *Blocks) Discard(s blockstore.Span, _ blockstore.ExtentOwner, _ []cluster.PeerID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.extents, s.Extent)

@@ -92,15 +92,15 @@ func addSpace(o *vfs.Options) {
 		o.Room = ampleRoom{}
 	}
 	if o.Space == nil {
-		o.Space = func(placement.Layout) placement.Space {
-			return placement.Space{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 40}
+		o.Space = func(placement.Layout) placement.DriveSpace {
+			return placement.DriveSpace{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 40}
 		}
 	}
 	if o.WithoutTrash == nil {
 		o.WithoutTrash = o.Space
 	}
 	if o.ShownSpace == nil {
-		o.ShownSpace = func(_ context.Context, w placement.Layout) placement.Space { return o.WithoutTrash(w) }
+		o.ShownSpace = func(_ context.Context, w placement.Layout) placement.DriveSpace { return o.WithoutTrash(w) }
 	}
 }
 
@@ -135,7 +135,7 @@ type decliningCarrier struct{}
 
 var _ vfs.Carrier = decliningCarrier{}
 
-func (decliningCarrier) Seal([]byte, blockstore.Note, placement.Layout) (*blockstore.Extent, extent.Extent) {
+func (decliningCarrier) Seal([]byte, blockstore.ExtentOwner, placement.Layout) (*blockstore.Extent, extent.Extent) {
 	return nil, extent.Extent{}
 }
 

@@ -106,7 +106,7 @@ func (w *world) replace() {
 		next = w.extent(old.Off/512, old.Span.Count, 1+w.r.IntN(3))
 		next.Tail = old.Tail
 		w.blocks[next.Span.Extent] = slices.Clone(w.blocks[old.Span.Extent][old.Span.First*512:][:old.Span.Bytes()])
-		w.notes[next.Span.Extent] = blockstore.Note{Ino: uint64(i), Off: next.Off}
+		w.notes[next.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(i), Off: next.Off}
 	}
 	_, err := w.Apply(context.Background(), Replace{Ino: i, Old: []extent.Extent{old}, New: []extent.Extent{next}})
 	if err == nil {

@@ -18,7 +18,7 @@ import (
 // keeps the bytes from the far peers, the record names no peer at all, so that a read fails and shows no zeros.
 
 // farOnlyGoal marks such a record. No layout asks for so many copies.
-var farOnlyGoal = placement.Goal{Copies: math.MaxUint8}
+var farOnlyGoal = placement.RedundancyGoal{Copies: math.MaxUint8}
 
 func (rec record) farOnly() bool { return rec.goal == farOnlyGoal }
 func (rec record) nowhere() bool { return rec.farOnly() && len(rec.Location.Peers) == 0 }
@@ -50,7 +50,7 @@ var keepFarOnlyOp = describe(spec[KeepFarOnly]{
 	apply: plain((*apply).keepFarOnly),
 })
 
-func (a *apply) judge() (*placement.Judge, error) {
+func (a *apply) judge() (*placement.SafetyJudge, error) {
 	members, err := state.NewView(a.tx).Members()
 	return placement.NewJudge(members), err
 }
@@ -87,7 +87,7 @@ func (a *apply) keepFarOnly(op KeepFarOnly) error {
 }
 
 // leaveToFar makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
-func (a *apply) leaveToFar(n *node, rec record, j *placement.Judge) error {
+func (a *apply) leaveToFar(n *node, rec record, j *placement.SafetyJudge) error {
 	have, err := a.wholeCopies(rec)
 	far := rec.farFor(j)
 	if err != nil || len(j.Far()) == 0 || len(without(far, have)) > 0 {

@@ -66,11 +66,11 @@ func (s *Stripe) ShardOn(i int, id cluster.PeerID) (extent.Extent, bool) {
 
 // needsFarCopy reports whether repair must write the files of s anew, because it cannot restore the shards: too few
 // are left, or a peer that could take one has the far copy.
-func (s *Stripe) needsFarCopy(j *placement.Judge) bool {
+func (s *Stripe) needsFarCopy(j *placement.SafetyJudge) bool {
 	if len(s.Far) == 0 {
 		return false
 	}
-	v := j.Verdict(placement.Goal{Data: s.Data, Parity: s.Parity}, s.Peers)
+	v := j.Verdict(placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}, s.Peers)
 	return v.Spare() < 0 || (!v.Safe() && slices.ContainsFunc(s.Far, j.Counts))
 }
 

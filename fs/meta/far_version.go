@@ -10,8 +10,8 @@ import (
 	"dfs/net/wire"
 )
 
-// Bytes that only versions hold get no new far copy. The leader marks their records (placement.Goal.Version). No
-// snapshot ever sees a marked record, because a file loses its marks before it gets a name.
+// Bytes that only versions hold get no new far copy. The leader marks their records (placement.RedundancyGoal.Version).
+// No snapshot ever sees a marked record, because a file loses its marks before it gets a name.
 
 // KeepNear marks records of versions. It skips those that are gone.
 type KeepNear struct {

@@ -17,7 +17,7 @@ type Freeing struct {
 	Bytes map[cluster.PeerID]int64
 	Size  int64 // of the freed blocks, without copies and parity
 	// Missing has the data that repair would still have to copy, after a call of CountMissing.
-	Missing []placement.Missing
+	Missing []placement.RepairNeed
 	// Spans has the freed blocks of each peer, if the caller has made the map. A list ends after FreedSpansMax+1.
 	Spans map[cluster.PeerID][]blockstore.Span
 
@@ -65,9 +65,9 @@ func (v *Image) reachWithout(gone []Snapshot) (*reach, error) {
 }
 
 // CountMissing fills Missing. It must come before all deletions.
-func (f *Freeing) CountMissing(j *placement.Judge) error {
+func (f *Freeing) CountMissing(j *placement.SafetyJudge) error {
 	byPeers := map[string][]int{}
-	add := func(key []byte, g placement.Goal, peers []cluster.PeerID, blocks uint64) {
+	add := func(key []byte, g placement.RedundancyGoal, peers []cluster.PeerID, blocks uint64) {
 		if !j.Verdict(g, peers).Repairable {
 			return
 		}
@@ -81,7 +81,7 @@ func (f *Freeing) CountMissing(j *placement.Judge) error {
 	if err == nil {
 		err = eachStripes(f.v.r, func(b stripes) {
 			key := stripesKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers, Far: b.far})
-			add(key, placement.Goal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
+			add(key, placement.RedundancyGoal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
 		})
 	}
 

@@ -54,7 +54,7 @@ func (c counters) encode() []byte {
 // bucket counts the extents, and their blocks, with one goal on one set of peers. The buckets tell
 // how many extents are not safe, whatever members join or leave.
 type bucket struct {
-	goal    placement.Goal
+	goal    placement.RedundancyGoal
 	peers   []cluster.PeerID // sorted
 	extents uint64
 	blocks  uint64
@@ -71,7 +71,7 @@ func (b bucket) state(members []cluster.PeerID) (have, want int) {
 }
 
 // bucketKey returns the key of a bucket. Zones and the mark of versions come last, and only if they are needed.
-func bucketKey(g placement.Goal, peers []cluster.PeerID) []byte {
+func bucketKey(g placement.RedundancyGoal, peers []cluster.PeerID) []byte {
 	b := append(prefix('h'), g.Copies)
 	for _, p := range sortPeers(slices.Clone(peers)) {
 		b = append(b, p[:]...)
@@ -86,12 +86,12 @@ func bucketKey(g placement.Goal, peers []cluster.PeerID) []byte {
 }
 
 // splitBucketKey is the inverse of bucketKey and of stripesKey. The far peers of stripes follow the others.
-func splitBucketKey(k []byte) (g placement.Goal, peers []cluster.PeerID) {
+func splitBucketKey(k []byte) (g placement.RedundancyGoal, peers []cluster.PeerID) {
 	if k[1] == 'j' {
-		g = placement.Goal{Data: k[2], Parity: k[3]}
+		g = placement.RedundancyGoal{Data: k[2], Parity: k[3]}
 		k = k[4:]
 	} else {
-		g = placement.Goal{Copies: k[2]}
+		g = placement.RedundancyGoal{Copies: k[2]}
 		k = k[3:]
 	}
 

@@ -17,7 +17,7 @@ func (v *Image) StripesGoFar() (bool, error) {
 }
 
 // farFor returns the far members that should have the bytes of rec.
-func (rec record) farFor(j *placement.Judge) []cluster.PeerID {
+func (rec record) farFor(j *placement.SafetyJudge) []cluster.PeerID {
 	if rec.striped() {
 		return j.Far()
 	}
@@ -40,7 +40,7 @@ func (v *Image) waitsFor(far cluster.PeerID, rec record) (bool, error) {
 }
 
 // addFar counts data that the members in far should have, and that the given peers have.
-func (s *Safety) addFar(j *placement.Judge, far, peers []cluster.PeerID, a Amount) {
+func (s *Safety) addFar(j *placement.SafetyJudge, far, peers []cluster.PeerID, a Amount) {
 	if len(far) < len(j.Far()) {
 		s.KeptNear.plus(a)
 	}

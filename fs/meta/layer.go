@@ -33,7 +33,7 @@ func (w Writes) Each(fn func(key, value []byte, set bool)) {
 // concurrent use.
 type Layer struct {
 	below  reader
-	writes treap.Edit
+	writes treap.Editor
 	open   *atomic.Int32 // counts the layer until it is closed; may be nil
 }
 
@@ -117,7 +117,7 @@ func (l *Layer) Close() {
 	if l.open != nil {
 		l.open.Add(-1)
 		l.open = nil
-		l.writes = treap.Edit{}
+		l.writes = treap.Editor{}
 	}
 	if c, ok := l.below.(kv.Reader); ok {
 		c.Close()

@@ -28,7 +28,7 @@ const (
 // Awaited describes a logged extent without its bytes.
 type Awaited struct {
 	Span    blockstore.Span // the whole extent
-	Note    blockstore.Note
+	Note    blockstore.ExtentOwner
 	Waiting []cluster.PeerID // the peers that have not stored it yet
 	Stored  bool             // another peer has
 }
@@ -63,7 +63,7 @@ func loggedFields(f *wire.FieldCodec, x *blockstore.Extent) {
 	wire.OwnBytes(f, &x.Data, int(blockstore.SealedBytes(LoggedBlocks)))
 }
 
-func noteFields(f *wire.FieldCodec, n *blockstore.Note) {
+func noteFields(f *wire.FieldCodec, n *blockstore.ExtentOwner) {
 	wire.Uints(f, &n.Ino, &n.Session)
 	wire.Ints(f, &n.Off, &n.Time)
 }

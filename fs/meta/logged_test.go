@@ -20,7 +20,7 @@ func carrying(ino Ino, e extent.Extent) Commit {
 	e.Location.Blocks = n
 	return Commit{Ino: ino, Extents: []extent.Extent{e}, End: e.End(), Synced: true, Logged: &blockstore.Extent{
 		ID: e.Span.Extent, Data: data, Sums: blockstore.SumsOf(data, n, true), Key: 1,
-		Note: blockstore.Note{Ino: uint64(ino), Off: e.Off, Session: 1, Time: -5},
+		Note: blockstore.ExtentOwner{Ino: uint64(ino), Off: e.Off, Session: 1, Time: -5},
 	}}
 }
 

@@ -10,7 +10,7 @@ import (
 // Overlay has the writes of ops that a mount has tried, until the state contains them. The zero value is empty. It is
 // not safe for concurrent use, but its views may be read and closed while it changes.
 type Overlay struct {
-	writes treap.Edit
+	writes treap.Editor
 	views  atomic.Int32 // open ones
 
 	// All tries use the same memory.
@@ -30,7 +30,7 @@ func (o *Overlay) View(r kv.Reader, index uint64) *Image {
 }
 
 // edit returns the writes for a change. Usually no view is open, and the change need not copy any node of the tree.
-func (o *Overlay) edit() *treap.Edit {
+func (o *Overlay) edit() *treap.Editor {
 	if o.views.Load() > 0 {
 		o.writes.Tree()
 	}

@@ -16,10 +16,10 @@ import (
 // record is a stored extent of a file.
 type record struct {
 	extent.Extent
-	gen    uint64         // the file's TruncGen when it was written
-	goal   placement.Goal // of replicas, as the file's layout was then; see goalOf
-	shared bool           // its blocks are counted, and others may name them (share.go)
-	born   uint64         // the newest snapshot when a program wrote its bytes; 0: there was none (shadow.go)
+	gen    uint64                   // the file's TruncGen when it was written
+	goal   placement.RedundancyGoal // of replicas, as the file's layout was then; see goalOf
+	shared bool                     // its blocks are counted, and others may name them (share.go)
+	born   uint64                   // the newest snapshot when a program wrote its bytes; 0: there was none (shadow.go)
 }
 
 // One stored number has the copies of a record's goal, and above them these fields.
@@ -34,7 +34,7 @@ const versionBit = 1 << 16
 
 // goalOf returns the goal that new records of a file get. Zones are stored since level.Safety; without them a record
 // asks for as many as possible.
-func goalOf(r reader, file *Inode) (placement.Goal, error) {
+func goalOf(r reader, file *Inode) (placement.RedundancyGoal, error) {
 	g := file.Layout.Goal()
 	if g.Zones == 0 {
 		return g, nil
@@ -73,7 +73,7 @@ func decodeRecord(end int64, b []byte) (record, error) {
 	d := wire.NewReader(b)
 	rec := record{gen: d.Uint()}
 	copies := d.Uint()
-	rec.goal = placement.Goal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
+	rec.goal = placement.RedundancyGoal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
 	rec.shared = copies&sharedBit != 0
 	rec.born = copies >> bornShift
 	tail := d.Uint()

@@ -258,7 +258,7 @@ func (a *apply) recount(op Recount) error {
 	return nil
 }
 
-func (a *apply) setGoal(n *node, rec record, goal placement.Goal) error {
+func (a *apply) setGoal(n *node, rec record, goal placement.RedundancyGoal) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Judge returns the judge of the members in this state.
-func (v *Image) Judge() (*placement.Judge, error) {
+func (v *Image) Judge() (*placement.SafetyJudge, error) {
 	if v.judge == nil {
 		members, err := state.NewView(v.r).Members()
 		if err != nil {
@@ -64,7 +64,7 @@ func (v *Image) Safety() (s Safety, err error) {
 	}
 
 	err = eachStripes(v.r, func(b stripes) {
-		goal := placement.Goal{Data: b.data, Parity: b.parity}
+		goal := placement.RedundancyGoal{Data: b.data, Parity: b.parity}
 		verdict := j.Verdict(goal, b.peers)
 		s.addFar(j, far, b.far, b.lacking(int(b.data)))
 		s.add(verdict, b.peers, b.lacking(verdict.Want-verdict.Have+verdict.Crowded))

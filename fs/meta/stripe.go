@@ -367,7 +367,8 @@ func (a *apply) stripeOne(s *stripe, p Packed, leftOut []cluster.PeerID) error {
 		return err
 	}
 
-	next := record{gen: rec.gen, born: rec.born, goal: placement.Goal{Copies: n.Layout.Replicas()}, shared: true}
+	next := record{gen: rec.gen, born: rec.born, goal: placement.RedundancyGoal{Copies: n.Layout.Replicas()},
+		shared: true}
 	next.Location = placement.Location{Data: s.Data, Parity: s.Parity}
 
 	// A piece that crosses the end of a shard needs one record for each shard.

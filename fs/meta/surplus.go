@@ -23,7 +23,9 @@ func (v *Image) Surplus(leave []cluster.PeerID) (a Amount, err error) {
 	return a, err
 }
 
-func surplus(j *placement.Judge, g placement.Goal, v placement.Verdict, holders, leave []cluster.PeerID) (n int) {
+func surplus(
+	j *placement.SafetyJudge, g placement.RedundancyGoal, v placement.Verdict, holders, leave []cluster.PeerID,
+) (n int) {
 	if v.Have < v.Want || (v.Late > 0 && j.NeedsFar(g)) {
 		return 0
 	}

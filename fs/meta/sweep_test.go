@@ -8,8 +8,8 @@ import (
 )
 
 func init() {
-	meta.SweepKeeps = func(v *meta.Image, s blockstore.Span, n blockstore.Note) bool {
-		named, err := repair.Names(v, []pool.Stray{{Span: s, Note: n}})
+	meta.SweepKeeps = func(v *meta.Image, s blockstore.Span, n blockstore.ExtentOwner) bool {
+		named, err := repair.Names(v, []pool.OrphanReplica{{Span: s, Note: n}})
 		if err != nil {
 			panic(err)
 		}

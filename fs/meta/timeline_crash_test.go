@@ -8,7 +8,7 @@ import (
 
 // SweepKeeps is the verdict of the real sweep on an extent whose writer is gone. The file sweep_test.go sets it,
 // because the tests inside this package cannot import fs/repair.
-var SweepKeeps func(*Image, blockstore.Span, blockstore.Note) bool
+var SweepKeeps func(*Image, blockstore.Span, blockstore.ExtentOwner) bool
 
 // crash takes the store back to an earlier index, opens it again and replays the log. The state must be the same.
 // The daemon then has a new session, and the leader has forgotten its pruning.
@@ -35,7 +35,7 @@ func (w *timeline) crash() {
 func (w *timeline) sweep() {
 	v := w.view()
 	defer v.Close()
-	if SweepKeeps(v, w.extent(0, 1, 1).Span, blockstore.Note{Ino: uint64(w.aFile())}) {
+	if SweepKeeps(v, w.extent(0, 1, 1).Span, blockstore.ExtentOwner{Ino: uint64(w.aFile())}) {
 		w.t.Fatal("the sweep keeps an orphaned extent")
 	}
 	for id, data := range w.blocks {

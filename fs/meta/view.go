@@ -16,9 +16,9 @@ type Image struct {
 	index uint64
 	last  Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
 
-	stripe Stripe           // the stripe read last, cached; empty if its field Data is 0
-	judge  *placement.Judge // cached; nil before its first use
-	state  withSnapshots    // r points here, which saves an allocation
+	stripe Stripe                 // the stripe read last, cached; empty if its field Data is 0
+	judge  *placement.SafetyJudge // cached; nil before its first use
+	state  withSnapshots          // r points here, which saves an allocation
 }
 
 var _ View = (*Image)(nil)

@@ -110,9 +110,9 @@ type convertibles struct {
 
 	file  Inode
 	cs    cuts
-	goal  placement.Goal // of its new records
-	known bool           // busy is known
-	busy  bool           // the file has unsynced commits
+	goal  placement.RedundancyGoal // of its new records
+	known bool                     // busy is known
+	busy  bool                     // the file has unsynced commits
 	found Convertibles
 	live  map[blockstore.ID]uint32 // see liveOf
 }

@@ -20,7 +20,7 @@ type Place struct {
 type Short struct {
 	Ino    Ino
 	Extent extent.Extent
-	Goal   placement.Goal
+	Goal   placement.RedundancyGoal
 	Born   uint64 // snapshots with higher numbers may see it
 	placement.Verdict
 }
@@ -69,8 +69,8 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 }
 
 // repairs returns the missing shards of s, or else a crowded one. It returns none if s must become replicas.
-func (s *Stripe) repairs(j *placement.Judge) (list []Short) {
-	goal := placement.Goal{Data: s.Data, Parity: s.Parity}
+func (s *Stripe) repairs(j *placement.SafetyJudge) (list []Short) {
+	goal := placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}
 	verdict := j.Verdict(goal, s.Peers)
 	if verdict.Safe() || len(s.Peers) > j.Members() || s.needsFarCopy(j) {
 		return nil

@@ -28,21 +28,21 @@ type world struct {
 	held   map[held]bool // blocks that peers ever received
 	freed  map[held]bool // blocks that peers were told to delete
 
-	notes   map[blockstore.ID]blockstore.Note // of the extents that were written for one file
-	swept   map[blockstore.ID]bool            // extents that a sweep has deleted
-	limited map[Ino]bool                      // directories with a quota; nil: there never was one
+	notes   map[blockstore.ID]blockstore.ExtentOwner // of the extents that were written for one file
+	swept   map[blockstore.ID]bool                   // extents that a sweep has deleted
+	limited map[Ino]bool                             // directories with a quota; nil: there never was one
 }
 
 func newWorld(t *testing.T, seed, run uint64) *world {
 	return &world{drive: newDrive(t, 4), m: newModel(), r: rand.New(rand.NewPCG(seed, run)),
 		blocks: map[blockstore.ID][]byte{}, held: map[held]bool{}, freed: map[held]bool{},
-		notes: map[blockstore.ID]blockstore.Note{}, swept: map[blockstore.ID]bool{}}
+		notes: map[blockstore.ID]blockstore.ExtentOwner{}, swept: map[blockstore.ID]bool{}}
 }
 
 // store gives the peers of a new extent its bytes.
 func (w *world) store(ino Ino, e extent.Extent, data []byte) {
 	w.blocks[e.Span.Extent] = slices.Clone(data)
-	w.notes[e.Span.Extent] = blockstore.Note{Ino: uint64(ino), Off: e.Off}
+	w.notes[e.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(ino), Off: e.Off}
 	each(e.Span, e.Location.Peers, func(h held) { w.held[h] = true })
 }
 

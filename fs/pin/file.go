@@ -21,10 +21,10 @@ type stored struct {
 	Groups []uint32 `json:"groups"`
 }
 
-const place = "pins 1" // see crypt.Local.Seal
+const place = "pins 1" // see crypt.LocalCipher.Seal
 
 // load returns fault.Corrupt for a damaged list.
-func load(file string, cipher *crypt.Local) (pins []Pin, err error) {
+func load(file string, cipher *crypt.LocalCipher) (pins []Pin, err error) {
 	what := "list of pins " + file
 	sealed, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -45,7 +45,7 @@ func load(file string, cipher *crypt.Local) (pins []Pin, err error) {
 	return pins, nil
 }
 
-func store(file string, cipher *crypt.Local, pins []Pin) error {
+func store(file string, cipher *crypt.LocalCipher, pins []Pin) error {
 	list := []stored{}
 	for _, p := range pins {
 		list = append(list, stored{Path: []byte(p.Path), UID: p.UID, Groups: p.Groups})

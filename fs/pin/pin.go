@@ -48,7 +48,7 @@ type Rights interface {
 // Options are the parts that a Set uses. All are required.
 type Options struct {
 	File     string // the list of pins
-	Cipher   *crypt.Local
+	Cipher   *crypt.LocalCipher
 	Cache    *cache.Cache
 	Touched  *watch.Touched
 	View     func() (*meta.Image, error) // returns the newest state

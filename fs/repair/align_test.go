@@ -183,7 +183,7 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 		next := e
 		three := r.extents(inos[i-1])[0].Location.Peers
 		to := r.ids[slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(three, id) })]
-		if err := r.pool.Copy(ctx, e.Span, blockstore.Note{Ino: uint64(inos[i])}, e.Location, to); err != nil {
+		if err := r.pool.Copy(ctx, e.Span, blockstore.ExtentOwner{Ino: uint64(inos[i])}, e.Location, to); err != nil {
 			t.Fatal(err)
 		}
 		next.Location.Peers = []cluster.PeerID{e.Location.Peers[0], to}

@@ -12,9 +12,10 @@ import (
 )
 
 // put writes data for a file without committing it.
-func (r *rig) put(ino meta.Ino, data []byte) []pool.Piece {
+func (r *rig) put(ino meta.Ino, data []byte) []pool.WrittenExtent {
 	r.t.Helper()
-	pieces, err := r.pool.Write(ctx, data, blockstore.Note{Ino: uint64(ino), Session: r.session}, r.stat(ino).Layout)
+	pieces, err := r.pool.Write(ctx, data, blockstore.ExtentOwner{Ino: uint64(ino), Session: r.session},
+		r.stat(ino).Layout)
 	if err != nil {
 		r.t.Fatal(err)
 	}

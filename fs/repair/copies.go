@@ -239,7 +239,7 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 		return err
 	}
 
-	note := blockstore.Note{Ino: uint64(p.Ino), Off: p.Extent.Off, Time: int64(file.Mtime)}
+	note := blockstore.ExtentOwner{Ino: uint64(p.Ino), Off: p.Extent.Off, Time: int64(file.Mtime)}
 	e := p.Extent
 	if e.Location.Striped() { // there are too few peers for its stripe
 		return rp.rewrite(ctx, p, note, file)
@@ -344,7 +344,7 @@ func (rp *Repairer) sharers(policy placement.Policy, p *Plan, shared []meta.Hold
 }
 
 // rewrite writes a piece of an extent as new extents.
-func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode) error {
+func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.ExtentOwner, file meta.Inode) error {
 	e := p.Extent
 	if placement.JudgeOf(rp.o.Members()).NeedsDrained(file.Layout, e.Location) {
 		return fault.New("raise", fault.Unreachable, "too few peers are left to replace the drained ones")
@@ -441,7 +441,7 @@ func (rp *Repairer) spareLine(p *Plan, members cluster.View) error {
 
 // writePart writes the bytes at note.Off as new extents, and adds these to p.
 func (rp *Repairer) writePart(
-	ctx context.Context, p *Plan, data []byte, tail uint16, note blockstore.Note, file meta.Inode,
+	ctx context.Context, p *Plan, data []byte, tail uint16, note blockstore.ExtentOwner, file meta.Inode,
 ) error {
 	write := rp.o.Pool.Write
 	if p.around {

@@ -304,7 +304,7 @@ func TestRaiseWithALongerCopyInTheWay(t *testing.T) {
 	r, ino, data := lonely(t, 8)
 	r.setAway(false, r.ids[1])
 	e := r.extents(ino)[0]
-	if err := r.pool.Copy(ctx, e.Span, blockstore.Note{Ino: uint64(ino)}, e.Location, r.ids[1]); err != nil {
+	if err := r.pool.Copy(ctx, e.Span, blockstore.ExtentOwner{Ino: uint64(ino)}, e.Location, r.ids[1]); err != nil {
 		t.Fatal(err)
 	}
 	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3 * 512})

@@ -38,7 +38,7 @@ func (r endRig) named(search bool) bool {
 }
 
 func (r endRig) writeFromStart(n int) meta.Op {
-	pieces, err := r.pool.Write(ctx, blocks(n, 2), blockstore.Note{Ino: uint64(r.ino)}, two)
+	pieces, err := r.pool.Write(ctx, blocks(n, 2), blockstore.ExtentOwner{Ino: uint64(r.ino)}, two)
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -35,7 +35,8 @@ func newEndRig(t *testing.T, w placement.Layout) endRig {
 // growth returns a commit that adds endBlocks to the file.
 func (r endRig) growth() meta.Commit {
 	st := r.stat(r.ino)
-	pieces, err := r.pool.Write(ctx, blocks(endBlocks, 1), blockstore.Note{Ino: uint64(r.ino), Off: st.Size}, st.Layout)
+	pieces, err := r.pool.Write(ctx, blocks(endBlocks, 1), blockstore.ExtentOwner{Ino: uint64(r.ino), Off: st.Size},
+		st.Layout)
 	if err != nil {
 		r.t.Fatal(err)
 	}

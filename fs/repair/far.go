@@ -52,7 +52,7 @@ func (s *lines) to(p *cluster.Peer) *line {
 }
 
 // send copies a whole extent to a far peer, at its rate.
-func (rp *Repairer) send(ctx context.Context, o pool.Order, to cluster.PeerID) error {
+func (rp *Repairer) send(ctx context.Context, o pool.CopyRequest, to cluster.PeerID) error {
 	members := rp.o.Members()
 	p := members.Find(to)
 	if !placement.Takes(p, o.Span.Count) {
@@ -98,7 +98,7 @@ func (rp *Repairer) FarHolders(w placement.Layout, old extent.Map) ([]cluster.Pe
 // CopyFar copies new extents to far peers, syncs them there, and adds these peers to their locations. If it fails, it
 // deletes the extents on all peers.
 func (rp *Repairer) CopyFar(
-	ctx context.Context, pieces []pool.Piece, note blockstore.Note, far []cluster.PeerID,
+	ctx context.Context, pieces []pool.WrittenExtent, note blockstore.ExtentOwner, far []cluster.PeerID,
 ) error {
 	if len(far) == 0 {
 		return nil
@@ -107,7 +107,7 @@ func (rp *Repairer) CopyFar(
 	errs := make([]error, len(pieces))
 	EachCopy(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
 		x := &pieces[i]
-		o := pool.Order{Span: x.Span, Note: note, From: x.Location}
+		o := pool.CopyRequest{Span: x.Span, Note: note, From: x.Location}
 		o.Note.Off += x.Off
 		for _, id := range Without(far, x.Location.Peers) {
 			errs[i] = errors.Join(errs[i], rp.send(ctx, o, id))
@@ -126,7 +126,7 @@ func (rp *Repairer) CopyFar(
 
 // copyLate is copy for the replica of the far peer p.late.
 func (rp *Repairer) copyLate(
-	ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode, shared []meta.Holding,
+	ctx context.Context, p *Plan, note blockstore.ExtentOwner, file meta.Inode, shared []meta.Holding,
 ) error {
 	e := p.Extent
 	switch i := slices.Index(PeersOf(shared), p.late); {
@@ -136,7 +136,7 @@ func (rp *Repairer) copyLate(
 	case slices.Contains(p.Dropping, p.late):
 		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.late.Short())
 	default:
-		err := rp.send(ctx, pool.Order{Span: e.Span, Note: note, From: e.Location}, p.late)
+		err := rp.send(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, p.late)
 		if errors.Is(err, fault.Exist) { // see copy
 			return rp.rewrite(ctx, p, note, file)
 		} else if err != nil {
@@ -167,12 +167,14 @@ func (rp *Repairer) StripeHolders(w placement.Layout, pieces []meta.Convertible)
 }
 
 // SendStripe copies the data shards of a stripe to far peers, and syncs them there.
-func (rp *Repairer) SendStripe(ctx context.Context, s *meta.Stripe, note blockstore.Note, far ...cluster.PeerID) error {
+func (rp *Repairer) SendStripe(
+	ctx context.Context, s *meta.Stripe, note blockstore.ExtentOwner, far ...cluster.PeerID,
+) error {
 	since := rp.o.Pool.Moment()
 	for _, id := range far {
 		for i := range int(s.Data) {
 			e := s.Shard(i)
-			if err := rp.send(ctx, pool.Order{Span: e.Span, Note: note, From: e.Location}, id); err != nil {
+			if err := rp.send(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, id); err != nil {
 				return err
 			}
 		}
@@ -210,7 +212,7 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 	if len(p.Dropping) > 0 || slices.Contains(s.Peers, to) {
 		return fault.New("far copy", fault.Busy, "%s must first give up its shard", to.Short())
 	}
-	note := blockstore.Note{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()} // see copyShard
+	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()} // see copyShard
 	if err = rp.SendStripe(ctx, &s, note, to); err == nil {
 		_, err = rp.o.Propose(ctx, meta.AddFarShards{Stripe: id, Peer: to})
 	}

@@ -42,7 +42,7 @@ type Health struct {
 }
 
 // noteRot records whether only a read can clear a suspect. Known rot stays so while its disk is away.
-func (s *suspect) noteRot(c blockstore.Condition) {
+func (s *suspect) noteRot(c blockstore.ExtentHealth) {
 	s.rotten = len(c.Bad) > 0 || s.found == Rotten
 	if s.rotten && s.found == Missing {
 		s.found = Rotten
@@ -50,7 +50,7 @@ func (s *suspect) noteRot(c blockstore.Condition) {
 }
 
 // report reports a bad replica once.
-func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c blockstore.Condition) {
+func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c blockstore.ExtentHealth) {
 	h.mu.Lock()
 	s.noteRot(c)
 	h.mu.Unlock()

@@ -305,7 +305,7 @@ func (h *Healer) due() (list []*suspect, wait time.Duration) {
 
 // healSome checks and heals a batch of suspects, and settles them unless it fails. Only Run works on suspects.
 func (h *Healer) healSome(ctx context.Context, list []*suspect, settle func(*suspect, outcome, error)) error {
-	conds := make([]blockstore.Condition, len(list))
+	conds := make([]blockstore.ExtentHealth, len(list))
 	errs := make([]error, len(list))
 	Each(len(list), func(i int) { conds[i], errs[i] = h.examine(ctx, list[i]) })
 
@@ -340,14 +340,14 @@ func (h *Healer) healSome(ctx context.Context, list []*suspect, settle func(*sus
 }
 
 // examine reads a suspect, unless it was only missing and has come back with its disk.
-func (h *Healer) examine(ctx context.Context, s *suspect) (blockstore.Condition, error) {
+func (h *Healer) examine(ctx context.Context, s *suspect) (blockstore.ExtentHealth, error) {
 	h.mu.Lock()
 	lacked := s.lacked
 	h.mu.Unlock()
 	if len(lacked) > 0 && !s.rotten {
 		if live, err := h.Store.Live(ctx, s.id); err == nil && len(lacked.Minus(live)) == 0 {
 			s.ino = noFile
-			return blockstore.Condition{Live: live}, nil
+			return blockstore.ExtentHealth{Live: live}, nil
 		}
 	}
 	return h.Store.Examine(ctx, s.id)
@@ -355,7 +355,7 @@ func (h *Healer) examine(ctx context.Context, s *suspect) (blockstore.Condition,
 
 // noteCondition records a check. It lets the table forget a missing extent that the overflow has: each scrub reports
 // all of these again.
-func (h *Healer) noteCondition(s *suspect, c blockstore.Condition) {
+func (h *Healer) noteCondition(s *suspect, c blockstore.ExtentHealth) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.noteRot(c)
@@ -373,7 +373,7 @@ func (h *Healer) noteCondition(s *suspect, c blockstore.Condition) {
 
 // place finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over all
 // maps.
-func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condition) {
+func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.ExtentHealth) {
 	lost := map[blockstore.ID]*suspect{}
 	for i, s := range list {
 		if s.ino == 0 && conds[i].Noted {

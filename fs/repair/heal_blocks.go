@@ -16,7 +16,7 @@ import (
 )
 
 // heal heals one suspect as far as possible. c is its condition from before v.
-func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blockstore.Condition) (outcome, error) {
+func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blockstore.ExtentHealth) (outcome, error) {
 	switch s.ino {
 	case 0:
 		return unknown, nil
@@ -107,7 +107,7 @@ func (h *Healer) awaits(v *meta.Image, s *suspect) (bool, error) {
 
 // mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
 // replica of a plain extent ends with the last known piece, and could not take that part later.
-func (h *Healer) mayBePartial(v *meta.Image, s *suspect, c blockstore.Condition, piece meta.MapEntry) (bool, error) {
+func (h *Healer) mayBePartial(v *meta.Image, s *suspect, c blockstore.ExtentHealth, piece meta.MapEntry) (bool, error) {
 	if l := piece.Extent.Location; c.Noted || s.sought || l.Sealed() || l.Striped() {
 		return false, nil
 	}
@@ -135,7 +135,9 @@ func (h *Healer) whole(s *suspect) outcome {
 
 // pieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that share
 // it. The second result is the number of parts for the suspect's file.
-func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) (all []meta.MapEntry, own int, err error) {
+func (h *Healer) pieces(
+	v *meta.Image, s *suspect, c blockstore.ExtentHealth,
+) (all []meta.MapEntry, own int, err error) {
 	h.reading.Lock() // several suspects are healed at once with one view
 	defer h.reading.Unlock()
 	list, err := h.piecesOf(v, s)
@@ -149,7 +151,7 @@ func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) (all 
 // sharedPieces returns the parts of an extent that this peer should hold only for other files than the suspect's. list
 // has the parts for that file. The other files are unknown, so the pieces get the offset for which the extent was first
 // written.
-func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.Holding, list []meta.MapEntry) (
+func (h *Healer) sharedPieces(s *suspect, c blockstore.ExtentHealth, shared []meta.Holding, list []meta.MapEntry) (
 	more []meta.MapEntry,
 ) {
 	var wanted blockset.Set
@@ -235,7 +237,7 @@ func covered(list []meta.MapEntry) uint32 {
 }
 
 // lacks returns the blocks of pieces that a store in condition c does not have.
-func lacks(pieces []meta.MapEntry, c blockstore.Condition) (bad blockset.Set) {
+func lacks(pieces []meta.MapEntry, c blockstore.ExtentHealth) (bad blockset.Set) {
 	good := c.Live.Minus(c.Bad)
 	for _, k := range pieces {
 		bad = bad.Union(blocksOf(k.Extent).Minus(good))
@@ -268,10 +270,10 @@ func (g *fetchedBlocks) add(r blockset.Run, b []byte) {
 	g.set = g.set.Add(r)
 }
 
-func (g *fetchedBlocks) patch(s *suspect, pieces []meta.MapEntry, c blockstore.Condition) blockstore.Patch {
+func (g *fetchedBlocks) patch(s *suspect, pieces []meta.MapEntry, c blockstore.ExtentHealth) blockstore.RepairPatch {
 	l := pieces[0].Extent.Location
-	p := blockstore.Patch{ID: s.id, Blocks: c.Blocks, Set: g.set, Key: l.Key}
-	p.Note = blockstore.Note{
+	p := blockstore.RepairPatch{ID: s.id, Blocks: c.Blocks, Set: g.set, Key: l.Key}
+	p.Note = blockstore.ExtentOwner{
 		Ino: uint64(s.ino), Off: pieces[0].Extent.Off - int64(pieces[0].Extent.Span.First)*blockstore.Size,
 	}
 
@@ -385,7 +387,7 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set blockset.Set) erro
 		if err != nil {
 			return err
 		}
-		pieces, _, err := h.pieces(v, s, blockstore.Condition{})
+		pieces, _, err := h.pieces(v, s, blockstore.ExtentHealth{})
 		for _, k := range pieces {
 			set = set.Minus(blocksOf(k.Extent))
 		}
@@ -412,7 +414,7 @@ func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces [
 		if err := h.MoveShard(ctx, pieces[0].Extent); err != nil {
 			return again, err // readers rebuild the shard meanwhile
 		}
-		h.tell(s, Retired, pieces, lacks(pieces, blockstore.Condition{}))
+		h.tell(s, Retired, pieces, lacks(pieces, blockstore.ExtentHealth{}))
 		return retired, nil
 	}
 
@@ -432,7 +434,7 @@ func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces [
 		}
 	}
 
-	h.tell(s, Retired, pieces, lacks(pieces, blockstore.Condition{}))
+	h.tell(s, Retired, pieces, lacks(pieces, blockstore.ExtentHealth{}))
 	return retired, nil
 }
 

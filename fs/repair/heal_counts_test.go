@@ -19,9 +19,9 @@ type unplugged struct {
 	away atomic.Bool
 }
 
-func (u *unplugged) Examine(ctx context.Context, id blockstore.ID) (blockstore.Condition, error) {
+func (u *unplugged) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
 	if u.away.Load() {
-		return blockstore.Condition{}, nil
+		return blockstore.ExtentHealth{}, nil
 	}
 	return u.HealedStore.Examine(ctx, id)
 }

@@ -29,7 +29,7 @@ func isWhole(k meta.MapEntry) bool {
 //
 // It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
 // blocks, while those of the shadow are counted as shared.
-func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.Condition) error {
+func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.ExtentHealth) error {
 	wanted := map[meta.Ino]map[blockstore.ID][]meta.MapEntry{}
 	live := map[*suspect]meta.Ino{}
 	for i, s := range list {
@@ -75,7 +75,7 @@ func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.Condi
 func (h *Healer) holds(k meta.MapEntry) bool { return slices.Contains(k.Extent.Location.Peers, h.Self) }
 
 // locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.
-func (s *suspect) locateQuickly(v *meta.Image, c blockstore.Condition) (found bool, err error) {
+func (s *suspect) locateQuickly(v *meta.Image, c blockstore.ExtentHealth) (found bool, err error) {
 	if s.ino == 0 || s.ino == noFile || s.ino == meta.Striped {
 		return true, nil
 	}

@@ -181,7 +181,7 @@ func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
 		}
 	}
 
-	if err = h.locate(v, queue, make([]blockstore.Condition, len(queue))); err == nil {
+	if err = h.locate(v, queue, make([]blockstore.ExtentHealth, len(queue))); err == nil {
 		w.queue = queue
 		w.at = next
 		w.done = done

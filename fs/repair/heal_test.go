@@ -25,7 +25,7 @@ type full struct {
 	kind fault.Kind // the error; Other means that it accepts them
 }
 
-func (f *full) Mend(ctx context.Context, p blockstore.Patch) error {
+func (f *full) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	f.mu.Lock()
 	kind := f.kind
 	f.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 // removedFiles is a drive whose files are all removed. Only the trash or a snapshot holds their bytes.
 type removedFiles struct {
 	*yesterday
-	ring   *crypt.Ring
+	ring   *crypt.KeyRing
 	sealed atomic.Bool
 }
 

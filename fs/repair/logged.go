@@ -160,9 +160,9 @@ func (rp *Repairer) excused() (map[cluster.PeerID][]blockstore.ID, error) {
 		return nil, err
 	}
 	list = slices.DeleteFunc(list, func(w meta.Awaited) bool { return len(Without(w.Waiting, members)) == 0 })
-	strays := make([]pool.Stray, len(list))
+	strays := make([]pool.OrphanReplica, len(list))
 	for i, w := range list {
-		strays[i] = pool.Stray{Span: w.Span, Note: w.Note}
+		strays[i] = pool.OrphanReplica{Span: w.Span, Note: w.Note}
 	}
 	named, err := Names(v, strays)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Logged and Awaits implement pool.Logged.
+// Logged and Awaits implement pool.LoggedExtents.
 func (r *rig) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	v := r.image()
 	defer v.Close()
@@ -50,11 +50,12 @@ func (s indexed) Put(ctx context.Context, b ...blockstore.Extent) error {
 
 // writeLogged is like write, but the commit carries the bytes if the pool allows that.
 func (r *rig) writeLogged(ino meta.Ino, off int64, data []byte) (meta.Result, error) {
-	x, piece := r.pool.Seal(data, blockstore.Note{Ino: uint64(ino), Off: off, Session: r.session}, r.stat(ino).Layout)
+	x, piece := r.pool.Seal(data, blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session},
+		r.stat(ino).Layout)
 	if x == nil {
 		return r.write(ino, off, data)
 	}
-	op := r.commit(ino, off, []pool.Piece{piece})
+	op := r.commit(ino, off, []pool.WrittenExtent{piece})
 	op.Logged = x
 	op.Synced = true
 	return r.apply(op)
@@ -164,7 +165,7 @@ func TestWritesThatAreNotLogged(t *testing.T) {
 	r, _, data, _ := withLogged(t)
 	expect := func(why string, w placement.Layout) {
 		t.Helper()
-		if x, _ := r.pool.Seal(data[:blockstore.Size], blockstore.Note{}, w); x != nil {
+		if x, _ := r.pool.Seal(data[:blockstore.Size], blockstore.ExtentOwner{}, w); x != nil {
 			t.Errorf("logged with %s", why)
 		}
 	}

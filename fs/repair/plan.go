@@ -124,7 +124,7 @@ func (w *PieceCounts) Count(v *meta.Image, s meta.Short) (int, error) {
 }
 
 // Written notes the pieces that a session has written for the bytes from off on. The last one gets the tail.
-func (p *Plan) Written(session uint64, pieces []pool.Piece, off int64, tail uint16) {
+func (p *Plan) Written(session uint64, pieces []pool.WrittenExtent, off int64, tail uint16) {
 	p.Session = session
 	for _, x := range pieces {
 		p.Next = append(p.Next, extent.Extent{Off: off + x.Off, Span: x.Span, Location: x.Location})

@@ -16,7 +16,7 @@ import (
 // ReclaimedStore is the part of a peer's own store that a Reclaimer uses.
 type ReclaimedStore interface {
 	Indexed
-	Examine(context.Context, blockstore.ID) (blockstore.Condition, error)
+	Examine(context.Context, blockstore.ID) (blockstore.ExtentHealth, error)
 	// Keep makes sure that no earlier delete or power cut removes the blocks that the store has of some extents now.
 	Keep(context.Context, ...blockstore.ID) error
 }
@@ -123,7 +123,7 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 }
 
 // helps reports whether a copy on this peer brings data closer to its goal.
-func (r *Reclaimer) helps(j *placement.Judge, g placement.Goal, holders []cluster.PeerID) bool {
+func (r *Reclaimer) helps(j *placement.SafetyJudge, g placement.RedundancyGoal, holders []cluster.PeerID) bool {
 	now := j.Verdict(g, holders)
 	then := j.Verdict(g, append(slices.Clip(holders), r.Self))
 	return now.Have < min(now.Want, then.Have) || then.Crowded < now.Crowded || then.Late < now.Late

@@ -30,14 +30,22 @@ import (
 
 // Pool is the part of the data plane that repair uses.
 type Pool interface {
-	Copy(ctx context.Context, s blockstore.Span, note blockstore.Note, from placement.Location, to cluster.PeerID) error
+	Copy(
+		ctx context.Context, s blockstore.Span, note blockstore.ExtentOwner, from placement.Location, to cluster.PeerID,
+	) error
 	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	ReadStored(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	Verify(ctx context.Context, s blockstore.Span, l placement.Location, at cluster.PeerID) error
-	Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
-	WriteKeepingFree(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
-	WriteTo(ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID) (pool.Piece, error)
-	WriteStripe(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
+	Write(
+		ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	) ([]pool.WrittenExtent, error)
+	WriteKeepingFree(
+		ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	) ([]pool.WrittenExtent, error)
+	WriteTo(
+		ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
+	) (pool.WrittenExtent, error)
+	WriteStripe(ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
 		relieved ...cluster.PeerID) (pool.Stripe, error)
 	SyncEach(ctx context.Context, peers []cluster.PeerID) []error
 	Moment() uint64

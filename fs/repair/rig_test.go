@@ -38,7 +38,7 @@ type rig struct {
 	t       *testing.T
 	machine *state.Machine
 	pool    *pool.Pool
-	keys    pool.Keys
+	keys    pool.KeySource
 	ids     []cluster.PeerID
 	members []cluster.Member
 	stores  []*blockmem.Store
@@ -65,7 +65,7 @@ func newRig(t *testing.T, peers int) *rig {
 	return newRigWith(t, peers, keys(t))
 }
 
-func newRigWith(t *testing.T, peers int, keys pool.Keys) *rig {
+func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
 	t.Helper()
 	r := &rig{t: t, keys: keys, seqs: map[uint64]uint64{}, session: 1, away: map[cluster.PeerID]bool{}}
 	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}})
@@ -84,7 +84,7 @@ func newRigWith(t *testing.T, peers int, keys pool.Keys) *rig {
 }
 
 // keys decides at random whether the drive is encrypted: everything here holds for both.
-func keys(t *testing.T) pool.Keys {
+func keys(t *testing.T) pool.KeySource {
 	sealed := testenv.Seed(t)%2 == 0
 	t.Log("encrypted:", sealed)
 	return crypt.NewRing(func() (map[uint32]crypt.Key, error) {
@@ -329,7 +329,8 @@ func (r *rig) stat(ino meta.Ino) meta.Inode {
 // write writes whole blocks to a file at off, as a mount does.
 func (r *rig) write(ino meta.Ino, off int64, data []byte) (meta.Result, error) {
 	n := r.stat(ino)
-	pieces, err := r.pool.Write(ctx, data, blockstore.Note{Ino: uint64(ino), Off: off, Session: r.session}, n.Layout)
+	pieces, err := r.pool.Write(ctx, data, blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session},
+		n.Layout)
 	if err != nil {
 		return meta.Result{}, err
 	}
@@ -337,7 +338,7 @@ func (r *rig) write(ino meta.Ino, off int64, data []byte) (meta.Result, error) {
 }
 
 // commit returns the op that makes written pieces visible at off.
-func (r *rig) commit(ino meta.Ino, off int64, pieces []pool.Piece) meta.Commit {
+func (r *rig) commit(ino meta.Ino, off int64, pieces []pool.WrittenExtent) meta.Commit {
 	op := meta.Commit{Ino: ino, TruncGen: r.stat(ino).TruncGen}
 	for _, p := range pieces {
 		op.Extents = append(op.Extents, extent.Extent{Off: off + p.Off, Span: p.Span, Location: p.Location})

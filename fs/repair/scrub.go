@@ -65,7 +65,7 @@ type Scrubber struct {
 	checked time.Time // see GiveWay
 
 	// used only by Run
-	shared map[blockstore.ID]blockstore.Condition // shared extents that this pass has read since the last request
+	shared map[blockstore.ID]blockstore.ExtentHealth // shared extents that this pass has read since the last request
 }
 
 // ScrubState is the position of a scrub. It survives restarts.
@@ -339,7 +339,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 }
 
 // freed reports whether the blocks that a read has missed of a piece have left its file or this peer meanwhile.
-func (s *Scrubber) freed(k meta.MapEntry, found blockstore.Condition) bool {
+func (s *Scrubber) freed(k meta.MapEntry, found blockstore.ExtentHealth) bool {
 	v, err := s.View()
 	if err != nil {
 		return false
@@ -365,9 +365,9 @@ func sharedIn(v *meta.Image, list []meta.MapEntry) map[blockstore.ID]bool {
 }
 
 // remember keeps the condition of a shared extent for the other files that name it.
-func (s *Scrubber) remember(id blockstore.ID, c blockstore.Condition) {
+func (s *Scrubber) remember(id blockstore.ID, c blockstore.ExtentHealth) {
 	if s.shared == nil || len(s.shared) == scrubShared {
-		s.shared = map[blockstore.ID]blockstore.Condition{}
+		s.shared = map[blockstore.ID]blockstore.ExtentHealth{}
 	}
 	s.shared[id] = c
 }

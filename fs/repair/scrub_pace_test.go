@@ -24,10 +24,10 @@ type hardDisk struct {
 	reads []time.Time
 }
 
-func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.Condition, error) {
+func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.ExtentHealth, error) {
 	d.reads = append(d.reads, time.Now())
 	time.Sleep(extentTime)
-	return blockstore.Condition{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
+	return blockstore.ExtentHealth{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
 }
 
 // The default hours verify 8 TB in two weeks, although the machine is off for two days. The store and the hours have a

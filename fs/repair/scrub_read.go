@@ -20,7 +20,7 @@ type scrubRead struct {
 	id    blockstore.ID
 	ended chan struct{} // closed when the fields below are final
 	made  bool          // false if the pass has to wait, or after an error
-	found blockstore.Condition
+	found blockstore.ExtentHealth
 	err   error
 }
 

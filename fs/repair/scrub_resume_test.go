@@ -20,10 +20,10 @@ type failsOnce struct {
 	id blockstore.ID
 }
 
-func (f *failsOnce) Examine(ctx context.Context, id blockstore.ID) (blockstore.Condition, error) {
+func (f *failsOnce) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
 	if id == f.id {
 		f.id = blockstore.ID{}
-		return blockstore.Condition{}, fault.New("examine", fault.Timeout, "the disk hangs")
+		return blockstore.ExtentHealth{}, fault.New("examine", fault.Timeout, "the disk hangs")
 	}
 	return f.Mender.Examine(ctx, id)
 }

@@ -165,7 +165,7 @@ type counted struct {
 	looks map[blockstore.ID]int
 }
 
-func (c counted) Examine(ctx context.Context, id blockstore.ID) (blockstore.Condition, error) {
+func (c counted) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
 	c.looks[id]++
 	return c.Mender.Examine(ctx, id)
 }

@@ -45,21 +45,21 @@ func (h *heads) serve(disk int, d time.Duration) {
 	<-h.turns[disk]
 }
 
-func (h *heads) Examine(ctx context.Context, id blockstore.ID) (blockstore.Condition, error) {
+func (h *heads) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
 	h.reads.Add(1)
 	h.crowded.Add(int64(len(h.turns[h.DiskOf(ctx, id)])))
 	h.serve(h.DiskOf(ctx, id), h.extent)
-	return blockstore.Condition{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
+	return blockstore.ExtentHealth{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
 }
 
 // scrubOf returns a scrubber for so many full extents on so many disks, with the default hours.
 func scrubOf(t *testing.T, h *heads, disks, extents int) *scrubbed {
 	r := newRig(t, 1)
 	ino := r.file("f", placement.Layout{Copies: 1})
-	var pieces []pool.Piece
+	var pieces []pool.WrittenExtent
 	for i := range extents {
 		span := blockstore.Span{Extent: blockstore.ID{1, byte(i >> 8), byte(i)}, Count: blockstore.MaxBlocks}
-		pieces = append(pieces, pool.Piece{Off: int64(i) * fullExtent, Span: span,
+		pieces = append(pieces, pool.WrittenExtent{Off: int64(i) * fullExtent, Span: span,
 			Location: placement.Location{Data: 1, Peers: r.ids}})
 		if len(pieces) == 256 || i == extents-1 {
 			r.do(r.commit(ino, 0, pieces))

@@ -85,7 +85,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *Plan, taken *chosen) error
 	}
 
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
-	note := blockstore.Note{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
+	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
 	if err = rp.o.Pool.Copy(ctx, e.Span, note, e.Location, to); rp.metDamage(e, err) {
 		err = rp.copyRemains(ctx, p, to)
 	}

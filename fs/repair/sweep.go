@@ -20,7 +20,7 @@ import (
 type SweptStore interface {
 	blockstore.Store
 	blockstore.Lister
-	blockstore.NoteReader
+	blockstore.OwnerReader
 }
 
 // Sweeper deletes orphaned extents from a peer's own store. Their writer died after writing them and before the commit.
@@ -148,12 +148,12 @@ func (s *Sweeper) step(ctx context.Context, part []storedExtent) (swept int, err
 }
 
 // readNotes returns the extents that were not seen in a map, with their notes.
-func (s *Sweeper) readNotes(ctx context.Context, part []storedExtent) (list []pool.Stray, err error) {
+func (s *Sweeper) readNotes(ctx context.Context, part []storedExtent) (list []pool.OrphanReplica, err error) {
 	for _, stored := range part {
 		if stored.mapped {
 			continue
 		}
-		x := pool.Stray{Span: blockstore.Span{Extent: stored.id}}
+		x := pool.OrphanReplica{Span: blockstore.Span{Extent: stored.id}}
 		x.Note, x.Span.Count, err = s.Store.NoteOf(ctx, stored.id)
 		switch {
 		case err == nil:
@@ -167,7 +167,7 @@ func (s *Sweeper) readNotes(ctx context.Context, part []storedExtent) (list []po
 }
 
 // sweep deletes the orphans of list, which was read from the store before.
-func (s *Sweeper) sweep(ctx context.Context, list []pool.Stray) (int, error) {
+func (s *Sweeper) sweep(ctx context.Context, list []pool.OrphanReplica) (int, error) {
 	sessions, v, err := s.Latest(ctx)
 	if err != nil {
 		return 0, err
@@ -185,10 +185,10 @@ func (s *Sweeper) sweep(ctx context.Context, list []pool.Stray) (int, error) {
 }
 
 // orphansOf returns the orphans in list. v must be newer than list.
-func (s *Sweeper) orphansOf(v *meta.Image, sessions []uint64, list []pool.Stray) (
+func (s *Sweeper) orphansOf(v *meta.Image, sessions []uint64, list []pool.OrphanReplica) (
 	orphans []blockstore.Span, err error,
 ) {
-	var over []pool.Stray
+	var over []pool.OrphanReplica
 	for _, x := range list {
 		if x.Note.Ino == 0 || slices.Contains(sessions, x.Note.Session) {
 			continue
@@ -241,7 +241,7 @@ func findInAllMaps(v *meta.Image, shown map[blockstore.ID]bool) error {
 
 // Names reports for each extent whether v names it, in the file that it was written for or in another. It also counts
 // an extent that unsynced commits have replaced, because Stable will free it.
-func Names(v *meta.Image, list []pool.Stray) ([]bool, error) {
+func Names(v *meta.Image, list []pool.OrphanReplica) ([]bool, error) {
 	named := make([]bool, len(list))
 	replaced := map[uint64]map[blockstore.ID]bool{} // by file, extents that unsynced commits have replaced
 	// By file, extents that were not found near their offset; true if found elsewhere.
@@ -287,7 +287,7 @@ func Names(v *meta.Image, list []pool.Stray) ([]bool, error) {
 
 // near reports whether x is shared, or named at the offset that it was written for, as it almost always is. This check
 // is fast.
-func near(v *meta.Image, x pool.Stray) (bool, error) {
+func near(v *meta.Image, x pool.OrphanReplica) (bool, error) {
 	if shared, err := v.Shared(x.Span.Extent); err != nil || len(shared) > 0 {
 		return true, err // other files share it
 	}

@@ -76,7 +76,7 @@ func (r *rig) sweepAll() (n int) {
 func (r *rig) stray(ino meta.Ino, off int64) {
 	r.t.Helper()
 	if _, err := r.pool.Write(ctx, blocks(3, 77),
-		blockstore.Note{Ino: uint64(ino), Off: off, Session: r.session}, two); err != nil {
+		blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session}, two); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -154,7 +154,8 @@ func TestSweepDeletesOrphansOfABusyFile(t *testing.T) {
 func TestSweepSearchesTheWholeFile(t *testing.T) {
 	r := newRig(t, 1)
 	ino := r.file("f", placement.Layout{Copies: 1})
-	pieces, err := r.pool.Write(ctx, blocks(2, 3), blockstore.Note{Ino: uint64(ino), Off: 1 << 30, Session: 1}, two)
+	pieces, err := r.pool.Write(ctx, blocks(2, 3), blockstore.ExtentOwner{Ino: uint64(ino), Off: 1 << 30, Session: 1},
+		two)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +174,7 @@ func TestSweepWorksInSteps(t *testing.T) {
 	ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 1})
 	r.mustWrite(ino, 0, blocks(1500, 1))
 	r.settle()
-	if _, err := r.pool.Write(ctx, blocks(1500, 2), blockstore.Note{Ino: uint64(ino), Session: 1},
+	if _, err := r.pool.Write(ctx, blocks(1500, 2), blockstore.ExtentOwner{Ino: uint64(ino), Session: 1},
 		placement.Layout{Copies: 1, UnitBlocks: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +209,7 @@ func TestSweepWorksInSteps(t *testing.T) {
 func TestSweepContinuesAfterARestart(t *testing.T) {
 	r := newRig(t, 1)
 	w := placement.Layout{Copies: 1, UnitBlocks: 1}
-	note := blockstore.Note{Ino: uint64(r.file("f", w)), Session: 1}
+	note := blockstore.ExtentOwner{Ino: uint64(r.file("f", w)), Session: 1}
 	if _, err := r.pool.Write(ctx, blocks(1500, 2), note, w); err != nil {
 		t.Fatal(err)
 	}
@@ -240,9 +241,9 @@ func (b blind) List(ctx context.Context, after blockstore.ID, fn func(blockstore
 	return b.list
 }
 
-func (b blind) NoteOf(ctx context.Context, id blockstore.ID) (blockstore.Note, uint32, error) {
+func (b blind) NoteOf(ctx context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
 	if b.note != nil {
-		return blockstore.Note{}, 0, b.note
+		return blockstore.ExtentOwner{}, 0, b.note
 	}
 	return b.SweptStore.NoteOf(ctx, id)
 }

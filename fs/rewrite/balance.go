@@ -352,7 +352,7 @@ func (rw *Rewriter) copyOver(ctx context.Context, m *move) error {
 	if m.packed {
 		return rw.unpack(ctx, m)
 	}
-	note := blockstore.Note{Ino: uint64(m.Ino), Off: m.Extent.Off, Time: time.Now().UnixNano()}
+	note := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: m.Extent.Off, Time: time.Now().UnixNano()}
 	return rw.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 

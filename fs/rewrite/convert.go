@@ -339,7 +339,7 @@ func (rw *Rewriter) makeStripe(
 	}
 
 	session := rw.repairer.Session()
-	note := blockstore.Note{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
+	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
 	s, err := rw.o.Pool.WriteStripe(ctx, data, note, w, relieved...)
 	if err != nil {
 		return 0, err

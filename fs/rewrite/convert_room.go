@@ -18,7 +18,9 @@ import (
 var errNoRoom = fault.New("convert", fault.NoSpace, "too few peers have room for a shard")
 
 // FreesRoom reports whether an extent with this note is a shard of a new stripe. Copies of shards have no session.
-func FreesRoom(n blockstore.Note) bool { return meta.Ino(n.Ino) == meta.Striped && n.Session != 0 }
+func FreesRoom(n blockstore.ExtentOwner) bool {
+	return meta.Ino(n.Ino) == meta.Striped && n.Session != 0
+}
 
 // findRoom checks that there are peers for the shards of a stripe. It returns those that may take one although they are
 // full, because they then lose replicas of at least that size.

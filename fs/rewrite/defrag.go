@@ -231,7 +231,7 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) erro
 		return err
 	}
 
-	note := blockstore.Note{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
+	note := blockstore.ExtentOwner{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
 		Time: int64(file.Mtime)}
 	since := rw.o.Pool.Moment()
 	pieces, err := rw.writeInstead(ctx, old, data, note, file.Layout)
@@ -265,8 +265,8 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) erro
 
 // writeInstead writes the extents that are to replace old, also to the far peers that have any of it.
 func (rw *Rewriter) writeInstead(
-	ctx context.Context, old extent.Map, data []byte, note blockstore.Note, w placement.Layout,
-) ([]pool.Piece, error) {
+	ctx context.Context, old extent.Map, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+) ([]pool.WrittenExtent, error) {
 	far, err := rw.repairer.FarHolders(w, old)
 	if err != nil {
 		return nil, err

@@ -233,7 +233,8 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 		return err
 	}
 
-	note := blockstore.Note{Ino: uint64(r.Ino), Off: old.Off, Session: e.repairer.Session(), Time: int64(file.Mtime)}
+	note := blockstore.ExtentOwner{Ino: uint64(r.Ino), Off: old.Off, Session: e.repairer.Session(),
+		Time: int64(file.Mtime)}
 	pieces, err := e.writeInstead(ctx, extent.Map{old}, data, note, file.Layout)
 	if err != nil {
 		return err

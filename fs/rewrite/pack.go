@@ -143,7 +143,8 @@ func (rw *Rewriter) packSmall(ctx context.Context, l *load) (int, error) {
 		return 0, fault.New("pack", fault.Unreachable, "none of %d pieces can be read", len(l.pieces))
 	}
 
-	note := blockstore.Note{Ino: uint64(meta.InPack), Session: rw.repairer.Session(), Time: time.Now().UnixNano()}
+	note := blockstore.ExtentOwner{Ino: uint64(meta.InPack), Session: rw.repairer.Session(),
+		Time: time.Now().UnixNano()}
 	x, err := rw.writeTo(ctx, data, note, l.peers)
 	if err != nil {
 		return 0, err
@@ -198,9 +199,9 @@ func (rw *Rewriter) haveRoom(peers []cluster.PeerID, blocks uint32) error {
 
 // writeTo writes an extent to peers, and reads it back from each near one.
 func (rw *Rewriter) writeTo(
-	ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID,
-) (pool.Piece, error) {
-	far := placement.JudgeOf(rw.o.Members()).FarAmong(placement.Goal{}, peers)
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
+) (pool.WrittenExtent, error) {
+	far := placement.JudgeOf(rw.o.Members()).FarAmong(placement.RedundancyGoal{}, peers)
 	peers = repair.Without(peers, far)
 	x, err := rw.o.Pool.WriteTo(ctx, data, note, peers)
 	if err != nil {
@@ -214,7 +215,7 @@ func (rw *Rewriter) writeTo(
 		}
 	}
 
-	pieces := []pool.Piece{x}
+	pieces := []pool.WrittenExtent{x}
 	err = rw.repairer.CopyFar(ctx, pieces, note, far)
 	return pieces[0], err
 }
@@ -231,7 +232,8 @@ func (rw *Rewriter) unpack(ctx context.Context, m *move) error {
 		return err
 	}
 
-	note := blockstore.Note{Ino: uint64(m.Ino), Off: e.Off, Session: rw.repairer.Session(), Time: time.Now().UnixNano()}
+	note := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: e.Off, Session: rw.repairer.Session(),
+		Time: time.Now().UnixNano()}
 	x, err := rw.writeTo(ctx, data, note, m.peers())
 	if err != nil {
 		return err

@@ -134,7 +134,9 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, fail
 
 // stayApart returns the holders that keep their replicas. These are the chosen ones, unless they are more crowded than
 // others would be. It fails if those others are not all present. Far peers keep the replicas that they should have.
-func stayApart(members cluster.View, g placement.Goal, holders, chosen []cluster.PeerID) ([]cluster.PeerID, error) {
+func stayApart(
+	members cluster.View, g placement.RedundancyGoal, holders, chosen []cluster.PeerID,
+) ([]cluster.PeerID, error) {
 	judge := placement.JudgeOf(members)
 	far := judge.FarAmong(g, holders)
 	if all := slices.Concat(chosen, far); !judge.Weakens(g, holders, all) {

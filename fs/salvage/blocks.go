@@ -42,7 +42,7 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 	progress := Progress{Step: Blocks}
 	stores := r.stores()
 	for _, dir := range stores {
-		names, _ := disk.ReadOnly(dir).Names() // Add reports the error
+		names, _ := disk.ReadOnlyDir(dir).Names() // Add reports the error
 		for _, name := range names {
 			if filepath.Ext(name) == ".seg" {
 				progress.Total++
@@ -56,7 +56,7 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 		if m.unsure && !m.foreignStore(dir) {
 			remains.OnExtent = d.sawExtent
 		}
-		err := remains.Add(ctx, disk.ReadOnly(dir), func(name string, skipped error) {
+		err := remains.Add(ctx, disk.ReadOnlyDir(dir), func(name string, skipped error) {
 			if skipped != nil && !errors.Is(skipped, fs.ErrNotExist) {
 				r.report.note("%s cannot be read whole: %v", filepath.Join(dir, name), skipped)
 			}

@@ -53,7 +53,7 @@ func (r *run) furtherStores() (dirs []string) {
 		}
 	}
 
-	var listed []disks.Info
+	var listed []disks.DiskInfo
 	for _, s := range r.peers {
 		own, err := disks.Listed(s.path)
 		if err != nil {

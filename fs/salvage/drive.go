@@ -132,7 +132,7 @@ type written struct {
 }
 
 // sawExtent collects the extents that may belong to changes which the metadata lacks.
-func (d *drive) sawExtent(id blockstore.ID, n blockstore.Note) {
+func (d *drive) sawExtent(id blockstore.ID, n blockstore.ExtentOwner) {
 	ino := meta.Ino(n.Ino)
 	if st, err := d.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), d.later[ino].time) {
 		d.later[ino] = written{id, n.Time}

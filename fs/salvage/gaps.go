@@ -26,7 +26,7 @@ var errGap = errors.New("the log cannot be applied beyond the damage")
 // because a log entry that is applied to a wrong state could put bytes into the wrong file.
 type gapped struct {
 	kv.Store
-	gaps    []badger.Gap
+	gaps    []badger.LostKeyRange
 	touched int
 }
 
@@ -55,7 +55,7 @@ type gappedReader struct {
 }
 
 func (r gappedReader) check(from, to []byte, err error) error {
-	if err != nil || !slices.ContainsFunc(r.of.gaps, func(g badger.Gap) bool { return g.Meets(from, to) }) {
+	if err != nil || !slices.ContainsFunc(r.of.gaps, func(g badger.LostKeyRange) bool { return g.Meets(from, to) }) {
 		return err
 	}
 	r.of.touched++

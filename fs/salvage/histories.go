@@ -31,7 +31,7 @@ func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*sou
 	var sides []*side
 	for _, s := range sources {
 		b := &side{source: s}
-		b.log, _ = wal.OpenReadOnly(disk.ReadOnly(s.at("log")), s.cipher()) // openLogs tells of damage
+		b.log, _ = wal.OpenReadOnly(disk.ReadOnlyDir(s.at("log")), s.cipher()) // openLogs tells of damage
 		defer func() {
 			b.log.Close()
 			b.state.close()
@@ -161,7 +161,7 @@ func without(all, some []*source) []*source {
 // foreignStore reports whether a folder with segments belongs to a peer of another history. The inode numbers in its
 // records mean other files.
 func (m *metadata) foreignStore(dir string) bool {
-	id, _ := segment.ReadIdentity(disk.ReadOnly(dir)) // without it, the store has no owner
+	id, _ := segment.ReadIdentity(disk.ReadOnlyDir(dir)) // without it, the store has no owner
 	return slices.ContainsFunc(m.foreign, func(s *source) bool { return s.peer.String() == id.Owner }) &&
 		!slices.ContainsFunc(m.sources, func(s *source) bool { return dir == s.path || dir == s.at("blocks") })
 }

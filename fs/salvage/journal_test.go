@@ -43,7 +43,7 @@ func newCrashed(t *testing.T) *crashed {
 	_, err = c.log.ApplyBatch(meta.Batch{For: c.log.Session(), Upto: c.ops, Peer: c.log.Peers()[0]})
 	must(t, err)
 	c.journal, _, err = journal.Open(filepath.Join(c.data, "journal"), c.log.Session(),
-		journal.Options{Boot: func(string) disk.Boot { return "an earlier boot" }})
+		journal.Options{Boot: func(string) disk.MountID { return "an earlier boot" }})
 	must(t, err)
 	t.Cleanup(func() { c.journal.Close() })
 	return c

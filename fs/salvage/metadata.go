@@ -198,7 +198,7 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 // openLogs opens the log of s, and those that were put aside in it.
 func (r *run) openLogs(s *source) (logs []*wal.ReadOnly) {
 	for i, dir := range append([]string{s.at("log")}, disk.Asides(s.at("log"))...) {
-		l, err := wal.OpenReadOnly(disk.ReadOnly(dir), s.cipher())
+		l, err := wal.OpenReadOnly(disk.ReadOnlyDir(dir), s.cipher())
 		switch {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			r.report.note("%s cannot be read whole: %v", dir, err)

@@ -52,11 +52,11 @@ func (s *source) identity() identity.Remains {
 	if s.keysOnly {
 		dir = s.path
 	}
-	return identity.Remains{Path: dir, Read: disk.ReadOnly(dir).ReadFile}
+	return identity.Remains{Path: dir, Read: disk.ReadOnlyDir(dir).ReadFile}
 }
 
 // cipher returns the cipher of the log, the checkpoint and the journal, or nil.
-func (s *source) cipher() *crypt.Local {
+func (s *source) cipher() *crypt.LocalCipher {
 	if s.keys == nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (r *run) findSources() error {
 
 // localMember returns Options.LocalPeer if it belongs to the cluster of the first disk, or else "".
 func (r *run) localMember() string {
-	store, err := segment.ReadIdentity(disk.ReadOnly(filepath.Join(r.disks[0], disks.Folder)))
+	store, err := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(r.disks[0], disks.Folder)))
 	local := source{path: r.o.LocalPeer}
 	if err != nil || local.identity().Cluster() != store.Cluster {
 		return ""
@@ -134,7 +134,7 @@ func (r *run) localMember() string {
 
 func newSource(path string) (*source, error) {
 	s := &source{path: path, damaged: map[string]bool{}}
-	entries, err := disk.ReadOnly(path).Entries()
+	entries, err := disk.ReadOnlyDir(path).Entries()
 	if err == nil {
 		s.info, err = os.Stat(path)
 	}
@@ -157,7 +157,7 @@ func newSource(path string) (*source, error) {
 	// Parts with a sum come last, so that they overrule cluster.json.
 	s.cluster = s.identity().Cluster()
 	s.epoch, s.knowsEpoch = s.identity().Epoch()
-	if store, err := segment.ReadIdentity(disk.ReadOnly(s.at("blocks"))); err == nil {
+	if store, err := segment.ReadIdentity(disk.ReadOnlyDir(s.at("blocks"))); err == nil {
 		s.cluster = store.Cluster
 		s.peer, _ = cluster.ParsePeerID(store.Owner) // old stores name no owner
 	}

@@ -27,7 +27,9 @@ type ceiling struct {
 }
 
 // space returns the space of the drive under the root's layout, once some bytes are freed. The trash counts as free.
-func (s *Size) space(v *meta.Image, members cluster.View, freed map[cluster.PeerID]int64) (placement.Space, error) {
+func (s *Size) space(
+	v *meta.Image, members cluster.View, freed map[cluster.PeerID]int64,
+) (placement.DriveSpace, error) {
 	root, err := v.Stat(meta.Root)
 	members.Peers = slices.Clone(s.AsFree(members, v).Peers)
 	for i := range members.Peers {
@@ -39,8 +41,8 @@ func (s *Size) space(v *meta.Image, members cluster.View, freed map[cluster.Peer
 	return placement.SpaceOf(members, root.Layout), err
 }
 
-func shareOfVersions(s placement.Space) int64 { return s.Total / versionShare }
-func limitOfVersions(s placement.Space) int64 { return max(s.Free/2, shareOfVersions(s)) }
+func shareOfVersions(s placement.DriveSpace) int64 { return s.Total / versionShare }
+func limitOfVersions(s placement.DriveSpace) int64 { return max(s.Free/2, shareOfVersions(s)) }
 
 // holdCeiling drops the versions that two looks in a row find beyond their limit, and reports whether there were any.
 func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) (dropped bool, err error) {

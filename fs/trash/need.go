@@ -44,11 +44,11 @@ func batch(p *cluster.Peer, streak int) int64 {
 // outcome is the drive after some deletions.
 type outcome struct {
 	freed   map[cluster.PeerID]int64
-	missing []placement.Missing
+	missing []placement.RepairNeed
 }
 
 // repaired returns the members once repair has used the freed room, and the data for which it had none.
-func (o outcome) repaired(members cluster.View) (cluster.View, []placement.Missing) {
+func (o outcome) repaired(members cluster.View) (cluster.View, []placement.RepairNeed) {
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		members.Peers[i].Stored -= o.freed[members.Peers[i].ID]
@@ -151,7 +151,7 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) need {
 func needOfRepair(members cluster.View) need {
 	return need{copies: true, goal: func(o outcome) bool {
 		_, left := o.repaired(members)
-		return !slices.ContainsFunc(left, func(m placement.Missing) bool { return !m.Crowded })
+		return !slices.ContainsFunc(left, func(m placement.RepairNeed) bool { return !m.Crowded })
 	}}
 }
 

@@ -165,7 +165,7 @@ func (u *Upkeep) takeBack(ctx context.Context) {
 
 // AddDisks applies the disks in the settings of this start, once the cluster's level permits them. It returns then, or
 // at once if wait is false.
-func (u *Upkeep) AddDisks(ctx context.Context, settings []disks.Setting, wait bool) {
+func (u *Upkeep) AddDisks(ctx context.Context, settings []disks.DiskSpec, wait bool) {
 	for len(settings) > 0 && u.Store.Machine.Level() < level.Safety {
 		if !wait {
 			u.Log.Warn("the disks of --disk are not used until all peers are updated")
@@ -186,7 +186,7 @@ func (u *Upkeep) AddDisks(ctx context.Context, settings []disks.Setting, wait bo
 
 // RemoveDisk begins to remove a disk. Unless force is set, it refuses to give up a missing or failed disk that may have
 // the only copy of something.
-func (u *Upkeep) RemoveDisk(ctx context.Context, d disks.Info, force bool) error {
+func (u *Upkeep) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
 		a := &repair.Audit{Gate: u.Gate, View: u.Store.NewestImage, Tries: auditTries}
 		a.Find = func(v *meta.Image, at meta.Place) ([]*repair.Release, meta.Place, bool, error) {
@@ -248,7 +248,7 @@ func (u *Upkeep) DiskTrouble() string {
 	if u.Blocks.Whole() && !u.Blocks.Hangs() {
 		return ""
 	}
-	out := slices.DeleteFunc(u.Blocks.Disks(), func(d disks.Info) bool {
+	out := slices.DeleteFunc(u.Blocks.Disks(), func(d disks.DiskInfo) bool {
 		return d.State != disks.Missing && d.State != disks.Failed && !d.Hangs
 	})
 	if len(out) == 0 {
@@ -276,7 +276,7 @@ type rescuing struct {
 }
 
 // Examine implements blockstore.Mender.
-func (r rescuing) Examine(ctx context.Context, id blockstore.ID) (blockstore.Condition, error) {
+func (r rescuing) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
 	if err := r.Rescue(ctx, id); err != nil && ctx.Err() == nil {
 		r.u.Log.Debug("cannot copy an extent from a failed disk", "extent", id, "err", err)
 	}

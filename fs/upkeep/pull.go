@@ -13,7 +13,7 @@ import (
 const KindPull = wire.KindAdmin + 25
 
 // pull asks a peer to copy an extent from its holders into its own store. Older versions answer fault.Unsupported.
-type pull pool.Order
+type pull pool.CopyRequest
 
 // pulled is its answer: the copy is on disk.
 type pulled struct{}
@@ -40,7 +40,7 @@ func (*pulled) Append(b []byte) []byte { return b }
 func (*pulled) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 
 // AskToPull is the pool's Ask.
-func (u *Upkeep) AskToPull(ctx context.Context, to cluster.PeerID, o pool.Order) error {
+func (u *Upkeep) AskToPull(ctx context.Context, to cluster.PeerID, o pool.CopyRequest) error {
 	return u.Net.Call(ctx, to, (*pull)(&o), &pulled{})
 }
 
@@ -53,7 +53,7 @@ func (u *Upkeep) ServePull(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b
 	if !m.From.Striped() && u.indexed(ctx, u.ID.ID(), m.Span.Extent).Len() == m.Span.Count {
 		m.From.Peers = append(m.From.Peers, u.ID.ID()) // a returned disk has it, and the pool reads that copy first
 	}
-	if err := u.Pool.Pull(ctx, pool.Order(m)); err != nil {
+	if err := u.Pool.Pull(ctx, pool.CopyRequest(m)); err != nil {
 		return nil, err
 	}
 	return &pulled{}, nil

@@ -22,7 +22,7 @@ func TestSweepSparesOtherHistories(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	if err := errors.Join(store.Apply([]disks.Setting{{Path: t.TempDir(), Limit: 256 << 20}}),
+	if err := errors.Join(store.Apply([]disks.DiskSpec{{Path: t.TempDir(), Limit: 256 << 20}}),
 		store.Put(t.Context(), storetest.Extent(1, 1))); err != nil {
 		t.Fatal(err)
 	}

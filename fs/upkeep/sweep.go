@@ -182,7 +182,7 @@ func (u *Upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, 
 }
 
 // Named implements pool.Options.Named.
-func (u *Upkeep) Named(ctx context.Context, strays []pool.Stray) ([]bool, error) {
+func (u *Upkeep) Named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, namedWithin)
 	defer cancel()
 	_, v, err := u.latest(ctx)

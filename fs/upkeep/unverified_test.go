@@ -31,7 +31,7 @@ func withNewIndex(t *testing.T, away bool) *Upkeep {
 	store, err := disks.Open(o)
 	must(t, err)
 	must(t, store.Put(t.Context(), storetest.Extent(1, 1)))
-	must(t, store.Apply([]disks.Setting{{Path: further, Limit: 256 << 20}}))
+	must(t, store.Apply([]disks.DiskSpec{{Path: further, Limit: 256 << 20}}))
 	must(t, errors.Join(store.Close(), os.RemoveAll(filepath.Join(o.Data, "blocks", "index"))))
 	if away {
 		must(t, os.RemoveAll(further))

@@ -35,7 +35,7 @@ type Restorer struct {
 	View  func() (*meta.Image, error) // the newest state
 	Apply func(context.Context, meta.Op) (meta.Result, error)
 	Now   func() meta.Time
-	Space func(placement.Layout) placement.Space // with the trash as free
+	Space func(placement.Layout) placement.DriveSpace // with the trash as free
 	Level level.Source
 
 	// Undelegate returns when none of the inodes is delegated.

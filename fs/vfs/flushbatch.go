@@ -112,7 +112,7 @@ func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.La
 
 	since := f.blocks.Moment()
 	data := make([][]byte, len(some))
-	notes := make([]blockstore.Note, len(some))
+	notes := make([]blockstore.ExtentOwner, len(some))
 	for i, t := range some {
 		p := t.next.(writeback.Place)
 		data[i] = p.Payloads[0].Bytes()

@@ -28,7 +28,7 @@ func (f *FS) inline(ino meta.Ino, a writeback.Place) (p writeback.Placed, ok boo
 
 	e := extent.InInode(rand.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
 	p.Payloads = [][]extent.Extent{{e}}
-	p.Notes = []blockstore.Note{f.note(ino, a.Payloads[0], a.Session)}
+	p.Notes = []blockstore.ExtentOwner{f.note(ino, a.Payloads[0], a.Session)}
 	p.Since = f.blocks.Moment()
 	return p, true
 }

@@ -15,7 +15,7 @@ import (
 type Carrier interface {
 	// Seal returns data as an extent for the log, and as a piece at offset 0. The extent is nil if the bytes must be
 	// stored at peers first.
-	Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent)
+	Seal(data []byte, note blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent)
 	// Secure returns when the committed logged extents of a file are on as many disks as the layout w asks for. It
 	// leaves out the wait of Options.SecureNames. So it returns at once, unless the members have changed since Seal.
 	Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error
@@ -35,7 +35,7 @@ func (f *FS) carry(n *node, a writeback.Place) (p writeback.Placed, ok bool) {
 
 	n.logged.Store(&a.Layout)
 	return writeback.Placed{
-		Payloads: [][]extent.Extent{{e}}, Notes: []blockstore.Note{note}, Since: f.blocks.Moment(), Logged: x,
+		Payloads: [][]extent.Extent{{e}}, Notes: []blockstore.ExtentOwner{note}, Since: f.blocks.Moment(), Logged: x,
 	}, true
 }
 

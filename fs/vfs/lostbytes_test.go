@@ -22,7 +22,7 @@ func createUnsynced(t *testing.T, d *fstest.Drive, name, text string) (meta.Ino,
 	must(t, d.FS.AnswerRecall(bg, ino))
 	data := make([]byte, extent.Ceil(int64(len(text))))
 	copy(data, text)
-	stored, err := d.Blocks.Write(bg, data, blockstore.Note{}, placement.Layout{}, false)
+	stored, err := d.Blocks.Write(bg, data, blockstore.ExtentOwner{}, placement.Layout{}, false)
 	must(t, err)
 	_, err = d.Meta.Apply(bg, meta.Commit{Ino: ino, Extents: stored, End: int64(len(text)), Grows: true})
 	must(t, err)

@@ -59,11 +59,11 @@ type Options struct {
 	// Room lets writes fail on a full drive.
 	Room Room
 	// Space returns the space of the drive under a layout.
-	Space func(placement.Layout) placement.Space
+	Space func(placement.Layout) placement.DriveSpace
 	// WithoutTrash is like Space, but counts the trash as free.
-	WithoutTrash func(placement.Layout) placement.Space
+	WithoutTrash func(placement.Layout) placement.DriveSpace
 	// ShownSpace is for Statfs. It also counts files as free that were just deleted, and may take milliseconds.
-	ShownSpace func(context.Context, placement.Layout) placement.Space
+	ShownSpace func(context.Context, placement.Layout) placement.DriveSpace
 	// Origins reports whether removals may have a meta.Origin.
 	Origins func() bool
 	// Cramped reports whether the disks of the metadata are nearly full.

@@ -170,7 +170,7 @@ const doubtedShare, doubtedMax = 4, 1 << 30
 // trashMakesRoom is the quick path for a drive that only its trash fills. Only WithoutTrash counts the bytes in flight,
 // and only ShownSpace knows whether a snapshot holds the files that were just removed.
 func (f *FS) trashMakesRoom(ctx context.Context, w placement.Layout, bytes int64) bool {
-	ample := func(s placement.Space) bool { return s.Writable-min(s.Total/doubtedShare, doubtedMax) >= bytes }
+	ample := func(s placement.DriveSpace) bool { return s.Writable-min(s.Total/doubtedShare, doubtedMax) >= bytes }
 	return ample(f.o.WithoutTrash(w)) && ample(f.o.ShownSpace(ctx, w)) && f.o.Room.AwaitRoom(ctx, w, bytes) == nil
 }
 

@@ -246,7 +246,7 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.Place) writeback.An
 	}
 
 	p := writeback.Placed{
-		Payloads: make([][]extent.Extent, len(a.Payloads)), Notes: make([]blockstore.Note, len(a.Payloads)),
+		Payloads: make([][]extent.Extent, len(a.Payloads)), Notes: make([]blockstore.ExtentOwner, len(a.Payloads)),
 		Since: f.blocks.Moment(),
 	}
 
@@ -269,8 +269,8 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.Place) writeback.An
 
 // note returns the note that is stored with the extents of a payload. It says for which file, offset and session they
 // were written.
-func (f *FS) note(ino meta.Ino, l writeback.Payload, session uint64) blockstore.Note {
-	return blockstore.Note{Ino: uint64(ino), Off: l.Off(), Session: session, Time: int64(f.now())}
+func (f *FS) note(ino meta.Ino, l writeback.Payload, session uint64) blockstore.ExtentOwner {
+	return blockstore.ExtentOwner{Ino: uint64(ino), Off: l.Off(), Session: session, Time: int64(f.now())}
 }
 
 // propose carries out the action Propose: it sends the Commit op to the log. If this daemon was cut off for long, the

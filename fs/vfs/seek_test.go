@@ -14,8 +14,8 @@ import (
 
 // The cost of SEEK_DATA, fallocate and fsync does not depend on the size of holes.
 func TestAFileThatIsNearlyAllHole(t *testing.T) {
-	d := fstest.NewDrive(t, vfs.Options{Space: func(placement.Layout) placement.Space {
-		return placement.Space{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 30}
+	d := fstest.NewDrive(t, vfs.Options{Space: func(placement.Layout) placement.DriveSpace {
+		return placement.DriveSpace{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 30}
 	}})
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "head")

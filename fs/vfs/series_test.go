@@ -51,7 +51,7 @@ func (s *interrupted) rewrite(ino meta.Ino) {
 	for _, old := range mapOf(s.t, s.drive, ino) {
 		data := make([]byte, old.Span.Bytes())
 		must(s.t, s.drive.Blocks.Read(bg, old.Span, old.Location, data))
-		list, err := s.drive.Blocks.Write(bg, data, blockstore.Note{}, placement.Layout{}, true)
+		list, err := s.drive.Blocks.Write(bg, data, blockstore.ExtentOwner{}, placement.Layout{}, true)
 		must(s.t, err)
 		list[0].Off = old.Off
 		_, err = s.Apply(bg, meta.Replace{Ino: ino, Old: []extent.Extent{old}, New: list})

@@ -201,7 +201,7 @@ type signed struct {
 }
 
 func (b *signed) Write(
-	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, hard bool,
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
 	es, err := b.Blocks.Write(ctx, data, note, w, hard)
 	for _, e := range es {

@@ -19,7 +19,7 @@ import (
 
 // Space describes how full the drive is.
 type Space struct {
-	placement.Space
+	placement.DriveSpace
 	Inodes, FreeInodes uint64
 }
 
@@ -30,7 +30,7 @@ const freeInodes = 1 << 30
 // Statfs returns the space of the drive under the layout of ino, and its number of inodes. Below a quota, it returns
 // the limits and the usage of that quota.
 func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (Space, error) {
-	s := Space{Space: f.shownSpace(ctx, ino), FreeInodes: freeInodes}
+	s := Space{DriveSpace: f.shownSpace(ctx, ino), FreeInodes: freeInodes}
 	if f.o.CutOff() != nil {
 		s.Free = 0
 		s.Writable = 0
@@ -53,7 +53,7 @@ func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (Space, error) {
 	return s, err
 }
 
-func (f *FS) shownSpace(ctx context.Context, ino meta.Ino) placement.Space {
+func (f *FS) shownSpace(ctx context.Context, ino meta.Ino) placement.DriveSpace {
 	f.awaitQueue(ctx)
 	return f.o.ShownSpace(ctx, f.layoutOf(ino))
 }
@@ -123,7 +123,7 @@ func (f *FS) nearlyFull(ino meta.Ino) bool {
 // the bytes, it stores as many copies as fit; fs/repair adds the others later. Programs that have the file open for
 // writing still get the error.
 func (f *FS) write(
-	ctx context.Context, n *node, a writeback.Place, data []byte, note blockstore.Note,
+	ctx context.Context, n *node, a writeback.Place, data []byte, note blockstore.ExtentOwner,
 ) ([]extent.Extent, error) {
 	w := a.Layout
 	if f.saves.of(n.ino).mayBorrow(extent.Floor(note.Off) + int64(len(data))) {

@@ -50,7 +50,7 @@ func TestRescueWaitsForAnAbsentDisk(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{DiskAway: func(placement.Location) bool { return true }})
 	const gone = 999
 	text := essay[:blockstore.Size]
-	stored, err := d.Blocks.Write(bg, []byte(text), blockstore.Note{}, placement.Layout{}, true)
+	stored, err := d.Blocks.Write(bg, []byte(text), blockstore.ExtentOwner{}, placement.Layout{}, true)
 	must(t, err)
 	changes := []writeback.Journaled{{Op: meta.Commit{Ino: gone, End: blockstore.Size, Extents: stored}}}
 	d.Blocks.OnRead = func(blockstore.Span) error { return fault.Damaged }

@@ -35,7 +35,9 @@ func runTight(t *testing.T, test func(*testing.T, *tight)) {
 		d.takes.Store(plenty)
 		d.reports.Store(plenty)
 		d.Drive = fstest.NewDrive(t, vfs.Options{Room: d, DirtyBytes: 1 << 20, Inline: func() bool { return true },
-			Space:   func(placement.Layout) placement.Space { return placement.Space{Writable: d.reports.Load()} },
+			Space: func(placement.Layout) placement.DriveSpace {
+				return placement.DriveSpace{Writable: d.reports.Load()}
+			},
 			Dropped: func(_ meta.Ino, name, _ string) { d.dropped <- name }})
 		d.Blocks.Lends = func() bool { return d.allowance.Load() > 0 }
 		d.Blocks.OnWrite = func(p []byte) error {

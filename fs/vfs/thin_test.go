@@ -24,7 +24,7 @@ type thin struct {
 }
 
 func (s *thin) Write(
-	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, hard bool,
+	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
 	const part = 64 << 10
 	for left := len(data); left > 0; left -= part {

@@ -50,7 +50,9 @@ func (fullOfTrash) AwaitRoom(context.Context, placement.Layout, int64) error { r
 func TestRoomThatTheTrashHoldsIsRoomForAVersion(t *testing.T) {
 	for room, versions := range map[int64]uint64{0: 0, 1 << 30: 1} {
 		clocktest.Run(t, func(t *testing.T) {
-			space := func(placement.Layout) placement.Space { return placement.Space{Total: 1 << 30, Writable: room} }
+			space := func(placement.Layout) placement.DriveSpace {
+				return placement.DriveSpace{Total: 1 << 30, Writable: room}
+			}
 			d := fstest.NewDrive(t, vfs.Options{Room: fullOfTrash{}, WithoutTrash: space})
 			_, err := d.Meta.Apply(bg, meta.SetTrash{Dir: meta.Root, Keep: 3600})
 			must(t, err)

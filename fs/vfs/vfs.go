@@ -88,19 +88,19 @@ type Blocks interface {
 	// stored with each extent, and names the file that the extent was written for. If withSync is true, the peers sync
 	// the extents to disk before Write returns. The error is fault.NoSpace if the peers are too full for the layout w.
 	Write(
-		ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, withSync bool,
+		ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, withSync bool,
 	) ([]extent.Extent, error)
 	// WriteAll is like Write with withSync set to false, but stores several buffers. notes has one note for each
 	// buffer. Each peer gets one request for all buffers. After an error, none of the buffers counts as stored.
 	WriteAll(
-		ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
+		ctx context.Context, data [][]byte, notes []blockstore.ExtentOwner, w placement.Layout,
 	) ([][]extent.Extent, error)
 	// Read fills p, which is s.Bytes() long, with verified blocks. It returns fault.NotExist or fault.Damaged if there
 	// is no valid replica.
 	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	// Discard schedules the deletion of an extent that was stored but will never be committed. note is the note that
 	// was passed to Write.
-	Discard(s blockstore.Span, note blockstore.Note, peers []cluster.PeerID)
+	Discard(s blockstore.Span, note blockstore.ExtentOwner, peers []cluster.PeerID)
 	Syncer
 }
 

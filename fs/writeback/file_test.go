@@ -90,7 +90,7 @@ func (l *lab) act(a Action) Answer {
 			span := blockstore.Span{Extent: blockstore.ID{l.ids}, Count: uint32(len(payload.Bytes()) / blockstore.Size)}
 			layout := placement.Location{Data: 1, Peers: []cluster.PeerID{peer}}
 			p.Payloads = append(p.Payloads, []extent.Extent{{Span: span, Location: layout}})
-			p.Notes = append(p.Notes, blockstore.Note{Off: payload.Off()})
+			p.Notes = append(p.Notes, blockstore.ExtentOwner{Off: payload.Off()})
 		}
 		return p
 	case Sync:

@@ -129,9 +129,9 @@ type (
 
 	// Placed answers Place. Even if Err is set, some payloads may have been stored.
 	Placed struct {
-		Payloads [][]extent.Extent // each payload's extents, with offsets from its start; nil if it failed
-		Notes    []blockstore.Note // for each payload, the note that was stored with its extents
-		Since    uint64            // vfs.Syncer.Moment from before the extents were stored
+		Payloads [][]extent.Extent        // each payload's extents, with offsets from its start; nil if it failed
+		Notes    []blockstore.ExtentOwner // for each payload, the note that was stored with its extents
+		Since    uint64                   // vfs.Syncer.Moment from before the extents were stored
 		Err      error
 		// Logged is set if no peer was asked. The commit must carry this extent, which counts as synced then.
 		Logged *blockstore.Extent
@@ -177,7 +177,7 @@ type Old struct {
 // Stored is an extent and the note with which it was stored.
 type Stored struct {
 	extent.Extent
-	Note blockstore.Note
+	Note blockstore.ExtentOwner
 }
 
 // Step takes the answer to a flush's last action, or nil if the flush begins, and returns the next action.

@@ -155,7 +155,7 @@ func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
 // readsDuring counts the reads of the further disk.
 func (c diskCase) readsDuring(fn func()) int64 {
 	var reads atomic.Int64
-	end := c.nas.FurtherDisk().OnRequest(func(call disk.Call) error {
+	end := c.nas.FurtherDisk().OnRequest(func(call disk.Syscall) error {
 		if call.Op == disk.OpRead {
 			reads.Add(1)
 		}

@@ -148,7 +148,7 @@ func TestPowerCutDuringARescueOfUnsealedBytes(t *testing.T) {
 		laptop := c.join(Hardware{Link: server.Link})
 		c.runFlat(laptop)
 		marks := map[string]bool{}
-		disarm := laptop.CutPowerAt(func(call disk.Call) bool {
+		disarm := laptop.CutPowerAt(func(call disk.Syscall) bool {
 			if strings.Contains(call.Path, ".rescued.") {
 				marks[call.Path] = true
 			}

@@ -60,7 +60,7 @@ func TestTrickleOfFsyncsSharesItsUpkeep(t *testing.T) {
 		c.Must(c.voter.Use(saveNote))
 		c.trickle(4)
 		var syncs atomic.Int64
-		defer c.voter.BeforeCalls(func(call disk.Call) {
+		defer c.voter.BeforeCalls(func(call disk.Syscall) {
 			if isSync(call) {
 				syncs.Add(1)
 			}

@@ -128,7 +128,7 @@ func (m Mount) appendUnsynced(path string, n int) error {
 	defer m.d.attrs.drop(st.Ino)
 	peer := m.d.node.Inspector
 	m.d.fs.FlushAll(m.ctx)
-	note := blockstore.Note{Ino: uint64(st.Ino), Off: st.Size, Session: peer.Session.ID.Load()}
+	note := blockstore.ExtentOwner{Ino: uint64(st.Ino), Off: st.Size, Session: peer.Session.ID.Load()}
 	data := make([]byte, extent.Ceil(int64(n)))
 	copy(data, newBytes(n))
 	stored, err := drive.Blocks{Pool: peer.Upkeep.Pool, Store: peer.Store}.Write(m.ctx, data, note, st.Layout, false)

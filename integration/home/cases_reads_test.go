@@ -131,7 +131,7 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 		m := h.Add(server, nil)
 		s := &story{Home: h, members: []*Machine{m}}
 		var read atomic.Int64
-		defer m.SystemDisk().OnRequest(func(c disk.Call) error {
+		defer m.SystemDisk().OnRequest(func(c disk.Syscall) error {
 			if c.Op == disk.OpRead {
 				read.Add(c.N)
 			}

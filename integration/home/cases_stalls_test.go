@@ -128,7 +128,7 @@ type motor struct {
 	requests, read, written atomic.Int64
 }
 
-func (m *motor) request(c disk.Call) error {
+func (m *motor) request(c disk.Syscall) error {
 	m.start.Do(func() { m.up = time.Now().Add(10 * time.Second) })
 	m.requests.Add(1)
 	if c.Op == disk.OpRead {

@@ -141,7 +141,7 @@ func TestIdleLaptopIsCheap(t *testing.T) {
 			c.wantLittleTraffic(time.Minute)
 
 			var syncs atomic.Int64
-			stop := c.laptop.BeforeCalls(func(call disk.Call) {
+			stop := c.laptop.BeforeCalls(func(call disk.Syscall) {
 				if isSync(call) {
 					syncs.Add(1)
 				}

@@ -81,7 +81,7 @@ func moments(h *Home, saved *savedFiles, lucks func() []float64, story func()) (
 		}
 	}
 	for _, m := range h.machines {
-		defer m.BeforeCalls(func(c disk.Call) {
+		defer m.BeforeCalls(func(c disk.Syscall) {
 			if isSync(c) {
 				note(fmt.Sprintf("before %s on %s", m.describe(c), m), lucks)
 			}

@@ -101,7 +101,7 @@ func TestSmallFsyncOfTheOnlyVoterSyncsOnce(t *testing.T) {
 	runOneVote(t, func(c *oneVote) {
 		c.Must(c.voter.Use(saveNote))
 		var syncs atomic.Int64
-		defer c.voter.BeforeCalls(func(call disk.Call) {
+		defer c.voter.BeforeCalls(func(call disk.Syscall) {
 			if isSync(call) {
 				syncs.Add(1)
 			}

@@ -107,7 +107,7 @@ func (m *Machine) Backup() Backup {
 func (m *Machine) copyDisks(luck float64) (dir string) {
 	dir, err := os.MkdirTemp(m.home.dir, "backup")
 	if err == nil {
-		err = m.disks.Copy(dir, disktest.Luck{Share: luck, Rand: m.chance})
+		err = m.disks.Copy(dir, disktest.SurvivalOdds{Share: luck, Rand: m.chance})
 	}
 	if err != nil {
 		m.home.t.Error(err)

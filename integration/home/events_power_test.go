@@ -72,7 +72,7 @@ func (s *story) cutDuring(m *Machine, play func(*story)) {
 	calls := s.dice.IntN(pick(s.dice, 20, 60, 150))
 	m.Luck = s.dice.luck()
 	s.weather.trouble()
-	disarm := m.CutPowerAt(func(c disk.Call) bool {
+	disarm := m.CutPowerAt(func(c disk.Syscall) bool {
 		if c.Op != disk.OpRead {
 			calls--
 		}

@@ -157,7 +157,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 		},
 	}
 	if m.Disk > 0 {
-		cfg.Disks = []disks.Setting{{Path: m.disk(), Limit: m.Disk}}
+		cfg.Disks = []disks.DiskSpec{{Path: m.disk(), Limit: m.Disk}}
 	}
 	if m.Configure != nil {
 		m.Configure(&cfg)

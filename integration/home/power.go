@@ -38,10 +38,10 @@ func (h *Home) CutPower(machines ...*Machine) {
 }
 
 // BeforeCalls runs fn before each call to the machine's disks, one at a time, until stop is called. fn must not wait.
-func (m *Machine) BeforeCalls(fn func(disk.Call)) (stop func()) {
+func (m *Machine) BeforeCalls(fn func(disk.Syscall)) (stop func()) {
 	var mu sync.Mutex
 	var stopped bool
-	remove := m.disks.Before(func(c disk.Call) error {
+	remove := m.disks.Before(func(c disk.Syscall) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if !stopped {
@@ -58,7 +58,7 @@ func (m *Machine) BeforeCalls(fn func(disk.Call)) (stop func()) {
 }
 
 // describe names a call for the history.
-func (m *Machine) describe(c disk.Call) string {
+func (m *Machine) describe(c disk.Syscall) string {
 	return "the " + string(c.Op) + " of ." + strings.TrimPrefix(c.Path, m.dir)
 }
 
@@ -70,9 +70,9 @@ type flicker struct {
 
 // CutPowerAt lets the power fail before the first call to a disk that due accepts, whatever else happens then. The
 // machine starts again after the time off, unless it was told to stop. disarm reports whether the power has failed.
-func (m *Machine) CutPowerAt(due func(disk.Call) bool, off time.Duration) (disarm func() bool) {
+func (m *Machine) CutPowerAt(due func(disk.Syscall) bool, off time.Duration) (disarm func() bool) {
 	var failed bool
-	stop := m.BeforeCalls(func(c disk.Call) {
+	stop := m.BeforeCalls(func(c disk.Syscall) {
 		d := m.newest.Load()
 		if failed || d.killed.Load() || m.programs.Frozen() || !due(c) {
 			return

@@ -33,7 +33,7 @@ func costOfSaves(t *testing.T, keep string, size int, newFolder bool) (cost save
 		c.Must(creator.Use(func(d Mount) error { return d.Mkdir("/d") }))
 		c.Must(creator.Use(func(d Mount) error { return d.SaveFile("/d/note", dice.bytes(size)) }))
 		var flushes atomic.Int64
-		defer c.voter.BeforeCalls(func(call disk.Call) {
+		defer c.voter.BeforeCalls(func(call disk.Syscall) {
 			if isSync(call) {
 				flushes.Add(1)
 			}

@@ -162,7 +162,7 @@ func (s *stack) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return meta.ResultOf(raw)
 }
 
-// Logged and Awaits implement pool.Logged.
+// Logged and Awaits implement pool.LoggedExtents.
 func (s *stack) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	v := meta.NewView(s.machine.At(0))
 	defer v.Close()
@@ -304,7 +304,9 @@ func rest(ctx context.Context, d time.Duration) {
 // data adapts the pool for the file system.
 type data struct{ *pool.Pool }
 
-func (d data) Write(ctx context.Context, p []byte, n blockstore.Note, w placement.Layout, hard bool) ([]extent.Extent,
+func (d data) Write(
+	ctx context.Context, p []byte, n blockstore.ExtentOwner, w placement.Layout, hard bool,
+) ([]extent.Extent,
 	error) {
 	write := d.Pool.Write
 	if hard {
@@ -319,7 +321,7 @@ func (d data) Write(ctx context.Context, p []byte, n blockstore.Note, w placemen
 }
 
 func (d data) WriteAll(
-	ctx context.Context, p [][]byte, n []blockstore.Note, w placement.Layout,
+	ctx context.Context, p [][]byte, n []blockstore.ExtentOwner, w placement.Layout,
 ) ([][]extent.Extent, error) {
 	all, err := d.Pool.WriteAll(ctx, p, n, w)
 	out := make([][]extent.Extent, len(all))
@@ -340,7 +342,7 @@ func (d data) Sync(ctx context.Context, at []placement.Location, _ bool) ([]clus
 }
 
 // Seal implements vfs.Carrier. Every second size is stored at the peers first, so that the cuts meet both ways.
-func (d data) Seal(p []byte, n blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent) {
+func (d data) Seal(p []byte, n blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent) {
 	if len(p)/blockstore.Size%2 == 1 {
 		return nil, extent.Extent{}
 	}

@@ -20,9 +20,9 @@ import (
 func TestTasksAreEncrypted(t *testing.T) {
 	dir := t.TempDir()
 	cipher := crypt.NewLocal(crypt.Key{1})
-	open := func(c *crypt.Local) *Worker {
+	open := func(c *crypt.LocalCipher) *Worker {
 		t.Helper()
-		w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.Local, error) { return c, nil }})
+		w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.LocalCipher, error) { return c, nil }})
 		if err := w.outputs.open(); err != nil {
 			t.Fatal(err)
 		}

@@ -61,7 +61,7 @@ func (w *Worker) encryptOlder(ctx context.Context) {
 }
 
 // encryptAll converts the plain files of ended attempts. It returns the number of running attempts with plain output.
-func (o *outputs) encryptAll(ctx context.Context, cipher *crypt.Local) (left int, err error) {
+func (o *outputs) encryptAll(ctx context.Context, cipher *crypt.LocalCipher) (left int, err error) {
 	o.mu.Lock()
 	live := maps.Clone(o.live)
 	o.mu.Unlock()
@@ -86,7 +86,7 @@ func (o *outputs) encryptAll(ctx context.Context, cipher *crypt.Local) (left int
 }
 
 // encrypt converts a file that begins with a plain piece, unless its attempt is still running.
-func (o *outputs) encrypt(name string, cipher *crypt.Local) (running bool, err error) {
+func (o *outputs) encrypt(name string, cipher *crypt.LocalCipher) (running bool, err error) {
 	o.mu.Lock()
 	running = o.live[name] != nil
 	o.mu.Unlock()
@@ -135,7 +135,7 @@ func firstByte(f io.ReaderAt) (byte, error) {
 	return b[0], nil
 }
 
-func convert(to io.Writer, from io.ReaderAt, name string, cipher *crypt.Local) error {
+func convert(to io.Writer, from io.ReaderAt, name string, cipher *crypt.LocalCipher) error {
 	plain := make([]byte, chunkBytes)
 	sealed := []byte{convertedMark}
 	for chunk := int64(0); ; chunk++ {
@@ -195,7 +195,7 @@ func (o *outputs) readAt(f io.ReaderAt, name string, b []byte, from int64) (n in
 }
 
 // encryptSecrets encrypts the plain files of confidential tasks.
-func (w *Worker) encryptSecrets(cipher *crypt.Local) error {
+func (w *Worker) encryptSecrets(cipher *crypt.LocalCipher) error {
 	w.secrets.Lock()
 	defer w.secrets.Unlock()
 	entries, err := os.ReadDir(filepath.Dir(w.secretPath("x")))

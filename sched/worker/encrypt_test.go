@@ -28,7 +28,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	dir := t.TempDir()
 	cipher := crypt.NewLocal(crypt.Key{1})
 	text := []byte("an old text")
-	w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.Local, error) { return cipher, nil }})
+	w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.LocalCipher, error) { return cipher, nil }})
 	must(w.outputs.open())
 	t.Cleanup(w.outputs.empty.close)
 	write := func(o *Output, stream byte, b []byte) {

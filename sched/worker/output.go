@@ -45,7 +45,7 @@ const (
 // of pieces, each with a header. The oldest files are removed when outputFilesMax or outputBytesMax is exceeded.
 type outputs struct {
 	dir    string
-	cipher func(context.Context) (*crypt.Local, error)
+	cipher func(context.Context) (*crypt.LocalCipher, error)
 	empty  emptyOutputs
 
 	mu      sync.Mutex
@@ -67,7 +67,7 @@ func outputName(task, attempt uint64) string { return fmt.Sprintf("%d.%d", task,
 func (o *outputs) create(task, attempt uint64) *Output {
 	name := outputName(task, attempt)
 	out := &Output{name: name}
-	out.create = func() (*os.File, *crypt.Local, error) { return o.file(name) }
+	out.create = func() (*os.File, *crypt.LocalCipher, error) { return o.file(name) }
 	out.done = func(silent bool) {
 		if silent {
 			o.empty.add(name)
@@ -83,7 +83,7 @@ func (o *outputs) create(task, attempt uint64) *Output {
 	return out
 }
 
-func (o *outputs) file(name string) (*os.File, *crypt.Local, error) {
+func (o *outputs) file(name string) (*os.File, *crypt.LocalCipher, error) {
 	cipher, err := o.cipher(context.Background()) // cipher has its own time limit
 	if err != nil {
 		return nil, nil, err
@@ -131,12 +131,12 @@ func (o *outputs) pruneLocked() {
 // Output is the output of an attempt. Safe for concurrent use.
 type Output struct {
 	name   string
-	create func() (*os.File, *crypt.Local, error)
+	create func() (*os.File, *crypt.LocalCipher, error)
 	done   func(silent bool)
 
 	mu     sync.Mutex
 	f      *os.File // nil before the first write
-	cipher *crypt.Local
+	cipher *crypt.LocalCipher
 	size   int64
 	closed bool
 	lost   error        // of the first write that failed

@@ -88,7 +88,7 @@ func (w *Worker) Secret(name string) (s Secret, err error) {
 	}
 
 	if err == nil && len(b) > 0 && b[0] == secretMark {
-		var cipher *crypt.Local
+		var cipher *crypt.LocalCipher
 		if cipher, err = w.o.Cipher(context.Background()); err == nil {
 			b, err = cipher.Open(nil, b[1:], secretAssocData(name))
 		}
@@ -135,7 +135,7 @@ func (w *Worker) writeSecret(name string, s Secret) error {
 }
 
 // storeSecret writes the file of a secret whose JSON is b. The caller holds w.secrets.
-func (w *Worker) storeSecret(name string, b []byte, cipher *crypt.Local) error {
+func (w *Worker) storeSecret(name string, b []byte, cipher *crypt.LocalCipher) error {
 	if cipher.On() {
 		b = cipher.Seal([]byte{secretMark}, b, secretAssocData(name))
 	}

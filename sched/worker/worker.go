@@ -54,7 +54,7 @@ type Options struct {
 	Trust *trust.Client // knows the tasks that may lack the sandbox; nil: there are none
 
 	// Cipher returns the cipher for the files in Dir. If Cipher is nil, the files are not encrypted.
-	Cipher func(context.Context) (*crypt.Local, error)
+	Cipher func(context.Context) (*crypt.LocalCipher, error)
 	// Deadline kills all programs after a time, without the help of this process. Each call replaces the last one, and
 	// 0 means never. It must not block, and may be nil.
 	Deadline func(time.Duration)
@@ -192,7 +192,7 @@ func New(o Options) *Worker {
 		o.Slots = machine.CPUs()
 	}
 	if o.Cipher == nil {
-		o.Cipher = func(context.Context) (*crypt.Local, error) { return nil, nil }
+		o.Cipher = func(context.Context) (*crypt.LocalCipher, error) { return nil, nil }
 	}
 
 	return &Worker{o: o, clock: clock.Boot, wake: make(chan struct{}, 1),

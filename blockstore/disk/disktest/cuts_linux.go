@@ -26,7 +26,7 @@ func Attach(t testing.TB, root string) Machine {
 }
 
 // Left returns a new directory with the files that a power cut would leave now.
-func (m Machine) Left(luck Luck) string {
+func (m Machine) Left(luck SurvivalOdds) string {
 	dir, err := os.MkdirTemp("", "dfs-left-") // t.TempDir may be below the root
 	if err == nil {
 		m.t.Cleanup(func() { os.RemoveAll(dir) })
@@ -40,11 +40,11 @@ func (m Machine) Left(luck Luck) string {
 
 // CutPower lets stop close all files, and then puts back those that were durable before.
 func (m Machine) CutPower(stop func()) {
-	left := m.Left(Luck{})
+	left := m.Left(SurvivalOdds{})
 	stop()
 	m.Settle()
 	m.Reboot()
-	if err := NewDriver(left).Copy(m.root, Luck{}); err != nil {
+	if err := NewDriver(left).Copy(m.root, SurvivalOdds{}); err != nil {
 		m.t.Fatal(err)
 	}
 }
@@ -54,10 +54,10 @@ func (m Machine) CutEverywhere(change func(), check func(left string, done bool)
 	chance := testenv.PCG(m.t, 1, 1)
 	cut := func(done bool) {
 		for i := range 11 {
-			check(m.Left(Luck{float64(i) / 10, chance}), done)
+			check(m.Left(SurvivalOdds{float64(i) / 10, chance}), done)
 		}
 	}
-	remove := m.Before(func(c disk.Call) error {
+	remove := m.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpSync || c.Op == disk.OpSyncDir {
 			cut(false)
 		}
@@ -87,7 +87,7 @@ func (m Machine) Unsync() {
 	d := disk.Dir(m.root)
 	names, _ := d.Names()
 	for _, name := range slices.DeleteFunc(names, func(name string) bool { return name == "LOCK" }) {
-		b, err := disk.ReadOnly(d).ReadAll(name)
+		b, err := disk.ReadOnlyDir(d).ReadAll(name)
 		if err = errors.Join(err, os.Remove(filepath.Join(m.root, name))); err != nil {
 			m.t.Fatal(err)
 		}

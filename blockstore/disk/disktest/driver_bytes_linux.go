@@ -13,12 +13,12 @@ import (
 // dirtyFile is a file whose bytes differ from those on the disk.
 type dirtyFile struct {
 	*os.File
-	writes []write          // not synced, the oldest first
+	writes []unsyncedWrite  // not synced, the oldest first
 	lost   map[int64][]byte // the disk's bytes of the sectors that a failed sync has given up, by offset
 }
 
-// write is a change of bytes or of the size.
-type write struct {
+// unsyncedWrite is a change of bytes or of the size.
+type unsyncedWrite struct {
 	off, end int64  // off is the start of a sector
 	old      []byte // the sectors from off on, as far as the file had them
 	size     int64  // of the file before
@@ -28,7 +28,7 @@ type write struct {
 var zeroSector [Sector]byte
 
 // sectors yields the offsets and the old bytes of the changed sectors.
-func (w write) sectors() iter.Seq2[int64, []byte] {
+func (w unsyncedWrite) sectors() iter.Seq2[int64, []byte] {
 	return func(yield func(int64, []byte) bool) {
 		for at, rest := w.off, w.old; at < w.end; at += Sector {
 			old := zeroSector[:]
@@ -42,13 +42,13 @@ func (w write) sectors() iter.Seq2[int64, []byte] {
 	}
 }
 
-func (d *Driver) changeBytes(c disk.Call) error {
+func (d *Driver) changeBytes(c disk.Syscall) error {
 	info, err := c.File.Stat()
 	if err != nil {
 		return err
 	}
 
-	w := write{off: c.Off / Sector * Sector, end: c.Off + c.N, size: info.Size()}
+	w := unsyncedWrite{off: c.Off / Sector * Sector, end: c.Off + c.N, size: info.Size()}
 	size := max(w.size, w.end)
 	if c.Op == disk.OpResize {
 		size = c.Off
@@ -112,12 +112,12 @@ func (d *Driver) forget(file *os.File) error {
 		return nil
 	}
 	defer clear(f.lost)
-	return f.undo(f.File, Luck{Share: 1})
+	return f.undo(f.File, SurvivalOdds{Share: 1})
 }
 
 // undo takes changes out of a copy of f. The size and each sector end up as they were at some moment since the last
 // sync, but not all at the same moment.
-func (f *dirtyFile) undo(in *os.File, luck Luck) error {
+func (f *dirtyFile) undo(in *os.File, luck SurvivalOdds) error {
 	size, err := in.Seek(0, io.SeekEnd)
 	put := func(at int64, old []byte) {
 		if err == nil && at < size {

@@ -13,33 +13,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Luck decides which unsynced sectors, sizes and names survive a power cut. With the zero value, none do.
-type Luck struct {
+// SurvivalOdds decides which unsynced sectors, sizes and names survive a power cut. With the zero value, none do.
+type SurvivalOdds struct {
 	Share float64    // the chance of each one
 	Rand  *rand.Rand // not needed if Share is 0 or 1
 }
 
-func (l Luck) survives() bool { return l.Share == 1 || (l.Share > 0 && l.Rand.Float64() < l.Share) }
+func (o SurvivalOdds) survives() bool {
+	return o.Share == 1 || (o.Share > 0 && o.Rand.Float64() < o.Share)
+}
 
 // prefix returns how many of n changes survive, if they reach the disk in their order.
-func (l Luck) prefix(n int) int {
+func (o SurvivalOdds) prefix(n int) int {
 	switch {
-	case l.survives():
+	case o.survives():
 		return n
-	case l.Share == 0:
+	case o.Share == 0:
 		return 0
 	}
-	return l.Rand.IntN(n + 1)
+	return o.Rand.IntN(n + 1)
 }
 
 // Copy replaces the directory to by the files that a power cut would leave at this moment.
-func (d *Driver) Copy(to string, luck Luck) error {
+func (d *Driver) Copy(to string, luck SurvivalOdds) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	c := copier{files: d.files, luck: luck, undone: map[place]*os.File{}}
+	c := crashCopier{files: d.files, luck: luck, undone: map[entryKey]*os.File{}}
 	_, lost := d.splitNames(func(nameChange) bool { return luck.survives() })
 	for _, e := range slices.Concat(lost...) {
-		c.undone[e.place] = e.old
+		c.undone[e.entryKey] = e.old
 	}
 
 	for { // badger does not wait for mu, and may add or remove a table meanwhile
@@ -61,13 +63,13 @@ func sizesBelow(dir string) map[string]int64 {
 	return sizes
 }
 
-type copier struct {
+type crashCopier struct {
 	files  map[inodeID]*dirtyFile
-	luck   Luck
-	undone map[place]*os.File
+	luck   SurvivalOdds
+	undone map[entryKey]*os.File
 }
 
-func (c copier) copy(from, to string) error {
+func (c crashCopier) copy(from, to string) error {
 	in, err := os.Open(from)
 	if errors.Is(err, fs.ErrNotExist) { // it bypasses the driver, and was removed since it was listed
 		return nil
@@ -95,7 +97,7 @@ func (c copier) copy(from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-func (c copier) copyDir(dir *os.File, to string) error {
+func (c crashCopier) copyDir(dir *os.File, to string) error {
 	names, err := dir.Readdirnames(0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a removed directory cannot be listed
 		return err

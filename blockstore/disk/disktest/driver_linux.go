@@ -23,17 +23,17 @@ type Driver struct {
 	hooks atomic.Pointer[[]*Hook]
 
 	mu    sync.Mutex // held during each change, so that Copy sees it whole
-	boot  disk.Boot
+	boot  disk.MountID
 	files map[inodeID]*dirtyFile
 	names []nameChange     // not synced, the oldest first
 	free  map[string]int64 // by directory
 }
 
-var _ disk.Driver = (*Driver)(nil)
+var _ disk.Interceptor = (*Driver)(nil)
 
 // Hook runs before each call, in the goroutine that makes the call. It may wait and use the driver. Its error becomes
 // that of the call. The bytes of a failed sync stay readable until a Refresh, but are never written out.
-type Hook func(disk.Call) error
+type Hook func(disk.Syscall) error
 
 // NewDriver returns a driver for the files below root. It needs disk.Attach, and Settle at the end.
 func NewDriver(root string) *Driver {
@@ -43,11 +43,11 @@ func NewDriver(root string) *Driver {
 	return d
 }
 
-// Root implements disk.Driver.
+// Root implements disk.Interceptor.
 func (d *Driver) Root() string { return d.root }
 
-// Boot implements disk.Driver.
-func (d *Driver) Boot() disk.Boot {
+// Boot implements disk.Interceptor.
+func (d *Driver) Boot() disk.MountID {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.boot
@@ -57,7 +57,7 @@ func (d *Driver) Boot() disk.Boot {
 func (d *Driver) Reboot() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.boot = disk.Boot(rand.Text())
+	d.boot = disk.MountID(rand.Text())
 }
 
 // Before adds a hook.
@@ -85,7 +85,7 @@ func (d *Driver) Fill(dir string, rest int64) (empty func()) {
 	}
 }
 
-// Free implements disk.Driver.
+// Free implements disk.Interceptor.
 func (d *Driver) Free(path string) int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -124,8 +124,8 @@ func (d *Driver) Settle() {
 	d.dropNamesFrom(0)
 }
 
-// Begin implements disk.Driver.
-func (d *Driver) Begin(c disk.Call) (end func(error), err error) {
+// Begin implements disk.Interceptor.
+func (d *Driver) Begin(c disk.Syscall) (end func(error), err error) {
 	for _, hook := range *d.hooks.Load() {
 		if err := (*hook)(c); err != nil {
 			if c.Op == disk.OpSync {
@@ -151,7 +151,7 @@ func (d *Driver) Begin(c disk.Call) (end func(error), err error) {
 }
 
 // record notes a call that is about to be made. It passes over missing files, for which the call itself will fail.
-func (d *Driver) record(c disk.Call) error {
+func (d *Driver) record(c disk.Syscall) error {
 	switch c.Op {
 	case disk.OpOpen:
 		f, err := os.Open(c.Path)
@@ -161,7 +161,7 @@ func (d *Driver) record(c disk.Call) error {
 		}
 		defer f.Close()
 		if c.Flags&os.O_TRUNC != 0 {
-			return d.changeBytes(disk.Call{Op: disk.OpResize, Path: c.Path, File: f})
+			return d.changeBytes(disk.Syscall{Op: disk.OpResize, Path: c.Path, File: f})
 		}
 	case disk.OpWrite, disk.OpResize:
 		return d.changeBytes(c)

@@ -37,7 +37,7 @@ func picture(dir string) (text string) {
 
 func TestDriverLeavesEveryPossibleOutcome(t *testing.T) {
 	failSync := func(m Machine, f disk.File) {
-		defer m.Before(func(disk.Call) error { return syscall.EIO })()
+		defer m.Before(func(disk.Syscall) error { return syscall.EIO })()
 		f.Sync()
 	}
 	for want, change := range map[string]func(m Machine, f disk.File){
@@ -78,7 +78,7 @@ func TestDriverLeavesEveryPossibleOutcome(t *testing.T) {
 		}
 		change(m, f)
 		seen := map[string]bool{}
-		luck := Luck{0.5, testenv.PCG(t, 1, 1)}
+		luck := SurvivalOdds{0.5, testenv.PCG(t, 1, 1)}
 		for range 150 {
 			err = errors.Join(err, m.Copy(left, luck))
 			seen[picture(left)] = true

@@ -7,15 +7,15 @@ import (
 )
 
 // nameChange has the entries that one call has changed. A power cut undoes all of them or none.
-type nameChange []entry
+type nameChange []changedEntry
 
-type entry struct {
-	place
+type changedEntry struct {
+	entryKey
 	parent *os.File
 	old    *os.File // nil: the name was free
 }
 
-type place struct {
+type entryKey struct {
 	dir  inodeID
 	name string
 }
@@ -32,7 +32,7 @@ func (d *Driver) changeNames(paths ...string) {
 	for _, path := range paths {
 		if parent, err := os.Open(filepath.Dir(path)); err == nil {
 			old, _ := os.Open(path)
-			c = append(c, entry{place{idOf(parent.Stat()), filepath.Base(path)}, parent, old})
+			c = append(c, changedEntry{entryKey{idOf(parent.Stat()), filepath.Base(path)}, parent, old})
 		}
 	}
 	d.names = append(d.names, c)
@@ -49,7 +49,7 @@ func (d *Driver) dropNamesFrom(i int) {
 func (d *Driver) syncNames(dir string) {
 	id := idOf(os.Stat(dir))
 	synced, rest := d.splitNames(func(c nameChange) bool {
-		return slices.ContainsFunc(c, func(e entry) bool { return e.dir == id })
+		return slices.ContainsFunc(c, func(e changedEntry) bool { return e.dir == id })
 	})
 	for _, c := range synced {
 		c.close()
@@ -61,15 +61,15 @@ func (d *Driver) syncNames(dir string) {
 // splitNames returns the changes that reach the disk, and the rest, the newest first. A chosen change takes the earlier
 // changes of its names with it.
 func (d *Driver) splitNames(chosen func(nameChange) bool) (durable, rest []nameChange) {
-	fixed := map[place]bool{}
+	fixed := map[entryKey]bool{}
 	for _, c := range slices.Backward(d.names) {
-		if !chosen(c) && !slices.ContainsFunc(c, func(e entry) bool { return fixed[e.place] }) {
+		if !chosen(c) && !slices.ContainsFunc(c, func(e changedEntry) bool { return fixed[e.entryKey] }) {
 			rest = append(rest, c)
 			continue
 		}
 		durable = append(durable, c)
 		for _, e := range c {
-			fixed[e.place] = true
+			fixed[e.entryKey] = true
 		}
 	}
 	return durable, rest

@@ -40,30 +40,30 @@ func (o Op) Changes() bool {
 // from fail becomes the call's. A failed write has written none, a third, two thirds or all of its bytes, in turns.
 // If d is a Memory, a failed sync leaves the bytes readable and never written out, as real systems do.
 func Faulty(d disk.Disk, fail func(op Op, name string) error) disk.Disk {
-	return &faulty{d: d, fail: fail}
+	return &faultyDisk{d: d, fail: fail}
 }
 
-type faulty struct {
+type faultyDisk struct {
 	d     disk.Disk
 	fail  func(Op, string) error
 	turns atomic.Int64
 }
 
-func (d *faulty) Lock() (io.Closer, error) {
+func (d *faultyDisk) Lock() (io.Closer, error) {
 	if err := d.fail(Lock, ""); err != nil {
 		return nil, err
 	}
 	return d.d.Lock()
 }
 
-func (d *faulty) Names() ([]string, error) {
+func (d *faultyDisk) Names() ([]string, error) {
 	if err := d.fail(Names, ""); err != nil {
 		return nil, err
 	}
 	return d.d.Names()
 }
 
-func (d *faulty) Open(name string, create bool) (disk.File, error) {
+func (d *faultyDisk) Open(name string, create bool) (disk.File, error) {
 	op := Open
 	if create {
 		op = Create
@@ -78,14 +78,14 @@ func (d *faulty) Open(name string, create bool) (disk.File, error) {
 	return &faultyFile{f, d, name}, nil
 }
 
-func (d *faulty) Remove(name string) error {
+func (d *faultyDisk) Remove(name string) error {
 	if err := d.fail(Remove, name); err != nil {
 		return err
 	}
 	return d.d.Remove(name)
 }
 
-func (d *faulty) Sync() error {
+func (d *faultyDisk) Sync() error {
 	if err := d.fail(SyncDir, ""); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (d *faulty) Sync() error {
 
 type faultyFile struct {
 	f    disk.File
-	d    *faulty
+	d    *faultyDisk
 	name string
 }
 

@@ -46,7 +46,7 @@ type Options struct {
 
 	// Boot identifies the current boot of the machine and mount of the directory's file system; nil is disk.BootOf.
 	// With disk.UnknownBoot every unclean stop counts as a crash of the machine.
-	Boot func(dir string) disk.Boot
+	Boot func(dir string) disk.MountID
 
 	// Free returns the bytes left on the disk; nil: no check. A commit that finds fewer than Spare fails with
 	// fault.NoSpace and changes nothing. Badger writes into maps of sparse files, and on a full disk such a write
@@ -64,7 +64,7 @@ type Options struct {
 type Store struct {
 	dir     string
 	options Options
-	boot    disk.Boot
+	boot    disk.MountID
 	lock    *dirlock.Lock
 
 	writing sync.Mutex // a commit, or Encrypt. It is locked before mu
@@ -82,17 +82,17 @@ var _ kv.Store = (*Store)(nil)
 // generation is one badger database, from an opening or Wipe to the next. It is closed once neither the store nor a
 // reader uses it. The store's mu guards its fields.
 type generation struct {
-	payload    payload    // guarded by Store.writing
-	committing sync.Mutex // held until the result of a commit is in log
+	payload    payloadEstimate // guarded by Store.writing
+	committing sync.Mutex      // held until the result of a commit is in log
 
 	db      *bdg.DB
-	log     *logger
+	log     *badgerLogger
 	dir     string
 	refs    int            // one for the store, one for each reader
 	readers map[uint64]int // open readers by version
-	gaps    *gaps
-	idle    idlePause // has its own lock
-	wiped   bool      // remove the directory when closed
+	gaps    *deadRangeSet
+	idle    idlePauser // has its own lock
+	wiped   bool       // remove the directory when closed
 
 	encrypted bool
 	copyOf    string // directory of a generation whose transactions can be committed here: this one is its copy
@@ -225,9 +225,9 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		return nil, fault.Wrap("kv open", err)
 	}
 
-	log := &logger{log: o.Log, flushFailed: make(chan struct{})}
+	log := &badgerLogger{log: o.Log, flushFailed: make(chan struct{})}
 	log.compactions.dir = dir
-	log.compactions.running = map[int]*compaction{}
+	log.compactions.running = map[int]*runningCompaction{}
 	defer recoverAsError("kv open "+dir, &err)
 	tuning := tuned(dir, o.MemtableBytes, log)
 	if encrypted {

@@ -18,7 +18,7 @@ import (
 )
 
 // on makes a store treat its directory as one that lies on boot b.
-func onBoot(b disk.Boot) func(string) disk.Boot { return func(string) disk.Boot { return b } }
+func onBoot(b disk.MountID) func(string) disk.MountID { return func(string) disk.MountID { return b } }
 
 func open(t *testing.T, dir string, o Options) *Store {
 	t.Helper()
@@ -222,7 +222,7 @@ func TestUncleanStopOnUnknownBootIsCrash(t *testing.T) {
 
 // killedOn returns the files that a killed process left on a boot, its last committed version and its last durable
 // one.
-func killedOn(t *testing.T, boot disk.Boot) (left string, last, durable uint64) {
+func killedOn(t *testing.T, boot disk.MountID) (left string, last, durable uint64) {
 	t.Helper()
 	s := open(t, t.TempDir(), Options{MemtableBytes: 2 << 20, Boot: onBoot(boot)})
 	for last < 200 || s.Durable() == 0 {
@@ -237,7 +237,7 @@ func killedOn(t *testing.T, boot disk.Boot) (left string, last, durable uint64) 
 }
 
 // crashed opens the files left on boot and checks that the store recovers as after a power cut.
-func crashed(t *testing.T, left string, boot disk.Boot, last, durable uint64) {
+func crashed(t *testing.T, left string, boot disk.MountID, last, durable uint64) {
 	t.Helper()
 	cut := open(t, mustCopy(t, left), Options{MemtableBytes: 2 << 20, Boot: onBoot(boot)})
 	n := cut.Newest()

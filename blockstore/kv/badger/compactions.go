@@ -26,28 +26,29 @@ const lossFile = "INCOMPLETE"
 
 var errLoss = corrupt("a compaction could not write a table, and has lost its keys")
 
-// compactions follows the compactions of one database through badger's log messages.
-type compactions struct {
+// compactionTracker follows the compactions of one database through badger's log messages.
+type compactionTracker struct {
 	dir  string
 	lost atomic.Bool
 
-	mu       sync.Mutex
-	running  map[int]*compaction // by compactor
-	done     []int               // tables built by each compaction that has succeeded and is not checked yet
-	failed   []int               // the same for those that have failed, before or after they changed the manifest
-	recorded []int               // tables created by each unchecked compaction in the manifest
-	manifest os.FileInfo         // nil: not read yet
-	offset   int64               // up to which it was read
+	mu      sync.Mutex
+	running map[int]*runningCompaction // by compactor
+	done    []int                      // tables built by each compaction that has succeeded and is not checked yet
+	// the same for those that have failed, before or after they changed the manifest
+	failed   []int
+	recorded []int       // tables created by each unchecked compaction in the manifest
+	manifest os.FileInfo // nil: not read yet
+	offset   int64       // up to which it was read
 }
 
-type compaction struct {
+type runningCompaction struct {
 	tables int
 	blind  bool // the manifest may not have a record of it
 	ended  chan struct{}
 }
 
 // hear takes a message of badger. It is called by the goroutine that compacts.
-func (c *compactions) hear(format string, v []any) {
+func (c *compactionTracker) hear(format string, v []any) {
 	built := strings.HasPrefix(format, "[%d] LOG Compact. Added %d keys.")
 	done := strings.HasPrefix(format, "[Compactor: %d] Compaction for level: %d DONE")
 	if !built && !done && !strings.HasPrefix(format, "[Compactor: %d] LOG Compact FAILED") {
@@ -60,7 +61,7 @@ func (c *compactions) hear(format string, v []any) {
 	one := c.running[id]
 	if built {
 		if one == nil {
-			one = &compaction{blind: c.readLocked() != nil && c.manifest == nil, ended: make(chan struct{})}
+			one = &runningCompaction{blind: c.readLocked() != nil && c.manifest == nil, ended: make(chan struct{})}
 			c.running[id] = one
 		}
 		if keys, _ := v[1].(uint64); keys > 0 {
@@ -86,7 +87,7 @@ func (c *compactions) hear(format string, v []any) {
 }
 
 // check waits for the compactions that run now, and returns errLoss if any so far has lost a table.
-func (c *compactions) check() error {
+func (c *compactionTracker) check() error {
 	c.mu.Lock()
 	running := slices.Collect(maps.Values(c.running))
 	c.mu.Unlock()
@@ -98,7 +99,7 @@ func (c *compactions) check() error {
 	return c.checkLocked()
 }
 
-func (c *compactions) checkLocked() error {
+func (c *compactionTracker) checkLocked() error {
 	if c.lost.Load() {
 		return errLoss
 	}
@@ -138,7 +139,7 @@ func (c *compactions) checkLocked() error {
 
 // readLocked reads the new records of the manifest. A manifest that was rewritten tells nothing about the compactions
 // that have begun before.
-func (c *compactions) readLocked() error {
+func (c *compactionTracker) readLocked() error {
 	f, err := os.Open(filepath.Join(c.dir, bdg.ManifestFilename))
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 // then finds. closed says that the store was closed cleanly. The error is fault.NotExist if from has no store.
 func Copy(from, to string) (closed bool, err error) {
 	const op = "kv copy"
-	entries, err := disk.ReadOnly(from).Entries()
+	entries, err := disk.ReadOnlyDir(from).Entries()
 	newest := 0
 	name := ""
 	for _, e := range entries {
@@ -34,7 +34,7 @@ func Copy(from, to string) (closed bool, err error) {
 		return false, fault.Wrap(op, err)
 	}
 
-	source := disk.ReadOnly(filepath.Join(from, name))
+	source := disk.ReadOnlyDir(filepath.Join(from, name))
 	target := filepath.Join(to, name)
 	files, err := source.Names()
 	if err == nil {
@@ -46,9 +46,9 @@ func Copy(from, to string) (closed bool, err error) {
 
 	// The copy has no BOOT, so Open keeps the logs of memtables. After a crash of the machine a log may have lost its
 	// end unnoticed. The oldest log is then still right as far as it goes, but later ones are not.
-	was, err := disk.ReadOnly(from).ReadFile("BOOT", 1<<10)
+	was, err := disk.ReadOnlyDir(from).ReadFile("BOOT", 1<<10)
 	closed = errors.Is(err, os.ErrNotExist)
-	allLogs := closed || disk.BootOf(from).Lasted(disk.Boot(was))
+	allLogs := closed || disk.BootOf(from).Lasted(disk.MountID(was))
 
 	hasLog := false
 	slices.Sort(files)
@@ -64,7 +64,7 @@ func Copy(from, to string) (closed bool, err error) {
 		}
 	}
 
-	if err := copySparse(disk.ReadOnly(from), "KEY", to); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := copySparse(disk.ReadOnlyDir(from), "KEY", to); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return false, disk.Error(op, err)
 	}
 	return closed, nil

@@ -88,8 +88,8 @@ const (
 	payloadStep = 512 << 10 // between two checks, each of which lists a directory
 )
 
-// payload estimates the bytes of keys and values in a memtable.
-type payload struct {
+// payloadEstimate estimates the bytes of keys and values in a memtable.
+type payloadEstimate struct {
 	memtable        string
 	checked, recent int // written before and after the last check
 }

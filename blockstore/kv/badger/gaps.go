@@ -14,104 +14,104 @@ const (
 	gapsMax = 4096 // some hundred bytes each
 )
 
-// gaps remembers key ranges that hold only dead entries: deleted keys, and older versions of others. Badger steps
-// over each dead entry until a compaction drops it. Without gaps, finding the head of a queue would step over every
-// entry the queue ever had, and reading a file's map over every small piece that the file once consisted of.
-type gaps struct {
+// deadRangeSet remembers key ranges that hold only dead entries: deleted keys, and older versions of others. Badger
+// steps over each dead entry until a compaction drops it. Without gaps, finding the head of a queue would step over
+// every entry the queue ever had, and reading a file's map over every small piece that the file once consisted of.
+type deadRangeSet struct {
 	min int // gapMin, or less in tests
 
 	mu     sync.Mutex
-	newest uint64 // newest version that commit was called with
-	known  []gap  // ascending, disjoint
+	newest uint64      // newest version that commit was called with
+	known  []deadRange // ascending, disjoint
 }
 
-// gap states that no key in [from, to) is live in version since and later ones. Its slices never change.
-type gap struct {
+// deadRange states that no key in [from, to) is live in version since and later ones. Its slices never change.
+type deadRange struct {
 	since    uint64
 	from, to []byte
 }
 
 // newGaps returns the empty set of gaps for a store at version newest.
-func newGaps(newest uint64) *gaps { return &gaps{min: gapMin, newest: newest} }
+func newGaps(newest uint64) *deadRangeSet { return &deadRangeSet{min: gapMin, newest: newest} }
 
 // searchLocked returns the index of the first gap that ends at or after key.
-func (g *gaps) searchLocked(key []byte) int {
-	i, _ := slices.BinarySearchFunc(g.known, key, func(x gap, key []byte) int { return bytes.Compare(x.to, key) })
+func (s *deadRangeSet) searchLocked(key []byte) int {
+	i, _ := slices.BinarySearchFunc(s.known, key, func(x deadRange, key []byte) int { return bytes.Compare(x.to, key) })
 	return i
 }
 
 // next returns the first gap that ends after key and that a reader of version may skip, or the zero gap.
-func (g *gaps) next(key []byte, version uint64) gap {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, x := range g.known[g.searchLocked(key):] {
+func (s *deadRangeSet) next(key []byte, version uint64) deadRange {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range s.known[s.searchLocked(key):] {
 		if x.since <= version && !bytes.Equal(x.to, key) {
 			return x
 		}
 	}
-	return gap{}
+	return deadRange{}
 }
 
 // learn records a gap that a reader of version has found. It ignores the gap if a newer version was committed since,
 // because that may have set a key in it.
-func (g *gaps) learn(from, to []byte, version uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if version != g.newest || bytes.Compare(from, to) >= 0 {
+func (s *deadRangeSet) learn(from, to []byte, version uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if version != s.newest || bytes.Compare(from, to) >= 0 {
 		return
 	}
 
-	x := gap{version, from, to}
-	i := g.searchLocked(from)
+	x := deadRange{version, from, to}
+	i := s.searchLocked(from)
 	end := i
-	for ; end < len(g.known) && bytes.Compare(g.known[end].from, to) <= 0; end++ { // join the gaps that it touches
-		if y := g.known[end]; bytes.Compare(y.from, x.from) < 0 {
+	for ; end < len(s.known) && bytes.Compare(s.known[end].from, to) <= 0; end++ { // join the gaps that it touches
+		if y := s.known[end]; bytes.Compare(y.from, x.from) < 0 {
 			x.from = y.from
 		}
-		if y := g.known[end]; bytes.Compare(y.to, x.to) > 0 {
+		if y := s.known[end]; bytes.Compare(y.to, x.to) > 0 {
 			x.to = y.to
 		}
 	}
 
 	x.from = bytes.Clone(x.from)
 	x.to = bytes.Clone(x.to)
-	g.known = slices.Replace(g.known, i, end, x)
+	s.known = slices.Replace(s.known, i, end, x)
 
 	// Drop a random gap. Dropping the oldest would leave none to a reader that walks over more than gapsMax gaps in
 	// order.
-	if len(g.known) > gapsMax {
-		k := rand.IntN(len(g.known))
-		g.known = slices.Delete(g.known, k, k+1)
+	if len(s.known) > gapsMax {
+		k := rand.IntN(len(s.known))
+		s.known = slices.Delete(s.known, k, k+1)
 	}
 }
 
 // commit ends gaps before the keys that a commit sets. Call it before a reader can see that version.
-func (g *gaps) commit(version uint64, own tree.Tree) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.newest = version
+func (s *deadRangeSet) commit(version uint64, own tree.Tree) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.newest = version
 	own.Ascend(nil, func(key, value []byte) bool {
 		if value != nil {
-			g.endLocked(key)
+			s.endLocked(key)
 		}
-		return len(g.known) > 0
+		return len(s.known) > 0
 	})
 }
 
 // endLocked cuts the gap around key, if any, so that it ends before key. A later scan finds the rest again.
-func (g *gaps) endLocked(key []byte) {
-	i := g.searchLocked(key)
-	if i < len(g.known) && bytes.Equal(g.known[i].to, key) {
+func (s *deadRangeSet) endLocked(key []byte) {
+	i := s.searchLocked(key)
+	if i < len(s.known) && bytes.Equal(s.known[i].to, key) {
 		i++
 	}
-	if i == len(g.known) {
+	if i == len(s.known) {
 		return
 	}
-	switch x := &g.known[i]; bytes.Compare(x.from, key) {
+	switch x := &s.known[i]; bytes.Compare(x.from, key) {
 	case -1:
 		x.to = bytes.Clone(key)
 	case 0:
-		g.known = slices.Delete(g.known, i, i+1)
+		s.known = slices.Delete(s.known, i, i+1)
 	}
 }
 

@@ -13,9 +13,9 @@ import (
 // idleAfter is the time between two checks of a database. The database is paused if nothing was written in between.
 const idleAfter = time.Second
 
-// idlePause stops badger's compactors while nothing is written, because each of them looks for work 20 times a second.
+// idlePauser stops badger's compactors while nothing is written, because each of them looks for work 20 times a second.
 // A paused database can be read. See DESIGN.md.
-type idlePause struct {
+type idlePauser struct {
 	gen        *generation
 	checkSpace func() error // fails when the disk is too full for a write
 
@@ -28,7 +28,7 @@ type idlePause struct {
 }
 
 // start begins to check gen for idleness.
-func (r *idlePause) start(gen *generation, spare func() error) {
+func (r *idlePauser) start(gen *generation, spare func() error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.gen = gen
@@ -37,7 +37,7 @@ func (r *idlePause) start(gen *generation, spare func() error) {
 }
 
 // during runs a write, with badger's goroutines running.
-func (r *idlePause) during(write func() error) error {
+func (r *idlePauser) during(write func() error) error {
 	r.mu.Lock()
 	r.writers++
 	if r.resumeLocked() {
@@ -54,7 +54,7 @@ func (r *idlePause) during(write func() error) error {
 }
 
 // stop makes badger's goroutines run for good, because closing the database needs them.
-func (r *idlePause) stop() {
+func (r *idlePauser) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.resumeLocked()
@@ -64,7 +64,7 @@ func (r *idlePause) stop() {
 	}
 }
 
-func (r *idlePause) resumeLocked() (rested bool) {
+func (r *idlePauser) resumeLocked() (rested bool) {
 	if rested = r.paused != nil; rested {
 		r.paused.Cancel()
 		r.paused = nil
@@ -73,7 +73,7 @@ func (r *idlePause) resumeLocked() (rested bool) {
 }
 
 // pauseIfIdle pauses badger's goroutines if the database is idle. Otherwise it schedules the next check.
-func (r *idlePause) pauseIfIdle() {
+func (r *idlePauser) pauseIfIdle() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.timer == nil || r.paused != nil || r.gen.log.flushError() != nil {
@@ -90,7 +90,7 @@ func (r *idlePause) pauseIfIdle() {
 
 // fillLocked makes sure that the memtable has an entry, unless the whole database is empty. Otherwise
 // PrepareIncremental would go on to compact all tables.
-func (r *idlePause) fillLocked() bool {
+func (r *idlePauser) fillLocked() bool {
 	if r.filled {
 		return true
 	}

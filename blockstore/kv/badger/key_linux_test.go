@@ -19,7 +19,7 @@ func plainStore(t *testing.T) disktest.Machine {
 
 func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
 	m := plainStore(t)
-	m.Before(func(c disk.Call) error {
+	m.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpSyncDir && filepath.Ext(c.Path) == ".new" {
 			return syscall.EIO
 		}
@@ -35,8 +35,8 @@ func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
 
 func TestPowerCutDuringEncryptionLeavesAGeneration(t *testing.T) {
 	m := plainStore(t)
-	m.Before(func(disk.Call) error {
-		if tables, _ := filepath.Glob(m.Left(disktest.Luck{}) + "/00000[12]/*.sst"); len(tables) == 0 {
+	m.Before(func(disk.Syscall) error {
+		if tables, _ := filepath.Glob(m.Left(disktest.SurvivalOdds{}) + "/00000[12]/*.sst"); len(tables) == 0 {
 			t.Error("no table is left")
 		}
 		return nil

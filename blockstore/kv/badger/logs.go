@@ -27,7 +27,7 @@ const (
 
 // trimLogs leaves only whole transactions in the logs of memtables, without a hole between them. It reports whether it
 // has removed logs because of damage. DESIGN.md gives the reasons.
-func (c *catalog) trimLogs() (reverted bool, err error) {
+func (c *tableCatalog) trimLogs() (reverted bool, err error) {
 	values, err := filesOf(c.dir, ".vlog") // they hold no values, and badger makes a new one
 	if err == nil {
 		err = removeAll(values)
@@ -64,7 +64,7 @@ func (c *catalog) trimLogs() (reverted bool, err error) {
 
 // scanLog returns where the whole transactions of a log end, or 0 if it has none. A complete log, which badger has
 // stopped writing to, is damaged if anything but zeros follows them.
-func (c *catalog) scanLog(name string, complete bool) (end int64, damaged bool, err error) {
+func (c *tableCatalog) scanLog(name string, complete bool) (end int64, damaged bool, err error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return 0, false, err
@@ -94,7 +94,7 @@ func (c *catalog) scanLog(name string, complete bool) (end int64, damaged bool, 
 
 // lastTxn reads a log of size bytes up to the first entry that is not valid, and returns the end of the last
 // transaction before that entry.
-func (c *catalog) lastTxn(r *bufio.Reader, size int64) (end int64, err error) {
+func (c *tableCatalog) lastTxn(r *bufio.Reader, size int64) (end int64, err error) {
 	if size < logHeader {
 		return 0, nil
 	}

@@ -18,13 +18,13 @@ import (
 	"dfs/net/fault"
 )
 
-// Gap is a range of keys, both ends included, that a damaged table has lost. A key in it may be absent or have an old
-// value. A nil To means that there is no upper end.
-type Gap struct{ From, To []byte }
+// LostKeyRange is a range of keys, both ends included, that a damaged table has lost. A key in it may be absent or have
+// an old value. A nil To means that there is no upper end.
+type LostKeyRange struct{ From, To []byte }
 
 // Meets reports whether the gap has keys in the range [from, to]. A nil to means that there is no upper end.
-func (g Gap) Meets(from, to []byte) bool {
-	return (to == nil || bytes.Compare(g.From, to) <= 0) && (g.To == nil || bytes.Compare(from, g.To) <= 0)
+func (r LostKeyRange) Meets(from, to []byte) bool {
+	return (to == nil || bytes.Compare(r.From, to) <= 0) && (r.To == nil || bytes.Compare(from, r.To) <= 0)
 }
 
 // A single flipped bit is found by trying all. That takes about 0.3 s for a block of the usual 4 KiB.
@@ -36,7 +36,7 @@ const (
 // Patch changes the result of Copy so that Open accepts it although blocks of its tables are damaged. It must never be
 // used on a peer's own store. A block with one flipped bit is corrected. Any other bad block is emptied, and its keys
 // are returned as a gap. Patch fails if the damage is elsewhere: in the index of a table, or in the list of tables.
-func Patch(dir string, key [32]byte) (gaps []Gap, err error) {
+func Patch(dir string, key [32]byte) (gaps []LostKeyRange, err error) {
 	const op = "kv patch"
 	manifests, _ := filepath.Glob(filepath.Join(dir, "*", "MANIFEST"))
 	if len(manifests) != 1 {
@@ -56,7 +56,7 @@ func Patch(dir string, key [32]byte) (gaps []Gap, err error) {
 		return nil, fault.Wrap(op, err)
 	}
 
-	p := patcher{flips: flipTries}
+	p := tablePatcher{flips: flipTries}
 	for id, t := range c.tables {
 		p.key, err = c.key(t.KeyID)
 		if err == nil {
@@ -70,8 +70,8 @@ func Patch(dir string, key [32]byte) (gaps []Gap, err error) {
 	return p.gaps, nil
 }
 
-type patcher struct {
-	gaps  []Gap
+type tablePatcher struct {
+	gaps  []LostKeyRange
 	flips int // blocks in which a flipped bit may still be searched
 
 	// of the present table
@@ -80,7 +80,7 @@ type patcher struct {
 	limit      int64 // bytes of an expanded block
 }
 
-func (p *patcher) table(name string) error {
+func (p *tablePatcher) table(name string) error {
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (p *patcher) table(name string) error {
 			if raw = p.emptyBlock(at.KeyBytes(), len(raw)); raw == nil {
 				return fault.New("block", fault.Corrupt, "it is too short to be replaced")
 			}
-			gap := Gap{From: callersKey(at.KeyBytes())}
+			gap := LostKeyRange{From: callersKey(at.KeyBytes())}
 			if i+1 < blocks.OffsetsLength() && blocks.Offsets(&next, i+1) {
 				gap.To = callersKey(next.KeyBytes())
 			}
@@ -137,7 +137,7 @@ func callersKey(stored []byte) []byte {
 	}
 }
 
-func (p *patcher) sound(raw []byte) bool {
+func (p *tablePatcher) sound(raw []byte) bool {
 	b, err := decrypted(raw, p.key)
 	if err == nil && p.compressed {
 		b, err = expanded(b, min(p.limit, 1<<20))
@@ -146,7 +146,7 @@ func (p *patcher) sound(raw []byte) bool {
 }
 
 // flipBack corrects one flipped bit in raw, and reports whether that has made the block sound.
-func (p *patcher) flipBack(raw []byte) bool {
+func (p *tablePatcher) flipBack(raw []byte) bool {
 	p.flips--
 	if p.flips < 0 || len(raw) > flipBytesMax {
 		return false
@@ -163,7 +163,7 @@ func (p *patcher) flipBack(raw []byte) bool {
 
 // emptyBlock returns a sound block of exactly size bytes, or nil. The table's index names the block's first key, so the
 // block has that key, as a deleted one.
-func (p *patcher) emptyBlock(first []byte, size int) []byte {
+func (p *tablePatcher) emptyBlock(first []byte, size int) []byte {
 	if p.key != nil {
 		size -= aes.BlockSize
 	}

@@ -62,17 +62,17 @@ func withKey(o bdg.Options, key [32]byte) bdg.Options {
 		WithBlockCacheSize(blockCache)
 }
 
-// logger forwards badger's log and detects errors that badger only logs: it leaves out a table with a wrong sum as if
-// that had never existed.
-type logger struct {
+// badgerLogger forwards badger's log and detects errors that badger only logs: it leaves out a table with a wrong sum
+// as if that had never existed.
+type badgerLogger struct {
 	log         *slog.Logger
-	compactions compactions
+	compactions compactionTracker
 	lostTable   atomic.Bool
 	unflushed   atomic.Pointer[string] // error of the first memtable that could not be flushed or created
 	flushFailed chan struct{}          // closed when unflushed is set
 }
 
-func (l *logger) Errorf(format string, v ...any) {
+func (l *badgerLogger) Errorf(format string, v ...any) {
 	text := line(format, v)
 	if strings.HasPrefix(text, "CHECKSUM_MISMATCH") || strings.HasPrefix(text, "Ignoring table") {
 		l.lostTable.Store(true)
@@ -86,7 +86,7 @@ func (l *logger) Errorf(format string, v ...any) {
 }
 
 // failFlush records that badger can write no more, and reports whether that is new.
-func (l *logger) failFlush(text string) (first bool) {
+func (l *badgerLogger) failFlush(text string) (first bool) {
 	if first = l.unflushed.CompareAndSwap(nil, &text); first {
 		close(l.flushFailed)
 	}
@@ -94,7 +94,7 @@ func (l *logger) failFlush(text string) (first bool) {
 }
 
 // Warningf logs a warning, but for debugging only if it is advice about the caches: their sizes are chosen on purpose.
-func (l *logger) Warningf(format string, v ...any) {
+func (l *badgerLogger) Warningf(format string, v ...any) {
 	l.compactions.hear(format, v)
 	text := line(format, v)
 	to := slog.LevelWarn
@@ -104,13 +104,13 @@ func (l *logger) Warningf(format string, v ...any) {
 	l.log.Log(context.Background(), to, "badger", "text", text)
 }
 
-func (l *logger) Infof(format string, v ...any)  { l.log.Debug("badger", "text", line(format, v)) }
-func (l *logger) Debugf(format string, v ...any) { l.compactions.hear(format, v) }
+func (l *badgerLogger) Infof(format string, v ...any)  { l.log.Debug("badger", "text", line(format, v)) }
+func (l *badgerLogger) Debugf(format string, v ...any) { l.compactions.hear(format, v) }
 
 func line(format string, v []any) string { return strings.TrimSpace(fmt.Sprintf(format, v...)) }
 
 // flushError returns the error that keeps badger from writing its tables, or that has lost one, or nil.
-func (l *logger) flushError() error {
+func (l *badgerLogger) flushError() error {
 	text := l.unflushed.Load()
 	switch {
 	case l.compactions.lost.Load():

@@ -9,7 +9,7 @@ import (
 // Advice about the caches comes every minute, and nobody can follow it.
 func TestAdviceAboutCachesIsNoWarning(t *testing.T) {
 	var out bytes.Buffer
-	l := &logger{log: slog.New(slog.NewTextHandler(&out, nil))}
+	l := &badgerLogger{log: slog.New(slog.NewTextHandler(&out, nil))}
 	l.Warningf("%s might be too small. Metrics: %s\n", "Block cache", "hit: 1")
 	l.Warningf("Cache life expectancy (in seconds): %+v\n", 4)
 	if out.Len() > 0 {

@@ -14,7 +14,7 @@ import (
 type txn struct {
 	*reader
 	number uint64
-	writes tree.Edit // a nil value is a delete
+	writes tree.Editor // a nil value is a delete
 }
 
 func (s *Store) Begin(version uint64) kv.Txn {

@@ -76,7 +76,7 @@ func recoverAsError(op string, err *error) {
 
 // verifyClosed checks a database before badger opens it. Badger uses lengths and offsets from its files before it
 // checks their sums, so damage could end the process at every start.
-func verifyClosed(o bdg.Options) (*catalog, error) {
+func verifyClosed(o bdg.Options) (*tableCatalog, error) {
 	if _, err := os.Lstat(filepath.Join(o.Dir, lossFile)); !errors.Is(err, fs.ErrNotExist) {
 		return nil, cmp.Or(err, errLoss)
 	}
@@ -92,8 +92,8 @@ func verifyClosed(o bdg.Options) (*catalog, error) {
 	return c, checks.Wait()
 }
 
-// catalog is the content of a database's manifest and key registry.
-type catalog struct {
+// tableCatalog is the content of a database's manifest and key registry.
+type tableCatalog struct {
 	dir       string
 	encrypted bool
 	tables    map[uint64]bdg.TableManifest
@@ -101,8 +101,8 @@ type catalog struct {
 	torn      bool // the manifest ends in half a record or in zeros, so it may have lost its newest tables
 }
 
-func readCatalog(o bdg.Options) (c *catalog, err error) {
-	c = &catalog{dir: o.Dir, encrypted: len(o.EncryptionKey) > 0}
+func readCatalog(o bdg.Options) (c *tableCatalog, err error) {
+	c = &tableCatalog{dir: o.Dir, encrypted: len(o.EncryptionKey) > 0}
 	c.keys, err = readRegistry(o)
 	if err == nil {
 		err = c.readManifest(o)
@@ -111,7 +111,7 @@ func readCatalog(o bdg.Options) (c *catalog, err error) {
 }
 
 // key returns the key with a number, or nil in a plain database.
-func (c *catalog) key(id uint64) ([]byte, error) {
+func (c *tableCatalog) key(id uint64) ([]byte, error) {
 	k, err := c.keys.DataKey(id)
 	if err != nil || c.encrypted != (k != nil) { // DataKey only looks into a map
 		return nil, corrupt("its key is not in " + bdg.KeyRegistryFileName)
@@ -120,7 +120,7 @@ func (c *catalog) key(id uint64) ([]byte, error) {
 }
 
 // verify checks one table.
-func (c *catalog) verify(id uint64) error {
+func (c *tableCatalog) verify(id uint64) error {
 	t := c.tables[id]
 	key, err := c.key(t.KeyID)
 	if err == nil {
@@ -184,7 +184,7 @@ func manifestError(name string, err error) error {
 
 // readManifest reads the list of tables. Badger deletes every table that the manifest does not name. So a manifest that
 // is missing, or that only seems to end in a torn write, is an error.
-func (c *catalog) readManifest(o bdg.Options) error {
+func (c *tableCatalog) readManifest(o bdg.Options) error {
 	f, err := os.Open(filepath.Join(o.Dir, bdg.ManifestFilename))
 	if errors.Is(err, fs.ErrNotExist) {
 		if tables, err := filesOf(o.Dir, ".sst"); len(tables) == 0 {

@@ -24,22 +24,22 @@ const (
 // Faulty returns s with faults. It calls fail before each call of s; an error from fail becomes the call's. Every
 // other failed commit is stored all the same, as on a disk that breaks at that moment, unless the error is
 // fault.NoSpace.
-func Faulty(s kv.Store, fail func(Call) error) kv.Store { return &faulty{Store: s, fail: fail} }
+func Faulty(s kv.Store, fail func(Call) error) kv.Store { return &faultyStore{Store: s, fail: fail} }
 
-type faulty struct {
+type faultyStore struct {
 	kv.Store
 	fail  func(Call) error
 	turns atomic.Int64
 }
 
-func (s *faulty) At(version uint64) kv.Reader { return faultyReader{s.Store.At(version), s} }
+func (s *faultyStore) At(version uint64) kv.Reader { return faultyReader{s.Store.At(version), s} }
 
-func (s *faulty) Begin(version uint64) kv.Txn {
+func (s *faultyStore) Begin(version uint64) kv.Txn {
 	t := s.Store.Begin(version)
 	return &faultyTxn{faultyReader{t, s}, t}
 }
 
-func (s *faulty) Wipe() error {
+func (s *faultyStore) Wipe() error {
 	if err := s.fail(Wipe); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (s *faulty) Wipe() error {
 
 type faultyReader struct {
 	kv.Reader
-	s *faulty
+	s *faultyStore
 }
 
 func (r faultyReader) Get(key []byte) ([]byte, bool, error) {

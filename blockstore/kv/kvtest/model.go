@@ -44,11 +44,11 @@ func testModel(t *testing.T, s kv.Store) {
 	}
 
 	var floor uint64
-	type held struct {
+	type heldReader struct {
 		version uint64
 		r       kv.Reader
 	}
-	var open []held
+	var open []heldReader
 
 	look := func(r kv.Reader, of map[string]string, what string) {
 		t.Helper()
@@ -110,7 +110,7 @@ func testModel(t *testing.T, s kv.Store) {
 			r := s.At(version)
 			look(r, m.at(version), fmt.Sprintf("step %d, at %d of %d", step, version, newest))
 			if rng.IntN(3) == 0 && len(open) < 10 {
-				open = append(open, held{min(version, newest), r})
+				open = append(open, heldReader{min(version, newest), r})
 			} else {
 				r.Close()
 			}

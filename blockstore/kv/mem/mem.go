@@ -19,11 +19,11 @@ import (
 // Store is a kv.Store in memory. The zero value is empty and ready.
 type Store struct {
 	mu       sync.Mutex
-	versions []version // ascending; SetFloor drops those below the floor, except the newest of them
-	durable  *uint64   // nil: the newest version
+	versions []versionedTree // ascending; SetFloor drops those below the floor, except the newest of them
+	durable  *uint64         // nil: the newest version
 }
 
-type version struct {
+type versionedTree struct {
 	number uint64
 	tree   tree.Tree
 }
@@ -41,7 +41,7 @@ func (s *Store) Clone() *Store { return s.CloneAt(^uint64(0)) }
 func (s *Store) CloneAt(number uint64) *Store {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &Store{versions: []version{s.atLocked(number)}}
+	return &Store{versions: []versionedTree{s.atLocked(number)}}
 }
 
 // SetDurable makes Durable return v from now on.
@@ -58,10 +58,10 @@ func (s *Store) At(number uint64) kv.Reader {
 }
 
 // atLocked returns the newest version at or below number, or the empty map before the first commit.
-func (s *Store) atLocked(number uint64) version {
+func (s *Store) atLocked(number uint64) versionedTree {
 	i := sort.Search(len(s.versions), func(i int) bool { return s.versions[i].number > number })
 	if i == 0 {
-		return version{}
+		return versionedTree{}
 	}
 	return s.versions[i-1]
 }
@@ -72,9 +72,9 @@ func (s *Store) Begin(number uint64) kv.Txn {
 	return &txn{reader: reader{tree: s.newestLocked().tree}, store: s, number: number}
 }
 
-func (s *Store) newestLocked() version {
+func (s *Store) newestLocked() versionedTree {
 	if len(s.versions) == 0 {
-		return version{}
+		return versionedTree{}
 	}
 	return s.versions[len(s.versions)-1]
 }
@@ -164,7 +164,7 @@ func (t *txn) Commit() error {
 		return fault.New("kv commit", fault.Invalid, "version %d after %d", t.number, newest)
 	}
 	t.done = true
-	s.versions = append(s.versions, version{t.number, t.tree})
+	s.versions = append(s.versions, versionedTree{t.number, t.tree})
 	return nil
 }
 

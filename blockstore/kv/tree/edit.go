@@ -1,9 +1,9 @@
 package tree
 
-// Edit makes many changes to a tree. No other tree shares the nodes that it has made since the last call of Tree, so it
-// changes them in place instead of copying them each time. The zero value starts with an empty tree. An Edit is not
-// safe for concurrent use, and must not be copied while it is used.
-type Edit struct {
+// Editor makes many changes to a tree. No other tree shares the nodes that it has made since the last call of Tree, so
+// it changes them in place instead of copying them each time. The zero value starts with an empty tree. An Editor is
+// not safe for concurrent use, and must not be copied while it is used.
+type Editor struct {
 	t  Tree
 	id *editID
 }
@@ -12,14 +12,14 @@ type Edit struct {
 type editID struct{ _ byte }
 
 // Edit returns an Edit that starts with t. It does not change t.
-func (t Tree) Edit() Edit { return Edit{t: t} }
+func (t Tree) Edit() Editor { return Editor{t: t} }
 
 // Get returns the value of key. The caller must not change it.
-func (e *Edit) Get(key []byte) ([]byte, bool) { return e.t.Get(key) }
+func (e *Editor) Get(key []byte) ([]byte, bool) { return e.t.Get(key) }
 
 // Set maps key to value. The caller must not change them afterwards.
-func (e *Edit) Set(key, value []byte) {
-	root, grew := insert(e.t.root, change{key, value, priority(key), e.currentID()})
+func (e *Editor) Set(key, value []byte) {
+	root, grew := insert(e.t.root, insertion{key, value, priority(key), e.currentID()})
 	e.t.root = root
 	if grew {
 		e.t.n++
@@ -33,9 +33,9 @@ func ClonePair(key, value []byte) (k, v []byte) {
 }
 
 // Delete removes key, if it is there.
-func (e *Edit) Delete(key []byte) { e.t = e.t.without(key, e.currentID()) }
+func (e *Editor) Delete(key []byte) { e.t = e.t.without(key, e.currentID()) }
 
-func (e *Edit) currentID() *editID {
+func (e *Editor) currentID() *editID {
 	if e.id == nil {
 		e.id = &editID{}
 	}
@@ -43,10 +43,10 @@ func (e *Edit) currentID() *editID {
 }
 
 // Peek is like Tree, but its result is valid only until the next change, unless Tree is called before that change.
-func (e *Edit) Peek() Tree { return e.t }
+func (e *Editor) Peek() Tree { return e.t }
 
 // Tree returns the tree with all changes so far. Later changes do not affect it.
-func (e *Edit) Tree() Tree {
+func (e *Editor) Tree() Tree {
 	e.id = nil
 	return e.t
 }

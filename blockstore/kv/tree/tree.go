@@ -51,7 +51,7 @@ func (t Tree) Get(key []byte) ([]byte, bool) {
 
 // Set returns the tree with key mapped to value.
 func (t Tree) Set(key, value []byte) Tree {
-	root, grew := insert(t.root, change{key: key, value: value, priority: priority(key)})
+	root, grew := insert(t.root, insertion{key: key, value: value, priority: priority(key)})
 	if grew {
 		return Tree{root, t.n + 1}
 	}
@@ -60,8 +60,8 @@ func (t Tree) Set(key, value []byte) Tree {
 
 func priority(key []byte) uint64 { return maphash.Bytes(seed, key) }
 
-// change is a key with its new value, and the editID for new nodes.
-type change struct {
+// insertion is a key with its new value, and the editID for new nodes.
+type insertion struct {
 	key, value []byte
 	priority   uint64
 	maker      *editID
@@ -69,7 +69,7 @@ type change struct {
 
 // insert returns a copy of n's path with c's key set, and whether the key is new. It changes nodes with c's editID in
 // place.
-func insert(n *node, c change) (*node, bool) {
+func insert(n *node, c insertion) (*node, bool) {
 	if n == nil {
 		return &node{priority: c.priority, key: c.key, value: c.value, maker: c.maker}, true
 	}

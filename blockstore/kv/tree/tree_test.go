@@ -109,7 +109,7 @@ func TestOrderedInsertStaysShallow(t *testing.T) {
 func TestEditModel(t *testing.T) {
 	rng := testenv.PCG(t, 3, 4)
 	var plain Tree
-	var e Edit
+	var e Editor
 	type old struct {
 		tree Tree
 		want []string

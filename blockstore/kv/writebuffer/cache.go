@@ -17,17 +17,17 @@ const (
 // readCache caches the values that were last read from the newest version of the store below.
 type readCache struct {
 	mu         sync.Mutex
-	newest     uint64            // the version that was written last, or is being written
-	young, old map[string]cached // when young is full, it replaces old
+	newest     uint64                 // the version that was written last, or is being written
+	young, old map[string]cachedValue // when young is full, it replaces old
 }
 
-type cached struct {
+type cachedValue struct {
 	value []byte // nil if the key does not exist
 	since uint64 // the key has this value in this version and all later ones
 }
 
 func newReadCache(newest uint64) *readCache {
-	return &readCache{newest: newest, young: map[string]cached{}, old: map[string]cached{}}
+	return &readCache{newest: newest, young: map[string]cachedValue{}, old: map[string]cachedValue{}}
 }
 
 // get returns the value of key in a version, if it is cached. The caller must not change it.
@@ -46,7 +46,7 @@ func (r *readCache) add(key []byte, version uint64, value []byte, found bool) {
 	if len(key)+len(value) > cachePairBytes {
 		return
 	}
-	c := cached{since: version}
+	c := cachedValue{since: version}
 	if found {
 		c.value = append([]byte{}, value...)
 	}

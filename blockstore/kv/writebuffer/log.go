@@ -2,8 +2,8 @@ package writebuffer
 
 import "math"
 
-// Log is the log from which the transactions come. Its indexes are their versions.
-type Log interface {
+// SourceLog is the log from which the transactions come. Its indexes are their versions.
+type SourceLog interface {
 	// FirstUnsynced returns the lowest index that a power cut could take from the log. It must not block.
 	FirstUnsynced() uint64
 	// SyncUpTo returns when FirstUnsynced is above index.
@@ -12,16 +12,16 @@ type Log interface {
 
 // StayBehind keeps each transaction from the store below until log has synced it, because that store may make it
 // durable at any moment. Only a full buffer, a large transaction, Drain, Flush and Close wait for such a sync.
-func (s *Store) StayBehind(log Log) {
+func (s *Store) StayBehind(log SourceLog) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.log = log
 }
 
-// syncedLog is a Log that syncs each entry before it is applied.
+// syncedLog is a SourceLog that syncs each entry before it is applied.
 type syncedLog struct{}
 
-var _ Log = syncedLog{}
+var _ SourceLog = syncedLog{}
 
 func (syncedLog) FirstUnsynced() uint64 { return math.MaxUint64 }
 func (syncedLog) SyncUpTo(uint64) error { return nil }

@@ -60,12 +60,12 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 // txn reads the newest state, overlaid with its own writes.
 type txn struct {
 	reader
-	edit   tree.Edit // starts as buffered, and takes the transaction's writes
+	edit   tree.Editor // starts as buffered, and takes the transaction's writes
 	store  *Store
 	after  uint64 // newest version when it began
 	drops  uint64 // Store.drops when it began
 	number uint64
-	writes []pair
+	writes []keyValue
 	bytes  int
 	done   bool
 }
@@ -102,13 +102,13 @@ func (t *txn) Delete(key []byte) error {
 
 func (t *txn) put(key, value []byte) {
 	t.bytes += len(key) + len(value) + keyCost
-	t.writes = append(t.writes, pair{key, value})
+	t.writes = append(t.writes, keyValue{key, value})
 	t.edit.Set(key, value)
 }
 
 // Commit implements kv.Txn.
 func (t *txn) Commit() error {
-	err := t.store.commit(t.after, t.drops, change{t.number, t.writes, t.edit.Tree(), t.bytes})
+	err := t.store.commit(t.after, t.drops, bufferedTxn{t.number, t.writes, t.edit.Tree(), t.bytes})
 	if err == nil {
 		t.Close()
 	}

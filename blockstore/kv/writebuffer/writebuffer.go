@@ -40,15 +40,15 @@ type Store struct {
 	below kv.Store
 
 	writing clock.Mutex // held while transactions are written below; lock it before mu
-	log     Log         // guarded by writing
+	log     SourceLog   // guarded by writing
 
 	mu       sync.Mutex
 	newest   uint64
 	floor    uint64
-	buffered []change   // transactions not yet written below, ascending
-	bytes    int        // of buffered
-	drops    uint64     // how often transactions have left buffered
-	cache    *readCache // values of the store below
+	buffered []bufferedTxn // transactions not yet written below, ascending
+	bytes    int           // of buffered
+	drops    uint64        // how often transactions have left buffered
+	cache    *readCache    // values of the store below
 	closed   bool
 	failed   bool // the last write below failed; guarded by writing, like the next field
 	flushed  int  // transactions written below; for tests
@@ -59,15 +59,15 @@ var (
 	_ kv.Flusher = (*Store)(nil)
 )
 
-// change is one transaction.
-type change struct {
+// bufferedTxn is one transaction.
+type bufferedTxn struct {
 	version    uint64
-	writes     []pair    // in the order they were written; the last pair of a key counts
-	cumulative tree.Tree // the writes of this change and of all buffered ones before it; a nil value is a delete
+	writes     []keyValue // in the order they were written; the last pair of a key counts
+	cumulative tree.Tree  // the writes of this change and of all buffered ones before it; a nil value is a delete
 	bytes      int
 }
 
-type pair struct{ key, value []byte } // value nil: deleted
+type keyValue struct{ key, value []byte } // value nil: deleted
 
 // New returns a store over below, which it closes.
 func New(below kv.Store, o Options) *Store {
@@ -194,7 +194,7 @@ func (s *Store) Close() error {
 
 // commit buffers c, or writes it below if it is large, and writes older transactions below when that is due. base and
 // drops are Store.newest and Store.drops at the beginning of c.
-func (s *Store) commit(base, drops uint64, c change) error {
+func (s *Store) commit(base, drops uint64, c bufferedTxn) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 
@@ -249,7 +249,7 @@ func (s *Store) cumulativeLocked() tree.Tree {
 }
 
 // withWrites returns the given tree with the pairs written to it.
-func withWrites(below tree.Tree, writes []pair) tree.Tree {
+func withWrites(below tree.Tree, writes []keyValue) tree.Tree {
 	e := below.Edit()
 	for _, p := range writes {
 		e.Set(p.key, p.value)
@@ -370,7 +370,7 @@ func (s *Store) drop(n int) {
 		s.bytes -= c.bytes
 	}
 
-	rest := make([]change, len(s.buffered)-n)
+	rest := make([]bufferedTxn, len(s.buffered)-n)
 	copy(rest, s.buffered[n:])
 	var all tree.Tree
 	for i := range rest {

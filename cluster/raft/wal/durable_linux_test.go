@@ -44,7 +44,7 @@ func TestPowerCutUndoesNoOpening(t *testing.T) {
 // Without the name of its owner, a log with a segment is refused.
 func TestPowerCutLeavesNoSegmentWithoutAnOwner(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
-	m.Before(func(c disk.Call) error {
+	m.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpOpen && filepath.Base(c.Path) == segmentName(1) {
 			m.MustBeDurable()
 		}

@@ -19,7 +19,7 @@ type ReadOnly struct {
 	// Ragged means that the log ends in damage or in a torn record, so that its last entries may be lost.
 	Ragged bool
 
-	cipher *crypt.Local
+	cipher *crypt.LocalCipher
 	files  []disk.File
 	known  []position // ascending by index
 }
@@ -34,7 +34,7 @@ type position struct {
 
 // OpenReadOnly reads the log in d. cipher may be nil; encrypted entries are then known, but cannot be read. The error
 // tells the first segment that could not be read at all. The result is usable in any case, and must be closed.
-func OpenReadOnly(d disk.ReadOnly, cipher *crypt.Local) (*ReadOnly, error) {
+func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnly, error) {
 	l := &ReadOnly{cipher: cipher}
 	names, first := segmentsOf(d)
 	for _, name := range names {
@@ -48,7 +48,7 @@ func OpenReadOnly(d disk.ReadOnly, cipher *crypt.Local) (*ReadOnly, error) {
 	return l, first
 }
 
-func (l *ReadOnly) load(d disk.ReadOnly, name string) error {
+func (l *ReadOnly) load(d disk.ReadOnlyDir, name string) error {
 	seq, err := parseName(name)
 	if err != nil {
 		return err

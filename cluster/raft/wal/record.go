@@ -152,7 +152,7 @@ func appendEntry(b []byte, e Entry) []byte {
 }
 
 // appendSecret is appendEntry with encrypted data.
-func appendSecret(b []byte, e Entry, c *crypt.Local) []byte {
+func appendSecret(b []byte, e Entry, c *crypt.LocalCipher) []byte {
 	start := len(b)
 	data := e.Data
 	e.Data = nil
@@ -165,7 +165,7 @@ func secretPlace(description []byte) []byte { return append([]byte("log "), desc
 
 // entry decodes the entry in a record. Its data may alias the record. It returns fault.Refused if the data was
 // encrypted with another key.
-func (r *record) entry(c *crypt.Local) (Entry, error) {
+func (r *record) entry(c *crypt.LocalCipher) (Entry, error) {
 	e, err := readEntry(r.payload)
 	if err != nil || r.kind != kindSecret {
 		return e, err
@@ -194,7 +194,7 @@ func readEntry(b []byte) (Entry, error) {
 }
 
 // read returns the entry whose record is at off and has n bytes of data.
-func (s *segment) read(off int64, n int, c *crypt.Local) (Entry, error) {
+func (s *segment) read(off int64, n int, c *crypt.LocalCipher) (Entry, error) {
 	const varints = 10 + 10 + 1
 	b := make([]byte, min(int64(headerBytes+varints+n+crypt.LocalExtra+align), s.size-off))
 	if _, err := s.file.ReadAt(b, off); errors.Is(err, io.EOF) {

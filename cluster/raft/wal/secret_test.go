@@ -54,7 +54,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	if err := Verify(d); err != nil {
 		t.Errorf("verify: %v", err)
 	}
-	for name, other := range map[string]*crypt.Local{"another key": crypt.NewLocal(crypt.Key{2}), "no key": nil} {
+	for name, other := range map[string]*crypt.LocalCipher{"another key": crypt.NewLocal(crypt.Key{2}), "no key": nil} {
 		if _, err := Open(d, "me", Options{Cipher: other}); !errors.Is(err, fault.Refused) ||
 			errors.Is(err, fault.Corrupt) {
 			t.Errorf("%s: %v", name, err)

@@ -88,7 +88,7 @@ type Options struct {
 	CacheBytes   int64 // data of entries kept in memory; 0: 8 MiB, as much as may be in flight to a follower
 
 	// Cipher encrypts the data of entries of the kind Secret. Everything else is plain, because Salvage needs it.
-	Cipher *crypt.Local
+	Cipher *crypt.LocalCipher
 	Secret uint8
 }
 
@@ -123,7 +123,7 @@ type segment struct {
 	file   disk.File
 	size   int64
 	end    int64 // offset of the next record
-	ahead  disk.Ahead
+	ahead  disk.PreallocWriter
 	synced int64
 	plain  bool // has data that would be encrypted now
 }

@@ -26,7 +26,7 @@ func entries(lo, hi, term uint64) []Entry {
 // small are the options of logs with many segments. A third of the entries is encrypted, see entries.
 var small = Options{SegmentBytes: 4 << 10, CacheBytes: 2 << 10, Cipher: encrypting(1), Secret: 1}
 
-func encrypting(key byte) *crypt.Local {
+func encrypting(key byte) *crypt.LocalCipher {
 	c := crypt.NewLocal(crypt.Key{key})
 	c.Begin()
 	return c

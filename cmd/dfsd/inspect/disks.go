@@ -41,7 +41,7 @@ func (o *Observer) ServeDisks(_ context.Context, _ cluster.PeerID, _ wire.Kind, 
 }
 
 // DiskOf returns a disk in the form of package admin.
-func DiskOf(i disks.Info) admin.Disk {
+func DiskOf(i disks.DiskInfo) admin.Disk {
 	return admin.Disk{ID: i.ID, Path: i.Path, Data: i.First, State: string(i.State), Problem: i.Problem,
 		Shares: i.Shares, StoredBytes: i.Stored, CapacityBytes: i.Capacity, LimitBytes: i.Limit,
 		MovedBytes: i.Removed, Since: i.Since.UTC(), RepairAt: i.RepairAt.UTC(), Rebuilding: i.Rebuilds,
@@ -126,7 +126,7 @@ func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, er
 			"dfsd config set no-store false")
 	}
 
-	id, err := o.Upkeep.Blocks.Add(disks.Setting{Path: ask.Path, Limit: ask.Bytes})
+	id, err := o.Upkeep.Blocks.Add(disks.DiskSpec{Path: ask.Path, Limit: ask.Bytes})
 	if err != nil {
 		return admin.Disk{}, err
 	}

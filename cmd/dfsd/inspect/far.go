@@ -90,7 +90,7 @@ func farTrouble(peers []admin.PeerStatus) string {
 }
 
 // keepsNear reports whether there are far peers, and data with the layout w will not be on them in the end.
-func (in *Inspector) keepsNear(j *placement.Judge, w placement.Layout) bool {
+func (in *Inspector) keepsNear(j *placement.SafetyJudge, w placement.Layout) bool {
 	becomesStripes := w.Striped() && int(w.Data)+int(w.Parity) <= j.Members()
 	stripesStay := in.Machine.Level() < level.Programs
 	return len(j.Far()) > 0 && ((becomesStripes && stripesStay) || len(j.FarFor(w.Goal())) == 0)

@@ -22,7 +22,7 @@ const peopleFile = "people"
 // RegisterFile is this peer's copy of the people.Register.
 type RegisterFile struct {
 	Dir    string
-	Cipher *crypt.Local
+	Cipher *crypt.LocalCipher
 	Log    *slog.Logger
 
 	newest atomic.Value // a people.Register; readers never wait for the disk

@@ -45,7 +45,7 @@ type Observer struct {
 	Net       *peer.Net
 	Addresses roster.Addresses
 	Levels    *roster.Levels
-	Keys      *crypt.Ring
+	Keys      *crypt.KeyRing
 	Pool      *pool.Pool
 	Upkeep    *upkeep.Upkeep
 	Mounted   *drive.Mount

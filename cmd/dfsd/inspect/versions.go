@@ -219,7 +219,7 @@ func (in *Inspector) restorer() *versions.Restorer {
 	return &versions.Restorer{
 		FS: in.FS, View: in.Store.NewestImage, Apply: in.Store.Apply, Now: metaNow, Undelegate: in.undelegate,
 		Level: in.Machine,
-		Space: func(w placement.Layout) placement.Space {
+		Space: func(w placement.Layout) placement.DriveSpace {
 			return in.Store.SpaceWithoutTrash(in.Flushes.Mounted.Pool.View(), w)
 		},
 		Writers: func(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, map[meta.Ino]string, error) {

@@ -72,7 +72,7 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 		now := func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
 		server := func(c *Config) {
 			c.Capacity = 1
-			c.Disks = []disks.Setting{{Path: disk, Limit: 1 << 30}}
+			c.Disks = []disks.DiskSpec{{Path: disk, Limit: 1 << 30}}
 			c.Machine.Now = now
 			c.UpkeepHours = hours
 			c.SweepEvery = hour
@@ -134,7 +134,7 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 		further := disktest.NewDriver(t.TempDir())
 		t.Cleanup(further.Settle)
 		var waking atomic.Int64
-		further.Before(func(c disk.Call) error {
+		further.Before(func(c disk.Syscall) error {
 			if c.Op == disk.OpSync {
 				time.Sleep(time.Duration(waking.Swap(0)))
 			}
@@ -143,7 +143,7 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token(), func(c *Config) {
 			c.Capacity = 1
-			c.Disks = []disks.Setting{{Path: further.Root(), Limit: 16 << 20}}
+			c.Disks = []disks.DiskSpec{{Path: further.Root(), Limit: 16 << 20}}
 			c.Machine.Disks = further
 		})
 		a.write("early", content(4))

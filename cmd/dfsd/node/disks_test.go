@@ -24,7 +24,7 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 		disk := t.TempDir()
 		ctx := t.Context()
 		withDisk := func(c *Config) {
-			c.Disks = []disks.Setting{{Path: disk, Limit: 1 << 29}}
+			c.Disks = []disks.DiskSpec{{Path: disk, Limit: 1 << 29}}
 			c.Grace.Vanished = time.Hour
 			c.Capacity = 1 << 28
 		}
@@ -85,7 +85,7 @@ func TestLateDiskRaisesNoAlarm(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		dir, disk := t.TempDir(), t.TempDir()
 		withDisk := func(c *Config) {
-			c.Disks = []disks.Setting{{Path: disk, Limit: 1 << 29}}
+			c.Disks = []disks.DiskSpec{{Path: disk, Limit: 1 << 29}}
 			c.Capacity = 1 << 10
 		}
 		a := up(t, filepath.Join(dir, "a"), withDisk)

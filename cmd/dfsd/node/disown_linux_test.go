@@ -40,7 +40,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		for _, f := range files {
 			must(t, os.Remove(f))
 		}
-		note := blockstore.Note{Ino: uint64(ino), Off: 4 * blockstore.Size, Session: a.session.ID.Load()}
+		note := blockstore.ExtentOwner{Ino: uint64(ino), Off: 4 * blockstore.Size, Session: a.session.ID.Load()}
 		pieces, err := a.pool.Write(t.Context(), content(1), note, placement.Layout{})
 		must(t, err)
 		op := meta.Commit{Ino: ino, End: 5 * blockstore.Size}

@@ -57,7 +57,7 @@ func newParting(t *testing.T) *parting {
 func (p *parting) start(name string, size int64, more ...func(*Config)) *live {
 	l := up(p.t, filepath.Join(p.t.TempDir(), name), append(more, func(c *Config) {
 		c.Capacity = max(size/8, 12<<20)
-		c.Disks = []disks.Setting{{Path: p.t.TempDir(), Limit: size}}
+		c.Disks = []disks.DiskSpec{{Path: p.t.TempDir(), Limit: size}}
 		c.Trash = trash.Default
 		c.SurplusAfter = time.Second
 	})...)

@@ -24,8 +24,8 @@ import (
 type later struct{ n *Node }
 
 var (
-	_ member.Verifier = later{}
-	_ pool.Logged     = later{}
+	_ member.Verifier    = later{}
+	_ pool.LoggedExtents = later{}
 )
 
 // followLog adds the log's callbacks to o. Nearly every part proposes to the log, and some also follow it.
@@ -110,7 +110,7 @@ func (l later) badReplica(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
 	l.n.upkeep.OnBad(p, s, k)
 }
 
-func (l later) named(ctx context.Context, strays []pool.Stray) ([]bool, error) {
+func (l later) named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
 	return l.n.upkeep.Named(ctx, strays)
 }
 
@@ -118,7 +118,7 @@ func (l later) intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (
 	return l.n.upkeep.Intact(ctx, p, id)
 }
 
-func (l later) askToPull(ctx context.Context, to cluster.PeerID, o pool.Order) error {
+func (l later) askToPull(ctx context.Context, to cluster.PeerID, o pool.CopyRequest) error {
 	return l.n.upkeep.AskToPull(ctx, to, o)
 }
 

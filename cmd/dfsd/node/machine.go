@@ -24,7 +24,7 @@ type Machine struct {
 	Network peer.Network
 	Now     func() time.Time // the wall clock that stamps files, log entries and scheduled snapshots
 	Kernel  drive.Kernel     // nil: the operating system mounts the drive
-	Disks   disk.Driver      // nil: files are on the disks of the operating system
+	Disks   disk.Interceptor // nil: files are on the disks of the operating system
 	NoAES   bool             // the processor has no instructions for AES
 
 	FollowAddrs func(context.Context, func([]netip.Addr))    // see addr.Follow

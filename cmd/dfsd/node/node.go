@@ -76,11 +76,11 @@ type Config struct {
 	NoBeacon  bool        // neither send beacons nor listen for them
 	// Bytes offered to the cluster; 0: 90 % of the disk's free bytes and those that the peer already uses.
 	Capacity   int64
-	NoStore    bool            // hold no replicas
-	CopyLater  int64           // get replicas later, at so many bytes a second; 0: at once
-	Vote       cluster.Vote    // see package voters
-	Disks      []disks.Setting // further disks to add
-	Cache      int64           // limit of the cache for other peers' blocks; 0: there is none
+	NoStore    bool             // hold no replicas
+	CopyLater  int64            // get replicas later, at so many bytes a second; 0: at once
+	Vote       cluster.Vote     // see package voters
+	Disks      []disks.DiskSpec // further disks to add
+	Cache      int64            // limit of the cache for other peers' blocks; 0: there is none
 	Zone       string
 	Copies     int       // copies in the root's layout of a new cluster; 0: auto
 	Trash      meta.Keep // how long a new cluster keeps removed files; 0: it has no trash
@@ -161,7 +161,7 @@ type Node struct {
 	lead        *leadership
 
 	// Data.
-	keys     *crypt.Ring
+	keys     *crypt.KeyRing
 	pool     *pool.Pool
 	upkeep   *upkeep.Upkeep
 	cache    *cache.Cache

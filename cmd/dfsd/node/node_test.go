@@ -104,7 +104,7 @@ func (l *live) write(name string, p []byte) meta.Ino {
 		l.t.Fatal(err)
 	}
 	ino := r.Inode.Ino
-	pieces, err := l.pool.Write(ctx, p, blockstore.Note{Ino: uint64(ino), Session: l.session.ID.Load()},
+	pieces, err := l.pool.Write(ctx, p, blockstore.ExtentOwner{Ino: uint64(ino), Session: l.session.ID.Load()},
 		placement.Layout{})
 	if err != nil {
 		l.t.Fatal(err)
@@ -142,7 +142,7 @@ func (l *live) readHere(e extent.Extent, b []byte) error {
 		return l.upkeep.Blocks.Get(l.t.Context(), e.Span, b)
 	}
 	whole := e.Location.Stored(e.Span)
-	number := crypt.Number(e.Location.Key)
+	number := crypt.KeyNumber(e.Location.Key)
 	sealed := make([]byte, blockstore.SealedBytes(whole.Count))
 	if err := l.upkeep.Blocks.Get(l.t.Context(), whole, sealed); err != nil {
 		return err

@@ -42,7 +42,8 @@ func TestAPeerThatStoresNothing(t *testing.T) {
 		if s := laptop.status().Cluster; s.Health != admin.Degraded || !strings.Contains(s.Reason, "--no-store") {
 			t.Errorf("without a peer that stores: %+v", s)
 		}
-		if _, err := laptop.pool.Write(t.Context(), content(7), blockstore.Note{}, placement.Layout{}); !errors.Is(err,
+		if _, err := laptop.pool.Write(t.Context(), content(7), blockstore.ExtentOwner{},
+			placement.Layout{}); !errors.Is(err,
 			fault.NoSpace) {
 			t.Errorf("a write without a peer that stores: %v", err)
 		}

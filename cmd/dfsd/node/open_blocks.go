@@ -67,7 +67,7 @@ func (n *Node) diskOptions(ctx context.Context) disks.Options {
 		Log:      n.log,
 	}
 
-	o.First.OnReplay = func(p segment.Progress) bool {
+	o.First.OnReplay = func(p segment.ReplayProgress) bool {
 		if n.cfg.Opening != nil {
 			n.cfg.Opening("starting: the block index is being rebuilt: " + p.String())
 		}

@@ -132,7 +132,7 @@ func (l *live) placeAlone(name string) (commit func()) {
 }
 
 // place stores a file's bytes on the peers that w asks for. commit logs them.
-func (l *live) place(name string, w placement.Layout) (pieces []pool.Piece, commit func()) {
+func (l *live) place(name string, w placement.Layout) (pieces []pool.WrittenExtent, commit func()) {
 	l.t.Helper()
 	r, err := l.store.Apply(l.t.Context(), meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
 	must(l.t, err)
@@ -142,7 +142,7 @@ func (l *live) place(name string, w placement.Layout) (pieces []pool.Piece, comm
 			meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: w.Copies}})
 		return err
 	}())
-	note := blockstore.Note{Ino: uint64(ino), Session: l.session.ID.Load()}
+	note := blockstore.ExtentOwner{Ino: uint64(ino), Session: l.session.ID.Load()}
 	pieces, err = l.pool.Write(l.t.Context(), content(4), note, w)
 	must(l.t, err)
 	op := meta.Commit{Ino: ino, End: int64(len(content(4)))}

@@ -44,7 +44,7 @@ func TestOnlyAFullPeerSweepsOutsideItsHours(t *testing.T) {
 					c.SweepEvery = 10 * time.Second
 					c.UpkeepHours = clock.DailyWindow{From: 10 * time.Minute, Length: time.Second}
 				})
-				note := blockstore.Note{Ino: uint64(a.write("kept", content(3))), Session: 1 << 40}
+				note := blockstore.ExtentOwner{Ino: uint64(a.write("kept", content(3))), Session: 1 << 40}
 				_, err := a.pool.Write(t.Context(), content(12<<10), note, placement.Layout{UnitBlocks: 512})
 				must(t, err)
 				time.Sleep(time.Minute)

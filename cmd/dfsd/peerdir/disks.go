@@ -12,9 +12,9 @@ import (
 )
 
 // DiskSettings returns the further disks of a configuration.
-func DiskSettings(cfg peerconf.Config) (all []disks.Setting) {
+func DiskSettings(cfg peerconf.Config) (all []disks.DiskSpec) {
 	for _, d := range cfg.DiskList() {
-		all = append(all, disks.Setting{Path: d.Path, Limit: d.Bytes})
+		all = append(all, disks.DiskSpec{Path: d.Path, Limit: d.Bytes})
 	}
 	return all
 }

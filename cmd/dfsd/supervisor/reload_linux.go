@@ -48,7 +48,7 @@ type baton struct {
 	Edits   peerconf.Edits            // of `dfsd config set` since then
 	Key     [32]byte                  // of a locked identity
 	Lock    int                       // descriptor of the locked up.lock
-	Pin     disk.Pin
+	Pin     disk.MountPin
 	Mount   *holder.Mount
 	Failure string // why the installed program could not be executed
 }

@@ -54,7 +54,7 @@ type Supervisor struct {
 	store       StoreFunc
 	joinWarning func(ctx context.Context, data string) string
 
-	pin      disk.Pin
+	pin      disk.MountPin
 	dataLock *pidlock.Lock
 	holder   *holder.Holder
 	reloader *reloader

@@ -78,9 +78,9 @@ type Options struct {
 
 	// Boot returns the boot of the machine that the journal's directory lies on; nil means disk.BootOf. With
 	// disk.UnknownBoot every unclean stop counts as a crash of the machine: files are ignored unless they were closed.
-	Boot func(dir string) disk.Boot
+	Boot func(dir string) disk.MountID
 
-	Cipher *crypt.Local // encrypts the bodies of records; nil: they are stored as they are
+	Cipher *crypt.LocalCipher // encrypts the bodies of records; nil: they are stored as they are
 
 	Disabling func() // is called before Disable deletes the records; may be nil
 }
@@ -89,7 +89,7 @@ type Options struct {
 type Journal struct {
 	dir  string
 	o    Options
-	boot disk.Boot
+	boot disk.MountID
 
 	mu       sync.Mutex
 	session  uint64
@@ -280,7 +280,7 @@ func header(session, boot uint64) []byte {
 	return binary.LittleEndian.AppendUint32(head, crc32.Checksum(head, castagnoli))
 }
 
-func bootSum(name disk.Boot) uint64 {
+func bootSum(name disk.MountID) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(name))
 	return h.Sum64()

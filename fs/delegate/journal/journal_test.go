@@ -12,7 +12,7 @@ import (
 )
 
 // on makes a journal believe that its directory lies on boot b.
-func on(b disk.Boot) func(string) disk.Boot { return func(string) disk.Boot { return b } }
+func on(b disk.MountID) func(string) disk.MountID { return func(string) disk.MountID { return b } }
 
 func mustOpen(t *testing.T, dir string, session uint64, o Options) (*Journal, []Leftover) {
 	t.Helper()
@@ -74,7 +74,7 @@ func TestClosedJournalSurvivesARestart(t *testing.T) {
 	}
 	j, _ = mustOpen(t, dir, 9, Options{Boot: on("next")})
 	add(t, j, 1, "died with the machine")
-	for _, boot := range []disk.Boot{"third", disk.UnknownBoot} {
+	for _, boot := range []disk.MountID{"third", disk.UnknownBoot} {
 		_, left := mustOpen(t, dir, 10, Options{Boot: on(boot)})
 		if len(left) != 3 || len(left[0].Records) != 1 || len(left[1].Records) != 1 || len(left[2].Records) != 0 {
 			t.Errorf("boot %q: left %v", boot, left)

@@ -13,9 +13,9 @@ import (
 // Remains returns the journals in dir, and changes nothing. Unlike Open it also returns the records from another boot,
 // because a copy of dir, or another mount of its disk, looks like that too. Leftover.Gaps then says that later records
 // may be missing. damaged says that there are bytes which cannot be read; no record after them is returned.
-func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, err error) {
+func Remains(dir string, cipher *crypt.LocalCipher) (left []Leftover, damaged bool, err error) {
 	j := &Journal{dir: dir, o: Options{Cipher: cipher}, boot: disk.BootOf(dir)}
-	names, err := disk.ReadOnly(dir).Names()
+	names, err := disk.ReadOnlyDir(dir).Names()
 	if err != nil {
 		return nil, false, err
 	}
@@ -30,7 +30,7 @@ func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, er
 		if err != nil {
 			return nil, false, err
 		}
-		b, err := disk.ReadOnly(dir).ReadFile(name, info.Size())
+		b, err := disk.ReadOnlyDir(dir).ReadFile(name, info.Size())
 		if err != nil {
 			return nil, false, err
 		}

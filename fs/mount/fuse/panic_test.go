@@ -24,7 +24,7 @@ import (
 
 const panicVar = "PANICKING_DAEMON"
 
-func buggyStatfs(placement.Layout) placement.Space { panic("a bug") }
+func buggyStatfs(placement.Layout) placement.DriveSpace { panic("a bug") }
 
 // The daemon ends, so that its supervisor starts another one, and it leaves the cause and the stack.
 func TestPanicInARequestEndsTheDaemon(t *testing.T) {

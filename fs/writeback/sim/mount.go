@@ -230,7 +230,7 @@ func (m *mount) place(a writeback.Place) writeback.Answer {
 	if m.o.Tiny && a.Size <= extent.InlineMax {
 		e := extent.InInode(m.r.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
 		p.Payloads = [][]extent.Extent{{e}}
-		p.Notes = make([]blockstore.Note, 1)
+		p.Notes = make([]blockstore.ExtentOwner, 1)
 		m.report.Inline++
 		return p
 	}
@@ -239,12 +239,12 @@ func (m *mount) place(a writeback.Place) writeback.Answer {
 		var e extent.Extent
 		p.Logged, e = m.disk.seal(a.Payloads[0].Bytes())
 		p.Payloads = [][]extent.Extent{{e}}
-		p.Notes = make([]blockstore.Note, 1)
+		p.Notes = make([]blockstore.ExtentOwner, 1)
 		return p
 	}
 
 	for _, l := range a.Payloads {
-		p.Notes = append(p.Notes, blockstore.Note{Off: l.Off()})
+		p.Notes = append(p.Notes, blockstore.ExtentOwner{Off: l.Off()})
 		if m.unlucky(8) {
 			p.Err = fault.NoSpace
 			p.Payloads = append(p.Payloads, nil)

@@ -49,7 +49,7 @@ type Cipher struct {
 	r *Remote
 
 	mu    sync.Mutex
-	local *crypt.Local
+	local *crypt.LocalCipher
 	asked time.Duration // by clock.Boot
 }
 
@@ -57,7 +57,7 @@ type Cipher struct {
 func (r *Remote) Cipher() *Cipher { return &Cipher{r: r} }
 
 // Local returns the cipher for records. It is nil if the daemon is of a version without one.
-func (c *Cipher) Local(ctx context.Context) (*crypt.Local, error) {
+func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	c.mu.Lock()
 	local := c.local
 	fresh := local.On() || (local != nil && clock.Boot()-c.asked < keyFresh)
