@@ -21,17 +21,17 @@ const (
 	steady = time.Minute
 )
 
-// Grace is how long a member may be away before its copies are made elsewhere.
-type Grace struct {
+// GraceTimes is how long a member may be away before its copies are made elsewhere.
+type GraceTimes struct {
 	Vanished time.Duration // it is silent for an unknown reason
 	Planned  time.Duration // it was stopped or suspended
 }
 
 // Default is the grace time of a cluster without other settings.
-var Default = Grace{Vanished: 10 * time.Minute, Planned: 24 * time.Hour}
+var Default = GraceTimes{Vanished: 10 * time.Minute, Planned: 24 * time.Hour}
 
 // Due returns the time at which the copies of an absent member are made elsewhere.
-func (g Grace) Due(a state.Absence) time.Time {
+func (g GraceTimes) Due(a state.Absence) time.Time {
 	grace := g.Vanished
 	if a.Planned {
 		grace = g.Planned
@@ -52,31 +52,31 @@ func Left(id cluster.PeerID, since time.Time, planned bool) state.Fact {
 	return state.SetAbsence{Mask: state.SetAway, Absence: a}
 }
 
-// Peer is another member as the leader sees it.
-type Peer struct {
+// WatchedPeer is another member as the leader sees it.
+type WatchedPeer struct {
 	ID    cluster.PeerID
 	State cluster.State // its member record
 	There bool          // the leader can hear it
 	Known state.Absence // absence in the log; zero: none
 }
 
-// Watch is a leader's memory of silent members. The zero value is ready to use.
-type Watch struct {
+// Tracker is a leader's memory of silent members. The zero value is ready to use.
+type Tracker struct {
 	silent map[cluster.PeerID]time.Time
 }
 
 // Forget starts all counts again, because nobody could be heard for a while.
-func (w *Watch) Forget() { w.silent = nil }
+func (t *Tracker) Forget() { t.silent = nil }
 
 // Look returns the facts that must be logged now. members has all members except the leader itself.
-func (w *Watch) Look(now time.Time, members []Peer, g Grace) (facts []state.Fact) {
+func (t *Tracker) Look(now time.Time, members []WatchedPeer, g GraceTimes) (facts []state.Fact) {
 	silent := map[cluster.PeerID]time.Time{}
 	for _, p := range members {
 		if p.There {
 			continue
 		}
 
-		since, known := w.silent[p.ID]
+		since, known := t.silent[p.ID]
 		if !known {
 			since = now
 		}
@@ -97,6 +97,6 @@ func (w *Watch) Look(now time.Time, members []Peer, g Grace) (facts []state.Fact
 		}
 	}
 
-	w.silent = silent
+	t.silent = silent
 	return facts
 }

@@ -32,10 +32,12 @@ func TestWhenCopiesAreMadeElsewhere(t *testing.T) {
 
 // play runs a leader that checks once a second, and applies the facts that it logs. It returns when the member was
 // declared dead.
-func play(w *Watch, p *Peer, from time.Time, there func(time.Duration) bool, last time.Duration) (dead time.Duration) {
+func play(
+	w *Tracker, p *WatchedPeer, from time.Time, there func(time.Duration) bool, last time.Duration,
+) (dead time.Duration) {
 	for d := time.Duration(0); d <= last; d += time.Second {
 		p.There = there(d)
-		for _, f := range w.Look(from.Add(d), []Peer{*p}, Default) {
+		for _, f := range w.Look(from.Add(d), []WatchedPeer{*p}, Default) {
 			switch f := f.(type) {
 			case state.SetAbsence:
 				p.Known = f.Absence // no maintenance is announced for this member
@@ -51,17 +53,17 @@ func play(w *Watch, p *Peer, from time.Time, there func(time.Duration) bool, las
 func TestAMemberIsDeclaredDeadAfterTheGraceTime(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	never := func(time.Duration) bool { return false }
-	p := &Peer{ID: cluster.PeerID{1}}
-	if at := play(&Watch{}, p, start, never, time.Hour); at != 10*time.Minute || p.State != cluster.Dead {
+	p := &WatchedPeer{ID: cluster.PeerID{1}}
+	if at := play(&Tracker{}, p, start, never, time.Hour); at != 10*time.Minute || p.State != cluster.Dead {
 		t.Errorf("vanished: dead after %v", at)
 	}
-	p = &Peer{ID: cluster.PeerID{1}, Known: state.Absence{Since: start.UnixNano(), Planned: true}}
-	if at := play(&Watch{}, p, start, never, 25*time.Hour); at != 24*time.Hour {
+	p = &WatchedPeer{ID: cluster.PeerID{1}, Known: state.Absence{Since: start.UnixNano(), Planned: true}}
+	if at := play(&Tracker{}, p, start, never, 25*time.Hour); at != 24*time.Hour {
 		t.Errorf("stopped: dead after %v", at)
 	}
-	p = &Peer{ID: cluster.PeerID{1}}
+	p = &WatchedPeer{ID: cluster.PeerID{1}}
 	blinks := func(d time.Duration) bool { return d%(9*time.Second) < 5*time.Second }
-	if at := play(&Watch{}, p, start, blinks, time.Hour); at >= 0 || p.Known != (state.Absence{}) {
+	if at := play(&Tracker{}, p, start, blinks, time.Hour); at >= 0 || p.Known != (state.Absence{}) {
 		t.Errorf("short silences: dead after %v, %+v", at, p.Known)
 	}
 }
@@ -69,17 +71,17 @@ func TestAMemberIsDeclaredDeadAfterTheGraceTime(t *testing.T) {
 func TestNewLeaderContinuesTheCount(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	never := func(time.Duration) bool { return false }
-	p := &Peer{ID: cluster.PeerID{1}}
-	if at := play(&Watch{}, p, start, never, 8*time.Minute); at >= 0 {
+	p := &WatchedPeer{ID: cluster.PeerID{1}}
+	if at := play(&Tracker{}, p, start, never, 8*time.Minute); at >= 0 {
 		t.Fatalf("dead after %v", at)
 	}
-	if at := play(&Watch{}, p, start.Add(8*time.Minute), never, time.Hour); at != 2*time.Minute {
+	if at := play(&Tracker{}, p, start.Add(8*time.Minute), never, time.Hour); at != 2*time.Minute {
 		t.Errorf("the next leader declares it dead after %v", at)
 	}
 	// The whole cluster was off for the night. A member that starts a little later than the others is not dead.
-	p = &Peer{ID: cluster.PeerID{1}, Known: state.Absence{Since: start.Add(-9 * time.Hour).UnixNano()}}
+	p = &WatchedPeer{ID: cluster.PeerID{1}, Known: state.Absence{Since: start.Add(-9 * time.Hour).UnixNano()}}
 	late := func(d time.Duration) bool { return d >= 40*time.Second }
-	if at := play(&Watch{}, p, start, late, time.Hour); at >= 0 {
+	if at := play(&Tracker{}, p, start, late, time.Hour); at >= 0 {
 		t.Errorf("a member that starts a little later is dead after %v", at)
 	}
 }
@@ -87,18 +89,18 @@ func TestNewLeaderContinuesTheCount(t *testing.T) {
 func TestAbsenceIsLoggedOnce(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	for _, s := range []cluster.State{cluster.Dead, cluster.Lost, cluster.Draining} {
-		w := &Watch{}
-		p := Peer{ID: cluster.PeerID{1}, State: s, Known: state.Absence{Since: 1}}
-		w.Look(now, []Peer{p}, Default)
-		if facts := w.Look(now.Add(time.Hour), []Peer{p}, Default); facts != nil {
+		w := &Tracker{}
+		p := WatchedPeer{ID: cluster.PeerID{1}, State: s, Known: state.Absence{Since: 1}}
+		w.Look(now, []WatchedPeer{p}, Default)
+		if facts := w.Look(now.Add(time.Hour), []WatchedPeer{p}, Default); facts != nil {
 			t.Errorf("%v: %v", s, facts)
 		}
 	}
-	w := &Watch{}
-	p := Peer{ID: cluster.PeerID{1}, Known: state.Absence{Until: 7}}
-	w.Look(now, []Peer{p}, Default)
+	w := &Tracker{}
+	p := WatchedPeer{ID: cluster.PeerID{1}, Known: state.Absence{Until: 7}}
+	w.Look(now, []WatchedPeer{p}, Default)
 	want := []state.Fact{Left(p.ID, now, false)}
-	if facts := w.Look(now.Add(notice), []Peer{p}, Default); !reflect.DeepEqual(facts, want) {
+	if facts := w.Look(now.Add(notice), []WatchedPeer{p}, Default); !reflect.DeepEqual(facts, want) {
 		t.Errorf("a silent member in maintenance: %v", facts)
 	}
 }
@@ -109,7 +111,7 @@ func TestAbsenceFromTheFuture(t *testing.T) {
 	never := func(time.Duration) bool { return false }
 	for planned, want := range map[bool]time.Duration{false: Default.Vanished, true: Default.Planned} {
 		known := state.Absence{Since: start.Add(30 * 24 * time.Hour).UnixNano(), Planned: planned}
-		if at := play(&Watch{}, &Peer{ID: cluster.PeerID{1}, Known: known}, start, never, 2*want); at != want {
+		if at := play(&Tracker{}, &WatchedPeer{ID: cluster.PeerID{1}, Known: known}, start, never, 2*want); at != want {
 			t.Errorf("planned %v: dead after %v, want %v", planned, at, want)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"dfs/net/fault"
 )
 
-// act is a request that changes the cluster.
-type act struct {
+// adminAction is a request that changes the cluster.
+type adminAction struct {
 	what string // the command
 	on   string // a member, a path, the id of a token
 	own  bool   // everyone may do it who owns the machine, or the directory
@@ -39,7 +39,7 @@ func Plain(s string) string {
 
 // permits returns an error if this machine's role does not permit an act. The log decides the same. But here the reason
 // is known, and who may do it.
-func (c *control) permits(ctx context.Context, a act, q question) error {
+func (c *controlServer) permits(ctx context.Context, a adminAction, q requestBody) error {
 	role, admins := c.node.Rank()
 	if role == "admin" {
 		return nil

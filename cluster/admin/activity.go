@@ -27,13 +27,13 @@ type ActivityStep struct {
 
 const lastDay = "day" // the text of a question for the last day
 
-var activityVerb = describe(spec[Activity]{
+var activityVerb = describe(verbSpec[Activity]{
 	name: "activity", access: everybody,
-	answer: func(r request) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
+	answer: func(r verbRequest) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
 })
 
 func (c *Client) Activity(ctx context.Context, day bool) (Activity, error) {
-	var q question
+	var q requestBody
 	if day {
 		q.Text = lastDay
 	}

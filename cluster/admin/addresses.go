@@ -18,9 +18,9 @@ type Found struct {
 // findMax limits the addresses of one question. A token has three.
 const findMax = 16
 
-var findMembersVerb = describe(spec[[]Found]{
+var findMembersVerb = describe(verbSpec[[]Found]{
 	name: "find",
-	answer: func(r request) ([]Found, error) {
+	answer: func(r verbRequest) ([]Found, error) {
 		if len(r.Addrs) == 0 || len(r.Addrs) > findMax {
 			return nil, fault.New("join", fault.Invalid, "%d addresses: give 1 to %d", len(r.Addrs), findMax)
 		}
@@ -29,5 +29,5 @@ var findMembersVerb = describe(spec[[]Found]{
 })
 
 func (c *Client) FindMembers(ctx context.Context, addrs []string) ([]Found, error) {
-	return findMembersVerb.ask(ctx, c, question{Addrs: addrs})
+	return findMembersVerb.ask(ctx, c, requestBody{Addrs: addrs})
 }

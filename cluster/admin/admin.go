@@ -299,17 +299,17 @@ type Metric struct {
 	Name    string
 	Help    string
 	Counter bool // otherwise a gauge
-	Labels  []Label
+	Labels  []MetricLabel
 	Value   float64
-	Times   *Times // makes it a histogram; Value is ignored
+	Times   *DurationHistogram // makes it a histogram; Value is ignored
 }
 
-// Times are durations by class.
-type Times struct {
+// DurationHistogram are durations by class.
+type DurationHistogram struct {
 	Count uint64
 	Sum   float64            // seconds
 	Upto  map[float64]uint64 // how many took at most so many seconds
 }
 
-// Label qualifies a metric. Series with the same name have the same label names in the same order.
-type Label struct{ Name, Value string }
+// MetricLabel qualifies a metric. Series with the same name have the same label names in the same order.
+type MetricLabel struct{ Name, Value string }

@@ -8,8 +8,8 @@ type SentAlerts struct {
 	Receipts []string `json:"receipts"` // of their hooks and the later ones
 }
 
-var sentAlertsVerb = describe(spec[SentAlerts]{name: "sent-alerts", answer: plain(Node.SentAlerts)})
+var sentAlertsVerb = describe(verbSpec[SentAlerts]{name: "sent-alerts", answer: plain(Node.SentAlerts)})
 
 func (c *Client) SentAlerts(ctx context.Context) (SentAlerts, error) {
-	return sentAlertsVerb.ask(ctx, c, question{})
+	return sentAlertsVerb.ask(ctx, c, requestBody{})
 }

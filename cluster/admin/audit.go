@@ -46,7 +46,7 @@ func ResultOf(err error) string {
 }
 
 // record remembers an act that was asked for on the control socket.
-func (c *control) record(r *http.Request, a act, err error) {
+func (c *controlServer) record(r *http.Request, a adminAction, err error) {
 	c.node.Record(Act{Who: requester(r), What: a.what, On: a.on, Result: ResultOf(err)})
 }
 
@@ -73,9 +73,9 @@ func UserName(uid int) string {
 	return id
 }
 
-var recordVerb = describe(spec[none]{
+var recordVerb = describe(verbSpec[noReply]{
 	name: "record",
-	answer: func(r request) (none, error) {
+	answer: func(r verbRequest) (noReply, error) {
 		a := r.Act
 		if a == nil {
 			return nil, fault.New("record", fault.Invalid, "which act?")
@@ -87,7 +87,7 @@ var recordVerb = describe(spec[none]{
 
 // Record makes the peer remember an act that another program of dfs has carried out for a user, or refused.
 func (c *Client) Record(ctx context.Context, a Act) error {
-	return recordVerb.send(ctx, c, question{Act: &a}, nil)
+	return recordVerb.send(ctx, c, requestBody{Act: &a}, nil)
 }
 
 // Through returns a client whose acts are remembered with the name of another program.
@@ -98,16 +98,18 @@ func (c *Client) Through(program string) *Client {
 	return &Client{c.data, c.rpc.WithHeader(through, program)}
 }
 
-var auditVerb = describe(spec[Audit]{name: "audit", answer: plain(Node.Audit)})
+var auditVerb = describe(verbSpec[Audit]{name: "audit", answer: plain(Node.Audit)})
 
 func (c *Client) Audit(ctx context.Context) (Audit, error) {
-	return auditVerb.ask(ctx, c, question{})
+	return auditVerb.ask(ctx, c, requestBody{})
 }
 
-var enteredVerb = describe(spec[none]{
+var enteredVerb = describe(verbSpec[noReply]{
 	name: "entered", whenRemoved: always,
-	act: func(q question) (act, bool) { return act{what: "dashboard login", on: q.Text, own: true}, true },
-	answer: func(r request) (none, error) {
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "dashboard login", on: q.Text, own: true}, true
+	},
+	answer: func(r verbRequest) (noReply, error) {
 		if !r.Yes {
 			return nil, fault.New("dashboard", fault.Permission, "wrong link or password")
 		}
@@ -118,5 +120,5 @@ var enteredVerb = describe(spec[none]{
 // Entered reports that a browser at an address was let into the dashboard, or not. Older daemons return
 // fault.Unsupported.
 func (c *Client) Entered(ctx context.Context, from string, ok bool) error {
-	return enteredVerb.send(ctx, c, question{Text: from, Yes: ok}, nil)
+	return enteredVerb.send(ctx, c, requestBody{Text: from, Yes: ok}, nil)
 }

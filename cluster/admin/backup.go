@@ -113,8 +113,8 @@ type BackupReport struct {
 	Pause     string `json:"pause,omitempty"`     // a cause for BackupRules.Paused
 }
 
-// backupAsk is the question of the verb "backup". One field is set, or none for the list.
-type backupAsk struct {
+// backupRequest is the question of the verb "backup". One field is set, or none for the list.
+type backupRequest struct {
 	Set    *BackupPlan   `json:"set,omitempty"`
 	Access string        `json:"access,omitempty"`
 	Report *BackupReport `json:"report,omitempty"`
@@ -124,27 +124,27 @@ type backupAsk struct {
 }
 
 // act returns the administrative act in a question about backups, if there is one.
-func (ask *backupAsk) act() (act, bool) {
+func (r *backupRequest) act() (adminAction, bool) {
 	switch {
-	case ask == nil:
-		return act{}, false
-	case ask.Set != nil && ask.Set.Every > 0:
-		what := "backup run --every " + ask.Set.Every.String()
-		if keep := ask.Set.Rules.Keep; keep > 0 {
+	case r == nil:
+		return adminAction{}, false
+	case r.Set != nil && r.Set.Every > 0:
+		what := "backup run --every " + r.Set.Every.String()
+		if keep := r.Set.Rules.Keep; keep > 0 {
 			what += fmt.Sprint(" --keep ", keep)
 		}
-		return act{what: what, on: string(ask.Set.Path)}, true
-	case ask.Set != nil:
-		return act{what: "backup run", on: string(ask.Set.Path)}, true
+		return adminAction{what: what, on: string(r.Set.Path)}, true
+	case r.Set != nil:
+		return adminAction{what: "backup run", on: string(r.Set.Path)}, true
 	}
-	return act{what: "backup remove", on: ask.Remove}, ask.Remove != ""
+	return adminAction{what: "backup remove", on: r.Remove}, r.Remove != ""
 }
 
 func backupMetrics(all []BackupStatus) (ms []Metric) {
 	troubled := 0.0
 	for _, b := range all {
 		troubled += one(b.InTrouble())
-		labels := []Label{{"backup", b.ID}, {"name", b.Peer}}
+		labels := []MetricLabel{{"backup", b.ID}, {"name", b.Peer}}
 		ms = append(ms,
 			Metric{Name: "dfs_backup_failures", Help: "Failed runs of the backup since its last good one.",
 				Labels: labels, Value: float64(b.Failures)},
@@ -160,12 +160,12 @@ func backupMetrics(all []BackupStatus) (ms []Metric) {
 }
 
 // The type of the answer depends on the question.
-var backupVerb = describe(spec[any]{
+var backupVerb = describe(verbSpec[any]{
 	name: "backup", passive: always,
-	act: func(q question) (act, bool) { return q.Backup.act() },
+	act: func(q requestBody) (adminAction, bool) { return q.Backup.act() },
 	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
-	whenRemoved: func(q question) bool { return q.Backup.Set == nil },
-	answer: func(r request) (any, error) {
+	whenRemoved: func(q requestBody) bool { return q.Backup.Set == nil },
+	answer: func(r verbRequest) (any, error) {
 		switch ask := r.Backup; {
 		case ask == nil:
 			all, err := r.node.Backups(r.ctx)
@@ -187,26 +187,26 @@ var backupVerb = describe(spec[any]{
 })
 
 func (c *Client) Backups(ctx context.Context) (b Backups, err error) {
-	return b, adviseUpdate(backupVerb.send(ctx, c, question{}, &b))
+	return b, adviseUpdate(backupVerb.send(ctx, c, requestBody{}, &b))
 }
 
 // SnapshotStatus returns Status.Snapshots. Unlike Status it disturbs no peer's standby, so the result may be old.
 func (c *Client) SnapshotStatus(ctx context.Context) (s SnapshotStatus, err error) {
-	return s, backupVerb.send(ctx, c, question{Backup: &backupAsk{Snapshots: true}}, &s)
+	return s, backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Snapshots: true}}, &s)
 }
 
 func (c *Client) SetBackup(ctx context.Context, plan BackupPlan) (b Backup, err error) {
-	return b, backupVerb.send(ctx, c, question{Backup: &backupAsk{Set: &plan}}, &b)
+	return b, backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Set: &plan}}, &b)
 }
 
 func (c *Client) BackupAccess(ctx context.Context, id string) (a BackupAccess, err error) {
-	return a, backupVerb.send(ctx, c, question{Backup: &backupAsk{Access: id}}, &a)
+	return a, backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Access: id}}, &a)
 }
 
 func (c *Client) ReportBackup(ctx context.Context, r BackupReport) error {
-	return backupVerb.send(ctx, c, question{Backup: &backupAsk{Report: &r}}, nil)
+	return backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Report: &r}}, nil)
 }
 
 func (c *Client) RemoveBackup(ctx context.Context, id string) error {
-	return backupVerb.send(ctx, c, question{Backup: &backupAsk{Remove: id}}, nil)
+	return backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Remove: id}}, nil)
 }

@@ -61,14 +61,14 @@ type RebalanceMove struct {
 	Bytes   int64  `json:"bytes"`
 }
 
-var rebalanceVerb = describe(spec[Rebalance]{
+var rebalanceVerb = describe(verbSpec[Rebalance]{
 	name: "rebalance",
-	act: func(q question) (act, bool) {
-		return act{what: "rebalance " + q.Text}, q.Text == RebalanceStart || q.Text == RebalanceStop
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "rebalance " + q.Text}, q.Text == RebalanceStart || q.Text == RebalanceStop
 	},
-	answer: func(r request) (Rebalance, error) { return r.node.Rebalance(r.ctx, r.Text) },
+	answer: func(r verbRequest) (Rebalance, error) { return r.node.Rebalance(r.ctx, r.Text) },
 })
 
 func (c *Client) Rebalance(ctx context.Context, verb string) (Rebalance, error) {
-	return rebalanceVerb.ask(ctx, c, question{Text: verb})
+	return rebalanceVerb.ask(ctx, c, requestBody{Text: verb})
 }

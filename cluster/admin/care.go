@@ -40,15 +40,15 @@ type Maintenance struct {
 	Late   bool          `json:"late,omitempty"`  // of the answer: its copies are already being made elsewhere
 }
 
-var maintenanceVerb = describe(spec[Maintenance]{
+var maintenanceVerb = describe(verbSpec[Maintenance]{
 	name: "maintenance",
-	act: func(q question) (act, bool) {
+	act: func(q requestBody) (adminAction, bool) {
 		if q.Care == nil {
-			return act{}, false
+			return adminAction{}, false
 		}
-		return act{what: "peer maintenance --for " + q.Care.For.String(), on: q.Care.Peer}, true
+		return adminAction{what: "peer maintenance --for " + q.Care.For.String(), on: q.Care.Peer}, true
 	},
-	answer: func(r request) (Maintenance, error) {
+	answer: func(r verbRequest) (Maintenance, error) {
 		if r.Care == nil {
 			return Maintenance{}, fault.New("peer maintenance", fault.Invalid, "which peer?")
 		}
@@ -57,21 +57,21 @@ var maintenanceVerb = describe(spec[Maintenance]{
 })
 
 func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance, error) {
-	return maintenanceVerb.ask(ctx, c, question{Care: &ask})
+	return maintenanceVerb.ask(ctx, c, requestBody{Care: &ask})
 }
 
-var drainVerb = describe(spec[Drain]{
+var drainVerb = describe(verbSpec[Drain]{
 	name: "drain",
-	act: func(q question) (act, bool) {
+	act: func(q requestBody) (adminAction, bool) {
 		switch {
 		case q.Drain == nil || q.Drain.Look:
-			return act{}, false
+			return adminAction{}, false
 		case q.Drain.Undo:
-			return act{what: "peer undrain", on: q.Drain.Peer}, true
+			return adminAction{what: "peer undrain", on: q.Drain.Peer}, true
 		}
-		return act{what: "peer drain", on: q.Drain.Peer}, true
+		return adminAction{what: "peer drain", on: q.Drain.Peer}, true
 	},
-	answer: func(r request) (Drain, error) {
+	answer: func(r verbRequest) (Drain, error) {
 		if r.Drain == nil {
 			return Drain{}, fault.New("peer drain", fault.Invalid, "which peer?")
 		}
@@ -80,5 +80,5 @@ var drainVerb = describe(spec[Drain]{
 })
 
 func (c *Client) DrainPeer(ctx context.Context, ask Drain) (Drain, error) {
-	return drainVerb.ask(ctx, c, question{Drain: &ask})
+	return drainVerb.ask(ctx, c, requestBody{Drain: &ask})
 }

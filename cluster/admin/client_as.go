@@ -5,12 +5,12 @@ import (
 	"net"
 )
 
-// Account lends a function the rights of a user.
-type Account interface{ Do(func() error) error }
+// Impersonator lends a function the rights of a user.
+type Impersonator interface{ Do(func() error) error }
 
 // NewClientAs is NewClient for a server that acts for a user. It connects within as.Do, so the kernel names that user
 // to the daemon. Its connections end with life.
-func NewClientAs(life context.Context, data string, as Account) *Client {
+func NewClientAs(life context.Context, data string, as Impersonator) *Client {
 	return newClient(data, func(ctx context.Context) (c net.Conn, err error) {
 		err = as.Do(func() (err error) {
 			c, err = dial(ctx, data)

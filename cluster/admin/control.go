@@ -15,54 +15,56 @@ const (
 	answerMax = 64 << 20 // bytes in an answer, for example `where` of a huge file
 )
 
-// question is the body of every POST on the control socket. Each verb uses some of the fields.
-type question struct {
-	Path    Path          `json:"path,omitempty"`
-	Paths   []Path        `json:"paths,omitempty"` // for writers
-	Text    string        `json:"text,omitempty"`  // a layout, a token id, or a condition to wait for
-	From    int64         `json:"from,omitempty"`  // for where: an offset
-	Token   *TokenAsk     `json:"token,omitempty"`
-	Trash   *TrashAsk     `json:"trash,omitempty"`
-	Quick   bool          `json:"quick,omitempty"` // for fsck and disks
-	Top     int           `json:"top,omitempty"`   // for du
-	Watch   *WatchAsk     `json:"watch,omitempty"`
-	Pin     *PinAsk       `json:"pin,omitempty"`
-	After   uint64        `json:"after,omitempty"` // for events
-	People  []Person      `json:"people,omitempty"`
-	Addrs   []string      `json:"addrs,omitempty"` // for find
-	Remove  *RemoveAsk    `json:"remove,omitempty"`
-	Care    *Maintenance  `json:"care,omitempty"`
-	Backup  *backupAsk    `json:"backup,omitempty"`
-	Drain   *Drain        `json:"drain,omitempty"`
-	Quota   QuotaLimits   `json:"quota,omitzero"`
-	Role    *PeerRole     `json:"role,omitempty"`
-	Yes     bool          `json:"yes,omitempty"` // for accept, evict, recover, rejoin and encrypt
-	Act     *Act          `json:"act,omitempty"`
-	Timeout time.Duration `json:"timeout_ns,omitempty"` // for wait; 0: for ever
+// requestBody is the body of every POST on the control socket. Each verb uses some of the fields.
+type requestBody struct {
+	Path    Path           `json:"path,omitempty"`
+	Paths   []Path         `json:"paths,omitempty"` // for writers
+	Text    string         `json:"text,omitempty"`  // a layout, a token id, or a condition to wait for
+	From    int64          `json:"from,omitempty"`  // for where: an offset
+	Token   *TokenAsk      `json:"token,omitempty"`
+	Trash   *TrashAsk      `json:"trash,omitempty"`
+	Quick   bool           `json:"quick,omitempty"` // for fsck and disks
+	Top     int            `json:"top,omitempty"`   // for du
+	Watch   *WatchAsk      `json:"watch,omitempty"`
+	Pin     *PinAsk        `json:"pin,omitempty"`
+	After   uint64         `json:"after,omitempty"` // for events
+	People  []Person       `json:"people,omitempty"`
+	Addrs   []string       `json:"addrs,omitempty"` // for find
+	Remove  *RemoveAsk     `json:"remove,omitempty"`
+	Care    *Maintenance   `json:"care,omitempty"`
+	Backup  *backupRequest `json:"backup,omitempty"`
+	Drain   *Drain         `json:"drain,omitempty"`
+	Quota   QuotaLimits    `json:"quota,omitzero"`
+	Role    *PeerRole      `json:"role,omitempty"`
+	Yes     bool           `json:"yes,omitempty"` // for accept, evict, recover, rejoin and encrypt
+	Act     *Act           `json:"act,omitempty"`
+	Timeout time.Duration  `json:"timeout_ns,omitempty"` // for wait; 0: for ever
 
-	Disk     DiskAsk     `json:"disk,omitzero"`
-	Share    ShareAsk    `json:"share,omitzero"`
-	Snapshot snapshotAsk `json:"snapshot,omitzero"`
+	Disk     DiskAsk         `json:"disk,omitzero"`
+	Share    ShareAsk        `json:"share,omitzero"`
+	Snapshot snapshotRequest `json:"snapshot,omitzero"`
 
 	Version   VersionAsk   `json:"version,omitzero"`
 	DropState DropStateAsk `json:"drop_state,omitzero"`
 }
 
-func (q question) path() string { return string(q.Path) }
+func (b requestBody) path() string { return string(b.Path) }
 
-// control serves the control socket for node. The function status extends the node's status, and stop ends the
+// controlServer serves the control socket for node. The function status extends the node's status, and stop ends the
 // daemon.
-type control struct {
+type controlServer struct {
 	node   Node
 	status func(context.Context) (Status, error)
 	stop   func()
 }
 
 // privateHandler serves the socket in the data directory.
-func (c *control) privateHandler() http.Handler { return c.mux(func(route) bool { return true }) }
+func (c *controlServer) privateHandler() http.Handler {
+	return c.mux(func(verbRoute) bool { return true })
+}
 
 // mux serves the offered verbs and the profiles.
-func (c *control) mux(offered func(route) bool) http.Handler {
+func (c *controlServer) mux(offered func(verbRoute) bool) http.Handler {
 	mux := http.NewServeMux()
 	for path, v := range routes {
 		if offered(v) {
@@ -77,7 +79,7 @@ func (c *control) mux(offered func(route) bool) http.Handler {
 	return mux
 }
 
-func readQuestion(w http.ResponseWriter, r *http.Request) (q question, err error) {
+func readQuestion(w http.ResponseWriter, r *http.Request) (q requestBody, err error) {
 	more, err := localrpc.Read(w, r, "control", askMax, &q)
 	if more {
 		err = fault.New("control", fault.Invalid, "one question a request")

@@ -81,18 +81,18 @@ func (d Disk) Advice() string {
 	return "check it and mount it again, or give it up: dfsctl disk remove " + d.Path
 }
 
-var disksVerb = describe(spec[Disks]{
+var disksVerb = describe(verbSpec[Disks]{
 	name: "disks", access: everybody,
-	answer: func(r request) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
+	answer: func(r verbRequest) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
 })
 
 func (c *Client) Disks(ctx context.Context, here bool) (Disks, error) {
-	return disksVerb.ask(ctx, c, question{Quick: here})
+	return disksVerb.ask(ctx, c, requestBody{Quick: here})
 }
 
 // withDiskAsk returns an answer that checks the DiskAsk, and passes it to a method.
-func withDiskAsk(method func(Node, context.Context, DiskAsk) (Disk, error)) func(request) (Disk, error) {
-	return func(r request) (doc Disk, err error) {
+func withDiskAsk(method func(Node, context.Context, DiskAsk) (Disk, error)) func(verbRequest) (Disk, error) {
+	return func(r verbRequest) (doc Disk, err error) {
 		if r.Disk.Path == "" || r.Disk.Bytes < 0 {
 			return doc, fault.New("disk", fault.Invalid, "a path is needed, and a size is not negative")
 		}
@@ -100,33 +100,36 @@ func withDiskAsk(method func(Node, context.Context, DiskAsk) (Disk, error)) func
 	}
 }
 
-var addDiskVerb = describe(spec[Disk]{
+var addDiskVerb = describe(verbSpec[Disk]{
 	name: "disk-add", whenRemoved: always,
-	act:    func(q question) (act, bool) { return act{what: "disk add", on: q.Disk.Path, own: true}, true },
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "disk add", on: q.Disk.Path, own: true}, true
+	},
 	answer: withDiskAsk(Node.AddDisk),
 })
 
 func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
-	return addDiskVerb.ask(ctx, c, question{Disk: ask})
+	return addDiskVerb.ask(ctx, c, requestBody{Disk: ask})
 }
 
-var removeDiskVerb = describe(spec[Disk]{
+var removeDiskVerb = describe(verbSpec[Disk]{
 	name: "disk-remove", whenRemoved: always,
-	act: func(q question) (act, bool) {
-		return act{what: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"), on: q.Disk.Path, own: true}, true
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"), on: q.Disk.Path, own: true},
+			true
 	},
 	answer: withDiskAsk(Node.RemoveDisk),
 })
 
 func (c *Client) RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
-	return removeDiskVerb.ask(ctx, c, question{Disk: ask})
+	return removeDiskVerb.ask(ctx, c, requestBody{Disk: ask})
 }
 
-var capacityVerb = describe(spec[none]{
+var capacityVerb = describe(verbSpec[noReply]{
 	name:   "capacity",
-	answer: func(r request) (none, error) { return nil, r.node.RaiseCapacity(r.ctx, r.Disk.Bytes) },
+	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RaiseCapacity(r.ctx, r.Disk.Bytes) },
 })
 
 func (c *Client) RaiseCapacity(ctx context.Context, bytes int64) error {
-	return capacityVerb.send(ctx, c, question{Disk: DiskAsk{Bytes: bytes}}, nil)
+	return capacityVerb.send(ctx, c, requestBody{Disk: DiskAsk{Bytes: bytes}}, nil)
 }

@@ -25,12 +25,14 @@ type Encryption struct {
 	Restart []string `json:"restart,omitempty"`
 }
 
-var encryptVerb = describe(spec[Encryption]{
-	name:   "encrypt",
-	act:    func(q question) (act, bool) { return act{what: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true },
-	answer: func(r request) (Encryption, error) { return r.node.Encrypt(r.ctx, r.Yes) },
+var encryptVerb = describe(verbSpec[Encryption]{
+	name: "encrypt",
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true
+	},
+	answer: func(r verbRequest) (Encryption, error) { return r.node.Encrypt(r.ctx, r.Yes) },
 })
 
 func (c *Client) Encrypt(ctx context.Context, rotate bool) (Encryption, error) {
-	return encryptVerb.ask(ctx, c, question{Yes: rotate})
+	return encryptVerb.ask(ctx, c, requestBody{Yes: rotate})
 }

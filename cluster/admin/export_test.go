@@ -4,7 +4,7 @@ import "net/http"
 
 // Handlers returns the handlers of the control socket and of the public socket.
 func Handlers(n Node) (private, public http.Handler) {
-	c := &control{node: n, status: (&Server{node: n}).status, stop: func() {}}
+	c := &controlServer{node: n, status: (&Server{node: n}).status, stop: func() {}}
 	return c.privateHandler(), c.publicHandler()
 }
 

@@ -19,15 +19,15 @@ type StateDropped struct {
 	Peers  []string  `json:"peers"` // names of the far peers that had one, and have none now
 }
 
-var dropStateVerb = describe(spec[StateDropped]{
+var dropStateVerb = describe(verbSpec[StateDropped]{
 	name: "drop-state", newer: true,
-	act: func(q question) (act, bool) {
+	act: func(q requestBody) (adminAction, bool) {
 		ask := q.DropState
-		return act{what: "peer drop-state" + flagIf(ask.Force, "--force"), on: ask.Peer}, ask.Yes
+		return adminAction{what: "peer drop-state" + flagIf(ask.Force, "--force"), on: ask.Peer}, ask.Yes
 	},
-	answer: func(r request) (StateDropped, error) { return r.node.DropFarState(r.ctx, r.DropState) },
+	answer: func(r verbRequest) (StateDropped, error) { return r.node.DropFarState(r.ctx, r.DropState) },
 })
 
 func (c *Client) DropFarState(ctx context.Context, ask DropStateAsk) (StateDropped, error) {
-	return dropStateVerb.ask(ctx, c, question{DropState: ask})
+	return dropStateVerb.ask(ctx, c, requestBody{DropState: ask})
 }

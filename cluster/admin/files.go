@@ -13,8 +13,8 @@ import (
 	"dfs/net/localrpc"
 )
 
-// Transfer is the connection that carries the bytes of a file.
-type Transfer interface {
+// FileStream is the connection that carries the bytes of a file.
+type FileStream interface {
 	io.ReadWriter
 	Interrupt() // makes waiting reads and writes fail
 }
@@ -42,8 +42,8 @@ type FileEntry struct {
 
 // transfer returns the handler of a verb that takes over the connection. No kernel checks the rights to its files, so
 // such a verb belongs on the private socket.
-func transfer(answer func(Node, context.Context, FileAsk, Transfer) error) handler {
-	return func(c *control, w http.ResponseWriter, r *http.Request) {
+func transfer(answer func(Node, context.Context, FileAsk, FileStream) error) verbHandler {
+	return func(c *controlServer, w http.ResponseWriter, r *http.Request) {
 		var ask FileAsk
 		localrpc.ServeStream(w, r, askMax, &ask, func(s *localrpc.Stream) error {
 			return answer(c.node, r.Context(), ask, s)
@@ -51,7 +51,7 @@ func transfer(answer func(Node, context.Context, FileAsk, Transfer) error) handl
 	}
 }
 
-var putFileVerb = describe(spec[none]{name: "file-put", access: privateSocket, serve: transfer(Node.PutFile)})
+var putFileVerb = describe(verbSpec[noReply]{name: "file-put", access: privateSocket, serve: transfer(Node.PutFile)})
 
 // PutFile stores src as a file, and returns when it is synced. After an error of src nothing is stored.
 func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error {
@@ -62,9 +62,9 @@ func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error 
 	return answer.Close()
 }
 
-var getFileVerb = describe(spec[FileEntry]{
+var getFileVerb = describe(verbSpec[FileEntry]{
 	name: "file-get", access: privateSocket,
-	serve: transfer(func(n Node, ctx context.Context, ask FileAsk, t Transfer) error {
+	serve: transfer(func(n Node, ctx context.Context, ask FileAsk, t FileStream) error {
 		return n.GetFile(ctx, ask, t, func(e FileEntry) error {
 			head, err := json.Marshal(e)
 			if err == nil {
@@ -95,9 +95,9 @@ func (c *Client) FetchFile(ctx context.Context, ask FileAsk, use func(FileEntry,
 	return use(e, rest)
 }
 
-var listFilesVerb = describe(spec[[]FileEntry]{
+var listFilesVerb = describe(verbSpec[[]FileEntry]{
 	name: "file-list", access: privateSocket,
-	serve: transfer(func(n Node, ctx context.Context, ask FileAsk, t Transfer) error {
+	serve: transfer(func(n Node, ctx context.Context, ask FileAsk, t FileStream) error {
 		entries, err := n.ListFiles(ctx, string(ask.Path))
 		if err != nil {
 			return err
@@ -117,8 +117,8 @@ func (c *Client) ListFiles(ctx context.Context, path string) (entries []FileEntr
 }
 
 // nameVerb describes a verb that changes one name.
-func nameVerb(name string, change func(Node, context.Context, string) error) *spec[none] {
-	return describe(spec[none]{name: name, access: privateSocket, answer: func(r request) (none, error) {
+func nameVerb(name string, change func(Node, context.Context, string) error) *verbSpec[noReply] {
+	return describe(verbSpec[noReply]{name: name, access: privateSocket, answer: func(r verbRequest) (noReply, error) {
 		return nil, change(r.node, r.ctx, r.path())
 	}})
 }
@@ -126,11 +126,11 @@ func nameVerb(name string, change func(Node, context.Context, string) error) *sp
 var removeFileVerb = nameVerb("file-remove", Node.RemoveFile)
 
 func (c *Client) RemoveFile(ctx context.Context, path string) error {
-	return removeFileVerb.send(ctx, c, question{Path: Path(path)}, nil)
+	return removeFileVerb.send(ctx, c, requestBody{Path: Path(path)}, nil)
 }
 
 var makePrivateDirVerb = nameVerb("file-mkdir", Node.MakePrivateDir)
 
 func (c *Client) MakePrivateDir(ctx context.Context, path string) error {
-	return makePrivateDirVerb.send(ctx, c, question{Path: Path(path)}, nil)
+	return makePrivateDirVerb.send(ctx, c, requestBody{Path: Path(path)}, nil)
 }

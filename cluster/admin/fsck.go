@@ -44,7 +44,7 @@ type fsckLine struct {
 	Error string     `json:"error,omitempty"`
 }
 
-func (c *control) fsckParts(w http.ResponseWriter, r *http.Request) {
+func (c *controlServer) fsckParts(w http.ResponseWriter, r *http.Request) {
 	q, err := readQuestion(w, r)
 	if err != nil {
 		localrpc.Refuse(w, err)
@@ -73,11 +73,11 @@ func (c *control) fsckParts(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-var fsckPartsVerb = describe(spec[fsckLine]{name: "fsck-parts", serve: (*control).fsckParts})
+var fsckPartsVerb = describe(verbSpec[fsckLine]{name: "fsck-parts", serve: (*controlServer).fsckParts})
 
 // FsckParts is Node.FsckParts. An older daemon answers with one part, which has at most DamagedMax files.
 func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error {
-	body, _ := json.Marshal(question{Path: Path(path), Quick: quick}) // every path has an encoding
+	body, _ := json.Marshal(requestBody{Path: Path(path), Quick: quick}) // every path has an encoding
 	resp, err := c.rpc.Send(ctx, "fsck", http.MethodPost, routePrefix+fsckPartsVerb.name, body)
 	if err != nil {
 		return err

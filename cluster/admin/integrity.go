@@ -105,34 +105,34 @@ type Event struct {
 	Number uint64 `json:"number,omitempty"` // the same on all peers; 0 until they know of it
 }
 
-var scrubVerb = describe(spec[Scrub]{
+var scrubVerb = describe(verbSpec[Scrub]{
 	name: "scrub", whenRemoved: always,
-	act: func(q question) (act, bool) {
-		return act{what: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
 	},
-	answer: func(r request) (Scrub, error) { return r.node.Scrub(r.ctx, r.Text) },
+	answer: func(r verbRequest) (Scrub, error) { return r.node.Scrub(r.ctx, r.Text) },
 })
 
 func (c *Client) Scrub(ctx context.Context, verb string) (Scrub, error) {
-	return scrubVerb.ask(ctx, c, question{Text: verb})
+	return scrubVerb.ask(ctx, c, requestBody{Text: verb})
 }
 
-var fsckVerb = describe(spec[Fsck]{
+var fsckVerb = describe(verbSpec[Fsck]{
 	name:   "fsck",
-	answer: func(r request) (Fsck, error) { return r.node.Fsck(r.ctx, r.path(), r.Quick) },
+	answer: func(r verbRequest) (Fsck, error) { return r.node.Fsck(r.ctx, r.path(), r.Quick) },
 })
 
 func (c *Client) Fsck(ctx context.Context, path string, quick bool) (Fsck, error) {
-	return fsckVerb.ask(ctx, c, question{Path: Path(path), Quick: quick})
+	return fsckVerb.ask(ctx, c, requestBody{Path: Path(path), Quick: quick})
 }
 
-var eventsVerb = describe(spec[Events]{
+var eventsVerb = describe(verbSpec[Events]{
 	name: "events", passive: always,
-	answer: func(r request) (Events, error) { return r.node.Events(r.ctx, r.After) },
+	answer: func(r verbRequest) (Events, error) { return r.node.Events(r.ctx, r.After) },
 })
 
 func (c *Client) Events(ctx context.Context, after uint64) (Events, error) {
-	e, err := eventsVerb.ask(ctx, c, question{After: after})
+	e, err := eventsVerb.ask(ctx, c, requestBody{After: after})
 	for i, ev := range e.Events {
 		if ev.Severity == "" { // the daemon is older
 			e.Events[i].Severity = SeverityOf(ev.Kind, ev.Text)

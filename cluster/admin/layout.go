@@ -29,56 +29,57 @@ type LayoutPlan struct {
 	Repair   float64 `json:"repair"`   // bytes read to restore one lost byte
 }
 
-func convertAct(q question) (act, bool) {
-	return act{what: "layout convert", on: q.path(), own: true}, true
+func convertAct(q requestBody) (adminAction, bool) {
+	return adminAction{what: "layout convert", on: q.path(), own: true}, true
 }
 
-var convertVerb = describe(spec[Conversion]{name: "convert", act: convertAct, answer: withPath(Node.ConvertLayout)})
+var convertVerb = describe(verbSpec[Conversion]{name: "convert", act: convertAct, answer: withPath(Node.ConvertLayout)})
 
 func (c *Client) ConvertLayout(ctx context.Context, path string) (Conversion, error) {
-	return convertVerb.ask(ctx, c, question{Path: Path(path)})
+	return convertVerb.ask(ctx, c, requestBody{Path: Path(path)})
 }
 
-var applyLayoutsVerb = describe(spec[Conversion]{
+var applyLayoutsVerb = describe(verbSpec[Conversion]{
 	name: "apply-layouts", act: convertAct,
 	answer: withPath(Node.ApplyLayouts),
 })
 
 func (c *Client) ApplyLayouts(ctx context.Context, path string) (Conversion, error) {
-	return applyLayoutsVerb.ask(ctx, c, question{Path: Path(path)})
+	return applyLayoutsVerb.ask(ctx, c, requestBody{Path: Path(path)})
 }
 
-var conversionVerb = describe(spec[Conversion]{name: "conversion", answer: withPath(Node.Conversion)})
+var conversionVerb = describe(verbSpec[Conversion]{name: "conversion", answer: withPath(Node.Conversion)})
 
 func (c *Client) Conversion(ctx context.Context, path string) (Conversion, error) {
-	return conversionVerb.ask(ctx, c, question{Path: Path(path)})
+	return conversionVerb.ask(ctx, c, requestBody{Path: Path(path)})
 }
 
-var planLayoutVerb = describe(spec[LayoutPlan]{
+var planLayoutVerb = describe(verbSpec[LayoutPlan]{
 	name: "planlayout", access: fileOwner,
-	answer: func(r request) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
+	answer: func(r verbRequest) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
 })
 
 func (c *Client) PlanLayout(ctx context.Context, path, text string) (LayoutPlan, error) {
-	return planLayoutVerb.ask(ctx, c, question{Path: Path(path), Text: text})
+	return planLayoutVerb.ask(ctx, c, requestBody{Path: Path(path), Text: text})
 }
 
-var layoutVerb = describe(spec[Layout]{name: "layout", access: fileOwner, answer: withPath(Node.Layout)})
+var layoutVerb = describe(verbSpec[Layout]{name: "layout", access: fileOwner, answer: withPath(Node.Layout)})
 
 func (c *Client) Layout(ctx context.Context, path string) (Layout, error) {
-	return layoutVerb.ask(ctx, c, question{Path: Path(path)})
+	return layoutVerb.ask(ctx, c, requestBody{Path: Path(path)})
 }
 
-var setLayoutVerb = describe(spec[Layout]{
+var setLayoutVerb = describe(verbSpec[Layout]{
 	name: "setlayout", access: checkedByNode,
-	act: func(q question) (act, bool) {
-		return act{what: "layout set " + q.Text, on: q.path(), own: true, routine: true, instead: ownLayout}, true
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "layout set " + q.Text, on: q.path(), own: true, routine: true, instead: ownLayout},
+			true
 	},
-	answer: func(r request) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
+	answer: func(r verbRequest) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
 })
 
 func (c *Client) SetLayout(ctx context.Context, path, text string) (Layout, error) {
-	return setLayoutVerb.ask(ctx, c, question{Path: Path(path), Text: text})
+	return setLayoutVerb.ask(ctx, c, requestBody{Path: Path(path), Text: text})
 }
 
 // ownLayout is how a user sets the layout of a directory without the daemon's control socket.

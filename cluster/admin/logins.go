@@ -18,8 +18,8 @@ type Logins struct {
 	Groups map[uint32]string `json:"groups,omitempty"` // the names of the drive's numbers
 }
 
-var loginsVerb = describe(spec[Logins]{name: "logins", access: everybody, answer: plain(Node.CompareLogins)})
+var loginsVerb = describe(verbSpec[Logins]{name: "logins", access: everybody, answer: plain(Node.CompareLogins)})
 
 func (c *Client) CompareLogins(ctx context.Context) (Logins, error) {
-	return loginsVerb.ask(ctx, c, question{})
+	return loginsVerb.ask(ctx, c, requestBody{})
 }

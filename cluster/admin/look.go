@@ -73,19 +73,19 @@ type FileEvent struct {
 	Ino      uint64    `json:"ino,omitempty"`
 }
 
-var sizesVerb = describe(spec[Sizes]{
+var sizesVerb = describe(verbSpec[Sizes]{
 	name: "du", access: checkedByNode, newer: true,
-	answer: func(r request) (Sizes, error) { return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax)) },
+	answer: func(r verbRequest) (Sizes, error) { return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax)) },
 })
 
 func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error) {
-	return sizesVerb.ask(ctx, c, question{Path: Path(path), Top: top})
+	return sizesVerb.ask(ctx, c, requestBody{Path: Path(path), Top: top})
 }
 
-var watchVerb = describe(spec[FileEvents]{
+var watchVerb = describe(verbSpec[FileEvents]{
 	name: "watch", access: checkedByNode, newer: true,
-	passive: func(q question) bool { return q.Watch != nil && q.Watch.Passive },
-	answer: func(r request) (FileEvents, error) {
+	passive: func(q requestBody) bool { return q.Watch != nil && q.Watch.Passive },
+	answer: func(r verbRequest) (FileEvents, error) {
 		if r.Watch == nil {
 			return FileEvents{}, fault.New("watch", fault.Invalid, "which path?")
 		}
@@ -94,5 +94,5 @@ var watchVerb = describe(spec[FileEvents]{
 })
 
 func (c *Client) Watch(ctx context.Context, ask WatchAsk) (FileEvents, error) {
-	return watchVerb.ask(ctx, c, question{Watch: &ask})
+	return watchVerb.ask(ctx, c, requestBody{Watch: &ask})
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// series passes the peer's metrics, and some values of its status, to Prometheus. It is an unchecked collector,
-// because the peer's metrics determine which series exist.
-type series struct{ s *Server }
+// metricsCollector passes the peer's metrics, and some values of its status, to Prometheus. It is an unchecked
+// collector, because the peer's metrics determine which series exist.
+type metricsCollector struct{ s *Server }
 
-func (series) Describe(chan<- *prometheus.Desc) {}
+func (metricsCollector) Describe(chan<- *prometheus.Desc) {}
 
-func (c series) Collect(out chan<- prometheus.Metric) {
+func (c metricsCollector) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 
@@ -65,7 +65,7 @@ func statusMetrics(st Status) []Metric {
 	}
 
 	for _, p := range st.Peers {
-		labels := PeerLabels(p.ID, p.Name, Label{"peer", p.ID}, Label{"name", p.Name})
+		labels := PeerLabels(p.ID, p.Name, MetricLabel{"peer", p.ID}, MetricLabel{"name", p.Name})
 		if p.Far != nil {
 			ms = append(ms, Metric{Name: "dfs_peer_behind_bytes", Labels: labels, Value: float64(p.Far.BehindBytes),
 				Help: "Bytes that wait for a peer with --copy-later."})
@@ -91,8 +91,8 @@ func statusMetrics(st Status) []Metric {
 
 // PeerLabels returns the labels of a series about a peer: its own, and two by which all such series join. The label
 // "peer" cannot serve for that, because some released series have an id in it, and others a name.
-func PeerLabels(id, name string, own ...Label) []Label {
-	return append(own, Label{"peer_id", id}, Label{"peer_name", name})
+func PeerLabels(id, name string, own ...MetricLabel) []MetricLabel {
+	return append(own, MetricLabel{"peer_id", id}, MetricLabel{"peer_name", name})
 }
 
 func one(b bool) float64 {

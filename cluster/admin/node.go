@@ -121,9 +121,9 @@ type Node interface {
 	// Whole files, without a mount.
 
 	// PutFile stores the bytes of t, and returns when they and their name are synced.
-	PutFile(ctx context.Context, ask FileAsk, t Transfer) error
+	PutFile(ctx context.Context, ask FileAsk, t FileStream) error
 	// GetFile calls found, and then writes the file's bytes to t.
-	GetFile(ctx context.Context, ask FileAsk, t Transfer, found func(FileEntry) error) error
+	GetFile(ctx context.Context, ask FileAsk, t FileStream, found func(FileEntry) error) error
 	// ListFiles returns the entries of a directory in any order, or the one of another file.
 	ListFiles(ctx context.Context, path string) ([]FileEntry, error)
 	// RemoveFile removes a file, a link or an empty directory.

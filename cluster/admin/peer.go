@@ -55,25 +55,25 @@ type PeerInfo struct {
 	Batched     bool   `json:"log_batched,omitempty"` // on the leader: it rests, and gets the log in batches
 }
 
-var peerInfoVerb = describe(spec[PeerInfo]{
+var peerInfoVerb = describe(verbSpec[PeerInfo]{
 	name: "peer", access: everybody,
-	answer: func(r request) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
+	answer: func(r verbRequest) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
 })
 
 func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
-	return peerInfoVerb.ask(ctx, c, question{Text: peer})
+	return peerInfoVerb.ask(ctx, c, requestBody{Text: peer})
 }
 
-var removePeerVerb = describe(spec[Removal]{
+var removePeerVerb = describe(verbSpec[Removal]{
 	name: "remove", whenRemoved: always,
-	act: func(q question) (act, bool) {
+	act: func(q requestBody) (adminAction, bool) {
 		if q.Remove == nil || q.Remove.DryRun {
-			return act{}, false
+			return adminAction{}, false
 		}
 		flags := flagIf(q.Remove.ForceLost, "--force-lost") + flagIf(q.Remove.Cancel, "--cancel")
-		return act{what: "peer remove" + flags, on: q.Remove.Peer}, true
+		return adminAction{what: "peer remove" + flags, on: q.Remove.Peer}, true
 	},
-	answer: func(r request) (Removal, error) {
+	answer: func(r verbRequest) (Removal, error) {
 		if r.Remove == nil || r.Remove.Peer == "" {
 			return Removal{}, fault.New("peer remove", fault.Invalid, "which peer?")
 		}
@@ -82,13 +82,13 @@ var removePeerVerb = describe(spec[Removal]{
 })
 
 func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error) {
-	return removePeerVerb.ask(ctx, c, question{Remove: &ask})
+	return removePeerVerb.ask(ctx, c, requestBody{Remove: &ask})
 }
 
-var leaveVerb = describe(spec[none]{
+var leaveVerb = describe(verbSpec[noReply]{
 	name: "leave", whenRemoved: always,
-	act:    func(question) (act, bool) { return act{what: "leave", own: true, last: true}, true },
-	answer: func(r request) (none, error) { return nil, r.node.Leave(r.ctx) },
+	act:    func(requestBody) (adminAction, bool) { return adminAction{what: "leave", own: true, last: true}, true },
+	answer: func(r verbRequest) (noReply, error) { return nil, r.node.Leave(r.ctx) },
 })
 
-func (c *Client) Leave(ctx context.Context) error { return leaveVerb.send(ctx, c, question{}, nil) }
+func (c *Client) Leave(ctx context.Context) error { return leaveVerb.send(ctx, c, requestBody{}, nil) }

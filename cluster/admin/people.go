@@ -24,33 +24,33 @@ type People struct {
 
 const peoplePerAsk = 250 // they fit into askMax
 
-var peopleVerb = describe(spec[People]{name: "people", access: everybody, newer: true, answer: plain(Node.People)})
+var peopleVerb = describe(verbSpec[People]{name: "people", access: everybody, newer: true, answer: plain(Node.People)})
 
 func (c *Client) People(ctx context.Context) (People, error) {
-	return peopleVerb.ask(ctx, c, question{})
+	return peopleVerb.ask(ctx, c, requestBody{})
 }
 
-var rememberPeopleVerb = describe(spec[none]{
+var rememberPeopleVerb = describe(verbSpec[noReply]{
 	name: "people-remember", newer: true,
-	act:    func(question) (act, bool) { return act{what: "people remember"}, true },
-	answer: func(r request) (none, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
+	act:    func(requestBody) (adminAction, bool) { return adminAction{what: "people remember"}, true },
+	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
 })
 
 func (c *Client) RememberPeople(ctx context.Context, all []Person) error {
 	for some := range slices.Chunk(all, peoplePerAsk) {
-		if err := rememberPeopleVerb.send(ctx, c, question{People: some}, nil); err != nil {
+		if err := rememberPeopleVerb.send(ctx, c, requestBody{People: some}, nil); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-var forgetPersonVerb = describe(spec[none]{
+var forgetPersonVerb = describe(verbSpec[noReply]{
 	name: "people-forget", newer: true,
-	act:    func(q question) (act, bool) { return act{what: "people forget", on: q.Text}, true },
-	answer: func(r request) (none, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },
+	act:    func(q requestBody) (adminAction, bool) { return adminAction{what: "people forget", on: q.Text}, true },
+	answer: func(r verbRequest) (noReply, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },
 })
 
 func (c *Client) ForgetPerson(ctx context.Context, name string) error {
-	return forgetPersonVerb.send(ctx, c, question{Text: name}, nil)
+	return forgetPersonVerb.send(ctx, c, requestBody{Text: name}, nil)
 }

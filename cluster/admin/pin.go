@@ -62,9 +62,9 @@ type Pin struct {
 	Unreadable int64  `json:"unreadable"` // files and directories that are left out for lack of rights
 }
 
-var pinVerb = describe(spec[Pins]{
+var pinVerb = describe(verbSpec[Pins]{
 	name: "pin", access: checkedByNode,
-	answer: func(r request) (Pins, error) {
+	answer: func(r verbRequest) (Pins, error) {
 		if r.Pin == nil {
 			return Pins{}, fault.New("pin", fault.Invalid, "list, add or remove?")
 		}
@@ -73,5 +73,5 @@ var pinVerb = describe(spec[Pins]{
 })
 
 func (c *Client) Pin(ctx context.Context, ask PinAsk) (Pins, error) {
-	return pinVerb.ask(ctx, c, question{Pin: &ask})
+	return pinVerb.ask(ctx, c, requestBody{Pin: &ask})
 }

@@ -62,18 +62,20 @@ func FullQuotasText(n int) string {
 	return fmt.Sprintf("the quotas of %d directories are full or nearly full (dfsctl quota list)", n)
 }
 
-var quotasVerb = describe(spec[DirQuotas]{name: "quotas", access: fileOwner, answer: withPath(Node.Quotas)})
+var quotasVerb = describe(verbSpec[DirQuotas]{name: "quotas", access: fileOwner, answer: withPath(Node.Quotas)})
 
 func (c *Client) Quotas(ctx context.Context, path string) (DirQuotas, error) {
-	return quotasVerb.ask(ctx, c, question{Path: Path(path)})
+	return quotasVerb.ask(ctx, c, requestBody{Path: Path(path)})
 }
 
-var setQuotaVerb = describe(spec[DirQuotas]{
-	name:   "setquota",
-	act:    func(q question) (act, bool) { return act{what: "quota set " + q.Quota.String(), on: q.path()}, true },
-	answer: func(r request) (DirQuotas, error) { return r.node.SetQuota(r.ctx, r.path(), r.Quota) },
+var setQuotaVerb = describe(verbSpec[DirQuotas]{
+	name: "setquota",
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "quota set " + q.Quota.String(), on: q.path()}, true
+	},
+	answer: func(r verbRequest) (DirQuotas, error) { return r.node.SetQuota(r.ctx, r.path(), r.Quota) },
 })
 
 func (c *Client) SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error) {
-	return setQuotaVerb.ask(ctx, c, question{Path: Path(path), Quota: l})
+	return setQuotaVerb.ask(ctx, c, requestBody{Path: Path(path), Quota: l})
 }

@@ -95,26 +95,26 @@ func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r
 // OpenWarning returns lines for people that name the Open files. There must be some.
 func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
-var recoverVerb = describe(spec[Recovery]{
+var recoverVerb = describe(verbSpec[Recovery]{
 	name: "recover", whenRemoved: always,
-	act: func(q question) (act, bool) {
-		return act{what: "cluster recover", own: true, last: true}, q.Yes // all admins may be lost
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "cluster recover", own: true, last: true}, q.Yes // all admins may be lost
 	},
-	answer: func(r request) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
+	answer: func(r verbRequest) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
 })
 
 func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
-	return recoverVerb.ask(ctx, c, question{Yes: yes})
+	return recoverVerb.ask(ctx, c, requestBody{Yes: yes})
 }
 
-var rejoinVerb = describe(spec[Rejoin]{
+var rejoinVerb = describe(verbSpec[Rejoin]{
 	name: "rejoin", whenRemoved: always,
-	act: func(q question) (act, bool) {
-		return act{what: "cluster rejoin", on: q.Text, own: true, last: true}, q.Yes
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "cluster rejoin", on: q.Text, own: true, last: true}, q.Yes
 	},
-	answer: func(r request) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
+	answer: func(r verbRequest) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
 })
 
 func (c *Client) Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error) {
-	return rejoinVerb.ask(ctx, c, question{Text: epoch, Yes: yes})
+	return rejoinVerb.ask(ctx, c, requestBody{Text: epoch, Yes: yes})
 }

@@ -13,15 +13,15 @@ type PeerRole struct {
 	Role   string `json:"role"`
 }
 
-var setRoleVerb = describe(spec[PeerRole]{
+var setRoleVerb = describe(verbSpec[PeerRole]{
 	name: "role",
-	act: func(q question) (act, bool) {
+	act: func(q requestBody) (adminAction, bool) {
 		if q.Role == nil {
-			return act{}, false
+			return adminAction{}, false
 		}
-		return act{what: "peer role " + q.Role.Role, on: q.Role.Peer}, true
+		return adminAction{what: "peer role " + q.Role.Role, on: q.Role.Peer}, true
 	},
-	answer: func(r request) (PeerRole, error) {
+	answer: func(r verbRequest) (PeerRole, error) {
 		if r.Role == nil || r.Role.Peer == "" {
 			return PeerRole{}, fault.New("peer role", fault.Invalid, "which peer?")
 		}
@@ -30,5 +30,5 @@ var setRoleVerb = describe(spec[PeerRole]{
 })
 
 func (c *Client) SetRole(ctx context.Context, ask PeerRole) (PeerRole, error) {
-	return setRoleVerb.ask(ctx, c, question{Role: &ask})
+	return setRoleVerb.ask(ctx, c, requestBody{Role: &ask})
 }

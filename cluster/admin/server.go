@@ -112,7 +112,7 @@ func (s *Server) serve() {
 	ctx, end := context.WithCancel(context.Background())
 	s.end = end
 	base := func(net.Listener) context.Context { return ctx }
-	newControl := func() *control { return &control{node: s.node, status: s.status, stop: s.o.Stop} }
+	newControl := func() *controlServer { return &controlServer{node: s.node, status: s.status, stop: s.o.Stop} }
 	private := func() http.Handler { return newControl().privateHandler() }
 	public := func() http.Handler { return newControl().publicHandler() }
 	errs := slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)

@@ -63,21 +63,23 @@ func (a ShareAsk) command() string {
 	return fmt.Sprint("shared add --group ", a.GID)
 }
 
-var sharedFoldersVerb = describe(spec[SharedFolders]{
+var sharedFoldersVerb = describe(verbSpec[SharedFolders]{
 	name: "shared-list", access: checkedByNode, newer: true,
 	answer: plain(Node.SharedFolders),
 })
 
 func (c *Client) SharedFolders(ctx context.Context) (SharedFolders, error) {
-	return sharedFoldersVerb.ask(ctx, c, question{})
+	return sharedFoldersVerb.ask(ctx, c, requestBody{})
 }
 
-var shareVerb = describe(spec[Sharing]{
+var shareVerb = describe(verbSpec[Sharing]{
 	name: "share", newer: true,
-	act:    func(q question) (act, bool) { return act{what: q.Share.command(), on: q.path()}, !q.Share.DryRun },
-	answer: func(r request) (Sharing, error) { return r.node.Share(r.ctx, r.path(), r.Share) },
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: q.Share.command(), on: q.path()}, !q.Share.DryRun
+	},
+	answer: func(r verbRequest) (Sharing, error) { return r.node.Share(r.ctx, r.path(), r.Share) },
 })
 
 func (c *Client) Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error) {
-	return shareVerb.ask(ctx, c, question{Path: Path(path), Share: ask})
+	return shareVerb.ask(ctx, c, requestBody{Path: Path(path), Share: ask})
 }

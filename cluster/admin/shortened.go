@@ -10,12 +10,14 @@ type Shortened struct {
 	Files  []Path `json:"files"` // in the status: the first ones that the Caller may see
 }
 
-var acceptVerb = describe(spec[Shortened]{
+var acceptVerb = describe(verbSpec[Shortened]{
 	name: "accept", newer: true,
-	act:    func(q question) (act, bool) { return act{what: "repair accept", on: q.path()}, q.Yes },
-	answer: func(r request) (Shortened, error) { return r.node.AcceptShortened(r.ctx, r.path(), r.Yes) },
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "repair accept", on: q.path()}, q.Yes
+	},
+	answer: func(r verbRequest) (Shortened, error) { return r.node.AcceptShortened(r.ctx, r.path(), r.Yes) },
 })
 
 func (c *Client) AcceptShortened(ctx context.Context, path string, yes bool) (Shortened, error) {
-	return acceptVerb.ask(ctx, c, question{Path: Path(path), Yes: yes})
+	return acceptVerb.ask(ctx, c, requestBody{Path: Path(path), Yes: yes})
 }

@@ -117,45 +117,45 @@ type SnapshotStatus struct {
 	Excluded []Path `json:"excluded,omitempty"` // directories that the schedules above them leave out; only in Status
 }
 
-// snapshotAsk is the part of a question that concerns snapshots.
-type snapshotAsk struct {
+// snapshotRequest is the part of a question that concerns snapshots.
+type snapshotRequest struct {
 	Names   []string `json:"names,omitempty"`
 	Replace bool     `json:"replace,omitempty"`
 	DryRun  bool     `json:"dry_run,omitempty"`
 	After   *Path    `json:"after,omitempty"`
 }
 
-func (a snapshotAsk) name(i int) string {
-	if i < len(a.Names) {
-		return a.Names[i]
+func (r snapshotRequest) name(i int) string {
+	if i < len(r.Names) {
+		return r.Names[i]
 	}
 	return ""
 }
 
 // snapshotAct returns the act of a subcommand of `dfsctl snapshot`.
-func snapshotAct(q question, command string, args ...string) act {
+func snapshotAct(q requestBody, command string, args ...string) adminAction {
 	what := strings.Join(append([]string{"snapshot", command}, args...), " ")
 	what += flagIf(q.Snapshot.Replace, "--replace") + flagIf(q.Snapshot.DryRun, "--dry-run")
-	return act{what: strings.TrimSpace(what), on: q.path(), routine: true}
+	return adminAction{what: strings.TrimSpace(what), on: q.path(), routine: true}
 }
 
-var createSnapshotVerb = describe(spec[SnapshotTaken]{
+var createSnapshotVerb = describe(verbSpec[SnapshotTaken]{
 	name: "createsnapshot", access: checkedByNode, newer: true,
-	act: func(q question) (act, bool) { return snapshotAct(q, "create", q.Snapshot.Names...), true },
-	answer: func(r request) (SnapshotTaken, error) {
+	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "create", q.Snapshot.Names...), true },
+	answer: func(r verbRequest) (SnapshotTaken, error) {
 		return r.node.CreateSnapshot(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.Replace)
 	},
 })
 
 func (c *Client) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (SnapshotTaken, error) {
-	ask := snapshotAsk{Names: []string{name}, Replace: replace}
-	return createSnapshotVerb.ask(ctx, c, question{Path: Path(dir), Snapshot: ask})
+	ask := snapshotRequest{Names: []string{name}, Replace: replace}
+	return createSnapshotVerb.ask(ctx, c, requestBody{Path: Path(dir), Snapshot: ask})
 }
 
-var deleteSnapshotsVerb = describe(spec[SnapshotsDeleted]{
+var deleteSnapshotsVerb = describe(verbSpec[SnapshotsDeleted]{
 	name: "deletesnapshots", access: checkedByNode, newer: true,
-	act: func(q question) (act, bool) { return snapshotAct(q, "delete", q.Snapshot.Names...), true },
-	answer: func(r request) (SnapshotsDeleted, error) {
+	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "delete", q.Snapshot.Names...), true },
+	answer: func(r verbRequest) (SnapshotsDeleted, error) {
 		return r.node.DeleteSnapshots(r.ctx, r.path(), r.Snapshot.Names, r.Snapshot.DryRun)
 	},
 })
@@ -163,32 +163,34 @@ var deleteSnapshotsVerb = describe(spec[SnapshotsDeleted]{
 func (c *Client) DeleteSnapshots(
 	ctx context.Context, dir string, names []string, dryRun bool,
 ) (SnapshotsDeleted, error) {
-	ask := snapshotAsk{Names: names, DryRun: dryRun}
-	return deleteSnapshotsVerb.ask(ctx, c, question{Path: Path(dir), Snapshot: ask})
+	ask := snapshotRequest{Names: names, DryRun: dryRun}
+	return deleteSnapshotsVerb.ask(ctx, c, requestBody{Path: Path(dir), Snapshot: ask})
 }
 
-var scheduleVerb = describe(spec[SnapshotSchedule]{
+var scheduleVerb = describe(verbSpec[SnapshotSchedule]{
 	name: "schedule", newer: true,
-	act:    func(q question) (act, bool) { return snapshotAct(q, "schedule", q.Text), true },
-	answer: func(r request) (SnapshotSchedule, error) { return r.node.ScheduleSnapshots(r.ctx, r.path(), r.Text) },
+	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "schedule", q.Text), true },
+	answer: func(r verbRequest) (SnapshotSchedule, error) {
+		return r.node.ScheduleSnapshots(r.ctx, r.path(), r.Text)
+	},
 })
 
 func (c *Client) ScheduleSnapshots(ctx context.Context, dir, keep string) (SnapshotSchedule, error) {
-	return scheduleVerb.ask(ctx, c, question{Path: Path(dir), Text: keep})
+	return scheduleVerb.ask(ctx, c, requestBody{Path: Path(dir), Text: keep})
 }
 
-var excludeVerb = describe(spec[SnapshotExclusion]{
+var excludeVerb = describe(verbSpec[SnapshotExclusion]{
 	name: "exclude", newer: true,
-	act: func(q question) (act, bool) { return snapshotAct(q, "exclude"), true },
-	answer: func(r request) (SnapshotExclusion, error) {
+	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "exclude"), true },
+	answer: func(r verbRequest) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), false)
 	},
 })
 
-var includeVerb = describe(spec[SnapshotExclusion]{
+var includeVerb = describe(verbSpec[SnapshotExclusion]{
 	name: "include", newer: true,
-	act: func(q question) (act, bool) { return snapshotAct(q, "include"), true },
-	answer: func(r request) (SnapshotExclusion, error) {
+	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "include"), true },
+	answer: func(r verbRequest) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), true)
 	},
 })
@@ -198,36 +200,38 @@ func (c *Client) ExcludeFromSchedules(ctx context.Context, dir string, undo bool
 	if undo {
 		verb = includeVerb
 	}
-	return verb.ask(ctx, c, question{Path: Path(dir)})
+	return verb.ask(ctx, c, requestBody{Path: Path(dir)})
 }
 
-var snapshotsVerb = describe(spec[Snapshots]{
+var snapshotsVerb = describe(verbSpec[Snapshots]{
 	name: "snapshots", access: checkedByNode, newer: true,
 	answer: withPath(Node.Snapshots),
 })
 
 func (c *Client) Snapshots(ctx context.Context, path string) (Snapshots, error) {
-	return snapshotsVerb.ask(ctx, c, question{Path: Path(path)})
+	return snapshotsVerb.ask(ctx, c, requestBody{Path: Path(path)})
 }
 
-var findInSnapshotVerb = describe(spec[Version]{
+var findInSnapshotVerb = describe(verbSpec[Version]{
 	name: "findinsnapshot", access: checkedByNode, newer: true,
-	answer: func(r request) (Version, error) { return r.node.FindInSnapshot(r.ctx, r.path(), r.Snapshot.name(0)) },
+	answer: func(r verbRequest) (Version, error) {
+		return r.node.FindInSnapshot(r.ctx, r.path(), r.Snapshot.name(0))
+	},
 })
 
 func (c *Client) FindInSnapshot(ctx context.Context, path, name string) (Version, error) {
-	ask := snapshotAsk{Names: []string{name}}
-	return findInSnapshotVerb.ask(ctx, c, question{Path: Path(path), Snapshot: ask})
+	ask := snapshotRequest{Names: []string{name}}
+	return findInSnapshotVerb.ask(ctx, c, requestBody{Path: Path(path), Snapshot: ask})
 }
 
-var diffSnapshotsVerb = describe(spec[SnapshotDiff]{
+var diffSnapshotsVerb = describe(verbSpec[SnapshotDiff]{
 	name: "diffsnapshots", access: checkedByNode, newer: true,
-	answer: func(r request) (SnapshotDiff, error) {
+	answer: func(r verbRequest) (SnapshotDiff, error) {
 		return r.node.DiffSnapshots(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.name(1), r.Snapshot.After)
 	},
 })
 
 func (c *Client) DiffSnapshots(ctx context.Context, path, a, b string, after *Path) (SnapshotDiff, error) {
-	ask := snapshotAsk{Names: []string{a, b}, After: after}
-	return diffSnapshotsVerb.ask(ctx, c, question{Path: Path(path), Snapshot: ask})
+	ask := snapshotRequest{Names: []string{a, b}, After: after}
+	return diffSnapshotsVerb.ask(ctx, c, requestBody{Path: Path(path), Snapshot: ask})
 }

@@ -27,16 +27,16 @@ type Token struct {
 // String keeps the secret out of logs.
 func (t Token) String() string { return "token " + t.ID }
 
-var createTokenVerb = describe(spec[Token]{
+var createTokenVerb = describe(verbSpec[Token]{
 	name:    "token",
 	created: func(t Token) string { return t.ID },
-	act: func(q question) (act, bool) {
+	act: func(q requestBody) (adminAction, bool) {
 		if q.Token != nil && q.Token.Role != "" {
-			return act{what: "token create --role " + q.Token.Role}, true
+			return adminAction{what: "token create --role " + q.Token.Role}, true
 		}
-		return act{what: "token create"}, true
+		return adminAction{what: "token create"}, true
 	},
-	answer: func(r request) (Token, error) {
+	answer: func(r verbRequest) (Token, error) {
 		if r.Token == nil || r.Token.TTL < 0 || r.Token.Uses < 0 {
 			return Token{}, fault.New("token create", fault.Invalid, "ttl and uses are not negative")
 		}
@@ -45,21 +45,21 @@ var createTokenVerb = describe(spec[Token]{
 })
 
 func (c *Client) CreateToken(ctx context.Context, a TokenAsk) (Token, error) {
-	return createTokenVerb.ask(ctx, c, question{Token: &a})
+	return createTokenVerb.ask(ctx, c, requestBody{Token: &a})
 }
 
-var tokensVerb = describe(spec[[]Token]{name: "tokens", answer: plain(Node.Tokens)})
+var tokensVerb = describe(verbSpec[[]Token]{name: "tokens", answer: plain(Node.Tokens)})
 
 func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
-	return tokensVerb.ask(ctx, c, question{})
+	return tokensVerb.ask(ctx, c, requestBody{})
 }
 
-var revokeTokenVerb = describe(spec[none]{
+var revokeTokenVerb = describe(verbSpec[noReply]{
 	name:   "revoke",
-	act:    func(q question) (act, bool) { return act{what: "token revoke", on: q.Text}, true },
-	answer: func(r request) (none, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },
+	act:    func(q requestBody) (adminAction, bool) { return adminAction{what: "token revoke", on: q.Text}, true },
+	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },
 })
 
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
-	return revokeTokenVerb.send(ctx, c, question{Text: id}, nil)
+	return revokeTokenVerb.send(ctx, c, requestBody{Text: id}, nil)
 }

@@ -148,8 +148,8 @@ type TrashStatus struct {
 }
 
 // withTrashAsk returns an answer that checks the TrashAsk, and passes it to a method.
-func withTrashAsk[D any](method func(Node, context.Context, TrashAsk) (D, error)) func(request) (D, error) {
-	return func(r request) (doc D, err error) {
+func withTrashAsk[D any](method func(Node, context.Context, TrashAsk) (D, error)) func(verbRequest) (D, error) {
+	return func(r verbRequest) (doc D, err error) {
 		if r.Trash == nil || r.Trash.Path == "" {
 			return doc, fault.New("trash", fault.Invalid, "which path?")
 		}
@@ -157,13 +157,13 @@ func withTrashAsk[D any](method func(Node, context.Context, TrashAsk) (D, error)
 	}
 }
 
-var listTrashVerb = describe(spec[TrashList]{
+var listTrashVerb = describe(verbSpec[TrashList]{
 	name: "trash-list", access: checkedByNode,
 	answer: withTrashAsk(Node.ListTrash),
 })
 
 func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error) {
-	l, err := listTrashVerb.ask(ctx, c, question{Trash: &ask})
+	l, err := listTrashVerb.ask(ctx, c, requestBody{Trash: &ask})
 	if ask.Brief && fault.KindOf(err) == fault.Invalid { // an older daemon refuses the field
 		ask.Brief = false
 		return c.ListTrash(ctx, ask)
@@ -171,32 +171,32 @@ func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
 	return l, err
 }
 
-var restoreTrashVerb = describe(spec[Restored]{
+var restoreTrashVerb = describe(verbSpec[Restored]{
 	name: "trash-restore", access: checkedByNode,
-	act: func(q question) (act, bool) {
+	act: func(q requestBody) (adminAction, bool) {
 		if q.Trash == nil {
-			return act{}, false
+			return adminAction{}, false
 		}
-		return act{what: "trash restore", on: string(q.Trash.Path), own: true}, true
+		return adminAction{what: "trash restore", on: string(q.Trash.Path), own: true}, true
 	},
 	answer: withTrashAsk(Node.RestoreTrash),
 })
 
 func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error) {
-	return restoreTrashVerb.ask(ctx, c, question{Trash: &ask})
+	return restoreTrashVerb.ask(ctx, c, requestBody{Trash: &ask})
 }
 
-var emptyTrashVerb = describe(spec[Emptied]{
+var emptyTrashVerb = describe(verbSpec[Emptied]{
 	name: "trash-empty", access: checkedByNode,
-	act: func(q question) (act, bool) {
+	act: func(q requestBody) (adminAction, bool) {
 		if q.Trash == nil {
-			return act{}, false
+			return adminAction{}, false
 		}
-		return act{what: "trash empty", on: string(q.Trash.Path), own: true}, q.Trash.Yes
+		return adminAction{what: "trash empty", on: string(q.Trash.Path), own: true}, q.Trash.Yes
 	},
 	answer: withTrashAsk(Node.EmptyTrash),
 })
 
 func (c *Client) EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error) {
-	return emptyTrashVerb.ask(ctx, c, question{Trash: &ask})
+	return emptyTrashVerb.ask(ctx, c, requestBody{Trash: &ask})
 }

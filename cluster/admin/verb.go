@@ -8,81 +8,81 @@ import (
 	"dfs/net/localrpc"
 )
 
-// spec describes a verb of the control socket whose answer has the type D. Server and client both follow it.
-type spec[D any] struct {
+// verbSpec describes a verb of the control socket whose answer has the type D. Server and client both follow it.
+type verbSpec[D any] struct {
 	name   string // its route is POST /v1/NAME
-	access access
+	access accessLevel
 	newer  bool // if the daemon or its cluster is too old for the verb, the client advises an update
 
 	// passive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
 	// without the cluster. Before the others, the peer brings its state up to date.
-	passive func(question) bool
+	passive func(requestBody) bool
 	// act returns the administrative act of a question, or false if the question only looks. An act needs the right
 	// role, and goes into the audit. A verb that changes nothing, or only this machine, needs none.
-	act func(question) (act, bool)
+	act func(requestBody) (adminAction, bool)
 	// whenRemoved selects the acts that a peer still allows after its removal from the drive. They concern only that
 	// machine, or can end the removal.
-	whenRemoved func(question) bool
-	// created returns act.on if only the answer has it.
+	whenRemoved func(requestBody) bool
+	// created returns adminAction.on if only the answer has it.
 	created func(D) string
 	// notable selects the results for which a routine act is recorded for all users. It also gets those of failures.
 	notable func(D) bool
 	// answer checks a question, and passes it to the node.
-	answer func(request) (D, error)
+	answer func(verbRequest) (D, error)
 
 	// serve replaces the functions above for a verb that needs the HTTP request itself, such as a stream.
-	serve handler
+	serve verbHandler
 }
 
-// access says which users of this machine may send a verb. Root and the daemon's user may send all verbs.
-type access uint8
+// accessLevel says which users of this machine may send a verb. Root and the daemon's user may send all verbs.
+type accessLevel uint8
 
 const (
-	peerOwner     access = iota // no other user
-	privateSocket               // likewise, and the public socket does not have the verb
-	fileOwner                   // the owner of the file in the question
-	everybody                   // all users; but if the question names a file, only its owner
-	checkedByNode               // all users, because the node checks the rights of the Caller
+	peerOwner     accessLevel = iota // no other user
+	privateSocket                    // likewise, and the public socket does not have the verb
+	fileOwner                        // the owner of the file in the question
+	everybody                        // all users; but if the question names a file, only its owner
+	checkedByNode                    // all users, because the node checks the rights of the Caller
 )
 
-// request is a question with all that its answer needs.
-type request struct {
-	question
-	*control
+// verbRequest is a question with all that its answer needs.
+type verbRequest struct {
+	requestBody
+	*controlServer
 	ctx context.Context
 }
 
 // plain returns an answer that calls a method without arguments.
-func plain[D any](method func(Node, context.Context) (D, error)) func(request) (D, error) {
-	return func(r request) (D, error) { return method(r.node, r.ctx) }
+func plain[D any](method func(Node, context.Context) (D, error)) func(verbRequest) (D, error) {
+	return func(r verbRequest) (D, error) { return method(r.node, r.ctx) }
 }
 
 // withPath returns an answer that passes the path of the question to a method.
-func withPath[D any](method func(Node, context.Context, string) (D, error)) func(request) (D, error) {
-	return func(r request) (D, error) { return method(r.node, r.ctx, r.path()) }
+func withPath[D any](method func(Node, context.Context, string) (D, error)) func(verbRequest) (D, error) {
+	return func(r verbRequest) (D, error) { return method(r.node, r.ctx, r.path()) }
 }
 
-// none is the answer of a verb that has no document. It is sent as null.
-type none *struct{}
+// noReply is the answer of a verb that has no document. It is sent as null.
+type noReply *struct{}
 
-func always(question) bool { return true }
+func always(requestBody) bool { return true }
 
-type handler func(*control, http.ResponseWriter, *http.Request)
+type verbHandler func(*controlServer, http.ResponseWriter, *http.Request)
 
-// route is a spec without its type.
-type route struct {
+// verbRoute is a spec without its type.
+type verbRoute struct {
 	name   string
-	access access
-	serve  handler
+	access accessLevel
+	serve  verbHandler
 }
 
 const routePrefix = "/v1/"
 
 // routes has the verbs by the paths of their URLs.
-var routes = map[string]route{}
+var routes = map[string]verbRoute{}
 
 // describe registers a verb.
-func describe[D any](s spec[D]) *spec[D] {
+func describe[D any](s verbSpec[D]) *verbSpec[D] {
 	path := routePrefix + s.name
 	if _, taken := routes[path]; taken {
 		panic("admin: two verbs have the name " + s.name)
@@ -90,12 +90,12 @@ func describe[D any](s spec[D]) *spec[D] {
 	if s.serve == nil {
 		s.serve = s.serveQuestion
 	}
-	routes[path] = route{s.name, s.access, s.serve}
+	routes[path] = verbRoute{s.name, s.access, s.serve}
 	return &s
 }
 
 // serveQuestion reads one question, and writes one answer.
-func (s *spec[D]) serveQuestion(c *control, w http.ResponseWriter, r *http.Request) {
+func (s *verbSpec[D]) serveQuestion(c *controlServer, w http.ResponseWriter, r *http.Request) {
 	q, err := readQuestion(w, r)
 	if err != nil {
 		localrpc.Refuse(w, err)
@@ -110,15 +110,15 @@ func (s *spec[D]) serveQuestion(c *control, w http.ResponseWriter, r *http.Reque
 }
 
 // carry answers a question. An administrative act needs the right role, and is remembered.
-func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err error) {
+func (s *verbSpec[D]) carry(c *controlServer, r *http.Request, q requestBody) (doc D, err error) {
 	ctx := r.Context()
-	a := act{}
+	a := adminAction{}
 	acts := false
 	if s.act != nil {
 		a, acts = s.act(q)
 	}
 	if !acts {
-		return s.answer(request{q, c, ctx})
+		return s.answer(verbRequest{q, c, ctx})
 	}
 
 	a.what = Plain(a.what)
@@ -132,7 +132,7 @@ func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err err
 		err = c.node.RemovedErr()
 	}
 	if err == nil {
-		doc, err = s.answer(request{q, c, ctx})
+		doc, err = s.answer(verbRequest{q, c, ctx})
 	}
 	if s.created != nil {
 		a.on = s.created(doc)
@@ -148,13 +148,13 @@ func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err err
 }
 
 // ask sends q to the daemon, and returns its answer. Errors keep the kind that they had in the daemon.
-func (s *spec[D]) ask(ctx context.Context, c *Client, q question) (doc D, err error) {
+func (s *verbSpec[D]) ask(ctx context.Context, c *Client, q requestBody) (doc D, err error) {
 	err = s.send(ctx, c, q, &doc)
 	return doc, err
 }
 
 // send is like ask, but decodes the answer into doc, unless doc is nil.
-func (s *spec[D]) send(ctx context.Context, c *Client, q question, doc any) error {
+func (s *verbSpec[D]) send(ctx context.Context, c *Client, q requestBody, doc any) error {
 	err := c.rpc.Ask(ctx, s.name, q, doc)
 	if s.newer {
 		return adviseUpdate(err)

@@ -135,8 +135,8 @@ type FolderChange struct {
 }
 
 // withVersionAsk returns an answer that checks the VersionAsk, and passes it to a method.
-func withVersionAsk[D any](method func(Node, context.Context, VersionAsk) (D, error)) func(request) (D, error) {
-	return func(r request) (doc D, err error) {
+func withVersionAsk[D any](method func(Node, context.Context, VersionAsk) (D, error)) func(verbRequest) (D, error) {
+	return func(r verbRequest) (doc D, err error) {
 		if r.Version.Path == "" {
 			return doc, fault.New("versions", fault.Invalid, "which path?")
 		}
@@ -144,44 +144,44 @@ func withVersionAsk[D any](method func(Node, context.Context, VersionAsk) (D, er
 	}
 }
 
-var versionsVerb = describe(spec[FileVersions]{
+var versionsVerb = describe(verbSpec[FileVersions]{
 	name: "versions", access: checkedByNode, newer: true,
 	answer: withVersionAsk(Node.Versions),
 })
 
 func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, error) {
-	return versionsVerb.ask(ctx, c, question{Version: ask})
+	return versionsVerb.ask(ctx, c, requestBody{Version: ask})
 }
 
-var sourcesVerb = describe(spec[Sources]{
+var sourcesVerb = describe(verbSpec[Sources]{
 	name: "version-sources", access: checkedByNode, newer: true,
 	answer: withVersionAsk(Node.Sources),
 })
 
 func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
-	return sourcesVerb.ask(ctx, c, question{Version: ask})
+	return sourcesVerb.ask(ctx, c, requestBody{Version: ask})
 }
 
-var readVersionVerb = describe(spec[VersionPart]{
+var readVersionVerb = describe(verbSpec[VersionPart]{
 	name: "version-read", access: checkedByNode, newer: true,
 	answer: withVersionAsk(Node.ReadVersion),
 })
 
 func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error) {
-	return readVersionVerb.ask(ctx, c, question{Version: ask})
+	return readVersionVerb.ask(ctx, c, requestBody{Version: ask})
 }
 
-var restoreVersionsVerb = describe(spec[VersionsRestored]{
+var restoreVersionsVerb = describe(verbSpec[VersionsRestored]{
 	name: "version-restore", access: checkedByNode, newer: true,
-	act: func(q question) (act, bool) {
-		return act{what: "restore", on: string(q.Version.Path), own: true, routine: true}, !q.Version.DryRun
+	act: func(q requestBody) (adminAction, bool) {
+		return adminAction{what: "restore", on: string(q.Version.Path), own: true, routine: true}, !q.Version.DryRun
 	},
 	notable: func(doc VersionsRestored) bool { return doc.Replaced > 0 },
 	answer:  withVersionAsk(Node.RestoreVersions),
 })
 
 func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error) {
-	return restoreVersionsVerb.ask(ctx, c, question{Version: ask})
+	return restoreVersionsVerb.ask(ctx, c, requestBody{Version: ask})
 }
 
 // VersionSource is a Client or a Node.

@@ -18,26 +18,26 @@ const (
 
 const waitPoll = 100 * time.Millisecond
 
-var durableVerb = describe(spec[bool]{name: "durable", access: fileOwner, answer: withPath(Node.Durable)})
+var durableVerb = describe(verbSpec[bool]{name: "durable", access: fileOwner, answer: withPath(Node.Durable)})
 
 func (c *Client) Durable(ctx context.Context, path string) (bool, error) {
-	return durableVerb.ask(ctx, c, question{Path: Path(path)})
+	return durableVerb.ask(ctx, c, requestBody{Path: Path(path)})
 }
 
-var waitVerb = describe(spec[none]{
+var waitVerb = describe(verbSpec[noReply]{
 	name: "wait", access: everybody,
-	answer: func(r request) (none, error) { return nil, r.wait(r.ctx, r.question) },
+	answer: func(r verbRequest) (noReply, error) { return nil, r.wait(r.ctx, r.requestBody) },
 })
 
 // Wait returns once the daemon is ready, the cluster is healthy, or path is durable. It returns fault.Timeout after
 // timeout; 0 waits for ever.
 func (c *Client) Wait(ctx context.Context, what, path string, timeout time.Duration) error {
-	return waitVerb.send(ctx, c, question{Text: what, Path: Path(path), Timeout: timeout}, nil)
+	return waitVerb.send(ctx, c, requestBody{Text: what, Path: Path(path), Timeout: timeout}, nil)
 }
 
 // wait returns when the condition in q is true. It checks every waitPoll. The conditions depend on many sources, and
 // a delay of a tenth of a second is short enough for people and scripts.
-func (c *control) wait(ctx context.Context, q question) error {
+func (c *controlServer) wait(ctx context.Context, q requestBody) error {
 	if q.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, q.Timeout)
@@ -71,7 +71,7 @@ func (c *control) wait(ctx context.Context, q question) error {
 
 // holds reports whether the condition in q is true. If not, why gives the reason. The result next is the command to
 // run if the condition will not become true by itself.
-func (c *control) holds(ctx context.Context, q question) (ok bool, why, next string, err error) {
+func (c *controlServer) holds(ctx context.Context, q requestBody) (ok bool, why, next string, err error) {
 	if q.Text == WaitDurable {
 		if ok, err = c.node.Durable(ctx, string(q.Path)); errors.Is(err, fault.Busy) { // as just after a join
 			return false, fault.Text(err), fault.NextStep(err), nil

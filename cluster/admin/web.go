@@ -28,7 +28,7 @@ var dashboard = template.Must(template.New("dashboard").Funcs(template.FuncMap{
 func (s *Server) webHandler() http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), &series{s})
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), &metricsCollector{s})
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /health", s.health)

@@ -27,19 +27,19 @@ func AllOf(page func(from int64) (Where, error)) (Where, error) {
 	return all, nil
 }
 
-var whereVerb = describe(spec[Where]{
+var whereVerb = describe(verbSpec[Where]{
 	name: "where", access: fileOwner,
-	answer: func(r request) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
+	answer: func(r verbRequest) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
 })
 
 func (c *Client) Where(ctx context.Context, path string) (Where, error) {
 	return AllOf(func(from int64) (Where, error) {
-		return whereVerb.ask(ctx, c, question{Path: Path(path), From: from})
+		return whereVerb.ask(ctx, c, requestBody{Path: Path(path), From: from})
 	})
 }
 
-var statVerb = describe(spec[FileStat]{name: "stat", access: fileOwner, answer: withPath(Node.Stat)})
+var statVerb = describe(verbSpec[FileStat]{name: "stat", access: fileOwner, answer: withPath(Node.Stat)})
 
 func (c *Client) Stat(ctx context.Context, path string) (FileStat, error) {
-	return statVerb.ask(ctx, c, question{Path: Path(path)})
+	return statVerb.ask(ctx, c, requestBody{Path: Path(path)})
 }

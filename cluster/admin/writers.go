@@ -22,9 +22,9 @@ const (
 	WriterFailed  = "failed"
 )
 
-var writersVerb = describe(spec[[]Writing]{
+var writersVerb = describe(verbSpec[[]Writing]{
 	name: "writers", access: checkedByNode, newer: true,
-	answer: func(r request) ([]Writing, error) {
+	answer: func(r verbRequest) ([]Writing, error) {
 		paths := make([]string, len(r.Paths))
 		for i, p := range r.Paths {
 			paths[i] = string(p)
@@ -37,7 +37,7 @@ var writersVerb = describe(spec[[]Writing]{
 func (c *Client) Writers(ctx context.Context, paths []string) (all []Writing, err error) {
 	for {
 		asked := fittingPaths(paths)
-		answers, err := writersVerb.ask(ctx, c, question{Paths: asked})
+		answers, err := writersVerb.ask(ctx, c, requestBody{Paths: asked})
 		if err != nil {
 			return nil, err
 		}

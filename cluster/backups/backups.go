@@ -46,18 +46,18 @@ type Registry struct {
 	Member  func(cluster.PeerID) (cluster.Member, bool)
 	Serving func() bool // this peer's state is at least as new as its start
 	Event   func(kind, text string, pairs ...any)
-	Secrets Secrets
+	Secrets SecretStore
 
 	Expected func(missed []string) []string // selects the peers whose missing changes are an event
 
 	changing sync.Mutex // held while the secrets and the records may disagree
 
 	mu   sync.Mutex
-	news map[state.BackupID]news // of this peer's backups
+	news map[state.BackupID]lastReport // of this peer's backups
 }
 
-// news is the last report of a run.
-type news struct {
+// lastReport is the last report of a run.
+type lastReport struct {
 	at       time.Time
 	progress *admin.BackupProgress
 	detail   string
@@ -266,12 +266,12 @@ func (reg *Registry) note(id state.BackupID, r admin.BackupReport, now time.Time
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	if reg.news == nil {
-		reg.news = map[state.BackupID]news{}
+		reg.news = map[state.BackupID]lastReport{}
 	}
 	if r.Progress != nil {
 		r.Detail = reg.news[id].detail
 	}
-	reg.news[id] = news{at: now, progress: r.Progress, detail: admin.Plain(r.Detail)}
+	reg.news[id] = lastReport{at: now, progress: r.Progress, detail: admin.Plain(r.Detail)}
 }
 
 // RemoveBackup implements admin.Node.
@@ -296,10 +296,10 @@ func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
 func (reg *Registry) Jobs() []job.Job {
 	return []job.Job{
 		{Name: "overdue backups", Failure: "cannot report an overdue backup", Every: checkEvery, Level: level.Safety,
-			Step: func(ctx context.Context) (job.Result, error) { return job.Done, reg.remind(ctx, time.Now()) }},
+			Step: func(ctx context.Context) (job.StepResult, error) { return job.Done, reg.remind(ctx, time.Now()) }},
 		{Name: "passwords of backups", Failure: "cannot delete the password of a removed backup", Every: checkEvery,
 			Level: level.Safety, EveryPeer: true,
-			Step: func(ctx context.Context) (job.Result, error) { return job.Done, reg.eraseUnused(ctx) }},
+			Step: func(ctx context.Context) (job.StepResult, error) { return job.Done, reg.eraseUnused(ctx) }},
 	}
 }
 

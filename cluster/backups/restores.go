@@ -12,16 +12,16 @@ import (
 
 const restoreSuffix = ".restore"
 
-// Restore notes that this peer has begun a restore. The status needs it, because it cannot search the whole drive.
-type Restore struct {
+// RestoreNote notes that this peer has begun a restore. The status needs it, because it cannot search the whole drive.
+type RestoreNote struct {
 	Mark    admin.Path `json:"mark"`    // the file in the drive that exists until the restore is complete
 	Command string     `json:"command"` // the arguments of dfsctl that resume it
 }
 
-func (r Restore) name() string { return ID("", string(r.Mark), "") + restoreSuffix }
+func (r RestoreNote) name() string { return ID("", string(r.Mark), "") + restoreSuffix }
 
 // Save puts the note into a data directory.
-func (r Restore) Save(data string) error {
+func (r RestoreNote) Save(data string) error {
 	raw, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -30,16 +30,18 @@ func (r Restore) Save(data string) error {
 }
 
 // Remove deletes the note. One that stays does no harm, because its mark is gone.
-func (r Restore) Remove(data string) { _ = disk.RemoveSynced(filepath.Join(data, Folder, r.name())) }
+func (r RestoreNote) Remove(data string) {
+	_ = disk.RemoveSynced(filepath.Join(data, Folder, r.name()))
+}
 
 // Restores returns the notes in a data directory.
-func Restores(data string) (all []Restore) {
+func Restores(data string) (all []RestoreNote) {
 	entries, _ := os.ReadDir(filepath.Join(data, Folder)) // most peers have no such folder
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), restoreSuffix) {
 			continue
 		}
-		var r Restore
+		var r RestoreNote
 		raw, err := os.ReadFile(filepath.Join(data, Folder, e.Name()))
 		if err == nil && json.Unmarshal(raw, &r) == nil {
 			all = append(all, r)

@@ -39,7 +39,7 @@ func CheckRules(r admin.BackupRules, every time.Duration) error {
 }
 
 // rules returns the rules of a schedule of this peer. If they cannot be read, the schedule runs and keeps everything.
-func (s Secrets) rules(id string) (r admin.BackupRules) {
+func (s SecretStore) rules(id string) (r admin.BackupRules) {
 	raw, err := os.ReadFile(filepath.Join(s.Data, Folder, id+rulesSuffix))
 	if err != nil || json.Unmarshal(raw, &r) != nil {
 		return admin.BackupRules{}
@@ -47,7 +47,7 @@ func (s Secrets) rules(id string) (r admin.BackupRules) {
 	return r
 }
 
-func (s Secrets) saveRules(id string, r admin.BackupRules) error {
+func (s SecretStore) saveRules(id string, r admin.BackupRules) error {
 	raw, err := json.Marshal(r)
 	if err != nil {
 		return err

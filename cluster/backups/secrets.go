@@ -17,9 +17,9 @@ const Folder = "backups"
 
 const secretSuffix = ".secret"
 
-// Secrets stores what the schedules of this peer need to open their repositories. The files are encrypted with a key
-// that is derived from the peer's private key, so a lock of that key also protects the backups.
-type Secrets struct {
+// SecretStore stores what the schedules of this peer need to open their repositories. The files are encrypted with a
+// key that is derived from the peer's private key, so a lock of that key also protects the backups.
+type SecretStore struct {
 	Data   string // the data directory
 	Cipher *crypt.LocalCipher
 }
@@ -35,9 +35,9 @@ func Scheduled(data string) (ids []string) {
 	return ids
 }
 
-func (s Secrets) path(id string) string { return filepath.Join(s.Data, Folder, id+secretSuffix) }
+func (s SecretStore) path(id string) string { return filepath.Join(s.Data, Folder, id+secretSuffix) }
 
-func (s Secrets) save(id string, a admin.BackupAccess) error {
+func (s SecretStore) save(id string, a admin.BackupAccess) error {
 	plain, err := json.Marshal(a)
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ func (s Secrets) save(id string, a admin.BackupAccess) error {
 	return disk.Replace(dir, name, s.Cipher.Seal(nil, plain, []byte(name)))
 }
 
-func (s Secrets) load(id string) (a admin.BackupAccess, err error) {
+func (s SecretStore) load(id string) (a admin.BackupAccess, err error) {
 	raw, err := os.ReadFile(s.path(id))
 	if err == nil {
 		raw, err = s.Cipher.Open(nil, raw, []byte(id+secretSuffix))
@@ -62,7 +62,7 @@ func (s Secrets) load(id string) (a admin.BackupAccess, err error) {
 }
 
 // erase deletes the files of a schedule. A later schedule then removes none of its runs.
-func (s Secrets) erase(id string) error {
+func (s SecretStore) erase(id string) error {
 	for _, suffix := range []string{rulesSuffix, RunsSuffix} {
 		if err := disk.RemoveSynced(filepath.Join(s.Data, Folder, id+suffix)); err != nil {
 			return fault.Because("delete the retention of the backup", fault.Other, err)

@@ -23,11 +23,11 @@ const (
 type Plan struct {
 	view  cluster.View
 	judge *placement.SafetyJudge
-	loads []load // of the peers in view
+	loads []peerLoad // of the peers in view
 }
 
-// load is how much a peer holds, and how much it should hold.
-type load struct {
+// peerLoad is how much a peer holds, and how much it should hold.
+type peerLoad struct {
 	in             bool // it takes part in balancing
 	stored, goal   int64
 	capacity, most int64   // maximum: it takes no more than this
@@ -39,10 +39,11 @@ type load struct {
 // NewPlan creates a plan for the peers in v. A peer holds at most one replica or shard of each extent. distinct is the
 // maximum of bytes that this allows; 0 is no limit.
 func NewPlan(v cluster.View, distinct int64) *Plan {
-	p := &Plan{view: placement.KeepFree(v), judge: placement.JudgeOf(v), loads: make([]load, len(v.Peers))}
+	p := &Plan{view: placement.KeepFree(v), judge: placement.JudgeOf(v), loads: make([]peerLoad, len(v.Peers))}
 	for i := range p.view.Peers {
 		peer := &p.view.Peers[i]
-		l := load{in: takesPart(peer) && !v.Far(peer.ID), capacity: peer.Capacity, stored: peer.Stored + peer.InFlight}
+		l := peerLoad{in: takesPart(peer) && !v.Far(peer.ID), capacity: peer.Capacity,
+			stored: peer.Stored + peer.InFlight}
 		l.unseen = l.stored
 		l.most = max(l.stored, peer.Capacity-peer.Reserve)
 		// If many peers must each give less than one extent, the right number of them gives one.
@@ -104,7 +105,7 @@ func (p *Plan) setGoals(distinct int64) {
 }
 
 // over returns how far a peer with that many bytes is above its goal, as a share of its capacity.
-func (l *load) over(stored int64) float64 { return float64(stored-l.goal) / float64(l.capacity) }
+func (l *peerLoad) over(stored int64) float64 { return float64(stored-l.goal) / float64(l.capacity) }
 
 // Spread returns the difference in fill between the peers that are farthest above and farthest below their goals. If
 // all can reach their goals, it is the difference between the fullest and the emptiest peer.

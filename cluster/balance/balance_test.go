@@ -258,7 +258,7 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 }
 
 func TestWatch(t *testing.T) {
-	var w Watch
+	var w Trigger
 	at := func(minute int, apart, rest float64) bool {
 		return w.Look(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), apart, rest, StartAfter)
 	}

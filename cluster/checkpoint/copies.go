@@ -31,22 +31,22 @@ type Disk interface {
 	Use(ctx context.Context, fn func() error) error
 }
 
-// copies is the part of a Saver that serves further disks.
-type copies struct {
+// diskCopySet is the part of a Saver that serves further disks.
+type diskCopySet struct {
 	mu      clock.Mutex // held for a round over the disks; taken before Saver.mu
 	on      map[Disk]*diskCopy
 	busy    sync.Map // the directories that are being written, perhaps by a call that Disk.Use has abandoned
 	problem atomic.Pointer[error]
 	source  atomic.Pointer[Reader] // the checkpoint, while it is being copied
 	kept    atomic.Pointer[string] // see RolledBack
-	first   int64                  // the earliest Head.Taken of this run's copies; 0: there is none yet
+	first   int64                  // the earliest Header.Taken of this run's copies; 0: there is none yet
 }
 
-// occasion says which copies a round writes.
-type occasion int
+// copyMode says which copies a round writes.
+type copyMode int
 
 const (
-	whenDue occasion = iota
+	whenDue copyMode = iota
 	atStop           // those that lack entries
 	always
 )
@@ -96,7 +96,7 @@ func (sv *Saver) runCopies(ctx context.Context) {
 }
 
 // renewCopies writes the copies of an occasion. now has no monotonic reading, so that a suspension counts.
-func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on occasion) {
+func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on copyMode) {
 	if sv.o.Disks == nil || (!sv.o.Serves() && on != atStop) || sv.Applied() == 0 {
 		return
 	}
@@ -189,8 +189,8 @@ func (sv *Saver) renewCopy(
 
 // findCopy returns the head of the copy on a disk, or zero if it has none that can be used. A copy that is newer than
 // the state moves aside: the data directory was restored from a backup, and no other peer has the later changes.
-func (sv *Saver) findCopy(ctx context.Context, d Disk) (Head, error) {
-	var head Head
+func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
+	var head Header
 	lost := sv.lostEntries()
 	alone := sv.o.Alone()
 	err := d.Use(ctx, func() error {
@@ -202,17 +202,17 @@ func (sv *Saver) findCopy(ctx context.Context, d Disk) (Head, error) {
 		}
 		r.Close()
 		switch {
-		case lost(r.Head) && alone:
+		case lost(r.Header) && alone:
 			to, err := disk.KeepAside(d.Dir(), fileName)
 			sv.o.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)
 			return err
-		case !lost(r.Head) && r.Owner == sv.o.Owner:
-			head = r.Head
+		case !lost(r.Header) && r.Owner == sv.o.Owner:
+			head = r.Header
 		}
 		return nil
 	})
 	if err != nil {
-		return Head{}, err
+		return Header{}, err
 	}
 	return head, nil
 }
@@ -229,7 +229,7 @@ func (sv *Saver) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, 
 	}
 	defer r.Close() // that also ends an abandoned copy
 
-	head := Head{Owner: r.Owner, Index: r.Index, Encrypted: true, Taken: now.UnixNano()}
+	head := Header{Owner: r.Owner, Index: r.Index, Encrypted: true, Taken: now.UnixNano()}
 	sv.copies.first = min(cmp.Or(sv.copies.first, head.Taken), head.Taken)
 	room := func(more int64) error {
 		left, err := d.Room()

@@ -47,15 +47,15 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Path returns the path of the checkpoint in dir.
 func Path(dir string) string { return filepath.Join(dir, fileName) }
 
-// Head describes a checkpoint.
-type Head struct {
+// Header describes a checkpoint.
+type Header struct {
 	Owner     string // names the cluster, its epoch and the peer
 	Index     uint64 // of the newest entry in it
 	Encrypted bool
 	Taken     int64 // in a copy on a further disk: when this was the newest state; otherwise 0
 }
 
-func (h Head) encode() []byte {
+func (h Header) encode() []byte {
 	version, taken := magic, []byte(nil)
 	if h.Taken != 0 {
 		version, taken = copyMagic, wire.AppendInt(nil, h.Taken)
@@ -65,7 +65,7 @@ func (h Head) encode() []byte {
 }
 
 // place returns the associated data of an encrypted chunk.
-func (h Head) place(frame uint64) []byte {
+func (h Header) place(frame uint64) []byte {
 	return wire.AppendUint(wire.AppendUint([]byte("checkpoint "), h.Index), frame)
 }
 
@@ -75,7 +75,7 @@ func sum(frame uint64, payload []byte) uint32 {
 
 // Reader reads a checkpoint. It changes nothing.
 type Reader struct {
-	Head
+	Header
 	f      *os.File
 	cipher *crypt.LocalCipher
 	frames uint64 // read so far
@@ -108,7 +108,7 @@ func (r *Reader) readHead() error {
 
 	d := wire.NewReader(b)
 	version := d.String(textMax)
-	r.Head = Head{Owner: d.String(textMax), Index: d.Uint(), Encrypted: d.Bool()}
+	r.Header = Header{Owner: d.String(textMax), Index: d.Uint(), Encrypted: d.Bool()}
 	if version == copyMagic {
 		version = magic
 		r.Taken = d.Int()
@@ -183,15 +183,15 @@ func (r *Reader) damaged(how string) error {
 func (r *Reader) Close() error { return r.f.Close() }
 
 // Verify reads the whole checkpoint at path. It returns the errors of Open and Next.
-func Verify(path string, cipher *crypt.LocalCipher) (Head, error) {
+func Verify(path string, cipher *crypt.LocalCipher) (Header, error) {
 	r, err := Open(path, cipher)
 	if err != nil {
-		return Head{}, err
+		return Header{}, err
 	}
 	defer r.Close()
 	for {
 		if b, err := r.Next(); b == nil {
-			return r.Head, err
+			return r.Header, err
 		}
 	}
 }
@@ -199,7 +199,7 @@ func Verify(path string, cipher *crypt.LocalCipher) (Head, error) {
 // writeFresh writes the chunks from next to freshName in dir, syncs them, and verifies them on the disk. It calls room
 // before it writes more bytes. After an error the file is gone.
 func writeFresh(
-	dir string, h Head, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
+	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
 ) error {
 	if err := disk.MkdirAll(dir); err != nil {
 		return disk.Error("checkpoint", err)
@@ -209,13 +209,13 @@ func writeFresh(
 
 // writeFreshIn is writeFresh for a directory that must exist, because its disk may not be mounted.
 func writeFreshIn(
-	dir string, h Head, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
+	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
 ) error {
 	f, err := disk.Dir(dir).Open(freshName, true)
 	if err != nil {
 		return disk.Error("checkpoint", err)
 	}
-	w := writer{f: f, room: room}
+	w := frameWriter{f: f, room: room}
 	err = disk.Error("checkpoint", errors.Join(w.all(h, cipher, next), f.Close()))
 	if err == nil {
 		_, err = Verify(filepath.Join(dir, freshName), cipher)
@@ -229,15 +229,15 @@ func writeFreshIn(
 // removeFresh removes an unfinished checkpoint. If that fails, the next attempt overwrites it.
 func removeFresh(dir string) { disk.Remove(filepath.Join(dir, freshName)) }
 
-// writer writes the frames of one file.
-type writer struct {
+// frameWriter writes the frames of one file.
+type frameWriter struct {
 	f      disk.File
 	room   func(int64) error
 	at     int64
 	frames uint64
 }
 
-func (w *writer) all(h Head, cipher *crypt.LocalCipher, next func() ([]byte, error)) error {
+func (w *frameWriter) all(h Header, cipher *crypt.LocalCipher, next func() ([]byte, error)) error {
 	if err := w.f.Truncate(0); err != nil {
 		return err
 	}
@@ -261,7 +261,7 @@ func (w *writer) all(h Head, cipher *crypt.LocalCipher, next func() ([]byte, err
 	return w.f.Refresh()
 }
 
-func (w *writer) frame(payload []byte) error {
+func (w *frameWriter) frame(payload []byte) error {
 	size := int64(frameHeader + len(payload))
 	if err := w.room(size); err != nil {
 		return err

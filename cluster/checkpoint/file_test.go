@@ -33,7 +33,7 @@ func TestEveryDamageIsFound(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		dir := t.TempDir()
 		cipher := crypt.NewLocal(crypt.Key{1})
-		head := Head{Owner: "peer", Index: 7, Encrypted: encrypted}
+		head := Header{Owner: "peer", Index: 7, Encrypted: encrypted}
 		must(t, writeFresh(dir, head, cipher, chunks("a secret name", "another"), anyRoom))
 		must(t, promote(dir))
 		if got, err := Verify(Path(dir), cipher); err != nil || got != head {

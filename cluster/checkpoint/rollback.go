@@ -19,11 +19,12 @@ func (sv *Saver) RolledBack() string {
 }
 
 // lostEntries returns a function that reports whether a copy has entries that the data directory has lost. The log uses
-// their indexes again, so the copy of an earlier run is compared with the log's end at the start. copies.mu is held.
-func (sv *Saver) lostEntries() func(Head) bool {
+// their indexes again, so the copy of an earlier run is compared with the log's end at the start. diskCopySet.mu is
+// held.
+func (sv *Saver) lostEntries() func(Header) bool {
 	applied := sv.Applied()
 	first := sv.copies.first
-	return func(h Head) bool {
+	return func(h Header) bool {
 		earlier := first == 0 || h.Taken < first
 		return h.Index > applied || (earlier && h.Owner == sv.o.Owner && sv.began > 0 && h.Index > sv.began)
 	}

@@ -28,7 +28,7 @@ const (
 // Options of a Saver. All but Disks and Burst are required.
 type Options struct {
 	Dir    string
-	Owner  string // see Head
+	Owner  string // see Header
 	Cipher *crypt.LocalCipher
 	Log    *slog.Logger
 
@@ -75,7 +75,7 @@ type Saver struct {
 	plain   atomic.Bool   // the file is not known to be encrypted
 	damaged atomic.Bool   // Parts have files to remove
 	problem atomic.Pointer[error]
-	copies  copies
+	copies  diskCopySet
 
 	began    uint64 // the end of the log at Open
 	followed uint64 // used only by Run: the index at the last look
@@ -91,7 +91,7 @@ var (
 // NewSaver returns the saver of m's checkpoint. It does not look at the disk.
 func NewSaver(m *state.Machine, o Options) *Saver {
 	o.Parts = append(slices.Clone(o.Parts), o.Dir)
-	return &Saver{Machine: m, o: o, asked: make(chan struct{}, 1), copies: copies{on: map[Disk]*diskCopy{}}}
+	return &Saver{Machine: m, o: o, asked: make(chan struct{}, 1), copies: diskCopySet{on: map[Disk]*diskCopy{}}}
 }
 
 // Open finds the checkpoint of an earlier run. One beyond the log's last entry is from before a backup of log and state
@@ -297,11 +297,11 @@ func (sv *Saver) write(ctx context.Context) error {
 	return sv.promote(head)
 }
 
-func (sv *Saver) head(index uint64) Head {
-	return Head{Owner: sv.o.Owner, Index: index, Encrypted: sv.o.Cipher.On()}
+func (sv *Saver) head(index uint64) Header {
+	return Header{Owner: sv.o.Owner, Index: index, Encrypted: sv.o.Cipher.On()}
 }
 
-func (sv *Saver) promote(h Head) error {
+func (sv *Saver) promote(h Header) error {
 	if r := sv.copies.source.Load(); r != nil && runtime.GOOS == "windows" {
 		r.Close() // an open file cannot be replaced there; the copy fails, and is tried again
 	}

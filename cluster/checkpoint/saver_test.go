@@ -48,7 +48,7 @@ func (r *rig) apply(index uint64) {
 }
 
 // has fails unless the file is a whole checkpoint of index.
-func (r *rig) has(index uint64) Head {
+func (r *rig) has(index uint64) Header {
 	r.t.Helper()
 	head, err := Verify(Path(r.o.Dir), r.o.Cipher)
 	if err != nil || head.Index != index || r.Index() != index {

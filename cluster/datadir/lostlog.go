@@ -12,8 +12,8 @@ import (
 // LostFile records that this peer's log was put aside, and that the peer is not readmitted yet.
 const LostFile = "log.lost"
 
-// lostNote is the content of LostFile.
-type lostNote struct {
+// lostLogRecord is the content of LostFile.
+type lostLogRecord struct {
 	Schema int       `json:"schema"`
 	Since  time.Time `json:"since"`
 	Why    string    `json:"why"`
@@ -21,7 +21,7 @@ type lostNote struct {
 }
 
 // Awaits describes the event that a peer without a log waits for.
-func (l lostNote) Awaits() string {
+func (l lostLogRecord) Awaits() string {
 	if l.Rejoin {
 		return "this peer rejoins: it waits for the state of the recovered cluster"
 	}
@@ -29,14 +29,14 @@ func (l lostNote) Awaits() string {
 }
 
 // NoteLost makes the next start put the log aside.
-func (d *Dir) NoteLost(cause error) error { return d.writeLost(lostNote{Why: cause.Error()}) }
+func (d *Dir) NoteLost(cause error) error { return d.writeLost(lostLogRecord{Why: cause.Error()}) }
 
 // NoteRejoin is NoteLost for a log that was moved aside.
 func (d *Dir) NoteRejoin(cause error) error {
-	return d.writeLost(lostNote{Why: cause.Error(), Rejoin: true})
+	return d.writeLost(lostLogRecord{Why: cause.Error(), Rejoin: true})
 }
 
-func (d *Dir) writeLost(l lostNote) error {
+func (d *Dir) writeLost(l lostLogRecord) error {
 	l.Schema = 1
 	l.Since = time.Now().UTC()
 	text, err := json.Marshal(l)
@@ -47,10 +47,10 @@ func (d *Dir) writeLost(l lostNote) error {
 }
 
 // LostNote reads the reason why the log was lost. If the note cannot be read, it returns the zero value.
-func (d *Dir) LostNote() (l lostNote) {
+func (d *Dir) LostNote() (l lostLogRecord) {
 	text, err := os.ReadFile(d.At(LostFile))
 	if err != nil || json.Unmarshal(text, &l) != nil {
-		return lostNote{}
+		return lostLogRecord{}
 	}
 	return l
 }

@@ -34,7 +34,7 @@ import (
 // partsFile records which parts a data directory has, and their owner.
 const partsFile = "parts.json"
 
-type parts struct {
+type partsRecord struct {
 	Schema int            `json:"schema"`
 	Peer   cluster.PeerID `json:"peer"`
 	Store  string         `json:"store"` // of the block store, in hex
@@ -43,17 +43,17 @@ type parts struct {
 	rotten bool // the file exists but is damaged
 }
 
-func (p parts) sum() string {
+func (p partsRecord) sum() string {
 	return fmt.Sprintf("%08x", crc32.Checksum([]byte(p.Peer.String()+p.Store), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// MisfitError is the error of a data directory whose parts are missing or belong to another peer.
-type MisfitError struct{ error }
+// PartMismatchError is the error of a data directory whose parts are missing or belong to another peer.
+type PartMismatchError struct{ error }
 
-func (m *MisfitError) Unwrap() error { return m.error }
+func (m *PartMismatchError) Unwrap() error { return m.error }
 
 func misfits(next, format string, args ...any) error {
-	return &MisfitError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", next)}
+	return &PartMismatchError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", next)}
 }
 
 // HasPeerData reports whether a peer has lived in a data directory, even if its identity is missing now.
@@ -63,7 +63,7 @@ func HasPeerData(data string) bool {
 }
 
 // readParts returns the contents of partsFile. marked is false if no peer has lived here yet.
-func (d *Dir) readParts() (p parts, marked bool, err error) {
+func (d *Dir) readParts() (p partsRecord, marked bool, err error) {
 	text, err := os.ReadFile(d.At(partsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, false, nil
@@ -74,14 +74,14 @@ func (d *Dir) readParts() (p parts, marked bool, err error) {
 	if err := json.Unmarshal(text, &p); err != nil || p.Schema != 1 || p.Sum != p.sum() {
 		d.log.Warn("parts.json is damaged; it is replaced if all parts belong to this peer", "file",
 			d.At(partsFile))
-		return parts{rotten: true}, true, nil // every part must be there and name its owner itself
+		return partsRecord{rotten: true}, true, nil // every part must be there and name its owner itself
 	}
 	return p, true, nil
 }
 
 // MarkParts records that all parts exist. A part that is missing later was deleted.
 func (d *Dir) MarkParts(store segment.Identity) error {
-	want := parts{Schema: 1, Peer: d.id.ID(), Store: storeText(store)}
+	want := partsRecord{Schema: 1, Peer: d.id.ID(), Store: storeText(store)}
 	want.Sum = want.sum()
 	if p, marked, err := d.readParts(); err != nil || (marked && p == want) {
 		return err
@@ -138,7 +138,7 @@ func (d *Dir) CheckParts() error {
 	return d.checkBlocks(p, marked)
 }
 
-func (d *Dir) checkBlocks(p parts, marked bool) error {
+func (d *Dir) checkBlocks(p partsRecord, marked bool) error {
 	self := d.id.ID()
 	store, err := segment.IdentityOf(d.At("blocks"))
 	if errors.Is(err, fault.NotExist) {

@@ -19,13 +19,13 @@ import (
 // hint. It has newer addresses than the state, which knows only those of each peer's last start.
 const PeersFile = "members.json"
 
-type peersDoc struct {
-	Schema  int     `json:"schema"`
-	Members []known `json:"members"`
+type peersFileContent struct {
+	Schema  int           `json:"schema"`
+	Members []knownMember `json:"members"`
 }
 
-// known is one member in the peers file.
-type known struct {
+// knownMember is one member in the peers file.
+type knownMember struct {
 	ID   cluster.PeerID `json:"id"`
 	Name string         `json:"name"`
 	Addr string         `json:"addr"`
@@ -36,7 +36,7 @@ type known struct {
 // ReadPeers returns the members in the peers file; none if there is no readable peers file.
 func (d *Dir) ReadPeers() (ms []cluster.Member) {
 	text, err := os.ReadFile(d.At(PeersFile))
-	var b peersDoc
+	var b peersFileContent
 	if err == nil {
 		err = json.Unmarshal(text, &b)
 	}
@@ -53,12 +53,12 @@ func (d *Dir) ReadPeers() (ms []cluster.Member) {
 
 // SavePeers writes the peers file if it is out of date.
 func (d *Dir) SavePeers(members *roster.Roster) error {
-	b := peersDoc{Schema: 1}
+	b := peersFileContent{Schema: 1}
 	all := members.Everyone()
 	slices.SortFunc(all, cluster.PeerID.Compare)
 	for _, id := range all {
 		m, _ := members.Member(id) // a newcomer has no name yet
-		k := known{ID: id, Name: m.Name}
+		k := knownMember{ID: id, Name: m.Name}
 		if addrs := members.AddrsOf(id); len(addrs) > 0 {
 			k.Addr = addrs[0]
 			k.Others = addrs[1:]

@@ -16,19 +16,19 @@ import (
 // NoAnswer is the problem of a peer whose disk stalls.
 const NoAnswer = "disk does not answer"
 
-// Stalls watches the disks of this peer's log and blocks, and knows the verdicts of the other peers. Package stall
-// makes the decisions.
-type Stalls struct {
-	*stall.Watch
+// StallMonitor watches the disks of this peer's log and blocks, and knows the verdicts of the other peers. Package
+// stall makes the decisions.
+type StallMonitor struct {
+	*stall.DiskMonitor
 	Entries, Blocks *disk.WatchedDir
 	roster          *roster.Roster
 	log             *slog.Logger
 }
 
-var _ raft.Stalls = (*Stalls)(nil)
+var _ raft.StallSource = (*StallMonitor)(nil)
 
-// Stalled implements raft.Stalls.
-func (s *Stalls) Stalled(id cluster.PeerID) bool {
+// Stalled implements raft.StallSource.
+func (s *StallMonitor) Stalled(id cluster.PeerID) bool {
 	if id == s.roster.Self {
 		return s.Verdict() == stall.Stalled
 	}
@@ -36,24 +36,24 @@ func (s *Stalls) Stalled(id cluster.PeerID) bool {
 }
 
 // Run watches until ctx ends.
-func (s *Stalls) Run(ctx context.Context) error {
+func (s *StallMonitor) Run(ctx context.Context) error {
 	for _, d := range []*disk.WatchedDir{s.Entries, s.Blocks} {
 		if err := d.OpenProbe(); err != nil {
 			s.log.Warn("cannot watch whether a disk answers", "dir", string(d.Dir), "err", err)
 		}
 		defer d.CloseProbe()
 	}
-	return s.Watch.Run(ctx)
+	return s.DiskMonitor.Run(ctx)
 }
 
 // WatchDisks creates the watch of the disks, which begins with its run.
 func (d *Dir) WatchDisks(members *roster.Roster, levels level.Source, net *peer.Net) {
-	s := &Stalls{
+	s := &StallMonitor{
 		Entries: &disk.WatchedDir{Dir: disk.Dir(d.At("log"))},
 		Blocks:  &disk.WatchedDir{Dir: disk.Dir(d.At("blocks"))},
 		roster:  members, log: d.log,
 	}
-	s.Watch = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: levels,
+	s.DiskMonitor = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: levels,
 		Net: net, Delay: net.Delay})
 	d.Stalls = s
 }

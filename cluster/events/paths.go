@@ -15,24 +15,24 @@ import (
 
 const pathsFile = "event-paths"
 
-// Paths keeps the details of this peer's shared events about files through restarts. The log lacks them, because
+// PathStore keeps the details of this peer's shared events about files through restarts. The log lacks them, because
 // other peers must not learn the names.
-type Paths struct {
+type PathStore struct {
 	Dir    string
 	Cipher *crypt.LocalCipher
 
-	kept []details // the oldest first
+	kept []pathRecord // the oldest first
 }
 
-// details is the record of one event.
-type details struct {
+// pathRecord is the record of one event.
+type pathRecord struct {
 	Time  time.Time
 	Kind  string
 	With  map[string]string
 	taken bool
 }
 
-func (p *Paths) load() error {
+func (p *PathStore) load() error {
 	sealed, err := os.ReadFile(filepath.Join(p.Dir, pathsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -47,11 +47,11 @@ func (p *Paths) load() error {
 }
 
 // save records the details of e, if they name files.
-func (p *Paths) save(e admin.Event) error {
+func (p *PathStore) save(e admin.Event) error {
 	if e.With["file"] == "" && e.With["files"] == "" {
 		return nil
 	}
-	p.kept = append(p.kept, details{Time: e.Time, Kind: e.Kind, With: e.With})
+	p.kept = append(p.kept, pathRecord{Time: e.Time, Kind: e.Kind, With: e.With})
 	p.kept = p.kept[max(0, len(p.kept)-eventsMax):]
 	text, _ := json.Marshal(p.kept) // plain data
 	return disk.Replace(p.Dir, pathsFile, p.Cipher.Seal(nil, text, []byte(pathsFile)))
@@ -59,7 +59,7 @@ func (p *Paths) save(e admin.Event) error {
 
 // take returns the details of a logged event of this peer, or nil. A coarse clock gives several events the same time,
 // so each record is used once.
-func (p *Paths) take(e admin.Event) map[string]string {
+func (p *PathStore) take(e admin.Event) map[string]string {
 	for i, old := range p.kept {
 		if !old.taken && old.Kind == e.Kind && old.Time.Equal(e.Time) {
 			p.kept[i].taken = true

@@ -33,7 +33,7 @@ type Sharer struct {
 	Levels level.Source
 	Roster *roster.Roster
 	Events *List
-	Paths  Paths
+	Paths  PathStore
 }
 
 // outbox has the events that are not shared yet.
@@ -41,11 +41,11 @@ type outbox struct {
 	queue chan admin.Event
 
 	mu   sync.Mutex
-	last map[string]period // by kind
+	last map[string]ratePeriod // by kind
 }
 
-// period counts the shared events of one kind.
-type period struct {
+// ratePeriod counts the shared events of one kind.
+type ratePeriod struct {
 	began  time.Time
 	shared int
 }
@@ -60,7 +60,7 @@ func (b *outbox) offer(e admin.Event) {
 	b.mu.Lock()
 	p := b.last[e.Kind]
 	if e.Time.Sub(p.began).Abs() >= countPeriod {
-		p = period{began: e.Time}
+		p = ratePeriod{began: e.Time}
 	}
 	p.shared++
 	b.last[e.Kind] = p

@@ -9,28 +9,28 @@ import (
 	"dfs/net/fault"
 )
 
-// delegate receives memberlist's callbacks. memberlist makes some of them under its own lock, so they must not wait
-// or call it back.
-type delegate struct {
+// memberlistDelegate receives memberlist's callbacks. memberlist makes some of them under its own lock, so they must
+// not wait or call it back.
+type memberlistDelegate struct {
 	g    *Gossip
-	stay *stay
+	stay *groupSession
 }
 
 var (
-	_ memberlist.Delegate      = delegate{}
-	_ memberlist.EventDelegate = delegate{}
-	_ memberlist.AliveDelegate = delegate{}
-	_ memberlist.PingDelegate  = delegate{}
+	_ memberlist.Delegate      = memberlistDelegate{}
+	_ memberlist.EventDelegate = memberlistDelegate{}
+	_ memberlist.AliveDelegate = memberlistDelegate{}
+	_ memberlist.PingDelegate  = memberlistDelegate{}
 )
 
-func (d delegate) NodeMeta(limit int) []byte {
+func (d memberlistDelegate) NodeMeta(limit int) []byte {
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
 	return d.g.report.fit(limit)
 }
 
 // NotifyAlive refuses nodes that are not members.
-func (d delegate) NotifyAlive(n *memberlist.Node) error {
+func (d memberlistDelegate) NotifyAlive(n *memberlist.Node) error {
 	id, err := cluster.ParsePeerID(n.Name)
 	if err != nil {
 		return err
@@ -41,25 +41,25 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-func (d delegate) NotifyJoin(n *memberlist.Node)   { d.note(n, true) }
-func (d delegate) NotifyUpdate(n *memberlist.Node) { d.note(n, true) }
-func (d delegate) NotifyLeave(n *memberlist.Node)  { d.note(n, false) }
+func (d memberlistDelegate) NotifyJoin(n *memberlist.Node)   { d.note(n, true) }
+func (d memberlistDelegate) NotifyUpdate(n *memberlist.Node) { d.note(n, true) }
+func (d memberlistDelegate) NotifyLeave(n *memberlist.Node)  { d.note(n, false) }
 
-func (d delegate) note(n *memberlist.Node, up bool) {
+func (d memberlistDelegate) note(n *memberlist.Node, up bool) {
 	if id, err := cluster.ParsePeerID(n.Name); err == nil && !d.stay.over.Load() {
 		d.g.note(id, up, n.Meta)
 	}
 }
 
-func (d delegate) AckPayload() []byte { return nil }
+func (d memberlistDelegate) AckPayload() []byte { return nil }
 
-func (d delegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, _ []byte) {
+func (d memberlistDelegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, _ []byte) {
 	if id, err := cluster.ParsePeerID(n.Name); err == nil {
 		d.g.pong(id, rtt)
 	}
 }
 
-func (delegate) NotifyMsg([]byte)                {}
-func (delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
-func (delegate) LocalState(bool) []byte          { return nil }
-func (delegate) MergeRemoteState([]byte, bool)   {}
+func (memberlistDelegate) NotifyMsg([]byte)                {}
+func (memberlistDelegate) GetBroadcasts(_, _ int) [][]byte { return nil }
+func (memberlistDelegate) LocalState(bool) []byte          { return nil }
+func (memberlistDelegate) MergeRemoteState([]byte, bool)   {}

@@ -9,7 +9,7 @@ import (
 
 // Small changes of load and free space wait some rounds. All other changes count at once.
 func TestDriftWaits(t *testing.T) {
-	first := Report{Stored: 900e6, Capacity: 1000e6, Free: 1e9, Load: 0.5, Work: Work{Busy: 10, Memory: 1e9}}
+	first := Report{Stored: 900e6, Capacity: 1000e6, Free: 1e9, Load: 0.5, Work: TaskCapacity{Busy: 10, Memory: 1e9}}
 	for name, c := range map[string]struct {
 		change func(*Report)
 		waits  bool

@@ -85,7 +85,7 @@ type Gossip struct {
 	report   Report
 	reported time.Time // when report was set
 	fresh    bool      // report has not been sent yet
-	heard    map[cluster.PeerID]*heard
+	heard    map[cluster.PeerID]*peerStatus
 	standby  bool
 	leaving  bool             // it is leaving the group for a standby, which may be over already
 	losses   []cluster.PeerID // deaths that the peers on standby have yet to learn of
@@ -114,7 +114,7 @@ func New(o Options) (*Gossip, error) {
 	}
 
 	g := &Gossip{
-		o: o, changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1), heard: map[cluster.PeerID]*heard{},
+		o: o, changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1), heard: map[cluster.PeerID]*peerStatus{},
 		switched: make(chan struct{}, 1), owed: make(chan struct{}, 1),
 	}
 	g.transport = newTransport(o.Self, o.Packets, g.addrs, g.dial)
@@ -143,12 +143,12 @@ func (g *Gossip) Close() { g.transport.Shutdown() }
 // take.
 func (g *Gossip) Accept(conn net.Conn, from cluster.PeerID) {
 	if g.OnStandby(g.o.Self) { // that member does not know it
-		g.edit(from, func(h *heard) { h.owed = true })
+		g.edit(from, func(h *peerStatus) { h.owed = true })
 		conn.Close()
 		return
 	}
 	if g.o.Slow(from) {
-		conn = patientConn{conn, time.Now().Add(streamWithin * latency.StretchMax)}
+		conn = slowPeerConn{conn, time.Now().Add(streamWithin * latency.StretchMax)}
 	}
 	g.transport.accept(conn)
 }
@@ -182,13 +182,13 @@ func (g *Gossip) Run(ctx context.Context) error {
 // Returning makes Run end without telling the others, because this peer's next daemon follows at once.
 func (g *Gossip) Returning() { g.returning.Store(true) }
 
-func (g *Gossip) config(s *stay) *memberlist.Config {
+func (g *Gossip) config(s *groupSession) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.o.Self.String()
 	c.Transport = s
 	c.SecretKey = g.o.Key
 
-	d := delegate{g, s}
+	d := memberlistDelegate{g, s}
 	c.Delegate = d
 	c.Events = d
 	c.Alive = d

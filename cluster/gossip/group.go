@@ -12,27 +12,27 @@ import (
 	"dfs/net/fault"
 )
 
-// stay is one stay of this peer in memberlist's group. It lends the transport to one Memberlist, whose last goroutines
-// outlive it.
-type stay struct {
+// groupSession is one stay of this peer in memberlist's group. It lends the transport to one Memberlist, whose last
+// goroutines outlive it.
+type groupSession struct {
 	*transport
 	over atomic.Bool
 }
 
 // Shutdown ends the stay, and leaves the socket open for the next one.
-func (s *stay) Shutdown() error {
+func (s *groupSession) Shutdown() error {
 	s.over.Store(true)
 	return nil
 }
 
-func (s *stay) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
+func (s *groupSession) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
 	if s.over.Load() {
 		return time.Now(), nil
 	}
 	return s.transport.WriteToAddress(b, to)
 }
 
-func (s *stay) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
+func (s *groupSession) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	if s.over.Load() {
 		return nil, net.ErrClosed
 	}
@@ -41,7 +41,7 @@ func (s *stay) DialAddressTimeout(to memberlist.Address, timeout time.Duration) 
 
 // stayInGroup takes part in memberlist's group until ctx ends or a standby begins. Its goroutines end in wg.
 func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
-	list, err := memberlist.Create(g.config(&stay{transport: g.transport}))
+	list, err := memberlist.Create(g.config(&groupSession{transport: g.transport}))
 	if err != nil {
 		return fault.Because("gossip", fault.Other, err)
 	}
@@ -61,7 +61,7 @@ func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 		g.mu.Lock()
 		g.leaving = true
 		g.mu.Unlock()
-		g.checkInWith(ctx, func(h *heard) bool { return h.up || h.slow })
+		g.checkInWith(ctx, func(h *peerStatus) bool { return h.up || h.slow })
 	}
 
 	if !g.returning.Load() {

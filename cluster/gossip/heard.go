@@ -11,8 +11,8 @@ import (
 // may still get answers.
 const silent = 3
 
-// heard holds the hints about one peer.
-type heard struct {
+// peerStatus holds the hints about one peer.
+type peerStatus struct {
 	up       bool // memberlist regards it as alive
 	suspect  bool
 	slow     bool // see Options.Slow
@@ -48,26 +48,26 @@ func (g *Gossip) Hints() map[cluster.PeerID]Hint {
 	return hints
 }
 
-func (h *heard) seen() cluster.State {
+func (s *peerStatus) seen() cluster.State {
 	switch {
-	case h.slow, h.direct:
+	case s.slow, s.direct:
 		return cluster.Alive
-	case !h.up:
+	case !s.up:
 		return cluster.Dead
-	case h.suspect:
+	case s.suspect:
 		return cluster.Suspect
 	}
 	return cluster.Alive
 }
 
 // update makes a change, and reports whether the peer is in another state then.
-func (h *heard) update(now time.Time, change func()) bool {
-	was := h.seen()
+func (s *peerStatus) update(now time.Time, change func()) bool {
+	was := s.seen()
 	change()
-	if h.seen() == was {
+	if s.seen() == was {
 		return false
 	}
-	h.since = now
+	s.since = now
 	return true
 }
 
@@ -81,7 +81,7 @@ func (g *Gossip) alive(id cluster.PeerID) bool {
 // note records whether a peer is up, and its report.
 func (g *Gossip) note(id cluster.PeerID, up bool, meta []byte) {
 	report, err := decodeReport(meta)
-	g.edit(id, func(h *heard) {
+	g.edit(id, func(h *peerStatus) {
 		if h.up != up {
 			h.up = up
 			h.answered = time.Now()
@@ -103,12 +103,12 @@ func (g *Gossip) note(id cluster.PeerID, up bool, meta []byte) {
 }
 
 // edit changes the hints about a peer, under mu.
-func (g *Gossip) edit(id cluster.PeerID, change func(*heard)) {
+func (g *Gossip) edit(id cluster.PeerID, change func(*peerStatus)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	h := g.heard[id]
 	if h == nil {
-		h = &heard{}
+		h = &peerStatus{}
 		g.heard[id] = h
 	}
 	h.update(time.Now(), func() { change(h) })
@@ -118,10 +118,10 @@ func (g *Gossip) edit(id cluster.PeerID, change func(*heard)) {
 	}
 }
 
-func (h *heard) setReport(r Report) {
-	if r != h.report {
-		h.report = r
-		h.reports++
+func (s *peerStatus) setReport(r Report) {
+	if r != s.report {
+		s.report = r
+		s.reports++
 	}
 }
 

@@ -30,7 +30,7 @@ type Report struct {
 	Trouble  string        // its problem, in words; "" if none. At most 100 bytes
 	NoLeader bool          // it cannot reach the leader. A change is sent at once
 	Misses   uint64        // members that answer others but not this peer
-	Work     Work          // reported by its sidecar; zero: it has none that takes tasks
+	Work     TaskCapacity  // reported by its sidecar; zero: it has none that takes tasks
 	Level    uint32        // highest format level it supports; 0: its version has no levels, which is level.First
 
 	// its further addresses, at the port of Addr, the most promising first; the zero Addr ends them
@@ -117,8 +117,8 @@ func (r *Report) Addrs() []string {
 	return addrs
 }
 
-// Work is the capacity that a peer offers for tasks.
-type Work struct {
+// TaskCapacity is the capacity that a peer offers for tasks.
+type TaskCapacity struct {
 	Slots    uint64 // tasks that run at once
 	Room     uint64 // tasks it accepts: a few more than Slots if they are short
 	Busy     uint64 // thousandths of a CPU in use
@@ -225,7 +225,7 @@ func decodeReport(b []byte) (Report, error) {
 		Latency: time.Duration(r.Int()), Synced: r.Uint(), Bad: r.Uint(), Damaged: r.Uint(), Free: r.Int(),
 		Trouble:  r.String(troubleMax),
 		NoLeader: r.Bool(), Misses: r.Uint(),
-		Work:  Work{Slots: r.Uint(), Room: r.Uint(), Busy: r.Uint(), Memory: r.Uint(), Runtimes: r.Uint()},
+		Work:  TaskCapacity{Slots: r.Uint(), Room: r.Uint(), Busy: r.Uint(), Memory: r.Uint(), Runtimes: r.Uint()},
 		Level: r.Uint32(),
 	}
 

@@ -64,17 +64,19 @@ func (g *Gossip) awaitStandby(ctx context.Context, on bool) bool {
 
 // Refresh renews the hints that are old because of a standby or a start, and reports whether there were any.
 func (g *Gossip) Refresh(ctx context.Context) bool {
-	resting := g.checkInWith(ctx, func(h *heard) bool {
+	resting := g.checkInWith(ctx, func(h *peerStatus) bool {
 		return h.direct && (h.standby || !h.slow) && time.Since(h.answered) > g.o.Refresh
 	})
 	ctx, cancel := context.WithTimeout(ctx, starterWithin)
 	defer cancel()
-	starting := g.checkInWith(ctx, func(h *heard) bool { return h.up && !h.suspect && !h.slow && h.report.Unchecked() })
+	starting := g.checkInWith(ctx, func(h *peerStatus) bool {
+		return h.up && !h.suspect && !h.slow && h.report.Unchecked()
+	})
 	return resting || starting
 }
 
 // checkInWith checks in with the chosen peers, waits for the results, and reports whether there were any.
-func (g *Gossip) checkInWith(ctx context.Context, chosen func(*heard) bool) (some bool) {
+func (g *Gossip) checkInWith(ctx context.Context, chosen func(*peerStatus) bool) (some bool) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	g.mu.Lock()
@@ -113,7 +115,7 @@ func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
 
 	for _, lost := range losses {
 		for _, id := range sleepers {
-			g.o.Links.Send(id, &loss{lost})
+			g.o.Links.Send(id, &deathNotice{lost})
 		}
 	}
 
@@ -135,7 +137,7 @@ func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
 }
 
 // checkInIsDue reports whether the last check-in with a peer is too old. The caller holds mu.
-func (g *Gossip) checkInIsDue(h *heard) bool {
+func (g *Gossip) checkInIsDue(h *peerStatus) bool {
 	age := time.Since(h.answered)
 	switch {
 	case g.standby:
@@ -156,14 +158,14 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	defer cancel()
 
 	for range checkInTries {
-		var reply checkIn
+		var reply checkInMessage
 		if g.o.Links.Call(call, id, g.ownCheckIn(), &reply) == nil {
 			g.checkedIn(id, &reply)
 			return
 		}
 	}
 
-	g.edit(id, func(h *heard) {
+	g.edit(id, func(h *peerStatus) {
 		if ctx.Err() == nil && !h.answered.After(began) {
 			h.direct = false
 			h.standby = false
@@ -171,14 +173,14 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	})
 }
 
-func (g *Gossip) ownCheckIn() *checkIn {
+func (g *Gossip) ownCheckIn() *checkInMessage {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return &checkIn{g.standby || g.leaving, g.report}
+	return &checkInMessage{g.standby || g.leaving, g.report}
 }
 
-func (g *Gossip) checkedIn(id cluster.PeerID, m *checkIn) {
-	g.edit(id, func(h *heard) {
+func (g *Gossip) checkedIn(id cluster.PeerID, m *checkInMessage) {
+	g.edit(id, func(h *peerStatus) {
 		h.standby = m.standby
 		h.direct = m.standby || g.standby || !h.up
 		h.answered = time.Now()
@@ -190,10 +192,10 @@ func (g *Gossip) checkedIn(id cluster.PeerID, m *checkIn) {
 // Serve is the transport's handler for KindCheckIn and KindLoss.
 func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
 	if kind == KindLoss {
-		var m loss
+		var m deathNotice
 		err := body.Into(&m)
 		if err == nil && g.OnStandby(g.o.Self) && g.isMember(m.peer) {
-			g.edit(m.peer, func(h *heard) {
+			g.edit(m.peer, func(h *peerStatus) {
 				h.direct = false
 				h.standby = false
 				h.owed = true
@@ -202,7 +204,7 @@ func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, b
 		return nil, err
 	}
 
-	var m checkIn
+	var m checkInMessage
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
@@ -210,16 +212,18 @@ func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, b
 	return g.ownCheckIn(), nil
 }
 
-// checkIn is the request KindCheckIn, and its answer.
-type checkIn struct {
+// checkInMessage is the request KindCheckIn, and its answer.
+type checkInMessage struct {
 	standby bool
 	report  Report
 }
 
-func (*checkIn) Kind() wire.Kind          { return KindCheckIn }
-func (m *checkIn) Append(b []byte) []byte { return m.report.append(wire.AppendBool(b, m.standby)) }
+func (*checkInMessage) Kind() wire.Kind { return KindCheckIn }
+func (m *checkInMessage) Append(b []byte) []byte {
+	return m.report.append(wire.AppendBool(b, m.standby))
+}
 
-func (m *checkIn) Decode(b []byte) (err error) {
+func (m *checkInMessage) Decode(b []byte) (err error) {
 	r := wire.NewReader(b)
 	m.standby = r.Bool()
 	if r.Err() != nil {
@@ -229,13 +233,13 @@ func (m *checkIn) Decode(b []byte) (err error) {
 	return err
 }
 
-// loss is the notice that the group has found a peer dead.
-type loss struct{ peer cluster.PeerID }
+// deathNotice is the notice that the group has found a peer dead.
+type deathNotice struct{ peer cluster.PeerID }
 
-func (*loss) Kind() wire.Kind          { return KindLoss }
-func (m *loss) Append(b []byte) []byte { return append(b, m.peer[:]...) }
+func (*deathNotice) Kind() wire.Kind          { return KindLoss }
+func (m *deathNotice) Append(b []byte) []byte { return append(b, m.peer[:]...) }
 
-func (m *loss) Decode(b []byte) error {
+func (m *deathNotice) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	copy(m.peer[:], r.Fixed(len(m.peer)))
 	return r.Err()

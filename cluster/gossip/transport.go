@@ -44,10 +44,10 @@ type transport struct {
 
 	mu    sync.Mutex // guards the fields below
 	ctx   context.Context
-	names map[string]resolved // resolved addresses with a host name
+	names map[string]resolvedAddr // resolved addresses with a host name
 }
 
-type resolved struct {
+type resolvedAddr struct {
 	addr  netip.AddrPort
 	until time.Time
 }
@@ -57,8 +57,9 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 func newTransport(self cluster.PeerID, packets net.PacketConn, addrs func(cluster.PeerID) []string,
 	dial func(context.Context, cluster.PeerID) (net.Conn, error)) *transport {
 	return &transport{
-		self: self, packets: packets, addrs: addrs, dial: dial, ctx: context.Background(), names: map[string]resolved{},
-		in: make(chan *memberlist.Packet, packetQueue), streams: make(chan net.Conn, streamQueue),
+		self: self, packets: packets, addrs: addrs, dial: dial, ctx: context.Background(),
+		names: map[string]resolvedAddr{},
+		in:    make(chan *memberlist.Packet, packetQueue), streams: make(chan net.Conn, streamQueue),
 		done: make(chan struct{}),
 	}
 }
@@ -193,18 +194,18 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	defer cancel()
 	conn, err := t.dial(ctx, id)
 	if err == nil && slow {
-		conn = patientConn{conn, time.Now().Add(timeout)}
+		conn = slowPeerConn{conn, time.Now().Add(timeout)}
 	}
 	return conn, err
 }
 
-// patientConn is a stream to a slow peer. It keeps memberlist from setting an early deadline.
-type patientConn struct {
+// slowPeerConn is a stream to a slow peer. It keeps memberlist from setting an early deadline.
+type slowPeerConn struct {
 	net.Conn
 	earliest time.Time
 }
 
-func (c patientConn) SetDeadline(t time.Time) error {
+func (c slowPeerConn) SetDeadline(t time.Time) error {
 	if !t.IsZero() && t.Before(c.earliest) {
 		t = c.earliest
 	}
@@ -245,7 +246,7 @@ func (t *transport) resolve(text string) (netip.AddrPort, error) {
 	if len(t.names) > 1000 {
 		clear(t.names)
 	}
-	t.names[text] = resolved{netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port()), now.Add(nameTTL)}
+	t.names[text] = resolvedAddr{netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port()), now.Add(nameTTL)}
 	return t.names[text].addr, nil
 }
 

@@ -33,13 +33,13 @@ type Admitter interface {
 	Admit(ctx context.Context, req JoinRequest) (JoinReply, error)
 }
 
-// Admission is the members' side of the exchange. It is safe for concurrent use.
-type Admission struct {
+// AdmissionServer is the members' side of the exchange. It is safe for concurrent use.
+type AdmissionServer struct {
 	o       AdmissionOptions
-	limiter limiter
+	limiter failureLimiter
 }
 
-// AdmissionOptions configure an Admission. Admitter is required.
+// AdmissionOptions configure an AdmissionServer. Admitter is required.
 type AdmissionOptions struct {
 	Admitter Admitter
 	Epoch    cluster.Epoch    // the cluster's epoch
@@ -53,8 +53,8 @@ type AdmissionOptions struct {
 	Told func(from string, req JoinRequest, err error)
 }
 
-// NewAdmission returns an Admission.
-func NewAdmission(o AdmissionOptions) *Admission {
+// NewAdmission returns an AdmissionServer.
+func NewAdmission(o AdmissionOptions) *AdmissionServer {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -62,11 +62,11 @@ func NewAdmission(o AdmissionOptions) *Admission {
 	o.Failures = cmp.Or(o.Failures, 5)
 	o.Window = cmp.Or(o.Window, time.Minute)
 	o.Patience = cmp.Or(o.Patience, 5*time.Second)
-	return &Admission{o: o, limiter: limiter{most: o.Failures, window: o.Window}}
+	return &AdmissionServer{o: o, limiter: failureLimiter{most: o.Failures, window: o.Window}}
 }
 
 // Serve does one exchange on a connection whose handshake has ended. It does not close the connection.
-func (a *Admission) Serve(ctx context.Context, c *tls.Conn) {
+func (a *AdmissionServer) Serve(ctx context.Context, c *tls.Conn) {
 	from := host(c.RemoteAddr())
 	quiet := a.limiter.wait(from, a.o.Now()) > 0 // the log has enough warnings about this address
 	req, reply, err := a.exchange(ctx, c, from)
@@ -109,7 +109,7 @@ const (
 const opOlder = "join a newer cluster"
 
 // old refuses a joiner that does not support the cluster's format level.
-func (a *Admission) old(req JoinRequest) error {
+func (a *AdmissionServer) old(req JoinRequest) error {
 	if a.o.Level == nil || req.Level >= a.o.Level() {
 		return nil
 	}
@@ -139,7 +139,7 @@ func answer(c net.Conn, reply JoinReply, err error) error {
 	return err
 }
 
-func (a *Admission) exchange(
+func (a *AdmissionServer) exchange(
 	ctx context.Context, c *tls.Conn, from string,
 ) (req JoinRequest, reply JoinReply, err error) {
 	if wait := a.limiter.wait(from, a.o.Now()); wait > 0 {
@@ -177,7 +177,7 @@ func (a *Admission) exchange(
 }
 
 // receive reads a request and verifies its proofs.
-func (a *Admission) receive(c *tls.Conn, from string) (req JoinRequest, usesLeft int, err error) {
+func (a *AdmissionServer) receive(c *tls.Conn, from string) (req JoinRequest, usesLeft int, err error) {
 	frames := wire.NewFrameReader(c, limits)
 	h, err := frames.Header()
 	if err != nil {
@@ -192,7 +192,7 @@ func (a *Admission) receive(c *tls.Conn, from string) (req JoinRequest, usesLeft
 		return req, 0, fault.New("join", fault.Invalid, "%v of kind %v", h.Type, h.Kind)
 	}
 
-	var m proven
+	var m signedRequest
 	if err := m.Decode(body.Fields); err != nil {
 		return req, 0, err
 	}
@@ -211,7 +211,7 @@ func (a *Admission) receive(c *tls.Conn, from string) (req JoinRequest, usesLeft
 }
 
 // check verifies the proofs of a request against the token it names.
-func (a *Admission) check(req *JoinRequest, m *proven, binding []byte) (usesLeft int, err error) {
+func (a *AdmissionServer) check(req *JoinRequest, m *signedRequest, binding []byte) (usesLeft int, err error) {
 	key, expiry, usesLeft, err := a.o.Admitter.TokenKey(req.TokenID)
 	want := proofOf(key, binding, m.claims)
 	switch {
@@ -252,20 +252,20 @@ func host(a net.Addr) string {
 	return h
 }
 
-// refusal is the cluster's refusal of a joiner. It matches fault.Refused and the kind of its reason.
-type refusal struct {
+// refusalError is the cluster's refusal of a joiner. It matches fault.Refused and the kind of its reason.
+type refusalError struct {
 	why  fault.Kind
 	text string
 
 	ofFlag bool // see RefuseNoStore, RefuseCopyLater and RefuseVote
 }
 
-func (r *refusal) Error() string { return "join: " + r.text }
+func (r *refusalError) Error() string { return "join: " + r.text }
 
-func (r *refusal) Unwrap() []error { return []error{fault.Refused, r.why} }
+func (r *refusalError) Unwrap() []error { return []error{fault.Refused, r.why} }
 
 // refusalOf turns a member's error into a refusal, unless the error reports a problem of that member.
-func refusalOf(err error) (*refusal, bool) {
+func refusalOf(err error) (*refusalError, bool) {
 	var e *fault.Error
 	if !errors.As(err, &e) {
 		return nil, false
@@ -273,7 +273,7 @@ func refusalOf(err error) (*refusal, bool) {
 	switch e.Kind {
 	case fault.NotExist, fault.Permission, fault.Stale, fault.Quota, fault.Busy, fault.Refused, fault.Invalid,
 		fault.Exist:
-		return &refusal{why: e.Kind, text: e.Detail}, true
+		return &refusalError{why: e.Kind, text: e.Detail}, true
 	}
 	return nil, false
 }

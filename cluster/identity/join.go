@@ -189,7 +189,7 @@ func ask(c *tls.Conn, t Token, key ed25519.PrivateKey, req JoinRequest) (JoinRep
 	h := wire.Header{Type: wire.Request, Kind: kindRequest, ID: uint64(req.Level)}
 	frame, _, err := wire.Encode(nil, h, prove(&req, t.Key(), key, binding), limits(kindRequest))
 	if err != nil {
-		return JoinReply{}, &refusal{why: fault.Invalid, text: "a name or an address is too long"}
+		return JoinReply{}, &refusalError{why: fault.Invalid, text: "a name or an address is too long"}
 	}
 	if _, err := c.Write(frame); err != nil {
 		return JoinReply{}, fault.Because("ask", fault.Unreachable, err)
@@ -223,7 +223,7 @@ func (t Token) connect(ctx context.Context, raw net.Conn, addr, proto string, no
 // pinned checks that chain ends with the authority whose hash is in the token.
 func (t Token) pinned(chain []*x509.Certificate, addr string, now time.Time) error {
 	stranger := func(why string) error {
-		return &refusal{why: fault.Conflict, text: fmt.Sprintf(
+		return &refusalError{why: fault.Conflict, text: fmt.Sprintf(
 			"the server at %s does not belong to the token's cluster (%s); nothing was sent to it: "+
 				"get a token from a member of the cluster you want to join", addr, why)}
 	}
@@ -263,10 +263,10 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 			return reply, errLater
 		}
 		if e != nil && (e.Op == opNoStore || e.Op == opCopyLater || e.Op == opVote) {
-			return reply, &refusal{why: fault.Unsupported, text: e.Detail, ofFlag: true}
+			return reply, &refusalError{why: fault.Unsupported, text: e.Detail, ofFlag: true}
 		}
 		if e != nil && e.Op == opOlder {
-			return reply, &refusal{why: fault.Unsupported, text: e.Detail}
+			return reply, &refusalError{why: fault.Unsupported, text: e.Detail}
 		}
 		if r, ok := refusalOf(f.Err); ok {
 			return reply, r

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// limiter counts failures by address, for at most limiterAddrs addresses. When it is full, it forgets the address
-// whose last failure is oldest.
-type limiter struct {
+// failureLimiter counts failures by address, for at most limiterAddrs addresses. When it is full, it forgets the
+// address whose last failure is oldest.
+type failureLimiter struct {
 	most   int
 	window time.Duration
 
@@ -19,7 +19,7 @@ type limiter struct {
 const limiterAddrs = 1024
 
 // wait returns how long addr must wait before its next attempt; zero means that it need not wait.
-func (l *limiter) wait(addr string, now time.Time) time.Duration {
+func (l *failureLimiter) wait(addr string, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	times := l.failures[addr]
@@ -30,7 +30,7 @@ func (l *limiter) wait(addr string, now time.Time) time.Duration {
 }
 
 // failed records a failure.
-func (l *limiter) failed(addr string, now time.Time) {
+func (l *failureLimiter) failed(addr string, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failures == nil {
@@ -45,7 +45,7 @@ func (l *limiter) failed(addr string, now time.Time) {
 
 // forgetLocked makes room. It removes every address whose failures are older than the window, or else the one whose
 // last failure is oldest.
-func (l *limiter) forgetLocked(now time.Time) {
+func (l *failureLimiter) forgetLocked(now time.Time) {
 	oldest := ""
 	at := now
 	for addr, times := range l.failures {

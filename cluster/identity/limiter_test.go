@@ -7,7 +7,7 @@ import (
 )
 
 func TestLimiterForgetsAfterWindow(t *testing.T) {
-	l := limiter{most: 3, window: time.Minute}
+	l := failureLimiter{most: 3, window: time.Minute}
 	now := time.Unix(1000, 0)
 	for i := range 3 {
 		if w := l.wait("a", now); w != 0 {
@@ -28,7 +28,7 @@ func TestLimiterForgetsAfterWindow(t *testing.T) {
 }
 
 func TestLimiterIsBounded(t *testing.T) {
-	l := limiter{most: 1, window: time.Hour}
+	l := failureLimiter{most: 1, window: time.Hour}
 	now := time.Unix(1000, 0)
 	for i := range 5 * limiterAddrs {
 		now = now.Add(time.Millisecond)

@@ -22,7 +22,7 @@ const NoStoreNeedsUpdate = "--no-store works only after all peers are updated"
 // refusesFlag reports whether a cluster has refused a request because of NoStore, CopyLater or Vote. A member that
 // does not know the field finds more bytes than it expects.
 func refusesFlag(err error) bool {
-	var r *refusal
+	var r *refusalError
 	if !errors.As(err, &r) {
 		return false
 	}
@@ -34,5 +34,5 @@ func olderCluster(err error) error {
 	if errors.Is(err, fault.Unsupported) {
 		return err
 	}
-	return &refusal{why: fault.Unsupported, text: NoStoreNeedsUpdate + ": the one that answered runs an older dfs"}
+	return &refusalError{why: fault.Unsupported, text: NoStoreNeedsUpdate + ": the one that answered runs an older dfs"}
 }

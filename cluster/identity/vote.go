@@ -20,7 +20,7 @@ func RefuseVote(behind string) error {
 // voteRefusal returns the error for the user, for an error that satisfies refusesFlag.
 func voteRefusal(err error) error {
 	if !errors.Is(err, fault.Unsupported) {
-		err = &refusal{why: fault.Unsupported, text: VoteNeedsUpdate + ": the one that answered runs an older dfs"}
+		err = &refusalError{why: fault.Unsupported, text: VoteNeedsUpdate + ": the one that answered runs an older dfs"}
 	}
 	return fault.Advise(err, "install the newest dfs on every peer of the cluster, or join without --vote")
 }

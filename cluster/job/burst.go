@@ -7,13 +7,13 @@ import (
 	"dfs/net/clock"
 )
 
-// BurstLook is the interval at which the owner of a Burst must call it. A much longer gap counts as a suspension.
+// BurstLook is the interval at which the owner of a DailyBurst must call it. A much longer gap counts as a suspension.
 const BurstLook = time.Minute
 
-// Burst is the time of each day for work that would keep disks awake. It begins with the hours, and ends when the
+// DailyBurst is the time of each day for work that would keep disks awake. It begins with the hours, and ends when the
 // machine has run for their length. So a machine that was off or suspended makes up for them, but for one day at most.
 // It is safe for concurrent use.
-type Burst struct {
+type DailyBurst struct {
 	Hours clock.DailyWindow
 	Now   func() time.Time // the local wall clock
 
@@ -29,14 +29,14 @@ type BurstState struct {
 }
 
 // Resume continues the burst of an earlier process. Without it, the whole burst of the day is still owed.
-func (b *Burst) Resume(st BurstState) {
+func (b *DailyBurst) Resume(st BurstState) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.state = st
 }
 
 // State returns the progress at this moment.
-func (b *Burst) State() BurstState {
+func (b *DailyBurst) State() BurstState {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.Now().Round(0) // the monotonic clock may not show a suspension
@@ -53,19 +53,19 @@ func (b *Burst) State() BurstState {
 }
 
 // Open reports whether the work may run now.
-func (b *Burst) Open() bool { return b.Left() > 0 }
+func (b *DailyBurst) Open() bool { return b.Left() > 0 }
 
 // Left returns for how long the work may still run.
-func (b *Burst) Left() time.Duration { return b.Hours.Length - b.State().Ran }
+func (b *DailyBurst) Left() time.Duration { return b.Hours.Length - b.State().Ran }
 
 // Next returns the beginning of the next burst.
-func (b *Burst) Next() time.Time {
+func (b *DailyBurst) Next() time.Time {
 	_, next := b.Hours.Around(b.Now())
 	return next
 }
 
 // Needs returns the time until so much work is done, with the pauses between the bursts.
-func (b *Burst) Needs(work time.Duration) time.Duration {
+func (b *DailyBurst) Needs(work time.Duration) time.Duration {
 	left := b.Left()
 	if work <= left {
 		return work

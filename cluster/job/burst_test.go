@@ -10,8 +10,8 @@ import (
 
 func TestBurstMakesUpForMissedHours(t *testing.T) {
 	var now time.Time
-	start := func() *Burst {
-		return &Burst{Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},
+	start := func() *DailyBurst {
+		return &DailyBurst{Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},
 			Now: func() time.Time { return now }}
 	}
 	b := start()

@@ -15,9 +15,9 @@ const (
 	yieldMax   = 10 * time.Second       // limits that wait, because work on slow links mostly waits itself
 )
 
-// Courtesy lets work that is not urgent yield to programs. The work keeps a twentieth of the time, so it also ends
+// Yielder lets work that is not urgent yield to programs. The work keeps a twentieth of the time, so it also ends
 // under a load that never does. It is safe for concurrent use.
-type Courtesy struct {
+type Yielder struct {
 	Requests func() uint64 // counts the requests of programs; nil: there are none
 
 	mu     sync.Mutex
@@ -28,9 +28,9 @@ type Courtesy struct {
 
 // Yield pauses after a piece of work that began at the given time, while programs are busy. It returns the error of
 // ctx.
-func (c *Courtesy) Yield(ctx context.Context, began time.Time) error {
+func (y *Yielder) Yield(ctx context.Context, began time.Time) error {
 	until := time.Now().Add(min(yieldShare*time.Since(began), yieldMax))
-	for c.Busy() && time.Now().Before(until) {
+	for y.Busy() && time.Now().Before(until) {
 		if !clock.Sleep(ctx, min(busyLook, time.Until(until))) {
 			break
 		}
@@ -39,17 +39,17 @@ func (c *Courtesy) Yield(ctx context.Context, began time.Time) error {
 }
 
 // Busy reports whether programs are busy.
-func (c *Courtesy) Busy() bool {
-	if c.Requests == nil {
+func (y *Yielder) Busy() bool {
+	if y.Requests == nil {
 		return false
 	}
-	count := c.Requests()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if since := time.Since(c.looked); since >= busyLook {
-		c.busy = count > c.count && float64(count-c.count) >= busyRate*since.Seconds()
-		c.looked = time.Now()
-		c.count = count
+	count := y.Requests()
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	if since := time.Since(y.looked); since >= busyLook {
+		y.busy = count > y.count && float64(count-y.count) >= busyRate*since.Seconds()
+		y.looked = time.Now()
+		y.count = count
 	}
-	return c.busy
+	return y.busy
 }

@@ -3,13 +3,13 @@
 //
 //   - Leadership: steps run on the leader, one at a time for each job. A step's context ends with the leader's term.
 //   - Format level: no step runs before all members know the ops that it proposes.
-//   - Pace: the Result of a step sets the pause before the next one. Within a step, Rest limits the share of the
-//     processor, a Rate the bytes per second, and a Courtesy lets programs go first.
+//   - Pace: the StepResult of a step sets the pause before the next one. Within a step, Rest limits the share of the
+//     processor, a RateLimiter the bytes per second, and a Yielder lets programs go first.
 //   - Resumption: a step finds its work in the replicated state, so it may be interrupted at any time. Each term begins
 //     without memory of earlier ones, and a new leader goes on where the state says.
-//   - Cost: after its first walk, a job visits only the Places that have changed.
-//   - Progress: a Meter estimates the time that is left. A job whose progress all peers show records it in the log, as
-//     often as a Reporter says.
+//   - Cost: after its first walk, a job visits only the DirtySet that have changed.
+//   - Progress: a ProgressMeter estimates the time that is left. A job whose progress all peers show records it in the
+//     log, as often as a Reporter says.
 //
 // To add a job:
 //
@@ -37,12 +37,12 @@ const Often = 250 * time.Millisecond
 type Job struct {
 	Name string
 	// Step does the work that is due. Its error is logged as a warning with the text Failure, unless ctx has ended.
-	Step    func(ctx context.Context) (Result, error)
+	Step    func(ctx context.Context) (StepResult, error)
 	Failure string
 	Begin   func() // if set, it is called before the first step of each term, to forget earlier terms
 
 	Every    time.Duration // interval of the steps; 0: Often, or with EveryPeer none, if Step waits for work
-	Pause    time.Duration // see Result
+	Pause    time.Duration // see StepResult
 	PauseMax time.Duration // limits the pauses that grow; 0: no limit
 
 	Level     uint32 // lowest format level of the cluster at which it runs
@@ -51,18 +51,18 @@ type Job struct {
 	EveryPeer bool   // it runs at all times on each peer, whoever leads; only Every sets its pace
 }
 
-// Result says how a step has ended, and so when the next one may begin.
-type Result int
+// StepResult says how a step has ended, and so when the next one may begin.
+type StepResult int
 
 const (
-	Done      Result = iota // nothing is left: no pause
-	More                    // work may be left: Job.Pause
-	Fruitless               // a search found no work that is possible: as long as Rest, and at least Job.Pause
-	Retry                   // Job.Pause, doubled for each Retry in a row before
+	Done      StepResult = iota // nothing is left: no pause
+	More                        // work may be left: Job.Pause
+	Fruitless                   // a search found no work that is possible: as long as Rest, and at least Job.Pause
+	Retry                       // Job.Pause, doubled for each Retry in a row before
 )
 
 // pause returns the pause after a step. last is the pause before it if that followed a Retry, or else 0.
-func (j *Job) pause(r Result, took, last time.Duration) (d time.Duration) {
+func (j *Job) pause(r StepResult, took, last time.Duration) (d time.Duration) {
 	switch r {
 	case More:
 		d = j.Pause
@@ -183,7 +183,7 @@ func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Co
 	}
 }
 
-func (r *Runner) step(ctx context.Context, j *Job) Result {
+func (r *Runner) step(ctx context.Context, j *Job) StepResult {
 	result, err := j.Step(ctx)
 	if err != nil && ctx.Err() == nil {
 		r.Log.Warn(j.Failure, "job", j.Name, "err", err)

@@ -60,7 +60,7 @@ func TestWhenStepsRun(t *testing.T) {
 		ran := make([]atomic.Bool, len(jobs))
 		for i := range jobs {
 			jobs[i].Every = time.Second
-			jobs[i].Step = func(context.Context) (Result, error) { ran[i].Store(true); return Done, nil }
+			jobs[i].Step = func(context.Context) (StepResult, error) { ran[i].Store(true); return Done, nil }
 		}
 		p := start(t, jobs...)
 		expect := func(what, want string) {
@@ -97,7 +97,7 @@ func TestAStepEndsWithItsTerm(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var begun, running atomic.Int32
 		p := start(t, Job{Every: time.Second, Begin: func() { begun.Add(1) },
-			Step: func(ctx context.Context) (Result, error) {
+			Step: func(ctx context.Context) (StepResult, error) {
 				running.Add(1)
 				defer running.Add(-1)
 				<-ctx.Done()
@@ -122,13 +122,13 @@ func TestAStepEndsWithItsTerm(t *testing.T) {
 
 func TestResultsSetThePauses(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		results := []Result{Retry, Retry, Retry, Retry, More, Retry, Fruitless, Done}
+		results := []StepResult{Retry, Retry, Retry, Retry, More, Retry, Fruitless, Done}
 		want := []int{2, 4, 8, 10, 2, 2, 9}
 		var pauses []int
 		var ended time.Time
 		p := start(t, Job{Every: time.Millisecond, Pause: 2 * time.Second, PauseMax: 10 * time.Second, OnChange: true,
 			Failure: "it failed",
-			Step: func(context.Context) (r Result, err error) {
+			Step: func(context.Context) (r StepResult, err error) {
 				if !ended.IsZero() {
 					pauses = append(pauses, int(time.Since(ended)/time.Second))
 				}

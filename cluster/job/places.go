@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	placesMax = 1 << 18 // limits a Places to 10 or 20 MiB
+	placesMax = 1 << 18 // limits a DirtySet to 10 or 20 MiB
 	// WholeWalkAfter is the time after which a walk covers everything again, if any place has changed.
 	WholeWalkAfter = 24 * time.Hour
 )
 
-// Places is the set of places that a job's next walk must cover, so that its cost follows the changes and not the size
-// of the drive. A subscriber of the state adds the places that change, and the job adds those where it has left work.
-// The zero value knows nothing, so the first walk covers everything. So does a walk after too many changes. It is safe
-// for concurrent use.
-type Places[P comparable] struct {
+// DirtySet is the set of places that a job's next walk must cover, so that its cost follows the changes and not the
+// size of the drive. A subscriber of the state adds the places that change, and the job adds those where it has left
+// work. The zero value knows nothing, so the first walk covers everything. So does a walk after too many changes. It is
+// safe for concurrent use.
+type DirtySet[P comparable] struct {
 	mu    sync.Mutex
 	set   map[P]struct{} // nil: everything
 	whole time.Time      // beginning of the last walk over everything
@@ -25,7 +25,7 @@ type Places[P comparable] struct {
 }
 
 // Add makes the next walk cover p.
-func (s *Places[P]) Add(p P) {
+func (s *DirtySet[P]) Add(p P) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.set == nil || len(s.set) >= placesMax {
@@ -36,7 +36,7 @@ func (s *Places[P]) Add(p P) {
 }
 
 // Forget makes the next walk cover everything.
-func (s *Places[P]) Forget() {
+func (s *DirtySet[P]) Forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.set = nil
@@ -44,7 +44,7 @@ func (s *Places[P]) Forget() {
 
 // Take begins a walk. It returns the places that the walk must cover, in order, unless it must cover everything. Only a
 // view that is opened after the call is sure to show their changes.
-func (s *Places[P]) Take(compare func(a, b P) int) (list []P, everything bool) {
+func (s *DirtySet[P]) Take(compare func(a, b P) int) (list []P, everything bool) {
 	s.mu.Lock()
 	taken := s.set
 	s.set = map[P]struct{}{}

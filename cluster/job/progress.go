@@ -7,20 +7,20 @@ import (
 
 const meterWindow = 30 // measurements for the speed
 
-// Meter measures the progress of work from the amount that is left. It is safe for concurrent use.
-type Meter struct {
+// ProgressMeter measures the progress of work from the amount that is left. It is safe for concurrent use.
+type ProgressMeter struct {
 	mu   sync.Mutex
 	most int64 // since nothing was last left
-	seen []sample
+	seen []progressSample
 }
 
-type sample struct {
+type progressSample struct {
 	at   time.Time
 	left int64
 }
 
 // Look takes a measurement.
-func (m *Meter) Look(now time.Time, left int64) {
+func (m *ProgressMeter) Look(now time.Time, left int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if left == 0 {
@@ -33,14 +33,14 @@ func (m *Meter) Look(now time.Time, left int64) {
 		m.seen = nil
 	}
 	m.most = max(m.most, left)
-	m.seen = append(m.seen, sample{now, left})
+	m.seen = append(m.seen, progressSample{now, left})
 	if len(m.seen) > meterWindow {
 		m.seen = m.seen[1:]
 	}
 }
 
 // Estimate returns how much is done, and how long the rest will take if it goes on like that; nil: unknown.
-func (m *Meter) Estimate() (done int64, secondsLeft *float64) {
+func (m *ProgressMeter) Estimate() (done int64, secondsLeft *float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.seen) == 0 {

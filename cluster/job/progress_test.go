@@ -6,7 +6,7 @@ import (
 )
 
 func TestMeter(t *testing.T) {
-	p := &Meter{}
+	p := &ProgressMeter{}
 	now := time.Unix(100, 0)
 	check := func(what string, done int64, left float64) {
 		t.Helper()

@@ -17,8 +17,8 @@ func Rest(ctx context.Context, began time.Time) error {
 	return ctx.Err()
 }
 
-// Rate spreads work over time. It is safe for concurrent use.
-type Rate struct {
+// RateLimiter spreads work over time. It is safe for concurrent use.
+type RateLimiter struct {
 	Limit int64 // bytes a second; 0 no limit
 
 	mu   sync.Mutex
@@ -26,7 +26,7 @@ type Rate struct {
 }
 
 // Wait returns when a piece of work of so many bytes may begin.
-func (p *Rate) Wait(ctx context.Context, bytes int64) error {
+func (p *RateLimiter) Wait(ctx context.Context, bytes int64) error {
 	if p.Limit == 0 {
 		return nil
 	}
@@ -35,7 +35,7 @@ func (p *Rate) Wait(ctx context.Context, bytes int64) error {
 }
 
 // Reserve is Wait for a caller that waits by itself, for the returned time. Limit must not be 0.
-func (p *Rate) Reserve(now time.Time, bytes int64) time.Duration {
+func (p *RateLimiter) Reserve(now time.Time, bytes int64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.next.Before(now) {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestWorkKeepsToItsRate(t *testing.T) {
-	p := Rate{Limit: 1000}
+	p := RateLimiter{Limit: 1000}
 	now := time.Unix(100, 0)
 	for i, want := range []time.Duration{0, time.Second / 2, time.Second} {
 		if d := p.Reserve(now, 500); d != want {

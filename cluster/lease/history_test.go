@@ -15,11 +15,11 @@ type simulation struct {
 	rng     *rand.Rand
 	now     time.Duration
 	commit  uint64
-	tab     *Table
-	past    []*Table // tables of the last two leaders, which do not know that they were replaced
-	own     uint64   // index of the first entry of the leader's term
+	tab     *HolderTable
+	past    []*HolderTable // tables of the last two leaders, which do not know that they were replaced
+	own     uint64         // index of the first entry of the leader's term
 	holders []*Holder
-	seen    []Seen // indexes that each kernel has acknowledged
+	seen    []IndexSet // indexes that each kernel has acknowledged
 	stuck   []bool
 	mail    []func()
 
@@ -133,7 +133,7 @@ func (w *simulation) step() {
 	}
 	released, _ := tab.Released()
 	for _, h := range w.holders {
-		w.later(func() { h.Release(Release{released}) })
+		w.later(func() { h.Release(ReleaseNotice{released}) })
 	}
 	for range len(w.mail)*2/3 + 1 {
 		if len(w.mail) > 0 {
@@ -156,7 +156,7 @@ func (w *simulation) take(i int) {
 	if w.rng.IntN(3) == 0 && next+1 <= w.commit {
 		next++
 	}
-	w.seen[i] = s.union(Seen{Above: []uint64{next}})
+	w.seen[i] = s.union(IndexSet{Above: []uint64{next}})
 }
 
 // No change is released before every mount with a running lease has acknowledged it, and every change is released in
@@ -168,7 +168,7 @@ func TestHistories(t *testing.T) {
 		w.deaf = make([]bool, 3)
 		for i := range 3 {
 			w.holders = append(w.holders, NewHolder(true, uint64(i+1)*1000))
-			w.seen = append(w.seen, Seen{})
+			w.seen = append(w.seen, IndexSet{})
 			w.stuck = append(w.stuck, false)
 		}
 		w.elect(false)
@@ -208,7 +208,7 @@ func TestHistories(t *testing.T) {
 }
 
 func FuzzGrant(f *testing.F) {
-	f.Add((&Grant{Lease: 3, Seq: 9, Refused: true, Released: Seen{5, []uint64{9}}}).Append(nil))
+	f.Add((&Grant{Lease: 3, Seq: 9, Refused: true, Released: IndexSet{5, []uint64{9}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var g, again Grant
 		if g.Decode(b) != nil {
@@ -221,9 +221,9 @@ func FuzzGrant(f *testing.F) {
 }
 
 func FuzzRelease(f *testing.F) {
-	f.Add((&Release{Seen{5, []uint64{9, 1 << 40}}}).Append(nil))
+	f.Add((&ReleaseNotice{IndexSet{5, []uint64{9, 1 << 40}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var m, again Release
+		var m, again ReleaseNotice
 		if m.Decode(b) != nil {
 			return
 		}

@@ -28,12 +28,12 @@ type Holder struct {
 	seq          uint64
 	sent         map[uint64]time.Duration // when each renewal in flight was sent; those older than Longest are dropped
 	until        time.Duration
-	seen         Seen          // changes that the kernel has acknowledged
+	seen         IndexSet      // changes that the kernel has acknowledged
 	lostEnd      time.Duration // end of the lost lease: until then the kernel may answer from its caches
-	seenAtLoss   Seen          // value of seen when the lease was lost; reports repeat it until the caches are dropped
+	seenAtLoss   IndexSet      // value of seen when the lease was lost; reports repeat it until the caches are dropped
 	note         []byte        // for the next report
 	lastNote     []byte
-	released     Seen
+	released     IndexSet
 	prepared     uint64 // highest index that Prepared has announced to the current leader
 	everPrepared uint64 // highest index that Prepared has announced to any leader
 
@@ -56,9 +56,9 @@ func NewHolder(mounted bool, first uint64) *Holder {
 }
 
 // Acked records the changes that the kernel has acknowledged. If note is not nil, it is sent once, with the next report
-// (see Report.Note). If both the changes and the note are the same as before, no extra report becomes due: the note
-// travels with the next renewal.
-func (h *Holder) Acked(seen Seen, note []byte) {
+// (see HolderReport.Note). If both the changes and the note are the same as before, no extra report becomes due: the
+// note travels with the next renewal.
+func (h *Holder) Acked(seen IndexSet, note []byte) {
 	repeated := note != nil && bytes.Equal(note, h.lastNote) &&
 		seen.Prefix == h.seen.Prefix && slices.Equal(seen.Above, h.seen.Above)
 	h.seen = seen
@@ -92,14 +92,14 @@ func (h *Holder) LeaderChanged() {
 
 // Prepared returns the message that announces the acknowledgement of an uncommitted entry and of all entries before it.
 // It returns false without a lease. Send the message to the leader of the entry's term.
-func (h *Holder) Prepared(now time.Duration, index, term uint64) (Prepared, bool) {
+func (h *Holder) Prepared(now time.Duration, index, term uint64) (PrepareAck, bool) {
 	h.check(now)
 	if h.state != Held {
-		return Prepared{}, false
+		return PrepareAck{}, false
 	}
 	h.prepared = max(h.prepared, index)
 	h.everPrepared = max(h.everPrepared, index)
-	return Prepared{Lease: h.lease, Index: index, Term: term}, true
+	return PrepareAck{Lease: h.lease, Index: index, Term: term}, true
 }
 
 // Acknowledged reports whether the holder has the lease with this number, and has acknowledged all entries up to index.
@@ -109,7 +109,7 @@ func (h *Holder) Acknowledged(now time.Duration, lease, index uint64) bool {
 
 // Report returns the report that is due now, if any. The caller must send it to the leader. It must not call Report
 // while no leader is known.
-func (h *Holder) Report(now time.Duration) (Report, bool) {
+func (h *Holder) Report(now time.Duration) (HolderReport, bool) {
 	h.check(now)
 
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
@@ -119,14 +119,14 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 	leases := h.mounted && h.state != Resting
 	news := h.mustReport || (leases && (again || h.dirty))
 	if !renew && !news {
-		return Report{}, false
+		return HolderReport{}, false
 	}
 
 	h.lastReport = now
 	h.dirty = false
 	h.mustReport = false
 	h.renewEarly = false
-	r := Report{Seen: h.seen, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
+	r := HolderReport{Seen: h.seen, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
 	h.note = nil
 
 	if !leases {
@@ -160,7 +160,7 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 
 // Granted handles the leader's answer to a renewal.
 func (h *Holder) Granted(now time.Duration, g Grant) {
-	h.Release(Release{g.Released})
+	h.Release(ReleaseNotice{g.Released})
 	if g.Lease != h.lease || h.state == Lost || h.state == Resting {
 		return
 	}
@@ -186,10 +186,10 @@ func (h *Holder) Granted(now time.Duration, g Grant) {
 
 // Release records the changes that the leader has released. Messages may be late or from earlier leaders: a released
 // change stays released.
-func (h *Holder) Release(r Release) { h.released = h.released.union(r.Released) }
+func (h *Holder) Release(r ReleaseNotice) { h.released = h.released.union(r.Released) }
 
 // Released returns the changes known to be released.
-func (h *Holder) Released() Seen { return h.released }
+func (h *Holder) Released() IndexSet { return h.released }
 
 // Installed records that a snapshot at index replaced the state. Any object may have changed, so the holder loses its
 // lease. A mount that rests, or still waits for its first grant, also becomes Lost.

@@ -12,7 +12,7 @@
 //
 //   - A Holder (one for each peer) answers only while its lease lasts, and knows which log indexes the leader has
 //     released.
-//   - A Table (the leader's, one for each term) releases an index only when every holder has acknowledged it, or
+//   - A HolderTable (the leader's, one for each term) releases an index only when every holder has acknowledged it, or
 //     has certainly lost its lease.
 //
 // A Holder sends Reports. A Report says which changes the kernel has acknowledged. Every 100 ms, a Report also asks for
@@ -70,19 +70,19 @@ const (
 	Resend = 100 * time.Millisecond // pause before an unanswered report, or request to a quorum, is repeated
 	Budget = 500 * time.Millisecond // a mount that needs longer to acknowledge a change gets no renewal
 
-	aboveMax = 4096 // maximum indexes of Seen.Above in one message
+	aboveMax = 4096 // maximum indexes of IndexSet.Above in one message
 	noteMax  = 48 << 10
 )
 
-// Seen is a set of log indexes. It contains all indexes up to Prefix, and those in the list Above. That list is sorted,
-// and its indexes are larger than Prefix+1.
-type Seen struct {
+// IndexSet is a set of log indexes. It contains all indexes up to Prefix, and those in the list Above. That list is
+// sorted, and its indexes are larger than Prefix+1.
+type IndexSet struct {
 	Prefix uint64
 	Above  []uint64
 }
 
 // Has reports whether index is in the set.
-func (s Seen) Has(index uint64) bool {
+func (s IndexSet) Has(index uint64) bool {
 	if index <= s.Prefix {
 		return true
 	}
@@ -91,7 +91,7 @@ func (s Seen) Has(index uint64) bool {
 }
 
 // union returns the indexes that are in s or in t.
-func (s Seen) union(t Seen) Seen {
+func (s IndexSet) union(t IndexSet) IndexSet {
 	all := append(slices.Clone(s.Above), t.Above...)
 	slices.Sort(all)
 	return NewSeen(max(s.Prefix, t.Prefix), slices.Compact(all))
@@ -99,7 +99,7 @@ func (s Seen) union(t Seen) Seen {
 
 // NewSeen returns the set of all indexes up to prefix, and of those in the slice. The slice must be sorted and without
 // repeats. NewSeen takes ownership of it.
-func NewSeen(prefix uint64, above []uint64) Seen {
+func NewSeen(prefix uint64, above []uint64) IndexSet {
 	n := 0
 	for n < len(above) && above[n] <= prefix+1 {
 		prefix = max(prefix, above[n])
@@ -108,12 +108,12 @@ func NewSeen(prefix uint64, above []uint64) Seen {
 	if above = above[n:]; len(above) == 0 {
 		above = nil
 	}
-	return Seen{Prefix: prefix, Above: above}
+	return IndexSet{Prefix: prefix, Above: above}
 }
 
 // appendSeen encodes the set with at most aboveMax indexes beyond the prefix. A later message carries the remaining
 // indexes.
-func appendSeen(b []byte, s Seen) []byte {
+func appendSeen(b []byte, s IndexSet) []byte {
 	above := s.Above[:min(len(s.Above), aboveMax)]
 	b = wire.AppendUint(b, s.Prefix)
 	b = wire.AppendUint(b, uint64(len(above)))
@@ -125,10 +125,10 @@ func appendSeen(b []byte, s Seen) []byte {
 	return b
 }
 
-func seenField(f *wire.FieldCodec, s *Seen) { wire.Field(f, s, appendSeen, readSeen) }
+func seenField(f *wire.FieldCodec, s *IndexSet) { wire.Field(f, s, appendSeen, readSeen) }
 
-func readSeen(r *wire.Reader) Seen {
-	s := Seen{Prefix: r.Uint()}
+func readSeen(r *wire.Reader) IndexSet {
+	s := IndexSet{Prefix: r.Uint()}
 	n := r.Count(aboveMax)
 	last := s.Prefix
 	for range n {
@@ -136,7 +136,7 @@ func readSeen(r *wire.Reader) Seen {
 		next := last + step
 		if next <= last { // zero or overflow: the indexes must be sorted
 			r.Fixed(r.Len() + 1) // makes r fail
-			return Seen{Prefix: s.Prefix}
+			return IndexSet{Prefix: s.Prefix}
 		}
 		s.Above = append(s.Above, next)
 		last = next
@@ -144,35 +144,36 @@ func readSeen(r *wire.Reader) Seen {
 	return s
 }
 
-// Report is a holder's message to the leader.
-type Report struct {
-	Lease   uint64 // number of the holder's lease; a new one starts each time the lease is lost. 0: none needed
-	Seq     uint64 // number of a renewal; 0: no renewal
-	Holding bool   // the kernel may still answer from caches of this lease
-	Seen    Seen   // changes that its kernel has acknowledged
-	Note    []byte // extra data for the leader, which this package does not read; empty: no change
-	Batches bool   // the peer rests, and needs the log only in batches; only from level.Safety on
-	Standby bool   // with Batches: it reports only every StandbyReport; only from level.Programs on
-	Eager   bool   // with Standby: it still needs each change within RestReport
+// HolderReport is a holder's message to the leader.
+type HolderReport struct {
+	Lease   uint64   // number of the holder's lease; a new one starts each time the lease is lost. 0: none needed
+	Seq     uint64   // number of a renewal; 0: no renewal
+	Holding bool     // the kernel may still answer from caches of this lease
+	Seen    IndexSet // changes that its kernel has acknowledged
+	Note    []byte   // extra data for the leader, which this package does not read; empty: no change
+	Batches bool     // the peer rests, and needs the log only in batches; only from level.Safety on
+	Standby bool     // with Batches: it reports only every StandbyReport; only from level.Programs on
+	Eager   bool     // with Standby: it still needs each change within RestReport
 }
 
 // Grant answers a renewal.
 type Grant struct {
 	Lease, Seq uint64
 	Refused    bool // this lease is over: drop every cache and begin a new lease
-	Released   Seen
+	Released   IndexSet
 	Extra      time.Duration // by which the lease is longer than Length; only from level.Safety on
 }
 
-// Release is the leader's message with the released changes: those that every holder has acknowledged.
-type Release struct{ Released Seen }
+// ReleaseNotice is the leader's message with the released changes: those that every holder has acknowledged.
+type ReleaseNotice struct{ Released IndexSet }
 
-// Prepared announces that the holder's kernel has acknowledged all entries up to Index, even if they are not committed
-// yet. Term is the term of the entry at Index, so that the leader can check that its log has the same entries.
-type Prepared struct{ Lease, Index, Term uint64 }
+// PrepareAck announces that the holder's kernel has acknowledged all entries up to Index, even if they are not
+// committed yet. Term is the term of the entry at Index, so that the leader can check that its log has the same
+// entries.
+type PrepareAck struct{ Lease, Index, Term uint64 }
 
-// Hurry asks the leader to send its released indexes at once.
-type Hurry struct{}
+// ReleaseRequest asks the leader to send its released indexes at once.
+type ReleaseRequest struct{}
 
 // Message kinds. Later versions may append fields to any message; Decode skips them.
 const (
@@ -183,19 +184,19 @@ const (
 	KindHurry    = wire.KindLease + 4
 )
 
-func (*Report) Kind() wire.Kind   { return KindReport }
-func (*Grant) Kind() wire.Kind    { return KindGrant }
-func (*Release) Kind() wire.Kind  { return KindRelease }
-func (*Prepared) Kind() wire.Kind { return KindPrepared }
-func (*Hurry) Kind() wire.Kind    { return KindHurry }
+func (*HolderReport) Kind() wire.Kind   { return KindReport }
+func (*Grant) Kind() wire.Kind          { return KindGrant }
+func (*ReleaseNotice) Kind() wire.Kind  { return KindRelease }
+func (*PrepareAck) Kind() wire.Kind     { return KindPrepared }
+func (*ReleaseRequest) Kind() wire.Kind { return KindHurry }
 
 // Append implements wire.Message.
-func (m *Report) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *HolderReport) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Report) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+func (m *HolderReport) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *Report) fields(f *wire.FieldCodec) {
+func (m *HolderReport) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Lease, &m.Seq)
 	wire.Bools(f, &m.Holding)
 	seenField(f, &m.Seen)
@@ -226,32 +227,32 @@ func (m *Grant) fields(f *wire.FieldCodec) {
 }
 
 // Append implements wire.Message.
-func (m *Release) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *ReleaseNotice) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Release) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+func (m *ReleaseNotice) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *Release) fields(f *wire.FieldCodec) { seenField(f, &m.Released) }
+func (m *ReleaseNotice) fields(f *wire.FieldCodec) { seenField(f, &m.Released) }
 
 // Append implements wire.Message.
-func (m *Prepared) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *PrepareAck) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Prepared) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+func (m *PrepareAck) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *Prepared) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Lease, &m.Index, &m.Term) }
+func (m *PrepareAck) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Lease, &m.Index, &m.Term) }
 
 // Append implements wire.Message.
-func (*Hurry) Append(b []byte) []byte { return b }
+func (*ReleaseRequest) Append(b []byte) []byte { return b }
 
 // Decode implements wire.Message.
-func (*Hurry) Decode([]byte) error { return nil }
+func (*ReleaseRequest) Decode([]byte) error { return nil }
 
 // minPrefix returns the smallest Prefix among the sets, but at most limit.
-func minPrefix(sets []Seen, limit uint64) uint64 {
+func minPrefix(sets []IndexSet, limit uint64) uint64 {
 	if len(sets) == 0 {
 		return limit
 	}
-	least := slices.MinFunc(sets, func(a, b Seen) int { return cmp.Compare(a.Prefix, b.Prefix) })
+	least := slices.MinFunc(sets, func(a, b IndexSet) int { return cmp.Compare(a.Prefix, b.Prefix) })
 	return min(least.Prefix, limit)
 }

@@ -16,7 +16,7 @@ const (
 )
 
 // pass advances the leader's clock to now. If the leader then asks a quorum, the quorum confirms it.
-func pass(tab *Table, now time.Duration, commit uint64) {
+func pass(tab *HolderTable, now time.Duration, commit uint64) {
 	tab.Tick(now)
 	if n, ok := tab.NextRound(now); ok {
 		tab.Confirmed(now, n, commit)
@@ -26,7 +26,9 @@ func pass(tab *Table, now time.Duration, commit uint64) {
 func id(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
 // grant plays one renewal of h through tab, including the quorum round, and returns the leader's answer.
-func grant(t *testing.T, tab *Table, h *Holder, who cluster.PeerID, now time.Duration, commit uint64) []OutgoingGrant {
+func grant(
+	t *testing.T, tab *HolderTable, h *Holder, who cluster.PeerID, now time.Duration, commit uint64,
+) []OutgoingGrant {
 	t.Helper()
 	h.LeaderChanged()
 	r, due := h.Report(now)
@@ -60,7 +62,7 @@ func TestReleaseWaitsForHolder(t *testing.T) {
 	h.Acked(NewSeen(6, []uint64{8}), nil)
 	r, _ := h.Report(moment)
 	tab.Reported(moment, id(1), r)
-	if got, _ := tab.Released(); !reflect.DeepEqual(got, Seen{6, []uint64{8}}) {
+	if got, _ := tab.Released(); !reflect.DeepEqual(got, IndexSet{6, []uint64{8}}) {
 		t.Fatalf("released %+v, want the prefix 6 and, by itself, 8", got)
 	}
 }
@@ -160,7 +162,7 @@ func TestOldLeaseIsRefused(t *testing.T) {
 	h.Acked(NewSeen(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
 	pass(tab, ages, 1) // the leader has dropped the lease
-	tab.Reported(ages, id(1), Report{Lease: 1, Seq: 9, Holding: true, Seen: NewSeen(1, nil)})
+	tab.Reported(ages, id(1), HolderReport{Lease: 1, Seq: 9, Holding: true, Seen: NewSeen(1, nil)})
 	if l := tab.TakeGrants(); len(l) != 0 {
 		t.Fatalf("letters %+v by a leader that may have been replaced", l)
 	}
@@ -194,11 +196,11 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 	for _, removedLately := range []bool{false, true} {
 		tab := shortTable(0, []cluster.PeerID{id(1), id(2)}, removedLately)
 		tab.Committed(0, 4, 2)
-		tab.Reported(0, id(1), Report{Lease: 1, Holding: true, Seen: NewSeen(4, nil)})
+		tab.Reported(0, id(1), HolderReport{Lease: 1, Holding: true, Seen: NewSeen(4, nil)})
 		if r, _ := tab.Released(); r.Prefix != 0 {
 			t.Fatal("released before every member reported")
 		}
-		tab.Reported(0, id(2), Report{})
+		tab.Reported(0, id(2), HolderReport{})
 		if r, _ := tab.Released(); (r.Prefix == 4) == removedLately {
 			t.Fatalf("removedLately=%v: released %+v after every member reported", removedLately, r)
 		}
@@ -211,7 +213,7 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 
 func TestNoGrantBeforeFirstEntryOfTerm(t *testing.T) {
 	tab := shortTable(0, nil, false)
-	tab.Reported(0, id(1), Report{Lease: 1, Seq: 1, Seen: NewSeen(9, nil)})
+	tab.Reported(0, id(1), HolderReport{Lease: 1, Seq: 1, Seen: NewSeen(9, nil)})
 	if _, ok := tab.NextRound(0); ok {
 		t.Fatal("a round before the own-term entry is committed")
 	}
@@ -233,12 +235,12 @@ func TestGrantCountsFromSendingOfRenewal(t *testing.T) {
 }
 
 func TestMessagesRoundTrip(t *testing.T) {
-	rep := Report{Lease: 3, Seq: 9, Holding: true, Seen: Seen{5, []uint64{7, 1 << 40}}, Note: []byte("n")}
-	var rep2 Report
+	rep := HolderReport{Lease: 3, Seq: 9, Holding: true, Seen: IndexSet{5, []uint64{7, 1 << 40}}, Note: []byte("n")}
+	var rep2 HolderReport
 	if err := rep2.Decode(rep.Append(nil)); err != nil || !reflect.DeepEqual(rep, rep2) {
 		t.Fatalf("%+v, %v", rep2, err)
 	}
-	gr := Grant{Lease: 3, Seq: 9, Refused: true, Released: Seen{5, []uint64{9}}}
+	gr := Grant{Lease: 3, Seq: 9, Refused: true, Released: IndexSet{5, []uint64{9}}}
 	var gr2 Grant
 	if err := gr2.Decode(gr.Append(nil)); err != nil || !reflect.DeepEqual(gr, gr2) {
 		t.Fatalf("%+v, %v", gr2, err)
@@ -247,29 +249,29 @@ func TestMessagesRoundTrip(t *testing.T) {
 
 // Later versions may append fields to a message.
 func TestDecodeSkipsLaterFields(t *testing.T) {
-	seen := Seen{5, []uint64{7}}
+	seen := IndexSet{5, []uint64{7}}
 	for _, m := range []struct{ sent, got wire.Message }{
-		{&Report{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n"), Batches: true,
-			Standby: true, Eager: true}, &Report{}},
+		{&HolderReport{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n"), Batches: true,
+			Standby: true, Eager: true}, &HolderReport{}},
 		{&Grant{Lease: 3, Seq: 9, Refused: true, Released: seen, Extra: Length}, &Grant{}},
-		{&Release{seen}, &Release{}},
-		{&Prepared{Lease: 3, Index: 9, Term: 2}, &Prepared{}},
-		{&Hurry{}, &Hurry{}},
+		{&ReleaseNotice{seen}, &ReleaseNotice{}},
+		{&PrepareAck{Lease: 3, Index: 9, Term: 2}, &PrepareAck{}},
+		{&ReleaseRequest{}, &ReleaseRequest{}},
 	} {
 		if err := m.got.Decode(append(m.sent.Append(nil), "more"...)); err != nil || !reflect.DeepEqual(m.got, m.sent) {
 			t.Errorf("%T: %+v, %v", m.sent, m.got, err)
 		}
 	}
-	unsorted := (&Release{Seen{5, []uint64{7, 7}}}).Append(nil)
-	if err := (&Release{}).Decode(unsorted); err == nil {
+	unsorted := (&ReleaseNotice{IndexSet{5, []uint64{7, 7}}}).Append(nil)
+	if err := (&ReleaseNotice{}).Decode(unsorted); err == nil {
 		t.Error("a set that is not sorted")
 	}
 }
 
 func FuzzPrepared(f *testing.F) {
-	f.Add((&Prepared{Lease: 3, Index: 9, Term: 1 << 60}).Append(nil))
+	f.Add((&PrepareAck{Lease: 3, Index: 9, Term: 1 << 60}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var e, again Prepared
+		var e, again PrepareAck
 		if e.Decode(b) != nil {
 			return
 		}
@@ -295,7 +297,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	round, _ := table.NextRound(moment)
 	early := func(index uint64) {
 		e, ok := h.Prepared(moment, index, 2)
-		if !ok || e != (Prepared{Lease: 7, Index: index, Term: 2}) {
+		if !ok || e != (PrepareAck{Lease: 7, Index: index, Term: 2}) {
 			t.Fatalf("%+v, %v", e, ok)
 		}
 		table.Prepared(moment, a, e)
@@ -310,7 +312,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	if seen, _ := table.Released(); seen.Prefix != 6 {
 		t.Fatalf("released beyond what is committed: %+v", seen)
 	}
-	table.Prepared(moment, a, Prepared{Lease: 6, Index: 9, Term: 2})
+	table.Prepared(moment, a, PrepareAck{Lease: 6, Index: 9, Term: 2})
 	table.Committed(moment, 9, 5)
 	if seen, _ := table.Released(); seen.Prefix != 7 {
 		t.Fatalf("Prepared of an old lease counts: %+v", seen)
@@ -330,9 +332,9 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 }
 
 func FuzzReport(f *testing.F) {
-	f.Add((&Report{Lease: 3, Seq: 9, Seen: Seen{5, []uint64{7}}, Note: []byte("n")}).Append(nil))
+	f.Add((&HolderReport{Lease: 3, Seq: 9, Seen: IndexSet{5, []uint64{7}}, Note: []byte("n")}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var r Report
+		var r HolderReport
 		if r.Decode(b) != nil {
 			return
 		}
@@ -474,7 +476,7 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 	if l := grant(t, tab, h, id(1), moment, 7); len(l) != 1 {
 		t.Fatalf("not granted at 8: %+v", l)
 	}
-	if holders, _ := tab.AllowShortcut(9); len(holders) != 1 || holders[0] != (Awaited{id(1), 1}) {
+	if holders, _ := tab.AllowShortcut(9); len(holders) != 1 || holders[0] != (AwaitedHolder{id(1), 1}) {
 		t.Errorf("9 waits for %v", holders)
 	}
 }
@@ -525,7 +527,7 @@ func TestRenewalsStayWithTicks(t *testing.T) {
 // A new note is sent at once. A repeated note waits for the renewal, unless the kernel has acknowledged more.
 func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 	h := NewHolder(true, 1)
-	h.Release(Release{NewSeen(9, nil)})
+	h.Release(ReleaseNotice{NewSeen(9, nil)})
 	h.Report(0)
 	for _, step := range []struct {
 		seen uint64
@@ -558,7 +560,7 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.Steady(Renew), tab.Steady(Length-2*Renew))
 	}
 	for n := range byte(2) {
-		tab.Reported(Renew, id(n+1), Report{Lease: 1, Seq: 2, Holding: true, Seen: NewSeen(1, nil)})
+		tab.Reported(Renew, id(n+1), HolderReport{Lease: 1, Seq: 2, Holding: true, Seen: NewSeen(1, nil)})
 		if tab.HasAllRenewals() != (n == 1) {
 			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.HasAllRenewals())
 		}

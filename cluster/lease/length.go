@@ -27,8 +27,9 @@ func For(delay time.Duration) time.Duration {
 // slow machine, the guard and replies to the kernel are late too.
 func Span(length time.Duration) time.Duration { return length + Slack + (length-Length)/2 }
 
-// lengths is the part of a Table that knows how long leases may be. No lease is longer than the limit in the log.
-type lengths struct {
+// lengthLimits is the part of a HolderTable that knows how long leases may be. No lease is longer than the limit in the
+// log.
+type lengthLimits struct {
 	elected  time.Duration
 	limit    time.Duration // in the log; 0: not known yet
 	proposed time.Duration // a limit that is in the log and not applied yet; 0: none
@@ -38,7 +39,7 @@ type lengths struct {
 
 // Limited records the limit in the log. The first call must come after this leader has applied an entry of its own
 // term. It shortens the hold-off. Later calls report that the limit of ProposedLimit is applied.
-func (t *Table) Limited(now, limit time.Duration) {
+func (t *HolderTable) Limited(now, limit time.Duration) {
 	if t.limit == 0 {
 		t.holdOff = t.elected + Span(limit)
 	}
@@ -49,7 +50,7 @@ func (t *Table) Limited(now, limit time.Duration) {
 }
 
 // Needs records the length of lease that a peer should get from now on, as far as the limit allows.
-func (t *Table) Needs(id cluster.PeerID, length time.Duration) {
+func (t *HolderTable) Needs(id cluster.PeerID, length time.Duration) {
 	if length <= Length {
 		delete(t.needs, id)
 	} else {
@@ -59,7 +60,7 @@ func (t *Table) Needs(id cluster.PeerID, length time.Duration) {
 
 // NextLimit returns the limit that the leader should append to the log now, if any. If it does, it must call
 // ProposedLimit before any other method. The entry must be of this term, or never be committed.
-func (t *Table) NextLimit(now time.Duration) (limit time.Duration, wanted bool) {
+func (t *HolderTable) NextLimit(now time.Duration) (limit time.Duration, wanted bool) {
 	if t.limit == 0 || t.proposed != 0 {
 		return 0, false
 	}
@@ -74,11 +75,11 @@ func (t *Table) NextLimit(now time.Duration) (limit time.Duration, wanted bool) 
 }
 
 // ProposedLimit records that the leader has appended the result of NextLimit.
-func (t *Table) ProposedLimit(limit time.Duration) { t.proposed = limit }
+func (t *HolderTable) ProposedLimit(limit time.Duration) { t.proposed = limit }
 
 // length returns the length of the next lease of a peer. A higher limit counts when it is committed, and a lower one as
 // soon as it may be.
-func (t *Table) length(id cluster.PeerID) time.Duration {
+func (t *HolderTable) length(id cluster.PeerID) time.Duration {
 	length := min(t.needs[id], t.limit)
 	if t.proposed != 0 {
 		length = min(length, t.proposed)
@@ -87,4 +88,4 @@ func (t *Table) length(id cluster.PeerID) time.Duration {
 }
 
 // end returns when a holder's lease is over. Until the end of the hold-off it may be that of an earlier leader.
-func (t *Table) end(h *holder) time.Duration { return max(h.end, t.holdOff) }
+func (t *HolderTable) end(h *holderEntry) time.Duration { return max(h.end, t.holdOff) }

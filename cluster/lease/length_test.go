@@ -8,7 +8,7 @@ import (
 )
 
 // shortTable returns the table of a leader whose log allows no long leases.
-func shortTable(now time.Duration, members []cluster.PeerID, removedLately bool) *Table {
+func shortTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
 	tab := NewTable(now, members, removedLately)
 	tab.Limited(now, Length)
 	return tab
@@ -20,8 +20,8 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 	slow := NewHolder(true, 1)
 	fast := NewHolder(true, 1)
 	tab.Committed(0, 1, 1)
-	slow.Acked(Seen{Prefix: 1}, nil)
-	fast.Acked(Seen{Prefix: 1}, nil)
+	slow.Acked(IndexSet{Prefix: 1}, nil)
+	fast.Acked(IndexSet{Prefix: 1}, nil)
 	const need = 5 * Length / 2
 	tab.Needs(id(1), need)
 	grant(t, tab, slow, id(1), 0, 1)
@@ -56,7 +56,7 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 	h := NewHolder(true, 1)
 	tab.Limited(0, Longest)
 	tab.Committed(0, 1, 1)
-	h.Acked(Seen{Prefix: 1}, nil)
+	h.Acked(IndexSet{Prefix: 1}, nil)
 	tab.Needs(id(1), Longest)
 	grant(t, tab, h, id(1), ages, 1)
 	tab.Needs(id(1), Length)
@@ -84,7 +84,7 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 		for _, reports := range []bool{false, true} {
 			tab := NewTable(0, []cluster.PeerID{id(1)}, false)
 			if reports {
-				tab.Reported(0, id(1), Report{Lease: 1, Holding: true})
+				tab.Reported(0, id(1), HolderReport{Lease: 1, Holding: true})
 			}
 			tab.Committed(0, 1, 1)
 			if limit != 0 {

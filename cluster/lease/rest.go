@@ -30,13 +30,13 @@ func (h *Holder) Disturb() {
 // Waking reports whether a rest has ended, and the first grant has not arrived yet.
 func (h *Holder) Waking() bool { return h.waking && h.state == Joining }
 
-// WantBatches sets Report.Batches. A change is reported at once.
+// WantBatches sets HolderReport.Batches. A change is reported at once.
 func (h *Holder) WantBatches(on bool) {
 	h.mustReport = h.mustReport || on != h.batches
 	h.batches = on
 }
 
-// SetStandby sets Report.Standby and Report.Eager. A change is reported at once.
+// SetStandby sets HolderReport.Standby and HolderReport.Eager. A change is reported at once.
 func (h *Holder) SetStandby(on, eager bool) {
 	h.mustReport = h.mustReport || on != h.standby || eager != h.eager
 	h.standby = on
@@ -44,7 +44,7 @@ func (h *Holder) SetStandby(on, eager bool) {
 }
 
 // Unused reports whether no mount has a lease or asks for one.
-func (t *Table) Unused() bool { return t.ready && len(t.holders) == 0 && len(t.renewals) == 0 }
+func (t *HolderTable) Unused() bool { return t.ready && len(t.holders) == 0 && len(t.renewals) == 0 }
 
 // period returns the time between two regular reports.
 func (h *Holder) period() time.Duration {

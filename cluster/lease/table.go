@@ -9,52 +9,52 @@ import (
 	"dfs/net/cluster"
 )
 
-// Table is the leader's record of the holders, for one term. The holders in the Table are called the wait set, because
-// a release waits for each of them.
+// HolderTable is the leader's record of the holders, for one term. The holders in the HolderTable are called the wait
+// set, because a release waits for each of them.
 //
-// The Table is not stored. So a new leader does not know which mounts have leases from earlier leaders, and at first it
-// releases no change. This period is the hold-off. It ends when every member has entered the wait set, or has reported
-// that it needs no lease. It also ends when all leases of earlier terms have run out. The limit in the log says how
-// long that takes (Limited).
+// The HolderTable is not stored. So a new leader does not know which mounts have leases from earlier leaders, and at
+// first it releases no change. This period is the hold-off. It ends when every member has entered the wait set, or has
+// reported that it needs no lease. It also ends when all leases of earlier terms have run out. The limit in the log
+// says how long that takes (Limited).
 //
 // It is not enough that a mount reports having no lease yet. A report has no term, so if this peer also led an earlier
 // term, a grant from then may have crossed the report. A member that needs no lease accepts no such grant, and its next
 // request cannot overtake its report (net/peer).
 //
 // Not safe for concurrent use.
-type Table struct {
-	lengths
+type HolderTable struct {
+	lengthLimits
 	holdOff     time.Duration           // end of the hold-off
 	unreported  map[cluster.PeerID]bool // members for whose reports the hold-off waits
 	ready       bool                    // the hold-off is over
 	termIndex   uint64                  // a committed index of this term; 0: none yet
 	commit      uint64
 	shortcut    uint64 // highest index that a distant proposer may itself treat as released; see AllowShortcut
-	holders     map[cluster.PeerID]*holder
-	rounds      map[uint64]round // quorum rounds in progress, by number
+	holders     map[cluster.PeerID]*holderEntry
+	rounds      map[uint64]quorumRound // quorum rounds in progress, by number
 	round       uint64
-	confirmedAt time.Duration              // the latest time at which this peer certainly still led
-	renewals    map[cluster.PeerID]renewal // renewals that the next round will answer
+	confirmedAt time.Duration                     // the latest time at which this peer certainly still led
+	renewals    map[cluster.PeerID]renewalRequest // renewals that the next round will answer
 	// stuck lists the mounts that got no renewal because they stopped acknowledging changes, with the index that each
 	// had reached.
 	stuck        map[cluster.PeerID]uint64
 	shown        map[cluster.PeerID]uint64 // for each former holder, the highest index that it may have shown
-	released     Seen
+	released     IndexSet
 	out          []OutgoingGrant
-	releasedGrew bool // more indexes were released since the last call of Table.Released
-	lapsed       bool // since the last call of Table.Lapsed, a lease or the hold-off has ended
+	releasedGrew bool // more indexes were released since the last call of HolderTable.Released
+	lapsed       bool // since the last call of HolderTable.Lapsed, a lease or the hold-off has ended
 }
 
 // joinLag is how many entries a mount may lag behind the log when it becomes a holder. A mount that lags further gets
 // no lease yet, because every release would wait for it.
 const joinLag = 1024
 
-// holder is one mount for which releases wait.
-type holder struct {
+// holderEntry is one mount for which releases wait.
+type holderEntry struct {
 	lease   uint64
 	granted bool // the lease was granted, by this leader or an earlier one
 	end     time.Duration
-	seen    Seen
+	seen    IndexSet
 	// Normally only the leader releases entries. With a shortcut, a proposer releases its entry itself (AllowShortcut).
 	// That proposer does not know of mounts that join later. So a new mount must acknowledge the entry of the latest
 	// shortcut before it gets a lease.
@@ -63,13 +63,13 @@ type holder struct {
 	since   time.Duration // when the field "missing" last changed
 }
 
-// round is one request to a quorum to confirm the leader. Its renewals are granted when the quorum has answered.
-type round struct {
+// quorumRound is one request to a quorum to confirm the leader. Its renewals are granted when the quorum has answered.
+type quorumRound struct {
 	began    time.Duration
-	renewals map[cluster.PeerID]renewal
+	renewals map[cluster.PeerID]renewalRequest
 }
 
-type renewal struct {
+type renewalRequest struct {
 	lease, seq uint64
 	refuse     bool
 	length     time.Duration
@@ -84,17 +84,17 @@ type OutgoingGrant struct {
 // NewTable returns the table of a leader that was elected now. The list of members must have all peers that may hold a
 // lease of an earlier term. removedLately says that a member was removed so recently that it may still hold a lease. A
 // removed member never reports, so the table then waits for the whole hold-off.
-func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *Table {
-	t := &Table{
-		lengths:     lengths{elected: now, needs: map[cluster.PeerID]time.Duration{}},
-		holdOff:     now + Span(Longest),
-		unreported:  map[cluster.PeerID]bool{},
-		holders:     map[cluster.PeerID]*holder{},
-		rounds:      map[uint64]round{},
-		renewals:    map[cluster.PeerID]renewal{},
-		stuck:       map[cluster.PeerID]uint64{},
-		shown:       map[cluster.PeerID]uint64{},
-		confirmedAt: now,
+func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
+	t := &HolderTable{
+		lengthLimits: lengthLimits{elected: now, needs: map[cluster.PeerID]time.Duration{}},
+		holdOff:      now + Span(Longest),
+		unreported:   map[cluster.PeerID]bool{},
+		holders:      map[cluster.PeerID]*holderEntry{},
+		rounds:       map[uint64]quorumRound{},
+		renewals:     map[cluster.PeerID]renewalRequest{},
+		stuck:        map[cluster.PeerID]uint64{},
+		shown:        map[cluster.PeerID]uint64{},
+		confirmedAt:  now,
 	}
 	for _, id := range members {
 		t.unreported[id] = true
@@ -107,7 +107,7 @@ func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *
 
 // Committed records that the log is committed up to index. termIndex is the index of a committed entry of this leader's
 // term, or 0 if there is none yet.
-func (t *Table) Committed(now time.Duration, index, termIndex uint64) {
+func (t *HolderTable) Committed(now time.Duration, index, termIndex uint64) {
 	t.commit = max(t.commit, index)
 	t.termIndex = termIndex
 	t.advance(now)
@@ -115,7 +115,7 @@ func (t *Table) Committed(now time.Duration, index, termIndex uint64) {
 
 // Reported handles a mount's Report. It records the changes that the mount has acknowledged, and queues a requested
 // renewal for the next quorum round.
-func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
+func (t *HolderTable) Reported(now time.Duration, from cluster.PeerID, r HolderReport) {
 	defer t.advance(now)
 	h := t.holders[from]
 	if r.Lease == 0 { // the peer has no mount: it has given up any lease
@@ -139,11 +139,11 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 		if r.Holding && t.ready {
 			// The peer believes in a lease that this table has already ended. Refuse it, once a quorum confirms this
 			// leader.
-			t.renewals[from] = renewal{lease: r.Lease, seq: r.Seq, refuse: true}
+			t.renewals[from] = renewalRequest{lease: r.Lease, seq: r.Seq, refuse: true}
 			return
 		}
 
-		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.shortcut}
+		h = &holderEntry{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.shortcut}
 		t.holders[from] = h
 		delete(t.unreported, from)
 		delete(t.stuck, from)
@@ -163,12 +163,12 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 		return // The mount is stuck. Without a renewal, it delays changes only until its lease ends.
 	}
 	h.end = max(h.end, now+Span(length))
-	t.renewals[from] = renewal{lease: r.Lease, seq: r.Seq, length: length}
+	t.renewals[from] = renewalRequest{lease: r.Lease, seq: r.Seq, length: length}
 }
 
 // Prepared records that a mount has acknowledged all entries up to e.Index, which may not be committed yet. The caller
 // must have checked that the entry at e.Index is of this leader's term, and so is in the leader's log.
-func (t *Table) Prepared(now time.Duration, from cluster.PeerID, e Prepared) {
+func (t *HolderTable) Prepared(now time.Duration, from cluster.PeerID, e PrepareAck) {
 	if h := t.holders[from]; h != nil && h.lease == e.Lease && h.granted {
 		h.seen = h.seen.union(NewSeen(e.Index, nil))
 		t.advance(now)
@@ -176,13 +176,13 @@ func (t *Table) Prepared(now time.Duration, from cluster.PeerID, e Prepared) {
 }
 
 // Lacks reports whether id is a holder that has not acknowledged everything up to index.
-func (t *Table) Lacks(id cluster.PeerID, index uint64) bool {
+func (t *HolderTable) Lacks(id cluster.PeerID, index uint64) bool {
 	h := t.holders[id]
 	return h != nil && h.seen.Prefix < index
 }
 
-// Awaited is a holder for which a release waits, with the number of its lease.
-type Awaited struct {
+// AwaitedHolder is a holder for which a release waits, with the number of its lease.
+type AwaitedHolder struct {
 	Peer  cluster.PeerID
 	Lease uint64
 }
@@ -190,9 +190,9 @@ type Awaited struct {
 // AllowShortcut allows a distant proposer to count the acknowledgements of the entries up to index itself, instead of
 // waiting for the leader's release (see shortcut.go in package raft). The entry at index must be of this term.
 // AllowShortcut returns the holders that have not acknowledged the entries yet, sorted. The proposer must wait for
-// these holders, and for the commit. A new leader does not know all holders until its hold-off is over (see Table);
-// until then ok is false.
-func (t *Table) AllowShortcut(index uint64) (holders []Awaited, ok bool) {
+// these holders, and for the commit. A new leader does not know all holders until its hold-off is over (see
+// HolderTable); until then ok is false.
+func (t *HolderTable) AllowShortcut(index uint64) (holders []AwaitedHolder, ok bool) {
 	ids, known := t.Holders()
 	if !known {
 		return nil, false
@@ -200,26 +200,26 @@ func (t *Table) AllowShortcut(index uint64) (holders []Awaited, ok bool) {
 	t.shortcut = max(t.shortcut, index)
 	for _, id := range ids {
 		if t.Lacks(id, index) {
-			holders = append(holders, Awaited{id, t.holders[id].lease})
+			holders = append(holders, AwaitedHolder{id, t.holders[id].lease})
 		}
 	}
 	return holders, true
 }
 
 // Holds reports whether a peer is a holder, so that releases wait for it.
-func (t *Table) Holds(id cluster.PeerID) bool { return t.holders[id] != nil }
+func (t *HolderTable) Holds(id cluster.PeerID) bool { return t.holders[id] != nil }
 
 // NextRound returns the number of a quorum round to begin now, if one is needed. In a round, a quorum confirms that
 // this peer still leads. The caller starts the round as a read-index request of Raft under that number, and passes the
-// answer to Table.Confirmed. A round that gets no answer is eventually forgotten.
-func (t *Table) NextRound(now time.Duration) (number uint64, wanted bool) {
+// answer to HolderTable.Confirmed. A round that gets no answer is eventually forgotten.
+func (t *HolderTable) NextRound(now time.Duration) (number uint64, wanted bool) {
 	if t.termIndex == 0 || (len(t.renewals) == 0 && !t.mustConfirm(now)) {
 		return 0, false
 	}
 
 	t.round++
-	t.rounds[t.round] = round{now, t.renewals}
-	t.renewals = map[cluster.PeerID]renewal{}
+	t.rounds[t.round] = quorumRound{now, t.renewals}
+	t.renewals = map[cluster.PeerID]renewalRequest{}
 	for n, r := range t.rounds {
 		if n+64 < t.round && now-r.began > t.limit {
 			delete(t.rounds, n)
@@ -231,7 +231,7 @@ func (t *Table) NextRound(now time.Duration) (number uint64, wanted bool) {
 // Urgent reports whether the next quorum round must begin at once. Normally a round waits a little, so that it answers
 // the renewals of all mounts together. It is urgent if a lease or the hold-off has ended, or if a mount waits for its
 // first grant or for a refusal.
-func (t *Table) Urgent(now time.Duration) bool {
+func (t *HolderTable) Urgent(now time.Duration) bool {
 	if t.mustConfirm(now) {
 		return true
 	}
@@ -244,10 +244,10 @@ func (t *Table) Urgent(now time.Duration) bool {
 }
 
 // HasRenewals reports whether a renewal waits for the next round.
-func (t *Table) HasRenewals() bool { return len(t.renewals) > 0 }
+func (t *HolderTable) HasRenewals() bool { return len(t.renewals) > 0 }
 
 // HasAllRenewals reports whether the renewals of all holders wait for the next round.
-func (t *Table) HasAllRenewals() bool {
+func (t *HolderTable) HasAllRenewals() bool {
 	for id := range t.holders {
 		if _, asks := t.renewals[id]; !asks {
 			return false
@@ -257,7 +257,7 @@ func (t *Table) HasAllRenewals() bool {
 }
 
 // Steady reports whether the hold-off is over, and every lease has at least half of its length left.
-func (t *Table) Steady(now time.Duration) bool {
+func (t *HolderTable) Steady(now time.Duration) bool {
 	for _, h := range t.holders {
 		if h.end-now < Length/2 {
 			return false
@@ -271,7 +271,7 @@ func (t *Table) Steady(now time.Duration) bool {
 // lease as over only when a quorum has confirmed this leader in a round that began after the lease's end. The same
 // holds for the hold-off. No new round is needed if such a round was already confirmed, or began less than 100 ms
 // (Resend) ago.
-func (t *Table) mustConfirm(now time.Duration) bool {
+func (t *HolderTable) mustConfirm(now time.Duration) bool {
 	asked := t.confirmedAt
 	for _, r := range t.rounds {
 		if now-r.began < Resend {
@@ -292,7 +292,7 @@ func (t *Table) mustConfirm(now time.Duration) bool {
 
 // Confirmed records the answer to a round: a quorum has confirmed this leader. index is the commit index at the start
 // of the round.
-func (t *Table) Confirmed(now time.Duration, number, index uint64) {
+func (t *HolderTable) Confirmed(now time.Duration, number, index uint64) {
 	r, known := t.rounds[number]
 	if !known {
 		return
@@ -324,10 +324,10 @@ func (t *Table) Confirmed(now time.Duration, number, index uint64) {
 }
 
 // Tick advances the time: leases run out, the hold-off ends.
-func (t *Table) Tick(now time.Duration) { t.advance(now) }
+func (t *HolderTable) Tick(now time.Duration) { t.advance(now) }
 
 // TakeGrants returns the grants to send and removes them from the table.
-func (t *Table) TakeGrants() []OutgoingGrant {
+func (t *HolderTable) TakeGrants() []OutgoingGrant {
 	out := t.out
 	t.out = nil
 	slices.SortStableFunc(out, func(a, b OutgoingGrant) int { return a.To.Compare(b.To) })
@@ -335,7 +335,7 @@ func (t *Table) TakeGrants() []OutgoingGrant {
 }
 
 // Released returns the released changes, and whether they have grown since the last call.
-func (t *Table) Released() (seen Seen, grown bool) {
+func (t *HolderTable) Released() (seen IndexSet, grown bool) {
 	grown = t.releasedGrew
 	t.releasedGrew = false
 	return t.released, grown
@@ -343,7 +343,7 @@ func (t *Table) Released() (seen Seen, grown bool) {
 
 // Lapsed reports whether the leader should look for peers without a lease. It returns true once after a lease has
 // expired, and once when a new leader first knows all holders.
-func (t *Table) Lapsed() bool {
+func (t *HolderTable) Lapsed() bool {
 	was := t.lapsed
 	t.lapsed = false
 	return was
@@ -351,12 +351,12 @@ func (t *Table) Lapsed() bool {
 
 // Holders returns the peers for which releases wait, sorted. The second result says that the list is complete. It is
 // false during the hold-off, when other peers may still have leases from an earlier leader.
-func (t *Table) Holders() (ids []cluster.PeerID, known bool) {
+func (t *HolderTable) Holders() (ids []cluster.PeerID, known bool) {
 	return slices.SortedFunc(maps.Keys(t.holders), cluster.PeerID.Compare), t.ready
 }
 
 // drop ends the lease of a peer, if it has one.
-func (t *Table) drop(id cluster.PeerID) {
+func (t *HolderTable) drop(id cluster.PeerID) {
 	if h := t.holders[id]; h != nil {
 		t.shown[id] = max(t.shown[id], t.shortcut, h.seen.highest(), t.released.highest())
 		delete(t.holders, id)
@@ -365,7 +365,7 @@ func (t *Table) drop(id cluster.PeerID) {
 
 // Unseen returns the index from which a peer without a lease cannot have shown any change of another mount. A change is
 // shown only after its release, which waits for every holder. It returns 0 if the peer may have a lease.
-func (t *Table) Unseen(id cluster.PeerID) uint64 {
+func (t *HolderTable) Unseen(id cluster.PeerID) uint64 {
 	if !t.ready || t.holders[id] != nil {
 		return 0
 	}
@@ -373,7 +373,7 @@ func (t *Table) Unseen(id cluster.PeerID) uint64 {
 }
 
 // highest returns the highest index in the set.
-func (s Seen) highest() uint64 {
+func (s IndexSet) highest() uint64 {
 	if len(s.Above) > 0 {
 		return s.Above[len(s.Above)-1]
 	}
@@ -382,7 +382,7 @@ func (s Seen) highest() uint64 {
 
 // Behind returns the holders that have not acknowledged every committed change, for status reports and to find a stuck
 // mount.
-func (t *Table) Behind() []cluster.PeerID {
+func (t *HolderTable) Behind() []cluster.PeerID {
 	var ids []cluster.PeerID
 	for id, h := range t.holders {
 		if h.seen.Prefix < t.commit {
@@ -394,7 +394,7 @@ func (t *Table) Behind() []cluster.PeerID {
 }
 
 // advance drops holders whose lease is certainly over and releases the changes that all others have acknowledged.
-func (t *Table) advance(now time.Duration) {
+func (t *HolderTable) advance(now time.Duration) {
 	for id, h := range t.holders {
 		if t.confirmedAt > t.end(h) {
 			t.drop(id)
@@ -419,7 +419,7 @@ func (t *Table) advance(now time.Duration) {
 		t.lapsed = true
 	}
 
-	sets := make([]Seen, 0, len(t.holders))
+	sets := make([]IndexSet, 0, len(t.holders))
 	for _, h := range t.holders {
 		sets = append(sets, h.seen)
 	}
@@ -432,12 +432,12 @@ func (t *Table) advance(now time.Duration) {
 }
 
 // commonAbove returns the committed indexes that are in every set, sorted. It leaves out those up to minPrefix(sets).
-func (t *Table) commonAbove(sets []Seen) []uint64 {
+func (t *HolderTable) commonAbove(sets []IndexSet) []uint64 {
 	if len(sets) == 0 {
 		return nil
 	}
-	slowest := slices.MinFunc(sets, func(a, b Seen) int { return cmp.Compare(a.Prefix, b.Prefix) })
+	slowest := slices.MinFunc(sets, func(a, b IndexSet) int { return cmp.Compare(a.Prefix, b.Prefix) })
 	return slices.DeleteFunc(slices.Clone(slowest.Above), func(i uint64) bool {
-		return i > t.commit || slices.ContainsFunc(sets, func(s Seen) bool { return !s.Has(i) })
+		return i > t.commit || slices.ContainsFunc(sets, func(s IndexSet) bool { return !s.Has(i) })
 	})
 }

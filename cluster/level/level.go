@@ -77,7 +77,7 @@ const (
 	//   - Members can store nothing: NoStore in members, in SetMember and in join requests.
 	//   - A member that was declared dead may declare its return also if it is no admin.
 	//   - The op Lose of the control plane ends one attempt of a task.
-	//   - A resting peer asks for the log in batches (lease.Report.Batches).
+	//   - A resting peer asks for the log in batches (lease.HolderReport.Batches).
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	//   - The trash: the ops SetTrash, Restore, DropTrash and WantRoom, Unlink.Unflushed, and their keys and fields.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
@@ -91,7 +91,7 @@ const (
 	Safety uint32 = 18
 
 	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
-	//   - The state keeps the chapters of its history (state.Chapter).
+	//   - The state keeps the chapters of its history (state.HistoryRange).
 	//   - The op NameRemains, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports a debt until
 	//     the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
@@ -119,7 +119,7 @@ const (
 	//   - The removal of a disk counts on room from the trash.
 	//   - The op ReserveLocks. The reservation of a database's map file counts as its presence lock.
 	//   - A sole voter passes acknowledgements on, and its logged extents await a second log.
-	//   - Peers go on standby: lease.Report.Standby and Eager, check-ins and notices of loss.
+	//   - Peers go on standby: lease.HolderReport.Standby and Eager, check-ins and notices of loss.
 	//   - Members say that they lack AES instructions: NoAES in members and in SetMember.
 	//   - Shared folders: meta.SetSharing, FollowSharing and Inode.Shared.
 	//   - Tasks of the members of a task group (plane.MemberOwner), and the op CancelAll.

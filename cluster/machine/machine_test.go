@@ -21,7 +21,7 @@ func TestFiguresComeFromTheSystem(t *testing.T) {
 }
 
 func TestAverageFollowsTheLoad(t *testing.T) {
-	var a average
+	var a loadAverage
 	now := time.Hour
 	busy := time.Hour
 	if load := a.add(now, busy); load != 0 {

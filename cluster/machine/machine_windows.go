@@ -30,7 +30,7 @@ func BusyTime() time.Duration {
 	return time.Duration(kernel-idle+user) * 100
 }
 
-var recent average
+var recent loadAverage
 
 // Load returns how many CPUs have worked in about the last minute. It must be called regularly. Unlike on Linux,
 // threads that wait for a CPU are not counted.

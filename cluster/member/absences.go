@@ -24,33 +24,33 @@ import (
 
 const AbsenceWithin = 5 * time.Second // limit for what one check has to log
 
-// Absences records in the log who is away. As the leader this peer reports the others, and every peer reports itself
-// when it ends and when it is back. Package absence makes the decisions.
-type Absences struct {
+// AbsenceTracker records in the log who is away. As the leader this peer reports the others, and every peer reports
+// itself when it ends and when it is back. Package absence makes the decisions.
+type AbsenceTracker struct {
 	Self    cluster.PeerID
 	Log     *slog.Logger
 	State   *statelog.Client
 	Roster  *roster.Roster
 	Levels  level.Source
 	Group   *raft.Group
-	Grace   absence.Grace
+	Grace   absence.GraceTimes
 	Started *atomic.Bool // set when this peer serves
 	Leading *atomic.Bool
 	Events  *events.List
-	Moving  chan struct{} // capacity 1: asks for a call of Leader.MoveVote
+	Moving  chan struct{} // capacity 1: asks for a call of LeaderDuties.MoveVote
 
 	// RepairProblem says why the copies of an absent member cannot all be replaced, or returns "".
 	RepairProblem func(cluster.PeerID) string
 
 	Ending sync.WaitGroup // waits for leave
 	asleep atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
-	left   atomic.Uint64  // see voters.Situation.Left
+	left   atomic.Uint64  // see voters.LeaderView.Left
 }
 
-var _ suspend.Sleeper = (*Absences)(nil)
+var _ suspend.Sleeper = (*AbsenceTracker)(nil)
 
 // Sleep implements suspend.Sleeper: a suspended machine comes back like one that was stopped.
-func (a *Absences) Sleep(ctx context.Context) {
+func (a *AbsenceTracker) Sleep(ctx context.Context) {
 	a.asleep.Store(int64(clock.Boot() + suspend.Within))
 	ctx, cancel := context.WithTimeout(ctx, AbsenceWithin)
 	defer cancel()
@@ -58,14 +58,14 @@ func (a *Absences) Sleep(ctx context.Context) {
 }
 
 // Wake implements suspend.Sleeper.
-func (a *Absences) Wake() {
+func (a *AbsenceTracker) Wake() {
 	a.left.Store(0)
 	a.asleep.Store(0)
 }
 
 // Run checks for absent members until ctx ends.
-func (a *Absences) Run(ctx context.Context) error {
-	var watch absence.Watch
+func (a *AbsenceTracker) Run(ctx context.Context) error {
+	var watch absence.Tracker
 	var who memberWatch
 	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
@@ -102,7 +102,7 @@ func (a *Absences) Run(ctx context.Context) error {
 	}
 }
 
-func (a *Absences) propose(ctx context.Context, facts []state.Fact) {
+func (a *AbsenceTracker) propose(ctx context.Context, facts []state.Fact) {
 	ctx, cancel := context.WithTimeout(ctx, AbsenceWithin)
 	defer cancel()
 	for _, f := range facts {
@@ -127,7 +127,7 @@ func (a *Absences) propose(ctx context.Context, facts []state.Fact) {
 }
 
 // Known returns the absences that the log records.
-func (a *Absences) Known() (known map[cluster.PeerID]state.Absence, err error) {
+func (a *AbsenceTracker) Known() (known map[cluster.PeerID]state.Absence, err error) {
 	err = a.State.Facts(func(v state.View) (err error) {
 		known, err = v.Absences()
 		return err
@@ -136,12 +136,12 @@ func (a *Absences) Known() (known map[cluster.PeerID]state.Absence, err error) {
 }
 
 // others returns the other members in the form that package absence needs.
-func (a *Absences) others(known map[cluster.PeerID]state.Absence) (all []absence.Peer) {
+func (a *AbsenceTracker) others(known map[cluster.PeerID]state.Absence) (all []absence.WatchedPeer) {
 	match := a.Group.Status().Match
 	for _, p := range a.Roster.View().Peers {
 		if p.ID != a.Self {
 			there := p.Seen != cluster.Dead || match[p.ID].Recent
-			all = append(all, absence.Peer{ID: p.ID, State: p.State, There: there, Known: known[p.ID]})
+			all = append(all, absence.WatchedPeer{ID: p.ID, State: p.State, There: there, Known: known[p.ID]})
 		}
 	}
 	return all
@@ -149,7 +149,7 @@ func (a *Absences) others(known map[cluster.PeerID]state.Absence) (all []absence
 
 // Leave tells the others that a person stops this peer, and hands over the only vote. Meanwhile the peer flushes dirty
 // bytes.
-func (a *Absences) Leave() {
+func (a *AbsenceTracker) Leave() {
 	a.Ending.Go(func() {
 		within := statelog.EndWithin
 		if a.voteMoves() {
@@ -161,7 +161,7 @@ func (a *Absences) Leave() {
 	})
 }
 
-func (a *Absences) recordPlannedAbsence(ctx context.Context) (ok bool) {
+func (a *AbsenceTracker) recordPlannedAbsence(ctx context.Context) (ok bool) {
 	if a.Levels.Level() < level.Absences {
 		return false
 	}
@@ -174,7 +174,7 @@ func (a *Absences) recordPlannedAbsence(ctx context.Context) (ok bool) {
 }
 
 // maintain keeps the copies of a member as they are for this time, even if the member is away. 0 ends that.
-func (a *Absences) maintain(ctx context.Context, p cluster.Peer, last time.Duration) error {
+func (a *AbsenceTracker) maintain(ctx context.Context, p cluster.Peer, last time.Duration) error {
 	next := state.Absence{Peer: p.ID}
 	if last > 0 {
 		next.Until = time.Now().Add(last).UnixNano()
@@ -184,7 +184,7 @@ func (a *Absences) maintain(ctx context.Context, p cluster.Peer, last time.Durat
 }
 
 // Describe adds to each peer what is known of its absence.
-func (a *Absences) Describe(peers []admin.PeerStatus) {
+func (a *AbsenceTracker) Describe(peers []admin.PeerStatus) {
 	known, err := a.Known()
 	if err != nil {
 		return

@@ -29,25 +29,25 @@ func usesLeft(t state.Token) int {
 	return int(t.Uses)
 }
 
-// Admissions lets machines join. Every admin can do that: the replicated state contains the authority's key in
+// Admitter lets machines join. Every admin can do that: the replicated state contains the authority's key in
 // encrypted form, and every member has the secret that decrypts it. The log accepts new members only from admins.
-type Admissions struct {
+type Admitter struct {
 	ID        *identity.Identity
 	State     *statelog.Client
 	Roster    *roster.Roster
 	Members   *Membership
-	Levels    *roster.Levels
+	Levels    *roster.LevelTracker
 	Net       *peer.Net
-	Addresses roster.Addresses
+	Addresses roster.AddressBook
 }
 
-var _ identity.Admitter = (*Admissions)(nil)
+var _ identity.Admitter = (*Admitter)(nil)
 
 // tokenWait is the longest wait for the newest state before a token counts as unknown.
 const tokenWait = 3 * time.Second
 
 // TokenKey implements identity.Admitter.
-func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, left int, err error) {
+func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, left int, err error) {
 	if role := a.Roster.Role(); role != cluster.Admin {
 		return nil, expiry, 0, fault.New("join", fault.CutOff, "%s has the role %s and admits nobody",
 			a.Roster.NameOf(a.ID.ID()), role)
@@ -81,8 +81,8 @@ func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 }
 
 // Admit implements identity.Admitter.
-func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
-	f := state.Admit{Token: state.TokenID(req.TokenID), Member: cluster.Member{
+func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
+	f := state.AdmitMember{Token: state.TokenID(req.TokenID), Member: cluster.Member{
 		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
 		Capacity: req.Capacity, NoStore: req.NoStore, CopyLater: req.CopyLater, Vote: req.Vote,
 	}}

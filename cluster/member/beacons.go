@@ -16,9 +16,9 @@ import (
 	"dfs/net/discover"
 )
 
-// Beacons announces this peer by beacons, and notes where other members are. Members whose addresses all changed
+// BeaconService announces this peer by beacons, and notes where other members are. Members whose addresses all changed
 // while they were off find each other by that.
-type Beacons struct {
+type BeaconService struct {
 	id       *identity.Identity
 	log      *slog.Logger
 	name     string
@@ -31,9 +31,9 @@ type Beacons struct {
 const beaconsAgain = 30 * time.Second
 
 // NewBeacons returns the beacons of a peer with the given name and trackers. With off it sends and hears none.
-func NewBeacons(id *identity.Identity, name string, at roster.Addresses, trackers []string, off bool) *Beacons {
+func NewBeacons(id *identity.Identity, name string, at roster.AddressBook, trackers []string, off bool) *BeaconService {
 	own := at.Own
-	nb := &Beacons{id: id, log: own.Log, name: name, off: off || onLoopback(own.Listen)}
+	nb := &BeaconService{id: id, log: own.Log, name: name, off: off || onLoopback(own.Listen)}
 	nb.discover = discover.New(discover.Options{
 		Key:      identity.BeaconKey(id.Secret),
 		Trackers: trackers,
@@ -46,8 +46,8 @@ func NewBeacons(id *identity.Identity, name string, at roster.Addresses, tracker
 }
 
 // beacon describes this peer, which has the addresses addrs.
-func (nb *Beacons) beacon(advertised string, addrs []string) discover.Beacon {
-	b := discover.Beacon{Cluster: nb.id.Cluster, Peer: nb.id.ID(), Name: nb.id.Name, PeerName: nb.name}
+func (s *BeaconService) beacon(advertised string, addrs []string) discover.Beacon {
+	b := discover.Beacon{Cluster: s.id.Cluster, Peer: s.id.ID(), Name: s.id.Name, PeerName: s.name}
 	for _, a := range addrs {
 		if at, err := netip.ParseAddrPort(a); err == nil {
 			b.Addrs = append(b.Addrs, at)
@@ -83,15 +83,15 @@ func reachedFrom(listen string, all []discover.Network) []discover.Network {
 }
 
 // Run sends and receives beacons until ctx ends. This peer also works without them.
-func (nb *Beacons) Run(ctx context.Context) error {
-	for !nb.off {
-		err := nb.discover.Run(ctx)
+func (s *BeaconService) Run(ctx context.Context) error {
+	for !s.off {
+		err := s.discover.Run(ctx)
 		if err == nil {
 			return nil
 		}
 		text := err.Error()
-		if nb.problem.Swap(&text) == nil {
-			nb.log.Warn("no beacons: other machines do not find this peer by itself", "err", err)
+		if s.problem.Swap(&text) == nil {
+			s.log.Warn("no beacons: other machines do not find this peer by itself", "err", err)
 		}
 		if !clock.Sleep(ctx, beaconsAgain) {
 			return nil
@@ -101,13 +101,13 @@ func (nb *Beacons) Run(ctx context.Context) error {
 }
 
 // Nearby implements admin.Node.
-func (nb *Beacons) Nearby(context.Context) (admin.Nearby, error) {
-	c := nb.discover.Counts()
-	doc := admin.Nearby{Off: nb.off, Sent: c.Sent, Received: c.Heard + c.Own + c.Dropped}
-	if p := nb.problem.Load(); p != nil && c.Sent == 0 {
+func (s *BeaconService) Nearby(context.Context) (admin.Nearby, error) {
+	c := s.discover.Counts()
+	doc := admin.Nearby{Off: s.off, Sent: c.Sent, Received: c.Heard + c.Own + c.Dropped}
+	if p := s.problem.Load(); p != nil && c.Sent == 0 {
 		doc.Problem = *p
 	}
-	for _, h := range nb.discover.Nearby() {
+	for _, h := range s.discover.Nearby() {
 		doc.Peers = append(doc.Peers,
 			admin.NearbyPeer{Cluster: h.Name, ClusterID: identity.ClusterID(h.Cluster).String(),
 				Name: h.PeerName, ID: h.Peer.String(), Addrs: h.At, Proven: h.Proven})

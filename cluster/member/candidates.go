@@ -12,17 +12,17 @@ import (
 	"dfs/net/peer"
 )
 
-// Candidates tells the leader which peers are fit to lead in its place because they write most, see
+// LeaderCandidates tells the leader which peers are fit to lead in its place because they write most, see
 // raft.Group.FollowBusiest.
-type Candidates struct {
+type LeaderCandidates struct {
 	Roster   *roster.Roster
-	Absences *Absences
+	Absences *AbsenceTracker
 	Net      *peer.Net
 	Pool     *pool.Pool
 }
 
 // Fit reports whether a peer may get the leadership.
-func (c *Candidates) Fit(id cluster.PeerID) bool {
+func (c *LeaderCandidates) Fit(id cluster.PeerID) bool {
 	v := c.Roster.View()
 	p := v.Find(id)
 	known, err := c.Absences.Known()
@@ -41,12 +41,12 @@ func (c *Candidates) Fit(id cluster.PeerID) bool {
 }
 
 // fitToLead reports whether a peer is well and will stay, also by its absence in the log.
-func fitToLead(p *cluster.Peer, h roster.Hints, a state.Absence, now time.Time) bool {
+func fitToLead(p *cluster.Peer, h roster.PeerHints, a state.Absence, now time.Time) bool {
 	return wellAndStaying(p, h) && a.Since == 0 && a.Until <= now.UnixNano()
 }
 
 // wellAndStaying reports whether a peer has no problem, reaches all others, and is not expected to go.
-func wellAndStaying(p *cluster.Peer, h roster.Hints) bool {
+func wellAndStaying(p *cluster.Peer, h roster.PeerHints) bool {
 	well := p.Seen == cluster.Alive && p.Trouble == "" && !h.NoLeader && h.Misses == 0
 	return well && p.State == cluster.Alive && !p.InMaintenance
 }

@@ -14,7 +14,7 @@ func TestWhoIsFitToLead(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		peer cluster.Peer
-		hint roster.Hints
+		hint roster.PeerHints
 		away state.Absence
 		want bool
 	}{
@@ -26,8 +26,8 @@ func TestWhoIsFitToLead(t *testing.T) {
 		{name: "leaving", peer: cluster.Peer{Member: cluster.Member{State: cluster.Lost}}},
 		{name: "silent", peer: cluster.Peer{Seen: cluster.Suspect}},
 		{name: "with a failing disk", peer: cluster.Peer{Trouble: "disk"}},
-		{name: "cut off from a member", hint: roster.Hints{Misses: 1}},
-		{name: "cut off from the leader", hint: roster.Hints{NoLeader: true}},
+		{name: "cut off from a member", hint: roster.PeerHints{Misses: 1}},
+		{name: "cut off from the leader", hint: roster.PeerHints{NoLeader: true}},
 	} {
 		if got := fitToLead(&c.peer, c.hint, c.away, now); got != c.want {
 			t.Errorf("%s: %v", c.name, got)

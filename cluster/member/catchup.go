@@ -12,7 +12,7 @@ import (
 func (mb *Membership) catchingUp() string { return CatchingUp(mb.State.Group.Status().CatchUp) }
 
 // CatchingUp describes the progress of catching up for people, or returns "" if there is none.
-func CatchingUp(c raft.CatchUp) string {
+func CatchingUp(c raft.CatchUpProgress) string {
 	if !c.Active {
 		return ""
 	}
@@ -23,7 +23,7 @@ func CatchingUp(c raft.CatchUp) string {
 }
 
 // CatchUpPercent returns the same as a number for programs, or nil if it is unknown.
-func CatchUpPercent(c raft.CatchUp) *int {
+func CatchUpPercent(c raft.CatchUpProgress) *int {
 	if percent, known := c.Percent(); c.Active && known {
 		return &percent
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // CheckCopyLater returns fault.Refused unless this peer may get its copies later, if it is in the given zone.
-func CheckCopyLater(ctx context.Context, l *roster.Levels, zone string) error {
+func CheckCopyLater(ctx context.Context, l *roster.LevelTracker, zone string) error {
 	if !awaitLevel(ctx, l, level.Homes) && ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -23,7 +23,7 @@ func CheckCopyLater(ctx context.Context, l *roster.Levels, zone string) error {
 }
 
 // whyNotFar says why a peer in a zone may not get its copies later, or returns "".
-func whyNotFar(l *roster.Levels, id cluster.PeerID, zone string) string {
+func whyNotFar(l *roster.LevelTracker, id cluster.PeerID, zone string) string {
 	if l.Now.Level() < level.Homes {
 		return identity.CopyLaterNeedsUpdate + ": " + heldBack(l)
 	}

@@ -41,7 +41,7 @@ func NewDataKey(id *identity.Identity, v state.View) (state.Fact, error) {
 }
 
 // rewrap returns the fact that replaces the wrapping key. With add, the fact also adds a data key.
-func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err error) {
+func rewrap(id *identity.Identity, v state.View, add bool) (f state.RewrapKeys, err error) {
 	keys, err := keyring.DataKeys(id, v)
 	if err != nil {
 		return f, err
@@ -78,7 +78,7 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err 
 }
 
 // checkRewrap reads the data keys back from f, because f replaces their only stored form on all peers.
-func checkRewrap(id *identity.Identity, f state.Rewrap, keys map[uint32]crypt.Key) error {
+func checkRewrap(id *identity.Identity, f state.RewrapKeys, keys map[uint32]crypt.Key) error {
 	own := slices.IndexFunc(f.Holders, func(h state.KeyCopy) bool { return h.Peer == id.ID() })
 	if own < 0 {
 		return fault.New("rewrap", fault.Refused, "this peer is no member")
@@ -99,13 +99,13 @@ func checkRewrap(id *identity.Identity, f state.Rewrap, keys map[uint32]crypt.Ke
 }
 
 // admit returns the fact that admits a member, with its copy of the wrapping key if the cluster has one.
-func admit(id *identity.Identity, v state.View, f state.Admit) (state.Fact, error) {
+func admit(id *identity.Identity, v state.View, f state.AdmitMember) (state.Fact, error) {
 	generation, key, err := keyring.Wrapping(id, v)
 	if err != nil || generation == 0 {
 		return f, err
 	}
 	wrapped, err := identity.WrapFor(f.Member.Key, id.Cluster, generation, key)
-	return state.AdmitWithKey{Admit: f, Generation: generation, Wrapped: wrapped}, err
+	return state.AdmitWithKey{AdmitMember: f, Generation: generation, Wrapped: wrapped}, err
 }
 
 // renewKeys replaces keys that are due. Only the leader calls it.

@@ -19,18 +19,18 @@ const (
 	settleHold   = settleWithin + 2*time.Second // how long new changes are refused if the role stays after all
 )
 
-// settle asks a peer to send all changes, and is also the answer.
-type settle struct{ Hold bool }
+// sendChangesRequest asks a peer to send all changes, and is also the answer.
+type sendChangesRequest struct{ Hold bool }
 
-func (*settle) Kind() wire.Kind             { return KindSettle }
-func (m *settle) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *settle) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
-func (m *settle) fields(f *wire.FieldCodec) { wire.Bools(f, &m.Hold) }
+func (*sendChangesRequest) Kind() wire.Kind             { return KindSettle }
+func (m *sendChangesRequest) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *sendChangesRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *sendChangesRequest) fields(f *wire.FieldCodec) { wire.Bools(f, &m.Hold) }
 
 // ServeSettle answers a request to send all changes.
 func (mb *Membership) ServeSettle(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
 	error) {
-	var m settle
+	var m sendChangesRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
@@ -57,12 +57,12 @@ func (mb *Membership) settled(ctx context.Context, p cluster.Peer, role cluster.
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
-	ask := settle{Hold: role == cluster.Reader}
+	ask := sendChangesRequest{Hold: role == cluster.Reader}
 	if p.ID == mb.ID.ID() {
 		mb.Settle(ctx, ask.Hold)
 		return
 	}
-	if err := mb.Net.Call(ctx, p.ID, &ask, &settle{}); err != nil {
+	if err := mb.Net.Call(ctx, p.ID, &ask, &sendChangesRequest{}); err != nil {
 		mb.Log.Warn("a peer loses rights before it has sent its changes", "peer", p.Name, "err", err)
 	}
 }

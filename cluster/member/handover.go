@@ -21,7 +21,7 @@ const (
 
 // depart records that this peer stops or sleeps. In a cluster with a spare, it then waits until another member has the
 // only vote, unless none can take it. The leaders move the vote, in setVoters.
-func (a *Absences) depart(ctx context.Context) {
+func (a *AbsenceTracker) depart(ctx context.Context) {
 	if !a.recordPlannedAbsence(ctx) || !a.voteMoves() {
 		return
 	}
@@ -57,7 +57,7 @@ func (a *Absences) depart(ctx context.Context) {
 
 // MoveVote does this leader's part of a hand-over at once, because a machine that falls asleep has little time. It is
 // called between rounds, which complete a slow move.
-func (l *Leader) MoveVote(ctx context.Context) {
+func (l *LeaderDuties) MoveVote(ctx context.Context) {
 	for range stage.CheckEvery / handOverPoll {
 		s, err := l.Absences.situation()
 		if err != nil || !l.Absences.voteMoves() || (len(s.Log.Voters) == 1 && (s.Left == 0 || s.Heir() == nil)) {
@@ -73,7 +73,7 @@ func (l *Leader) MoveVote(ctx context.Context) {
 }
 
 // voteMoves reports whether a stop or a sleep may move a vote now.
-func (a *Absences) voteMoves() bool {
+func (a *AbsenceTracker) voteMoves() bool {
 	if !voters.HasSpare(a.Roster.View().Peers) {
 		return false
 	}
@@ -82,8 +82,8 @@ func (a *Absences) voteMoves() bool {
 }
 
 // situation returns the facts that decide where the only vote belongs.
-func (a *Absences) situation() (voters.Situation, error) {
-	s := voters.Situation{Peers: a.Roster.View().Peers, Log: a.Group.Status()}
+func (a *AbsenceTracker) situation() (voters.LeaderView, error) {
+	s := voters.LeaderView{Peers: a.Roster.View().Peers, Log: a.Group.Status()}
 	err := a.State.Facts(func(v state.View) (err error) {
 		s.AwayFrom, err = v.AwayFrom()
 		return err
@@ -96,20 +96,20 @@ func (a *Absences) situation() (voters.Situation, error) {
 }
 
 // HasHeir reports whether this peer has the only vote, and another would take it if this one stopped now.
-func (a *Absences) HasHeir() bool {
+func (a *AbsenceTracker) HasHeir() bool {
 	s, err := a.situation()
 	s.Left = s.Log.Commit
 	return err == nil && s.Heir() != nil
 }
 
-// VoteWithheld is voters.Situation.Withheld.
-func (a *Absences) VoteWithheld() string {
+// VoteWithheld is voters.LeaderView.Withheld.
+func (a *AbsenceTracker) VoteWithheld() string {
 	s, _ := a.situation() // without a state, nobody is away
 	return s.Withheld()
 }
 
 // Unready names a member that runs and should be able to take the only vote, but is absent by the log, or returns "".
-func (a *Absences) Unready() string {
+func (a *AbsenceTracker) Unready() string {
 	peers := a.Roster.View().Peers
 	if !voters.HasSpare(peers) {
 		return ""

@@ -14,21 +14,21 @@ import (
 	"dfs/net/peer"
 )
 
-// Leader is the leader's work on the members: votes, the ends of memberships, the format level and keys.
-type Leader struct {
+// LeaderDuties is the leader's work on the members: votes, the ends of memberships, the format level and keys.
+type LeaderDuties struct {
 	ID         *identity.Identity
 	Log        *slog.Logger
 	State      *statelog.Client
 	Roster     *roster.Roster
 	Net        *peer.Net
-	Holdings   Holdings
-	Verifier   Verifier
-	Levels     *roster.Levels
-	Absences   *Absences
+	Holdings   DataLocator
+	Verifier   CopyVerifier
+	Levels     *roster.LevelTracker
+	Absences   *AbsenceTracker
 	VoterGrace time.Duration // a voter that has been away for this time is replaced
 
 	// Used only by Round and Follow.
-	voting        voters.Watch
+	voting        voters.Planner
 	noLeaderSince map[cluster.PeerID]time.Time // members that only others hear, and since when
 	handed        time.Time                    // when this peer last handed over leadership
 
@@ -42,7 +42,7 @@ type Leader struct {
 }
 
 // NewTerm forgets all reports and requests. It is called when this peer becomes the leader or stops leading.
-func (l *Leader) NewTerm(leading bool) {
+func (l *LeaderDuties) NewTerm(leading bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leading = leading
@@ -54,7 +54,7 @@ func (l *Leader) NewTerm(leading bool) {
 }
 
 // Reported records up to which index a member has acknowledged changes, and whether it has changes to send.
-func (l *Leader) Reported(from cluster.PeerID, acked uint64, unsent bool) {
+func (l *LeaderDuties) Reported(from cluster.PeerID, acked uint64, unsent bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.acked[from] = acked
@@ -62,20 +62,20 @@ func (l *Leader) Reported(from cluster.PeerID, acked uint64, unsent bool) {
 }
 
 // HearAnew starts to measure the absence of each voter again.
-func (l *Leader) HearAnew() {
+func (l *LeaderDuties) HearAnew() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ledSince = time.Now()
 }
 
 // Follow takes the place of round while another peer leads. The next term then starts counting again.
-func (l *Leader) Follow() {
+func (l *LeaderDuties) Follow() {
 	l.noLeaderSince = nil
 	l.Levels.Since = time.Time{}
 }
 
 // Round does the short tasks once, and passes their errors to warn.
-func (l *Leader) Round(ctx context.Context, warn func(what string, err error)) {
+func (l *LeaderDuties) Round(ctx context.Context, warn func(what string, err error)) {
 	warn("leadership is not handed over", l.handOver(ctx))
 	warn("voters are not as they should be", l.setVoters(ctx))
 	warn("a witness keeps the leadership", l.leaveLeadToServer(ctx))

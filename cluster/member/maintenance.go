@@ -12,27 +12,27 @@ import (
 	"dfs/net/fault"
 )
 
-// Maintenance carries out requests that concern remaining members.
-type Maintenance struct {
+// MaintenanceService carries out requests that concern remaining members.
+type MaintenanceService struct {
 	Members  *Membership
-	Absences *Absences
-	Holdings Holdings
+	Absences *AbsenceTracker
+	Holdings DataLocator
 	Levels   level.Source
 	Copying  func() *float64 // estimates the seconds that repair still needs, which empties members too
 }
 
 // MaintainPeer implements admin.Node.
-func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (admin.Maintenance, error) {
+func (s *MaintenanceService) MaintainPeer(ctx context.Context, ask admin.Maintenance) (admin.Maintenance, error) {
 	const op = "peer maintenance"
 	if ask.For < 0 || ask.For > admin.MaintenanceMax {
 		return ask, fault.New(op, fault.Invalid, "%v: up to %v", ask.For, admin.MaintenanceMax)
 	}
 
-	p, err := c.Members.Roster.Find(op, ask.Peer)
+	p, err := s.Members.Roster.Find(op, ask.Peer)
 	if err != nil {
 		return ask, err
 	}
-	if err := c.Absences.maintain(ctx, p, ask.For); err != nil {
+	if err := s.Absences.maintain(ctx, p, ask.For); err != nil {
 		return ask, err
 	}
 
@@ -46,13 +46,13 @@ func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (
 }
 
 // DrainPeer implements admin.Node.
-func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain, error) {
+func (s *MaintenanceService) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain, error) {
 	const op = "peer drain"
-	if err := c.Members.State.Applied.CatchUp(ctx); err != nil {
+	if err := s.Members.State.Applied.CatchUp(ctx); err != nil {
 		return ask, err
 	}
 
-	p, err := c.Members.Roster.Find(op, ask.Peer)
+	p, err := s.Members.Roster.Find(op, ask.Peer)
 	if err != nil {
 		return ask, err
 	}
@@ -63,7 +63,7 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 		next = cluster.Alive
 	}
 
-	members := c.Members.Roster.View()
+	members := s.Members.Roster.View()
 	switch {
 	case ask.Undo && p.NoStore && p.State != cluster.Draining:
 		return ask, fault.Advise(fault.New("peer undrain", fault.Refused, "%s runs with --no-store", p.Name),
@@ -77,31 +77,31 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 	case !ask.Undo && !roster.OthersAcceptData(&members, p.ID):
 		return ask, fault.Advise(fault.New(op, fault.Refused, "no other peer is there to take what %s holds", p.Name),
 			"start another peer, then try again")
-	case c.Levels.Level() < level.Absences:
+	case s.Levels.Level() < level.Absences:
 		return ask, fault.Advise(fault.New(op, fault.Unsupported, "some peers run a dfs that cannot drain"),
 			"dfsctl status")
 	default:
-		if err := c.Members.Declare(ctx, p.ID, next); err != nil {
+		if err := s.Members.Declare(ctx, p.ID, next); err != nil {
 			return ask, err
 		}
 		p.State = next
 	}
 
-	all, _, err := c.Holdings.Without(p.ID)
+	all, _, err := s.Holdings.Without(p.ID)
 	ask.TooFewPeers = all.TooFew && p.State == cluster.Draining && !p.NoStore
 	if p.Drains() {
 		p.State = cluster.Draining
 	}
 	ask.State = p.State.String()
 	if p.State == cluster.Lost {
-		ask.Verification = c.Members.verification(ctx, p.ID)
+		ask.Verification = s.Members.verification(ctx, p.ID)
 	}
 
 	ask.HeldExtents = all.Held.Extents
 	ask.HeldBytes = int64(all.Held.Blocks) * blockstore.Size
 	ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size
 	if p.State == cluster.Draining && ask.CopyBytes > 0 {
-		ask.SecondsLeft = c.Copying()
+		ask.SecondsLeft = s.Copying()
 	}
 	return ask, err
 }

@@ -2,13 +2,13 @@
 //
 //	Admissions     tokens, joins and roles
 //	Membership     this peer's membership; leaving and removing
-//	Maintenance    planned absences and drains
-//	Presence       this peer's reports by gossip, and those of the other peers
+//	MaintenanceService    planned absences and drains
+//	PresenceReporter       this peer's reports by gossip, and those of the other peers
 //	Absences       records in the log who is away
-//	Beacons        finds members whose addresses have changed
-//	Introductions  finds members that joined while this peer was away
-//	Records        keeps this peer's certificate and the stored list of members up to date
-//	Leader         the leader's work: voters, ends of memberships, the format level, keys
+//	BeaconService        finds members whose addresses have changed
+//	NewcomerExchange  finds members that joined while this peer was away
+//	RecordUpdater        keeps this peer's certificate and the stored list of members up to date
+//	LeaderDuties         the leader's work: voters, ends of memberships, the format level, keys
 //
 // The package knows nothing of files. It asks Holdings which data depends on a member.
 package member
@@ -30,16 +30,16 @@ import (
 	"dfs/net/peer"
 )
 
-// Parts are the parts of a peer that its Membership uses.
-type Parts struct {
+// Dependencies are the parts of a peer that its Membership uses.
+type Dependencies struct {
 	ID       *identity.Identity
 	Data     *datadir.Dir
 	Log      *slog.Logger
 	State    *statelog.Client
 	Roster   *roster.Roster
-	Location *roster.Location
-	Holdings Holdings
-	Verifier Verifier
+	Location *roster.OwnAddresses
+	Holdings DataLocator
+	Verifier CopyVerifier
 	Net      *peer.Net
 	HeldBack func() string            // why a recovery without this peer keeps it from serving, or ""
 	WaitsFor func(raft.Status) string // what this peer waits for if it has no log or no state, or ""
@@ -55,7 +55,7 @@ type Parts struct {
 
 // Membership is this peer's membership, and the ends of memberships.
 type Membership struct {
-	Parts
+	Dependencies
 
 	leaving  atomic.Bool   // this peer's own Leave is running, or done
 	Declared atomic.Bool   // the state says that this peer is to leave
@@ -65,7 +65,9 @@ type Membership struct {
 }
 
 // NewMembership returns a peer's membership. It learns of changes through ReadMembers.
-func NewMembership(p Parts) *Membership { return &Membership{Parts: p, gone: make(chan struct{})} }
+func NewMembership(p Dependencies) *Membership {
+	return &Membership{Dependencies: p, gone: make(chan struct{})}
+}
 
 // ReadMembers updates the roster from the state.
 func (mb *Membership) ReadMembers() error {
@@ -92,14 +94,14 @@ func (mb *Membership) ReadMembers() error {
 	return nil
 }
 
-// Amount is a number of extents and their blocks.
-type Amount struct{ Extents, Blocks uint64 }
+// DataAmount is a number of extents and their blocks.
+type DataAmount struct{ Extents, Blocks uint64 }
 
 // RemovalEffect is the effect of removing a member.
 type RemovalEffect struct {
-	Held Amount // data that is placed on it
-	Only Amount // the part without a replica on the remaining peers, which would be lost
-	Less Amount // the part with fewer replicas than wanted, although the remaining peers are enough for more
+	Held DataAmount // data that is placed on it
+	Only DataAmount // the part without a replica on the remaining peers, which would be lost
+	Less DataAmount // the part with fewer replicas than wanted, although the remaining peers are enough for more
 
 	TooFew bool // the members that count are too few for the copies of some of the held data
 }
@@ -107,14 +109,14 @@ type RemovalEffect struct {
 // FarOffer is a whole earlier state of the drive that a recovery can offer.
 type FarOffer = admin.FarOffer
 
-// Holdings tells which data depends on which member. The file system knows that.
-type Holdings interface {
+// DataLocator tells which data depends on which member. The file system knows that.
+type DataLocator interface {
 	// Without returns the effect of removing a member if all others remain, and if only the present ones do.
 	Without(id cluster.PeerID) (all, there RemovalEffect, err error)
 	// FilesLostWith returns the paths of up to limit files that would lose data with a member.
 	FilesLostWith(id cluster.PeerID, limit int) ([]string, error)
 	// LostWithout returns the data that only the members in gone have, and the paths of up to limit of its files.
-	LostWithout(gone, stay []cluster.PeerID, limit int) (Amount, []string, error)
+	LostWithout(gone, stay []cluster.PeerID, limit int) (DataAmount, []string, error)
 	// FarOffer returns the earlier state that people get if only the members in stay remain, or nil.
 	FarOffer(stay []cluster.PeerID) (*FarOffer, error)
 }

@@ -22,8 +22,8 @@ const (
 	newcomersWithin = 2 * time.Second
 )
 
-// Introductions tells other peers who has joined, and asks them.
-type Introductions struct {
+// NewcomerExchange tells other peers who has joined, and asks them.
+type NewcomerExchange struct {
 	Self   cluster.PeerID
 	Net    *peer.Net
 	State  *statelog.Client
@@ -31,25 +31,27 @@ type Introductions struct {
 }
 
 // Serve tells another peer who has joined since an index.
-func (in *Introductions) Serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-	var m roster.JoinedSince
+func (e *NewcomerExchange) Serve(
+	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+) (wire.Message, error) {
+	var m roster.NewcomersRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	return &roster.Newcomers{Peers: in.Roster.JoinedSince(m.Index)}, nil
+	return &roster.NewcomersReply{Peers: e.Roster.JoinedSince(m.Index)}, nil
 }
 
 // Run regularly asks who has joined, until ctx ends.
-func (in *Introductions) Run(ctx context.Context) error {
+func (e *NewcomerExchange) Run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, newcomersEvery)
 	defer tick.Stop()
 	for {
-		if from, ok := in.peerToAsk(); ok && !clock.OnStandby(ctx) { // a standby ends when the leader is lost
+		if from, ok := e.peerToAsk(); ok && !clock.OnStandby(ctx) { // a standby ends when the leader is lost
 			call, cancel := context.WithTimeout(ctx, newcomersWithin)
-			ask := roster.JoinedSince{Index: in.State.Machine.Applied()}
-			reply := roster.Newcomers{}
-			if err := in.Net.Call(call, from, &ask, &reply); err == nil {
-				in.Roster.Introduce(reply.Peers)
+			ask := roster.NewcomersRequest{Index: e.State.Machine.Applied()}
+			reply := roster.NewcomersReply{}
+			if err := e.Net.Call(call, from, &ask, &reply); err == nil {
+				e.Roster.Introduce(reply.Peers)
 			}
 			cancel()
 		}
@@ -61,15 +63,15 @@ func (in *Introductions) Run(ctx context.Context) error {
 
 // peerToAsk returns the peer to ask. It is a member by the facts, never a newcomer. It prefers the leader, to which
 // there is a link anyway. Even a former leader may have news: a learner may not know of the new leader yet.
-func (in *Introductions) peerToAsk() (who cluster.PeerID, ok bool) {
-	lead := in.State.Group.Status().Leader
-	if lead == in.Self {
+func (e *NewcomerExchange) peerToAsk() (who cluster.PeerID, ok bool) {
+	lead := e.State.Group.Status().Leader
+	if lead == e.Self {
 		return who, false
 	}
 	var others []cluster.PeerID
-	for _, id := range in.Roster.IDs() {
+	for _, id := range e.Roster.IDs() {
 		switch {
-		case id == in.Self || in.Net.Silent(id):
+		case id == e.Self || e.Net.Silent(id):
 		case id == lead:
 			return id, true
 		default:

@@ -21,7 +21,7 @@ const levelWithin = 20 * time.Second
 
 // AwaitNoStore returns when the log can record that a member stores nothing. It returns fault.Refused if another member
 // prevents that.
-func AwaitNoStore(ctx context.Context, l *roster.Levels) error {
+func AwaitNoStore(ctx context.Context, l *roster.LevelTracker) error {
 	if awaitLevel(ctx, l, level.Safety) || ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -30,7 +30,7 @@ func AwaitNoStore(ctx context.Context, l *roster.Levels) error {
 }
 
 // awaitLevel reports whether the cluster has a format level, or reaches it soon.
-func awaitLevel(ctx context.Context, l *roster.Levels, want uint32) bool {
+func awaitLevel(ctx context.Context, l *roster.LevelTracker, want uint32) bool {
 	older := func(p cluster.Peer) bool { return p.Seen == cluster.Alive && p.Level > 0 && p.Level < want }
 	for began := clock.Boot(); l.Now.Level() < want; {
 		if clock.Boot()-began >= levelWithin || slices.ContainsFunc(l.Roster.View().Peers, older) ||
@@ -41,6 +41,6 @@ func awaitLevel(ctx context.Context, l *roster.Levels, want uint32) bool {
 	return true
 }
 
-func heldBack(l *roster.Levels) string {
+func heldBack(l *roster.LevelTracker) string {
 	return cmp.Or(l.HeldBack(), "the leader has not noticed that yet")
 }

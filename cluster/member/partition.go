@@ -30,7 +30,7 @@ func missed(v cluster.View, silent func(cluster.PeerID) bool) (count uint64) {
 }
 
 // handOver gives the leadership to a voter that misses fewer members, if this peer cannot lead some member.
-func (l *Leader) handOver(ctx context.Context) error {
+func (l *LeaderDuties) handOver(ctx context.Context) error {
 	st := l.State.Group.Status()
 	if !st.Leading || st.Joint {
 		return nil
@@ -49,7 +49,7 @@ func (l *Leader) handOver(ctx context.Context) error {
 }
 
 // handTo decides whether to hand over, and to whom. It remembers for how long each member has been without this leader.
-func (l *Leader) handTo(st raft.Status, all map[cluster.PeerID]roster.Hints, silent func(cluster.PeerID) bool,
+func (l *LeaderDuties) handTo(st raft.Status, all map[cluster.PeerID]roster.PeerHints, silent func(cluster.PeerID) bool,
 	now time.Time) (to cluster.PeerID, ok bool) {
 	since := map[cluster.PeerID]time.Time{}
 	long := false

@@ -39,10 +39,10 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 			misses: map[byte]uint64{4: 2, 5: 2}},
 	} {
 		st := raft.Status{Self: pid(1), Leading: true, Voters: pids(5, 4, 3, 2, 1), Commit: 5000,
-			Match: map[cluster.PeerID]raft.MemberLog{}}
-		all := map[cluster.PeerID]roster.Hints{}
+			Match: map[cluster.PeerID]raft.ReplicaProgress{}}
+		all := map[cluster.PeerID]roster.PeerHints{}
 		for i := byte(1); i <= 5; i++ {
-			h := roster.Hints{Seen: cluster.Alive, NoLeader: slices.Contains(c.unled, i), Misses: c.misses[i]}
+			h := roster.PeerHints{Seen: cluster.Alive, NoLeader: slices.Contains(c.unled, i), Misses: c.misses[i]}
 			if slices.Contains(c.silent, i) {
 				h.Seen = cluster.Suspect
 			}
@@ -50,13 +50,13 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 				h.Seen = cluster.Dead
 			}
 			all[pid(i)] = h
-			st.Match[pid(i)] = raft.MemberLog{Match: 5000, Recent: h.Seen == cluster.Alive}
+			st.Match[pid(i)] = raft.ReplicaProgress{Match: 5000, Recent: h.Seen == cluster.Alive}
 			if slices.Contains(c.behind, i) {
-				st.Match[pid(i)] = raft.MemberLog{Match: 5000 - voters.LagMax - 1, Recent: true}
+				st.Match[pid(i)] = raft.ReplicaProgress{Match: 5000 - voters.LagMax - 1, Recent: true}
 			}
 		}
 		silent := func(id cluster.PeerID) bool { return slices.Contains(c.silent, id[0]) }
-		l := &Leader{}
+		l := &LeaderDuties{}
 		now := time.Unix(1, 0)
 		for _, at := range []time.Duration{0, handOverAfter - 1} {
 			if to, ok := l.handTo(st, all, silent, now.Add(at)); ok {
@@ -77,11 +77,12 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 // The leadership does not move back and forth, whatever the peers report about each other.
 func TestNoSecondHandOverAtOnce(t *testing.T) {
 	st := raft.Status{Self: pid(1), Leading: true, Voters: pids(3, 2, 1),
-		Match: map[cluster.PeerID]raft.MemberLog{pid(2): {Recent: true}}}
-	all := map[cluster.PeerID]roster.Hints{pid(2): {Seen: cluster.Alive}, pid(3): {Seen: cluster.Alive, NoLeader: true}}
+		Match: map[cluster.PeerID]raft.ReplicaProgress{pid(2): {Recent: true}}}
+	all := map[cluster.PeerID]roster.PeerHints{pid(2): {Seen: cluster.Alive},
+		pid(3): {Seen: cluster.Alive, NoLeader: true}}
 	silent := func(id cluster.PeerID) bool { return id == pid(3) }
 	now := time.Unix(1000, 0)
-	l := &Leader{handed: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
+	l := &LeaderDuties{handed: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
 	if to, ok := l.handTo(st, all, silent, now.Add(handAgain-1)); ok {
 		t.Errorf("handed over to %d", to[0])
 	}

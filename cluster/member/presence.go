@@ -25,8 +25,8 @@ import (
 	"dfs/net/peer"
 )
 
-// Presence publishes this peer's reports by gossip, and receives the reports of the other peers.
-type Presence struct {
+// PresenceReporter publishes this peer's reports by gossip, and receives the reports of the other peers.
+type PresenceReporter struct {
 	ID       cluster.PeerID
 	Version  string
 	Log      *slog.Logger
@@ -34,13 +34,13 @@ type Presence struct {
 	Data     *datadir.Dir
 	State    *statelog.Client
 	Roster   *roster.Roster
-	Location *roster.Location
+	Location *roster.OwnAddresses
 	Net      *peer.Net
 	Gossip   *gossip.Gossip
 	Pool     *pool.Pool
 	Started  *atomic.Bool // set when this peer serves
 
-	Measure func() roster.Hints         // the condition of block store, tasks and disk
+	Measure func() roster.PeerHints     // the condition of block store, tasks and disk
 	Trash   func() int64                // the room that the trash can give on this peer
 	Failed  func() error                // why the block store has stopped, or nil
 	Awaits  func() bool                 // whether a missing disk may soon be back, with its room
@@ -54,7 +54,7 @@ type Presence struct {
 
 // Run reports this peer's condition regularly to the others. It must never wait for the block store,
 // and not for long for the log, because everything that waits for these depends on presence.
-func (p *Presence) Run(ctx context.Context) error {
+func (p *PresenceReporter) Run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
 	for {
@@ -77,7 +77,7 @@ func (p *Presence) Run(ctx context.Context) error {
 }
 
 // publish reports this peer's condition to the others, and logs its changes.
-func (p *Presence) publish() {
+func (p *PresenceReporter) publish() {
 	awaits := p.Awaits() // before the measurement, which may lack a disk that is just coming back
 	own := p.Report()
 	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore && !awaits {
@@ -87,7 +87,7 @@ func (p *Presence) publish() {
 }
 
 // Report measures this peer's condition now, and gives it to the gossip and the roster.
-func (p *Presence) Report() roster.Hints {
+func (p *PresenceReporter) Report() roster.PeerHints {
 	p.updating.Lock()
 	defer p.updating.Unlock()
 	own := p.own()
@@ -127,7 +127,7 @@ func (p *Presence) Report() roster.Hints {
 }
 
 // own measures this peer's condition.
-func (p *Presence) own() roster.Hints {
+func (p *PresenceReporter) own() roster.PeerHints {
 	h := p.Measure()
 	h.Version = p.Version
 	h.Seen = cluster.Alive
@@ -139,13 +139,13 @@ func (p *Presence) own() roster.Hints {
 }
 
 // noLeader reports whether this peer does not reach the leader without a relay, or knows of none.
-func (p *Presence) noLeader() bool {
+func (p *PresenceReporter) noLeader() bool {
 	lead := p.State.Group.Status().Leader
 	return p.Started.Load() && lead != p.ID && (lead.IsZero() || roster.NotDirect(p.Net, lead))
 }
 
 // laggard returns gossip.Report.Laggard.
-func (p *Presence) laggard() uint64 {
+func (p *PresenceReporter) laggard() uint64 {
 	id := p.State.Group.Status().Laggard
 	if id.IsZero() || p.State.Machine.Level() < level.Everyday {
 		return 0
@@ -155,7 +155,7 @@ func (p *Presence) laggard() uint64 {
 
 // misses counts the members that others can hear and this peer cannot reach. Voters report the number, because they may
 // be asked to lead these members.
-func (p *Presence) misses() uint64 {
+func (p *PresenceReporter) misses() uint64 {
 	v := p.Roster.View()
 	self := v.Find(v.Self)
 	return missed(v, func(id cluster.PeerID) bool {
@@ -167,7 +167,7 @@ func (p *Presence) misses() uint64 {
 }
 
 // tellTrouble logs a problem of this peer when it begins and when it ends.
-func (p *Presence) tellTrouble(now string) {
+func (p *PresenceReporter) tellTrouble(now string) {
 	was := p.troubled
 	p.troubled, _, _ = strings.Cut(now, ":") // the details change all the time
 	switch kind := "disk"; {
@@ -182,7 +182,7 @@ func (p *Presence) tellTrouble(now string) {
 }
 
 // tellFull reports when this peer's room for data runs out, and when it has room again.
-func (p *Presence) tellFull(room, capacity int64) {
+func (p *PresenceReporter) tellFull(room, capacity int64) {
 	was := p.full
 	p.full = isFull(was, room, capacity)
 	switch {
@@ -197,7 +197,7 @@ func (p *Presence) tellFull(room, capacity int64) {
 }
 
 // trouble describes this peer's present problem, or returns "". free is the room on the disk of the state.
-func (p *Presence) trouble(free int64) string {
+func (p *PresenceReporter) trouble(free int64) string {
 	if err := p.Failed(); err != nil {
 		return "its block store has stopped: " + datadir.Cause(err)
 	}
@@ -211,22 +211,22 @@ func (p *Presence) trouble(free int64) string {
 }
 
 // Heard updates the roster from the newest reports.
-func (p *Presence) Heard() {
+func (p *PresenceReporter) Heard() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
 	p.hint(p.own())
 }
 
 // Refresh renews the hints that are old because of a standby or a start.
-func (p *Presence) Refresh(ctx context.Context) {
+func (p *PresenceReporter) Refresh(ctx context.Context) {
 	if p.Gossip.Refresh(ctx) {
 		p.Heard()
 	}
 }
 
 // hint updates the roster from the newest reports, and from this peer's own condition.
-func (p *Presence) hint(own roster.Hints) {
-	all := map[cluster.PeerID]roster.Hints{}
+func (p *PresenceReporter) hint(own roster.PeerHints) {
+	all := map[cluster.PeerID]roster.PeerHints{}
 	for id, h := range p.Gossip.Hints() {
 		if h.Report.Addr != "" && id != p.ID {
 			p.Roster.Found(id, h.Report.Addrs()...)
@@ -243,8 +243,9 @@ func (p *Presence) hint(own roster.Hints) {
 			h.Report.Reserve = 0
 		}
 
-		all[id] = roster.Hints{Seen: h.Seen, Stored: h.Report.Stored, Capacity: h.Report.Capacity, Load: h.Report.Load,
-			Bad: h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
+		all[id] = roster.PeerHints{Seen: h.Seen, Stored: h.Report.Stored, Capacity: h.Report.Capacity,
+			Load: h.Report.Load,
+			Bad:  h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
 			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
 			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
 			Version: h.Report.Version, Waits: h.Report.Waits, Unverified: h.Report.Unverified,

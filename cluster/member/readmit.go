@@ -19,40 +19,40 @@ const KindReadmit = wire.KindAdmin + 11
 // readmitServe is how long the leader tries to change the configuration for a request.
 const readmitServe = 10 * time.Second
 
-// Readmit asks the leader to admit this peer again, see cluster/raft/lost.go. nonce identifies this start: repeated
-// requests with the same nonce mean the same readmission.
-type Readmit struct{ Nonce uint64 }
+// ReadmitRequest asks the leader to admit this peer again, see cluster/raft/lost.go. nonce identifies this start:
+// repeated requests with the same nonce mean the same readmission.
+type ReadmitRequest struct{ Nonce uint64 }
 
-// Readmitted is the leader's answer.
-type Readmitted struct{ raft.Admission }
+// ReadmitReply is the leader's answer.
+type ReadmitReply struct{ raft.Readmission }
 
-func (*Readmit) Kind() wire.Kind             { return KindReadmit }
-func (m *Readmit) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *Readmit) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
-func (m *Readmit) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Nonce) }
+func (*ReadmitRequest) Kind() wire.Kind             { return KindReadmit }
+func (r *ReadmitRequest) Append(b []byte) []byte    { return wire.AppendFields(b, r.fields) }
+func (r *ReadmitRequest) Decode(b []byte) error     { return wire.ReadFields(b, r.fields) }
+func (r *ReadmitRequest) fields(f *wire.FieldCodec) { wire.Uints(f, &r.Nonce) }
 
-func (*Readmitted) Kind() wire.Kind          { return KindReadmit }
-func (m *Readmitted) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *Readmitted) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (*ReadmitReply) Kind() wire.Kind          { return KindReadmit }
+func (r *ReadmitReply) Append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
+func (r *ReadmitReply) Decode(b []byte) error  { return wire.ReadFields(b, r.fields) }
 
-func (m *Readmitted) fields(f *wire.FieldCodec) {
-	wire.Uints(f, &m.Index, &m.Term)
-	wire.Fixed(f, m.Leader[:])
+func (r *ReadmitReply) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &r.Index, &r.Term)
+	wire.Fixed(f, r.Leader[:])
 }
 
 // readmission is the leader's record of one peer: pending until the configuration is without the peer, then done.
 type readmission struct {
 	nonce uint64
 	done  bool
-	at    raft.Admission
+	at    raft.Readmission
 }
 
 // ServeReadmit answers once the peer is out of the configuration. Round removes it, and then adds it as a
 // learner.
-func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind,
+func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 	body wire.Body) (wire.Message,
 	error) {
-	var m Readmit
+	var m ReadmitRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.K
 			l.Log.Warn("readmitting a peer that has lost its log", "peer", from.Short())
 		}
 
-		var at raft.Admission
+		var at raft.Readmission
 		done := leading && r.done
 		if done {
 			at = r.at
@@ -83,7 +83,7 @@ func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.K
 		case !leading:
 			return nil, fault.New("readmit", fault.NotLeader, "%s does not lead", l.ID.ID().Short())
 		case done:
-			return &Readmitted{at}, nil
+			return &ReadmitReply{at}, nil
 		}
 		if !clock.Await(ctx, tick.C) {
 			return nil, fault.New("readmit", fault.Timeout, "the configuration could not be changed in time")
@@ -93,7 +93,7 @@ func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.K
 
 // unadmitted returns the members that must leave the configuration before they can be readmitted, and records which of
 // them have left.
-func (l *Leader) unadmitted(st raft.Status) (out []cluster.PeerID) {
+func (l *LeaderDuties) unadmitted(st raft.Status) (out []cluster.PeerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, r := range l.readmits {
@@ -103,7 +103,7 @@ func (l *Leader) unadmitted(st raft.Status) (out []cluster.PeerID) {
 			out = append(out, id)
 		default:
 			r.done = true
-			r.at = raft.Admission{Index: st.Applied, Term: st.Term, Leader: st.Self}
+			r.at = raft.Readmission{Index: st.Applied, Term: st.Term, Leader: st.Self}
 		}
 	}
 	return out

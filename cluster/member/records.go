@@ -21,8 +21,8 @@ import (
 
 const renewAgain = 10 * time.Second // pause after a failed renewal
 
-// Records keeps this peer's identity and its list of members up to date.
-type Records struct {
+// RecordUpdater keeps this peer's identity and its list of members up to date.
+type RecordUpdater struct {
 	ID     *identity.Identity
 	Log    *slog.Logger
 	Data   *datadir.Dir
@@ -34,7 +34,7 @@ type Records struct {
 }
 
 // Run keeps the records up to date until ctx ends.
-func (r *Records) Run(ctx context.Context) error {
+func (r *RecordUpdater) Run(ctx context.Context) error {
 	var next time.Time // time of the next attempt, after a failure
 	for range clock.Ticks(ctx, stage.CheckEvery) {
 		if err := r.Data.SavePeers(r.Roster); err != nil {
@@ -56,7 +56,7 @@ func (r *Records) Run(ctx context.Context) error {
 
 // RenewCertificate renews this peer's certificate when that is due. Every member can sign. So a peer that was off for
 // longer than its certificate lasts can return without help.
-func (r *Records) RenewCertificate() error {
+func (r *RecordUpdater) RenewCertificate() error {
 	const op = "renew certificate"
 	if !r.ID.Due() {
 		return nil
@@ -83,7 +83,7 @@ func (r *Records) RenewCertificate() error {
 }
 
 // EncryptLocalData begins to encrypt the data that only this peer reads, once the cluster has a data key.
-func (r *Records) EncryptLocalData() error {
+func (r *RecordUpdater) EncryptLocalData() error {
 	if r.Data.Cipher.On() {
 		r.Data.StateTried.Store(true) // below, or when the state was opened
 		return nil

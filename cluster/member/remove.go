@@ -143,7 +143,9 @@ func absentHolders(v cluster.View, lost []cluster.PeerID) (names []string) {
 
 // lackingDisk names another member's disk that is out of use while the maps still count its copies, or returns "". The
 // maps then do not show which data would be lost with the member id, so it must stay if it holds any.
-func lackingDisk(v cluster.View, hints map[cluster.PeerID]roster.Hints, id cluster.PeerID, all RemovalEffect) string {
+func lackingDisk(
+	v cluster.View, hints map[cluster.PeerID]roster.PeerHints, id cluster.PeerID, all RemovalEffect,
+) string {
 	for _, p := range v.Peers {
 		h := hints[p.ID]
 		if all.Held.Extents > 0 && p.ID != id && p.Seen != cluster.Dead && h.DiskTrouble != "" &&
@@ -156,7 +158,9 @@ func lackingDisk(v cluster.View, hints map[cluster.PeerID]roster.Hints, id clust
 
 // awaitsSurvey reports whether the member id holds data while another one still checks its store. That one may have
 // lost copies that the maps still count.
-func awaitsSurvey(v cluster.View, hints map[cluster.PeerID]roster.Hints, id cluster.PeerID, all RemovalEffect) bool {
+func awaitsSurvey(
+	v cluster.View, hints map[cluster.PeerID]roster.PeerHints, id cluster.PeerID, all RemovalEffect,
+) bool {
 	return all.Held.Extents > 0 && slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
 		return p.ID != id && p.Counts() && p.Seen != cluster.Dead && hints[p.ID].Surveying
 	})
@@ -259,14 +263,14 @@ var errLeaving = fault.New("change", fault.ReadOnly,
 // leaveStall is how long a leaving peer waits while nothing is copied, verified or healed.
 const leaveStall = time.Minute
 
-// standstill detects work that makes no progress. Its zero value is ready to use.
-type standstill struct {
+// stallDetector detects work that makes no progress. Its zero value is ready to use.
+type stallDetector struct {
 	left  uint64 // at the last look; it may grow, as by a snapshot
 	since time.Time
 }
 
 // over reports whether the remaining amount has not decreased for patience. 0 means no limit.
-func (s *standstill) over(now time.Time, left uint64, patience time.Duration) bool {
+func (s *stallDetector) over(now time.Time, left uint64, patience time.Duration) bool {
 	if s.since.IsZero() || left < s.left {
 		s.since = now
 	}
@@ -275,9 +279,9 @@ func (s *standstill) over(now time.Time, left uint64, patience time.Duration) bo
 }
 
 // stalled reports whether nothing was done with the data of a leaving member for patience.
-func (mb *Membership) stalled(ctx context.Context, id cluster.PeerID, s *standstill, patience time.Duration) bool {
+func (mb *Membership) stalled(ctx context.Context, id cluster.PeerID, s *stallDetector, patience time.Duration) bool {
 	if patience > 0 && mb.verifying(ctx, id) {
-		*s = standstill{}
+		*s = stallDetector{}
 	}
 
 	over := func() bool {
@@ -308,7 +312,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 
 	tick := time.NewTicker(stage.CheckEvery)
 	defer tick.Stop()
-	var slow standstill
+	var slow stallDetector
 	for {
 		m, ok, err := mb.Fact(id)
 		switch {
@@ -414,7 +418,7 @@ func (f leavingMember) over(now time.Time, acked uint64, owes bool) bool {
 }
 
 // leavers returns the Lost members that have finished. Dead members need not.
-func (l *Leader) leavers(now time.Time) (all []cluster.Peer) {
+func (l *LeaderDuties) leavers(now time.Time) (all []cluster.Peer) {
 	members := l.Roster.View()
 	lost := slices.DeleteFunc(members.Peers, func(p cluster.Peer) bool { return p.State != cluster.Lost })
 	dead := make([]bool, len(lost))
@@ -451,7 +455,7 @@ func (l *Leader) leavers(now time.Time) (all []cluster.Peer) {
 }
 
 // RemoveLeavers removes the Lost members on which nothing depends any more. Only the leader calls it.
-func (l *Leader) RemoveLeavers(ctx context.Context) error {
+func (l *LeaderDuties) RemoveLeavers(ctx context.Context) error {
 	leavers := l.leavers(time.Now())
 	if len(leavers) == 0 {
 		return nil
@@ -487,7 +491,7 @@ func (l *Leader) RemoveLeavers(ctx context.Context) error {
 }
 
 // leavesFor returns for how long this leader has known that a member is leaving.
-func (l *Leader) leavesFor(id cluster.PeerID, now time.Time) time.Duration {
+func (l *LeaderDuties) leavesFor(id cluster.PeerID, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return now.Sub(l.leavingMembers[id].since)

@@ -14,19 +14,19 @@ func TestNoRemovalWhileADiskIsAwaited(t *testing.T) {
 	v := cluster.NewView(nas, 1, []cluster.Peer{
 		{Member: cluster.Member{ID: nas, Name: "nas"}}, {Member: cluster.Member{ID: other}}})
 	for _, c := range []struct {
-		hints roster.Hints
+		hints roster.PeerHints
 		goes  cluster.PeerID
 		held  uint64
 		stays bool
 	}{
-		{roster.Hints{DiskTrouble: trouble, Surveying: true}, other, 1, true},
-		{roster.Hints{DiskTrouble: trouble, Bad: 1}, other, 1, true},
-		{roster.Hints{DiskTrouble: trouble}, other, 1, false}, // the maps are right again
-		{roster.Hints{DiskTrouble: trouble, Surveying: true}, other, 0, false},
-		{roster.Hints{DiskTrouble: trouble, Surveying: true}, nas, 1, false},
+		{roster.PeerHints{DiskTrouble: trouble, Surveying: true}, other, 1, true},
+		{roster.PeerHints{DiskTrouble: trouble, Bad: 1}, other, 1, true},
+		{roster.PeerHints{DiskTrouble: trouble}, other, 1, false}, // the maps are right again
+		{roster.PeerHints{DiskTrouble: trouble, Surveying: true}, other, 0, false},
+		{roster.PeerHints{DiskTrouble: trouble, Surveying: true}, nas, 1, false},
 	} {
-		got := lackingDisk(v, map[cluster.PeerID]roster.Hints{nas: c.hints}, c.goes,
-			RemovalEffect{Held: Amount{Extents: c.held}})
+		got := lackingDisk(v, map[cluster.PeerID]roster.PeerHints{nas: c.hints}, c.goes,
+			RemovalEffect{Held: DataAmount{Extents: c.held}})
 		if (got != "") != c.stays {
 			t.Errorf("%+v: %q", c, got)
 		}
@@ -48,7 +48,7 @@ func TestNoRemovalDuringASurvey(t *testing.T) {
 		if holds {
 			all.Held.Extents = 1
 		}
-		got := awaitsSurvey(v, map[cluster.PeerID]roster.Hints{started: {Surveying: surveying}}, goes, all)
+		got := awaitsSurvey(v, map[cluster.PeerID]roster.PeerHints{started: {Surveying: surveying}}, goes, all)
 		if got != (surveying && holds && !itself) {
 			t.Errorf("surveying %v, holds %v, itself %v: %v", surveying, holds, itself, got)
 		}

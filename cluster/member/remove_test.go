@@ -31,8 +31,8 @@ func TestFarewell(t *testing.T) {
 }
 
 func TestConditionsForLeaving(t *testing.T) {
-	none, some := RemovalEffect{}, RemovalEffect{Less: Amount{Extents: 1}}
-	lost := RemovalEffect{Only: Amount{Extents: 1}}
+	none, some := RemovalEffect{}, RemovalEffect{Less: DataAmount{Extents: 1}}
+	lost := RemovalEffect{Only: DataAmount{Extents: 1}}
 	for _, c := range []struct {
 		all, there RemovalEffect
 		waited     time.Duration
@@ -51,7 +51,7 @@ func TestConditionsForLeaving(t *testing.T) {
 }
 
 func TestAStall(t *testing.T) {
-	var s standstill
+	var s stallDetector
 	now := time.Unix(100, 0)
 	for i, c := range []struct {
 		after time.Duration

@@ -16,12 +16,12 @@ import (
 var errReader = fault.New("change", fault.ReadOnly, "this peer has the role reader")
 
 // Rank implements admin.Node.
-func (a *Admissions) Rank() (role string, admins []string) {
-	return a.Roster.Role().String(), roster.Roles{Roster: a.Roster}.Admins()
+func (a *Admitter) Rank() (role string, admins []string) {
+	return a.Roster.Role().String(), roster.RoleChecker{Roster: a.Roster}.Admins()
 }
 
 // SetRole implements admin.Node.
-func (a *Admissions) SetRole(ctx context.Context, ask admin.PeerRole) (admin.PeerRole, error) {
+func (a *Admitter) SetRole(ctx context.Context, ask admin.PeerRole) (admin.PeerRole, error) {
 	const op = "peer role"
 	role, err := cluster.ParseRole(ask.Role)
 	if err != nil {
@@ -79,7 +79,7 @@ func denied(err error) bool {
 }
 
 // agreedRoles returns an error while some member does not know roles.
-func (a *Admissions) agreedRoles(op string) error {
+func (a *Admitter) agreedRoles(op string) error {
 	if a.State.Machine.Level() >= level.Roles {
 		return nil
 	}

@@ -18,7 +18,7 @@ import (
 const tokenTTL = 24 * time.Hour
 
 // CreateToken implements admin.Node.
-func (a *Admissions) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin.Token, error) {
+func (a *Admitter) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin.Token, error) {
 	if err := a.State.CutOff.Err(); err != nil {
 		return admin.Token{}, err
 	}
@@ -48,7 +48,7 @@ func (a *Admissions) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin
 		stored.Uses = uint32(min(ask.Uses, anyUses/2))
 	}
 
-	if _, err := a.State.Propose(ctx, state.TokenCreate{Token: stored}); err != nil {
+	if _, err := a.State.Propose(ctx, state.CreateToken{Token: stored}); err != nil {
 		return admin.Token{}, err
 	}
 
@@ -59,7 +59,7 @@ func (a *Admissions) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin
 
 // reachableAddrs returns addresses for a joining machine: two of this peer, then one of each other member, then the
 // rest of this peer's. A token has room for three. Peers that others cannot dial come last.
-func (a *Admissions) reachableAddrs() []string {
+func (a *Admitter) reachableAddrs() []string {
 	own := a.Addresses.Own.Addrs()
 	var others, closed []string
 	for _, p := range a.Roster.View().Peers {
@@ -79,7 +79,7 @@ func (a *Admissions) reachableAddrs() []string {
 }
 
 // Tokens implements admin.Node.
-func (a *Admissions) Tokens(context.Context) (out []admin.Token, err error) {
+func (a *Admitter) Tokens(context.Context) (out []admin.Token, err error) {
 	err = a.State.Facts(func(v state.View) error {
 		all, err := v.Tokens()
 		for _, t := range all {
@@ -98,7 +98,7 @@ func tokenOf(t state.Token) admin.Token {
 }
 
 // RevokeToken implements admin.Node.
-func (a *Admissions) RevokeToken(ctx context.Context, id string) error {
+func (a *Admitter) RevokeToken(ctx context.Context, id string) error {
 	all, err := a.Tokens(ctx)
 	if err != nil {
 		return err
@@ -121,6 +121,6 @@ func (a *Admissions) RevokeToken(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	_, err = a.State.Propose(ctx, state.TokenRevoke{ID: state.TokenID(t)})
+	_, err = a.State.Propose(ctx, state.RevokeToken{ID: state.TokenID(t)})
 	return err
 }

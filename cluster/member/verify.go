@@ -16,16 +16,16 @@ import (
 	"dfs/net/fault"
 )
 
-// Verifier knows whether the copies that the maps name really exist.
-type Verifier interface {
+// CopyVerifier knows whether the copies that the maps name really exist.
+type CopyVerifier interface {
 	// Verified reports whether this peer has had all data of a leaving member verified on the remaining ones.
 	Verified(id cluster.PeerID) bool
 	// Standing asks a member. It returns fault.Unsupported until all peers are updated.
-	Standing(ctx context.Context, id cluster.PeerID) (Standing, error)
+	Standing(ctx context.Context, id cluster.PeerID) (StoreCondition, error)
 }
 
-// Standing is a member's answer about its store. Its hints say some of the same, but may be out of date.
-type Standing struct {
+// StoreCondition is a member's answer about its store. Its hints say some of the same, but may be out of date.
+type StoreCondition struct {
 	Surveying   bool   `json:"surveying"`
 	Bad         uint64 `json:"bad"`
 	Damaged     uint64 `json:"damaged"`
@@ -76,7 +76,7 @@ func (mb *Membership) copying(ctx context.Context) bool {
 
 // freshHints returns the members' hints, corrected by the answers of those that store data and can be asked.
 // unverified describes one of them whose answer has Unverified, or is "".
-func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]roster.Hints, unverified string) {
+func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]roster.PeerHints, unverified string) {
 	hints := maps.Clone(mb.Roster.AllHints())
 	var mu sync.Mutex // guards the results
 	var asking sync.WaitGroup
@@ -131,7 +131,7 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 }
 
 // unhealed names a living member with bad copies that an absent one might heal, or returns "".
-func unhealed(v cluster.View, hints map[cluster.PeerID]roster.Hints) string {
+func unhealed(v cluster.View, hints map[cluster.PeerID]roster.PeerHints) string {
 	for _, p := range v.Peers {
 		if h := hints[p.ID]; p.Seen != cluster.Dead && h.Bad > h.Damaged {
 			return p.Name + " has bad copies that are not healed yet"

@@ -11,12 +11,12 @@ import (
 
 // failingVerifier gets no answers.
 type failingVerifier struct {
-	Verifier
+	CopyVerifier
 	kind fault.Kind
 }
 
-func (v failingVerifier) Standing(context.Context, cluster.PeerID) (Standing, error) {
-	return Standing{}, fault.New("ask a peer", v.kind, "a test")
+func (v failingVerifier) Standing(context.Context, cluster.PeerID) (StoreCondition, error) {
+	return StoreCondition{}, fault.New("ask a peer", v.kind, "a test")
 }
 
 // Gossip may be late to tell of an unverified disk, so it cannot replace a member's answer.

@@ -14,7 +14,7 @@ import (
 )
 
 // setVoters makes the consensus configuration match the members. Package voters makes the decisions.
-func (l *Leader) setVoters(ctx context.Context) error {
+func (l *LeaderDuties) setVoters(ctx context.Context) error {
 	s, err := l.Absences.situation()
 	st := s.Log
 	if err != nil || !st.Leading || st.Joint {
@@ -58,7 +58,7 @@ func (l *Leader) setVoters(ctx context.Context) error {
 
 // leaveLeadToServer passes a witness's leadership to a voter that stores, because rewritten data goes through the
 // leader.
-func (l *Leader) leaveLeadToServer(ctx context.Context) error {
+func (l *LeaderDuties) leaveLeadToServer(ctx context.Context) error {
 	self, _ := l.Roster.Member(l.ID.ID())
 	if self.Vote != cluster.VoteYes || voters.StoresAtOnce(&self) || time.Since(l.handed) < handAgain {
 		return nil
@@ -87,7 +87,7 @@ func (l *Leader) leaveLeadToServer(ctx context.Context) error {
 
 // AwaitVote returns when the log can record a member's --vote. It returns fault.Refused if another member prevents
 // that.
-func AwaitVote(ctx context.Context, l *roster.Levels) error {
+func AwaitVote(ctx context.Context, l *roster.LevelTracker) error {
 	if awaitLevel(ctx, l, level.Homes) || ctx.Err() != nil {
 		return ctx.Err()
 	}

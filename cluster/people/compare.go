@@ -10,8 +10,8 @@ import (
 // firstFree is the first number for a person whose own is taken. It is far from those that new accounts get.
 const firstFree = 20000
 
-// Machine is a peer with its logins.
-type Machine struct {
+// MachineLogins is a peer with its logins.
+type MachineLogins struct {
 	Name string
 	Logins
 }
@@ -22,7 +22,7 @@ type Conflict struct {
 	Shared bool   `json:"shared"` // one number means two accounts
 
 	Peer   string `json:"peer,omitempty"`   // the machine of the account that Text names last
-	Former string `json:"former,omitempty"` // the other one is only in the Register, with this name
+	Former string `json:"former,omitempty"` // the other one is only in the NumberRegister, with this name
 }
 
 // Fix is a setting that a peer needs.
@@ -38,7 +38,7 @@ type Fix struct {
 
 // Compare returns the conflicts between machines, the worst first, and the settings that end all of them. Accounts are
 // the same if they have the same name. The people of reg keep their numbers, and then those of earlier machines.
-func (reg Register) Compare(machines []Machine) (conflicts []Conflict, fixes []Fix) {
+func (reg NumberRegister) Compare(machines []MachineLogins) (conflicts []Conflict, fixes []Fix) {
 	var split []Conflict
 	for _, k := range []Kind{User, Group} {
 		t := newTable(k, machines, reg)
@@ -68,7 +68,7 @@ func (a account) who() string {
 	return a.person + " (with the account " + a.Name + ")"
 }
 
-func accountsOf(k Kind, m Machine) (all []account) {
+func accountsOf(k Kind, m MachineLogins) (all []account) {
 	taken := map[string]bool{}
 	for _, l := range m.Of(k) {
 		taken[cmp.Or(l.Alias, l.Name)] = taken[cmp.Or(l.Alias, l.Name)] || l.Alias == ""
@@ -86,8 +86,8 @@ func accountsOf(k Kind, m Machine) (all []account) {
 	return all
 }
 
-// table gives each person one number, and each number one person.
-type table struct {
+// numberTable gives each person one number, and each number one person.
+type numberTable struct {
 	kind          Kind
 	accounts      [][]account // by machine
 	number        map[string]uint32
@@ -96,8 +96,8 @@ type table struct {
 	shared, split []Conflict
 }
 
-func newTable(k Kind, machines []Machine, reg Register) *table {
-	t := &table{kind: k, number: map[string]uint32{}, person: map[uint32]string{}, invented: map[string]bool{}}
+func newTable(k Kind, machines []MachineLogins, reg NumberRegister) *numberTable {
+	t := &numberTable{kind: k, number: map[string]uint32{}, person: map[uint32]string{}, invented: map[string]bool{}}
 	used := map[uint32]bool{}
 	for _, m := range machines {
 		t.accounts = append(t.accounts, accountsOf(k, m))
@@ -129,7 +129,7 @@ func newTable(k Kind, machines []Machine, reg Register) *table {
 	return t
 }
 
-func (t *table) findConflicts(all []account) {
+func (t *numberTable) findConflicts(all []account) {
 	byNumber := map[uint32]account{}
 	byPerson := map[string]account{}
 	for _, a := range all {
@@ -149,7 +149,7 @@ func (t *table) findConflicts(all []account) {
 }
 
 // remember enters the people of reg, and adds the conflicts with those who have no account.
-func (t *table) remember(reg Register, all []account) {
+func (t *numberTable) remember(reg NumberRegister, all []account) {
 	for _, r := range reg {
 		if r.Kind == t.kind && r.Name != "" {
 			t.person[r.Number] = r.Name
@@ -179,7 +179,7 @@ func (t *table) remember(reg Register, all []account) {
 
 // fix returns the setting that gives the accounts of m their numbers. It names all that need another number than their
 // own, because Parse might give the displaced ones the number of a third person.
-func (t *table) fix(m Machine, accounts []account) (_ Fix, needed bool) {
+func (t *numberTable) fix(m MachineLogins, accounts []account) (_ Fix, needed bool) {
 	var apart, same, guesses []string
 	for _, a := range accounts {
 		p := Pair{a.Here, t.number[a.person], a.Alias}

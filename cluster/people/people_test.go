@@ -45,13 +45,13 @@ func TestBadMaps(t *testing.T) {
 }
 
 // machine has users with the numbers from 1000 on. The pairs may have their names.
-func machine(t *testing.T, name, pairs string, users ...string) Machine {
+func machine(t *testing.T, name, pairs string, users ...string) MachineLogins {
 	file := ""
 	for i, user := range users {
 		file += fmt.Sprintf("%s:x:%d:100::/:/bin/sh\n", user, 1000+i)
 		pairs = strings.ReplaceAll(pairs, user+"=", fmt.Sprint(1000+i, "="))
 	}
-	return Machine{name, Logins{Users: parse(t, pairs).logins(file, func(int) bool { return true })}.Checked()}
+	return MachineLogins{name, Logins{Users: parse(t, pairs).logins(file, func(int) bool { return true })}.Checked()}
 }
 
 func TestAdvice(t *testing.T) {
@@ -65,7 +65,7 @@ func TestAdvice(t *testing.T) {
 		{"eve=ann:1000", "eve ann", "eve=20000,ann=1000"},
 		{"ann=5", "ann", "off"},
 	} {
-		conflicts, fixes := Register{}.Compare([]Machine{machine(t, "desktop", "", "ann", "bob"),
+		conflicts, fixes := NumberRegister{}.Compare([]MachineLogins{machine(t, "desktop", "", "ann", "bob"),
 			machine(t, "laptop", c.pairs, strings.Fields(c.users)...)})
 		got := ""
 		for _, f := range fixes {
@@ -80,7 +80,7 @@ func TestAdvice(t *testing.T) {
 func TestAdviceEndsAllConflicts(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
-		var machines []Machine
+		var machines []MachineLogins
 		var users [][]string
 		for _, name := range []string{"a", "b", "c", "d"} {
 			all := []string{"ann", "bob", "cy", "di", "eve"}
@@ -90,7 +90,7 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 			users = append(users, all)
 			machines = append(machines, machine(t, name, pair, all...))
 		}
-		reg := Register{}.Learn(machines[:r.IntN(5)], time.Time{})
+		reg := NumberRegister{}.Learn(machines[:r.IntN(5)], time.Time{})
 		_, fixes := reg.Compare(machines)
 		for _, f := range fixes {
 			i := int(f.Peer[0] - 'a')
@@ -115,11 +115,11 @@ func TestOtherPeersCannotWriteTheAdvice(t *testing.T) {
 
 func TestConflictsNameThePersonOfAnAccount(t *testing.T) {
 	desk, lap := machine(t, "desk", "ann=pi:1000", "ann"), machine(t, "lap", "", "ann")
-	for want, machines := range map[string][]Machine{
+	for want, machines := range map[string][]MachineLogins{
 		"user 1000 is pi (with the account ann) on desk and ann on lap": {desk, lap},
 		"user 1000 was ann and is pi (with the account ann) on desk":    {desk},
 	} {
-		conflicts, _ := Register{{Kind: User, Number: 1000, Name: "ann"}}.Compare(machines)
+		conflicts, _ := NumberRegister{{Kind: User, Number: 1000, Name: "ann"}}.Compare(machines)
 		if len(conflicts) != 1 || conflicts[0].Text != want {
 			t.Errorf("%+v, want %q", conflicts, want)
 		}

@@ -10,8 +10,8 @@ import (
 
 const recordsMax = 2 * loginsMax
 
-// Record says whose files have a number of the drive.
-type Record struct {
+// NumberRecord says whose files have a number of the drive.
+type NumberRecord struct {
 	Kind    Kind   `json:"kind"`
 	Number  uint32 `json:"number"`
 	Name    string `json:"name"`              // "": the number is free again
@@ -19,16 +19,16 @@ type Record struct {
 	Since   int64  `json:"since"`             // Unix seconds
 }
 
-func compareNumbers(a, b Record) int {
+func compareNumbers(a, b NumberRecord) int {
 	return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Number, b.Number))
 }
 
-func (r Record) valid() bool {
+func (r NumberRecord) valid() bool {
 	return (r.Kind == User || r.Kind == Group) && mappable(r.Number) && (r.Name == "" || plainName(r.Name))
 }
 
 // Account returns the name that the person has on a machine, or "" if no account there has both name and number.
-func (r Record) Account(m Machine) string {
+func (r NumberRecord) Account(m MachineLogins) string {
 	for _, a := range accountsOf(r.Kind, m) {
 		if a.person == r.Name && a.Drive == r.Number {
 			return a.Name
@@ -38,25 +38,25 @@ func (r Record) Account(m Machine) string {
 }
 
 // Former reports whether none of the machines has the person's Account.
-func (r Record) Former(machines []Machine) bool {
-	return !slices.ContainsFunc(machines, func(m Machine) bool { return r.Account(m) != "" })
+func (r NumberRecord) Former(machines []MachineLogins) bool {
+	return !slices.ContainsFunc(machines, func(m MachineLogins) bool { return r.Account(m) != "" })
 }
 
-// Register has the present and former people and groups of a drive: one record for each number, users first, in
+// NumberRegister has the present and former people and groups of a drive: one record for each number, users first, in
 // ascending order. Its methods leave it unchanged.
-type Register []Record
+type NumberRegister []NumberRecord
 
 // Merge returns the valid records of both. For one number, the higher version wins, and then the earlier record. So
 // peers reach the same result in any order.
-func (reg Register) Merge(other Register) Register {
-	all := slices.DeleteFunc(slices.Concat(reg, other), func(r Record) bool { return !r.valid() })
-	slices.SortFunc(all, func(a, b Record) int {
+func (reg NumberRegister) Merge(other NumberRegister) NumberRegister {
+	all := slices.DeleteFunc(slices.Concat(reg, other), func(r NumberRecord) bool { return !r.valid() })
+	slices.SortFunc(all, func(a, b NumberRecord) int {
 		return cmp.Or(compareNumbers(a, b), cmp.Compare(b.Version, a.Version), cmp.Compare(a.Since, b.Since),
 			cmp.Compare(a.Name, b.Name))
 	})
-	all = slices.CompactFunc(all, func(a, b Record) bool { return compareNumbers(a, b) == 0 })
+	all = slices.CompactFunc(all, func(a, b NumberRecord) bool { return compareNumbers(a, b) == 0 })
 	if len(all) > recordsMax { // new accounts must not push out former people
-		slices.SortStableFunc(all, func(a, b Record) int { return cmp.Compare(a.Since, b.Since) })
+		slices.SortStableFunc(all, func(a, b NumberRecord) int { return cmp.Compare(a.Since, b.Since) })
 		all = all[:recordsMax]
 		slices.SortFunc(all, compareNumbers)
 	}
@@ -65,8 +65,8 @@ func (reg Register) Merge(other Register) Register {
 
 // Add gives a number to a name, unless one of them is invalid. It returns fault.Conflict if the number has another
 // name, and fault.Quota if the register is full. After an error, the result is reg.
-func (reg Register) Add(k Kind, name string, number uint32, now time.Time) (Register, error) {
-	r := Record{Kind: k, Number: number, Name: name, Since: now.Unix()}
+func (reg NumberRegister) Add(k Kind, name string, number uint32, now time.Time) (NumberRegister, error) {
+	r := NumberRecord{Kind: k, Number: number, Name: name, Since: now.Unix()}
 	switch i, found := slices.BinarySearchFunc(reg, r, compareNumbers); {
 	case name == "", !r.valid(), found && reg[i].Name == name:
 		return reg, nil
@@ -77,15 +77,15 @@ func (reg Register) Add(k Kind, name string, number uint32, now time.Time) (Regi
 	case len(reg) >= recordsMax:
 		return reg, fault.New("people", fault.Quota, "the drive remembers %d numbers", len(reg))
 	}
-	return reg.Merge(Register{r}), nil
+	return reg.Merge(NumberRegister{r}), nil
 }
 
 // Learn adds the accounts whose name and number are both new, those of earlier machines first.
-func (reg Register) Learn(machines []Machine, now time.Time) Register {
+func (reg NumberRegister) Learn(machines []MachineLogins, now time.Time) NumberRegister {
 	for _, k := range []Kind{User, Group} {
 		for _, m := range machines {
 			for _, a := range accountsOf(k, m) {
-				if !slices.ContainsFunc(reg, func(r Record) bool { return r.Name == a.person && r.Kind == k }) {
+				if !slices.ContainsFunc(reg, func(r NumberRecord) bool { return r.Name == a.person && r.Kind == k }) {
 					reg, _ = reg.Add(k, a.person, a.Drive, now) // Compare reports a conflict
 				}
 			}
@@ -95,14 +95,14 @@ func (reg Register) Learn(machines []Machine, now time.Time) Register {
 }
 
 // Forget frees the numbers of the former user and the former group with a name.
-func (reg Register) Forget(name string, machines []Machine) (Register, error) {
-	var freed Register
+func (reg NumberRegister) Forget(name string, machines []MachineLogins) (NumberRegister, error) {
+	var freed NumberRegister
 	err := fault.New("people", fault.NotExist, "the drive knows nobody called %q", name)
 	for _, r := range reg {
 		if r.Name != name || name == "" {
 			continue
 		}
-		if i := slices.IndexFunc(machines, func(m Machine) bool { return r.Account(m) != "" }); i >= 0 {
+		if i := slices.IndexFunc(machines, func(m MachineLogins) bool { return r.Account(m) != "" }); i >= 0 {
 			err = fault.New("people", fault.Refused, "%s still has the %s %s", machines[i].Name, r.Kind,
 				r.Account(machines[i]))
 			continue

@@ -11,7 +11,7 @@ import (
 )
 
 func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
-	before := Register{}.Learn([]Machine{machine(t, "server", "", "ann", "carl")}, time.Unix(1, 0))
+	before := NumberRegister{}.Learn([]MachineLogins{machine(t, "server", "", "ann", "carl")}, time.Unix(1, 0))
 	for _, c := range []struct{ pairs, server, laptop, conflict, fix string }{
 		{"", "ann", "ann", "", ""},
 		{"", "ann dave", "ann", "user 1001 was carl and is dave on server", "server dave=20000 dave=carl:1001"},
@@ -22,7 +22,7 @@ func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
 		{"", "ann dfs-1001 dave", "ann", "", ""},
 		{"", "ann dfs-1001 carl", "ann", "user carl was 1001 and is 1002 on server", "server carl=1001 "},
 	} {
-		now := []Machine{machine(t, "server", c.pairs, strings.Fields(c.server)...),
+		now := []MachineLogins{machine(t, "server", c.pairs, strings.Fields(c.server)...),
 			machine(t, "laptop", "", strings.Fields(c.laptop)...)}
 		conflicts, fixes := before.Learn(now, time.Unix(2, 0)).Compare(now)
 		var conflict, fix string
@@ -39,17 +39,17 @@ func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
 }
 
 func TestOnlyForgettingReplacesAName(t *testing.T) {
-	then := []Machine{machine(t, "a", "", "carl")}
-	now := []Machine{machine(t, "a", "", "bea")}
-	old := Register{}.Learn(then, time.Unix(1, 0))
-	wins := func(a, b Register) {
+	then := []MachineLogins{machine(t, "a", "", "carl")}
+	now := []MachineLogins{machine(t, "a", "", "bea")}
+	old := NumberRegister{}.Learn(then, time.Unix(1, 0))
+	wins := func(a, b NumberRegister) {
 		t.Helper()
 		if !slices.Equal(a.Merge(b), a) || !slices.Equal(b.Merge(a), a) {
 			t.Errorf("%v does not win over %v", a, b)
 		}
 	}
-	wins(old, Register{}.Learn(now, time.Unix(2, 0)))
-	wins(old, Register{{Kind: User, Number: 1000, Name: "a;b", Version: 1}})
+	wins(old, NumberRegister{}.Learn(now, time.Unix(2, 0)))
+	wins(old, NumberRegister{{Kind: User, Number: 1000, Name: "a;b", Version: 1}})
 	if _, err := old.Add(User, "bea", 1000, time.Time{}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("a taken number: %v", err)
 	}

@@ -33,10 +33,10 @@ func flushDue(log, state int64, keep uint64) bool {
 	return log > most
 }
 
-// balance decides on the leader which followers get a snapshot instead of the log, because that is less work. It
+// catchUpChooser decides on the leader which followers get a snapshot instead of the log, because that is less work. It
 // considers only a follower whose position in the log is still being probed. A follower that already accepts entries
 // continues with them, however far behind it is. Otherwise a busy log could send it one snapshot after another.
-type balance struct {
+type catchUpChooser struct {
 	log   *wal.Log
 	state int64             // size of the state in bytes
 	least int64             // fixed cost of a snapshot
@@ -45,37 +45,37 @@ type balance struct {
 	sent  map[uint64]uint64 // followers installing a snapshot, with the index of the first one they were sent
 }
 
-func newBalance(log *wal.Log, least int64) balance {
+func newBalance(log *wal.Log, least int64) catchUpChooser {
 	least = cmp.Or(least, stateWeight)
-	return balance{log: log, least: least, match: map[uint64]uint64{}, owed: map[uint64]uint64{},
+	return catchUpChooser{log: log, least: least, match: map[uint64]uint64{}, owed: map[uint64]uint64{},
 		sent: map[uint64]uint64{}}
 }
 
 // breakEven returns the index after which the log is cheaper for a follower than a snapshot.
-func (b *balance) breakEven() uint64 { return b.log.Within(b.state+b.least, entryWeight) }
+func (c *catchUpChooser) breakEven() uint64 { return c.log.Within(c.state+c.least, entryWeight) }
 
 // reset clears the state of an earlier term.
-func (b *balance) reset() {
-	clear(b.match)
-	clear(b.owed)
-	clear(b.sent)
+func (c *catchUpChooser) reset() {
+	clear(c.match)
+	clear(c.owed)
+	clear(c.sent)
 }
 
 // first returns the first log entry that the follower which sent m may see, or 0 for no restriction. The argument
 // applied is the newest entry that a snapshot can contain.
-func (b *balance) first(node *etcd.RawNode, m *pb.Message, applied uint64) uint64 {
+func (c *catchUpChooser) first(node *etcd.RawNode, m *pb.Message, applied uint64) uint64 {
 	id := m.GetFrom()
 	refused := m.GetReject()
 	if m.GetType() == pb.MsgAppResp && !refused {
-		b.match[id] = max(b.match[id], m.GetIndex())
-		if m.GetIndex() >= b.sent[id] {
-			delete(b.sent, id)
+		c.match[id] = max(c.match[id], m.GetIndex())
+		if m.GetIndex() >= c.sent[id] {
+			delete(c.sent, id)
 		}
 		return 0
 	}
 
-	first := min(b.breakEven(), applied) + 1
-	if !refused && b.match[id]+1 >= first {
+	first := min(c.breakEven(), applied) + 1
+	if !refused && c.match[id]+1 >= first {
 		return 0
 	}
 
@@ -86,11 +86,11 @@ func (b *balance) first(node *etcd.RawNode, m *pb.Message, applied uint64) uint6
 		}
 	})
 	if pr.State == tracker.StateSnapshot || (pr.State == tracker.StateReplicate && !refused) {
-		delete(b.owed, id)
+		delete(c.owed, id)
 		return 0
 	}
 
-	if owed := b.owed[id]; owed != 0 {
+	if owed := c.owed[id]; owed != 0 {
 		return owed
 	}
 
@@ -102,31 +102,31 @@ func (b *balance) first(node *etcd.RawNode, m *pb.Message, applied uint64) uint6
 		return 0
 	}
 
-	b.owed[id] = first
+	c.owed[id] = first
 	return first
 }
 
 // withholds records outgoing messages. It reports whether m carries log entries for a follower that will get a
 // snapshot instead. The core treats such a message as lost.
-func (b *balance) withholds(m *pb.Message) bool {
+func (c *catchUpChooser) withholds(m *pb.Message) bool {
 	id := m.GetTo()
 	switch m.GetType() {
 	case pb.MsgApp:
-		return m.GetIndex()+1 < b.owed[id]
+		return m.GetIndex()+1 < c.owed[id]
 	case pb.MsgSnap:
-		delete(b.owed, id)
-		if b.sent[id] == 0 {
-			b.sent[id] = m.GetSnapshot().GetMetadata().GetIndex()
+		delete(c.owed, id)
+		if c.sent[id] == 0 {
+			c.sent[id] = m.GetSnapshot().GetMetadata().GetIndex()
 		}
 	}
 	return false
 }
 
 // forget removes silent followers. They are assessed again when they return.
-func (b *balance) forget(answers func(id uint64) bool) {
+func (c *catchUpChooser) forget(answers func(id uint64) bool) {
 	silent := func(id, _ uint64) bool { return !answers(id) }
-	maps.DeleteFunc(b.owed, silent)
-	maps.DeleteFunc(b.sent, silent)
+	maps.DeleteFunc(c.owed, silent)
+	maps.DeleteFunc(c.sent, silent)
 }
 
 // StateSize tells the core the approximate size of a snapshot in bytes.

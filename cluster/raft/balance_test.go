@@ -35,7 +35,7 @@ func TestJoiningPeerGetsCheaperSnapshot(t *testing.T) {
 			t.Fatalf("the log begins at %d: a snapshot would be needed anyway", first)
 		}
 		time.Sleep(10 * time.Second) // the leader learns the size of its state
-		var seen raft.CatchUp
+		var seen raft.CatchUpProgress
 		r.machine.restored = func() { seen = r.Status().CatchUp }
 		c.members(1)
 		c.propose(10)

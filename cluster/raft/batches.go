@@ -26,30 +26,30 @@ const (
 	wakeGap = 2 * time.Millisecond
 )
 
-// sleepers is the leader's record of the peers without a lease, for one term.
-type sleepers struct {
-	all    map[uint64]*sleeper
+// idlePeers is the leader's record of the peers without a lease, for one term.
+type idlePeers struct {
+	all    map[uint64]*idlePeer
 	urgent uint64        // the newest entry that no peer may learn late
 	waking time.Duration // until this time a mount may be waiting for its first grant after a rest
 }
 
-// sleeper is a peer whose last report asked for no lease.
-type sleeper struct {
+// idlePeer is a peer whose last report asked for no lease.
+type idlePeer struct {
 	reported time.Duration
-	batches  bool          // see lease.Report.Batches
+	batches  bool          // see lease.HolderReport.Batches
 	prompt   time.Duration // until this time it waits for something, and its messages are not held
 	beaten   time.Duration // its last heartbeat
 	told     uint64        // it was sent the entries up to this index, and their commit
 	reads    uint64        // the index of its newest read
 
-	standby, eager bool          // see lease.Report
+	standby, eager bool          // see lease.HolderReport
 	seen           uint64        // it has reported on the entries up to this index
 	asked          uint64        // see AskForReports
 	askedAt        time.Duration // since then seen is below asked
 }
 
 // noteRest records at the leader whether a peer rests.
-func (c *Core) noteRest(from cluster.PeerID, r lease.Report) {
+func (c *Core) noteRest(from cluster.PeerID, r lease.HolderReport) {
 	id := from.Raft()
 	s := c.sleepers.all[id]
 	if s != nil && ((s.batches && !r.Batches) || (s.standby && !r.Standby)) {
@@ -65,7 +65,7 @@ func (c *Core) noteRest(from cluster.PeerID, r lease.Report) {
 		c.sleepers.waking = c.now + lease.Length
 		return
 	case s == nil:
-		s = &sleeper{}
+		s = &idlePeer{}
 		c.sleepers.all[id] = s
 	}
 
@@ -86,7 +86,7 @@ func (c *Core) rouse(id cluster.PeerID) {
 
 // dormant returns the record of a learner that needs few messages now, or nil. While the members change, the leader
 // must know at each moment which peers answer.
-func (c *Core) dormant(id uint64) *sleeper {
+func (c *Core) dormant(id uint64) *idlePeer {
 	s := c.sleepers.all[id]
 	if s == nil || !s.batches || c.change != nil || !c.learns(id) ||
 		c.now-s.reported >= restSilence+extraSilence(s.standby) {
@@ -138,7 +138,7 @@ func (c *Core) sendToSleeper(to cluster.PeerID, m *pb.Message) (done bool) {
 			return true
 		}
 		if dormant && s.standby { // the answer to its next report may be a whole period later
-			c.delayedFor(to).release = &lease.Release{Released: c.holder.Released()}
+			c.delayedFor(to).release = &lease.ReleaseNotice{Released: c.holder.Released()}
 		}
 		s.beaten = c.now
 	case pb.MsgReadIndexResp:

@@ -19,8 +19,8 @@ const (
 	busyLag   = 64              // maximum entries that the next leader may lack
 )
 
-// busiest decides when the leadership moves, and to whom. The zero value is ready for use.
-type busiest struct {
+// busiestTracker decides when the leadership moves, and to whom. The zero value is ready for use.
+type busiestTracker struct {
 	term   uint64
 	since  time.Duration             // begin of the term, as far as look knows
 	counts map[cluster.PeerID]uint64 // proposals at the last look
@@ -28,9 +28,11 @@ type busiest struct {
 
 // look compares the proposals since the last look. It returns the peer that should lead instead of this one. The given
 // function reports whether a peer is fit to lead.
-func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bool) (to cluster.PeerID, ok bool) {
+func (b *busiestTracker) look(
+	now time.Duration, st Status, may func(cluster.PeerID) bool,
+) (to cluster.PeerID, ok bool) {
 	if !st.Leading {
-		*b = busiest{}
+		*b = busiestTracker{}
 		return to, false
 	}
 
@@ -70,7 +72,7 @@ func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bo
 // FollowBusiest hands the leadership to the peer that proposes most, until ctx ends. The given function reports whether
 // a peer is fit to lead.
 func (g *Group) FollowBusiest(ctx context.Context, may func(cluster.PeerID) bool) error {
-	var b busiest
+	var b busiestTracker
 	for clock.Sleep(ctx, busyEvery) {
 		to, ok := b.look(g.o.Now(), g.Status(), may)
 		if !ok {

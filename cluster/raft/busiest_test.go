@@ -34,7 +34,7 @@ func TestWhoShouldLead(t *testing.T) {
 		{name: "the voters change", proposed: [5]uint64{0, 100}, joint: true},
 	} {
 		st := Status{Self: id(1), Leading: true, Term: 7, Commit: 5000,
-			Voters: []cluster.PeerID{id(1), id(2), id(3)}, Match: map[cluster.PeerID]MemberLog{}}
+			Voters: []cluster.PeerID{id(1), id(2), id(3)}, Match: map[cluster.PeerID]ReplicaProgress{}}
 		counts := func(times uint64) {
 			st.Proposed = map[cluster.PeerID]uint64{}
 			for i, n := range c.proposed {
@@ -42,20 +42,20 @@ func TestWhoShouldLead(t *testing.T) {
 			}
 		}
 		for i := range byte(4) {
-			st.Match[id(i+1)] = MemberLog{Match: 5000, Recent: true}
+			st.Match[id(i+1)] = ReplicaProgress{Match: 5000, Recent: true}
 		}
 		if c.behind {
-			st.Match[id(2)] = MemberLog{Match: 5000 - busyLag - 1, Recent: true}
+			st.Match[id(2)] = ReplicaProgress{Match: 5000 - busyLag - 1, Recent: true}
 		}
 		if c.silent {
-			st.Match[id(2)] = MemberLog{Match: 5000}
+			st.Match[id(2)] = ReplicaProgress{Match: 5000}
 		}
 		st.Joint = c.joint
 		if c.after == 0 {
 			c.after = busyStay
 		}
 		may := func(p cluster.PeerID) bool { return p != id(c.unfit) }
-		var b busiest
+		var b busiestTracker
 		counts(0)
 		if to, ok := b.look(time.Hour, st, may); ok {
 			t.Errorf("%s: %d leads at once", c.name, to[0])

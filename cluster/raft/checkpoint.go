@@ -27,7 +27,7 @@ func checkpointDue(log, state int64, keep uint64) bool {
 
 // holdForCheckpoint limits a compaction to the machine's checkpoint, and asks for a new one if that is due. plain says
 // that the log has entries which must go because they are not encrypted.
-func (g *Group) holdForCheckpoint(c *compaction, plain bool) {
+func (g *Group) holdForCheckpoint(c *compactionJob, plain bool) {
 	m, ok := g.o.Machine.(Checkpointer)
 	if !ok {
 		return

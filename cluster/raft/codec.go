@@ -78,22 +78,22 @@ func readLimit(r *wire.Reader) time.Duration {
 	return time.Duration(min(r.Uint(), uint64(lease.Longest)))
 }
 
-// forward carries proposals to the leader.
-type forward struct{ ps []Proposal }
+// forwardedProposals carries proposals to the leader.
+type forwardedProposals struct{ ps []Proposal }
 
-func (*forward) Kind() wire.Kind          { return kindForward }
-func (m *forward) Append(b []byte) []byte { return appendProposals(b, m.ps) }
-func (m *forward) Decode(b []byte) (err error) {
+func (*forwardedProposals) Kind() wire.Kind          { return kindForward }
+func (m *forwardedProposals) Append(b []byte) []byte { return appendProposals(b, m.ps) }
+func (m *forwardedProposals) Decode(b []byte) (err error) {
 	m.ps, err = readProposals(b)
 	return err
 }
 
-// message carries one message of the consensus library.
-type message struct{ m *pb.Message }
+// libraryMessage carries one message of the consensus library.
+type libraryMessage struct{ m *pb.Message }
 
-func (*message) Kind() wire.Kind { return kindRaft }
+func (*libraryMessage) Kind() wire.Kind { return kindRaft }
 
-func (m *message) Append(b []byte) []byte {
+func (m *libraryMessage) Append(b []byte) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.m)
 	if err != nil {
 		panic(err) // unreachable: the message has no required fields and no invalid text
@@ -101,7 +101,7 @@ func (m *message) Append(b []byte) []byte {
 	return b
 }
 
-func (m *message) Decode(b []byte) error {
+func (m *libraryMessage) Decode(b []byte) error {
 	m.m = &pb.Message{}
 	if len(b) > messageMax {
 		return fault.New("raft message", fault.TooBig, "%d bytes", len(b))
@@ -122,15 +122,15 @@ var sentToPeers = map[pb.MessageType]bool{
 	pb.MsgTimeoutNow: true, pb.MsgReadIndex: true, pb.MsgReadIndexResp: true,
 }
 
-// config is the set of voters and learners as of one index. The consensus library knows peers only by number; config
-// also keeps their full identities.
-type config struct {
+// groupConfig is the set of voters and learners as of one index. The consensus library knows peers only by number;
+// config also keeps their full identities.
+type groupConfig struct {
 	state *pb.ConfState
 	peers []cluster.PeerID // sorted
 	limit time.Duration    // no lease is longer than this, or than lease.Length
 }
 
-func (c config) append(b []byte) []byte {
+func (c groupConfig) append(b []byte) []byte {
 	state, err := proto.MarshalOptions{Deterministic: true}.Marshal(c.state)
 	if err != nil {
 		panic(err)
@@ -142,8 +142,8 @@ func (c config) append(b []byte) []byte {
 	return b
 }
 
-func readConfig(b []byte) (config, error) {
-	c := config{state: &pb.ConfState{}}
+func readConfig(b []byte) (groupConfig, error) {
+	c := groupConfig{state: &pb.ConfState{}}
 	if len(b) == 0 {
 		return c, nil
 	}

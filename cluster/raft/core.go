@@ -51,15 +51,15 @@ type Core struct {
 	id   uint64
 	node *etcd.RawNode
 	log  *wal.Log
-	view *view
+	view *libraryStorage
 	now  time.Duration
 
-	conf    config
+	conf    groupConfig
 	applied uint64
 	confAt  uint64 // the newest applied entry that changed conf, or the index at which conf was loaded
 	names   map[uint64]cluster.PeerID
 
-	changes    unsavedChanges
+	changes    unsavedConfChanges
 	handedConf uint64 // the newest change of conf that was handed out for applying
 
 	leader    cluster.PeerID // zero: no known leader
@@ -69,16 +69,16 @@ type Core struct {
 	commit    uint64
 
 	holder          *lease.Holder
-	table           *lease.Table  // the leases of all peers; nil unless this peer leads
-	leaseRoundBegan time.Duration // start of the last lease round
+	table           *lease.HolderTable // the leases of all peers; nil unless this peer leads
+	leaseRoundBegan time.Duration      // start of the last lease round
 	// when the next lease round begins; 0: no renewal waits for one
 	nextLeaseRound time.Duration
 	removed        time.Duration // time of the last removal of a peer: it may still hold a lease
-	kernelAcked    lease.Seen
+	kernelAcked    lease.IndexSet
 	note           []byte
 	emptyEntries   []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
 
-	window []*pending // this peer's proposals, by Seq
+	window []*pendingProposal // this peer's proposals, by Seq
 	seq    uint64
 	queue  []Proposal // at the leader
 	// at the leader: proposals in queue, or in the log and not yet applied
@@ -93,42 +93,42 @@ type Core struct {
 	// at the leader: number of proposals that each peer has made in this term
 	proposed  map[cluster.PeerID]uint64
 	soloEntry uint64 // at the leader: the newest entry that was written when all earlier ones were committed
-	delayed   []*delayed
+	delayed   []*delayedMessages
 	acked     uint64 // the newest index acknowledged to this term's leader
 
-	handed         uint64    // the newest entry that Next has returned for applying
-	tail           *pb.Entry // the newest entry written since the last Next; nil if it has no proposals
-	prepared       *Prepare  // the entry last handed out for preparing, until it is applied or dropped
-	preparedLogged bool      // the prepared entry is synced, or written if this peer syncs it late
+	handed         uint64          // the newest entry that Next has returned for applying
+	tail           *pb.Entry       // the newest entry written since the last Next; nil if it has no proposals
+	prepared       *PrepareRequest // the entry last handed out for preparing, until it is applied or dropped
+	preparedLogged bool            // the prepared entry is synced, or written if this peer syncs it late
 	prepareSeq     uint64
-	shortcut       shortcuts
-	matches        matches
+	shortcut       shortcutState
+	matches        matchTracker
 
 	reads    []uint64 // tokens that wait for a round
-	rounds   []*round
+	rounds   []*readRound
 	roundSeq uint64
 	tokens   uint64
 
-	change         *change
-	bid            bid // this peer's last request for pre-votes
-	wonTie         bid // the last one that has won a tie
-	takeOver       bid // see retryTakeOver
-	balance        balance
+	change         *memberChange
+	bid            electionBid // this peer's last request for pre-votes
+	wonTie         electionBid // the last one that has won a tie
+	takeOver       electionBid // see retryTakeOver
+	balance        catchUpChooser
 	active         map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
 	heard          map[uint64]time.Duration // at the leader: the last answer of each follower
 	roundHeartbeat map[uint64]time.Duration // at the leader: the last heartbeat of a round to each follower
 	snapFrom       cluster.PeerID
 	snapSize       int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
-	lag            lag
-	laggards       laggards
-	late           lateSync
-	pace           pace
-	rest           rest
-	sleepers       sleepers
-	writing        []*Write      // handed out and not yet persisted, oldest first
-	hard           wal.HardState // the hard state in the newest write, or in the next one
-	unsaved        bool          // hard has a commit index that is in no write yet
-	waiting        []unreleased  // applied here, not known to be released
+	lag            lagTracker
+	laggards       laggardTracker
+	late           lateSyncState
+	pace           delayState
+	rest           idleState
+	sleepers       idlePeers
+	writing        []*LogWrite          // handed out and not yet persisted, oldest first
+	hard           wal.HardState        // the hard state in the newest write, or in the next one
+	unsaved        bool                 // hard has a commit index that is in no write yet
+	waiting        []unreleasedProposal // applied here, not known to be released
 	ticks          int
 	heartbeatTick  int // tick at which the leader's last heartbeat arrived
 
@@ -146,11 +146,11 @@ type CoreOptions struct {
 
 	SnapshotWeight int64 // fixed cost of a snapshot besides its bytes, see balance.go; default 16 MiB
 
-	Knows  func(body []byte) bool  // reports whether a proposal may enter the log, see Recognizer; nil: all may
-	Admits func(body []byte) error // returns why a proposal must not enter the log yet, see Gate; nil: all may
-	// reports whether a peer may propose in a session, see Owner; nil: every peer may
+	Knows  func(body []byte) bool  // reports whether a proposal may enter the log, see OpRecognizer; nil: all may
+	Admits func(body []byte) error // returns why a proposal must not enter the log yet, see LevelFilter; nil: all may
+	// reports whether a peer may propose in a session, see SessionAuthority; nil: every peer may
 	Owns func(peer cluster.PeerID, session uint64, body []byte) bool
-	// reports whether a peer without a vote may become the leader, see Owner; nil: every peer may
+	// reports whether a peer without a vote may become the leader, see SessionAuthority; nil: every peer may
 	MayLead func(peer cluster.PeerID) bool
 	// reports whether a proposer is so far away that it gets shortcuts, see shortcut.go; nil: none is
 	Far   func(peer cluster.PeerID) bool
@@ -158,25 +158,25 @@ type CoreOptions struct {
 
 	StoresNothing func() bool // see Options
 
-	Stalls Stalls // nil: no stalled disk is known
-	Delays Delays // nil: no peer is slow
-	Rests  Rests  // nil: resting peers get the log like all others
+	Stalls StallSource // nil: no stalled disk is known
+	Delays DelaySource // nil: no peer is slow
+	Rests  IdlePolicy  // nil: resting peers get the log like all others
 }
 
 type proposalKey struct{ session, seq uint64 }
 
-// pending is a proposal of this peer that is not yet applied here.
-type pending struct {
+// pendingProposal is a proposal of this peer that is not yet applied here.
+type pendingProposal struct {
 	p     Proposal
 	next  time.Duration // when it is sent again
 	retry time.Duration
 }
 
-// unreleased is a proposal that was applied here.
-type unreleased struct{ seq, index uint64 }
+// unreleasedProposal is a proposal that was applied here.
+type unreleasedProposal struct{ seq, index uint64 }
 
-// round is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
-type round struct {
+// readRound is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
+type readRound struct {
 	ctx    string
 	began  time.Duration
 	tokens []uint64
@@ -200,7 +200,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	start := log.Conf().Index
 	hard := log.Hard()
 	hard.Commit = min(max(hard.Commit, start, o.Applied), log.Last())
-	v := &view{log: log, conf: conf.state}
+	v := &libraryStorage{log: log, conf: conf.state}
 	if hard != (wal.HardState{}) {
 		v.hard = &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(hard.Commit)}
 	}
@@ -225,9 +225,9 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 		proposed: map[cluster.PeerID]uint64{},
 		matches:  newMatches(),
-		late:     lateSync{settled: log.Last()},
-		rest:     rest{began: now, dozed: -1},
-		sleepers: sleepers{all: map[uint64]*sleeper{}},
+		late:     lateSyncState{settled: log.Last()},
+		rest:     idleState{began: now, dozed: -1},
+		sleepers: idlePeers{all: map[uint64]*idlePeer{}},
 	}
 
 	c.learn(conf.peers...)
@@ -254,7 +254,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		ReadOnlyOption:            etcd.ReadOnlySafe,
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
-		Logger:                    logger{o.Log},
+		Logger:                    libraryLogger{o.Log},
 	})
 	if err != nil {
 		return nil, fault.Wrap("raft open", err)
@@ -375,13 +375,13 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 
 	switch kind {
 	case kindRaft:
-		var m message
+		var m libraryMessage
 		if err := body.Into(&m); err != nil {
 			return err
 		}
 		return c.step(from, m.m)
 	case kindForward:
-		var m forward
+		var m forwardedProposals
 		if err := body.Into(&m); err != nil {
 			return err
 		}
@@ -389,14 +389,14 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		c.enqueue(from, c.filter(from, m.ps))
 		return nil
 	case kindCopyTo:
-		var m copyTo
+		var m copyAckRequest
 		err := body.Into(&m)
 		if err == nil && from == c.leader {
 			c.shortcut.copyTo = m
 		}
 		return err
 	case kindConditions:
-		var m conditions
+		var m shortcutConditions
 		err := body.Into(&m)
 		if err == nil && from == c.leader && m.term == c.term {
 			c.shortcut.conditions = &m
@@ -451,7 +451,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 		c.snapSize = snapshotSize(m)
 		c.lag.see(c.applied, m.GetSnapshot().GetMetadata().GetIndex())
 	case pb.MsgTimeoutNow:
-		c.takeOver = bid{m, c.now}
+		c.takeOver = electionBid{m, c.now}
 	case pb.MsgApp:
 		c.lag.see(c.applied, m.GetCommit())
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
@@ -491,11 +491,11 @@ func (c *Core) mayLead(id cluster.PeerID) bool {
 
 // installing reports whether a snapshot is being fetched and installed.
 func (c *Core) installing() bool {
-	return slices.ContainsFunc(c.writing, func(w *Write) bool { return w.Install != nil })
+	return slices.ContainsFunc(c.writing, func(w *LogWrite) bool { return w.Install != nil })
 }
 
 // Persisted reports that w and all writes handed out before it are saved.
-func (c *Core) Persisted(now time.Duration, w *Write) {
+func (c *Core) Persisted(now time.Duration, w *LogWrite) {
 	c.now = now
 	c.writing = slices.Delete(c.writing, 0, 1)
 	if in := w.Install; in != nil {
@@ -537,7 +537,7 @@ func (c *Core) send(m *pb.Message) {
 		m.Index = new(max(m.GetIndex(), c.shortcut.promised))
 	}
 	if m.GetType() == pb.MsgPreVote {
-		c.bid = bid{m, c.now}
+		c.bid = electionBid{m, c.now}
 	}
 	if m.GetType() == pb.MsgSnap {
 		c.active[m.GetTo()] = c.now
@@ -551,7 +551,7 @@ func (c *Core) send(m *pb.Message) {
 }
 
 // Applied reports that the machine contains the entries of a, and that their results are filled in.
-func (c *Core) Applied(now time.Duration, a *Apply) {
+func (c *Core) Applied(now time.Duration, a *ApplyBatch) {
 	c.now = now
 	confAt := c.confAt
 	for i := range a.Entries {
@@ -588,13 +588,13 @@ func (c *Core) applyOne(e *Entry) {
 		}
 
 		c.window = slices.Delete(c.window, n, n+1)
-		c.out.Applied = append(c.out.Applied, Outcome{Seq: p.Seq, Index: e.Index, Result: e.Results[i]})
-		c.waiting = append(c.waiting, unreleased{p.Seq, e.Index})
+		c.out.Applied = append(c.out.Applied, ProposalOutcome{Seq: p.Seq, Index: e.Index, Result: e.Results[i]})
+		c.waiting = append(c.waiting, unreleasedProposal{p.Seq, e.Index})
 	}
 }
 
 func (c *Core) find(seq uint64) (int, bool) {
-	return slices.BinarySearchFunc(c.window, seq, func(p *pending, seq uint64) int {
+	return slices.BinarySearchFunc(c.window, seq, func(p *pendingProposal, seq uint64) int {
 		return int(int64(p.p.Seq) - int64(seq))
 	})
 }

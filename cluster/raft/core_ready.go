@@ -64,7 +64,7 @@ func (c *Core) ready(rd etcd.Ready) {
 
 // write turns the library's request to store entries and hard state into a Write effect.
 func (c *Core) write(m *pb.Message) {
-	w := &Write{responses: m.GetResponses(), tick: c.ticks}
+	w := &LogWrite{responses: m.GetResponses(), tick: c.ticks}
 	w.Batch.Entries = toWAL(m.GetEntries())
 	c.changes.append(m.GetEntries())
 	c.appended(m.GetEntries())
@@ -96,7 +96,7 @@ func (c *Core) write(m *pb.Message) {
 			panic(libraryPanic{"snapshot: " + err.Error()}) // unreachable: it was checked on arrival
 		}
 		conf.state = s.GetMetadata().GetConfState()
-		at := wal.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
+		at := wal.LogPosition{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 		w.Batch.Base = &at
 		w.Batch.Conf = &wal.Conf{Index: at.Index, Data: conf.append(nil)}
 
@@ -105,7 +105,7 @@ func (c *Core) write(m *pb.Message) {
 		c.dropPrepared()
 		// The snapshot contains the dropped entry, which may be released before the snapshot is installed.
 		c.holder.Undone()
-		w.Install = &Install{Index: at.Index, Term: at.Term, From: c.snapFrom, Bytes: c.snapSize, conf: conf}
+		w.Install = &SnapshotInstall{Index: at.Index, Term: at.Term, From: c.snapFrom, Bytes: c.snapSize, conf: conf}
 	}
 
 	c.handOut(w, votes)
@@ -123,7 +123,7 @@ func (c *Core) respondAfterWrites(responses []*pb.Message) {
 
 // apply turns committed entries into an Apply effect.
 func (c *Core) apply(m *pb.Message) {
-	a := &Apply{responses: m.GetResponses(), Entries: make([]Entry, 0, len(m.GetEntries()))}
+	a := &ApplyBatch{responses: m.GetResponses(), Entries: make([]Entry, 0, len(m.GetEntries()))}
 	for _, e := range m.GetEntries() {
 		out, err := decodeEntry(e.GetIndex(), e.GetType(), e.GetData())
 		if err != nil {
@@ -206,7 +206,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		clear(c.acksEarly)
 		clear(c.hurried)
 		clear(c.proposed)
-		c.sleepers = sleepers{all: map[uint64]*sleeper{}}
+		c.sleepers = idlePeers{all: map[uint64]*idlePeer{}}
 	}
 
 	if changed {
@@ -220,7 +220,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	if fresh {
 		removedLately := c.now-c.removed < lease.Span(lease.Longest)
 		c.pace.limited = false
-		c.laggards = laggards{mounts: map[cluster.PeerID]lateness{}}
+		c.laggards = laggardTracker{mounts: map[cluster.PeerID]ackLateness{}}
 		c.table = lease.NewTable(c.now, c.conf.peers, removedLately)
 	}
 

@@ -26,7 +26,7 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var applies []*Apply
+	var applies []*ApplyBatch
 	receive := func(m *pb.Message) {
 		m.From = new(leader.Raft())
 		m.To = new(self.Raft())
@@ -55,7 +55,7 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 	snapshot := func() *pb.Message {
 		state := &pb.ConfState{Voters: []uint64{leader.Raft()}, Learners: []uint64{self.Raft()}}
 		return &pb.Message{Type: pb.MsgSnap.Enum(), Snapshot: &pb.Snapshot{
-			Data:     config{state: state, peers: []cluster.PeerID{self, leader}}.append(nil),
+			Data:     groupConfig{state: state, peers: []cluster.PeerID{self, leader}}.append(nil),
 			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
 		}}
 	}
@@ -83,7 +83,7 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 	err = c.step(leader, &pb.Message{
 		Type: pb.MsgSnap.Enum(), From: new(leader.Raft()), To: new(self.Raft()), Term: new(uint64(2)),
 		Snapshot: &pb.Snapshot{
-			Data:     config{state: state, peers: []cluster.PeerID{self}, limit: lease.Longest}.append(nil),
+			Data:     groupConfig{state: state, peers: []cluster.PeerID{self}, limit: lease.Longest}.append(nil),
 			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
 		},
 	})

@@ -24,22 +24,22 @@ const (
 	shortDelay = time.Millisecond
 )
 
-// delayed holds the delayed messages for one peer. Of each kind only the newest matters.
-type delayed struct {
+// delayedMessages holds the delayed messages for one peer. Of each kind only the newest matters.
+type delayedMessages struct {
 	to      cluster.PeerID
 	due     time.Duration
 	app     *pb.Message // MsgApp without entries, or a batch for a resting learner
 	bytes   int         // of the entries in app
 	resp    *pb.Message // MsgAppResp that acknowledges nothing new
-	release *lease.Release
+	release *lease.ReleaseNotice
 }
 
 // delayedFor returns the delayed messages for a peer. It creates the record if there is none.
-func (c *Core) delayedFor(to cluster.PeerID) *delayed {
-	n := slices.IndexFunc(c.delayed, func(w *delayed) bool { return w.to == to })
+func (c *Core) delayedFor(to cluster.PeerID) *delayedMessages {
+	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
 	if n < 0 {
 		n = len(c.delayed)
-		c.delayed = append(c.delayed, &delayed{to: to, due: c.now + c.holdFor(to.Raft())})
+		c.delayed = append(c.delayed, &delayedMessages{to: to, due: c.now + c.holdFor(to.Raft())})
 	}
 
 	w := c.delayed[n]
@@ -56,14 +56,14 @@ func (c *Core) delayedFor(to cluster.PeerID) *delayed {
 func (c *Core) Hurry(now time.Duration) {
 	c.now = now
 	if !c.leading && !c.leader.IsZero() {
-		c.out.Send = append(c.out.Send, Outgoing{c.leader, &lease.Hurry{}})
+		c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &lease.ReleaseRequest{}})
 	}
 }
 
 // takeDelayed removes and returns the delayed messages for a peer. The parameter "first" is the message that the caller
 // is about to send, or nil. takeDelayed omits the delayed messages that this message makes redundant.
-func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (letters []Outgoing) {
-	n := slices.IndexFunc(c.delayed, func(w *delayed) bool { return w.to == to })
+func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (letters []OutgoingMessage) {
+	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
 	if n < 0 {
 		return nil
 	}
@@ -76,13 +76,13 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (letters []Outg
 	}
 
 	if m := w.app; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
-		letters = append(letters, Outgoing{to, &message{m}})
+		letters = append(letters, OutgoingMessage{to, &libraryMessage{m}})
 	}
 	if m := w.resp; m != nil && !covers(m, pb.MsgAppResp) {
-		letters = append(letters, Outgoing{to, &message{m}})
+		letters = append(letters, OutgoingMessage{to, &libraryMessage{m}})
 	}
 	if w.release != nil {
-		letters = append(letters, Outgoing{to, w.release})
+		letters = append(letters, OutgoingMessage{to, w.release})
 	}
 	return letters
 }
@@ -104,7 +104,7 @@ func (c *Core) Flush(now time.Duration) {
 // post sends m after the delayed messages for its receiver.
 func (c *Core) post(to cluster.PeerID, m *pb.Message) {
 	c.out.Send = append(c.out.Send, c.takeDelayed(to, m)...)
-	c.out.Send = append(c.out.Send, Outgoing{to, &message{m}})
+	c.out.Send = append(c.out.Send, OutgoingMessage{to, &libraryMessage{m}})
 }
 
 // delayIfNotUrgent reports whether m is not urgent, and then keeps it for later.

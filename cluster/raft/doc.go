@@ -24,8 +24,9 @@
 //
 // An op that is proposed on the leader costs one round trip and one sync, because the leader and the followers sync in
 // parallel. The release needs no further round trip. While a follower syncs an entry, it also prepares the entry: it
-// computes the changes and makes its kernel drop the affected caches (Preparer). It then tells the leader of the sync
-// and of the dropped caches together (lease.Prepared). The leader's own kernel drops its caches after the commit.
+// computes the changes and makes its kernel drop the affected caches (EntryPreparer). It then tells the leader of the
+// sync and of the dropped caches together (lease.PrepareAck). The leader's own kernel drops its caches after the
+// commit.
 //
 // The leader does not send a new commit index or a release immediately. They travel with the next entry, or alone after
 // 20 ms (MaxDelay). So in a stream of ops, each follower receives one message and sends one message per op. If a caller

@@ -12,54 +12,54 @@ import (
 
 // Effects lists the actions that the caller must carry out. The caller owns the slices.
 type Effects struct {
-	Send     []Outgoing    // notices to send now
-	Write    []*Write      // writes to persist in this order; pass each to Persisted afterwards
-	Sync     bool          // call Log.Sync beside further writes, and then Synced
-	Drop     bool          // before Apply: the prepared entry will not be applied
-	Apply    []*Apply      // entries to apply in this order; pass each to Applied afterwards
-	Prepare  *Prepare      // after Apply: the entry to prepare
-	Wake     time.Duration // when to call Flush; 0: never
-	Snapshot bool          // open a snapshot of the machine, then call SnapshotOpened
-	Applied  []Outcome     // outcomes of this peer's proposals
-	Released []uint64      // Seqs of applied proposals that every mount has acknowledged
-	Reads    []ReadPoint   // answers to ReadIndex
-	Changed  []Change      // answers to SetMembers
-	Lapsed   bool          // on the leader: some peer has certainly lost its lease
-	Reports  []PeerNote    // on the leader: notes from peers
+	Send     []OutgoingMessage    // notices to send now
+	Write    []*LogWrite          // writes to persist in this order; pass each to Persisted afterwards
+	Sync     bool                 // call Log.Sync beside further writes, and then Synced
+	Drop     bool                 // before Apply: the prepared entry will not be applied
+	Apply    []*ApplyBatch        // entries to apply in this order; pass each to Applied afterwards
+	Prepare  *PrepareRequest      // after Apply: the entry to prepare
+	Wake     time.Duration        // when to call Flush; 0: never
+	Snapshot bool                 // open a snapshot of the machine, then call SnapshotOpened
+	Applied  []ProposalOutcome    // outcomes of this peer's proposals
+	Released []uint64             // Seqs of applied proposals that every mount has acknowledged
+	Reads    []ReadIndexResult    // answers to ReadIndex
+	Changed  []MemberChangeResult // answers to SetMembers
+	Lapsed   bool                 // on the leader: some peer has certainly lost its lease
+	Reports  []PeerNote           // on the leader: notes from peers
 }
 
-// Outgoing is a notice to a peer.
-type Outgoing struct {
+// OutgoingMessage is a notice to a peer.
+type OutgoingMessage struct {
 	To      cluster.PeerID
 	Message wire.Message
 }
 
-// Write is one write to the log.
-type Write struct {
+// LogWrite is one write to the log.
+type LogWrite struct {
 	Batch     wal.Batch
-	Install   *Install // first install this snapshot into the machine
+	Install   *SnapshotInstall // first install this snapshot into the machine
 	responses []*pb.Message
 	tick      int // tick at which it was handed out
 	committed int // tick at which the leader found it committed by the others; 0: it has not
 }
 
-// Install is a snapshot to fetch from From, or from any peer that has one of at least Index.
-type Install struct {
+// SnapshotInstall is a snapshot to fetch from From, or from any peer that has one of at least Index.
+type SnapshotInstall struct {
 	Index, Term uint64
 	From        cluster.PeerID
 	Bytes       int64 // approximate size; 0: unknown
-	conf        config
+	conf        groupConfig
 }
 
-// Apply holds committed entries.
-type Apply struct {
+// ApplyBatch holds committed entries.
+type ApplyBatch struct {
 	Entries   []Entry
 	responses []*pb.Message
 }
 
-// Prepare is the next entry to apply, if it gets committed. The caller makes the kernel drop the affected caches now,
-// and then calls KernelAckedPrepared. So the release needs no further round trip.
-type Prepare struct {
+// PrepareRequest is the next entry to apply, if it gets committed. The caller makes the kernel drop the affected caches
+// now, and then calls KernelAckedPrepared. So the release needs no further round trip.
+type PrepareRequest struct {
 	ID          uint64 // larger than the IDs of earlier ones
 	Index, Term uint64
 	Proposals   []Proposal
@@ -77,19 +77,20 @@ type Entry struct {
 	limit     time.Duration // of leases, if the entry sets it
 }
 
-// Outcome is the result of a proposal. Ended means that the proposal was never applied, because its session had
+// ProposalOutcome is the result of a proposal. Ended means that the proposal was never applied, because its session had
 // ended.
-type Outcome struct {
+type ProposalOutcome struct {
 	Seq, Index uint64
 	Result     []byte
 	Ended      bool
 }
 
-// ReadPoint answers ReadIndex. A read at Index or later includes everything that was released before the question.
-type ReadPoint struct{ Token, Index uint64 }
+// ReadIndexResult answers ReadIndex. A read at Index or later includes everything that was released before the
+// question.
+type ReadIndexResult struct{ Token, Index uint64 }
 
-// Change answers SetMembers.
-type Change struct {
+// MemberChangeResult answers SetMembers.
+type MemberChangeResult struct {
 	Token uint64
 	Err   error
 }

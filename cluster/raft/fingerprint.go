@@ -22,21 +22,21 @@ func Fingerprint(ps []Proposal) uint64 {
 	return h.Sum64()
 }
 
-// Print identifies one entry of a log. The zero value is no entry.
-type Print struct{ Index, Term, Fingerprint uint64 }
+// EntryID identifies one entry of a log. The zero value is no entry.
+type EntryID struct{ Index, Term, Fingerprint uint64 }
 
-// PrintAt returns the Print of an entry, which need not be committed, or zero if the log cannot supply the entry. It
+// PrintAt returns the EntryID of an entry, which need not be committed, or zero if the log cannot supply the entry. It
 // may be called at any time.
-func (g *Group) PrintAt(index uint64) Print {
+func (g *Group) PrintAt(index uint64) EntryID {
 	es, err := g.log.Entries(index, index+1, 0)
 	if err != nil {
-		return Print{}
+		return EntryID{}
 	}
 	e, err := decodeWAL(es[0])
 	if err != nil {
-		return Print{}
+		return EntryID{}
 	}
-	return Print{index, es[0].Term, Fingerprint(e.Proposals)}
+	return EntryID{index, es[0].Term, Fingerprint(e.Proposals)}
 }
 
 // Unapplied calls fn for the committed entries with proposals that Run will replay. Call it before Run.
@@ -58,6 +58,6 @@ func (g *Group) Unapplied(fn func(index uint64, ps []Proposal)) error {
 func (c *Core) shuns(id cluster.PeerID) bool { return c.leading && c.o.Ahead != nil && c.o.Ahead(id) }
 
 // withoutShunned removes the messages to shunned peers.
-func (c *Core) withoutShunned(all []Outgoing) []Outgoing {
-	return slices.DeleteFunc(all, func(o Outgoing) bool { return c.shuns(o.To) })
+func (c *Core) withoutShunned(all []OutgoingMessage) []OutgoingMessage {
+	return slices.DeleteFunc(all, func(o OutgoingMessage) bool { return c.shuns(o.To) })
 }

@@ -7,24 +7,24 @@ import (
 	"dfs/net/clock"
 )
 
-// flusher makes the machine's state durable when enough log has accumulated, so that the log can be cut. Entries are
-// applied meanwhile. One flush runs at a time.
-type flusher struct {
-	machine Flusher
+// stateFlusher makes the machine's state durable when enough log has accumulated, so that the log can be cut. Entries
+// are applied meanwhile. One flush runs at a time.
+type stateFlusher struct {
+	machine StateFlusher
 	flushed func() // called after each flush
 	log     *slog.Logger
 	due     chan struct{} // one slot
 }
 
-func newFlusher(m Flusher, flushed func(), log *slog.Logger) *flusher {
-	return &flusher{machine: m, flushed: flushed, log: log, due: make(chan struct{}, 1)}
+func newFlusher(m StateFlusher, flushed func(), log *slog.Logger) *stateFlusher {
+	return &stateFlusher{machine: m, flushed: flushed, log: log, due: make(chan struct{}, 1)}
 }
 
 // ask requests a flush, unless one is already requested.
-func (f *flusher) ask() { clock.Wake(f.due) }
+func (f *stateFlusher) ask() { clock.Wake(f.due) }
 
 // run flushes on request until ctx ends.
-func (f *flusher) run(ctx context.Context) error {
+func (f *stateFlusher) run(ctx context.Context) error {
 	for clock.Await(ctx, f.due) {
 		if err := f.machine.Flush(ctx); err != nil && ctx.Err() == nil {
 			// A warning is enough: if the state is broken, applying the next entry fails.

@@ -42,7 +42,7 @@ type Options struct {
 	// admit this peer again. Members returns the peers that may have a snapshot. Readmitted is called once Lost no
 	// longer applies.
 	Lost       bool
-	Readmit    func(ctx context.Context) (Admission, error)
+	Readmit    func(ctx context.Context) (Readmission, error)
 	Members    func() []cluster.PeerID
 	Readmitted func() error
 
@@ -65,9 +65,9 @@ type Options struct {
 	// It must not block. nil: never. The Machine must use SyncUpTo.
 	StoresNothing func() bool
 
-	Stalls Stalls // nil: no stalled disk is known
-	Delays Delays // nil: no peer is slow
-	Rests  Rests  // nil: resting peers get the log like all others
+	Stalls StallSource // nil: no stalled disk is known
+	Delays DelaySource // nil: no peer is slow
+	Rests  IdlePolicy  // nil: resting peers get the log like all others
 
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
 	//
@@ -82,7 +82,7 @@ type Options struct {
 	OnUnprepared func()
 	OnReset      func(index uint64)
 	OnFetched    func() // whenever bytes of a snapshot have arrived; on any goroutine
-	OnReleased   func(lease.Seen)
+	OnReleased   func(lease.IndexSet)
 	OnLease      func(until time.Duration) // 0: the lease is lost; drop every cache, then call Rejoin
 	OnLeader     func(term uint64, leading bool)
 	OnNote       func(from cluster.PeerID, note []byte) // on the leader
@@ -106,26 +106,27 @@ type Group struct {
 	log   *wal.Log
 	slots chan struct{} // one for each proposal that is not yet applied here
 
-	inbox   *inbox
-	writer  *jobs[writeJob]
+	inbox   *eventQueue
+	writer  *jobQueue[writeJob]
 	syncDue chan struct{} // one slot: see Effects.Sync
-	applier *jobs[applyJob]
-	repeats repeats
+	applier *jobQueue[applyJob]
+	repeats repeatFilter
 	served  servedSnapshots
 	durable atomic.Uint64 // the machine's checkpoint
 	size    atomic.Int64  // size of the machine's state in bytes
-	flusher *flusher      // nil if the machine cannot flush
-	pulling pulling
+	flusher *stateFlusher // nil if the machine cannot flush
+	pulling pullProgress
 	opened  uint64      // newest entry in the machine when the group was opened
 	looping atomic.Bool // the core runs
 	// newest index passed to OnApplied; this field and the next two belong to the goroutine that applies
 	lastReported uint64
-	begun        uint64        // index at which the core started
-	prepared     bool          // the machine has prepared an entry
-	restored     *snapOpened   // newest snapshot installed while the core ran; belongs to the goroutine that applies
-	alarm        *time.Timer   // for Core.Flush
-	alarmed      time.Duration // when the alarm goes off; 0: never. Only used in a turn
-	closed       chan struct{} // closed when Run has ended
+	begun        uint64 // index at which the core started
+	prepared     bool   // the machine has prepared an entry
+	// newest snapshot installed while the core ran; belongs to the goroutine that applies
+	restored *snapshotOpenReply
+	alarm    *time.Timer   // for Core.Flush
+	alarmed  time.Duration // when the alarm goes off; 0: never. Only used in a turn
+	closed   chan struct{} // closed when Run has ended
 
 	over      chan error  // one slot: ends the loop
 	encrypted atomic.Bool // see Encrypted
@@ -140,11 +141,11 @@ type Group struct {
 	leaving  bool
 	failed   bool
 	opening  bool // a snapshot for the core is being opened
-	waiters  map[uint64]*waiter
+	waiters  map[uint64]*proposalWaiter
 	reads    map[uint64]chan uint64
 	changes  map[uint64]chan error
-	watches  []*watch
-	released lease.Seen
+	watches  []*conditionWaiter
+	released lease.IndexSet
 	state    lease.State
 	until    time.Duration
 	term     uint64
@@ -185,13 +186,13 @@ func Open(o Options) (*Group, error) {
 		writer:  newJobs[writeJob](),
 		applier: newJobs[applyJob](),
 		closed:  make(chan struct{}),
-		waiters: map[uint64]*waiter{},
+		waiters: map[uint64]*proposalWaiter{},
 		reads:   map[uint64]chan uint64{},
 		changes: map[uint64]chan error{},
 	}
 	g.pause.Store(int64(Tick))
 	g.inbox = newInbox(g.turn)
-	if m, ok := o.Machine.(Flusher); ok {
+	if m, ok := o.Machine.(StateFlusher); ok {
 		g.flusher = newFlusher(m, g.measure, o.Log)
 	}
 
@@ -255,13 +256,13 @@ func (g *Group) begin() (err error) {
 		Delays: g.o.Delays, Rests: g.o.Rests, Ahead: g.o.Ahead, StoresNothing: g.o.StoresNothing,
 	}
 
-	if m, ok := g.o.Machine.(Recognizer); ok {
+	if m, ok := g.o.Machine.(OpRecognizer); ok {
 		o.Knows = m.Knows
 	}
-	if m, ok := g.o.Machine.(Gate); ok {
+	if m, ok := g.o.Machine.(LevelFilter); ok {
 		o.Admits = m.Admits
 	}
-	if m, ok := g.o.Machine.(Owner); ok {
+	if m, ok := g.o.Machine.(SessionAuthority); ok {
 		o.Owns = m.Owns
 		o.MayLead = m.MayLead
 	}
@@ -289,11 +290,11 @@ func (g *Group) handle(ctx context.Context, from cluster.PeerID, kind wire.Kind,
 	return nil, nil
 }
 
-type waiter struct {
-	applied  chan Outcome  // receives one outcome
-	released chan struct{} // closed on release
-	done     bool          // applied has received its outcome; this field and gone are only used in a turn
-	gone     bool          // the caller stopped waiting
+type proposalWaiter struct {
+	applied  chan ProposalOutcome // receives one outcome
+	released chan struct{}        // closed on release
+	done     bool                 // applied has received its outcome; this field and gone are only used in a turn
+	gone     bool                 // the caller stopped waiting
 }
 
 // Propose adds body to the log. It returns when body is committed, applied on this peer, and released: every mount that
@@ -303,7 +304,7 @@ type waiter struct {
 // errors the op may still be applied. After fault.TooBig the op is never applied. fault.Ended means that this peer's
 // session has ended, so the op cannot be applied any more.
 func (g *Group) Propose(ctx context.Context, body []byte) (index uint64, result []byte, err error) {
-	return g.propose(ctx, proposal{body: body, release: true})
+	return g.propose(ctx, proposeArgs{body: body, release: true})
 }
 
 // ProposeApplied is like Propose, but does not wait for the release. Other mounts might not show the change yet. If
@@ -312,33 +313,33 @@ func (g *Group) Propose(ctx context.Context, body []byte) (index uint64, result 
 func (g *Group) ProposeApplied(
 	ctx context.Context, onlySession uint64, body []byte,
 ) (index uint64, result []byte, err error) {
-	return g.propose(ctx, proposal{body: body, session: onlySession})
+	return g.propose(ctx, proposeArgs{body: body, session: onlySession})
 }
 
 // ProposeLasting is like ProposeApplied, for a caller that must learn the outcome even after its ctx has ended. In that
-// case the group keeps sending the proposal, and the error is an *UnknownOutcome, with which the caller can wait again
-// later. The proposal is applied at most once. The caller must not propose the op again: that would be a new proposal,
-// and both could be applied.
+// case the group keeps sending the proposal, and the error is an *UnknownOutcomeError, with which the caller can wait
+// again later. The proposal is applied at most once. The caller must not propose the op again: that would be a new
+// proposal, and both could be applied.
 func (g *Group) ProposeLasting(
 	ctx context.Context, onlySession uint64, body []byte,
 ) (index uint64, result []byte, err error) {
-	return g.propose(ctx, proposal{body: body, session: onlySession, keepSending: true})
+	return g.propose(ctx, proposeArgs{body: body, session: onlySession, keepSending: true})
 }
 
-// UnknownOutcome is the error for a caller that stopped waiting for a proposal which is still in progress.
-type UnknownOutcome struct {
+// UnknownOutcomeError is the error for a caller that stopped waiting for a proposal which is still in progress.
+type UnknownOutcomeError struct {
 	Err error // why the wait ended
 	// Wait waits for the proposal again, and has the same errors as ProposeLasting. Once it has returned the outcome,
 	// it must not be called again.
 	Wait func(ctx context.Context) (result []byte, err error)
 }
 
-func (u *UnknownOutcome) Error() string { return u.Err.Error() }
-func (u *UnknownOutcome) Unwrap() error { return u.Err }
+func (u *UnknownOutcomeError) Error() string { return u.Err.Error() }
+func (u *UnknownOutcomeError) Unwrap() error { return u.Err }
 
 // Renew begins a new session after the current one has ended. The op "first" opens the new session. Proposals
 // that are not applied yet end with fault.Ended. Renew returns when that op is applied here. If ctx ends before that,
-// the error is an *UnknownOutcome, and the op is still sent.
+// the error is an *UnknownOutcomeError, and the op is still sent.
 func (g *Group) Renew(ctx context.Context, session uint64, first []byte) (result []byte, err error) {
 	// Wait until the applier has reported all applied entries to the core. Otherwise a proposal that was applied just
 	// before the session ended would be reported as ended.
@@ -349,12 +350,12 @@ func (g *Group) Renew(ctx context.Context, session uint64, first []byte) (result
 	case <-g.closed:
 		return nil, fault.New("renew", fault.Closed, "")
 	}
-	_, result, err = g.propose(ctx, proposal{body: first, renew: session, keepSending: true})
+	_, result, err = g.propose(ctx, proposeArgs{body: first, renew: session, keepSending: true})
 	return result, err
 }
 
-// proposal holds the arguments of propose.
-type proposal struct {
+// proposeArgs holds the arguments of propose.
+type proposeArgs struct {
 	body        []byte
 	release     bool   // wait for the release
 	session     uint64 // the required session; 0: any
@@ -362,13 +363,13 @@ type proposal struct {
 	keepSending bool   // send it until it is applied, even if the caller stops waiting
 }
 
-func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error) {
+func (g *Group) propose(ctx context.Context, p proposeArgs) (uint64, []byte, error) {
 	const op = "propose"
 	body := p.body
 	if len(body) > BodyMax {
 		return 0, nil, fault.New(op, fault.TooBig, "%d bytes", len(body))
 	}
-	if m, ok := g.o.Machine.(Gate); ok {
+	if m, ok := g.o.Machine.(LevelFilter); ok {
 		if err := m.Admits(body); err != nil {
 			return 0, nil, err
 		}
@@ -382,7 +383,7 @@ func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error)
 		return 0, nil, fault.New(op, fault.Closed, "")
 	}
 
-	w := &waiter{applied: make(chan Outcome, 1), released: make(chan struct{})}
+	w := &proposalWaiter{applied: make(chan ProposalOutcome, 1), released: make(chan struct{})}
 	var seq uint64
 	g.inbox.post(func() {
 		var err error
@@ -393,7 +394,7 @@ func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error)
 		if p.session != 0 && p.session != g.core.o.Session {
 			<-g.slots
 			w.done = true
-			w.applied <- Outcome{Ended: true}
+			w.applied <- ProposalOutcome{Ended: true}
 			return
 		}
 
@@ -407,15 +408,15 @@ func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error)
 
 // await waits for the outcome of p. seq points to the proposal's sequence number. That number is set in a turn (the
 // handling of one event; see the package comment), so it may be read only in a turn.
-func (g *Group) await(ctx context.Context, p proposal, w *waiter, seq *uint64) (uint64, []byte, error) {
+func (g *Group) await(ctx context.Context, p proposeArgs, w *proposalWaiter, seq *uint64) (uint64, []byte, error) {
 	const op = "propose"
-	var out Outcome
+	var out ProposalOutcome
 	select {
 	case out = <-w.applied:
 	case <-ctx.Done():
 		g.abandon(w, seq, p.keepSending)
 		if p.keepSending {
-			return 0, nil, &UnknownOutcome{ended(op, ctx), func(ctx context.Context) ([]byte, error) {
+			return 0, nil, &UnknownOutcomeError{ended(op, ctx), func(ctx context.Context) ([]byte, error) {
 				_, result, err := g.await(ctx, p, w, seq)
 				return result, err
 			}}
@@ -447,7 +448,7 @@ func (g *Group) await(ctx context.Context, p proposal, w *waiter, seq *uint64) (
 // abandon records that the caller of w has stopped waiting. If the proposal is not applied yet, keepSending decides
 // whether it is sent again. Even if it is not, a copy that was sent earlier may still be applied. For seq, see
 // Group.await.
-func (g *Group) abandon(w *waiter, seq *uint64, keepSending bool) {
+func (g *Group) abandon(w *proposalWaiter, seq *uint64, keepSending bool) {
 	g.inbox.post(func() {
 		w.gone = true
 		switch {

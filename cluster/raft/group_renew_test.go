@@ -60,7 +60,7 @@ func TestLastingProposalIsResent(t *testing.T) {
 			return ctx
 		}
 		_, _, err := f.ProposeLasting(short(), f.session, []byte("once"))
-		var on *raft.UnknownOutcome
+		var on *raft.UnknownOutcomeError
 		if !errors.As(err, &on) || !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}

@@ -11,26 +11,26 @@ import (
 	"dfs/net/fault"
 )
 
-// History joins the stopped logs of peers of one epoch, so that each fills the holes of the others.
+// MergedLog joins the stopped logs of peers of one epoch, so that each fills the holes of the others.
 //
-// The log that would win an election decides. As for a Survivor, all its entries count. An entry from another log is
+// The log that would win an election decides. As for a SurvivorLog, all its entries count. An entry from another log is
 // used only if it provably belongs to the same history, because it may be one that a later leader has replaced.
-type History struct {
-	logs []*wal.ReadOnly // the most recent first
+type MergedLog struct {
+	logs []*wal.ReadOnlyLog // the most recent first
 }
 
 // NewHistory returns the history in logs. It does not close them.
-func NewHistory(logs []*wal.ReadOnly) History {
-	return History{slices.SortedStableFunc(slices.Values(logs), func(a, b *wal.ReadOnly) int {
+func NewHistory(logs []*wal.ReadOnlyLog) MergedLog {
+	return MergedLog{slices.SortedStableFunc(slices.Values(logs), func(a, b *wal.ReadOnlyLog) int {
 		return cmp.Or(cmp.Compare(b.Last().Term, a.Last().Term), cmp.Compare(b.Last().Index, a.Last().Index))
 	})}
 }
 
 // Last returns the index that a state should reach. It leaves out uncommitted entries that only a log without its key
 // has.
-func (h History) Last() (last uint64) {
+func (ml MergedLog) Last() (last uint64) {
 	found := false
-	for _, l := range h.logs {
+	for _, l := range ml.logs {
 		last = max(last, l.Commit)
 		if _, err := l.Entry(l.Last().Index); !found && !errors.Is(err, fault.Refused) {
 			last = max(last, l.Last().Index)
@@ -41,20 +41,20 @@ func (h History) Last() (last uint64) {
 }
 
 // EndsAt reports whether an undamaged end of a log confirms that nothing was lost after index.
-func (h History) EndsAt(index uint64) bool {
-	return index >= h.Last() && slices.ContainsFunc(h.logs, func(l *wal.ReadOnly) bool {
+func (ml MergedLog) EndsAt(index uint64) bool {
+	return index >= ml.Last() && slices.ContainsFunc(ml.logs, func(l *wal.ReadOnlyLog) bool {
 		return !l.Ragged && l.Last().Index >= index
 	})
 }
 
 // Replay applies to m the entries after its state, up to the first one that no log has. It calls applied after each.
-func (h History) Replay(ctx context.Context, m Machine, applied func(index uint64)) error {
-	return h.replay(ctx, m, math.MaxUint64, applied)
+func (ml MergedLog) Replay(ctx context.Context, m Machine, applied func(index uint64)) error {
+	return ml.replay(ctx, m, math.MaxUint64, applied)
 }
 
-func (h History) replay(ctx context.Context, m Machine, last uint64, applied func(index uint64)) error {
+func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, applied func(index uint64)) error {
 	for index := m.Applied() + 1; ctx.Err() == nil; index++ {
-		e, ok := h.entry(index)
+		e, ok := ml.entry(index)
 		if !ok || index > last {
 			return nil
 		}
@@ -66,11 +66,11 @@ func (h History) replay(ctx context.Context, m Machine, last uint64, applied fun
 	return fault.Because("raft replay", fault.EndOf(ctx), ctx.Err())
 }
 
-func (h History) entry(index uint64) (Entry, bool) {
+func (ml MergedLog) entry(index uint64) (Entry, bool) {
 	// One leader wrote all entries of a term, in one sequence. So an entry belongs to the history if it has the term of
 	// an entry of the history at the same or a later index.
 	var proven []uint64
-	for i, l := range h.logs {
+	for i, l := range ml.logs {
 		next := l.From(index)
 		if next.Index == 0 || (i > 0 && next.Index > l.Commit && !slices.Contains(proven, next.Term)) {
 			continue

@@ -2,19 +2,19 @@ package raft
 
 import "sync"
 
-// jobs is a queue for one goroutine. The consensus library limits its length, because it limits the number of
+// jobQueue is a queue for one goroutine. The consensus library limits its length, because it limits the number of
 // operations in flight.
-type jobs[T any] struct {
+type jobQueue[T any] struct {
 	mu    sync.Mutex
 	list  []T
 	ready chan struct{} // one slot
 }
 
-func newJobs[T any]() *jobs[T] {
-	return &jobs[T]{ready: make(chan struct{}, 1)}
+func newJobs[T any]() *jobQueue[T] {
+	return &jobQueue[T]{ready: make(chan struct{}, 1)}
 }
 
-func (j *jobs[T]) push(t T) {
+func (j *jobQueue[T]) push(t T) {
 	j.mu.Lock()
 	j.list = append(j.list, t)
 	j.mu.Unlock()
@@ -25,7 +25,7 @@ func (j *jobs[T]) push(t T) {
 }
 
 // take waits for jobs and returns all of them. It returns nil once done is closed and the queue is empty.
-func (j *jobs[T]) take(done <-chan struct{}) []T {
+func (j *jobQueue[T]) take(done <-chan struct{}) []T {
 	for {
 		j.mu.Lock()
 		list := j.list

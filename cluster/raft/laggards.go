@@ -15,17 +15,17 @@ const (
 	laggardMemory = time.Minute
 )
 
-// laggards has the measurements of one term.
-type laggards struct {
+// laggardTracker has the measurements of one term.
+type laggardTracker struct {
 	index     uint64           // of the entry that is measured
 	committed time.Duration    // its time
 	awaited   []cluster.PeerID // the mounts that still lack it
 	commit    uint64           // at the last look
-	mounts    map[cluster.PeerID]lateness
+	mounts    map[cluster.PeerID]ackLateness
 }
 
-// lateness describes a mount's recent acknowledgements.
-type lateness struct {
+// ackLateness describes a mount's recent acknowledgements.
+type ackLateness struct {
 	score int           // rises with each late one, and falls with each prompt one
 	wait  time.Duration // moving average of the late ones
 	at    time.Duration // of the last late one
@@ -59,16 +59,16 @@ func (c *Core) watchLaggards() {
 }
 
 // record notes that the measured entry no longer waits for a mount.
-func (l *laggards) record(id cluster.PeerID, now time.Duration) {
+func (l *laggardTracker) record(id cluster.PeerID, now time.Duration) {
 	m := l.mounts[id]
 	wait := now - l.committed
 	switch {
 	case wait < laggardWait:
 		m.score = max(m.score-1, 0)
 	case m.score == 0:
-		m = lateness{1, wait, now}
+		m = ackLateness{1, wait, now}
 	default:
-		m = lateness{min(m.score+1, 2*laggardScore), (3*m.wait + wait) / 4, now}
+		m = ackLateness{min(m.score+1, 2*laggardScore), (3*m.wait + wait) / 4, now}
 	}
 	l.mounts[id] = m
 }

@@ -26,8 +26,8 @@ const (
 	lateBytes  = inflightBytes / 4
 )
 
-// lateSync is the part of a Core that syncs late.
-type lateSync struct {
+// lateSyncState is the part of a Core that syncs late.
+type lateSyncState struct {
 	settled uint64 // no entry of the log above this index changes the members
 	probed  bool   // this peer has refused entries, so the leader waits for an answer to the next ones
 
@@ -61,7 +61,7 @@ func (c *Core) maySyncLater() bool {
 }
 
 // handOut adds a write to the effects. votes says that it changes the term or the vote.
-func (c *Core) handOut(w *Write, votes bool) {
+func (c *Core) handOut(w *LogWrite, votes bool) {
 	s := &c.late
 	if w.Install != nil {
 		s.settled = max(s.settled, w.Install.Index)
@@ -97,7 +97,7 @@ func (c *Core) wrote(b *wal.Batch) {
 		}
 	case !b.Lazy: // its sync has covered all earlier writes
 		if n := len(b.Entries); n > 0 {
-			c.shortcut.synced = wal.Mark{Index: b.Entries[n-1].Index, Term: b.Entries[n-1].Term}
+			c.shortcut.synced = wal.LogPosition{Index: b.Entries[n-1].Index, Term: b.Entries[n-1].Term}
 		}
 		s.begun = s.written
 		s.synced = s.written

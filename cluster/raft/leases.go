@@ -12,7 +12,7 @@ import (
 )
 
 // KernelAcked reports the entries that this peer's kernel has acknowledged.
-func (c *Core) KernelAcked(now time.Duration, seen lease.Seen) {
+func (c *Core) KernelAcked(now time.Duration, seen lease.IndexSet) {
 	c.now = now
 	c.kernelAcked = seen
 	c.updateHolder()
@@ -63,7 +63,7 @@ func (c *Core) updateHolder() {
 func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body) error {
 	switch kind {
 	case lease.KindReport:
-		var m lease.Report
+		var m lease.HolderReport
 		if err := body.Into(&m); err != nil {
 			return err
 		}
@@ -75,13 +75,13 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 		}
 		c.holder.Granted(c.now, m)
 	case lease.KindPrepared:
-		var m lease.Prepared
+		var m lease.PrepareAck
 		if err := body.Into(&m); err != nil {
 			return err
 		}
 		c.peerAckedPrepared(from, m)
 	case lease.KindHurry:
-		var m lease.Hurry
+		var m lease.ReleaseRequest
 		if err := body.Into(&m); err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 			c.hurried[from] = true
 		}
 	case lease.KindRelease:
-		var m lease.Release
+		var m lease.ReleaseNotice
 		if err := body.Into(&m); err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 }
 
 // reported handles a peer's report at the leader.
-func (c *Core) reported(from cluster.PeerID, r lease.Report) {
+func (c *Core) reported(from cluster.PeerID, r lease.HolderReport) {
 	if !c.leading || !slices.Contains(c.conf.peers, from) {
 		return
 	}
@@ -115,12 +115,12 @@ func (c *Core) reported(from cluster.PeerID, r lease.Report) {
 	}
 	if r.Seq == 0 && from != c.o.Self {
 		released := c.released() // first, because it may send and remove the delayed messages for this peer
-		c.delayedFor(from).release = &lease.Release{Released: released}
+		c.delayedFor(from).release = &lease.ReleaseNotice{Released: released}
 	}
 }
 
 // released returns the released entries according to the lease table. It tells every peer if there are new ones.
-func (c *Core) released() lease.Seen {
+func (c *Core) released() lease.IndexSet {
 	seen, grown := c.table.Released()
 	if grown {
 		c.broadcast(seen)
@@ -130,8 +130,8 @@ func (c *Core) released() lease.Seen {
 
 // broadcast tells every peer which entries are released. The message goes out at once to a peer that proposed one of
 // these entries, or that sent Hurry. For other peers it is delayed (see MaxDelay).
-func (c *Core) broadcast(seen lease.Seen) {
-	m := &lease.Release{Released: seen}
+func (c *Core) broadcast(seen lease.IndexSet) {
+	m := &lease.ReleaseNotice{Released: seen}
 	c.holder.Release(*m)
 	for _, id := range c.conf.peers {
 		if id == c.o.Self {
@@ -157,7 +157,7 @@ func (c *Core) exchangeLeases() {
 			if c.leading {
 				c.reported(c.o.Self, r)
 			} else {
-				c.out.Send = append(c.out.Send, Outgoing{c.leader, &r})
+				c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &r})
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func (c *Core) exchangeLeases() {
 		if l.To == c.o.Self {
 			c.holder.Granted(c.now, l.Grant)
 		} else {
-			c.out.Send = append(c.out.Send, Outgoing{l.To, &l.Grant})
+			c.out.Send = append(c.out.Send, OutgoingMessage{l.To, &l.Grant})
 		}
 	}
 	c.released()
@@ -217,7 +217,7 @@ func (c *Core) renewAll() {
 	c.nextLeaseRound = 0
 	if n, wanted := c.table.NextRound(c.now); wanted {
 		c.leaseRoundBegan = c.now
-		c.beginRound(&round{lease: n})
+		c.beginRound(&readRound{lease: n})
 	}
 }
 
@@ -227,7 +227,7 @@ func (c *Core) completeReleased() {
 		return
 	}
 	seen := c.holder.Released()
-	c.waiting = slices.DeleteFunc(c.waiting, func(u unreleased) bool {
+	c.waiting = slices.DeleteFunc(c.waiting, func(u unreleasedProposal) bool {
 		if !seen.Has(u.index) {
 			return false
 		}
@@ -238,7 +238,7 @@ func (c *Core) completeReleased() {
 
 // Forget reports that the caller no longer waits for the release of a proposal.
 func (c *Core) Forget(seq uint64) {
-	c.waiting = slices.DeleteFunc(c.waiting, func(u unreleased) bool { return u.seq == seq })
+	c.waiting = slices.DeleteFunc(c.waiting, func(u unreleasedProposal) bool { return u.seq == seq })
 }
 
 // Lease returns the state of this peer's lease and its end.
@@ -247,10 +247,10 @@ func (c *Core) Lease(now time.Duration) (lease.State, time.Duration) {
 }
 
 // Released returns the entries that are known to be released.
-func (c *Core) Released() lease.Seen { return c.holder.Released() }
+func (c *Core) Released() lease.IndexSet { return c.holder.Released() }
 
 // ReadIndex asks for a log index whose state contains everything that happened before the call. The answer is a
-// ReadPoint with the returned token. It may arrive only after a leader is elected.
+// ReadIndexResult with the returned token. It may arrive only after a leader is elected.
 func (c *Core) ReadIndex(now time.Duration) (token uint64) {
 	c.now = now
 	c.tokens++
@@ -258,7 +258,7 @@ func (c *Core) ReadIndex(now time.Duration) (token uint64) {
 	return c.tokens
 }
 
-// CancelRead reports that the caller no longer waits for a ReadPoint.
+// CancelRead reports that the caller no longer waits for a ReadIndexResult.
 func (c *Core) CancelRead(token uint64) {
 	drop := func(t uint64) bool { return t == token }
 	c.reads = slices.DeleteFunc(c.reads, drop)
@@ -283,11 +283,11 @@ func (c *Core) startRounds() {
 		return
 	}
 
-	c.beginRound(&round{tokens: c.reads})
+	c.beginRound(&readRound{tokens: c.reads})
 	c.reads = nil
 }
 
-func (c *Core) beginRound(r *round) {
+func (c *Core) beginRound(r *readRound) {
 	c.roundSeq++
 	ctx := binary.BigEndian.AppendUint64(nil, c.o.Session)
 	ctx = binary.BigEndian.AppendUint64(ctx, c.roundSeq)
@@ -300,7 +300,7 @@ func (c *Core) beginRound(r *round) {
 
 // confirmed handles the answer to a round.
 func (c *Core) confirmed(ctx string, index uint64) {
-	n := slices.IndexFunc(c.rounds, func(r *round) bool { return r.ctx == ctx })
+	n := slices.IndexFunc(c.rounds, func(r *readRound) bool { return r.ctx == ctx })
 	if n < 0 {
 		return
 	}
@@ -311,14 +311,14 @@ func (c *Core) confirmed(ctx string, index uint64) {
 		c.table.Confirmed(c.now, r.lease, index)
 	}
 	for _, token := range r.tokens {
-		c.out.Reads = append(c.out.Reads, ReadPoint{token, max(index, c.shortcut.promised)})
+		c.out.Reads = append(c.out.Reads, ReadIndexResult{token, max(index, c.shortcut.promised)})
 	}
 }
 
 // retryRounds gives up rounds that got no answer in time, or that began in an earlier term. Their readers wait for the
 // next round. A round for leases is not repeated, because the next renewal begins another one.
 func (c *Core) retryRounds() {
-	c.rounds = slices.DeleteFunc(c.rounds, func(r *round) bool {
+	c.rounds = slices.DeleteFunc(c.rounds, func(r *readRound) bool {
 		if r.term == c.term && c.now-r.began < roundRetry+3*c.pace.delay { // a follower needs two round trips
 			return false
 		}

@@ -200,7 +200,7 @@ func (g *Group) turn(fns []func()) {
 			g.failed = true
 			err := fault.New("raft", fault.Corrupt, "%s", cp.text)
 			if strings.HasPrefix(cp.text, beyondLog) {
-				err = &SetBack{err}
+				err = &RolledBackError{err}
 			}
 			g.end(err)
 		}
@@ -307,7 +307,7 @@ func (g *Group) carryOut(e Effects) {
 		clock.Wake(g.repace)
 	}
 
-	g.watches = slices.DeleteFunc(g.watches, func(w *watch) bool {
+	g.watches = slices.DeleteFunc(g.watches, func(w *conditionWaiter) bool {
 		if !w.gone && !w.met() {
 			return false
 		}
@@ -317,11 +317,11 @@ func (g *Group) carryOut(e Effects) {
 }
 
 // send groups the letters by peer, and sends each group in one piece.
-func (g *Group) send(letters []Outgoing) {
+func (g *Group) send(letters []OutgoingMessage) {
 	for len(letters) > 0 {
 		to := letters[0].To
 		var ms []wire.Message
-		var others []Outgoing
+		var others []OutgoingMessage
 		for _, l := range letters {
 			if l.To != to {
 				others = append(others, l)

@@ -29,28 +29,28 @@ import (
 //      vote given to that leader.
 //   4. The voter joins as a learner with an empty record. It becomes a voter like any other once it has caught up.
 
-// SetBack is the error of a replica that was reset to an earlier state, for example from a backup or a snapshot of
-// its virtual machine. The leader knows that the replica had acknowledged more entries than its log has. The replica
+// RolledBackError is the error of a replica that was reset to an earlier state, for example from a backup or a snapshot
+// of its virtual machine. The leader knows that the replica had acknowledged more entries than its log has. The replica
 // must not continue with that log. It must start again with Options.Lost.
-type SetBack struct{ error }
+type RolledBackError struct{ error }
 
-func (s *SetBack) Unwrap() error { return s.error }
+func (e *RolledBackError) Unwrap() error { return e.error }
 
 // beyondLog is the beginning of the consensus library's message when the leader relies on entries that the log does not
 // have.
 const beyondLog = "tocommit("
 
-// Admission is the leader's answer to a peer that lost its log.
-type Admission struct {
+// Readmission is the leader's answer to a peer that lost its log.
+type Readmission struct {
 	Index  uint64 // the configuration without the peer is committed and applied up to here
 	Term   uint64 // of the leader
 	Leader cluster.PeerID
 }
 
-// ownFailure is an error of this peer's log or machine, against which another admission does not help.
-type ownFailure struct{ error }
+// localError is an error of this peer's log or machine, against which another admission does not help.
+type localError struct{ error }
 
-func (o ownFailure) Unwrap() error { return o.error }
+func (e localError) Unwrap() error { return e.error }
 
 // readmitAgain is the time between two requests for admission.
 const readmitAgain = 500 * time.Millisecond
@@ -60,7 +60,7 @@ func (g *Group) readmit(ctx context.Context) error {
 	said := time.Duration(-time.Hour)
 	for ctx.Err() == nil {
 		err := g.readmitOnce(ctx)
-		if err == nil || fault.KindOf(err) == fault.Corrupt || errors.As(err, &ownFailure{}) {
+		if err == nil || fault.KindOf(err) == fault.Corrupt || errors.As(err, &localError{}) {
 			return err
 		}
 		if now := g.o.Now(); now-said > time.Minute && ctx.Err() == nil {
@@ -83,7 +83,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	from := append([]cluster.PeerID{at.Leader}, g.o.Members()...)
 	opened, err := g.pullFromAny(pulling, from, at.Index)
 	if err != nil && pulling.Err() == nil {
-		return ownFailure{err}
+		return localError{err}
 	}
 	if err != nil {
 		return err
@@ -106,12 +106,12 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 		hard.Vote = at.Leader.Raft() // any other candidate that this peer voted for in that term lost
 	}
 	err = g.log.Save(wal.Batch{
-		Base: &wal.Mark{Index: opened.index, Term: opened.term},
+		Base: &wal.LogPosition{Index: opened.index, Term: opened.term},
 		Conf: &wal.Conf{Index: opened.index, Data: opened.conf},
 		Hard: &hard,
 	})
 	if err != nil {
-		return ownFailure{fault.Wrap("readmit", err)}
+		return localError{fault.Wrap("readmit", err)}
 	}
 
 	g.o.Log.Info("admitted again", "index", opened.index, "term", hard.Term)
@@ -127,21 +127,21 @@ func VerifyLog(dir string) error { return wal.Verify(disk.Dir(dir)) }
 // Open the log with Options.Lost from then on, until Readmitted is called.
 func PutLogAside(dir string) (aside string, err error) { return wal.PutAside(disk.Dir(dir)) }
 
-// Span describes a log that is not open.
-type Span struct {
+// LogSummary describes a log that is not open.
+type LogSummary struct {
 	First, Last uint64           // indexes of its entries
 	Peers       []cluster.PeerID // voters and learners
 }
 
 // SpanOf reads the log in o.Dir. It returns the errors of Open that concern the log alone.
-func SpanOf(o Options) (Span, error) {
+func SpanOf(o Options) (LogSummary, error) {
 	log, err := wal.Open(disk.Dir(o.Dir), owner(o.Cluster, o.Self),
 		wal.Options{SegmentBytes: o.SegmentBytes, Cipher: o.Cipher, Secret: proposals})
 	if err != nil {
-		return Span{}, err
+		return LogSummary{}, err
 	}
 	conf, err := readConfig(log.Conf().Data)
-	return Span{log.First(), log.Last(), conf.peers}, errors.Join(err, log.Close())
+	return LogSummary{log.First(), log.Last(), conf.peers}, errors.Join(err, log.Close())
 }
 
 // ReplayRemains applies to m the readable entries after its state of the corrupt log in dir, up to the first one that
@@ -155,7 +155,7 @@ func ReplayRemains(dir string, cipher *crypt.LocalCipher, m Machine, all bool) (
 	}
 	defer log.Close()
 
-	history := NewHistory([]*wal.ReadOnly{log})
+	history := NewHistory([]*wal.ReadOnlyLog{log})
 	last = log.Commit
 	if all {
 		last = history.Last()
@@ -173,16 +173,16 @@ func ReplayRemains(dir string, cipher *crypt.LocalCipher, m Machine, all bool) (
 	return last, nil
 }
 
-// Remains is the readable part of a corrupt log.
-type Remains struct {
-	wal.Remains
+// SalvagedLog is the readable part of a corrupt log.
+type SalvagedLog struct {
+	wal.SalvageResult
 	Voters []cluster.PeerID // the newest readable voters, and those that later changes would add
 }
 
 // Salvage reads the remains of the log in dir, which must not be open.
-func Salvage(dir string) (r Remains, err error) {
+func Salvage(dir string) (r SalvagedLog, err error) {
 	var added []cluster.PeerID
-	r.Remains, err = wal.Salvage(disk.Dir(dir), func(e wal.Entry) {
+	r.SalvageResult, err = wal.Salvage(disk.Dir(dir), func(e wal.Entry) {
 		if pb.EntryType(e.Kind) != pb.EntryConfChangeV2 {
 			return
 		}
@@ -221,9 +221,9 @@ func byNumber(ids []cluster.PeerID, n uint64) []cluster.PeerID {
 // Renew replaces the log in dir with one that begins after the state of index, which must be durable. It is for a peer
 // that is the only voter. Such a peer has made no promises to others beyond its state. Renew returns the directory to
 // which the old segments have moved.
-func Renew(dir string, self cluster.PeerID, index uint64, r Remains) (aside string, err error) {
+func Renew(dir string, self cluster.PeerID, index uint64, r SalvagedLog) (aside string, err error) {
 	_, conf := Bootstrap(self)
 	term := max(r.Term, 1)
-	return wal.Renew(disk.Dir(dir), wal.Mark{Index: index, Term: term}, wal.HardState{Term: term, Commit: index},
+	return wal.Renew(disk.Dir(dir), wal.LogPosition{Index: index, Term: term}, wal.HardState{Term: term, Commit: index},
 		wal.Conf{Index: index, Data: conf})
 }

@@ -15,13 +15,13 @@ import (
 // With a sole voter, a commit proves only that one disk has the entry. A proposer that needs more waits for the logs of
 // other followers. The leader passes their acknowledgements on to a distant proposer, which saves it a question.
 
-// matches records the acknowledgements that are passed on, for one leader and term.
-type matches struct {
+// matchTracker records the acknowledgements that are passed on, for one leader and term.
+type matchTracker struct {
 	synced   map[uint64]uint64         // the newest entry that each follower has acknowledged
 	proposed map[cluster.PeerID]uint64 // at the leader: the newest entry with a proposal of each follower
 }
 
-func newMatches() matches { return matches{map[uint64]uint64{}, map[cluster.PeerID]uint64{}} }
+func newMatches() matchTracker { return matchTracker{map[uint64]uint64{}, map[cluster.PeerID]uint64{}} }
 
 // passOnMatch sends a follower's acknowledgement to the distant proposers whose entries that follower lacked so far.
 func (c *Core) passOnMatch(m *pb.Message) {
@@ -36,13 +36,13 @@ func (c *Core) passOnMatch(m *pb.Message) {
 	c.matches.synced[m.GetFrom()] = m.GetIndex()
 	for _, id := range c.conf.peers {
 		if id.Raft() != m.GetFrom() && c.matches.proposed[id] > before && c.o.Far(id) {
-			c.out.Send = append(c.out.Send, Outgoing{id, &match{c.term, m.GetFrom(), m.GetIndex()}})
+			c.out.Send = append(c.out.Send, OutgoingMessage{id, &matchNotice{c.term, m.GetFrom(), m.GetIndex()}})
 		}
 	}
 }
 
 func (c *Core) receiveMatch(from cluster.PeerID, body wire.Body) error {
-	var m match
+	var m matchNotice
 	err := body.Into(&m)
 	if _, known := c.names[m.peer]; err == nil && known && from == c.leader && m.term == c.term {
 		c.matches.synced[m.peer] = max(c.matches.synced[m.peer], m.index)
@@ -73,7 +73,7 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 	}
 
 	var reached uint64
-	w := &watch{done: make(chan struct{}), met: func() bool {
+	w := &conditionWaiter{done: make(chan struct{}), met: func() bool {
 		reached = g.core.Match(peer)
 		return reached >= index || ctx.Err() != nil
 	}}
@@ -91,17 +91,17 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 	}
 }
 
-// match is the leader's message that a follower has synced the log of this term up to index.
-type match struct{ term, peer, index uint64 }
+// matchNotice is the leader's message that a follower has synced the log of this term up to index.
+type matchNotice struct{ term, peer, index uint64 }
 
-func (*match) Kind() wire.Kind { return kindMatch }
+func (*matchNotice) Kind() wire.Kind { return kindMatch }
 
-func (m *match) Append(b []byte) []byte {
+func (m *matchNotice) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, m.term), m.peer), m.index)
 }
 
-func (m *match) Decode(b []byte) error {
+func (m *matchNotice) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = match{term: r.Uint(), peer: r.Uint(), index: r.Uint()}
+	*m = matchNotice{term: r.Uint(), peer: r.Uint(), index: r.Uint()}
 	return r.Err()
 }

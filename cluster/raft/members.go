@@ -18,8 +18,8 @@ import (
 // catchUp is the largest number of entries that a learner may lack when it becomes a voter.
 const catchUp = 1000
 
-// change is a requested membership that is not reached yet.
-type change struct {
+// memberChange is a requested membership that is not reached yet.
+type memberChange struct {
 	voters, learners []cluster.PeerID // sorted, disjoint
 	token            uint64
 	underWay         bool          // a step was proposed
@@ -29,10 +29,10 @@ type change struct {
 // stepRetry is the time after which a step is proposed again. The first proposal may have been refused.
 const stepRetry = 2 * time.Second
 
-// SetMembers begins to change the group to exactly these voters and learners. The answer is a Change with the token.
-// New voters are learners until they have caught up. All roles then change together, by joint consensus. A later
-// SetMembers replaces a request that is still in progress. A request for the current membership succeeds. SetMembers
-// returns fault.NotLeader or fault.Invalid.
+// SetMembers begins to change the group to exactly these voters and learners. The answer is a MemberChangeResult with
+// the token. New voters are learners until they have caught up. All roles then change together, by joint consensus. A
+// later SetMembers replaces a request that is still in progress. A request for the current membership succeeds.
+// SetMembers returns fault.NotLeader or fault.Invalid.
 func (c *Core) SetMembers(now time.Duration, voters, learners []cluster.PeerID) (token uint64, err error) {
 	const op = "set members"
 	c.now = now
@@ -49,7 +49,7 @@ func (c *Core) SetMembers(now time.Duration, voters, learners []cluster.PeerID) 
 
 	c.endChange(fault.New(op, fault.Conflict, "replaced by another wish"))
 	c.tokens++
-	c.change = &change{voters: voters, learners: learners, token: c.tokens}
+	c.change = &memberChange{voters: voters, learners: learners, token: c.tokens}
 	c.advanceChange()
 	return c.tokens, nil
 }
@@ -66,7 +66,7 @@ func (c *Core) endChange(err error) {
 	if c.change == nil {
 		return
 	}
-	c.out.Changed = append(c.out.Changed, Change{c.change.token, err})
+	c.out.Changed = append(c.out.Changed, MemberChangeResult{c.change.token, err})
 	c.change = nil
 }
 
@@ -237,7 +237,7 @@ func (c *Core) retryTakeOver() {
 	if m := c.takeOver.m; m != nil && m.GetTerm() == c.term && c.now-c.takeOver.at < c.stretch(electionTicks*Tick) {
 		_ = c.node.Step(m)
 	}
-	c.takeOver = bid{}
+	c.takeOver = electionBid{}
 }
 
 // Transfer begins to hand leadership to a voter. A zero id selects the voter with the longest log, among those
@@ -301,7 +301,7 @@ func Bootstrap(self cluster.PeerID) (entry []byte, conf []byte) {
 	if err != nil {
 		panic(err)
 	}
-	c := config{state: &pb.ConfState{Voters: []uint64{self.Raft()}}, peers: []cluster.PeerID{self}}
+	c := groupConfig{state: &pb.ConfState{Voters: []uint64{self.Raft()}}, peers: []cluster.PeerID{self}}
 	return entry, c.append(nil)
 }
 
@@ -315,24 +315,25 @@ type Status struct {
 	Voters, Learners []cluster.PeerID
 	Joint            bool // a change of voters is in progress
 	Changing         bool // on the leader: the last SetMembers is not met yet
-	Released         lease.Seen
+	Released         lease.IndexSet
 	Lease            lease.State
 	LeaseUntil       time.Duration
-	Behind           []cluster.PeerID             // on the leader: mounts that have not acknowledged all entries
-	Laggard          cluster.PeerID               // on the leader: changes keep waiting for its mount; may be zero
-	Holders          []cluster.PeerID             // on the leader: mounts that hold, or may hold, a lease
-	HoldersKnown     bool                         // on the leader: no other peer can hold a lease
-	Match            map[cluster.PeerID]MemberLog // on the leader
-	Proposed         map[cluster.PeerID]uint64    // on the leader: proposals of each peer in this term
-	Window           int                          // proposals of this peer in progress
-	CatchUp          CatchUp                      // progress of this replica while it lacks many entries
+	Behind           []cluster.PeerID // on the leader: mounts that have not acknowledged all entries
+	// on the leader: changes keep waiting for its mount; may be zero
+	Laggard      cluster.PeerID
+	Holders      []cluster.PeerID                   // on the leader: mounts that hold, or may hold, a lease
+	HoldersKnown bool                               // on the leader: no other peer can hold a lease
+	Match        map[cluster.PeerID]ReplicaProgress // on the leader
+	Proposed     map[cluster.PeerID]uint64          // on the leader: proposals of each peer in this term
+	Window       int                                // proposals of this peer in progress
+	CatchUp      CatchUpProgress                    // progress of this replica while it lacks many entries
 }
 
-// MemberLog is the position of a replica's log, as known to the leader.
-type MemberLog struct {
+// ReplicaProgress is the position of a replica's log, as known to the leader.
+type ReplicaProgress struct {
 	Match   uint64
 	Recent  bool   // it answered within the last election timeout, or the last seconds if it rests
-	Unseen  uint64 // see lease.Table.Unseen
+	Unseen  uint64 // see lease.HolderTable.Unseen
 	Rests   bool   // it reports regularly, but needs no lease
 	Batched bool   // it gets the log in batches
 }
@@ -356,10 +357,10 @@ func (c *Core) Status(now time.Duration) Status {
 	s.Laggard = c.laggard()
 	s.Holders, s.HoldersKnown = c.table.Holders()
 	s.Proposed = maps.Clone(c.proposed)
-	s.Match = map[cluster.PeerID]MemberLog{}
+	s.Match = map[cluster.PeerID]ReplicaProgress{}
 	for id, pr := range c.progress() {
 		peer := c.names[id]
-		s.Match[peer] = MemberLog{pr.Match, pr.RecentActive, c.table.Unseen(peer), c.rests(peer), c.batched(id)}
+		s.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.table.Unseen(peer), c.rests(peer), c.batched(id)}
 	}
 	return s
 }

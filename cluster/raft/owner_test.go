@@ -43,7 +43,7 @@ func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 func TestStrangersToLeadershipAreNotFollowed(t *testing.T) {
 	self, peer := cluster.PeerID{1}, cluster.PeerID{2}
 	c := &Core{id: self.Raft(), o: CoreOptions{MayLead: func(id cluster.PeerID) bool { return id == self }},
-		conf: config{state: &pb.ConfState{}}}
+		conf: groupConfig{state: &pb.ConfState{}}}
 	for n := range pb.MessageType_name {
 		m := &pb.Message{Type: pb.MessageType(n).Enum(), From: new(peer.Raft()), To: new(self.Raft())}
 		if !leads(m) {

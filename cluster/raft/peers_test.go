@@ -44,7 +44,7 @@ type journal struct {
 	restored func()       // nil, or called when a snapshot is installed, before any caller knows of it
 }
 
-// Prepare and Unprepare implement raft.Preparer.
+// Prepare and Unprepare implement raft.EntryPreparer.
 func (j *journal) Prepare(index uint64, _ []raft.Proposal) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -64,14 +64,14 @@ func (j *journal) prepared() uint64 {
 	return j.next
 }
 
-// Knows implements raft.Recognizer.
+// Knows implements raft.OpRecognizer.
 func (j *journal) Knows(body []byte) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.later == "" || string(body) != j.later
 }
 
-// Admits implements raft.Gate.
+// Admits implements raft.LevelFilter.
 func (j *journal) Admits(body []byte) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -139,7 +139,7 @@ func (j *journal) Durable() uint64 {
 	return j.durable
 }
 
-// Flush and Size implement raft.Flusher.
+// Flush and Size implement raft.StateFlusher.
 func (j *journal) Flush(context.Context) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()

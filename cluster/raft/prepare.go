@@ -97,7 +97,7 @@ func (c *Core) prepare() {
 	}
 
 	c.prepareSeq++
-	c.prepared = &Prepare{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
+	c.prepared = &PrepareRequest{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
 	c.preparedLogged = false
 	out := *c.prepared
 	c.out.Prepare = &out
@@ -138,7 +138,7 @@ func (c *Core) sendPrepared() {
 	case c.leading:
 		c.peerAckedPrepared(c.o.Self, m)
 	default:
-		c.out.Send = append(c.out.Send, Outgoing{c.leader, &m})
+		c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &m})
 		c.copyPrepared(m)
 	}
 }
@@ -146,7 +146,7 @@ func (c *Core) sendPrepared() {
 // peerAckedPrepared handles a peer's report that its kernel has acknowledged a prepared entry. The leader uses the
 // report only for an entry of its own term, because only such an entry is certain to be in its log. A follower gets
 // such reports when it counts the acknowledgements of its own proposal (shortcut.go).
-func (c *Core) peerAckedPrepared(from cluster.PeerID, e lease.Prepared) {
+func (c *Core) peerAckedPrepared(from cluster.PeerID, e lease.PrepareAck) {
 	if !c.leading {
 		c.heardPrepared(from, e)
 	} else if e.Term == c.term {

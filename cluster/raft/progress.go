@@ -8,30 +8,30 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// CatchUp is the progress of a replica that lacks many committed entries.
-type CatchUp struct {
+// CatchUpProgress is the progress of a replica that lacks many committed entries.
+type CatchUpProgress struct {
 	Active      bool
 	Done, Total uint64 // entries, or bytes of a snapshot; Total is an estimate, 0: unknown
 }
 
 // Percent returns the finished share, at most 99 while the replica catches up. The result ok is false if the total is
 // unknown.
-func (c CatchUp) Percent() (percent int, ok bool) {
+func (c CatchUpProgress) Percent() (percent int, ok bool) {
 	if c.Total == 0 {
 		return 0, false
 	}
 	return int(min(100*float64(c.Done)/float64(c.Total), 99)), true
 }
 
-// lag measures a replica's progress towards the newest entry that it knows to be committed.
-type lag struct {
+// lagTracker measures a replica's progress towards the newest entry that it knows to be committed.
+type lagTracker struct {
 	on       bool
 	from, to uint64
 }
 
 // see records the applied and the committed index. A catch-up begins when more than catchUp entries are missing, and
 // ends when few are. It does not wait for zero, because a busy log always grows.
-func (l *lag) see(applied, committed uint64) {
+func (l *lagTracker) see(applied, committed uint64) {
 	l.to = max(l.to, committed)
 	missing := l.to - min(applied, l.to)
 	if !l.on && missing > catchUp {
@@ -41,28 +41,28 @@ func (l *lag) see(applied, committed uint64) {
 	l.on = l.on && missing > catchUp/10
 }
 
-func (l *lag) catchUp(applied uint64) CatchUp {
+func (l *lagTracker) catchUp(applied uint64) CatchUpProgress {
 	if !l.on {
-		return CatchUp{}
+		return CatchUpProgress{}
 	}
-	return CatchUp{Active: true, Done: applied - min(l.from, applied), Total: l.to - l.from}
+	return CatchUpProgress{Active: true, Done: applied - min(l.from, applied), Total: l.to - l.from}
 }
 
-// pulling counts the bytes of a snapshot that is being installed. It is safe for concurrent use.
-type pulling struct {
+// pullProgress counts the bytes of a snapshot that is being installed. It is safe for concurrent use.
+type pullProgress struct {
 	active      atomic.Bool
 	done, total atomic.Int64 // total is an estimate, 0: unknown
 }
 
-func (p *pulling) begin() {
+func (p *pullProgress) begin() {
 	p.done.Store(0)
 	p.active.Store(true)
 }
 
-func (p *pulling) end() { p.active.Store(false) }
+func (p *pullProgress) end() { p.active.Store(false) }
 
-func (p *pulling) catchUp() CatchUp {
-	return CatchUp{Active: p.active.Load(), Done: uint64(p.done.Load()), Total: uint64(p.total.Load())}
+func (p *pullProgress) catchUp() CatchUpProgress {
+	return CatchUpProgress{Active: p.active.Load(), Done: uint64(p.done.Load()), Total: uint64(p.total.Load())}
 }
 
 // A leader adds the approximate size of a snapshot to the message that offers it. The consensus library does not use

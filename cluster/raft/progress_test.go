@@ -3,7 +3,7 @@ package raft
 import "testing"
 
 func TestLag(t *testing.T) {
-	var l lag
+	var l lagTracker
 	for _, c := range []struct {
 		applied, committed uint64
 		percent            int // -1: it lacks few entries

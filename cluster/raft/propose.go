@@ -21,7 +21,7 @@ func (c *Core) Propose(now time.Duration, wallTime int64, body []byte) (seq uint
 		return 0, fault.New("propose", fault.Busy, "%d proposals under way", len(c.window))
 	}
 	c.seq++
-	p := &pending{
+	p := &pendingProposal{
 		p:    Proposal{Session: c.o.Session, Seq: c.seq, Time: wallTime, Body: body},
 		next: now, retry: c.stretch(retryFirst),
 	}
@@ -34,7 +34,7 @@ func (c *Core) Propose(now time.Duration, wallTime int64, body []byte) (seq uint
 func (c *Core) Renew(now time.Duration, session uint64) {
 	c.now = now
 	for _, p := range c.window {
-		c.out.Applied = append(c.out.Applied, Outcome{Seq: p.p.Seq, Ended: true})
+		c.out.Applied = append(c.out.Applied, ProposalOutcome{Seq: p.p.Seq, Ended: true})
 	}
 	c.window = nil
 	c.o.Session = session
@@ -65,7 +65,7 @@ func (c *Core) sendDue() {
 		if c.leading {
 			c.enqueue(c.o.Self, due)
 		} else {
-			c.out.Send = append(c.out.Send, Outgoing{c.leader, &forward{due}})
+			c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &forwardedProposals{due}})
 		}
 		due = nil
 		sum = 0

@@ -7,19 +7,20 @@ import (
 	"dfs/cluster/raft/wal"
 )
 
-// Relation says whether two stopped peers have the same history. They may not, if a voter was restored from a backup.
-type Relation int
+// HistoryRelation says whether two stopped peers have the same history. They may not, if a voter was restored from a
+// backup.
+type HistoryRelation int
 
 // The relations.
 const (
-	Unproven Relation = iota
+	Unproven HistoryRelation = iota
 	OneHistory
 	TwoHistories
 )
 
 // Relate compares two stopped logs of one epoch.
-func Relate(a, b *wal.ReadOnly) Relation {
-	logs := NewHistory([]*wal.ReadOnly{a, b}).logs
+func Relate(a, b *wal.ReadOnlyLog) HistoryRelation {
+	logs := NewHistory([]*wal.ReadOnlyLog{a, b}).logs
 	winner := logs[0]
 	loser := logs[1]
 	end := min(a.Last().Index, b.Last().Index)
@@ -53,10 +54,10 @@ func Relate(a, b *wal.ReadOnly) Relation {
 }
 
 // ReplayCommitted is Replay without the entries that no log knows to be committed.
-func (h History) ReplayCommitted(ctx context.Context, m Machine, applied func(index uint64)) error {
+func (ml MergedLog) ReplayCommitted(ctx context.Context, m Machine, applied func(index uint64)) error {
 	var commit uint64
-	for _, l := range h.logs {
+	for _, l := range ml.logs {
 		commit = max(commit, l.Commit)
 	}
-	return h.replay(ctx, m, commit, applied)
+	return ml.replay(ctx, m, commit, applied)
 }

@@ -13,9 +13,9 @@ import (
 // delay everything behind them, leases too.
 const largeBytes = 128 << 10
 
-// repeats thins out large probes. The library repeats a probe for each answer to a heartbeat, and the heartbeats that
-// have waited behind the probe are all answered before it is on the follower's disk. The zero value is ready.
-type repeats struct {
+// repeatFilter thins out large probes. The library repeats a probe for each answer to a heartbeat, and the heartbeats
+// that have waited behind the probe are all answered before it is on the follower's disk. The zero value is ready.
+type repeatFilter struct {
 	mu   sync.Mutex
 	last map[cluster.PeerID]largeAppend
 }
@@ -26,8 +26,8 @@ type largeAppend struct {
 }
 
 // tooSoon reports whether l repeats the last large append to its peer within a second.
-func (r *repeats) tooSoon(l Outgoing, now func() time.Duration) bool {
-	m, ok := l.Message.(*message)
+func (r *repeatFilter) tooSoon(l OutgoingMessage, now func() time.Duration) bool {
+	m, ok := l.Message.(*libraryMessage)
 	if !ok || m.m.GetType() != pb.MsgApp {
 		return false
 	}

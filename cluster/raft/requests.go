@@ -10,8 +10,8 @@ import (
 	"dfs/net/fault"
 )
 
-// watch is a caller that waits for a condition. The group calls met after each turn (see Group).
-type watch struct {
+// conditionWaiter is a caller that waits for a condition. The group calls met after each turn (see Group).
+type conditionWaiter struct {
 	met  func() bool
 	gone bool
 	done chan struct{}
@@ -69,7 +69,7 @@ func (g *Group) early() Status {
 	if s.CatchUp.Active || g.stateless() { // without a state nothing is replayed
 		return s
 	}
-	var way lag
+	var way lagTracker
 	way.see(g.opened, s.Last)
 	s.CatchUp = way.catchUp(s.Applied)
 	return s
@@ -134,7 +134,7 @@ func (g *Group) SetMembers(ctx context.Context, voters, learners []cluster.PeerI
 // voter. A zero id selects the voter with the longest log. Nothing is committed during a transfer, so Transfer gives
 // up after a few election timeouts. It returns fault.NotLeader, fault.NotExist, fault.Invalid or fault.Timeout.
 func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
-	w := &watch{done: make(chan struct{})}
+	w := &conditionWaiter{done: make(chan struct{})}
 	var refused error
 	err := g.ask(ctx, func() {
 		if refused = g.core.Transfer(g.now, to); refused != nil {
@@ -180,7 +180,7 @@ func (g *Group) Hurry() {
 }
 
 // KernelAcked reports the entries that this peer's kernel has acknowledged.
-func (g *Group) KernelAcked(seen lease.Seen) {
+func (g *Group) KernelAcked(seen lease.IndexSet) {
 	g.inbox.post(func() { g.core.KernelAcked(g.now, seen) })
 }
 

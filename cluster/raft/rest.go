@@ -20,22 +20,22 @@ const (
 	dozeFor = 5 * Tick
 )
 
-// Rests tells how peers may rest. Its methods are called in turns, so they must not block.
-type Rests interface {
-	// Batches reports whether all members understand lease.Report.Batches.
+// IdlePolicy tells how peers may rest. Its methods are called in turns, so they must not block.
+type IdlePolicy interface {
+	// Batches reports whether all members understand lease.HolderReport.Batches.
 	Batches() bool
 	// Urgent reports whether a resting peer must learn of a proposal at once.
 	Urgent(body []byte) bool
 	// Unmounted returns how long after its start a peer without a mount rests.
 	Unmounted() time.Duration
-	// Standby reports whether this peer may go on standby, and whether it sets lease.Report.Eager then.
+	// Standby reports whether this peer may go on standby, and whether it sets lease.HolderReport.Eager then.
 	Standby() (may, eager bool)
 	// StandbyAfter returns how long a resting peer must have been without proposals and commands before its standby.
 	StandbyAfter() time.Duration
 }
 
-// rest is the part of a Core that lets this peer rest.
-type rest struct {
+// idleState is the part of a Core that lets this peer rest.
+type idleState struct {
 	began    time.Duration // start of the Core
 	answered time.Duration // when the leader last sent its released entries
 	attended int           // callers that need every entry at once
@@ -156,7 +156,8 @@ func (g *Group) Attend(catchUp func() error) (end func()) {
 	rested := make(chan bool, 1)
 	err := g.ask(context.Background(), func() { rested <- g.core.Attend(g.now, 1) })
 	if err == nil && <-rested && catchUp() != nil {
-		w := &watch{met: func() bool { return true }, done: make(chan struct{})} // met after the hooks have run
+		// met after the hooks have run
+		w := &conditionWaiter{met: func() bool { return true }, done: make(chan struct{})}
 		g.inbox.post(func() {
 			g.core.holder.Disturb()
 			g.watches = append(g.watches, w)

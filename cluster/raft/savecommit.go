@@ -16,7 +16,7 @@ import (
 // then applies them again without hearing from a leader. Otherwise a commit index is stored only with the next entry.
 // It returns fault.Timeout, fault.Canceled or fault.Closed.
 func (g *Group) SaveCommit(ctx context.Context) error {
-	w := &watch{done: make(chan struct{})}
+	w := &conditionWaiter{done: make(chan struct{})}
 	g.inbox.post(func() {
 		last := g.core.saveCommit()
 		synced := g.core.hurrySync()
@@ -34,9 +34,9 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 }
 
 // saveCommit writes the commit index unless a write has it already. It returns the newest unfinished write, or nil.
-func (c *Core) saveCommit() *Write {
+func (c *Core) saveCommit() *LogWrite {
 	if c.unsaved {
-		w := &Write{tick: c.ticks}
+		w := &LogWrite{tick: c.ticks}
 		w.Batch.Hard = new(c.hard)
 		c.unsaved = false
 		c.handOut(w, false)
@@ -47,11 +47,11 @@ func (c *Core) saveCommit() *Write {
 	return c.writing[len(c.writing)-1]
 }
 
-// unsavedChanges has the indexes of the changes of members whose commit is not on this peer's disk, in order. Such a
-// commit is saved at once, and a leader tells nobody of it before. DESIGN.md has the reason.
-type unsavedChanges []uint64
+// unsavedConfChanges has the indexes of the changes of members whose commit is not on this peer's disk, in order. Such
+// a commit is saved at once, and a leader tells nobody of it before. DESIGN.md has the reason.
+type unsavedConfChanges []uint64
 
-func unsavedChangesOf(log *wal.Log) (u unsavedChanges) {
+func unsavedChangesOf(log *wal.Log) (u unsavedConfChanges) {
 	for i := max(log.Hard().Commit+1, log.First()); i <= log.Last(); i++ {
 		if kind, _ := log.Kind(i); pb.EntryType(kind) == pb.EntryConfChangeV2 {
 			u = append(u, i)
@@ -61,7 +61,7 @@ func unsavedChangesOf(log *wal.Log) (u unsavedChanges) {
 }
 
 // append notes new entries, which may replace others.
-func (u *unsavedChanges) append(entries []*pb.Entry) {
+func (u *unsavedConfChanges) append(entries []*pb.Entry) {
 	for _, e := range entries {
 		*u = slices.DeleteFunc(*u, func(index uint64) bool { return index >= e.GetIndex() })
 		if e.GetType() == pb.EntryConfChangeV2 {
@@ -71,10 +71,10 @@ func (u *unsavedChanges) append(entries []*pb.Entry) {
 }
 
 // within reports whether a commit index includes one of the changes.
-func (u unsavedChanges) within(commit uint64) bool { return len(u) > 0 && u[0] <= commit }
+func (u unsavedConfChanges) within(commit uint64) bool { return len(u) > 0 && u[0] <= commit }
 
 // conceal lowers the commit index of a message, so that it includes none of the changes.
-func (u unsavedChanges) conceal(m *pb.Message) {
+func (u unsavedConfChanges) conceal(m *pb.Message) {
 	if u.within(m.GetCommit()) {
 		m.Commit = new(u[0] - 1)
 	}

@@ -15,15 +15,15 @@ import (
 // acknowledgements go to the leader, and the release goes to the proposer. With a shortcut, the proposer counts the
 // acknowledgements itself, by the leader's rules:
 //
-//  1. With the entry, the leader asks the other followers to send their lease.Prepared to the proposer too (copyTo).
+//  1. With the entry, the leader asks the other followers to send their lease.PrepareAck to the proposer too (copyTo).
 //  2. The leader prepares the entry like a follower. When it has synced the entry, it tells the proposer whose
 //     acknowledgements to count. It sends a list of the voters and a list of the holders of leases (type conditions).
 //  3. The proposer applies the entry when a majority of the voters has synced it. With three voters, the leader and the
-//     proposer suffice, which takes one round trip. With five, the proposer also needs the lease.Prepared of a voter.
-//  4. The proposer treats the entry as released when it has the lease.Prepared of all holders. These messages arrive
+//     proposer suffice, which takes one round trip. With five, the proposer also needs the lease.PrepareAck of a voter.
+//  4. The proposer treats the entry as released when it has the lease.PrepareAck of all holders. These messages arrive
 //     after one and a half round trips.
 //
-// A voter without a mount has no lease and sends no lease.Prepared, so the proposer cannot count it.
+// A voter without a mount has no lease and sends no lease.PrepareAck, so the proposer cannot count it.
 //
 // A sole voter has committed the entry in step 2 already. The shortcut then saves the way of the proposer's own
 // acknowledgement. If all other holders are near the leader, the proposal takes one round trip.
@@ -34,22 +34,23 @@ import (
 // shortcutPeersMax is the size of the largest group with shortcuts. They need a link between any two peers.
 const shortcutPeersMax = 16
 
-// shortcuts is a Core's state for the newest shortcut. A peer can take part as the leader, as the proposer, or as
+// shortcutState is a Core's state for the newest shortcut. A peer can take part as the leader, as the proposer, or as
 // another follower.
-type shortcuts struct {
-	synced wal.Mark // the newest entry that this process has synced
+type shortcutState struct {
+	synced wal.LogPosition // the newest entry that this process has synced
 
-	offered  *offer // at the leader
-	promised uint64 // at the leader: a proposer may already know that this index is committed; reads must include it
+	offered *shortcutOffer // at the leader
+	// at the leader: a proposer may already know that this index is committed; reads must include it
+	promised uint64
 
-	copyTo copyTo // at another follower
+	copyTo copyAckRequest // at another follower
 
-	conditions *conditions               // at the proposer, until the entry is released
-	heard      map[uint64]lease.Prepared // at the proposer: the newest one of each follower
+	conditions *shortcutConditions         // at the proposer, until the entry is released
+	heard      map[uint64]lease.PrepareAck // at the proposer: the newest one of each follower
 }
 
-// offer is a shortcut at the leader, until the leader has sent all its conditions.
-type offer struct {
+// shortcutOffer is a shortcut at the leader, until the leader has sent all its conditions.
+type shortcutOffer struct {
 	index     uint64
 	to        cluster.PeerID
 	committed bool // the list of voters was sent
@@ -71,10 +72,10 @@ func (c *Core) offerShortcut(index uint64) {
 	}
 
 	to := c.conf.peers[n]
-	c.shortcut.offered = &offer{index: index, to: to}
+	c.shortcut.offered = &shortcutOffer{index: index, to: to}
 	for _, id := range c.conf.peers {
 		if id != to && id != c.o.Self {
-			c.out.Send = append(c.out.Send, Outgoing{id, &copyTo{index, to.Raft()}})
+			c.out.Send = append(c.out.Send, OutgoingMessage{id, &copyAckRequest{index, to.Raft()}})
 		}
 	}
 }
@@ -98,15 +99,15 @@ func (c *Core) sendConditions() {
 		return
 	}
 
-	t := &conditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
+	t := &shortcutConditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
 	if !c.table.Lacks(c.o.Self, o.index) {
-		var holders []lease.Awaited
+		var holders []lease.AwaitedHolder
 		holders, t.releases = c.table.AllowShortcut(o.index)
 		for _, h := range holders {
-			t.holders = append(t.holders, holder{h.Peer.Raft(), h.Lease})
+			t.holders = append(t.holders, leaseHolder{h.Peer.Raft(), h.Lease})
 		}
 	}
-	if t.releases && !slices.ContainsFunc(t.holders, func(h holder) bool { return h.peer != o.to.Raft() }) {
+	if t.releases && !slices.ContainsFunc(t.holders, func(h leaseHolder) bool { return h.peer != o.to.Raft() }) {
 		c.shortcut.offered = nil
 	} else if o.committed && (o.releases || !t.releases) {
 		return
@@ -115,7 +116,7 @@ func (c *Core) sendConditions() {
 	o.committed = true
 	o.releases = t.releases
 	c.shortcut.promised = o.index
-	c.out.Send = append(c.out.Send, Outgoing{o.to, t})
+	c.out.Send = append(c.out.Send, OutgoingMessage{o.to, t})
 }
 
 // hasSynced reports whether the log on disk has the entry that the leader of term made at index.
@@ -124,16 +125,16 @@ func (c *Core) hasSynced(term, index uint64) bool {
 }
 
 // copyPrepared sends a follower's acknowledgement to the proposer, if the leader has asked for that.
-func (c *Core) copyPrepared(m lease.Prepared) {
+func (c *Core) copyPrepared(m lease.PrepareAck) {
 	if to, ok := c.names[c.shortcut.copyTo.peer]; ok && c.shortcut.copyTo.index == m.Index {
-		c.out.Send = append(c.out.Send, Outgoing{to, &m})
+		c.out.Send = append(c.out.Send, OutgoingMessage{to, &m})
 	}
 }
 
 // heardPrepared records a copy of another follower's acknowledgement.
-func (c *Core) heardPrepared(from cluster.PeerID, m lease.Prepared) {
+func (c *Core) heardPrepared(from cluster.PeerID, m lease.PrepareAck) {
 	if c.shortcut.heard == nil || len(c.shortcut.heard) > 2*shortcutPeersMax { // forget peers that have left
-		c.shortcut.heard = map[uint64]lease.Prepared{}
+		c.shortcut.heard = map[uint64]lease.PrepareAck{}
 	}
 	c.shortcut.heard[from.Raft()] = m
 }
@@ -161,16 +162,16 @@ func (c *Core) takeShortcut() {
 			Index: new(t.index), LogTerm: new(t.term), Commit: new(t.index),
 		})
 	}
-	owes := func(h holder) bool { return c.lacksAck(t, h) }
+	owes := func(h leaseHolder) bool { return c.lacksAck(t, h) }
 	if c.applied >= t.index && t.releases && !slices.ContainsFunc(t.holders, owes) {
-		c.holder.Release(lease.Release{Released: lease.NewSeen(t.index, nil)})
+		c.holder.Release(lease.ReleaseNotice{Released: lease.NewSeen(t.index, nil)})
 		c.shortcut.conditions = nil
 	}
 }
 
 // majority reports whether a majority of the voters has synced the entry. The caller has checked that the leader and
 // this peer have synced it.
-func (c *Core) majority(t *conditions) bool {
+func (c *Core) majority(t *shortcutConditions) bool {
 	n := 0
 	for _, v := range t.voters {
 		if m := c.shortcut.heard[v]; v == c.id || v == c.leader.Raft() || (m.Term == t.term && m.Index >= t.index) {
@@ -181,7 +182,7 @@ func (c *Core) majority(t *conditions) bool {
 }
 
 // lacksAck reports whether the proposer still waits for a holder's acknowledgement of the entry.
-func (c *Core) lacksAck(t *conditions, h holder) bool {
+func (c *Core) lacksAck(t *shortcutConditions, h leaseHolder) bool {
 	if h.peer == c.id {
 		return !c.holder.Acknowledged(c.now, h.lease, t.index)
 	}
@@ -189,36 +190,38 @@ func (c *Core) lacksAck(t *conditions, h holder) bool {
 	return m.Lease != h.lease || m.Term != t.term || m.Index < t.index
 }
 
-// copyTo asks a follower to send its lease.Prepared of an entry to another peer, too.
-type copyTo struct{ index, peer uint64 }
+// copyAckRequest asks a follower to send its lease.PrepareAck of an entry to another peer, too.
+type copyAckRequest struct{ index, peer uint64 }
 
-func (*copyTo) Kind() wire.Kind { return kindCopyTo }
+func (*copyAckRequest) Kind() wire.Kind { return kindCopyTo }
 
-func (m *copyTo) Append(b []byte) []byte { return wire.AppendUint(wire.AppendUint(b, m.index), m.peer) }
+func (m *copyAckRequest) Append(b []byte) []byte {
+	return wire.AppendUint(wire.AppendUint(b, m.index), m.peer)
+}
 
-func (m *copyTo) Decode(b []byte) error {
+func (m *copyAckRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = copyTo{index: r.Uint(), peer: r.Uint()}
+	*m = copyAckRequest{index: r.Uint(), peer: r.Uint()}
 	return r.Err()
 }
 
-// conditions is the leader's message to the proposer. It says that the leader has synced an entry, and names the peers
-// that must acknowledge the entry.
-type conditions struct {
+// shortcutConditions is the leader's message to the proposer. It says that the leader has synced an entry, and names
+// the peers that must acknowledge the entry.
+type shortcutConditions struct {
 	term, index uint64
 	voters      []uint64 // the entry is committed when a majority of these has synced it
 	releases    bool     // holders is valid: the committed entry is released when all of them have acknowledged it
-	holders     []holder
+	holders     []leaseHolder
 
 	stepped bool // local to the proposer: it has told its consensus library of the commit
 }
 
-// holder is a peer with a lease of this number.
-type holder struct{ peer, lease uint64 }
+// leaseHolder is a peer with a lease of this number.
+type leaseHolder struct{ peer, lease uint64 }
 
-func (*conditions) Kind() wire.Kind { return kindConditions }
+func (*shortcutConditions) Kind() wire.Kind { return kindConditions }
 
-func (m *conditions) Append(b []byte) []byte {
+func (m *shortcutConditions) Append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendUint(b, m.term), m.index)
 	b = wire.AppendUint(b, uint64(len(m.voters)))
 	for _, v := range m.voters {
@@ -231,15 +234,15 @@ func (m *conditions) Append(b []byte) []byte {
 	return b
 }
 
-func (m *conditions) Decode(b []byte) error {
+func (m *shortcutConditions) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = conditions{term: r.Uint(), index: r.Uint()}
+	*m = shortcutConditions{term: r.Uint(), index: r.Uint()}
 	for range r.Count(membersMax) {
 		m.voters = append(m.voters, r.Uint())
 	}
 	m.releases = r.Bool()
 	for range r.Count(membersMax) {
-		m.holders = append(m.holders, holder{r.Uint(), r.Uint()})
+		m.holders = append(m.holders, leaseHolder{r.Uint(), r.Uint()})
 	}
 	return r.Err()
 }

@@ -49,7 +49,7 @@ func TestSimulationOfBystanders(t *testing.T) {
 
 func TestSimulationNoticesBrokenLateSyncs(t *testing.T) {
 	testenv.NeedAll(t, "tests the simulator itself")
-	for rule, want := range map[rafttest.Break]string{
+	for rule, want := range map[rafttest.BrokenRule]string{
 		rafttest.SkipSync:     "the leader counts on",
 		rafttest.FlushAhead:   "its log ends at",
 		rafttest.LateProposer: "its own proposal",

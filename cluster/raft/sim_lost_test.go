@@ -101,7 +101,7 @@ func (s *sim) loseMajority() *simReplica {
 				delete(s.told, op) // the survivor never received it
 			}
 		}
-		at := wal.Mark{Index: last.Index + raft.RecoveryIndexGap, Term: term + 1}
+		at := wal.LogPosition{Index: last.Index + raft.RecoveryIndexGap, Term: term + 1}
 		r.machine.applied, r.machine.durable = at.Index, at.Index
 		r.kept = r.machine.clone()
 		if err := left.Begin(at); err != nil {

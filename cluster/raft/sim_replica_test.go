@@ -22,7 +22,7 @@ type simReplica struct {
 	indexes map[uint64]uint64
 	reads   map[uint64]uint64 // by token: the newest index of which a proposer knew when the read began
 	acked   uint64
-	prep    *raft.Prepare
+	prep    *raft.PrepareRequest
 	early   uint64 // index that is acknowledged before it is applied; 0: none
 	guess   string // the contents of that entry, if it is committed
 }
@@ -74,7 +74,7 @@ func (r *simReplica) propose() {
 	r.bodies[seq] = body
 }
 
-func (r *simReplica) Prepared(p *raft.Prepare) {
+func (r *simReplica) Prepared(p *raft.PrepareRequest) {
 	r.prep = p
 	r.ackPrepared()
 }

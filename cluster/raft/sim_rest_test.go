@@ -122,7 +122,7 @@ func restingLearnerOf(t *testing.T, voters int) (s *sim, leader, learner *simRep
 }
 
 // seenBy returns what the leader r knows of another replica.
-func (r *simReplica) seenBy(other *simReplica) raft.MemberLog {
+func (r *simReplica) seenBy(other *simReplica) raft.ReplicaProgress {
 	return r.Core.Status(r.Clock()).Match[other.ID]
 }
 

@@ -159,68 +159,68 @@ func (e *servedSnapshot) chunk(n uint64) ([]byte, error) {
 	return b, nil
 }
 
-// snapOpen asks for a snapshot of at least min.
-type snapOpen struct{ min uint64 }
+// snapshotOpenRequest asks for a snapshot of at least min.
+type snapshotOpenRequest struct{ min uint64 }
 
-func (*snapOpen) Kind() wire.Kind          { return kindSnapOpen }
-func (m *snapOpen) Append(b []byte) []byte { return wire.AppendUint(b, m.min) }
-func (m *snapOpen) Decode(b []byte) error {
+func (*snapshotOpenRequest) Kind() wire.Kind          { return kindSnapOpen }
+func (m *snapshotOpenRequest) Append(b []byte) []byte { return wire.AppendUint(b, m.min) }
+func (m *snapshotOpenRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.min = r.Uint()
 	return r.Done()
 }
 
-// snapOpened describes the snapshot that the peer will pull.
-type snapOpened struct {
+// snapshotOpenReply describes the snapshot that the peer will pull.
+type snapshotOpenReply struct {
 	id, index, term uint64
 	conf            []byte
 }
 
-func (*snapOpened) Kind() wire.Kind { return kindSnapOpen }
+func (*snapshotOpenReply) Kind() wire.Kind { return kindSnapOpen }
 
-func (m *snapOpened) Append(b []byte) []byte {
+func (m *snapshotOpenReply) Append(b []byte) []byte {
 	b = wire.AppendUint(b, m.id)
 	b = wire.AppendUint(b, m.index)
 	b = wire.AppendUint(b, m.term)
 	return wire.AppendBytes(b, m.conf)
 }
 
-func (m *snapOpened) Decode(b []byte) error {
+func (m *snapshotOpenReply) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = snapOpened{id: r.Uint(), index: r.Uint(), term: r.Uint(), conf: r.Bytes(wal.ConfMax)}
+	*m = snapshotOpenReply{id: r.Uint(), index: r.Uint(), term: r.Uint(), conf: r.Bytes(wal.ConfMax)}
 	return r.Done()
 }
 
-// snapNext asks for a chunk. It has a payload, so that the request and its answer use the bulk connection.
-type snapNext struct{ id, n uint64 }
+// chunkRequest asks for a chunk. It has a payload, so that the request and its answer use the bulk connection.
+type chunkRequest struct{ id, n uint64 }
 
-func (*snapNext) Kind() wire.Kind { return kindSnapNext }
-func (m *snapNext) Append(b []byte) []byte {
+func (*chunkRequest) Kind() wire.Kind { return kindSnapNext }
+func (m *chunkRequest) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, m.id), m.n)
 }
-func (m *snapNext) Decode(b []byte) error {
+func (m *chunkRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = snapNext{id: r.Uint(), n: r.Uint()}
+	*m = chunkRequest{id: r.Uint(), n: r.Uint()}
 	return r.Done()
 }
-func (m *snapNext) Payload() [][]byte         { return [][]byte{{0}} }
-func (m *snapNext) SetPayload(p []byte) error { return nil }
+func (m *chunkRequest) Payload() [][]byte         { return [][]byte{{0}} }
+func (m *chunkRequest) SetPayload(p []byte) error { return nil }
 
-// snapChunk is a chunk. An empty one marks the end.
-type snapChunk struct {
+// snapshotChunk is a chunk. An empty one marks the end.
+type snapshotChunk struct {
 	n    uint64
 	data []byte
 }
 
-func (*snapChunk) Kind() wire.Kind          { return kindSnapNext }
-func (m *snapChunk) Append(b []byte) []byte { return wire.AppendUint(b, m.n) }
-func (m *snapChunk) Decode(b []byte) error {
+func (*snapshotChunk) Kind() wire.Kind          { return kindSnapNext }
+func (m *snapshotChunk) Append(b []byte) []byte { return wire.AppendUint(b, m.n) }
+func (m *snapshotChunk) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.n = r.Uint()
 	return r.Done()
 }
-func (m *snapChunk) Payload() [][]byte { return [][]byte{m.data} }
-func (m *snapChunk) SetPayload(p []byte) error {
+func (m *snapshotChunk) Payload() [][]byte { return [][]byte{m.data} }
+func (m *snapshotChunk) SetPayload(p []byte) error {
 	if len(p) > chunkMax {
 		return fault.New("snapshot", fault.TooBig, "chunk of %d bytes", len(p))
 	}
@@ -230,7 +230,7 @@ func (m *snapChunk) SetPayload(p []byte) error {
 
 // serveOpen begins to send a snapshot.
 func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
-	var m snapOpen
+	var m snapshotOpenRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
@@ -249,7 +249,7 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 		}
 	}
 
-	reply := &snapOpened{id: e.id, index: e.index}
+	reply := &snapshotOpenReply{id: e.id, index: e.index}
 	var err error
 	asked := g.ask(ctx, func() {
 		g.core.SnapshotPulled(g.now, from)
@@ -276,7 +276,7 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 
 // serveNext sends one chunk.
 func (g *Group) serveNext(_ context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
-	var m snapNext
+	var m chunkRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
@@ -295,12 +295,12 @@ func (g *Group) serveNext(_ context.Context, from cluster.PeerID, body wire.Body
 		g.served.drop(e)
 	}
 	g.inbox.offer(func() { g.core.SnapshotPulled(g.now, from) })
-	return &snapChunk{m.n, b}, nil
+	return &snapshotChunk{m.n, b}, nil
 }
 
 // fetch installs a snapshot of at least in.Index into the machine. It asks the peer that offered the snapshot, and
 // then all others. It tries until it succeeds, ctx ends, or the machine itself fails.
-func (g *Group) fetch(ctx context.Context, in *Install) error {
+func (g *Group) fetch(ctx context.Context, in *SnapshotInstall) error {
 	from := append([]cluster.PeerID{in.From}, in.conf.peers...)
 	g.pulling.total.Store(in.Bytes)
 	opened, err := g.pullFromAny(ctx, from, in.Index)
@@ -310,7 +310,7 @@ func (g *Group) fetch(ctx context.Context, in *Install) error {
 	return err
 }
 
-func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, least uint64) (*snapOpened, error) {
+func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, least uint64) (*snapshotOpenReply, error) {
 	wait := 100 * time.Millisecond
 	for {
 		for _, id := range from {
@@ -336,9 +336,9 @@ func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, least ui
 // pull installs one peer's snapshot. The result broken means that the machine failed, not the peer.
 func (g *Group) pull(
 	ctx context.Context, from cluster.PeerID, least uint64,
-) (opened *snapOpened, broken bool, err error) {
-	opened = &snapOpened{}
-	if err := g.call(ctx, from, &snapOpen{least}, opened); err != nil {
+) (opened *snapshotOpenReply, broken bool, err error) {
+	opened = &snapshotOpenReply{}
+	if err := g.call(ctx, from, &snapshotOpenRequest{least}, opened); err != nil {
 		return nil, false, err
 	}
 	if opened.index < least {
@@ -357,11 +357,11 @@ func (g *Group) pull(
 	var invested time.Duration // in the chunks so far
 	err = g.o.Machine.Restore(opened.index, func() ([]byte, error) {
 		n++
-		var chunk snapChunk
+		var chunk snapshotChunk
 		// A new pull would begin with the first chunk, so waiting for the peer is worth the time that it would lose.
 		for end := g.o.Now() + min(invested, pulledIdle); ; {
 			began := g.o.Now()
-			if lost = g.call(ctx, from, &snapNext{opened.id, n}, &chunk); lost == nil {
+			if lost = g.call(ctx, from, &chunkRequest{opened.id, n}, &chunk); lost == nil {
 				invested += g.o.Now() - began
 			}
 			if !unanswered(lost) || g.o.Now()+chunkAgain > end || !clock.Sleep(ctx, chunkAgain) {
@@ -438,12 +438,12 @@ func (g *Group) alignLog() error {
 
 // beginAfter makes the log begin after a snapshot that is in the machine, unless the log reaches that far. The
 // dropped entries are part of the snapshot, or were never committed.
-func (g *Group) beginAfter(opened *snapOpened) error {
+func (g *Group) beginAfter(opened *snapshotOpenReply) error {
 	if opened.index <= g.log.Last() {
 		return nil
 	}
 	return g.log.Save(wal.Batch{
-		Base: &wal.Mark{Index: opened.index, Term: opened.term},
+		Base: &wal.LogPosition{Index: opened.index, Term: opened.term},
 		Conf: &wal.Conf{Index: opened.index, Data: opened.conf},
 	})
 }

@@ -47,7 +47,7 @@ func (c *Core) Standby() bool { return c.rest.standby }
 
 // beatFor returns the time between two heartbeats for a dormant learner. Each takes the learner's batch along, and
 // reveals a lost one.
-func (c *Core) beatFor(s *sleeper) time.Duration {
+func (c *Core) beatFor(s *idlePeer) time.Duration {
 	lacks := s.seen < max(c.sleepers.urgent, s.asked) || (s.seen < c.commit && (s.eager || !c.logHasCopy()))
 	if s.standby && !lacks {
 		return lease.StandbyReport

@@ -63,7 +63,7 @@ func TestRoundReplacesHeartbeat(t *testing.T) {
 		c.now = step.ticks * Tick
 		c.out = Effects{}
 		c.send(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(step.to.Raft()), Context: step.round})
-		sent := slices.ContainsFunc(c.out.Send, func(l Outgoing) bool { return l.To == step.to })
+		sent := slices.ContainsFunc(c.out.Send, func(l OutgoingMessage) bool { return l.To == step.to })
 		if sent != step.sent {
 			t.Errorf("%+v: sent is %v", step, sent)
 		}

@@ -23,19 +23,19 @@ const proposals = uint8(pb.EntryNormal)
 // without the survivor hearing of them.
 const RecoveryIndexGap = 1 << 32
 
-// Survivor is the log of a stopped replica from which a cluster starts again, because the majority of its voters is
+// SurvivorLog is the log of a stopped replica from which a cluster starts again, because the majority of its voters is
 // lost.
 //
 // All its entries count, including those that it does not know to be committed. They may have been committed and
 // acknowledged. An entry that never was committed may take effect this way, as it might have under the next leader.
-type Survivor struct {
+type SurvivorLog struct {
 	log  *wal.Log
 	self cluster.PeerID
 }
 
 // OpenSurvivor opens the log in dir, which must not be open. The cipher is that of Options. It returns the errors of
 // Open.
-func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalCipher) (*Survivor, error) {
+func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalCipher) (*SurvivorLog, error) {
 	log, err := wal.Open(disk.Dir(dir), owner(cluster, self), wal.Options{Cipher: cipher, Secret: proposals})
 	if err != nil {
 		return nil, err
@@ -44,20 +44,20 @@ func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalC
 }
 
 // SurvivorOf is OpenSurvivor for a log that is already open.
-func SurvivorOf(log *wal.Log, self cluster.PeerID) *Survivor { return &Survivor{log, self} }
+func SurvivorOf(log *wal.Log, self cluster.PeerID) *SurvivorLog { return &SurvivorLog{log, self} }
 
 // Close closes the log.
-func (s *Survivor) Close() error { return s.log.Close() }
+func (s *SurvivorLog) Close() error { return s.log.Close() }
 
 // End returns the last entry of the log, and the highest term that this peer knows.
-func (s *Survivor) End() (last wal.Mark, term uint64) {
+func (s *SurvivorLog) End() (last wal.LogPosition, term uint64) {
 	last.Index = s.log.Last()
 	last.Term, _ = s.log.Term(last.Index) // the last entry exists
 	return last, max(s.log.Hard().Term, last.Term)
 }
 
 // Check reports why Replay into m would fail, as far as that can be known in advance.
-func (s *Survivor) Check(m Machine) error {
+func (s *SurvivorLog) Check(m Machine) error {
 	const op = "recover"
 	applied := m.Applied()
 	if applied == 0 && s.log.Last() == 0 {
@@ -69,7 +69,7 @@ func (s *Survivor) Check(m Machine) error {
 			applied, s.log.First())
 	}
 
-	knower, asks := m.(Recognizer)
+	knower, asks := m.(OpRecognizer)
 	return s.each(applied, func(e *Entry) error {
 		for _, p := range e.Proposals {
 			if asks && !knower.Knows(p.Body) {
@@ -82,7 +82,7 @@ func (s *Survivor) Check(m Machine) error {
 }
 
 // Replay applies to m every entry that it lacks.
-func (s *Survivor) Replay(m Machine) error {
+func (s *SurvivorLog) Replay(m Machine) error {
 	return s.each(m.Applied(), func(e *Entry) error {
 		if len(e.Proposals) == 0 {
 			return nil
@@ -93,7 +93,7 @@ func (s *Survivor) Replay(m Machine) error {
 }
 
 // Find reports whether the log has a proposal that matches.
-func (s *Survivor) Find(match func(body []byte) bool) (bool, error) { return findIn(s.log, match) }
+func (s *SurvivorLog) Find(match func(body []byte) bool) (bool, error) { return findIn(s.log, match) }
 
 // Find reports whether the log has a proposal that matches. It may be called at any time.
 func (g *Group) Find(match func(body []byte) bool) (bool, error) { return findIn(g.log, match) }
@@ -112,7 +112,7 @@ func findIn(log *wal.Log, match func(body []byte) bool) (bool, error) {
 	return false, err
 }
 
-func (s *Survivor) each(after uint64, fn func(*Entry) error) error { return each(s.log, after, fn) }
+func (s *SurvivorLog) each(after uint64, fn func(*Entry) error) error { return each(s.log, after, fn) }
 
 // each calls fn for every entry whose index is above the given one.
 func each(log *wal.Log, after uint64, fn func(*Entry) error) error {
@@ -138,7 +138,7 @@ func each(log *wal.Log, after uint64, fn func(*Entry) error) error {
 // Begin replaces the log with one that begins after the given mark, in the mark's term, with this peer as the only
 // voter. The state of at.Index must be on disk, because the old log is deleted. The replacement is atomic: a crash
 // leaves either the old log or the new one.
-func (s *Survivor) Begin(at wal.Mark) error {
+func (s *SurvivorLog) Begin(at wal.LogPosition) error {
 	_, conf := Bootstrap(s.self)
 	return s.log.Save(wal.Batch{
 		Base: &at,
@@ -147,8 +147,8 @@ func (s *Survivor) Begin(at wal.Mark) error {
 	})
 }
 
-// Tail describes the end of a replica's log for people.
-type Tail struct {
+// LogTail describes the end of a replica's log for people.
+type LogTail struct {
 	Last    uint64    // the newest entry, 0: none
 	Term    uint64    // its term
 	Written time.Time // when the newest proposal was made, by its proposer's clock; zero: unknown
@@ -158,9 +158,9 @@ type Tail struct {
 const tailLook = 4096
 
 // Tail describes the end of the log. It may be called at any time.
-func (g *Group) Tail() Tail { return tailOf(g.log) }
+func (g *Group) Tail() LogTail { return tailOf(g.log) }
 
-func tailOf(log *wal.Log) (t Tail) {
+func tailOf(log *wal.Log) (t LogTail) {
 	t.Last = log.Last()
 	t.Term, _ = log.Term(t.Last) // 0 if the entry has just been removed
 	for i := t.Last; i >= log.First() && t.Last-i < tailLook; i-- {

@@ -17,8 +17,8 @@ import (
 // tieWithin is far shorter than an election timeout, so that a voter that cannot win holds up nobody for long.
 const tieWithin = 4 * Tick
 
-// bid is a message that begins an election, with its time.
-type bid struct {
+// electionBid is a message that begins an election, with its time.
+type electionBid struct {
 	m  *pb.Message
 	at time.Duration
 }

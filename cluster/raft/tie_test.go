@@ -48,8 +48,8 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 		for _, w := range first.Write {
 			c.Persisted(c.now, w)
 		}
-		answered := slices.ContainsFunc(slices.Concat(first.Send, c.Next().Send), func(l Outgoing) bool {
-			m, ok := l.Message.(*message)
+		answered := slices.ContainsFunc(slices.Concat(first.Send, c.Next().Send), func(l OutgoingMessage) bool {
+			m, ok := l.Message.(*libraryMessage)
 			return ok && m.m.GetType() == pb.MsgPreVoteResp && !m.m.GetReject()
 		})
 		if answered != test.answered {

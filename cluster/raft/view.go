@@ -10,8 +10,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// view presents the log to the consensus library.
-type view struct {
+// libraryStorage presents the log to the consensus library.
+type libraryStorage struct {
 	log  *wal.Log
 	hard *pb.HardState
 	conf *pb.ConfState
@@ -21,16 +21,18 @@ type view struct {
 	from uint64       // first entry that the library may see; 0: no restriction
 }
 
-var _ etcd.Storage = (*view)(nil)
+var _ etcd.Storage = (*libraryStorage)(nil)
 
 // InitialState implements etcd.Storage.
-func (v *view) InitialState() (*pb.HardState, *pb.ConfState, error) { return v.hard, v.conf, nil }
+func (s *libraryStorage) InitialState() (*pb.HardState, *pb.ConfState, error) {
+	return s.hard, s.conf, nil
+}
 
 // Entries implements etcd.Storage.
-func (v *view) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
-	es, err := v.log.Entries(lo, hi, max)
+func (s *libraryStorage) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
+	es, err := s.log.Entries(lo, hi, max)
 	if err != nil {
-		return nil, v.unavailable(lo, err)
+		return nil, s.unavailable(lo, err)
 	}
 	out := make([]*pb.Entry, len(es))
 	for i, e := range es {
@@ -39,39 +41,39 @@ func (v *view) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-func (v *view) unavailable(lo uint64, err error) error {
+func (s *libraryStorage) unavailable(lo uint64, err error) error {
 	switch {
 	case !errors.Is(err, fault.NotExist):
 		return err
-	case lo < v.log.First():
+	case lo < s.log.First():
 		return etcd.ErrCompacted
 	}
 	return etcd.ErrUnavailable
 }
 
 // Term implements etcd.Storage.
-func (v *view) Term(i uint64) (uint64, error) {
-	term, err := v.log.Term(i)
+func (s *libraryStorage) Term(i uint64) (uint64, error) {
+	term, err := s.log.Term(i)
 	if err != nil {
-		return 0, v.unavailable(i, err)
+		return 0, s.unavailable(i, err)
 	}
 	return term, nil
 }
 
 // LastIndex implements etcd.Storage.
-func (v *view) LastIndex() (uint64, error) { return v.log.Last(), nil }
+func (s *libraryStorage) LastIndex() (uint64, error) { return s.log.Last(), nil }
 
 // FirstIndex implements etcd.Storage.
-func (v *view) FirstIndex() (uint64, error) { return max(v.log.First(), v.from), nil }
+func (s *libraryStorage) FirstIndex() (uint64, error) { return max(s.log.First(), s.from), nil }
 
 // Snapshot implements etcd.Storage. It returns only the position of a snapshot. The follower pulls the chunks by
 // itself.
-func (v *view) Snapshot() (*pb.Snapshot, error) {
-	if v.snap == nil || v.snap.GetMetadata().GetIndex()+1 < max(v.log.First(), v.from) {
-		v.want = true
+func (s *libraryStorage) Snapshot() (*pb.Snapshot, error) {
+	if s.snap == nil || s.snap.GetMetadata().GetIndex()+1 < max(s.log.First(), s.from) {
+		s.want = true
 		return nil, etcd.ErrSnapshotTemporarilyUnavailable
 	}
-	return v.snap, nil
+	return s.snap, nil
 }
 
 func toWAL(es []*pb.Entry) []wal.Entry {

@@ -11,11 +11,11 @@ import (
 
 // writeJob is one job for the writer: a write or a compaction.
 type writeJob struct {
-	write   *Write
-	compact *compaction
+	write   *LogWrite
+	compact *compactionJob
 }
 
-type compaction struct {
+type compactionJob struct {
 	to, most uint64 // the index up to which the log is cut: normally, and if the disk is nearly full
 	conf     wal.Conf
 }
@@ -28,7 +28,7 @@ func (g *Group) compact() {
 	durable := g.durable.Load()
 	applied := g.core.applied
 	most := min(durable, applied)
-	g.writer.push(writeJob{compact: &compaction{min(most, g.keepFrom(applied)), most, g.core.Conf()}})
+	g.writer.push(writeJob{compact: &compactionJob{min(most, g.keepFrom(applied)), most, g.core.Conf()}})
 
 	unflushed := g.log.Weight(durable, entryWeight) - g.log.Weight(max(durable, applied), entryWeight)
 	if g.flusher != nil && flushDue(unflushed, g.size.Load(), g.o.Keep) {
@@ -56,7 +56,7 @@ func (g *Group) write(ctx context.Context) error {
 		}
 
 		var batches []wal.Batch
-		var done []*Write
+		var done []*LogWrite
 		flush := func() error {
 			if len(done) == 0 {
 				return nil
@@ -104,7 +104,7 @@ func (g *Group) write(ctx context.Context) error {
 	}
 }
 
-func (g *Group) forget(c *compaction) error {
+func (g *Group) forget(c *compactionJob) error {
 	if err := g.log.MarkSynced(); err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (g *Group) forget(c *compaction) error {
 func (g *Group) Encrypted() bool { return g.encrypted.Load() }
 
 // install makes the applier fetch a snapshot, and waits for it.
-func (g *Group) install(ctx context.Context, in *Install) error {
+func (g *Group) install(ctx context.Context, in *SnapshotInstall) error {
 	done := make(chan error, 1)
 	g.applier.push(applyJob{install: in, done: done})
 	select {
@@ -153,13 +153,13 @@ func (g *Group) install(ctx context.Context, in *Install) error {
 
 // applyJob is one job for the goroutine that owns the machine.
 type applyJob struct {
-	apply   *Apply
-	prepare *Prepare
+	apply   *ApplyBatch
+	prepare *PrepareRequest
 	drop    bool // discard the prepared entry
 	then    func()
 	check   bool // measure how far the machine is durable
 	open    func(s Snapshot, index uint64)
-	install *Install
+	install *SnapshotInstall
 	done    chan error
 }
 
@@ -218,8 +218,8 @@ func (g *Group) apply(ctx context.Context) error {
 }
 
 // prepareEntry makes the machine prepare an entry, if it can.
-func (g *Group) prepareEntry(p *Prepare, through uint64) {
-	m, ok := g.o.Machine.(Preparer)
+func (g *Group) prepareEntry(p *PrepareRequest, through uint64) {
+	m, ok := g.o.Machine.(EntryPreparer)
 	if !ok || g.o.OnPrepared == nil || p.Index != through+1 {
 		return
 	}
@@ -235,7 +235,7 @@ func (g *Group) unprepare() {
 		return
 	}
 	g.prepared = false
-	g.o.Machine.(Preparer).Unprepare()
+	g.o.Machine.(EntryPreparer).Unprepare()
 	g.o.OnUnprepared()
 }
 

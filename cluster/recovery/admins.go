@@ -32,9 +32,9 @@ func (l *loggedRoles) add(index uint64, ps []raft.Proposal) {
 		switch f := fact.(type) {
 		case state.Genesis:
 			noteRole(l.admitted, f.First.ID, true)
-		case state.TokenCreate:
+		case state.CreateToken:
 			noteRole(l.tokens, f.Token.ID, f.Token.Role == cluster.Admin)
-		case state.Admit:
+		case state.AdmitMember:
 			noteRole(l.admitted, f.Member.ID, l.tokens[f.Token])
 		case state.AdmitWithKey:
 			noteRole(l.admitted, f.Member.ID, l.tokens[f.Token])
@@ -53,7 +53,7 @@ func noteRole[K comparable](admins map[K]bool, key K, isAdmin bool) {
 
 // knowsAsAdmin reports whether a member is an admin in this peer's own history. The roster cannot tell: while the state
 // is empty, it has the peers file, which has no roles.
-func (e *Epochs) knowsAsAdmin(id cluster.PeerID) bool {
+func (e *EpochManager) knowsAsAdmin(id cluster.PeerID) bool {
 	replayed := e.State.Machine.Applied() >= e.roles.last
 	m, inState, _ := e.Members.Fact(id)
 	switch {

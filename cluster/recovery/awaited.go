@@ -13,12 +13,12 @@ const (
 	rejoinGrace = time.Minute // most survivors rejoin by themselves in this time, and need no alert
 )
 
-// awaited says since when each survivor is known not to have rejoined.
-type awaited map[cluster.PeerID]time.Time
+// awaitedSurvivors says since when each survivor is known not to have rejoined.
+type awaitedSurvivors map[cluster.PeerID]time.Time
 
 // withhold removes the survivors within rejoinGrace from problems, and returns all that are awaited now.
-func (before awaited) withhold(problems map[cluster.PeerID]string, now time.Time) awaited {
-	all := awaited{}
+func (before awaitedSurvivors) withhold(problems map[cluster.PeerID]string, now time.Time) awaitedSurvivors {
+	all := awaitedSurvivors{}
 	for id, text := range problems {
 		if !strings.HasSuffix(text, notRejoined) {
 			continue

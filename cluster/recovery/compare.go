@@ -8,37 +8,37 @@ import (
 	"dfs/net/wire"
 )
 
-// greeting describes a peer's history. Peers exchange it on each new connection.
-type greeting struct {
-	tip     state.Chapter // of the committed entries
-	end     raft.Print    // the last entry of the log
-	serves  bool          // the peer has a leader
-	answer  bool          // it answers another greeting
-	differs bool          // that greeting provably belongs to another history
+// historyGreeting describes a peer's history. Peers exchange it on each new connection.
+type historyGreeting struct {
+	tip     state.HistoryRange // of the committed entries
+	end     raft.EntryID       // the last entry of the log
+	serves  bool               // the peer has a leader
+	answer  bool               // it answers another greeting
+	differs bool               // that greeting provably belongs to another history
 }
 
-func (g *greeting) fields(f *wire.FieldCodec) {
+func (g *historyGreeting) fields(f *wire.FieldCodec) {
 	g.tip.Fields(f)
 	wire.Uints(f, &g.end.Index, &g.end.Term, &g.end.Fingerprint)
 	wire.Bools(f, &g.serves, &g.answer, &g.differs)
 }
 
-// standing is the relation of another peer's history to that of this peer.
-type standing uint8
+// historyRelation is the relation of another peer's history to that of this peer.
+type historyRelation uint8
 
 const (
-	contained standing = iota // it is equal or behind
-	ahead                     // it is longer, so only the other peer can compare the two
+	contained historyRelation = iota // it is equal or behind
+	ahead                            // it is longer, so only the other peer can compare the two
 	different
 )
 
 // ownHistory is the history of this peer. It is safe for concurrent use once replay is complete.
 type ownHistory struct {
 	machine *state.Machine
-	printAt func(index uint64) raft.Print
+	printAt func(index uint64) raft.EntryID
 	// The chapters of committed entries that the state lacked at the start. After a power cut they may hold the whole
 	// difference, and other peers call before they are applied.
-	replay []state.Chapter
+	replay []state.HistoryRange
 	whole  bool // replay has all chapters, because the state had none
 }
 
@@ -59,13 +59,13 @@ func (h *ownHistory) expect(unapplied func(func(uint64, []raft.Proposal)) error)
 }
 
 // tip returns the newest chapter of the committed entries.
-func (h *ownHistory) tip() (state.Chapter, error) {
+func (h *ownHistory) tip() (state.HistoryRange, error) {
 	r, _ := h.machine.At(0)
 	defer r.Close()
 	return h.tipOf(state.NewView(r))
 }
 
-func (h *ownHistory) tipOf(v state.View) (state.Chapter, error) {
+func (h *ownHistory) tipOf(v state.View) (state.HistoryRange, error) {
 	tip, err := v.Tip()
 	if n := len(h.replay); n > 0 && h.replay[n-1].Last > tip.Last {
 		tip = h.replay[n-1]
@@ -74,13 +74,13 @@ func (h *ownHistory) tipOf(v state.View) (state.Chapter, error) {
 }
 
 // logged reports whether the log has the last entry of a chapter.
-func (h *ownHistory) logged(c state.Chapter) bool {
+func (h *ownHistory) logged(c state.HistoryRange) bool {
 	p := h.printAt(c.Last)
 	return p.Index != 0 && p.Fingerprint == c.LastPrint
 }
 
 // compare returns the standing of the peer that sent g. It calls a history different only with proof.
-func (h *ownHistory) compare(g greeting) (standing, error) {
+func (h *ownHistory) compare(g historyGreeting) (historyRelation, error) {
 	if p := h.printAt(g.end.Index); g.differs || (p.Index != 0 && p.Term == g.end.Term && p != g.end) {
 		return different, nil // Raft replaces an uncommitted entry only if its term differs
 	}
@@ -97,7 +97,7 @@ func (h *ownHistory) compare(g greeting) (standing, error) {
 	switch {
 	case err != nil:
 		return ahead, err
-	case has || slices.ContainsFunc(h.replay, func(c state.Chapter) bool { return c.Continues(g.tip) }):
+	case has || slices.ContainsFunc(h.replay, func(c state.HistoryRange) bool { return c.Continues(g.tip) }):
 	case applied == 0 && !h.whole: // a snapshot is being installed, so chapters are missing
 		return ahead, nil
 	default:

@@ -14,12 +14,12 @@ import (
 
 // historyOf returns a peer's history and its greeting. text has a letter for each entry: "applied/committed/logged".
 // The letter l begins a chapter. Capitals are entries of a later term. With cut, the log lacks the applied entries.
-func historyOf(t *testing.T, text string, cut bool) (*ownHistory, greeting) {
+func historyOf(t *testing.T, text string, cut bool) (*ownHistory, historyGreeting) {
 	m, err := state.New(mem.New(), state.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	log := map[uint64]raft.Print{}
+	log := map[uint64]raft.EntryID{}
 	index := uint64(0)
 	var committed [][]raft.Proposal
 	for part, letters := range strings.Split(text, "/") {
@@ -33,7 +33,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, greeting) {
 				term++
 			}
 			if part > 0 || !cut {
-				log[index] = raft.Print{Index: index, Term: term, Fingerprint: raft.Fingerprint(ps)}
+				log[index] = raft.EntryID{Index: index, Term: term, Fingerprint: raft.Fingerprint(ps)}
 			}
 			if part == 1 {
 				committed = append(committed, ps)
@@ -44,7 +44,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, greeting) {
 			}
 		}
 	}
-	h := &ownHistory{machine: m, printAt: func(i uint64) raft.Print { return log[i] }}
+	h := &ownHistory{machine: m, printAt: func(i uint64) raft.EntryID { return log[i] }}
 	if err := h.expect(func(each func(uint64, []raft.Proposal)) error {
 		for i, ps := range committed {
 			each(m.Applied()+uint64(i)+1, ps)
@@ -57,14 +57,14 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, greeting) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return h, greeting{tip: tip, end: log[index]}
+	return h, historyGreeting{tip: tip, end: log[index]}
 }
 
 func TestCompareHistories(t *testing.T) {
 	for _, c := range []struct {
 		name, own, other string
 		cut              bool
-		want             standing
+		want             historyRelation
 	}{
 		{"equal", "lab", "lab", false, contained},
 		{"behind", "lablcd", "la", false, contained},
@@ -123,7 +123,7 @@ func TestWhoStops(t *testing.T) {
 func TestMajorityGoesOnWhenItsVotersChange(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	type ids = []cluster.PeerID
-	var o outvoted
+	var o outvotedAdmins
 	for i, step := range []struct {
 		voters, different ids
 		stop              bool

@@ -10,12 +10,12 @@ import (
 // downgradeGuard makes the first release refuse a data directory whose state has chapters. That release knows no
 // format levels. It would apply entries without adding them to the chapters, which gives the peer a different history.
 type downgradeGuard struct {
-	e    *Epochs
+	e    *EpochManager
 	once sync.Once
 }
 
 // Applied implements state.Subscriber.
-func (g *downgradeGuard) Applied(state.Applied) { g.mark() }
+func (g *downgradeGuard) Applied(state.AppliedEntry) { g.mark() }
 
 // Reset implements state.Subscriber.
 func (g *downgradeGuard) Reset(uint64) { g.mark() }

@@ -7,14 +7,14 @@ import (
 	"dfs/net/fault"
 )
 
-// Finder searches the proposals of a log.
-type Finder interface {
+// ProposalFinder searches the proposals of a log.
+type ProposalFinder interface {
 	Find(match func(body []byte) bool) (bool, error)
 }
 
 // HasDrive reports whether m, or the log from which m can be rebuilt, contains a cluster with members. A peer without
 // one is no survivor: it would begin an empty drive.
-func HasDrive(m *state.Machine, log Finder) (bool, error) {
+func HasDrive(m *state.Machine, log ProposalFinder) (bool, error) {
 	r, _ := m.At(0)
 	defer r.Close()
 	v := state.NewView(r)

@@ -30,27 +30,27 @@ import (
 // ErrAgain ends a daemon that must be restarted at once, because the next start has work to do before it opens its log.
 var ErrAgain = fault.New("daemon", fault.Closed, "it must be restarted")
 
-// Parts are the parts and settings of a peer that Epochs uses.
-type Parts struct {
-	Local
+// Dependencies are the parts and settings of a peer that EpochManager uses.
+type Dependencies struct {
+	LocalPeer
 	State   *statelog.Client
 	Members *member.Membership
-	OwnLog  *OwnLog
+	OwnLog  *LogRepairer
 	Unsent  func(*admin.Rejoin) // adds the changes of the mount that were never logged
 
 	Name       string        // of this peer, until the state names it
 	VoterGrace time.Duration // advice comes after this time, if it is shorter than usual; 0: the default
 }
 
-// Epochs is this peer's part in recoveries from a lost majority. It says when a recovery would help, makes the next
-// start carry one out, and knows which members belong to another epoch.
-type Epochs struct {
-	Parts
-	Histories *Histories
-	removal   removal
+// EpochManager is this peer's part in recoveries from a lost majority. It says when a recovery would help, makes the
+// next start carry one out, and knows which members belong to another epoch.
+type EpochManager struct {
+	Dependencies
+	Histories *HistoryGuard
+	removal   removalState
 
-	recovered atomic.Pointer[recoveredNote] // nil unless the epoch has begun on this peer
-	givingUp  clock.Mutex                   // orders its changes
+	recovered atomic.Pointer[recoveryRecord] // nil unless the epoch has begun on this peer
+	givingUp  clock.Mutex                    // orders its changes
 	roles     loggedRoles
 	outdated  chan struct{} // wakes Follow while a member belongs to a later epoch
 	announced atomic.Bool   // an event has said that this peer is held back
@@ -60,15 +60,15 @@ type Epochs struct {
 	held []peer.OtherEpochPeer
 
 	told    map[cluster.PeerID]string // last message about each member of another epoch
-	awaited awaited
+	awaited awaitedSurvivors
 
-	away             outage
+	away             majorityOutage
 	majorityLongAway bool // most voters have been away for long
 }
 
 // OpenEpochs reads this peer's history. Call it before the log and the transport run.
-func OpenEpochs(p Parts) (_ *Epochs, err error) {
-	e := &Epochs{Parts: p, outdated: make(chan struct{}, 1)}
+func OpenEpochs(p Dependencies) (_ *EpochManager, err error) {
+	e := &EpochManager{Dependencies: p, outdated: make(chan struct{}, 1)}
 	e.Histories, err = openHistories(e)
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func OpenEpochs(p Parts) (_ *Epochs, err error) {
 // FinishRequest carries out the request that a person gave to the last daemon. No part of this peer is open yet.
 func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, told *events.List, log *slog.Logger) error {
 	open := func(id *identity.Identity) (kv.Store, error) { return data.OpenState(id) }
-	p := Peer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
+	p := StoppedPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
 		Begun: func() error { return errors.Join(data.Recovered(), forgetStop(data)) },
 		Dropped: func(why error) {
 			told.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
@@ -103,7 +103,7 @@ func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, told *events.Li
 
 // again stores a request with ask and ends this daemon. The supervisor starts the next one, which carries out the
 // request. Nothing is stored if this daemon cannot end yet.
-func (e *Epochs) again(ask func() error) error {
+func (e *EpochManager) again(ask func() error) error {
 	if !e.Exit.Possible() {
 		return fault.New("recover", fault.Busy, "this peer is only just starting")
 	}
@@ -115,7 +115,7 @@ func (e *Epochs) again(ask func() error) error {
 }
 
 // Recover implements admin.Node.
-func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err error) {
+func (e *EpochManager) Recover(ctx context.Context, yes bool) (r admin.Recovery, err error) {
 	members := e.Roster.View()
 	self, others := e.survey(ctx, members)
 	r = admin.Recovery{Peer: self.name, Epoch: e.ID.Epoch.String(), Index: self.tail.Last}
@@ -171,7 +171,7 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 
 // firstRecovery returns the name of an admin that answers from a later epoch, or "". Other members cannot prevent a
 // recovery, because any peer could invent an epoch.
-func (e *Epochs) firstRecovery(ctx context.Context) string {
+func (e *EpochManager) firstRecovery(ctx context.Context) string {
 	if len(e.later()) == 0 {
 		return ""
 	}
@@ -186,7 +186,7 @@ func (e *Epochs) firstRecovery(ctx context.Context) string {
 }
 
 // loss adds to r the data that would have no copy if only the peers in stay survived.
-func (e *Epochs) loss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
+func (e *EpochManager) loss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
 	only, files, err := e.Members.Holdings.LostWithout(gone, stay, member.LossPaths)
 	if errors.Is(err, statelog.ErrFetching) {
 		r.Unread = true
@@ -272,7 +272,7 @@ func newest(self surveyedMember, others []surveyedMember) surveyedMember {
 func adviceRecoverOn(m surveyedMember) string { return adviceRecover + ", on " + m.name }
 
 // apart returns the members of other epochs that were heard lately.
-func (e *Epochs) apart() []peer.OtherEpochPeer {
+func (e *EpochManager) apart() []peer.OtherEpochPeer {
 	return slices.DeleteFunc(e.Net.OtherEpochPeers(), func(a peer.OtherEpochPeer) bool {
 		_, ok := e.Roster.Member(a.Peer)
 		return !ok
@@ -281,7 +281,7 @@ func (e *Epochs) apart() []peer.OtherEpochPeer {
 
 // OtherEpochProblems describes the problem of each member of another epoch or history, and the next step. A peer that
 // is held back or read-only already has a message.
-func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
+func (e *EpochManager) OtherEpochProblems() map[cluster.PeerID]string {
 	own := e.ID.Epoch
 	words := map[cluster.PeerID]string{}
 	if e.HeldBack() != "" || e.RemovedErr() != nil {
@@ -310,7 +310,7 @@ func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
 }
 
 // tell logs changes among the members of other epochs.
-func (e *Epochs) tell() {
+func (e *EpochManager) tell() {
 	words := e.OtherEpochProblems()
 
 	e.mu.Lock()
@@ -328,6 +328,6 @@ func (e *Epochs) tell() {
 }
 
 // nameOf returns the name of a member for people.
-func (e *Epochs) nameOf(id cluster.PeerID) string {
+func (e *EpochManager) nameOf(id cluster.PeerID) string {
 	return e.Roster.NameOf(id)
 }

@@ -16,7 +16,7 @@ import (
 func TestConditionsForARecovery(t *testing.T) {
 	see := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
 		w := surveyedMember{id: cluster.PeerID{name[0]}, name: name, voter: true, answers: true,
-			logSummary: logSummary{tail: raft.Tail{Last: last, Term: term}}}
+			logSummary: logSummary{tail: raft.LogTail{Last: last, Term: term}}}
 		for _, f := range change {
 			f(&w)
 		}
@@ -83,7 +83,7 @@ func TestWhenAMajorityIsHopeless(t *testing.T) {
 		return cluster.NewView(cluster.PeerID{1}, 1, peers)
 	}
 	const dead, alive = cluster.Dead, cluster.Alive
-	var a outage
+	var a majorityOutage
 	now := time.Now()
 	for i, step := range []struct {
 		after time.Duration
@@ -110,7 +110,7 @@ func TestWhenAMajorityIsHopeless(t *testing.T) {
 
 // A daemon that cannot end yet stores no request. Otherwise a later start would carry it out.
 func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
-	e := &Epochs{Parts: Parts{Local: Local{Exit: &stage.Exit{}}}}
+	e := &EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{Exit: &stage.ExitSwitch{}}}}
 	asked := 0
 	ask := func() error { asked++; return nil }
 	if err := e.again(ask); !errors.Is(err, fault.Busy) || asked != 0 {

@@ -18,7 +18,7 @@ const (
 )
 
 // Follow rejoins a recovered drive as soon as that needs no decision of a person.
-func (e *Epochs) Follow(ctx context.Context) error {
+func (e *EpochManager) Follow(ctx context.Context) error {
 	for clock.Await(ctx, e.outdated) {
 		if _, ok := e.mayFollow(ctx); ok && clock.Sleep(ctx, confirmAfter) {
 			if to, ok := e.mayFollow(ctx); ok {
@@ -38,7 +38,7 @@ func (e *Epochs) Follow(ctx context.Context) error {
 }
 
 // mayFollow returns the epoch that this peer may rejoin by itself now. It reports an obstacle as an event.
-func (e *Epochs) mayFollow(ctx context.Context) (_ cluster.Epoch, ok bool) {
+func (e *EpochManager) mayFollow(ctx context.Context) (_ cluster.Epoch, ok bool) {
 	r, to, err := e.previewRejoin(ctx, "")
 	if ctx.Err() != nil {
 		return to, false
@@ -50,18 +50,18 @@ func (e *Epochs) mayFollow(ctx context.Context) (_ cluster.Epoch, ok bool) {
 }
 
 // inviter returns the recovering peer among the members of later epochs, and its invitation.
-func inviter(later []peer.OtherEpochPeer) (by cluster.PeerID, i invitation, ok bool) {
+func inviter(later []peer.OtherEpochPeer) (by cluster.PeerID, i rejoinInvitation, ok bool) {
 	for _, a := range later {
 		if wire.ReadKnownFields([]byte(a.Answer), i.fields) == nil {
 			return a.Peer, i, true
 		}
 	}
-	return by, invitation{}, false
+	return by, rejoinInvitation{}, false
 }
 
 // signOfMistake tells people why the recovery may be a mistake, or returns "". The members in others have just been
 // asked in this peer's epoch.
-func (e *Epochs) signOfMistake(others []surveyedMember) string {
+func (e *EpochManager) signOfMistake(others []surveyedMember) string {
 	if e.hasUndone() {
 		return "an earlier rejoin was undone here"
 	}
@@ -75,7 +75,7 @@ func (e *Epochs) signOfMistake(others []surveyedMember) string {
 }
 
 // doubtOfInviter tells people why the recovering peer is not known to be an admin, or returns "".
-func (e *Epochs) doubtOfInviter() string {
+func (e *EpochManager) doubtOfInviter() string {
 	by, _, ok := inviter(e.later())
 	switch {
 	case !ok:
@@ -87,7 +87,7 @@ func (e *Epochs) doubtOfInviter() string {
 }
 
 // obstacle tells people why this peer does not make the rejoin r by itself, or returns "".
-func (e *Epochs) obstacle(r admin.Rejoin, mistake string) string {
+func (e *EpochManager) obstacle(r admin.Rejoin, mistake string) string {
 	_, invited, _ := inviter(e.later())
 	switch {
 	case slices.Contains(invited.givenUp, e.ID.ID()):
@@ -108,21 +108,21 @@ func (e *Epochs) obstacle(r admin.Rejoin, mistake string) string {
 
 // historyInDoubt reports whether the recovering peer has answered, without confirming this peer's history. Terms and
 // indexes do not prove that, because a voter that was restored from a backup uses them again.
-func (e *Epochs) historyInDoubt() bool {
+func (e *EpochManager) historyInDoubt() bool {
 	_, invited, ok := inviter(e.later())
 	tip, err := e.Histories.own.tip()
 	return ok && (err != nil || tip.First == 0 || invited.contains != tip)
 }
 
 // hasUndone reports whether this peer has returned from a later epoch, or cannot tell.
-func (e *Epochs) hasUndone() bool {
-	var note rejoinedNote
+func (e *EpochManager) hasUndone() bool {
+	var note rejoinRecord
 	return readNote(e.Data.Path, rejoinedFile, &note) != nil || note.Highest > e.ID.Epoch.Number
 }
 
 // hasFollowed reports whether this peer has come to its epoch by itself, and has met no newer drive since.
-func (e *Epochs) hasFollowed() bool {
-	var note rejoinedNote
+func (e *EpochManager) hasFollowed() bool {
+	var note rejoinRecord
 	if readNote(e.Data.Path, rejoinedFile, &note) != nil || !note.ByItself || !note.To.Same(e.ID.Epoch) {
 		return false
 	}

@@ -36,19 +36,19 @@ const (
 
 var errDifferent = fault.New("link", fault.Refused, "the two peers have different histories")
 
-// stopNote is the content of stopFile. It keeps a peer stopped while the other side is off.
-type stopNote struct {
+// divergenceRecord is the content of stopFile. It keeps a peer stopped while the other side is off.
+type divergenceRecord struct {
 	Schema int              `json:"schema"`
 	Peers  []cluster.PeerID `json:"peers"` // with a different history
 	Voters []cluster.PeerID `json:"voters"`
 	Spare  bool             `json:"spare,omitempty"`
 }
 
-// Histories keeps apart the peers of one epoch that have committed different entries. That happens when a majority of
-// the voters, usually the only one, starts from a backup. Such peers refuse each other's connections. A peer also stops
-// unless it can belong to a majority: it restarts, and does not open its log until a person has chosen one side.
-type Histories struct {
-	e       *Epochs
+// HistoryGuard keeps apart the peers of one epoch that have committed different entries. That happens when a majority
+// of the voters, usually the only one, starts from a backup. Such peers refuse each other's connections. A peer also
+// stops unless it can belong to a majority: it restarts, and does not open its log until a person has chosen one side.
+type HistoryGuard struct {
+	e       *EpochManager
 	own     ownHistory
 	stopped bool             // since the start
 	voters  []cluster.PeerID // at the time of the stop
@@ -56,22 +56,22 @@ type Histories struct {
 	wake    chan struct{}
 
 	mu     sync.Mutex
-	others map[cluster.PeerID]compared
+	others map[cluster.PeerID]peerComparison
 }
 
-// compared is the last greeting of a peer, and the result.
-type compared struct {
-	greeting
-	standing standing
+// peerComparison is the last greeting of a peer, and the result.
+type peerComparison struct {
+	historyGreeting
+	standing historyRelation
 	heard    time.Time
 }
 
-var _ peer.Greeter = (*Histories)(nil)
+var _ peer.Greeter = (*HistoryGuard)(nil)
 
 // openHistories returns the histories of e, which greet each new connection.
-func openHistories(e *Epochs) (*Histories, error) {
-	h := &Histories{e: e, own: ownHistory{machine: e.State.Machine, printAt: e.State.Group.PrintAt},
-		wake: make(chan struct{}, 1), others: map[cluster.PeerID]compared{}}
+func openHistories(e *EpochManager) (*HistoryGuard, error) {
+	h := &HistoryGuard{e: e, own: ownHistory{machine: e.State.Machine, printAt: e.State.Group.PrintAt},
+		wake: make(chan struct{}, 1), others: map[cluster.PeerID]peerComparison{}}
 
 	unapplied := func(expect func(uint64, []raft.Proposal)) error {
 		return e.State.Group.Unapplied(func(index uint64, ps []raft.Proposal) {
@@ -86,12 +86,12 @@ func openHistories(e *Epochs) (*Histories, error) {
 	text, err := os.ReadFile(e.Data.At(stopFile))
 	h.stopped = err == nil
 	if h.stopped {
-		var note stopNote
+		var note divergenceRecord
 		if json.Unmarshal(text, &note) != nil { // then every member must agree
 			note.Peers = e.Roster.IDs()
 		}
 		for _, id := range note.Peers {
-			h.others[id] = compared{standing: different}
+			h.others[id] = peerComparison{standing: different}
 		}
 		delete(h.others, e.ID.ID())
 		h.voters = note.Voters
@@ -111,10 +111,10 @@ func forgetStop(data *datadir.Dir) error {
 }
 
 // Greeting implements peer.Greeter.
-func (h *Histories) Greeting() []byte { return h.describe(greeting{}) }
+func (h *HistoryGuard) Greeting() []byte { return h.describe(historyGreeting{}) }
 
 // describe completes and encodes g. If the state cannot be read, it returns nothing, which the other side refuses.
-func (h *Histories) describe(g greeting) []byte {
+func (h *HistoryGuard) describe(g historyGreeting) []byte {
 	var err error
 	g.tip, err = h.own.tip()
 	if err != nil {
@@ -127,13 +127,13 @@ func (h *Histories) describe(g greeting) []byte {
 }
 
 // Greeted implements peer.Greeter.
-func (h *Histories) Greeted(from cluster.PeerID, b []byte) (answer []byte, err error) {
-	c := compared{heard: time.Now()}
+func (h *HistoryGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte, err error) {
+	c := peerComparison{heard: time.Now()}
 	if err := wire.ReadKnownFields(b, c.fields); err != nil {
 		return nil, err
 	}
 
-	c.standing, err = h.own.compare(c.greeting)
+	c.standing, err = h.own.compare(c.historyGreeting)
 	if err != nil {
 		return nil, err
 	}
@@ -152,13 +152,13 @@ func (h *Histories) Greeted(from cluster.PeerID, b []byte) (answer []byte, err e
 		err = errDifferent
 	}
 	if !c.answer {
-		answer = h.describe(greeting{answer: true, differs: err != nil})
+		answer = h.describe(historyGreeting{answer: true, differs: err != nil})
 	}
 	return answer, err
 }
 
 // Ahead implements raft.Options.Ahead.
-func (h *Histories) Ahead(id cluster.PeerID) bool {
+func (h *HistoryGuard) Ahead(id cluster.PeerID) bool {
 	h.mu.Lock()
 	c := h.others[id]
 	h.mu.Unlock()
@@ -166,22 +166,24 @@ func (h *Histories) Ahead(id cluster.PeerID) bool {
 }
 
 // with returns the members of one standing.
-func (h *Histories) with(s standing) map[cluster.PeerID]compared {
+func (h *HistoryGuard) with(s historyRelation) map[cluster.PeerID]peerComparison {
 	h.mu.Lock()
 	all := maps.Clone(h.others)
 	h.mu.Unlock()
-	maps.DeleteFunc(all, func(id cluster.PeerID, c compared) bool {
+	maps.DeleteFunc(all, func(id cluster.PeerID, c peerComparison) bool {
 		return c.standing != s || (!h.stopped && !h.e.Roster.IsMember(id))
 	})
 	return all
 }
 
-func (h *Histories) different() []cluster.PeerID { return slices.Collect(maps.Keys(h.with(different))) }
+func (h *HistoryGuard) different() []cluster.PeerID {
+	return slices.Collect(maps.Keys(h.with(different)))
+}
 
 // Run compares again with the peers that are ahead or different, and stops or releases this peer.
-func (h *Histories) Run(ctx context.Context) error {
+func (h *HistoryGuard) Run(ctx context.Context) error {
 	marked := false
-	var majority outvoted
+	var majority outvotedAdmins
 	for {
 		longer := h.compareAgain()
 		others := h.different()
@@ -211,10 +213,10 @@ func (h *Histories) Run(ctx context.Context) error {
 }
 
 // compareAgain judges the peers that were ahead, because this one may have caught up. It returns those that still are.
-func (h *Histories) compareAgain() (longer []cluster.PeerID) {
+func (h *HistoryGuard) compareAgain() (longer []cluster.PeerID) {
 	for id, old := range h.with(ahead) {
 		c := old
-		c.standing, _ = h.own.compare(c.greeting)
+		c.standing, _ = h.own.compare(c.historyGreeting)
 		if c.standing == ahead { // also after an error
 			longer = append(longer, id)
 		}
@@ -229,7 +231,7 @@ func (h *Histories) compareAgain() (longer []cluster.PeerID) {
 
 // mark begins a new chapter, and changes nothing else. A leader that was set back while it ran only seems to be behind.
 // The chapter gives the others their proof. A leader that was merely deposed cannot commit it.
-func (h *Histories) mark(ctx context.Context) bool {
+func (h *HistoryGuard) mark(ctx context.Context) bool {
 	if h.e.State.Machine.Level() < level.Homes {
 		return false
 	}
@@ -239,7 +241,7 @@ func (h *Histories) mark(ctx context.Context) bool {
 	return err == nil
 }
 
-func (h *Histories) admins(ids []cluster.PeerID) []cluster.PeerID {
+func (h *HistoryGuard) admins(ids []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool {
 		m, ok := h.e.Roster.Member(id)
 		return (ok && m.Role != cluster.Admin) || (!ok && !h.stopped) // a stopped peer has not replayed its log
@@ -257,11 +259,11 @@ func mustStop(voters, admins []cluster.PeerID) bool {
 	return len(voters) < 3 || 2*len(agree) <= len(voters)
 }
 
-// outvoted lists the admins with a different history that a majority has gone on without.
-type outvoted []cluster.PeerID
+// outvotedAdmins lists the admins with a different history that a majority has gone on without.
+type outvotedAdmins []cluster.PeerID
 
 // mustStop judges each difference once. The majority may later change its voters, as it does while an admin rejoins.
-func (o *outvoted) mustStop(voters, admins []cluster.PeerID) bool {
+func (o *outvotedAdmins) mustStop(voters, admins []cluster.PeerID) bool {
 	isNew := func(id cluster.PeerID) bool { return !slices.Contains(*o, id) }
 	if slices.ContainsFunc(admins, isNew) && mustStop(voters, admins) {
 		return true
@@ -272,9 +274,9 @@ func (o *outvoted) mustStop(voters, admins []cluster.PeerID) bool {
 	return false
 }
 
-func (h *Histories) noteStop(others, voting []cluster.PeerID) error {
+func (h *HistoryGuard) noteStop(others, voting []cluster.PeerID) error {
 	h.e.Log.Error("stopping: other peers have a different history", "peers", strings.Join(h.names(others), ", "))
-	text, err := json.Marshal(stopNote{Schema: 1, Peers: h.admins(others), Voters: voting,
+	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: h.admins(others), Voters: voting,
 		Spare: voters.HasSpare(h.e.Roster.View().Peers)})
 	if err != nil {
 		return err
@@ -282,7 +284,7 @@ func (h *Histories) noteStop(others, voting []cluster.PeerID) error {
 	return disk.Replace(h.e.Data.Path, stopFile, append(text, '\n'))
 }
 
-func (h *Histories) names(ids []cluster.PeerID) (names []string) {
+func (h *HistoryGuard) names(ids []cluster.PeerID) (names []string) {
 	for _, id := range ids {
 		names = append(names, h.e.nameOf(id))
 	}
@@ -291,11 +293,11 @@ func (h *Histories) names(ids []cluster.PeerID) (names []string) {
 }
 
 // Stopped reports whether this daemon does not open its log because of a different history.
-func (h *Histories) Stopped() bool { return h.stopped }
+func (h *HistoryGuard) Stopped() bool { return h.stopped }
 
 // restored returns the name of the peer that was set back, or "" if that is unknown. Only a majority can begin a second
 // history, so it is the only voter. But if the vote moves with each stop, both sides may have it.
-func (h *Histories) restored() string {
+func (h *HistoryGuard) restored() string {
 	if len(h.voters) != 1 || h.spare {
 		return ""
 	}
@@ -304,7 +306,7 @@ func (h *Histories) restored() string {
 
 // GossipKey returns the key of this daemon's gossip. A stopped peer gets a key of its own, so that the others do not
 // count on it or its copies.
-func (h *Histories) GossipKey() []byte {
+func (h *HistoryGuard) GossipKey() []byte {
 	epoch := h.e.ID.Epoch
 	if h.stopped {
 		epoch = epoch.Next(0, 0, time.Time{})
@@ -314,7 +316,7 @@ func (h *Histories) GossipKey() []byte {
 
 // Confirmed reports whether no storing peer can have a different history unnoticed. Until then an extent that the state
 // does not name may belong to files that were written after this peer's backup.
-func (h *Histories) Confirmed() bool {
+func (h *HistoryGuard) Confirmed() bool {
 	if h.e.State.Machine.Level() < level.Homes || len(h.e.State.Group.Status().Voters) >= 3 {
 		return true
 	}
@@ -326,9 +328,9 @@ func (h *Histories) Confirmed() bool {
 }
 
 // serving returns the names of the admins that have just reported a different history and a leader.
-func (h *Histories) serving() []string {
+func (h *HistoryGuard) serving() []string {
 	others := h.with(different)
-	maps.DeleteFunc(others, func(_ cluster.PeerID, c compared) bool {
+	maps.DeleteFunc(others, func(_ cluster.PeerID, c peerComparison) bool {
 		return !c.serves || time.Since(c.heard) > surveyWithin
 	})
 	return h.names(h.admins(slices.Collect(maps.Keys(others))))
@@ -336,7 +338,7 @@ func (h *Histories) serving() []string {
 
 // problem explains why a different history keeps this peer from serving, and returns the command that helps. Both are
 // "" if there is no such problem.
-func (h *Histories) problem() (why, next string) {
+func (h *HistoryGuard) problem() (why, next string) {
 	others := h.admins(h.different())
 	if len(others) == 0 {
 		return "", ""

@@ -24,7 +24,7 @@ const (
 )
 
 // Rejoin implements admin.Node.
-func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
+func (e *EpochManager) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
 	if own := e.ID.Epoch.String(); strings.HasPrefix(own, epoch) && e.hasFollowed() {
 		return admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: own, To: own, By: []string{}, Already: true}, nil
 	}
@@ -41,7 +41,7 @@ func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejo
 }
 
 // previewRejoin describes a rejoin of the drive whose epoch begins with prefix.
-func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejoin, to cluster.Epoch, err error) {
+func (e *EpochManager) previewRejoin(ctx context.Context, prefix string) (r admin.Rejoin, to cluster.Epoch, err error) {
 	r = admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: e.ID.Epoch.String(), By: []string{}}
 	to, by, err := e.driveToRejoin(ctx, prefix)
 	if err != nil {
@@ -91,7 +91,7 @@ func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejo
 }
 
 // linked returns the names of the members that are connected to this peer, and so share its epoch.
-func (e *Epochs) linked() (names []string) {
+func (e *EpochManager) linked() (names []string) {
 	for _, l := range e.Net.Links() {
 		if l.Up {
 			names = append(names, e.nameOf(l.Peer))
@@ -103,7 +103,7 @@ func (e *Epochs) linked() (names []string) {
 
 // driveToRejoin returns the epoch of the others, which must begin with prefix, and their names. It is this peer's own
 // epoch if they have gone on with a different history.
-func (e *Epochs) driveToRejoin(ctx context.Context, prefix string) (to cluster.Epoch, by []string, err error) {
+func (e *EpochManager) driveToRejoin(ctx context.Context, prefix string) (to cluster.Epoch, by []string, err error) {
 	asked := time.Now()
 	e.callOtherEpochs(ctx, asked)
 	if why, _ := e.Histories.problem(); why != "" && len(e.apart()) == 0 {
@@ -122,7 +122,7 @@ func (e *Epochs) driveToRejoin(ctx context.Context, prefix string) (to cluster.E
 }
 
 // holders returns the names of the members that keep this peer from serving.
-func (e *Epochs) holders() (names []string) {
+func (e *EpochManager) holders() (names []string) {
 	e.mu.Lock()
 	held := slices.Clone(e.held)
 	e.mu.Unlock()
@@ -134,7 +134,7 @@ func (e *Epochs) holders() (names []string) {
 
 // callOtherEpochs calls the members of other epochs or histories. It waits until all of them were heard since asked,
 // for a few seconds at most.
-func (e *Epochs) callOtherEpochs(ctx context.Context, asked time.Time) {
+func (e *EpochManager) callOtherEpochs(ctx context.Context, asked time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
 	defer cancel()
 	silent := func() bool {
@@ -158,7 +158,7 @@ func (e *Epochs) callOtherEpochs(ctx context.Context, asked time.Time) {
 
 // CountAgain makes this peer a full member again, whose replicas count, after it has checked which of them exist. The
 // peer was declared dead, because it was away for long or because the cluster was recovered without it.
-func (e *Epochs) CountAgain(ctx context.Context) {
+func (e *EpochManager) CountAgain(ctx context.Context) {
 	if m, ok := e.Roster.Member(e.ID.ID()); !ok || m.State != cluster.Dead {
 		return
 	}
@@ -172,7 +172,7 @@ func (e *Epochs) CountAgain(ctx context.Context) {
 }
 
 // later returns the members that belong to a later epoch than this peer.
-func (e *Epochs) later() []peer.OtherEpochPeer {
+func (e *EpochManager) later() []peer.OtherEpochPeer {
 	return slices.DeleteFunc(e.apart(), func(a peer.OtherEpochPeer) bool {
 		return a.Epoch.Number <= e.ID.Epoch.Number
 	})
@@ -181,7 +181,7 @@ func (e *Epochs) later() []peer.OtherEpochPeer {
 // Hold returns when this peer may open its log. If the cluster was recovered without this peer, it would serve a second
 // drive with its old data. So it first calls the others. If they refuse it, it waits until it rejoins.
 // So does a peer that a different history has stopped.
-func (e *Epochs) Hold(ctx context.Context) {
+func (e *EpochManager) Hold(ctx context.Context) {
 	e.askFirst(ctx)
 	for first := true; ; first = false {
 		by := e.later()
@@ -219,7 +219,7 @@ func (e *Epochs) Hold(ctx context.Context) {
 }
 
 // announceHold reports once that this peer waits for a person.
-func (e *Epochs) announceHold() {
+func (e *EpochManager) announceHold() {
 	why := e.HeldBack()
 	event := "recovered apart"
 	if why == "" || e.announced.Swap(true) {
@@ -233,7 +233,7 @@ func (e *Epochs) announceHold() {
 }
 
 // askFirst calls every other member, and waits for a moment until each has answered or failed.
-func (e *Epochs) askFirst(ctx context.Context) {
+func (e *EpochManager) askFirst(ctx context.Context) {
 	late, cancel := context.WithTimeout(ctx, heldFirst)
 	defer cancel()
 	e.Members.CallAll()
@@ -252,14 +252,14 @@ func (e *Epochs) askFirst(ctx context.Context) {
 }
 
 // HeldBack returns the reason why this peer does not serve although it could; otherwise "".
-func (e *Epochs) HeldBack() string {
+func (e *EpochManager) HeldBack() string {
 	why, _ := e.Histories.problem()
 	return cmp.Or(e.RecoveredWithout(), why)
 }
 
 // leftBehindBy returns the members of later epochs that keep this peer from serving. A peer that ran during the
 // recovery is not held, but waits for a leader in vain.
-func (e *Epochs) leftBehindBy() []peer.OtherEpochPeer {
+func (e *EpochManager) leftBehindBy() []peer.OtherEpochPeer {
 	e.mu.Lock()
 	held := slices.Clone(e.held)
 	e.mu.Unlock()
@@ -270,7 +270,7 @@ func (e *Epochs) leftBehindBy() []peer.OtherEpochPeer {
 }
 
 // RecoveredWithout describes the recovery that has left this peer behind, or returns "".
-func (e *Epochs) RecoveredWithout() string {
+func (e *EpochManager) RecoveredWithout() string {
 	held := e.leftBehindBy()
 	if len(held) == 0 {
 		return ""

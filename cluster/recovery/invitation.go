@@ -20,28 +20,28 @@ const (
 	maxGivenUp    = 1024
 )
 
-// recoveredNote is the content of recoveredFile. It describes the last recovery from this peer.
-type recoveredNote struct {
+// recoveryRecord is the content of recoveredFile. It describes the last recovery from this peer.
+type recoveryRecord struct {
 	Schema  int              `json:"schema"`
 	Epoch   cluster.Epoch    `json:"epoch"`
 	GivenUp []cluster.PeerID `json:"given_up"`
 }
 
-// invitation is the recovering peer's answer to the greeting of a member from an earlier epoch. No other peer sends
-// one, so the connection proves who has recovered the drive.
-type invitation struct {
-	contains state.Chapter // the caller's tip, if the recovered drive has that history; otherwise zero
+// rejoinInvitation is the recovering peer's answer to the greeting of a member from an earlier epoch. No other peer
+// sends one, so the connection proves who has recovered the drive.
+type rejoinInvitation struct {
+	contains state.HistoryRange // the caller's tip, if the recovered drive has that history; otherwise zero
 	givenUp  []cluster.PeerID
 }
 
-func (i *invitation) fields(f *wire.FieldCodec) {
+func (i *rejoinInvitation) fields(f *wire.FieldCodec) {
 	i.contains.Fields(f)
 	wire.List(f, &i.givenUp, maxGivenUp, func(id *cluster.PeerID) { wire.Fixed(f, id[:]) })
 }
 
 // readRecovered lets this peer invite the survivors, if its epoch has begun here.
-func (e *Epochs) readRecovered() {
-	var note recoveredNote
+func (e *EpochManager) readRecovered() {
+	var note recoveryRecord
 	if err := readNote(e.Data.Path, recoveredFile, &note); err != nil {
 		e.Log.Warn("no survivor will rejoin by itself", "err", err)
 	} else if !note.Epoch.IsZero() && note.Epoch.Same(e.ID.Epoch) {
@@ -51,8 +51,8 @@ func (e *Epochs) readRecovered() {
 }
 
 // invite returns the encoded invitation for the sender of a greeting, or nil.
-func (e *Epochs) invite(greeted []byte) []byte {
-	var g greeting
+func (e *EpochManager) invite(greeted []byte) []byte {
+	var g historyGreeting
 	if wire.ReadKnownFields(greeted, g.fields) != nil {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (e *Epochs) invite(greeted []byte) []byte {
 	if err != nil {
 		return nil
 	}
-	i := invitation{givenUp: e.recovered.Load().GivenUp}
+	i := rejoinInvitation{givenUp: e.recovered.Load().GivenUp}
 	if standing == contained {
 		i.contains = g.tip
 	}
@@ -68,7 +68,7 @@ func (e *Epochs) invite(greeted []byte) []byte {
 }
 
 // GiveUp keeps further members from rejoining by themselves.
-func (e *Epochs) GiveUp(ids []cluster.PeerID) error {
+func (e *EpochManager) GiveUp(ids []cluster.PeerID) error {
 	e.givingUp.Lock()
 	defer e.givingUp.Unlock()
 	old := e.recovered.Load()

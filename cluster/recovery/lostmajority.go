@@ -16,16 +16,16 @@ import (
 // them. A restart, and usually a reboot, is over by then.
 const adviseRecoveryAfter = time.Minute
 
-// outage measures for how long a majority of the voters has been away.
-type outage struct {
+// majorityOutage measures for how long a majority of the voters has been away.
+type majorityOutage struct {
 	since time.Time // zero: a majority may be present
 	told  bool
 }
 
 // look records the present state. It returns true once, when people should be told.
-func (a *outage) look(v cluster.View, now time.Time, after time.Duration) (tell bool) {
+func (o *majorityOutage) look(v cluster.View, now time.Time, after time.Duration) (tell bool) {
 	if self := v.Find(v.Self); self != nil && self.Optional() { // more likely, this machine is the one that is away
-		*a = outage{}
+		*o = majorityOutage{}
 		return false
 	}
 
@@ -42,23 +42,23 @@ func (a *outage) look(v cluster.View, now time.Time, after time.Duration) (tell 
 
 	switch {
 	case voters == 0 || voters-dead > voters/2:
-		*a = outage{}
-	case a.since.IsZero():
-		a.since = now
+		*o = majorityOutage{}
+	case o.since.IsZero():
+		o.since = now
 	}
 
-	tell = a.long(now, after) && !a.told
-	a.told = a.told || tell
+	tell = o.long(now, after) && !o.told
+	o.told = o.told || tell
 	return tell
 }
 
 // long reports whether the outage has lasted for adviseRecoveryAfter.
-func (a *outage) long(now time.Time, after time.Duration) bool {
-	return !a.since.IsZero() && now.Sub(a.since) >= after
+func (o *majorityOutage) long(now time.Time, after time.Duration) bool {
+	return !o.since.IsZero() && now.Sub(o.since) >= after
 }
 
 // Watch checks whether a majority can come back by itself, and looks for members of other epochs.
-func (e *Epochs) Watch() {
+func (e *EpochManager) Watch() {
 	e.watchRemoval()
 	e.tell()
 	if len(e.later()) > 0 {
@@ -98,7 +98,7 @@ const (
 )
 
 // Advice returns the command that makes this peer serve again, if a person must run one; otherwise "".
-func (e *Epochs) Advice() string {
+func (e *EpochManager) Advice() string {
 	if e.RemovedErr() != nil {
 		return e.adviceRemoved()
 	}

@@ -27,84 +27,84 @@ import (
 // readmitWithin is the time limit for the leader's answer, which needs a change of the configuration.
 const readmitWithin = 15 * time.Second
 
-// RottenLog is the error of a log that has rotted.
-type RottenLog struct{ Err error }
+// CorruptLogError is the error of a log that has rotted.
+type CorruptLogError struct{ Err error }
 
-func (r *RottenLog) Error() string { return r.Err.Error() }
-func (r *RottenLog) Unwrap() error { return r.Err }
+func (e *CorruptLogError) Error() string { return e.Err.Error() }
+func (e *CorruptLogError) Unwrap() error { return e.Err }
 
-// Local has the parts of a peer that exist before its log and its state are open.
-type Local struct {
+// LocalPeer has the parts of a peer that exist before its log and its state are open.
+type LocalPeer struct {
 	ID     *identity.Identity
 	Data   *datadir.Dir
 	Log    *slog.Logger
 	Events *events.List
 	Net    *peer.Net
 	Roster *roster.Roster
-	Exit   *stage.Exit
+	Exit   *stage.ExitSwitch
 }
 
-// OwnLog recovers this peer's log if it is corrupt, or if the peer was restored from a backup.
-type OwnLog struct {
-	Local
+// LogRepairer recovers this peer's log if it is corrupt, or if the peer was restored from a backup.
+type LogRepairer struct {
+	LocalPeer
 	Lost  atomic.Bool // the log was put aside, and this peer is not readmitted yet
 	nonce uint64      // of this start
 }
 
 // OpenOwnLog finds out whether the log is lost. Call it before the log is opened.
-func OpenOwnLog(l Local) (*OwnLog, error) {
-	o := &OwnLog{Local: l, nonce: statelog.Random()}
+func OpenOwnLog(l LocalPeer) (*LogRepairer, error) {
+	o := &LogRepairer{LocalPeer: l, nonce: statelog.Random()}
 	return o, o.readLost()
 }
 
 // readLost checks whether the log was put aside and this peer is not readmitted yet. Then it does the same with the
 // present log, which may be the rest of the old one or half of a new one.
-func (o *OwnLog) readLost() error {
-	_, err := os.Stat(o.Data.At(datadir.LostFile))
+func (l *LogRepairer) readLost() error {
+	_, err := os.Stat(l.Data.At(datadir.LostFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fault.Because("data directory", fault.Permission, err)
 	}
-	o.Lost.Store(true)
-	aside, err := raft.PutLogAside(o.Data.At("log"))
+	l.Lost.Store(true)
+	aside, err := raft.PutLogAside(l.Data.At("log"))
 	if aside != "" {
-		o.Log.Warn("the log was put aside", "to", aside)
+		l.Log.Warn("the log was put aside", "to", aside)
 	}
-	return o.Data.Unreadable("log", err)
+	return l.Data.Unreadable("log", err)
 }
 
 // Lose handles a rotten log. It first applies the entries that can still be read to the state m. If this peer is the
 // only voter and the state then includes every entry, the log begins anew from the state, because no other peer was
 // promised anything. If there are other voters, the log is put aside, and this peer neither votes nor answers until a
 // leader has readmitted it.
-func (o *OwnLog) Lose(m *state.Machine, cause error) error {
-	dir := o.Data.At("log")
+func (l *LogRepairer) Lose(m *state.Machine, cause error) error {
+	dir := l.Data.At("log")
 	left, err := raft.Salvage(dir)
 	if err == nil {
-		_, err = raft.ReplayRemains(dir, o.Data.Cipher, m, false)
+		_, err = raft.ReplayRemains(dir, l.Data.Cipher, m, false)
 	}
 
 	var alone bool
 	var others int
 	if err == nil {
-		alone, others, err = o.votesAlone(m, left)
+		alone, others, err = l.votesAlone(m, left)
 	}
 
 	var need uint64
 	if err == nil && alone {
-		need, err = raft.ReplayRemains(dir, o.Data.Cipher, m, true)
+		need, err = raft.ReplayRemains(dir, l.Data.Cipher, m, true)
 	}
 	if err == nil {
 		err = m.Flush(context.Background())
 	}
 	if err != nil {
-		return o.Data.Unreadable("log", fault.Wrap("mend the log", err))
+		return l.Data.Unreadable("log", fault.Wrap("mend the log", err))
 	}
 
 	if !alone {
-		return o.discard(cause)
+		return l.discard(cause)
 	}
 
 	if left.Hole && others > 0 {
@@ -112,27 +112,27 @@ func (o *OwnLog) Lose(m *state.Machine, cause error) error {
 	}
 	applied := m.Applied()
 	if applied < need || applied == 0 {
-		return o.Data.BeyondRepair("the log has rotted (%v), the state is only that of entry %d of %d, and no other "+
+		return l.Data.BeyondRepair("the log has rotted (%v), the state is only that of entry %d of %d, and no other "+
 			"voter has the entries between", cause, applied, need)
 	}
 
-	aside, err := raft.Renew(dir, o.ID.ID(), applied, left)
+	aside, err := raft.Renew(dir, l.ID.ID(), applied, left)
 	if err != nil {
-		return o.Data.Unreadable("log", err)
+		return l.Data.Unreadable("log", err)
 	}
-	o.Log.Error("the log has rotted; a new one begins from the state, and the last changes may be lost", "index",
+	l.Log.Error("the log has rotted; a new one begins from the state, and the last changes may be lost", "index",
 		applied, "aside", aside, "err", cause)
-	o.Events.Add("log damaged", "it begins anew from the state; if the daemon had crashed, the last changes before "+
+	l.Events.Add("log damaged", "it begins anew from the state; if the daemon had crashed, the last changes before "+
 		"that may be lost: check the newest files", "index", applied)
 	return nil
 }
 
 // votesAlone reports whether this peer is certainly the only voter, and returns the number of other members.
-func (o *OwnLog) votesAlone(m *state.Machine, left raft.Remains) (alone bool, others int, err error) {
+func (l *LogRepairer) votesAlone(m *state.Machine, left raft.SalvagedLog) (alone bool, others int, err error) {
 	r, index := m.At(0)
 	defer r.Close()
 	if index == 0 {
-		return datadir.Alone(o.Data.Path), 0, nil
+		return datadir.Alone(l.Data.Path), 0, nil
 	}
 	members, err := state.NewView(r).Members()
 	others = len(members) - 1
@@ -144,18 +144,18 @@ func (o *OwnLog) votesAlone(m *state.Machine, left raft.Remains) (alone bool, ot
 		return !m.MayVote() || m.Vote == cluster.VoteNo ||
 			(m.Vote == cluster.VoteAuto && (m.NoStore || (nearVotes && m.CopyLater > 0)))
 	})
-	return others == 0 || (len(members) <= 2 && slices.Equal(left.Voters, []cluster.PeerID{o.ID.ID()})), others, err
+	return others == 0 || (len(members) <= 2 && slices.Equal(left.Voters, []cluster.PeerID{l.ID.ID()})), others, err
 }
 
-func (o *OwnLog) discard(cause error) error {
-	if err := o.Data.NoteLost(cause); err != nil {
+func (l *LogRepairer) discard(cause error) error {
+	if err := l.Data.NoteLost(cause); err != nil {
 		return err
 	}
-	o.Log.Error(
+	l.Log.Error(
 		"the log has rotted: it is put aside, and this peer neither votes nor answers until it is admitted again",
 		"err", cause)
-	o.Events.Add("log damaged", "it was put aside; this peer waits to be admitted again")
-	return o.readLost()
+	l.Events.Add("log damaged", "it was put aside; this peer waits to be admitted again")
+	return l.readLost()
 }
 
 // Run runs the log. A peer that was restored from a backup lacks entries that it had acknowledged. It must give up its
@@ -163,71 +163,71 @@ func (o *OwnLog) discard(cause error) error {
 // that exists. So the peer gives up its log only after a majority without it has removed it from the configuration.
 // Until then each start tries the log again. That can succeed after an election, because a new leader does not rely on
 // acknowledgements from earlier terms.
-func (o *OwnLog) Run(ctx context.Context, g *raft.Group) error {
+func (l *LogRepairer) Run(ctx context.Context, g *raft.Group) error {
 	err := g.Run(ctx)
-	var back *raft.SetBack
+	var back *raft.RolledBackError
 	if !errors.As(err, &back) {
 		return err
 	}
 
-	o.Log.Error("this peer was set back, as by a backup: it restarts, and the others send what it lacks", "err", err)
-	o.Exit.Quit(ErrAgain) // at once, because other parts now end as a consequence
+	l.Log.Error("this peer was set back, as by a backup: it restarts, and the others send what it lacks", "err", err)
+	l.Exit.Quit(ErrAgain) // at once, because other parts now end as a consequence
 
 	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), readmitWithin)
 	defer cancel()
-	if _, asked := o.Ask(asking); asked != nil {
-		o.Log.Warn("no leader readmits this peer; the next start tries the log again", "err", asked)
+	if _, asked := l.Ask(asking); asked != nil {
+		l.Log.Warn("no leader readmits this peer; the next start tries the log again", "err", asked)
 		return ErrAgain
 	}
-	return errors.Join(ErrAgain, o.Data.NoteLost(err))
+	return errors.Join(ErrAgain, l.Data.NoteLost(err))
 }
 
 // Readmitted is called when the new log is on disk.
-func (o *OwnLog) Readmitted() error {
-	if err := o.Data.ForgetLost(); err != nil {
+func (l *LogRepairer) Readmitted() error {
+	if err := l.Data.ForgetLost(); err != nil {
 		return err
 	}
-	o.Lost.Store(false)
-	o.Events.Add("log replaced", "admitted again: this machine shows the same files as the others")
+	l.Lost.Store(false)
+	l.Events.Add("log replaced", "admitted again: this machine shows the same files as the others")
 	return nil
 }
 
 // Ask asks all members, until one is the leader and agrees.
-func (o *OwnLog) Ask(ctx context.Context) (raft.Admission, error) {
+func (l *LogRepairer) Ask(ctx context.Context) (raft.Readmission, error) {
 	last := error(fault.New("readmit", fault.Unreachable, "no other member is known"))
-	for _, id := range o.Roster.Everyone() {
-		if id == o.ID.ID() {
+	for _, id := range l.Roster.Everyone() {
+		if id == l.ID.ID() {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, readmitWithin)
-		var reply member.Readmitted
-		err := o.Net.Call(call, id, &member.Readmit{Nonce: o.nonce}, &reply)
+		var reply member.ReadmitReply
+		err := l.Net.Call(call, id, &member.ReadmitRequest{Nonce: l.nonce}, &reply)
 		cancel()
 		if err == nil {
-			return reply.Admission, nil
+			return reply.Readmission, nil
 		}
 		if ctx.Err() != nil {
-			return raft.Admission{}, ctx.Err()
+			return raft.Readmission{}, ctx.Err()
 		}
 		last = err
 		if fault.KindOf(err) != fault.NotLeader && fault.KindOf(err) != fault.Unreachable {
-			return raft.Admission{}, err
+			return raft.Readmission{}, err
 		}
 	}
-	return raft.Admission{}, last
+	return raft.Readmission{}, last
 }
 
 // WaitsFor explains what a peer without a log or a state waits for, and what to do if it never comes. It returns "" if
 // the peer has both, or receives them now.
-func (o *OwnLog) WaitsFor(g raft.Status) string {
+func (l *LogRepairer) WaitsFor(g raft.Status) string {
 	switch {
 	case g.CatchUp.Active:
 		return ""
-	case o.Lost.Load():
-		return o.Data.LostNote().Awaits() + "; start them, or if most voters have lost theirs: " + adviceRecover
+	case l.Lost.Load():
+		return l.Data.LostNote().Awaits() + "; start them, or if most voters have lost theirs: " + adviceRecover
 	case g.Applied == 0 && g.First > 1:
 		return "fetching the state from the others, but none sends it yet: start them, or if none has it: " +
-			o.Data.AdviceSalvage()
+			l.Data.AdviceSalvage()
 	}
 	return ""
 }

@@ -15,9 +15,9 @@
 // usual. A request is also dropped if its first step was not done within a minute, because the lost peers may be back
 // by then.
 //
-// In a running daemon, Epochs says when a recovery would help, stores the request, and holds back a peer whose cluster
-// was recovered without it, until that peer rejoins. OwnLog replaces the log of one peer if it is corrupt, or was
-// restored from a backup.
+// In a running daemon, EpochManager says when a recovery would help, stores the request, and holds back a peer whose
+// cluster was recovered without it, until that peer rejoins. OwnLog replaces the log of one peer if it is corrupt, or
+// was restored from a backup.
 // Histories notices peers that have committed different entries, because the voters were restored from backups.
 package recovery
 
@@ -48,8 +48,8 @@ import (
 // requestFile holds the request.
 const requestFile = "recover.json"
 
-// request is a person's request, with its progress.
-type request struct {
+// recoveryRequest is a person's request, with its progress.
+type recoveryRequest struct {
 	Schema int           `json:"schema"`
 	Asked  time.Time     `json:"asked"`
 	Boot   string        `json:"boot,omitempty"` // the machine's boot in which it was asked; "" if unknown
@@ -63,7 +63,7 @@ type request struct {
 // Ask makes the next start of the peer in data restart its cluster. The members in givenUp will not rejoin by
 // themselves.
 func Ask(data string, givenUp ...cluster.PeerID) error {
-	return write(data, request{Schema: 1, Asked: time.Now().UTC(), Boot: bootID(), GivenUp: givenUp})
+	return write(data, recoveryRequest{Schema: 1, Asked: time.Now().UTC(), Boot: bootID(), GivenUp: givenUp})
 }
 
 // askedWithin is the age up to which a request is carried out. The daemon that stored it ends within seconds.
@@ -80,7 +80,7 @@ func bootID() string {
 
 // current returns an error if the request is not meant for a start at the time now. The lost peers may be back by then,
 // and no peer can be asked before the recovery.
-func (w request) current(now time.Time, boot string) error {
+func (w recoveryRequest) current(now time.Time, boot string) error {
 	if now.Sub(w.Asked).Abs() > askedWithin || (w.Boot != "" && w.Boot != boot) {
 		return fault.New("recover", fault.Refused, "the request of %s is too old: the lost peers may be back",
 			w.Asked.Format(time.RFC3339))
@@ -88,9 +88,9 @@ func (w request) current(now time.Time, boot string) error {
 	return nil
 }
 
-func write(data string, w request) error { return writeNote(data, requestFile, w) }
+func write(data string, w recoveryRequest) error { return writeNote(data, requestFile, w) }
 
-func read(data string) (w request, asked bool, err error) {
+func read(data string) (w recoveryRequest, asked bool, err error) {
 	text, err := os.ReadFile(filepath.Join(data, requestFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return w, false, nil
@@ -104,8 +104,8 @@ func read(data string) (w request, asked bool, err error) {
 	return w, true, nil
 }
 
-// Peer is the stopped peer from which the cluster restarts.
-type Peer struct {
+// StoppedPeer is the stopped peer from which the cluster restarts.
+type StoppedPeer struct {
 	Data  string      // its data directory, with identity/ and log/
 	Lock  keylock.Key // of the identity; zero if it is not locked
 	State func(*identity.Identity) (kv.Store, error)
@@ -119,7 +119,7 @@ type Peer struct {
 }
 
 // step reports the name of a finished step.
-func (p *Peer) step(name string) error {
+func (p *StoppedPeer) step(name string) error {
 	if p.cut == nil {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (p *Peer) step(name string) error {
 // Finish carries out the request. The result done means that a new epoch has begun. It is false if there was no
 // request, or if the request was dropped; the log then gives the reason. After an error, the next start must continue
 // the recovery.
-func (p *Peer) Finish() (done bool, err error) {
+func (p *StoppedPeer) Finish() (done bool, err error) {
 	w, asked, err := read(p.Data)
 	if err != nil || !asked {
 		return false, err
@@ -169,7 +169,7 @@ func (p *Peer) Finish() (done bool, err error) {
 		err = p.step("advance")
 	}
 	if err == nil {
-		err = survivor.Begin(wal.Mark{Index: applied, Term: w.Term})
+		err = survivor.Begin(wal.LogPosition{Index: applied, Term: w.Term})
 	}
 	if err == nil {
 		err = p.step("begin")
@@ -182,7 +182,7 @@ func (p *Peer) Finish() (done bool, err error) {
 		err = p.step("epoch")
 	}
 	if err == nil && len(w.GivenUp) > 0 { // older versions did not say whom they gave up
-		err = writeNote(p.Data, recoveredFile, recoveredNote{Schema: 1, Epoch: w.Epoch, GivenUp: w.GivenUp})
+		err = writeNote(p.Data, recoveredFile, recoveryRecord{Schema: 1, Epoch: w.Epoch, GivenUp: w.GivenUp})
 	}
 	if err == nil && p.Begun != nil {
 		err = p.Begun()
@@ -196,10 +196,10 @@ func (p *Peer) Finish() (done bool, err error) {
 	return true, forget(p.Data)
 }
 
-func (p *Peer) dir(name string) string { return filepath.Join(p.Data, name) }
+func (p *StoppedPeer) dir(name string) string { return filepath.Join(p.Data, name) }
 
 // giveUp drops a request of which nothing has been carried out.
-func (p *Peer) giveUp(w request, why error) error {
+func (p *StoppedPeer) giveUp(w recoveryRequest, why error) error {
 	if w.From != 0 {
 		return why
 	}
@@ -216,7 +216,7 @@ func forget(data string) error {
 }
 
 // inspect determines where the new log will begin, and whether a recovery is possible at all.
-func (p *Peer) inspect(s *raft.Survivor, id *identity.Identity, w *request) error {
+func (p *StoppedPeer) inspect(s *raft.SurvivorLog, id *identity.Identity, w *recoveryRequest) error {
 	m, close, err := p.open(id)
 	if err != nil {
 		return err
@@ -239,7 +239,7 @@ func (p *Peer) inspect(s *raft.Survivor, id *identity.Identity, w *request) erro
 	return write(p.Data, *w)
 }
 
-func (p *Peer) open(id *identity.Identity) (m *state.Machine, close func() error, err error) {
+func (p *StoppedPeer) open(id *identity.Identity) (m *state.Machine, close func() error, err error) {
 	store, err := p.State(id)
 	if err != nil {
 		return nil, nil, err
@@ -252,7 +252,9 @@ func (p *Peer) open(id *identity.Identity) (m *state.Machine, close func() error
 }
 
 // advance applies entries up to the beginning of the new log. It returns that index once the state is on disk.
-func (p *Peer) advance(s *raft.Survivor, id *identity.Identity, w request) (applied uint64, err error) {
+func (p *StoppedPeer) advance(
+	s *raft.SurvivorLog, id *identity.Identity, w recoveryRequest,
+) (applied uint64, err error) {
 	m, close, err := p.open(id)
 	if err != nil {
 		return 0, err

@@ -71,10 +71,10 @@ func newHome(t *testing.T, tokens int) *home {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: 1})
 		first := cluster.Member{ID: id.ID(), Key: id.PublicKey(), Name: "left"}
 		propose(state.Genesis{ClusterID: id.Cluster, Name: id.Name, First: first})
-		propose(state.TokenCreate{Token: state.Token{ID: state.TokenID{0xff}, Uses: 1}})
-		propose(state.Admit{Token: state.TokenID{0xff}, Member: h.other})
+		propose(state.CreateToken{Token: state.Token{ID: state.TokenID{0xff}, Uses: 1}})
+		propose(state.AdmitMember{Token: state.TokenID{0xff}, Member: h.other})
 		for i := range tokens {
-			propose(state.TokenCreate{Token: state.Token{ID: state.TokenID{byte(i)}, Uses: 1}})
+			propose(state.CreateToken{Token: state.Token{ID: state.TokenID{byte(i)}, Uses: 1}})
 		}
 	})
 	h.live(2, func(propose func(state.Fact)) { propose(state.OpenSession{Peer: h.other.ID, Incarnation: 1}) })
@@ -139,8 +139,9 @@ func (h *home) view(inspect func(m *state.Machine, v state.View)) {
 	inspect(m, state.NewView(r))
 }
 
-func (h *home) peer(cut func(string) error) *Peer {
-	return &Peer{Data: h.data, Lock: lock, State: openState(h.data), Log: slog.New(slog.DiscardHandler), cut: cut}
+func (h *home) peer(cut func(string) error) *StoppedPeer {
+	return &StoppedPeer{Data: h.data, Lock: lock, State: openState(h.data), Log: slog.New(slog.DiscardHandler),
+		cut: cut}
 }
 
 // recovered checks that the new epoch has begun with everything in the log, and that the peer can continue alone.
@@ -173,7 +174,7 @@ func (h *home) recovered(tokens int, last uint64) {
 	})
 	h.live(9, func(propose func(state.Fact)) {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: uint64(time.Now().UnixNano())})
-		propose(state.TokenCreate{Token: state.Token{ID: state.TokenID{0xfe}, Uses: 1}})
+		propose(state.CreateToken{Token: state.Token{ID: state.TokenID{0xfe}, Uses: 1}})
 	})
 }
 
@@ -329,7 +330,7 @@ func TestInterruptedRejoin(t *testing.T) {
 }
 
 // dropped asks for a recovery from p, and checks that the request is dropped and the peer stays in its epoch.
-func (h *home) dropped(p *Peer, epoch cluster.Epoch) {
+func (h *home) dropped(p *StoppedPeer, epoch cluster.Epoch) {
 	h.Helper()
 	last := h.last()
 	said := error(nil)
@@ -373,7 +374,7 @@ func TestLogWithoutGenesisIsNoSurvivor(t *testing.T) {
 
 // A request is for the start that follows at once. A later one may belong to a majority that is well again.
 func TestOldRequestIsDropped(t *testing.T) {
-	for name, w := range map[string]request{
+	for name, w := range map[string]recoveryRequest{
 		"asked long ago":            {Asked: time.Now().Add(-2 * time.Minute), Boot: bootID()},
 		"the clock was set back":    {Asked: time.Now().Add(time.Hour), Boot: bootID()},
 		"the machine was restarted": {Asked: time.Now(), Boot: "another"},

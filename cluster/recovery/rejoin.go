@@ -43,8 +43,8 @@ type rejoinRequest struct {
 	ByItself bool `json:"by_itself,omitempty"` // no person has asked
 }
 
-// rejoinedNote is the content of rejoinedFile. It describes the last rejoin, and stays when a person undoes that.
-type rejoinedNote struct {
+// rejoinRecord is the content of rejoinedFile. It describes the last rejoin, and stays when a person undoes that.
+type rejoinRecord struct {
 	Schema   int           `json:"schema"`
 	To       cluster.Epoch `json:"to"`
 	Highest  uint64        `json:"highest"` // the number of the latest epoch that this peer has been in
@@ -102,9 +102,9 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 		return false, err
 	}
 
-	var last rejoinedNote
+	var last rejoinRecord
 	_ = readNote(r.Data, rejoinedFile, &last) // a damaged one is replaced
-	note := rejoinedNote{Schema: 1, To: c.To, Highest: max(last.Highest, id.Epoch.Number, c.To.Number),
+	note := rejoinRecord{Schema: 1, To: c.To, Highest: max(last.Highest, id.Epoch.Number, c.To.Number),
 		ByItself: c.ByItself}
 	if err := writeNote(r.Data, rejoinedFile, note); err != nil {
 		return false, err

@@ -19,8 +19,8 @@ const electionWithin = 15 * time.Second
 var errRemoved = fault.New("change", fault.ReadOnly,
 	"this machine was removed from the drive, and is read-only; dfsctl status says how to go on")
 
-// removal is this peer's knowledge that a recovered drive has removed it.
-type removal struct {
+// removalState is this peer's knowledge that a recovered drive has removed it.
+type removalState struct {
 	stops atomic.Pointer[datadir.Removal] // known, while it makes this peer read-only
 
 	mu       clock.Mutex
@@ -28,13 +28,13 @@ type removal struct {
 	together time.Time // when this peer last served with another voter
 }
 
-func (r *removal) load(data string) {
+func (r *removalState) load(data string) {
 	r.known = datadir.RemovalOf(data)
 	r.stops.Store(r.known)
 }
 
 // RemovedErr returns fault.ReadOnly if programs must not change anything, because this peer was removed.
-func (e *Epochs) RemovedErr() error {
+func (e *EpochManager) RemovedErr() error {
 	if e.removal.stops.Load() == nil {
 		return nil
 	}
@@ -42,7 +42,7 @@ func (e *Epochs) RemovedErr() error {
 }
 
 // Removal tells people why RemovedErr refuses changes, or returns "".
-func (e *Epochs) Removal() string {
+func (e *EpochManager) Removal() string {
 	e.watchRemoval() // Watch runs only once this peer has served
 	if r := e.removal.stops.Load(); r != nil {
 		return e.describeRemoval(r)
@@ -51,17 +51,17 @@ func (e *Epochs) Removal() string {
 }
 
 // CannotRejoin reports whether the recovered drive no longer has this peer as a member.
-func (e *Epochs) CannotRejoin() bool {
+func (e *EpochManager) CannotRejoin() bool {
 	return e.RemovedErr() != nil || slices.ContainsFunc(e.later(), hasRemoved)
 }
 
-func (e *Epochs) describeRemoval(r *datadir.Removal) string {
+func (e *EpochManager) describeRemoval(r *datadir.Removal) string {
 	return fmt.Sprintf("there are two drives: %s has removed this peer, which takes no more changes; "+
 		"its files stay here, and the other drive may lack the newest ones", e.nameOf(r.By))
 }
 
 // watchRemoval records a removal, and decides whether it makes this peer read-only.
-func (e *Epochs) watchRemoval() {
+func (e *EpochManager) watchRemoval() {
 	r := &e.removal
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,7 +100,7 @@ func (e *Epochs) watchRemoval() {
 
 // heardRemoval returns the removal that an admin has just reported, or nil. Other peers do not count, because any peer
 // can recover a drive of its own. Nor does the drive that this peer has left behind by a recovery.
-func (e *Epochs) heardRemoval() *datadir.Removal {
+func (e *EpochManager) heardRemoval() *datadir.Removal {
 	own := e.ID.Epoch
 	for _, a := range e.apart() {
 		if !hasRemoved(a) || a.Epoch.Number < own.Number || !e.knowsAsAdmin(a.Peer) {
@@ -117,7 +117,7 @@ func (e *Epochs) heardRemoval() *datadir.Removal {
 }
 
 // isVoid reports whether a person has overruled a removal: one side has rejoined, or this one has removed the other.
-func (e *Epochs) isVoid(r *datadir.Removal) bool {
+func (e *EpochManager) isVoid(r *datadir.Removal) bool {
 	replayed := e.State.Machine.Applied() > r.Index // an earlier state may not know the admin yet
 	_, isMember, err := e.Members.Fact(r.By)
 	linked := slices.ContainsFunc(e.Net.Links(), func(l peer.LinkState) bool { return l.Peer == r.By && l.Up })
@@ -128,7 +128,7 @@ func (e *Epochs) isVoid(r *datadir.Removal) bool {
 func hasRemoved(a peer.OtherEpochPeer) bool { return a.Answered && !a.Member }
 
 // adviceRemoved ends with a command to which --data can be appended.
-func (e *Epochs) adviceRemoved() string {
+func (e *EpochManager) adviceRemoved() string {
 	command := "dfsd setup"
 	if runtime.GOOS != "linux" {
 		command = "dfsd leave --put-aside"

@@ -20,7 +20,7 @@ const (
 // logSummary is a member's description of its log. It is used when a person looks for the best survivor of a lost
 // majority.
 type logSummary struct {
-	tail      raft.Tail
+	tail      raft.LogTail
 	leader    string // name of the leader that it knows, or ""
 	logless   bool   // its log was deleted
 	stateless bool   // it has no state
@@ -35,12 +35,12 @@ func (w logSummary) newerThan(other logSummary) bool {
 	return w.tail.Term > other.tail.Term
 }
 
-type askLogSummary struct{}
+type logSummaryRequest struct{}
 
-func (*askLogSummary) Kind() wire.Kind        { return KindLogSummary }
-func (*askLogSummary) Append(b []byte) []byte { return b }
-func (*askLogSummary) Decode(b []byte) error  { return nil } // a later version may send more
-func (*logSummary) Kind() wire.Kind           { return KindLogSummary }
+func (*logSummaryRequest) Kind() wire.Kind        { return KindLogSummary }
+func (*logSummaryRequest) Append(b []byte) []byte { return b }
+func (*logSummaryRequest) Decode(b []byte) error  { return nil } // a later version may send more
+func (*logSummary) Kind() wire.Kind               { return KindLogSummary }
 func (w *logSummary) Append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendUint(wire.AppendUint(b, w.tail.Last), w.tail.Term), w.tail.Written.UnixNano())
 	b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, w.leader), w.logless), w.stateless)
@@ -49,7 +49,7 @@ func (w *logSummary) Append(b []byte) []byte {
 
 func (w *logSummary) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	w.tail = raft.Tail{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
+	w.tail = raft.LogTail{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
 	w.leader = r.String(300)
 	w.logless = r.Bool()
 	w.stateless = r.Bool()
@@ -58,7 +58,7 @@ func (w *logSummary) Decode(b []byte) error {
 }
 
 // own returns this peer's description.
-func (e *Epochs) own() logSummary {
+func (e *EpochManager) own() logSummary {
 	st := e.State.Group.Status()
 	there, err := HasDrive(e.State.Machine, e.State.Group)
 	if err != nil {
@@ -69,7 +69,7 @@ func (e *Epochs) own() logSummary {
 	w := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
 		held: len(e.holders()) > 0 || e.Histories.Stopped()}
 	if w.logless { // its state has all that it knows
-		w.tail = raft.Tail{Last: e.State.Machine.Applied()}
+		w.tail = raft.LogTail{Last: e.State.Machine.Applied()}
 	}
 	// An empty state is no loss while the log begins with its first entry.
 	w.stateless = (err == nil && !there) || (e.State.Machine.Applied() == 0 && st.First > 1)
@@ -80,13 +80,13 @@ func (e *Epochs) own() logSummary {
 }
 
 // ServeLogSummary describes this peer's log to a peer that looks for the best survivor.
-func (e *Epochs) ServeLogSummary(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+func (e *EpochManager) ServeLogSummary(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
 	w := e.own()
 	return &w, nil
 }
 
 // survey asks all other members at the same time.
-func (e *Epochs) survey(ctx context.Context, v cluster.View) (self surveyedMember, others []surveyedMember) {
+func (e *EpochManager) survey(ctx context.Context, v cluster.View) (self surveyedMember, others []surveyedMember) {
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
 	defer cancel()
 
@@ -106,7 +106,7 @@ func (e *Epochs) survey(ctx context.Context, v cluster.View) (self surveyedMembe
 	for i := range others {
 		asked.Go(func() {
 			o := &others[i]
-			err := e.Net.Call(ctx, o.id, &askLogSummary{}, &o.logSummary)
+			err := e.Net.Call(ctx, o.id, &logSummaryRequest{}, &o.logSummary)
 			o.answers = err == nil
 			if errors.Is(err, fault.Unsupported) {
 				o.answers = true

@@ -10,16 +10,16 @@ import (
 
 // TailOf asks a storing member for the synced end of its log, from which a recovery there would begin. It is zero if
 // that log is lost or not in use. Release 0.1.0 answers with fault.Unsupported.
-func (e *Epochs) TailOf(ctx context.Context, id cluster.PeerID) (raft.Tail, error) {
+func (e *EpochManager) TailOf(ctx context.Context, id cluster.PeerID) (raft.LogTail, error) {
 	var w logSummary
-	if err := e.Net.Call(ctx, id, &askLogSummary{}, &w); err != nil || w.logless || w.stateless || w.held {
-		return raft.Tail{}, err
+	if err := e.Net.Call(ctx, id, &logSummaryRequest{}, &w); err != nil || w.logless || w.stateless || w.held {
+		return raft.LogTail{}, err
 	}
 	return w.tail, nil
 }
 
 // syncsLate reports whether a power cut may have taken applied entries from this peer's log.
-func (e *Epochs) syncsLate() bool {
+func (e *EpochManager) syncsLate() bool {
 	self, _ := e.Roster.Member(e.ID.ID())
 	voting := e.State.Group.Status().Voters
 	return self.NoStore && len(voting) >= raft.BystanderVoters && !slices.Contains(voting, self.ID)

@@ -9,7 +9,7 @@ import (
 
 const walksMax = 8 // limit for one run
 
-func (w *world) newPlan() *balance.Plan {
+func (w *simulation) newPlan() *balance.Plan {
 	distinct := int64(0)
 	for _, e := range w.extents {
 		distinct += e.each()
@@ -19,7 +19,7 @@ func (w *world) newPlan() *balance.Plan {
 
 // lookAtFills starts balancing if the peers have been unequally full for long enough. It schedules the next look only
 // if that can matter.
-func (w *world) lookAtFills() {
+func (w *simulation) lookAtFills() {
 	p := w.newPlan()
 	if w.level.Look(w.time(), p.Spread(), w.rest, balance.StartAfter) {
 		w.level.Forget()
@@ -37,7 +37,7 @@ func (w *world) lookAtFills() {
 }
 
 // walk shows all extents to a plan, and carries out the moves.
-func (w *world) walk(p *balance.Plan) {
+func (w *simulation) walk(p *balance.Plan) {
 	w.plan = p
 	w.moved = 0
 	w.walks++
@@ -62,14 +62,14 @@ func (w *world) walk(p *balance.Plan) {
 }
 
 // grain is the difference in fill that is due to the size of simulated extents. Real extents are much smaller.
-func (w *world) grain() float64 {
+func (w *simulation) grain() float64 {
 	if len(w.extents) == 0 {
 		return 0
 	}
 	return 2 * float64(w.extents[len(w.extents)-1].each()) / float64(w.Capacity)
 }
 
-func (w *world) choose(e *extent, item balance.Extent) (to cluster.PeerID, ok bool) {
+func (w *simulation) choose(e *extent, item balance.Extent) (to cluster.PeerID, ok bool) {
 	from, to, ok := w.plan.Move(item)
 	if ok {
 		w.moves = append(w.moves, moveJob{e, from, to, item})
@@ -78,7 +78,7 @@ func (w *world) choose(e *extent, item balance.Extent) (to cluster.PeerID, ok bo
 }
 
 // walked is called after a walk. It starts another one, unless all peers are equally full or nothing has moved.
-func (w *world) walked() {
+func (w *simulation) walked() {
 	p := w.newPlan()
 	if p.Spread() > max(balance.StopSpread, w.grain()) && w.moved > 0 && w.walks < walksMax {
 		w.walk(p)
@@ -91,7 +91,7 @@ func (w *world) walked() {
 
 // move returns how to move a replica or shard, and how many bytes that copies. It returns nil if the part can no longer
 // move.
-func (w *world) move(m moveJob) (bytes int64, do func()) {
+func (w *simulation) move(m moveJob) (bytes int64, do func()) {
 	may := func() bool {
 		to := w.peer(m.to)
 		return !m.extent.lost && m.extent.each() == m.item.Bytes && slices.Contains(m.extent.location.Peers, m.from) &&

@@ -10,7 +10,7 @@ import (
 )
 
 // convertIn schedules a walk that makes stripes, unless one is scheduled already or no layout asks for stripes.
-func (w *world) convertIn(d time.Duration) {
+func (w *simulation) convertIn(d time.Duration) {
 	if w.converting || !w.Layout.Striped() {
 		return
 	}
@@ -23,13 +23,13 @@ func (w *world) convertIn(d time.Duration) {
 
 // convert walks over all extents, and makes stripes of those that have been quiet for long enough. It schedules the
 // next walk if some were too young, or could not be converted.
-func (w *world) convert() {
+func (w *simulation) convert() {
 	if int(w.Layout.Data)+int(w.Layout.Parity) > w.counting() {
 		return // list schedules a walk once there are enough members
 	}
 
 	var collector striping.Collector[*extent]
-	var loads []striping.Load[*extent]
+	var loads []striping.PendingStripe[*extent]
 	before := w.time().Add(-striping.Calm)
 	young := false
 	for _, e := range w.extents {
@@ -66,7 +66,7 @@ func (w *world) convert() {
 
 // makeStripe makes a stripe of extents. One that is larger than a real stripe stands for many of them on the same
 // peers.
-func (w *world) makeStripe(load striping.Load[*extent]) error {
+func (w *simulation) makeStripe(load striping.PendingStripe[*extent]) error {
 	bytes := int64(0)
 	for _, e := range load.Pieces {
 		bytes += e.bytes

@@ -10,11 +10,11 @@ func TestALittleDataWaitsForMoreBeforeItBecomesAStripe(t *testing.T) {
 	o.Failures = 0
 	o.Years = 0
 	o.Fill = 0
-	o.Steps = []Step{{At: day, Verb: Write, Bytes: part}}
+	o.Steps = []ScenarioEvent{{At: day, Verb: Write, Bytes: part}}
 	if r := play(t, o); r.Traffic.Written != 3*part || r.Traffic.Converted != 0 {
 		t.Errorf("a little: %+v", r.Traffic)
 	}
-	o.Steps = append(o.Steps, Step{At: 2 * day, Verb: Write, Bytes: part})
+	o.Steps = append(o.Steps, ScenarioEvent{At: 2 * day, Verb: Write, Bytes: part})
 	if r := play(t, o); r.Traffic.Written != 6*part || r.Traffic.Converted != 2*part*3/2 {
 		t.Errorf("more: %+v", r.Traffic)
 	}

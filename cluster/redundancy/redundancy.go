@@ -36,13 +36,13 @@ type Config struct {
 	Years    float64       // simulated time, from the moment when the data was written
 	Failures float64       // share of the peers that fail in a year, at random
 	Replace  time.Duration // time after which a lost peer is replaced by an empty one; 0: never
-	Grace    absence.Grace
-	Rate     int64  // bytes copied per second
-	Steps    []Step // additional events, in the order of time
+	Grace    absence.GraceTimes
+	Rate     int64           // bytes copied per second
+	Steps    []ScenarioEvent // additional events, in the order of time
 	Seed     uint64
 }
 
-// Verbs of a Step.
+// Verbs of a ScenarioEvent.
 const (
 	Join   = "join"   // a new, empty peer
 	Die    = "die"    // a peer is lost with its disk
@@ -54,8 +54,8 @@ const (
 	Delete = "delete" // the oldest data, up to an amount
 )
 
-// Step is an event at a given time.
-type Step struct {
+// ScenarioEvent is an event at a given time.
+type ScenarioEvent struct {
 	At    time.Duration // since the data was written
 	Verb  string
 	Peer  int   // number, from 1
@@ -74,14 +74,14 @@ type Result struct {
 	Repairs []time.Duration // from each death until all data had its copies again
 	Lost    int64           // bytes of data
 	Rests   int             // how many times balancing finished
-	Log     []Entry         // the last logMax events
+	Log     []LogEntry      // the last logMax events
 }
 
 // Traffic is what was written to disks, in bytes.
 type Traffic struct{ Written, Converted, Repaired, Balanced int64 }
 
-// Entry is something that happened.
-type Entry struct {
+// LogEntry is something that happened.
+type LogEntry struct {
 	At   time.Duration
 	Text string
 }

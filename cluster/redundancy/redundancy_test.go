@@ -108,7 +108,7 @@ func TestNothingIsLostWithinWhatTheLayoutSurvives(t *testing.T) {
 			o.Fill = 0.4
 			for round := range 3 {
 				for i := range c.fails {
-					o.Steps = append(o.Steps, Step{At: time.Duration(round) * 20 * day, Verb: Die,
+					o.Steps = append(o.Steps, ScenarioEvent{At: time.Duration(round) * 20 * day, Verb: Die,
 						Peer: 1 + round*c.fails + i})
 				}
 			}
@@ -127,7 +127,7 @@ func TestOneFailureTooManyLosesData(t *testing.T) {
 	o := usual(t, 8, "ec=4+2")
 	o.Years = 0
 	o.Failures = 0
-	o.Steps = []Step{{Verb: Die, Peer: 1}, {Verb: Die, Peer: 2}, {At: time.Hour, Verb: Die, Peer: 3}}
+	o.Steps = []ScenarioEvent{{Verb: Die, Peer: 1}, {Verb: Die, Peer: 2}, {At: time.Hour, Verb: Die, Peer: 3}}
 	if r := play(t, o); r.Lost == 0 {
 		t.Errorf("nothing is lost\n%s", said(r))
 	}
@@ -140,7 +140,7 @@ func TestBalancingComesToRest(t *testing.T) {
 			o := usual(t, peers, layout)
 			o.Failures = 0
 			o.Years = 0
-			o.Steps = []Step{{At: day, Verb: Join}}
+			o.Steps = []ScenarioEvent{{At: day, Verb: Join}}
 			short := play(t, o)
 			o.Years = 10
 			long := play(t, o)
@@ -161,7 +161,7 @@ func TestRepairLeavesATenthFree(t *testing.T) {
 	o.Replace = 0
 	o.Fill = 0.6
 	for i := range 4 {
-		o.Steps = append(o.Steps, Step{At: time.Duration(i) * 10 * day, Verb: Die, Peer: 1 + i})
+		o.Steps = append(o.Steps, ScenarioEvent{At: time.Duration(i) * 10 * day, Verb: Die, Peer: 1 + i})
 	}
 	r := play(t, o)
 	if r.Lost > 0 || r.Most < 0.85 || !strings.Contains(said(r), "find no room") {
@@ -175,7 +175,7 @@ func TestShrinkingFromSixToFour(t *testing.T) {
 	o := usual(t, 6, "ec=4+2")
 	o.Failures = 0
 	o.Years = 0
-	o.Steps = []Step{{Verb: Drain, Peer: 5}, {At: 10 * day, Verb: Drain, Peer: 6}}
+	o.Steps = []ScenarioEvent{{Verb: Drain, Peer: 5}, {At: 10 * day, Verb: Drain, Peer: 6}}
 	for _, c := range []struct {
 		fill  float64
 		fits  bool
@@ -198,7 +198,7 @@ func TestTwoOfSixDieForGood(t *testing.T) {
 	o.Years = 0
 	o.Replace = 0
 	o.Fill = 0.2
-	o.Steps = []Step{{Verb: Die, Peer: 5}, {Verb: Die, Peer: 6}, {At: 10 * day, Verb: Die, Peer: 1},
+	o.Steps = []ScenarioEvent{{Verb: Die, Peer: 5}, {Verb: Die, Peer: 6}, {At: 10 * day, Verb: Die, Peer: 1},
 		{At: 20 * day, Verb: Join}, {At: 20 * day, Verb: Join}, {At: 20 * day, Verb: Join}}
 	r := play(t, o)
 	if r.Lost > 0 || r.Mean > 0.22 || r.Traffic.Converted == 0 {
@@ -217,7 +217,7 @@ func TestGraceTimes(t *testing.T) {
 		away   time.Duration
 		copied bool
 	}{{Away, 5 * time.Minute, false}, {Away, day, true}, {Stop, 20 * time.Hour, false}, {Stop, 3 * day, true}} {
-		o.Steps = []Step{{Verb: c.verb, Peer: 2}, {At: c.away, Verb: Back, Peer: 2}}
+		o.Steps = []ScenarioEvent{{Verb: c.verb, Peer: 2}, {At: c.away, Verb: Back, Peer: 2}}
 		r := play(t, o)
 		if (r.Traffic.Repaired > 0) != c.copied || r.Mean < 0.49 || r.Mean > 0.51 || r.Lost > 0 {
 			t.Errorf("%s for %v: %+v, %.2f full\n%s", c.verb, c.away, r.Traffic, r.Mean, said(r))

@@ -24,20 +24,20 @@ type moveJob struct {
 }
 
 // changed is called when members have joined, left or changed.
-func (w *world) changed() {
+func (w *simulation) changed() {
 	w.stale = true
 	w.work()
 }
 
 // counts reports whether the replicas and shards of a peer count.
-func (w *world) counts(id cluster.PeerID) bool {
+func (w *simulation) counts(id cluster.PeerID) bool {
 	p := w.peer(id)
 	return p != nil && p.Counts()
 }
 
 // state returns how many replicas or shards of e count, and how many there should be. again reports that e is a stripe
 // with more shards than there are members, so that it must become replicas again.
-func (w *world) state(e *extent, members int) (have, want int, again bool) {
+func (w *simulation) state(e *extent, members int) (have, want int, again bool) {
 	for _, id := range e.location.Peers {
 		if w.counts(id) {
 			have++
@@ -50,13 +50,13 @@ func (w *world) state(e *extent, members int) (have, want int, again bool) {
 }
 
 // lacks reports whether e needs repair.
-func (w *world) lacks(e *extent, members int) bool {
+func (w *simulation) lacks(e *extent, members int) bool {
 	have, want, again := w.state(e, members)
 	return !e.lost && (have < want || again)
 }
 
 // list finds the extents that lack replicas or shards, the most endangered first.
-func (w *world) list() {
+func (w *simulation) list() {
 	w.repairs = nil
 	w.stale = false
 	w.stuck = 0
@@ -83,7 +83,7 @@ func (w *world) list() {
 }
 
 // work starts the next copy if none is running. Repair comes before balancing.
-func (w *world) work() {
+func (w *simulation) work() {
 	for !w.busy {
 		if w.stale {
 			w.list()
@@ -134,7 +134,7 @@ func (w *world) work() {
 }
 
 // repaired reports whether the leader knows of all deaths and has nothing left to copy for them.
-func (w *world) repaired() bool {
+func (w *simulation) repaired() bool {
 	for id := range w.gone {
 		if p := w.peer(id); p != nil && p.State == cluster.Alive {
 			return false
@@ -144,7 +144,7 @@ func (w *world) repaired() bool {
 }
 
 // again schedules another attempt for extents that found no space.
-func (w *world) again() {
+func (w *simulation) again() {
 	if w.stuck == 0 {
 		w.note("all extents have found room for their copies")
 		w.told = 0
@@ -161,7 +161,7 @@ func (w *world) again() {
 }
 
 // repair returns how to complete an extent, and how many bytes that copies. It returns nil if nothing can be done.
-func (w *world) repair(e *extent) (bytes int64, do func()) {
+func (w *simulation) repair(e *extent) (bytes int64, do func()) {
 	if !w.lacks(e, w.counting()) {
 		return 0, nil
 	}
@@ -204,7 +204,7 @@ func (w *world) repair(e *extent) (bytes int64, do func()) {
 
 // replace names a new holder of e. It replaces one that does not count: any such shard, or a replica that is lost or on
 // a drained peer.
-func (w *world) replace(e *extent, id cluster.PeerID) {
+func (w *simulation) replace(e *extent, id cluster.PeerID) {
 	i := slices.IndexFunc(e.location.Peers, func(old cluster.PeerID) bool {
 		p := w.peer(old)
 		return p == nil || (!p.Counts() && (e.location.Striped() || w.gone[old] || p.State == cluster.Draining))
@@ -218,7 +218,7 @@ func (w *world) replace(e *extent, id cluster.PeerID) {
 }
 
 // unstripe turns an extent into replicas if its stripe has more shards than there are members.
-func (w *world) unstripe(e *extent) (bytes int64, do func()) {
+func (w *simulation) unstripe(e *extent) (bytes int64, do func()) {
 	want := min(placement.Target(w.Layout, w.counting()), w.counting())
 	picked, _, err := w.policy(w.Layout, nil).Pick(placement.KeepFree(w.members), want, blocks(e.bytes), nil)
 	if err != nil || len(picked) < want {
@@ -241,7 +241,7 @@ func (w *world) unstripe(e *extent) (bytes int64, do func()) {
 }
 
 // thin deletes surplus replicas of peers that have returned.
-func (w *world) thin() {
+func (w *simulation) thin() {
 	members := w.counting()
 	for _, e := range w.extents {
 		have, want, _ := w.state(e, members)

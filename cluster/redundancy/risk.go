@@ -11,8 +11,8 @@ import (
 	"dfs/cluster/striping"
 )
 
-// Odds is the probability that any data is lost within Config.Years.
-type Odds struct {
+// LossOdds is the probability that any data is lost within Config.Years.
+type LossOdds struct {
 	Simulated float64
 	Runs      int // number of simulated clusters
 	Close     int // those in which one more failure could have lost data
@@ -22,15 +22,15 @@ type Odds struct {
 // Risk simulates the failures of many clusters, and computes the probability of data loss in two ways. A run does not
 // wait for the last failure, which hardly ever happens. Instead it adds up, for each moment, how probable that failure
 // is.
-func Risk(c Config, runs int) (Odds, error) {
+func Risk(c Config, runs int) (LossOdds, error) {
 	if err := c.Check(); err != nil {
-		return Odds{}, err
+		return LossOdds{}, err
 	}
 	r := newRisks(c)
-	o := Odds{Runs: runs, Formula: r.formula()}
+	o := LossOdds{Runs: runs, Formula: r.formula()}
 	rng := random(c.Seed)
 	for range runs {
-		l := life{risks: r, masses: map[uint64]float64{}}
+		l := simulatedCluster{riskModel: r, masses: map[uint64]float64{}}
 		p := -math.Expm1(-l.play(rng))
 		o.Simulated += p / float64(runs)
 		if p > 0 {
@@ -40,8 +40,8 @@ func Risk(c Config, runs int) (Odds, error) {
 	return o, nil
 }
 
-// risks has the figures that determine the probability. Times are in years.
-type risks struct {
+// riskModel has the figures that determine the probability. Times are in years.
+type riskModel struct {
 	peers   float64
 	n, k    int     // each extent has n replicas or shards, and k of them are enough
 	rate    float64 // failures of one peer in a year
@@ -51,10 +51,10 @@ type risks struct {
 	extents float64
 }
 
-func newRisks(c Config) *risks {
+func newRisks(c Config) *riskModel {
 	n, each := holders(c.Layout, c.Peers)
 	data := c.Fill * float64(c.Capacity) * float64(c.Peers) / (float64(n) * each)
-	r := &risks{peers: float64(c.Peers), n: n, k: 1, rate: c.Failures, years: c.Years,
+	r := &riskModel{peers: float64(c.Peers), n: n, k: 1, rate: c.Failures, years: c.Years,
 		grace: float64(c.Grace.Vanished) / float64(Year), restore: data / float64(c.Rate) / Year.Seconds(),
 		extents: math.Ceil(data / (blockstore.MaxBlocks * blockstore.Size))}
 	if each < 1 {
@@ -68,7 +68,7 @@ func newRisks(c Config) *risks {
 
 // formula is the usual formula for rare failures: one peer fails, then another one before the first is repaired, and so
 // on. It is valid if repairs are short compared with the time between failures.
-func (r *risks) formula() float64 {
+func (r *riskModel) formula() float64 {
 	share := float64(r.n) / r.peers // share of the extents that lack something after that number of failures
 	perYear := r.peers * r.rate
 	for j := 1; j <= r.n-r.k; j++ {
@@ -78,16 +78,17 @@ func (r *risks) formula() float64 {
 	return -math.Expm1(-r.years * perYear * -math.Expm1(-r.extents*share))
 }
 
-// life is one simulated cluster. The extents that lack replicas or shards are grouped by the dead peers that had them.
-// Each group has a share of all extents. It does not matter which extents these are, because they are spread at random.
-type life struct {
-	*risks
+// simulatedCluster is one simulated cluster. The extents that lack replicas or shards are grouped by the dead peers
+// that had them. Each group has a share of all extents. It does not matter which extents these are, because they are
+// spread at random.
+type simulatedCluster struct {
+	*riskModel
 	masses map[uint64]float64 // with a bit for each dead peer
-	dead   []death
+	dead   []deadPeer
 	hazard float64 // the expected number of losses so far
 }
 
-type death struct {
+type deadPeer struct {
 	bit   uint64
 	known float64 // time at which the peers begin to replace its copies
 }
@@ -96,57 +97,57 @@ type death struct {
 const negligible = 1e-9
 
 // play returns the expected number of losses.
-func (l *life) play(rng *rand.Rand) float64 {
-	if l.rate == 0 {
+func (c *simulatedCluster) play(rng *rand.Rand) float64 {
+	if c.rate == 0 {
 		return 0
 	}
 	for now := 0.0; ; {
-		next := now + rng.ExpFloat64()/(l.rate*l.peers)
-		l.pass(now, min(next, l.years))
-		if now = next; now >= l.years {
-			return l.hazard
+		next := now + rng.ExpFloat64()/(c.rate*c.peers)
+		c.pass(now, min(next, c.years))
+		if now = next; now >= c.years {
+			return c.hazard
 		}
-		l.die(now)
+		c.die(now)
 	}
 }
 
 // die distributes the extents of a dead peer over the groups.
-func (l *life) die(now float64) {
+func (c *simulatedCluster) die(now float64) {
 	used := uint64(0)
-	for _, d := range l.dead {
+	for _, d := range c.dead {
 		used |= d.bit
 	}
 	bit := ^used & -^used // the lowest free one
-	live := l.peers - float64(len(l.dead))
+	live := c.peers - float64(len(c.dead))
 	if bit == 0 || live < 1 {
 		return
 	}
 
 	healthy := 1.0
 	next := map[uint64]float64{}
-	for _, mask := range slices.Sorted(maps.Keys(l.masses)) {
-		mass := l.masses[mask]
+	for _, mask := range slices.Sorted(maps.Keys(c.masses)) {
+		mass := c.masses[mask]
 		healthy -= mass
-		left := l.n - bits.OnesCount64(mask)
+		left := c.n - bits.OnesCount64(mask)
 		hit := mass * min(1, float64(left)/live)
 		next[mask] += mass - hit
-		if left > l.k { // otherwise the data is lost, which hazard has counted
+		if left > c.k { // otherwise the data is lost, which hazard has counted
 			next[mask|bit] += hit
 		}
 	}
 
-	next[bit] += max(0, healthy) * min(1, float64(l.n)/live)
-	maps.DeleteFunc(next, func(_ uint64, mass float64) bool { return mass*l.extents < negligible })
-	l.masses = next
-	l.dead = append(l.dead, death{bit, now + l.grace})
+	next[bit] += max(0, healthy) * min(1, float64(c.n)/live)
+	maps.DeleteFunc(next, func(_ uint64, mass float64) bool { return mass*c.extents < negligible })
+	c.masses = next
+	c.dead = append(c.dead, deadPeer{bit, now + c.grace})
 }
 
 // pass simulates a time without failures: missing parts are replaced, the most endangered extents first.
-func (l *life) pass(now, until float64) {
+func (c *simulatedCluster) pass(now, until float64) {
 	for now < until {
 		known := uint64(0)
 		step := until
-		for _, d := range l.dead {
+		for _, d := range c.dead {
 			if d.known <= now {
 				known |= d.bit
 			} else {
@@ -154,38 +155,38 @@ func (l *life) pass(now, until float64) {
 			}
 		}
 
-		mask, lacks := l.next(known)
+		mask, lacks := c.next(known)
 		if lacks == 0 { // nothing to do
-			l.add(step-now, l.critical(), l.critical())
+			c.add(step-now, c.critical(), c.critical())
 			now = step
 			continue
 		}
 
-		work := l.masses[mask] * float64(lacks) * l.restore
+		work := c.masses[mask] * float64(lacks) * c.restore
 		done := min(1, (step-now)/max(work, math.SmallestNonzeroFloat64))
-		before := l.critical()
-		part := l.masses[mask] * done
-		l.masses[mask] -= part
+		before := c.critical()
+		part := c.masses[mask] * done
+		c.masses[mask] -= part
 		if done == 1 {
-			delete(l.masses, mask)
+			delete(c.masses, mask)
 		}
 		if rest := mask &^ known; rest != 0 {
-			l.masses[rest] += part
+			c.masses[rest] += part
 		}
 
 		took := min(step-now, work)
-		l.add(took, before, l.critical())
+		c.add(took, before, c.critical())
 		now += took
 		if done < 1 {
 			now = step
 		}
-		l.forget()
+		c.forget()
 	}
 }
 
 // next returns the group that is repaired next, and how many replicas or shards each of its extents lacks.
-func (l *life) next(known uint64) (next uint64, lacks int) {
-	for mask := range l.masses {
+func (c *simulatedCluster) next(known uint64) (next uint64, lacks int) {
+	for mask := range c.masses {
 		if n := bits.OnesCount64(mask & known); n > lacks || (n == lacks && n > 0 && mask < next) {
 			next = mask
 			lacks = n
@@ -195,34 +196,34 @@ func (l *life) next(known uint64) (next uint64, lacks int) {
 }
 
 // critical returns the share of extents that cannot lose anything more.
-func (l *life) critical() (sum float64) {
-	for _, mask := range slices.Sorted(maps.Keys(l.masses)) {
-		if bits.OnesCount64(mask) == l.n-l.k {
-			sum += l.masses[mask]
+func (c *simulatedCluster) critical() (sum float64) {
+	for _, mask := range slices.Sorted(maps.Keys(c.masses)) {
+		if bits.OnesCount64(mask) == c.n-c.k {
+			sum += c.masses[mask]
 		}
 	}
-	if l.n == l.k { // without any redundancy
+	if c.n == c.k { // without any redundancy
 		return 1
 	}
 	return sum
 }
 
 // add adds the expected losses for a time in which the critical share changes linearly.
-func (l *life) add(took, before, after float64) {
-	live := l.peers - float64(len(l.dead))
+func (c *simulatedCluster) add(took, before, after float64) {
+	live := c.peers - float64(len(c.dead))
 	if (before == 0 && after == 0) || live < 1 {
 		return
 	}
 	at := func(share float64) float64 {
-		return l.rate * live * -math.Expm1(-l.extents*share*min(1, float64(l.k)/live))
+		return c.rate * live * -math.Expm1(-c.extents*share*min(1, float64(c.k)/live))
 	}
-	l.hazard += took * (at(before) + 4*at((before+after)/2) + at(after)) / 6
+	c.hazard += took * (at(before) + 4*at((before+after)/2) + at(after)) / 6
 }
 
 // forget removes dead peers whose data is complete again.
-func (l *life) forget() {
-	l.dead = slices.DeleteFunc(l.dead, func(d death) bool {
-		for mask := range l.masses {
+func (c *simulatedCluster) forget() {
+	c.dead = slices.DeleteFunc(c.dead, func(d deadPeer) bool {
+		for mask := range c.masses {
 			if mask&d.bit != 0 {
 				return false
 			}

@@ -5,7 +5,7 @@ import "time"
 // epoch is the beginning of virtual time. It is not zero, because zero means "never" in some facts.
 var epoch = time.Unix(1, 0)
 
-func (w *world) time() time.Time { return epoch.Add(w.now) }
+func (w *simulation) time() time.Time { return epoch.Add(w.now) }
 
 // at schedules an event.
-func (w *world) at(t time.Duration, do func()) { w.queue.Add(max(t, w.now), do) }
+func (w *simulation) at(t time.Duration, do func()) { w.queue.Add(max(t, w.now), do) }

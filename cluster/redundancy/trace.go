@@ -10,11 +10,11 @@ import (
 var verbs = map[string]string{Join: "size?", Die: "peer", Away: "peer", Stop: "peer", Back: "peer", Drain: "peer",
 	Write: "size", Delete: "size"}
 
-// Verbs lists the verbs of a Step.
+// Verbs lists the verbs of a ScenarioEvent.
 func Verbs() []string { return []string{Join, Die, Away, Stop, Back, Drain, Write, Delete} }
 
-// Reader reads the words of a step.
-type Reader struct {
+// EventParser reads the words of a step.
+type EventParser struct {
 	Duration func(string) (time.Duration, error)
 	Size     func(string) (int64, error)
 	Number   func(word, what string, low int64) (int64, error)
@@ -22,14 +22,14 @@ type Reader struct {
 }
 
 // Read returns the step that the words of a line describe: TIME VERB [PEER or SIZE].
-func (r Reader) Read(words []string) (s Step, err error) {
+func (p EventParser) Read(words []string) (s ScenarioEvent, err error) {
 	if len(words) < 2 {
-		return s, r.Wrong("want TIME VERB [PEER or SIZE]")
+		return s, p.Wrong("want TIME VERB [PEER or SIZE]")
 	}
 
-	s.At, err = r.Duration(words[0])
+	s.At, err = p.Duration(words[0])
 	if err != nil {
-		return s, r.Wrong("%q: want a time, such as 10d or 2h", words[0])
+		return s, p.Wrong("%q: want a time, such as 10d or 2h", words[0])
 	}
 
 	s.Verb = strings.ToLower(words[1])
@@ -37,26 +37,26 @@ func (r Reader) Read(words []string) (s Step, err error) {
 	rest := words[2:]
 	switch {
 	case !known:
-		return s, r.Wrong("%q: want one of %s", words[1], strings.Join(Verbs(), ", "))
+		return s, p.Wrong("%q: want one of %s", words[1], strings.Join(Verbs(), ", "))
 	case len(rest) > 1 || (len(rest) == 0 && needs != "size?"):
-		return s, r.Wrong("%s wants one %s", s.Verb, strings.TrimSuffix(needs, "?"))
+		return s, p.Wrong("%s wants one %s", s.Verb, strings.TrimSuffix(needs, "?"))
 	case len(rest) == 0:
 	case needs == "peer":
-		n, err := r.Number(strings.TrimPrefix(strings.ToLower(rest[0]), "p"), "the number of a peer", 1)
+		n, err := p.Number(strings.TrimPrefix(strings.ToLower(rest[0]), "p"), "the number of a peer", 1)
 		if err != nil {
 			return s, err
 		}
 		s.Peer = int(min(n, 1<<23))
 	default:
-		s.Bytes, err = r.Size(rest[0])
+		s.Bytes, err = p.Size(rest[0])
 		if err != nil || s.Bytes <= 0 {
-			return s, r.Wrong("%q: want a size, such as 500G or 4T", rest[0])
+			return s, p.Wrong("%q: want a size, such as 500G or 4T", rest[0])
 		}
 	}
 	return s, nil
 }
 
 // InOrder sorts steps by time. Steps at the same time keep their order.
-func InOrder(steps []Step) {
-	slices.SortStableFunc(steps, func(a, b Step) int { return int(min(max(a.At-b.At, -1), 1)) })
+func InOrder(steps []ScenarioEvent) {
+	slices.SortStableFunc(steps, func(a, b ScenarioEvent) int { return int(min(max(a.At-b.At, -1), 1)) })
 }

@@ -43,8 +43,8 @@ func (e *extent) each() int64 { return e.bytes / int64(max(1, e.location.Data)) 
 
 func blocks(bytes int64) uint32 { return uint32(min(math.MaxUint32, max(1, bytes/blockstore.Size))) }
 
-// world is the state of a cluster at one moment.
-type world struct {
+// simulation is the state of a cluster at one moment.
+type simulation struct {
 	Config
 	rng   *rand.Rand
 	now   time.Duration
@@ -56,7 +56,7 @@ type world struct {
 	places  []int // index in members, by number; -1: not a member
 	known   map[cluster.PeerID]state.Absence
 	gone    map[cluster.PeerID]bool // peers whose disks are lost; the others notice that later
-	watch   absence.Watch
+	watch   absence.Tracker
 	extents []*extent
 
 	repairs  []repairJob
@@ -69,7 +69,7 @@ type world struct {
 
 	converting bool // the next walk for stripes is scheduled
 
-	level   balance.Watch
+	level   balance.Trigger
 	looking bool // the next look at how full the peers are is scheduled
 	plan    *balance.Plan
 	moves   []moveJob
@@ -83,11 +83,11 @@ type world struct {
 	check func() // called after each event; may be nil (for tests)
 }
 
-func newWorld(c Config) (*world, error) {
+func newWorld(c Config) (*simulation, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	w := &world{Config: c, rng: random(c.Seed), known: map[cluster.PeerID]state.Absence{},
+	w := &simulation{Config: c, rng: random(c.Seed), known: map[cluster.PeerID]state.Absence{},
 		gone: map[cluster.PeerID]bool{}}
 	for range c.Peers {
 		w.join(0)
@@ -96,7 +96,7 @@ func newWorld(c Config) (*world, error) {
 }
 
 // play writes the data and simulates the time after that.
-func (w *world) play() error {
+func (w *simulation) play() error {
 	n, each := holders(w.Layout, w.Peers)
 	total := w.Fill * float64(w.Capacity) * float64(w.Peers) / (float64(n) * each)
 	count := max(fillSteps, min(piecesEach*w.Peers, piecesMost)/n)
@@ -133,7 +133,7 @@ func (w *world) play() error {
 }
 
 // begin is called when the data is written. Statistics start there.
-func (w *world) begin() {
+func (w *simulation) begin() {
 	w.r.Traffic = Traffic{}
 	w.r.Log = nil
 	w.r.Rests = 0
@@ -141,7 +141,7 @@ func (w *world) begin() {
 }
 
 // nextDeath schedules the next random failure of a peer.
-func (w *world) nextDeath() {
+func (w *simulation) nextDeath() {
 	if w.Failures == 0 {
 		return
 	}
@@ -154,7 +154,7 @@ func (w *world) nextDeath() {
 	})
 }
 
-func (w *world) step(s Step) {
+func (w *simulation) step(s ScenarioEvent) {
 	p := w.peer(idOf(s.Peer))
 	if p == nil && s.Verb != Join && s.Verb != Write && s.Verb != Delete {
 		w.note("there is no p%d to %s", s.Peer, s.Verb)
@@ -186,7 +186,7 @@ func (w *world) step(s Step) {
 }
 
 // join adds an empty peer.
-func (w *world) join(capacity int64) {
+func (w *simulation) join(capacity int64) {
 	capacity = cmp.Or(capacity, w.Capacity)
 	w.last++
 	p := cluster.Peer{Member: cluster.Member{ID: idOf(w.last), Capacity: capacity, Host: fmt.Sprint("host", w.last)},
@@ -199,7 +199,7 @@ func (w *world) join(capacity int64) {
 }
 
 // place updates the index of all members.
-func (w *world) place() {
+func (w *simulation) place() {
 	w.places = slices.Repeat([]int{-1}, w.last+1)
 	for i := range w.members.Peers {
 		w.places[numberOf(w.members.Peers[i].ID)] = i
@@ -207,7 +207,7 @@ func (w *world) place() {
 }
 
 // peer returns a member, or nil.
-func (w *world) peer(id cluster.PeerID) *cluster.Peer {
+func (w *simulation) peer(id cluster.PeerID) *cluster.Peer {
 	if n := numberOf(id); n < len(w.places) && w.places[n] >= 0 {
 		return &w.members.Peers[w.places[n]]
 	}
@@ -215,7 +215,7 @@ func (w *world) peer(id cluster.PeerID) *cluster.Peer {
 }
 
 // leave makes a peer unreachable.
-func (w *world) leave(p *cluster.Peer, planned bool) {
+func (w *simulation) leave(p *cluster.Peer, planned bool) {
 	p.Seen = cluster.Dead
 	if planned {
 		w.apply(absence.Left(p.ID, w.time(), true))
@@ -224,11 +224,11 @@ func (w *world) leave(p *cluster.Peer, planned bool) {
 }
 
 // look lets the leader check which peers are away, and schedules the next check that can matter.
-func (w *world) look() {
-	var away []absence.Peer
+func (w *simulation) look() {
+	var away []absence.WatchedPeer
 	for i := range w.members.Peers {
 		if p := &w.members.Peers[i]; p.Seen == cluster.Dead {
-			away = append(away, absence.Peer{ID: p.ID, State: p.State, Known: w.known[p.ID]})
+			away = append(away, absence.WatchedPeer{ID: p.ID, State: p.State, Known: w.known[p.ID]})
 		}
 	}
 
@@ -257,7 +257,7 @@ func (w *world) look() {
 }
 
 // apply carries out a fact about a member that the leader has logged.
-func (w *world) apply(f state.Fact) {
+func (w *simulation) apply(f state.Fact) {
 	switch f := f.(type) {
 	case state.SetAbsence:
 		w.known[f.Peer] = f.Absence
@@ -271,7 +271,7 @@ func (w *world) apply(f state.Fact) {
 }
 
 // back returns a peer with all its data.
-func (w *world) back(p *cluster.Peer) {
+func (w *simulation) back(p *cluster.Peer) {
 	p.Seen = cluster.Alive
 	delete(w.known, p.ID)
 	if p.State == cluster.Dead {
@@ -281,7 +281,7 @@ func (w *world) back(p *cluster.Peer) {
 }
 
 // die loses a peer and its disk.
-func (w *world) die(p *cluster.Peer) {
+func (w *simulation) die(p *cluster.Peer) {
 	id := p.ID
 	if w.gone[id] {
 		return
@@ -319,7 +319,7 @@ func (w *world) die(p *cluster.Peer) {
 }
 
 // disks returns the number of disks that have a part of e, on peers that are present or may return.
-func (w *world) disks(e *extent) (n int) {
+func (w *simulation) disks(e *extent) (n int) {
 	for _, id := range e.location.Peers {
 		if !w.gone[id] {
 			n++
@@ -329,14 +329,14 @@ func (w *world) disks(e *extent) (n int) {
 }
 
 // expel ends the membership of a dead peer.
-func (w *world) expel(id cluster.PeerID) {
+func (w *simulation) expel(id cluster.PeerID) {
 	w.members.Peers = slices.DeleteFunc(w.members.Peers, func(p cluster.Peer) bool { return p.ID == id })
 	delete(w.known, id)
 	w.place()
 }
 
 // write places new data, in extents of a size.
-func (w *world) write(bytes, each int64) {
+func (w *simulation) write(bytes, each int64) {
 	for ; bytes >= each; bytes -= each {
 		self := w.members.Peers[w.rng.IntN(len(w.members.Peers))].ID
 		v := cluster.View{Self: self, Peers: w.members.Peers}
@@ -357,7 +357,7 @@ func (w *world) write(bytes, each int64) {
 }
 
 // remove deletes the oldest data.
-func (w *world) remove(bytes int64) {
+func (w *simulation) remove(bytes int64) {
 	for ; bytes > 0 && len(w.extents) > 0; w.extents = w.extents[1:] {
 		e := w.extents[0]
 		bytes -= e.bytes
@@ -369,19 +369,19 @@ func (w *world) remove(bytes int64) {
 }
 
 // policy returns the policy of a daemon for a layout.
-func (w *world) policy(layout placement.Layout, have []cluster.PeerID) placement.Policy {
+func (w *simulation) policy(layout placement.Layout, have []cluster.PeerID) placement.Policy {
 	return placement.New(layout.Options(have), w.rng)
 }
 
 // store changes how many bytes a peer holds.
-func (w *world) store(id cluster.PeerID, bytes int64) {
+func (w *simulation) store(id cluster.PeerID, bytes int64) {
 	if p := w.peer(id); p != nil {
 		p.Stored += bytes
 	}
 }
 
 // counting returns the number of members whose replicas count.
-func (w *world) counting() (n int) {
+func (w *simulation) counting() (n int) {
 	for i := range w.members.Peers {
 		if w.members.Peers[i].Counts() {
 			n++
@@ -390,7 +390,7 @@ func (w *world) counting() (n int) {
 	return n
 }
 
-func (w *world) result() Result {
+func (w *simulation) result() Result {
 	r := w.r
 	r.Peers = len(w.members.Peers)
 	r.Extents = len(w.extents)
@@ -404,8 +404,8 @@ func (w *world) result() Result {
 	return r
 }
 
-func (w *world) note(format string, args ...any) {
-	w.r.Log = append(w.r.Log, Entry{w.now - w.began, fmt.Sprintf(format, args...)})
+func (w *simulation) note(format string, args ...any) {
+	w.r.Log = append(w.r.Log, LogEntry{w.now - w.began, fmt.Sprintf(format, args...)})
 	if len(w.r.Log) > logMax {
 		w.r.Log = w.r.Log[1:]
 	}

@@ -19,8 +19,8 @@ const levelAfter = 2 * time.Second
 // levelAgain is how often the level is logged again for a member that was downgraded.
 const levelAgain = 10 * time.Second
 
-// Levels knows which format levels the members support, and raises the cluster's level.
-type Levels struct {
+// LevelTracker knows which format levels the members support, and raises the cluster's level.
+type LevelTracker struct {
 	Roster *Roster
 	Now    level.Source
 
@@ -28,15 +28,15 @@ type Levels struct {
 	warned time.Time // used only by the leader: when the level was last logged again
 }
 
-var _ state.Members = (*Roster)(nil)
+var _ state.MemberLevels = (*Roster)(nil)
 
-// Understood implements state.Members.
+// Understood implements state.MemberLevels.
 func (r *Roster) Understood() (lowest uint32, behind string) {
 	return understood(r.View().Peers)
 }
 
 // HeldBack names the members that keep the cluster at an earlier level than this program's, or "".
-func (l *Levels) HeldBack() string {
+func (l *LevelTracker) HeldBack() string {
 	if l.Now.Level() >= level.Newest {
 		return ""
 	}
@@ -46,16 +46,16 @@ func (l *Levels) HeldBack() string {
 
 // Needed returns the level that a new member must support: the cluster's, or the next one if only the new member would
 // prevent it. An older peer that is admitted just before the level rises would be stopped by the new level.
-func (l *Levels) Needed() uint32 {
+func (l *LevelTracker) Needed() uint32 {
 	next, _ := l.Roster.Understood()
 	return max(next, l.Now.Level())
 }
 
-// proposer carries a fact through the log and returns its result.
-type proposer func(context.Context, state.Fact) ([]byte, error)
+// proposeFunc carries a fact through the log and returns its result.
+type proposeFunc func(context.Context, state.Fact) ([]byte, error)
 
 // Raise begins the next level once all members support it, including absent ones. Only the leader calls it.
-func (l *Levels) Raise(ctx context.Context, now time.Time, propose proposer) error {
+func (l *LevelTracker) Raise(ctx context.Context, now time.Time, propose proposeFunc) error {
 	next, _ := l.Roster.Understood()
 	at := l.Now.Level()
 	if l.setBack(at) && now.Sub(l.warned) >= levelAgain {
@@ -83,7 +83,7 @@ func (l *Levels) Raise(ctx context.Context, now time.Time, propose proposer) err
 // setBack reports whether a present member runs a version that does not support the cluster's level. All members
 // supported the level when it began, so such a member was downgraded. It would continue until it misreads something. An
 // op of the cluster's level stops it instead, with an error that says what to do.
-func (l *Levels) setBack(at uint32) bool {
+func (l *LevelTracker) setBack(at uint32) bool {
 	return slices.ContainsFunc(l.Roster.View().Peers, func(p cluster.Peer) bool {
 		return p.Seen == cluster.Alive && p.Level > 0 && p.Level < at
 	})

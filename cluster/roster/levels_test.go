@@ -19,30 +19,31 @@ func (l *atLevel) Level() uint32 { return uint32(*l) }
 func TestTheLevelWaitsForAllMembers(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	members := []cluster.Member{{ID: a, Name: "a"}, {ID: b, Name: "b"}, {ID: c, Name: "c"}}
-	heard := func(reported uint32) Hints {
-		return Hints{Level: LevelOf(gossip.Hint{Reports: 1, Report: gossip.Report{Level: reported}})}
+	heard := func(reported uint32) PeerHints {
+		return PeerHints{Level: LevelOf(gossip.Hint{Reports: 1, Report: gossip.Report{Level: reported}})}
 	}
 	newest := heard(level.Newest)
 	away := newest
 	away.Seen = cluster.Dead
 	for name, test := range map[string]struct {
 		members []cluster.Member
-		hints   map[cluster.PeerID]Hints
+		hints   map[cluster.PeerID]PeerHints
 		raised  bool
 		says    string
 	}{
-		"one is older": {members, map[cluster.PeerID]Hints{b: heard(0), c: newest}, false,
+		"one is older": {members, map[cluster.PeerID]PeerHints{b: heard(0), c: newest}, false,
 			"b runs an older dfs"},
-		"one was never heard":       {members, map[cluster.PeerID]Hints{b: newest}, false, "c has not been heard yet"},
-		"one is away and was heard": {members, map[cluster.PeerID]Hints{b: newest, c: away}, true, ""},
-		"the older one was removed": {members[:2], map[cluster.PeerID]Hints{b: newest, c: heard(0)}, true, ""},
+		"one was never heard": {members, map[cluster.PeerID]PeerHints{b: newest}, false,
+			"c has not been heard yet"},
+		"one is away and was heard": {members, map[cluster.PeerID]PeerHints{b: newest, c: away}, true, ""},
+		"the older one was removed": {members[:2], map[cluster.PeerID]PeerHints{b: newest, c: heard(0)}, true, ""},
 		"it is alone":               {members[:1], nil, true, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := New(a, test.members)
 			now := atLevel(level.First)
 			r.SetHints(test.hints)
-			l := &Levels{Roster: r, Now: &now}
+			l := &LevelTracker{Roster: r, Now: &now}
 			propose := func(_ context.Context, f state.Fact) ([]byte, error) {
 				now = atLevel(f.(state.SetLevel).Level)
 				return nil, nil
@@ -70,7 +71,7 @@ func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a})
 	now := atLevel(level.First)
-	l := &Levels{Roster: r, Now: &now}
+	l := &LevelTracker{Roster: r, Now: &now}
 	propose := func(context.Context, state.Fact) ([]byte, error) { t.Error("raised"); return nil, nil }
 	start := time.Unix(1e9, 0)
 	for i, ms := range [][]cluster.Member{{a}, {a, b}, {a}} {
@@ -86,11 +87,11 @@ func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a, b})
 	now := atLevel(level.Newest)
-	l := &Levels{Roster: r, Now: &now}
+	l := &LevelTracker{Roster: r, Now: &now}
 	var logged []state.Fact
-	raise := func(after time.Duration, b Hints) {
+	raise := func(after time.Duration, b PeerHints) {
 		t.Helper()
-		r.SetHints(map[cluster.PeerID]Hints{{2}: b})
+		r.SetHints(map[cluster.PeerID]PeerHints{{2}: b})
 		err := l.Raise(t.Context(), time.Unix(1e9, 0).Add(after),
 			func(_ context.Context, f state.Fact) ([]byte, error) {
 				logged = append(logged, f)
@@ -100,13 +101,13 @@ func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	raise(0, Hints{Level: level.Newest})
-	raise(0, Hints{Seen: cluster.Dead, Level: level.First})
+	raise(0, PeerHints{Level: level.Newest})
+	raise(0, PeerHints{Seen: cluster.Dead, Level: level.First})
 	if len(logged) > 0 {
 		t.Fatal(logged)
 	}
 	for _, after := range []time.Duration{0, time.Second, levelAgain} {
-		raise(after, Hints{Level: level.First})
+		raise(after, PeerHints{Level: level.First})
 	}
 	if want := []state.Fact{state.SetLevel{Level: level.Newest},
 		state.SetLevel{Level: level.Newest}}; !slices.Equal(logged, want) {

@@ -14,8 +14,8 @@ import (
 	"dfs/net/peer"
 )
 
-// Location knows the addresses at which others reach this peer. It is safe for concurrent use.
-type Location struct {
+// OwnAddresses knows the addresses at which others reach this peer. It is safe for concurrent use.
+type OwnAddresses struct {
 	Given  string // of --advertise: HOST or HOST:PORT; it alone counts. "" none
 	Listen string // HOST:PORT
 	Log    *slog.Logger
@@ -23,23 +23,23 @@ type Location struct {
 }
 
 // NewLocation returns the location of a peer that listens at listen. given is the value of --advertise, or "".
-func NewLocation(given, listen string, log *slog.Logger) *Location {
-	l := &Location{Given: given, Listen: listen, Log: log}
+func NewLocation(given, listen string, log *slog.Logger) *OwnAddresses {
+	l := &OwnAddresses{Given: given, Listen: listen, Log: log}
 	own := addr.Own()
 	l.own.Store(&own)
 	return l
 }
 
 // Addrs returns this peer's addresses, HOST:PORT, the most promising first; one at least.
-func (l *Location) Addrs() []string { return advertise(l.Given, l.Listen, *l.own.Load()) }
+func (a *OwnAddresses) Addrs() []string { return advertise(a.Given, a.Listen, *a.own.Load()) }
 
 // First returns the most promising address.
-func (l *Location) First() string { return l.Addrs()[0] }
+func (a *OwnAddresses) First() string { return a.Addrs()[0] }
 
 // Towards returns the address for a machine that this one reaches from its address local: that one, if this peer
 // advertises it.
-func (l *Location) Towards(local net.Addr) string {
-	all := l.Addrs()
+func (a *OwnAddresses) Towards(local net.Addr) string {
+	all := a.Addrs()
 	if host, _, err := net.SplitHostPort(local.String()); err == nil {
 		_, port, _ := net.SplitHostPort(all[0])
 		if at := net.JoinHostPort(host, port); slices.Contains(all, at) {
@@ -50,12 +50,12 @@ func (l *Location) Towards(local net.Addr) string {
 }
 
 // Run notices when this machine's addresses change, until ctx ends. follow works like addr.Follow.
-func (l *Location) Run(ctx context.Context, follow func(context.Context, func([]netip.Addr))) error {
-	was := l.Addrs()
+func (a *OwnAddresses) Run(ctx context.Context, follow func(context.Context, func([]netip.Addr))) error {
+	was := a.Addrs()
 	follow(ctx, func(own []netip.Addr) {
-		l.own.Store(&own)
-		if now := l.Addrs(); !slices.Equal(now, was) {
-			l.Log.Info("this machine's addresses have changed", "now", strings.Join(now, " "),
+		a.own.Store(&own)
+		if now := a.Addrs(); !slices.Equal(now, was) {
+			a.Log.Info("this machine's addresses have changed", "now", strings.Join(now, " "),
 				"before", strings.Join(was, " "))
 			was = now
 		}
@@ -75,15 +75,15 @@ func advertise(given, listen string, own []netip.Addr) []string {
 	return []string{net.JoinHostPort(strings.Trim(given, "[]"), port)}
 }
 
-// Addresses knows where each member is reached, this peer included.
-type Addresses struct {
-	Own    *Location
+// AddressBook knows where each member is reached, this peer included.
+type AddressBook struct {
+	Own    *OwnAddresses
 	Roster *Roster
 	Net    *peer.Net
 }
 
 // Best returns the address at which a peer answers, or else the most promising one. It returns "" if none is known.
-func (a Addresses) Best(id cluster.PeerID) string {
+func (a AddressBook) Best(id cluster.PeerID) string {
 	if id == a.Roster.Self {
 		return a.Own.First()
 	}
@@ -102,7 +102,7 @@ func portable(addrs []string) string {
 }
 
 // Of returns all known addresses of a peer, the most promising first.
-func (a Addresses) Of(id cluster.PeerID) []string {
+func (a AddressBook) Of(id cluster.PeerID) []string {
 	if id == a.Roster.Self {
 		return a.Own.Addrs()
 	}

@@ -5,9 +5,9 @@ import (
 	"dfs/net/wire"
 )
 
-var _ = []wire.Message{&JoinedSince{}, &Newcomers{}}
+var _ = []wire.Message{&NewcomersRequest{}, &NewcomersReply{}}
 
-// KindNewcomers is the kind of JoinedSince and Newcomers.
+// KindNewcomers is the kind of JoinedSince and NewcomersReply.
 const KindNewcomers = wire.KindAdmin + 15
 
 // NewcomersMax is the most peers in one answer, as many as a cluster may have.
@@ -15,11 +15,11 @@ const NewcomersMax = 1024
 
 const newcomerAddrMax = 300 // bytes
 
-// JoinedSince asks for the members that the log admitted after an index.
-type JoinedSince struct{ Index uint64 }
+// NewcomersRequest asks for the members that the log admitted after an index.
+type NewcomersRequest struct{ Index uint64 }
 
-// Newcomers is the answer.
-type Newcomers struct{ Peers []Newcomer }
+// NewcomersReply is the answer.
+type NewcomersReply struct{ Peers []Newcomer }
 
 // Newcomer is a member that the asking peer may not know.
 type Newcomer struct {
@@ -28,27 +28,27 @@ type Newcomer struct {
 }
 
 // Kind implements wire.Message.
-func (*JoinedSince) Kind() wire.Kind { return KindNewcomers }
+func (*NewcomersRequest) Kind() wire.Kind { return KindNewcomers }
 
 // Append implements wire.Message.
-func (m *JoinedSince) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *NewcomersRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *JoinedSince) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
+func (m *NewcomersRequest) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
 
-func (m *JoinedSince) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Index) }
+func (m *NewcomersRequest) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Index) }
 
 // Kind implements wire.Message.
-func (*Newcomers) Kind() wire.Kind { return KindNewcomers }
+func (*NewcomersReply) Kind() wire.Kind { return KindNewcomers }
 
 // Append implements wire.Message.
-func (m *Newcomers) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (r *NewcomersReply) Append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
 
 // Decode implements wire.Message.
-func (m *Newcomers) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
+func (r *NewcomersReply) Decode(b []byte) error { return wire.ReadFields(b, r.fields) }
 
-func (m *Newcomers) fields(f *wire.FieldCodec) {
-	wire.List(f, &m.Peers, NewcomersMax, func(p *Newcomer) {
+func (r *NewcomersReply) fields(f *wire.FieldCodec) {
+	wire.List(f, &r.Peers, NewcomersMax, func(p *Newcomer) {
 		wire.Fixed(f, p.ID[:])
 		wire.String(f, &p.Addr, newcomerAddrMax)
 	})

@@ -9,9 +9,9 @@ import (
 )
 
 func FuzzNewcomers(f *testing.F) {
-	f.Add((&Newcomers{[]Newcomer{{cluster.PeerID{1}, "a:1"}, {cluster.PeerID{2}, ""}}}).Append(nil))
+	f.Add((&NewcomersReply{[]Newcomer{{cluster.PeerID{1}, "a:1"}, {cluster.PeerID{2}, ""}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var m, again Newcomers
+		var m, again NewcomersReply
 		if m.Decode(b) != nil {
 			return
 		}

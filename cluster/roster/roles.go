@@ -11,13 +11,13 @@ import (
 	"dfs/net/wire"
 )
 
-// Roles decides what other peers may ask of this one. The log makes the same decisions about ops (state.SetRole). The
-// sender of a request is known by its certificate, and its role by the log; what it says of itself does not count.
-type Roles struct{ Roster *Roster }
+// RoleChecker decides what other peers may ask of this one. The log makes the same decisions about ops (state.SetRole).
+// The sender of a request is known by its certificate, and its role by the log; what it says of itself does not count.
+type RoleChecker struct{ Roster *Roster }
 
 // of returns a member's role. A member that this peer does not know yet gets neither all rights nor none: the log may
 // introduce it in a moment.
-func (r Roles) of(id cluster.PeerID) cluster.Role {
+func (r RoleChecker) of(id cluster.PeerID) cluster.Role {
 	if m, ok := r.Roster.Member(id); ok {
 		return m.Role
 	}
@@ -25,7 +25,7 @@ func (r Roles) of(id cluster.PeerID) cluster.Role {
 }
 
 // Admin returns an error unless a peer has the role admin.
-func (r Roles) Admin(from cluster.PeerID) error {
+func (r RoleChecker) Admin(from cluster.PeerID) error {
 	if role := r.of(from); role != cluster.Admin {
 		return fault.New("role", fault.Permission, "%s has the role %s, and only an admin may do that",
 			r.Roster.NameOf(from), role)
@@ -34,7 +34,7 @@ func (r Roles) Admin(from cluster.PeerID) error {
 }
 
 // Changes returns an error if a peer may only read.
-func (r Roles) Changes(from cluster.PeerID) error {
+func (r RoleChecker) Changes(from cluster.PeerID) error {
 	if role := r.of(from); role > cluster.User {
 		return fault.New("role", fault.ReadOnly, "%s has the role %s", r.Roster.NameOf(from), role)
 	}
@@ -52,7 +52,7 @@ func Only(check func(cluster.PeerID) error, h peer.Handler) peer.Handler {
 }
 
 // Admins returns the names of the members with the role admin, the present ones first.
-func (r Roles) Admins() (names []string) {
+func (r RoleChecker) Admins() (names []string) {
 	var away []string
 	for _, p := range r.Roster.View().Peers {
 		switch {
@@ -68,7 +68,7 @@ func (r Roles) Admins() (names []string) {
 }
 
 // Advise adds to a refusal because of this peer's role where the same request works.
-func (r Roles) Advise(err error) error {
+func (r RoleChecker) Advise(err error) error {
 	kind := fault.KindOf(err)
 	if r.Roster.Role() == cluster.Admin || err == nil || (kind != fault.Permission && kind != fault.ReadOnly) {
 		return err

@@ -19,8 +19,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Hints is a peer's last report, and whether the peer seems alive.
-type Hints struct {
+// PeerHints is a peer's last report, and whether the peer seems alive.
+type PeerHints struct {
 	Seen      cluster.State
 	Stored    int64
 	Capacity  int64
@@ -34,7 +34,7 @@ type Hints struct {
 	Stalled   bool   // its disk does not answer, while others do
 	NoLeader  bool   // it cannot reach the leader
 	Misses    uint64 // number of members that others hear and it cannot reach
-	Work      gossip.Work
+	Work      gossip.TaskCapacity
 	Level     uint32 // highest format level it supports; 0: not heard
 	Version   string // of its program; "": not heard
 	Secrecy   cluster.Secrecy
@@ -66,7 +66,7 @@ type Roster struct {
 	// see Sighted; they may be newer than a member's last report
 	sightings map[cluster.PeerID][]string
 
-	hints   map[cluster.PeerID]Hints
+	hints   map[cluster.PeerID]PeerHints
 	leaving map[cluster.PeerID]int // removed members, with the ticks until their links are cut
 	// Members that only others know, see introduce, with the ticks until they are forgotten.
 	newcomers  map[cluster.PeerID]int
@@ -85,7 +85,7 @@ func New(self cluster.PeerID, known []cluster.Member) *Roster {
 		Self:   self,
 		voters: map[cluster.PeerID]bool{},
 		addrs:  map[cluster.PeerID][]string{},
-		hints:  map[cluster.PeerID]Hints{},
+		hints:  map[cluster.PeerID]PeerHints{},
 
 		sightings: map[cluster.PeerID][]string{},
 
@@ -227,14 +227,14 @@ func (r *Roster) Found(id cluster.PeerID, addrs ...string) {
 }
 
 // SetHints replaces the hints about all members. The caller must not change the map afterwards.
-func (r *Roster) SetHints(all map[cluster.PeerID]Hints) {
+func (r *Roster) SetHints(all map[cluster.PeerID]PeerHints) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hints = all
 }
 
 // AllHints returns the hints about each member. The caller must not change the map.
-func (r *Roster) AllHints() map[cluster.PeerID]Hints {
+func (r *Roster) AllHints() map[cluster.PeerID]PeerHints {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.hints

@@ -43,7 +43,7 @@ func TestTheRosterJoinsFactsAndHints(t *testing.T) {
 	})
 	r.SetVoters(pids(1, 2))
 	r.SetVoters(pids(2))
-	r.SetHints(map[cluster.PeerID]Hints{
+	r.SetHints(map[cluster.PeerID]PeerHints{
 		pid(1): {Seen: cluster.Dead, Stored: 5},
 		pid(2): {Seen: cluster.Alive, Stored: 6, Capacity: 5000, Load: 2},
 		pid(9): {Seen: cluster.Alive},

@@ -38,8 +38,8 @@ const (
 	promptRounds = 2
 )
 
-// judge decides on the verdict. The zero value is ready to use.
-type judge struct {
+// stallJudge decides on the verdict. The zero value is ready to use.
+type stallJudge struct {
 	verdict Verdict
 	busy    bool // probes are late, but the disk makes progress; the verdict is Well
 	behind  bool // it is busy, and the other disks are prompt
@@ -51,7 +51,7 @@ type judge struct {
 
 // look takes the age of the oldest probe, the age by which it is judged, and the part of that since the disk's last
 // progress. It returns the verdict.
-func (j *judge) look(looks, age, still int) Verdict {
+func (j *stallJudge) look(looks, age, still int) Verdict {
 	if looks <= j.age { // that probe has returned
 		j.rounds = 0
 		j.shared = false
@@ -85,13 +85,13 @@ func (j *judge) look(looks, age, still int) Verdict {
 }
 
 // asks reports whether the other peers should probe their disks now. After the first seconds they are asked less often.
-func (j *judge) asks() bool {
+func (j *stallJudge) asks() bool {
 	return j.verdict != Stalled && j.age > 0 && (j.age < lateLooks || j.age%stalledLooks == 0)
 }
 
 // heard takes the result of a round: so many peers were asked, and so many of their disks were prompt. Half of them
 // are enough, because others may share this peer's disk.
-func (j *judge) heard(asked, prompt int) {
+func (j *stallJudge) heard(asked, prompt int) {
 	if prompt > 0 && 2*prompt >= asked {
 		j.rounds++
 	} else {

@@ -33,7 +33,7 @@ type Disk interface {
 	Probe() error
 }
 
-// Options configure a Watch. All fields but Delay are required.
+// Options configure a DiskMonitor. All fields but Delay are required.
 type Options struct {
 	Log, Blocks Disk
 	View        func() cluster.View
@@ -43,10 +43,10 @@ type Options struct {
 	Delay func(cluster.PeerID) time.Duration
 }
 
-// Watch watches this peer's disks. Its methods are safe for concurrent use.
-type Watch struct {
+// DiskMonitor watches this peer's disks. Its methods are safe for concurrent use.
+type DiskMonitor struct {
 	o       Options
-	parts   [2]*part // the log, the blocks
+	parts   [2]*diskProber // the log, the blocks
 	changed chan struct{}
 
 	verdict atomic.Uint32
@@ -55,42 +55,42 @@ type Watch struct {
 	busy    atomic.Bool
 }
 
-// New returns a Watch. The caller must start Run, and pass requests of the kind Kind to Serve.
-func New(o Options) *Watch {
-	return &Watch{o: o, parts: [2]*part{newPart(o.Log), newPart(o.Blocks)}, changed: make(chan struct{}, 1)}
+// New returns a DiskMonitor. The caller must start Run, and pass requests of the kind Kind to Serve.
+func New(o Options) *DiskMonitor {
+	return &DiskMonitor{o: o, parts: [2]*diskProber{newPart(o.Log), newPart(o.Blocks)}, changed: make(chan struct{}, 1)}
 }
 
 // Verdict returns the present condition of the disks.
-func (w *Watch) Verdict() Verdict { return Verdict(w.verdict.Load()) }
+func (m *DiskMonitor) Verdict() Verdict { return Verdict(m.verdict.Load()) }
 
 // LogStalled reports whether the disk of the log does not answer at the moment, and is stalled or much busier than the
 // disks of other peers.
-func (w *Watch) LogStalled() bool { return w.logLate.Load() }
+func (m *DiskMonitor) LogStalled() bool { return m.logLate.Load() }
 
 // Busy reports whether a disk answers late, but makes progress.
-func (w *Watch) Busy() bool { return w.busy.Load() }
+func (m *DiskMonitor) Busy() bool { return m.busy.Load() }
 
 // Shared reports whether a disk of this peer does not answer, and those of the peers that it asked do not either.
-func (w *Watch) Shared() bool { return w.shared.Load() }
+func (m *DiskMonitor) Shared() bool { return m.shared.Load() }
 
 // Changed returns a channel that receives after the verdict has changed. It is for one receiver.
-func (w *Watch) Changed() <-chan struct{} { return w.changed }
+func (m *DiskMonitor) Changed() <-chan struct{} { return m.changed }
 
-// round is the result of asking other peers.
-type round struct{ asked, prompt int }
+// roundResult is the result of asking other peers.
+type roundResult struct{ asked, prompt int }
 
 // Run watches until ctx ends and the last probe has returned.
-func (w *Watch) Run(ctx context.Context) error {
+func (m *DiskMonitor) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for _, p := range w.parts {
+	for _, p := range m.parts {
 		wg.Go(func() { p.run(ctx) })
 	}
 
 	tick := clock.NewTicker(ctx, every)
 	defer tick.Stop()
-	var j judge
-	var answers chan round // of the round in progress; nil: there is none
+	var j stallJudge
+	var answers chan roundResult // of the round in progress; nil: there is none
 	for {
 		select {
 		case <-ctx.Done():
@@ -103,64 +103,64 @@ func (w *Watch) Run(ctx context.Context) error {
 		}
 
 		doubt := j.verdict != Well || j.busy
-		log := w.parts[0].look(doubt)
-		blocks := w.parts[1].look(doubt)
+		log := m.parts[0].look(doubt)
+		blocks := m.parts[1].look(doubt)
 		looks := max(log, blocks)
-		now := j.look(looks, w.age(looks), w.age(max(w.parts[0].still, w.parts[1].still)))
+		now := j.look(looks, m.age(looks), m.age(max(m.parts[0].still, m.parts[1].still)))
 
-		w.logLate.Store(log > 0 && (now == Stalled || j.behind))
-		w.busy.Store(j.busy)
-		if w.verdict.Swap(uint32(now)) != uint32(now) {
-			clock.Wake(w.changed)
+		m.logLate.Store(log > 0 && (now == Stalled || j.behind))
+		m.busy.Store(j.busy)
+		if m.verdict.Swap(uint32(now)) != uint32(now) {
+			clock.Wake(m.changed)
 		}
-		w.shared.Store(j.shared)
+		m.shared.Store(j.shared)
 
 		if j.age == 0 {
 			answers = nil // the round says nothing about the next wait
 		} else if answers == nil && j.asks() {
-			c := make(chan round, 1)
+			c := make(chan roundResult, 1)
 			answers = c
-			wg.Go(func() { c <- w.ask(ctx) })
+			wg.Go(func() { c <- m.ask(ctx) })
 		}
 	}
 }
 
 // stretch stretches a time limit by the longest delay of this peer and the given ones.
-func (w *Watch) stretch(limit time.Duration, others ...cluster.PeerID) time.Duration {
-	if w.o.Delay == nil {
+func (m *DiskMonitor) stretch(limit time.Duration, others ...cluster.PeerID) time.Duration {
+	if m.o.Delay == nil {
 		return limit
 	}
-	delay := w.o.Delay(cluster.PeerID{})
+	delay := m.o.Delay(cluster.PeerID{})
 	for _, id := range others {
-		delay = max(delay, w.o.Delay(id))
+		delay = max(delay, m.o.Delay(id))
 	}
 	return latency.Stretch(limit, delay)
 }
 
 // age returns the age of a probe for the judge. It grows more slowly on a slow machine, where a probe also waits for
 // the processor.
-func (w *Watch) age(looks int) int {
-	look := w.stretch(every)
+func (m *DiskMonitor) age(looks int) int {
+	look := m.stretch(every)
 	return int((time.Duration(looks)*every + look - 1) / look)
 }
 
 // ask makes some other peers probe their disks. It returns as soon as half of them were prompt.
-func (w *Watch) ask(ctx context.Context) (r round) {
-	if w.o.Levels.Level() < level.Safety {
+func (m *DiskMonitor) ask(ctx context.Context) (r roundResult) {
+	if m.o.Levels.Level() < level.Safety {
 		return r
 	}
 
-	others := witnesses(w.o.View())
+	others := witnesses(m.o.View())
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, w.stretch(askWithin, others...))
+	ctx, cancel := context.WithTimeout(ctx, m.stretch(askWithin, others...))
 	defer cancel()
 
 	answers := make(chan bool, len(others))
 	for _, id := range others {
 		wg.Go(func() {
-			var reply message
-			answers <- w.o.Net.Call(ctx, id, &message{}, &reply) == nil && reply.prompt
+			var reply probeMessage
+			answers <- m.o.Net.Call(ctx, id, &probeMessage{}, &reply) == nil && reply.prompt
 		})
 	}
 
@@ -194,34 +194,34 @@ func witnesses(v cluster.View) []cluster.PeerID {
 }
 
 // Serve answers another peer's request to probe this peer's disks.
-func (w *Watch) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-	if err := body.Into(&message{}); err != nil {
+func (m *DiskMonitor) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+	if err := body.Into(&probeMessage{}); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, prompt)
 	defer cancel()
 	blocks := make(chan bool, 1)
-	go func() { blocks <- w.parts[1].answers(ctx) }()
-	log := w.parts[0].answers(ctx)
-	return &message{prompt: <-blocks && log}, nil
+	go func() { blocks <- m.parts[1].answers(ctx) }()
+	log := m.parts[0].answers(ctx)
+	return &probeMessage{prompt: <-blocks && log}, nil
 }
 
 // Kind is the kind of the request to probe, which needs level.Safety.
 const Kind = wire.KindAdmin + 30
 
-// message is the request to probe, and also the answer.
-type message struct{ prompt bool }
+// probeMessage is the request to probe, and also the answer.
+type probeMessage struct{ prompt bool }
 
-func (*message) Kind() wire.Kind             { return Kind }
-func (m *message) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *message) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *message) fields(f *wire.FieldCodec) { wire.Bools(f, &m.prompt) }
+func (*probeMessage) Kind() wire.Kind             { return Kind }
+func (m *probeMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *probeMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *probeMessage) fields(f *wire.FieldCodec) { wire.Bools(f, &m.prompt) }
 
-// part probes one disk, with one goroutine, so that probes do not pile up while the disk hangs.
-type part struct {
+// diskProber probes one disk, with one goroutine, so that probes do not pile up while the disk hangs.
+type diskProber struct {
 	disk     Disk
-	jobs     chan job     // capacity 1
-	returned atomic.Int64 // number of finished jobs
+	jobs     chan probeJob // capacity 1
+	returned atomic.Int64  // number of finished jobs
 
 	// Used only by Run.
 	seen     int64 // returned at the last look
@@ -230,14 +230,14 @@ type part struct {
 	progress uint64 // at the last look
 }
 
-type job struct {
+type probeJob struct {
 	write  bool         // probe the disk; otherwise only wait for a thaw
 	result chan<- error // has room; nil: nobody waits
 }
 
-func newPart(d Disk) *part { return &part{disk: d, jobs: make(chan job, 1), seen: -1} }
+func newPart(d Disk) *diskProber { return &diskProber{disk: d, jobs: make(chan probeJob, 1), seen: -1} }
 
-func (p *part) run(ctx context.Context) {
+func (p *diskProber) run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -258,7 +258,7 @@ func (p *part) run(ctx context.Context) {
 }
 
 // look begins the next job, and returns for how many looks no job has returned. With doubt the job is always a probe.
-func (p *part) look(doubt bool) int {
+func (p *diskProber) look(doubt bool) int {
 	p.age++
 	if n := p.returned.Load(); n != p.seen {
 		p.seen = n
@@ -275,17 +275,17 @@ func (p *part) look(doubt bool) int {
 	}
 
 	select {
-	case p.jobs <- job{write: doubt || p.age > 0 || p.disk.Waiting() >= suspicious}:
+	case p.jobs <- probeJob{write: doubt || p.age > 0 || p.disk.Waiting() >= suspicious}:
 	default:
 	}
 	return p.age
 }
 
 // answers reports whether a probe succeeds before ctx ends.
-func (p *part) answers(ctx context.Context) bool {
+func (p *diskProber) answers(ctx context.Context) bool {
 	result := make(chan error, 1)
 	select {
-	case p.jobs <- job{write: true, result: result}:
+	case p.jobs <- probeJob{write: true, result: result}:
 	case <-ctx.Done():
 		return false
 	}

@@ -72,7 +72,7 @@ func (d *drive) Probe() error {
 type peers struct {
 	level        uint32
 	delay        atomic.Int64 // of every peer
-	watches      []*Watch
+	watches      []*DiskMonitor
 	logs, blocks []*drive
 }
 

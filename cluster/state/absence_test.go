@@ -33,7 +33,7 @@ func TestAbsences(t *testing.T) {
 func TestARemovedMemberIsNotAway(t *testing.T) {
 	l := begun(t)
 	b := member(2, "b")
-	l.ok(fact(1, 3, TokenCreate{Token{ID: TokenID{1}, Uses: 2}}), fact(1, 4, Admit{TokenID{1}, b}),
+	l.ok(fact(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 2}}), fact(1, 4, AdmitMember{TokenID{1}, b}),
 		fact(1, 5, SetAbsence{Mask: SetAway, Absence: Absence{Peer: b.ID, Since: 5}}), fact(1, 6, RemoveMember{b.ID}))
 	if all, err := l.view().Absences(); err != nil || len(all) != 0 {
 		t.Errorf("%v, %v", all, err)

@@ -41,7 +41,7 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 	m.setApplied(index)
 	a := p.applied()
 	for _, c := range a.Changes {
-		if f, ok := c.What.(*Facts); ok && f.Level > 0 {
+		if f, ok := c.What.(*FactChanges); ok && f.Level > 0 {
 			m.level.Store(f.Level)
 		}
 	}
@@ -52,29 +52,30 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 	return p.results, nil
 }
 
-// prepared is an entry that was applied in a transaction that is not committed yet.
-type prepared struct {
-	e       entry
+// preparedEntry is an entry that was applied in a transaction that is not committed yet.
+type preparedEntry struct {
+	e       entryApplier
 	ps      []raft.Proposal
 	results [][]byte
 }
 
 // matches reports whether p is the entry at index with these proposals.
-func (p *prepared) matches(index uint64, ps []raft.Proposal) bool {
+func (p *preparedEntry) matches(index uint64, ps []raft.Proposal) bool {
 	return p.e.index == index && slices.EqualFunc(p.ps, ps, func(a, b raft.Proposal) bool {
 		return a.Session == b.Session && a.Seq == b.Seq && a.Low == b.Low && a.Time == b.Time &&
 			bytes.Equal(a.Body, b.Body)
 	})
 }
 
-func (p *prepared) applied() Applied {
-	return Applied{Index: p.e.index, Changes: p.e.changes, Keys: p.e.keys, ShowsEarlier: p.e.showsEarlier,
+func (p *preparedEntry) applied() AppliedEntry {
+	return AppliedEntry{Index: p.e.index, Changes: p.e.changes, Keys: p.e.keys, ShowsEarlier: p.e.showsEarlier,
 		Stamp: p.e.stamp}
 }
 
 // applyUncommitted applies an entry in a new transaction and does not commit it.
-func (m *Machine) applyUncommitted(index uint64, ps []raft.Proposal) (_ *prepared, err error) {
-	p := &prepared{ps: ps, results: make([][]byte, len(ps)), e: entry{m: m, tx: m.store.Begin(index), index: index}}
+func (m *Machine) applyUncommitted(index uint64, ps []raft.Proposal) (_ *preparedEntry, err error) {
+	p := &preparedEntry{ps: ps, results: make([][]byte, len(ps)),
+		e: entryApplier{m: m, tx: m.store.Begin(index), index: index}}
 	defer func() {
 		if err != nil {
 			p.e.tx.Close()
@@ -97,7 +98,7 @@ func (m *Machine) applyUncommitted(index uint64, ps []raft.Proposal) (_ *prepare
 	return p, nil
 }
 
-// Prepare implements raft.Preparer.
+// Prepare implements raft.EntryPreparer.
 func (m *Machine) Prepare(index uint64, ps []raft.Proposal) error {
 	m.Unprepare()
 	if index <= m.Applied() {
@@ -118,7 +119,7 @@ func (m *Machine) Prepare(index uint64, ps []raft.Proposal) error {
 	return nil
 }
 
-// Unprepare implements raft.Preparer.
+// Unprepare implements raft.EntryPreparer.
 func (m *Machine) Unprepare() {
 	if m.prepared != nil {
 		m.prepared.e.tx.Close()
@@ -126,15 +127,15 @@ func (m *Machine) Unprepare() {
 	}
 }
 
-// entry is a log entry that is being applied.
-type entry struct {
+// entryApplier is a log entry that is being applied.
+type entryApplier struct {
 	m            *Machine
 	tx           kv.Txn
 	index        uint64
-	changes      []Change
+	changes      []PartChange
 	keys         []string
 	showsEarlier bool
-	stamp        Stamp
+	stamp        ProposalStamp
 	bytes        int // written so far
 	writes       int
 }
@@ -142,8 +143,8 @@ type entry struct {
 // applyProposal applies one proposal and returns its encoded result. For a repeat it returns the stored result. The
 // error of a failed op is part of the result. A returned error stops the replica: it means that the store failed, or
 // that only a later version of dfs knows the proposal.
-func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
-	c := Context{Index: e.index, Op: n, Session: p.Session, Time: p.Time}
+func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
+	c := ProposalContext{Index: e.index, Op: n, Session: p.Session, Time: p.Time}
 	o := newOverlay(e.tx)
 	s, known, err := readSession(o, p.Session)
 	if err != nil {
@@ -167,7 +168,7 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 		}
 	}
 
-	e.stamp = Stamp{Peer: c.Peer, Time: c.Time}
+	e.stamp = ProposalStamp{Peer: c.Peer, Time: c.Time}
 	payload, changes, opErr := e.dispatch(o, c, p.Body)
 	if o.storeErr != nil {
 		return nil, o.storeErr
@@ -207,7 +208,7 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 }
 
 // dispatch passes the body to the part that its tag names.
-func (e *entry) dispatch(o *overlay, c Context, body []byte) ([]byte, []Change, error) {
+func (e *entryApplier) dispatch(o *proposalTx, c ProposalContext, body []byte) ([]byte, []PartChange, error) {
 	if len(body) == 0 {
 		return nil, nil, fault.New("apply", fault.Invalid, "no body")
 	}
@@ -223,19 +224,19 @@ func (e *entry) dispatch(o *overlay, c Context, body []byte) ([]byte, []Change, 
 	if err != nil || what == nil {
 		return payload, nil, err
 	}
-	return payload, []Change{{Tag: tag, What: what}}, nil
+	return payload, []PartChange{{Tag: tag, What: what}}, nil
 }
 
 // notifyParts sends an event to all parts.
-func (e *entry) notifyParts(o *overlay, c Context, ev Event) ([]Change, error) {
-	var changes []Change
+func (e *entryApplier) notifyParts(o *proposalTx, c ProposalContext, ev FactEvent) ([]PartChange, error) {
+	var changes []PartChange
 	for _, tag := range e.m.tags {
 		what, err := e.m.parts[tag].Event(o, c, ev)
 		if err != nil {
 			return nil, err
 		}
 		if what != nil {
-			changes = append(changes, Change{Tag: tag, What: what})
+			changes = append(changes, PartChange{Tag: tag, What: what})
 		}
 	}
 	return changes, nil

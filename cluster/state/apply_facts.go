@@ -9,7 +9,7 @@ import (
 )
 
 // applyFact applies one proposal with TagFacts. If sessions ended or members changed, it notifies the parts.
-func (e *entry) applyFact(o *overlay, c Context, body []byte) ([]byte, []Change, error) {
+func (e *entryApplier) applyFact(o *proposalTx, c ProposalContext, body []byte) ([]byte, []PartChange, error) {
 	f, err := decodeFact(wire.NewReader(body))
 	if err != nil {
 		return nil, nil, err
@@ -28,7 +28,7 @@ func (e *entry) applyFact(o *overlay, c Context, body []byte) ([]byte, []Change,
 		e.m.hasNonAdmins.Store(true) // before the next proposal of this entry
 	}
 
-	changes := []Change{{Tag: TagFacts, What: &a.changed}}
+	changes := []PartChange{{Tag: TagFacts, What: &a.changed}}
 	open, _ := f.(OpenSession)
 	for _, s := range a.changed.Ended {
 		more, err := e.notifyParts(o, c, SessionEnded{Session: s, Inherited: open.Inherits})
@@ -56,25 +56,25 @@ func (e *entry) applyFact(o *overlay, c Context, body []byte) ([]byte, []Change,
 // factApplier applies one fact.
 type factApplier struct {
 	tx      Tx
-	c       Context
-	changed Facts
+	c       ProposalContext
+	changed FactChanges
 }
 
 func (a *factApplier) apply(f Fact) ([]byte, error) {
 	switch f := f.(type) {
 	case Genesis:
 		return nil, a.genesis(f)
-	case Admit:
-		return a.admit(AdmitWithKey{Admit: f})
+	case AdmitMember:
+		return a.admit(AdmitWithKey{AdmitMember: f})
 	case AdmitWithKey:
 		return a.admit(f)
 	case SetMember:
 		return a.setMember(f)
 	case RemoveMember:
 		return nil, a.removeMember(f)
-	case TokenCreate:
+	case CreateToken:
 		return nil, a.tokenCreate(f)
-	case TokenRevoke:
+	case RevokeToken:
 		return nil, a.tokenRevoke(f)
 	case OpenSession:
 		return nil, a.openSession(f)
@@ -98,7 +98,7 @@ func (a *factApplier) apply(f Fact) ([]byte, error) {
 		return nil, a.setBackup(f)
 	case AddDataKey:
 		return nil, a.addDataKey(f)
-	case Rewrap:
+	case RewrapKeys:
 		return nil, a.rewrap(f)
 	case SetRole:
 		return a.setRole(f)
@@ -332,7 +332,7 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 	return err
 }
 
-func (a *factApplier) tokenCreate(f TokenCreate) error {
+func (a *factApplier) tokenCreate(f CreateToken) error {
 	v := View{r: a.tx}
 	all, err := v.Tokens()
 	if err != nil {
@@ -361,7 +361,7 @@ func (a *factApplier) tokenCreate(f TokenCreate) error {
 	return a.tx.Set(tokenKey(f.Token.ID), wire.AppendFields(nil, f.fields))
 }
 
-func (a *factApplier) tokenRevoke(f TokenRevoke) error {
+func (a *factApplier) tokenRevoke(f RevokeToken) error {
 	if _, ok, err := a.tx.Get(tokenKey(f.ID)); err != nil {
 		return err
 	} else if !ok {

@@ -5,9 +5,9 @@ import (
 	"dfs/net/wire"
 )
 
-// Balancing is the state of rebalancing, which moves data to emptier members. Times are UTC nanoseconds. The state is
-// in the log, so that the next leader continues a run.
-type Balancing struct {
+// BalanceStatus is the state of rebalancing, which moves data to emptier members. Times are UTC nanoseconds. The state
+// is in the log, so that the next leader continues a run.
+type BalanceStatus struct {
 	Held   bool // a user has stopped it, so it does not begin automatically
 	Wanted bool // a user has started it, and no run has begun since
 
@@ -20,7 +20,7 @@ type Balancing struct {
 }
 
 // Runs reports whether a run has begun and not ended.
-func (b Balancing) Runs() bool { return b.Began != 0 && b.Ended == 0 }
+func (b BalanceStatus) Runs() bool { return b.Began != 0 && b.Ended == 0 }
 
 // Bits of SetBalancing.Mask.
 const (
@@ -31,7 +31,7 @@ const (
 // SetBalancing changes the state of rebalancing. The start of a run clears Wanted.
 type SetBalancing struct {
 	Mask uint32
-	Balancing
+	BalanceStatus
 }
 
 func (SetBalancing) fact() byte    { return 12 }
@@ -39,10 +39,10 @@ func (SetBalancing) level() uint32 { return level.Balance }
 
 func (s *SetBalancing) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Mask)
-	s.Balancing.fields(f)
+	s.BalanceStatus.fields(f)
 }
 
-func (b *Balancing) fields(f *wire.FieldCodec) {
+func (b *BalanceStatus) fields(f *wire.FieldCodec) {
 	wire.Bools(f, &b.Held, &b.Wanted)
 	wire.Ints(f, &b.Began, &b.Ended, &b.Moved, &b.Left, &b.Rest)
 	wire.Clipped(f, &b.Note, textMax)
@@ -56,7 +56,7 @@ func (a *factApplier) setBalancing(f SetBalancing) error {
 	if f.Mask&SetRun != 0 {
 		held := next.Held
 		wanted := next.Wanted && f.Began == next.Began
-		next = f.Balancing
+		next = f.BalanceStatus
 		next.Held = held
 		next.Wanted = wanted
 	}
@@ -68,12 +68,12 @@ func (a *factApplier) setBalancing(f SetBalancing) error {
 }
 
 // Balancing returns the state of balancing.
-func (v View) Balancing() (Balancing, error) {
+func (v View) Balancing() (BalanceStatus, error) {
 	b, ok, err := v.r.Get(balancingKey)
 	if err != nil || !ok {
-		return Balancing{}, err
+		return BalanceStatus{}, err
 	}
-	var s Balancing
+	var s BalanceStatus
 	err = wire.ReadFields(b, s.fields)
 	return s, corrupt("balancing", err)
 }

@@ -6,19 +6,19 @@ import "testing"
 func TestBalancing(t *testing.T) {
 	l := begun(t)
 	seq := uint64(2)
-	set := func(mask uint32, b, want Balancing) {
+	set := func(mask uint32, b, want BalanceStatus) {
 		t.Helper()
 		seq++
-		l.ok(fact(1, seq, SetBalancing{Mask: mask, Balancing: b}))
+		l.ok(fact(1, seq, SetBalancing{Mask: mask, BalanceStatus: b}))
 		if got, err := l.view().Balancing(); err != nil || got != want {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
 		}
 	}
-	set(SetWanted, Balancing{Wanted: true, Moved: 9}, Balancing{Wanted: true})
-	set(SetRun, Balancing{Began: 5, Left: 9, Held: true}, Balancing{Began: 5, Left: 9})
-	set(SetWanted, Balancing{Wanted: true}, Balancing{Wanted: true, Began: 5, Left: 9})
-	set(SetRun, Balancing{Began: 5, Moved: 9}, Balancing{Wanted: true, Began: 5, Moved: 9})
-	set(SetWanted, Balancing{Held: true}, Balancing{Held: true, Began: 5, Moved: 9})
-	set(SetRun, Balancing{Began: 5, Ended: 6, Moved: 9, Rest: 7, Note: "x"},
-		Balancing{Held: true, Began: 5, Ended: 6, Moved: 9, Rest: 7, Note: "x"})
+	set(SetWanted, BalanceStatus{Wanted: true, Moved: 9}, BalanceStatus{Wanted: true})
+	set(SetRun, BalanceStatus{Began: 5, Left: 9, Held: true}, BalanceStatus{Began: 5, Left: 9})
+	set(SetWanted, BalanceStatus{Wanted: true}, BalanceStatus{Wanted: true, Began: 5, Left: 9})
+	set(SetRun, BalanceStatus{Began: 5, Moved: 9}, BalanceStatus{Wanted: true, Began: 5, Moved: 9})
+	set(SetWanted, BalanceStatus{Held: true}, BalanceStatus{Held: true, Began: 5, Moved: 9})
+	set(SetRun, BalanceStatus{Began: 5, Ended: 6, Moved: 9, Rest: 7, Note: "x"},
+		BalanceStatus{Held: true, Began: 5, Ended: 6, Moved: 9, Rest: 7, Note: "x"})
 }

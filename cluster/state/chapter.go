@@ -15,14 +15,14 @@ import (
 // idle stores 3 MB of chapters a year.
 const chapterTime = 10 * time.Minute
 
-// Chapter is a run of entries with proposals. The state keeps all chapters, by which two peers can tell whether they
-// have applied the same entries, long after their logs were cut. Terms and indexes cannot tell that, because a voter
-// that was restored from a backup uses them again.
+// HistoryRange is a run of entries with proposals. The state keeps all chapters, by which two peers can tell whether
+// they have applied the same entries, long after their logs were cut. Terms and indexes cannot tell that, because a
+// voter that was restored from a backup uses them again.
 //
 // The first chapter begins with the entry that sets level.Homes. A new one begins with each OpenSession or SetLevel,
-// and after chapterTime. The newest chapter, the tip, identifies the whole history. The zero Chapter is the tip of a
-// state without chapters.
-type Chapter struct {
+// and after chapterTime. The newest chapter, the tip, identifies the whole history. The zero HistoryRange is the tip of
+// a state without chapters.
+type HistoryRange struct {
 	First, Last       uint64 // indexes
 	FirstSum, LastSum uint64 // of all entries from the first chapter up to these two
 	LastPrint         uint64 // raft.Fingerprint of the last entry
@@ -30,33 +30,33 @@ type Chapter struct {
 }
 
 // Fields lists the fields for package wire.
-func (c *Chapter) Fields(f *wire.FieldCodec) {
-	wire.Uints(f, &c.First, &c.Last, &c.FirstSum, &c.LastSum, &c.LastPrint)
-	wire.Ints(f, &c.Began, &c.Ended)
+func (r *HistoryRange) Fields(f *wire.FieldCodec) {
+	wire.Uints(f, &r.First, &r.Last, &r.FirstSum, &r.LastSum, &r.LastPrint)
+	wire.Ints(f, &r.Began, &r.Ended)
 }
 
 // Next returns the tip after the next entry with proposals.
-func (c Chapter) Next(index uint64, ps []raft.Proposal) Chapter {
-	if c.First == 0 && !slices.ContainsFunc(ps, beginsChapters) {
-		return c
+func (r HistoryRange) Next(index uint64, ps []raft.Proposal) HistoryRange {
+	if r.First == 0 && !slices.ContainsFunc(ps, beginsChapters) {
+		return r
 	}
 
-	c.Last = index
-	c.LastPrint = raft.Fingerprint(ps)
-	c.Ended = ps[0].Time
+	r.Last = index
+	r.LastPrint = raft.Fingerprint(ps)
+	r.Ended = ps[0].Time
 	b := make([]byte, 0, 24)
-	for _, n := range [...]uint64{c.LastSum, c.Last, c.LastPrint} {
+	for _, n := range [...]uint64{r.LastSum, r.Last, r.LastPrint} {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
 	sum := sha256.Sum256(b)
-	c.LastSum = binary.BigEndian.Uint64(sum[:])
+	r.LastSum = binary.BigEndian.Uint64(sum[:])
 	opens := func(p raft.Proposal) bool { return isOpenSession(p.Body) || isSetLevel(p.Body) }
-	if c.Ended-c.Began >= int64(chapterTime) || slices.ContainsFunc(ps, opens) {
-		c.First = c.Last
-		c.FirstSum = c.LastSum
-		c.Began = c.Ended
+	if r.Ended-r.Began >= int64(chapterTime) || slices.ContainsFunc(ps, opens) {
+		r.First = r.Last
+		r.FirstSum = r.LastSum
+		r.Began = r.Ended
 	}
-	return c
+	return r
 }
 
 func beginsChapters(p raft.Proposal) bool {
@@ -67,18 +67,18 @@ func beginsChapters(p raft.Proposal) bool {
 	return err == nil && f.(SetLevel).Level >= level.Homes
 }
 
-// Continues reports whether c is the chapter tip, perhaps with further entries. If tip ends inside c, only the
+// Continues reports whether r is the chapter tip, perhaps with further entries. If tip ends inside r, only the
 // beginnings can be compared.
-func (c Chapter) Continues(tip Chapter) bool {
-	return c == tip || (c.First == tip.First && c.FirstSum == tip.FirstSum && c.Last > tip.Last)
+func (r HistoryRange) Continues(tip HistoryRange) bool {
+	return r == tip || (r.First == tip.First && r.FirstSum == tip.FirstSum && r.Last > tip.Last)
 }
 
 // Tip returns the newest chapter.
-func (v View) Tip() (Chapter, error) { return v.chapterAt(tipKey) }
+func (v View) Tip() (HistoryRange, error) { return v.chapterAt(tipKey) }
 
 // Contains reports whether this state has the history that ends with another state's tip. If neither of two states
-// contains the tip of the other, they have different histories. Every state contains the zero Chapter.
-func (v View) Contains(tip Chapter) (bool, error) {
+// contains the tip of the other, they have different histories. Every state contains the zero HistoryRange.
+func (v View) Contains(tip HistoryRange) (bool, error) {
 	c, err := v.Tip()
 	if err == nil && c.First != tip.First {
 		c, err = v.chapterAt(chapterKey(tip.First))
@@ -86,8 +86,8 @@ func (v View) Contains(tip Chapter) (bool, error) {
 	return err == nil && c.Continues(tip), err
 }
 
-// chapterAt returns the chapter under a key, or the zero Chapter.
-func (v View) chapterAt(key []byte) (c Chapter, err error) {
+// chapterAt returns the chapter under a key, or the zero HistoryRange.
+func (v View) chapterAt(key []byte) (c HistoryRange, err error) {
 	b, ok, err := v.r.Get(key)
 	if err != nil || !ok {
 		return c, err
@@ -97,7 +97,7 @@ func (v View) chapterAt(key []byte) (c Chapter, err error) {
 }
 
 // extendHistory adds the entry to the chapters.
-func (e *entry) extendHistory(ps []raft.Proposal) error {
+func (e *entryApplier) extendHistory(ps []raft.Proposal) error {
 	old, err := NewView(e.tx).Tip()
 	if err != nil || len(ps) == 0 {
 		return err

@@ -18,7 +18,7 @@ type DataKey struct {
 
 // AddDataKey adds the next generation of the data key. From then on new extents are encrypted with it. Earlier keys
 // stay, because older extents need them. It returns fault.Conflict if Generation is not the next one, or if the
-// cluster has a wrapping key: then Rewrap adds data keys.
+// cluster has a wrapping key: then RewrapKeys adds data keys.
 type AddDataKey struct{ DataKey }
 
 func (AddDataKey) fact() byte    { return 13 }

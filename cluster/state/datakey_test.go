@@ -28,8 +28,8 @@ func TestRemovalMakesADataKeyDue(t *testing.T) {
 		}
 	}
 	b, c := member(2, "b"), member(3, "c")
-	l.ok(fact(1, 3, TokenCreate{Token{ID: TokenID{1}, Uses: 2}}), fact(1, 4, Admit{TokenID{1}, b}),
-		fact(1, 5, Admit{TokenID{1}, c}), fact(1, 6, RemoveMember{b.ID}))
+	l.ok(fact(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 2}}), fact(1, 4, AdmitMember{TokenID{1}, b}),
+		fact(1, 5, AdmitMember{TokenID{1}, c}), fact(1, 6, RemoveMember{b.ID}))
 	due(0)
 	l.ok(fact(1, 7, AddDataKey{DataKey{1, []byte("a")}}), fact(1, 8, RemoveMember{c.ID}))
 	due(2)

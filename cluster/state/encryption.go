@@ -5,9 +5,9 @@ import (
 	"dfs/net/wire"
 )
 
-// Encryption is the progress of the encryption of data that was stored before the cluster had a data key. Times are
-// UTC nanoseconds. It is in the log, so that the next leader continues.
-type Encryption struct {
+// EncryptionProgress is the progress of the encryption of data that was stored before the cluster had a data key. Times
+// are UTC nanoseconds. It is in the log, so that the next leader continues.
+type EncryptionProgress struct {
 	Began int64 // start of the last run; 0: there was none
 	Ended int64 // 0: it has not ended
 	Done  int64 // bytes encrypted in that run
@@ -16,15 +16,15 @@ type Encryption struct {
 }
 
 // Runs reports whether a run has begun and not ended.
-func (e Encryption) Runs() bool { return e.Began != 0 && e.Ended == 0 }
+func (e EncryptionProgress) Runs() bool { return e.Began != 0 && e.Ended == 0 }
 
 // SetEncryption changes the progress of the encryption.
-type SetEncryption struct{ Encryption }
+type SetEncryption struct{ EncryptionProgress }
 
 func (SetEncryption) fact() byte    { return 15 }
 func (SetEncryption) level() uint32 { return level.Encryption }
 
-func (e *Encryption) fields(f *wire.FieldCodec) {
+func (e *EncryptionProgress) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &e.Began, &e.Ended, &e.Done, &e.Left)
 	wire.Clipped(f, &e.Note, textMax)
 }
@@ -34,12 +34,12 @@ func (a *factApplier) setEncryption(f SetEncryption) error {
 }
 
 // Encryption returns the progress of the encryption.
-func (v View) Encryption() (Encryption, error) {
+func (v View) Encryption() (EncryptionProgress, error) {
 	b, ok, err := v.r.Get(encryptionKey)
 	if err != nil || !ok {
-		return Encryption{}, err
+		return EncryptionProgress{}, err
 	}
-	var e Encryption
+	var e EncryptionProgress
 	err = wire.ReadFields(b, e.fields)
 	return e, corrupt("encryption", err)
 }

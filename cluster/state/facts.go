@@ -36,15 +36,16 @@ type Token struct {
 	Role    cluster.Role // of the machines that join with it
 }
 
-// Admit adds a machine to the cluster, and spends one use of the token. If the machine is a member already, Admit
-// ignores the token and only updates the name, the addresses and the host. So a repeat does no harm.
+// AdmitMember adds a machine to the cluster, and spends one use of the token. If the machine is a member already,
+// AdmitMember ignores the token and only updates the name, the addresses and the host. So a repeat does no harm.
 //
 // A new member gets the role of the token; Member.Role is ignored. An existing member keeps its role.
 //
 // The result is the current member (see DecodeMember); its name may have got a number to be unique. It returns
 // fault.NotExist for an unknown token, fault.Refused for an expired or used-up one, and fault.Invalid if ID does not
-// match the key. Once the cluster has a wrapping key, a new member needs AdmitWithKey, and Admit is fault.Conflict.
-type Admit struct {
+// match the key. Once the cluster has a wrapping key, a new member needs AdmitWithKey, and AdmitMember is
+// fault.Conflict.
+type AdmitMember struct {
 	Token  TokenID
 	Member cluster.Member
 }
@@ -89,11 +90,11 @@ func (t Token) Dead(now int64) bool { return t.Uses == 0 || (t.Expiry != 0 && t.
 // fault.Refused for the last one, and for the last admin.
 type RemoveMember struct{ ID cluster.PeerID }
 
-// TokenCreate stores a new token. It returns fault.Exist if the id is taken.
-type TokenCreate struct{ Token Token }
+// CreateToken stores a new token. It returns fault.Exist if the id is taken.
+type CreateToken struct{ Token Token }
 
-// TokenRevoke removes a token. It returns fault.NotExist if there is none.
-type TokenRevoke struct{ ID TokenID }
+// RevokeToken removes a token. It returns fault.NotExist if there is none.
+type RevokeToken struct{ ID TokenID }
 
 // OpenSession opens the session in which it is proposed. The number of that session must be new and random. It ends all
 // earlier sessions of the peer, because a peer runs one daemon at a time.
@@ -123,8 +124,8 @@ const (
 
 	othersMax = 16 // further addresses of a member
 
-	membersMax = 1024 // beyond it, Admit returns fault.Quota
-	tokensMax  = 1024 // beyond it, TokenCreate returns fault.Quota
+	membersMax = 1024 // beyond it, AdmitMember returns fault.Quota
+	tokensMax  = 1024 // beyond it, CreateToken returns fault.Quota
 
 	expiredTokenRetention = int64(24 * time.Hour) // how long an expired token is kept while there is room
 )
@@ -140,11 +141,11 @@ var factCodecs = map[byte]factCodec{}
 
 func init() {
 	register[Genesis]()
-	register[Admit]()
+	register[AdmitMember]()
 	register[SetMember]()
 	register[RemoveMember]()
-	register[TokenCreate]()
-	register[TokenRevoke]()
+	register[CreateToken]()
+	register[RevokeToken]()
 	register[OpenSession]()
 	register[EndSession]()
 	register[SetLevel]()
@@ -154,7 +155,7 @@ func init() {
 	register[AddDataKey]()
 	register[SetRole]()
 	register[SetEncryption]()
-	register[Rewrap]()
+	register[RewrapKeys]()
 	register[AdmitWithKey]()
 	register[SetBackup]()
 	register[SetNoWriters]()
@@ -210,11 +211,11 @@ func isOpenSession(body []byte) bool {
 }
 
 func (Genesis) fact() byte      { return 1 }
-func (Admit) fact() byte        { return 2 }
+func (AdmitMember) fact() byte  { return 2 }
 func (SetMember) fact() byte    { return 3 }
 func (RemoveMember) fact() byte { return 4 }
-func (TokenCreate) fact() byte  { return 5 }
-func (TokenRevoke) fact() byte  { return 6 }
+func (CreateToken) fact() byte  { return 5 }
+func (RevokeToken) fact() byte  { return 6 }
 func (OpenSession) fact() byte  { return 7 }
 func (EndSession) fact() byte   { return 8 }
 
@@ -227,7 +228,7 @@ func (g *Genesis) fields(f *wire.FieldCodec) {
 	memberFields(f, &g.First)
 }
 
-func (a *Admit) fields(f *wire.FieldCodec) {
+func (a *AdmitMember) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, a.Token[:])
 	memberFields(f, &a.Member)
 }
@@ -261,8 +262,8 @@ func (s *SetMember) fields(f *wire.FieldCodec) {
 }
 
 func (r *RemoveMember) fields(f *wire.FieldCodec) { wire.Fixed(f, r.ID[:]) }
-func (t *TokenCreate) fields(f *wire.FieldCodec)  { t.Token.fields(f) }
-func (t *TokenRevoke) fields(f *wire.FieldCodec)  { wire.Fixed(f, t.ID[:]) }
+func (t *CreateToken) fields(f *wire.FieldCodec)  { t.Token.fields(f) }
+func (t *RevokeToken) fields(f *wire.FieldCodec)  { wire.Fixed(f, t.ID[:]) }
 
 func (e *EndSession) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &e.Session)
@@ -358,8 +359,8 @@ func levelOfMember(m cluster.Member) uint32 {
 	return levelOfAddrs(m.Others)
 }
 
-func (f Genesis) level() uint32 { return levelOfMember(f.First) }
-func (f Admit) level() uint32   { return levelOfMember(f.Member) }
+func (f Genesis) level() uint32     { return levelOfMember(f.First) }
+func (f AdmitMember) level() uint32 { return levelOfMember(f.Member) }
 
 func (f SetMember) level() uint32 {
 	if f.NoAES || f.Mask&SetNoAES != 0 {

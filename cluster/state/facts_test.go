@@ -18,12 +18,12 @@ import (
 func every() []Fact {
 	return []Fact{
 		genesis(),
-		Admit{Token: TokenID{1}, Member: member(2, "b")},
+		AdmitMember{Token: TokenID{1}, Member: member(2, "b")},
 		SetMember{ID: cluster.PeerID{1}, Mask: 63, Name: "n", Addr: "a", Zone: "z", Host: "h", Capacity: -5,
 			State: cluster.Lost},
 		RemoveMember{ID: cluster.PeerID{2}},
-		TokenCreate{Token: Token{ID: TokenID{3}, Key: [32]byte{4}, Expiry: 5, Uses: 6, Created: 7}},
-		TokenRevoke{ID: TokenID{8}},
+		CreateToken{Token: Token{ID: TokenID{3}, Key: [32]byte{4}, Expiry: 5, Uses: 6, Created: 7}},
+		RevokeToken{ID: TokenID{8}},
 		OpenSession{Peer: cluster.PeerID{9}, Incarnation: 10},
 		EndSession{Session: 11},
 		SetNoWriters{On: true},
@@ -32,14 +32,15 @@ func every() []Fact {
 		AddNotice{Notice{Time: 5, Peer: cluster.PeerID{4}, Kind: "disk", Text: "full"}},
 		SetAbsence{Mask: SetAway | SetUntil, Absence: Absence{Peer: cluster.PeerID{4}, Since: 7,
 			Planned: true, Until: 9}},
-		SetBalancing{Mask: SetWanted | SetRun, Balancing: Balancing{Held: true, Wanted: true, Began: 1, Ended: 2,
-			Moved: 3, Left: 4, Rest: 5, Note: "x"}},
+		SetBalancing{Mask: SetWanted | SetRun,
+			BalanceStatus: BalanceStatus{Held: true, Wanted: true, Began: 1, Ended: 2,
+				Moved: 3, Left: 4, Rest: 5, Note: "x"}},
 		SetBackup{BackupDefined, Backup{ID: BackupID{1}, Peer: cluster.PeerID{2}, Dir: "/d", Repository: "/r", Every: 3,
 			Since: 4, Good: 5, Took: 6, Files: 7, Bytes: 8, Failed: 9, Failures: 10, Cause: "c", Reminded: true}},
 		AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}},
-		Rewrap{Generation: 2, Holders: []KeyCopy{{cluster.PeerID{1}, []byte("h")}}, Keys: [][]byte{[]byte("k")},
+		RewrapKeys{Generation: 2, Holders: []KeyCopy{{cluster.PeerID{1}, []byte("h")}}, Keys: [][]byte{[]byte("k")},
 			Added: []byte("a")},
-		AdmitWithKey{Admit{Token: TokenID{1}, Member: member(2, "b")}, 2, []byte("h")},
+		AdmitWithKey{AdmitMember{Token: TokenID{1}, Member: member(2, "b")}, 2, []byte("h")},
 	}
 }
 
@@ -123,16 +124,16 @@ func TestGenesisSucceedsOnce(t *testing.T) {
 func TestAdmission(t *testing.T) {
 	l := begun(t)
 	b, c, d := member(2, "host-a"), member(3, "host-a"), member(4, "")
-	l.ok(fact(1, 3, TokenCreate{Token{ID: TokenID{1}, Uses: 2, Expiry: 2000}}),
-		fact(1, 4, TokenCreate{Token{ID: TokenID{3}, Uses: 1}}),
-		fact(1, 5, TokenCreate{Token{ID: TokenID{2}, Uses: 9, Expiry: 1000}}))
-	l.want([]string{"exists"}, fact(1, 6, TokenCreate{Token{ID: TokenID{1}, Uses: 2}}))
-	l.want([]string{"does not exist", "refused", "invalid"}, fact(1, 7, Admit{TokenID{9}, b}),
-		fact(1, 8, Admit{TokenID{2}, b}),
-		fact(1, 9, Admit{TokenID{1}, cluster.Member{ID: b.ID, Key: c.Key}}))
-	l.ok(fact(1, 10, Admit{TokenID{1}, b}))
+	l.ok(fact(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 2, Expiry: 2000}}),
+		fact(1, 4, CreateToken{Token{ID: TokenID{3}, Uses: 1}}),
+		fact(1, 5, CreateToken{Token{ID: TokenID{2}, Uses: 9, Expiry: 1000}}))
+	l.want([]string{"exists"}, fact(1, 6, CreateToken{Token{ID: TokenID{1}, Uses: 2}}))
+	l.want([]string{"does not exist", "refused", "invalid"}, fact(1, 7, AdmitMember{TokenID{9}, b}),
+		fact(1, 8, AdmitMember{TokenID{2}, b}),
+		fact(1, 9, AdmitMember{TokenID{1}, cluster.Member{ID: b.ID, Key: c.Key}}))
+	l.ok(fact(1, 10, AdmitMember{TokenID{1}, b}))
 	a := l.applied[len(l.applied)-1].Changes
-	if f := a[0].What.(*Facts); !f.Members || !f.Tokens || f.Admitted == nil || f.Admitted.ID != b.ID ||
+	if f := a[0].What.(*FactChanges); !f.Members || !f.Tokens || f.Admitted == nil || f.Admitted.ID != b.ID ||
 		f.Admitted.Name != "host-a-2" {
 		t.Fatalf("%+v", f)
 	}
@@ -140,10 +141,10 @@ func TestAdmission(t *testing.T) {
 		t.Fatalf("%+v", e)
 	}
 	b.Addr = "elsewhere:1"
-	l.ok(fact(1, 11, Admit{TokenID{1}, b})) // the same machine again: only its address changes
-	l.ok(fact(1, 12, Admit{TokenID{1}, c}))
-	l.want([]string{"refused"}, fact(1, 13, Admit{TokenID{1}, d}))
-	l.ok(fact(1, 14, Admit{TokenID{3}, d}))
+	l.ok(fact(1, 11, AdmitMember{TokenID{1}, b})) // the same machine again: only its address changes
+	l.ok(fact(1, 12, AdmitMember{TokenID{1}, c}))
+	l.want([]string{"refused"}, fact(1, 13, AdmitMember{TokenID{1}, d}))
+	l.ok(fact(1, 14, AdmitMember{TokenID{3}, d}))
 	all, err := l.view().Members()
 	if err != nil || len(all) != 4 {
 		t.Fatal(all, err)
@@ -160,7 +161,7 @@ func TestAdmission(t *testing.T) {
 	if got.Name != "peer-"+d.ID.Short() {
 		t.Fatalf("%+v", got)
 	}
-	l.want([]string{"ok", "does not exist"}, fact(1, 15, TokenRevoke{TokenID{3}}), fact(1, 16, TokenRevoke{TokenID{3}}))
+	l.want([]string{"ok", "does not exist"}, fact(1, 15, RevokeToken{TokenID{3}}), fact(1, 16, RevokeToken{TokenID{3}}))
 	tokens, err := l.view().Tokens()
 	if err != nil || len(tokens) != 2 || tokens[0].Uses != 0 || tokens[1].Uses != 9 {
 		t.Fatalf("%+v %v", tokens, err)
@@ -183,33 +184,33 @@ func TestDeadTokensAreKeptForADay(t *testing.T) {
 		_, err := l.view().Token(TokenID{id})
 		return err == nil
 	}
-	l.ok(at(1, 3, TokenCreate{Token{ID: TokenID{1}, Uses: 1, Expiry: 2000}}),
-		at(1, 4, TokenCreate{Token{ID: TokenID{2}, Uses: 0, Expiry: 2 * day}}),
-		at(3000, 5, TokenCreate{Token{ID: TokenID{3}, Uses: 1}}))
+	l.ok(at(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 1, Expiry: 2000}}),
+		at(1, 4, CreateToken{Token{ID: TokenID{2}, Uses: 0, Expiry: 2 * day}}),
+		at(3000, 5, CreateToken{Token{ID: TokenID{3}, Uses: 1}}))
 	if !has(1) || !has(2) {
 		t.Error("forgotten at once")
 	}
-	l.ok(at(2001+day, 6, TokenCreate{Token{ID: TokenID{4}, Uses: 1}}))
+	l.ok(at(2001+day, 6, CreateToken{Token{ID: TokenID{4}, Uses: 1}}))
 	if has(1) || !has(2) || !has(3) {
 		t.Error("after a day: an expired one is there, or another is not")
 	}
 	for i := range tokensMax - 3 {
-		l.ok(at(day, uint64(7+i), TokenCreate{Token{ID: TokenID{9, byte(i >> 8), byte(i)}, Uses: 1}}))
+		l.ok(at(day, uint64(7+i), CreateToken{Token{ID: TokenID{9, byte(i >> 8), byte(i)}, Uses: 1}}))
 	}
 	if !has(2) {
 		t.Error("forgotten while there is room")
 	}
-	l.ok(at(day, tokensMax+4, TokenCreate{Token{ID: TokenID{5}, Uses: 1}}))
+	l.ok(at(day, tokensMax+4, CreateToken{Token{ID: TokenID{5}, Uses: 1}}))
 	if has(2) || !has(3) {
 		t.Error("a dead one is in the way, or a live one is gone")
 	}
-	l.want([]string{"over quota"}, at(day, tokensMax+5, TokenCreate{Token{ID: TokenID{6}, Uses: 1}}))
+	l.want([]string{"over quota"}, at(day, tokensMax+5, CreateToken{Token{ID: TokenID{6}, Uses: 1}}))
 }
 
 func TestSetAndRemoveMember(t *testing.T) {
 	l := begun(t)
 	b := member(2, "b")
-	l.ok(fact(1, 3, TokenCreate{Token{ID: TokenID{1}, Uses: 2}}), fact(1, 4, Admit{TokenID{1}, b}))
+	l.ok(fact(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 2}}), fact(1, 4, AdmitMember{TokenID{1}, b}))
 	l.ok(fact(1, 5, SetMember{ID: b.ID, Mask: SetName | SetZone | SetState | SetCapacity | SetAddr | SetHost,
 		Name: "host-a", Zone: "z", State: cluster.Draining,
 		Capacity: 5, Addr: "x:1", Host: "h"}))
@@ -233,8 +234,8 @@ func TestSessions(t *testing.T) {
 	l := begun(t)
 	a := member(1, "").ID
 	l.ok(fact(2, 1, OpenSession{Peer: a, Incarnation: 5}))
-	if f := l.applied[len(l.applied)-1].Changes; f[0].What.(*Facts).Opened != 2 ||
-		!slices.Equal(f[0].What.(*Facts).Ended, []uint64{1}) ||
+	if f := l.applied[len(l.applied)-1].Changes; f[0].What.(*FactChanges).Opened != 2 ||
+		!slices.Equal(f[0].What.(*FactChanges).Ended, []uint64{1}) ||
 		f[1].What.(SessionEnded).Session != 1 {
 		t.Fatalf("%+v", f)
 	}

@@ -47,24 +47,24 @@ func (v View) Level() (uint32, error) {
 	return n, corrupt("format level", d.Done())
 }
 
-// Leveled is a Part whose ops, or fields of ops, were added in different format levels. LevelOf returns the lowest
+// LeveledPart is a Part whose ops, or fields of ops, were added in different format levels. LevelOf returns the lowest
 // level at which all members know the proposal. body is the part after the tag.
-type Leveled interface{ LevelOf(body []byte) uint32 }
+type LeveledPart interface{ LevelOf(body []byte) uint32 }
 
-// leveled is a Fact that may need a format level above level.First.
-type leveled interface{ level() uint32 }
+// leveledFact is a Fact that may need a format level above level.First.
+type leveledFact interface{ level() uint32 }
 
-// Members reports which format levels the members support, as far as this peer knows.
-type Members interface {
+// MemberLevels reports which format levels the members support, as far as this peer knows.
+type MemberLevels interface {
 	// Understood returns the highest format level that every member supports, and a text that names the members that
 	// keep it from rising.
 	Understood() (lowest uint32, behind string)
 }
 
 var (
-	_ level.Source = (*Machine)(nil)
-	_ raft.Gate    = (*Machine)(nil)
-	_ leveled      = SetLevel{}
+	_ level.Source     = (*Machine)(nil)
+	_ raft.LevelFilter = (*Machine)(nil)
+	_ leveledFact      = SetLevel{}
 )
 
 // Level implements level.Source. It returns level.First before the first entry.
@@ -84,7 +84,7 @@ func (m *Machine) loadLevel() error {
 	return err
 }
 
-// Admits implements raft.Gate. It returns fault.Unsupported for an op of a later level than the cluster's.
+// Admits implements raft.LevelFilter. It returns fault.Unsupported for an op of a later level than the cluster's.
 func (m *Machine) Admits(body []byte) error {
 	now := m.Level()
 	if now >= level.Newest || len(body) == 0 {
@@ -114,13 +114,13 @@ func (m *Machine) Admits(body []byte) error {
 // levelOf returns the lowest level at which a proposal may be in the log.
 func (m *Machine) levelOf(body []byte) uint32 {
 	if body[0] != TagFacts {
-		if p, ok := m.parts[body[0]].(Leveled); ok {
+		if p, ok := m.parts[body[0]].(LeveledPart); ok {
 			return p.LevelOf(body[1:])
 		}
 		return level.First
 	}
 	f, err := Decode(body)
-	if l, ok := f.(leveled); ok && err == nil {
+	if l, ok := f.(leveledFact); ok && err == nil {
 		return l.level()
 	}
 	return level.First

@@ -29,7 +29,7 @@ func (later) LevelOf(body []byte) uint32 {
 	return level.First
 }
 
-func (l *log) openIn(members Members) {
+func (l *log) openIn(members MemberLevels) {
 	l.t.Helper()
 	m, err := New(l.kv, Options{Parts: map[byte]Part{TagMeta: later{}}, Members: members})
 	if err != nil {
@@ -61,7 +61,7 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 		}
 	}
 	for _, f := range every() {
-		leveled, later := f.(leveled)
+		leveled, later := f.(leveledFact)
 		later = later && leveled.level() > level.First
 		if err := l.m.Admits(Encode(f)); (err != nil) != later {
 			t.Errorf("%T: %v", f, err)
@@ -80,7 +80,7 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 	}
 	l.ok(fact(1, 3, SetLevel{Level: level.Newest}))
 	l.wantLevel(level.Newest)
-	if f := l.applied[len(l.applied)-1].Changes[0].What.(*Facts); f.Level != level.Newest {
+	if f := l.applied[len(l.applied)-1].Changes[0].What.(*FactChanges); f.Level != level.Newest {
 		t.Errorf("%+v", f)
 	}
 	if err := l.m.Admits(op); err != nil {
@@ -134,7 +134,7 @@ func TestStateOfLaterLevelIsRefused(t *testing.T) {
 }
 
 func TestFactsOfEarlierLevels(t *testing.T) {
-	leveltest.Check(t, leveltest.Ops{
+	leveltest.Check(t, leveltest.OpCodec{
 		Tag: TagFacts, First: 8,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },
 		Encode:  func(f any) []byte { return Encode(f.(Fact)) },

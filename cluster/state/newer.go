@@ -45,13 +45,13 @@ func Known(err error) bool {
 	return !errors.As(err, &n)
 }
 
-// Recognizer is a Part that can recognize proposals of a later version of dfs; Knows is false for those. body is the
-// part after the tag.
-type Recognizer interface{ Knows(body []byte) bool }
+// RecognizingPart is a Part that can recognize proposals of a later version of dfs; Knows is false for those. body is
+// the part after the tag.
+type RecognizingPart interface{ Knows(body []byte) bool }
 
-var _ raft.Recognizer = (*Machine)(nil)
+var _ raft.OpRecognizer = (*Machine)(nil)
 
-// Knows implements raft.Recognizer.
+// Knows implements raft.OpRecognizer.
 func (m *Machine) Knows(body []byte) bool {
 	if len(body) == 0 {
 		return true // every version refuses an empty body
@@ -61,7 +61,7 @@ func (m *Machine) Knows(body []byte) bool {
 		return Known(err)
 	}
 	part, ok := m.parts[body[0]]
-	if k, asks := part.(Recognizer); asks {
+	if k, asks := part.(RecognizingPart); asks {
 		return k.Knows(body[1:])
 	}
 	return ok

@@ -16,8 +16,8 @@ type Tx interface {
 	Delete(key []byte) error
 }
 
-// Context holds the values that a proposal may depend on besides its body and the state.
-type Context struct {
+// ProposalContext holds the values that a proposal may depend on besides its body and the state.
+type ProposalContext struct {
 	Index   uint64 // of the log entry
 	Op      uint32 // number of the proposal in its entry, from 0
 	Session uint64
@@ -32,14 +32,14 @@ type Part interface {
 	// Apply applies one proposal. body is the part after the tag; it comes from a peer and may contain any bytes. The
 	// subscribers receive change; nil means that the state did not change. An error becomes the proposal's result and
 	// undoes its writes. Two kinds of error stop the replica instead: a failure of tx itself, and an error from Newer.
-	Apply(tx Tx, c Context, body []byte) (result []byte, change any, err error)
+	Apply(tx Tx, c ProposalContext, body []byte) (result []byte, change any, err error)
 
 	// Event reports a fact that has just changed, in the same transaction. An error undoes the fact's change.
-	Event(tx Tx, c Context, e Event) (change any, err error)
+	Event(tx Tx, c ProposalContext, e FactEvent) (change any, err error)
 }
 
-// Event is a fact that concerns parts: SessionEnded or MembersChanged.
-type Event interface{ event() }
+// FactEvent is a fact that concerns parts: SessionEnded or MembersChanged.
+type FactEvent interface{ event() }
 
 // SessionEnded reports that a session will never propose again, so a part frees everything that the session holds.
 type SessionEnded struct {
@@ -53,8 +53,8 @@ type MembersChanged struct{ Members []cluster.Member }
 func (SessionEnded) event()   {}
 func (MembersChanged) event() {}
 
-// Facts lists the changes of a proposal with TagFacts.
-type Facts struct {
+// FactChanges lists the changes of a proposal with TagFacts.
+type FactChanges struct {
 	Members  bool     // a member was added, changed or removed
 	Tokens   bool     // a token was created, used or revoked
 	Genesis  bool     // the cluster began

@@ -25,7 +25,7 @@ func (s *SetRole) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &s.Role)
 }
 
-func (f TokenCreate) level() uint32 {
+func (f CreateToken) level() uint32 {
 	if f.Token.Role != cluster.Admin {
 		return level.Roles
 	}
@@ -127,7 +127,7 @@ func (a *factApplier) checkRole(f Fact) error {
 	return fault.New("role", fault.Permission, "this peer has the role %s, and only an admin may do that", a.c.Role)
 }
 
-func roleOf(r reader, id cluster.PeerID) (cluster.Role, error) {
+func roleOf(r kvReader, id cluster.PeerID) (cluster.Role, error) {
 	m, ok, err := readMemberAt(r, id)
 	if err == nil && !ok {
 		return cluster.Reader, nil // its sessions have ended
@@ -148,9 +148,9 @@ func (m *Machine) loadHasNonAdmins() error {
 	return err
 }
 
-var _ raft.Owner = (*Machine)(nil)
+var _ raft.SessionAuthority = (*Machine)(nil)
 
-// MayLead implements raft.Owner.
+// MayLead implements raft.SessionAuthority.
 func (m *Machine) MayLead(peer cluster.PeerID) bool {
 	if !m.hasNonAdmins.Load() {
 		return true
@@ -161,7 +161,7 @@ func (m *Machine) MayLead(peer cluster.PeerID) bool {
 	return err == nil && (!known || one.MayVote())
 }
 
-// Owns implements raft.Owner.
+// Owns implements raft.SessionAuthority.
 func (m *Machine) Owns(peer cluster.PeerID, session uint64, body []byte) bool {
 	if isOpenSession(body) && !bytes.HasPrefix(body[2:], peer[:]) {
 		return false

@@ -10,10 +10,10 @@ import (
 func ranked(t *testing.T) *log {
 	l := begun(t)
 	users, readers := TokenID{1}, TokenID{2}
-	l.ok(fact(1, 3, TokenCreate{Token{ID: users, Uses: 9, Role: cluster.User}}),
-		fact(1, 4, TokenCreate{Token{ID: readers, Uses: 9, Role: cluster.Reader}}),
-		fact(1, 5, Admit{Token: users, Member: member(2, "host-b")}),
-		fact(1, 6, Admit{Token: readers, Member: member(3, "host-c")}),
+	l.ok(fact(1, 3, CreateToken{Token{ID: users, Uses: 9, Role: cluster.User}}),
+		fact(1, 4, CreateToken{Token{ID: readers, Uses: 9, Role: cluster.Reader}}),
+		fact(1, 5, AdmitMember{Token: users, Member: member(2, "host-b")}),
+		fact(1, 6, AdmitMember{Token: readers, Member: member(3, "host-c")}),
 		fact(2, 1, OpenSession{Peer: member(2, "").ID}), fact(3, 1, OpenSession{Peer: member(3, "").ID}))
 	return l
 }
@@ -29,8 +29,9 @@ func TestMembersHaveTheRoleOfTheirToken(t *testing.T) {
 	l := ranked(t)
 	claims := member(4, "host-d")
 	claims.Role = cluster.Admin // what a joiner says does not count
-	l.ok(fact(1, 7, Admit{Token: TokenID{1}, Member: claims}), fact(1, 8, TokenCreate{Token{ID: TokenID{3}, Uses: 1}}),
-		fact(1, 9, Admit{Token: TokenID{3}, Member: member(2, "host-b")}))
+	l.ok(fact(1, 7, AdmitMember{Token: TokenID{1}, Member: claims}),
+		fact(1, 8, CreateToken{Token{ID: TokenID{3}, Uses: 1}}),
+		fact(1, 9, AdmitMember{Token: TokenID{3}, Member: member(2, "host-b")}))
 	for range 2 {
 		l.wantRole(1, cluster.Admin)
 		l.wantRole(2, cluster.User) // it was a member already
@@ -38,7 +39,7 @@ func TestMembersHaveTheRoleOfTheirToken(t *testing.T) {
 		l.wantRole(4, cluster.User)
 		l.open() // as after a restart
 	}
-	l.want([]string{"permission denied"}, fact(2, 2, TokenCreate{Token{ID: TokenID{9}, Uses: 1}}))
+	l.want([]string{"permission denied"}, fact(2, 2, CreateToken{Token{ID: TokenID{9}, Uses: 1}}))
 }
 
 func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
@@ -48,9 +49,9 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 		f    Fact
 		want string
 	}{
-		{TokenCreate{Token{ID: TokenID{9}, Uses: 1}}, no},
-		{TokenRevoke{TokenID{1}}, no},
-		{Admit{Token: TokenID{1}, Member: member(5, "host-e")}, no},
+		{CreateToken{Token{ID: TokenID{9}, Uses: 1}}, no},
+		{RevokeToken{TokenID{1}}, no},
+		{AdmitMember{Token: TokenID{1}, Member: member(5, "host-e")}, no},
 		{RemoveMember{other}, no},
 		{RemoveMember{self}, no},
 		{SetRole{self, cluster.Admin}, no},
@@ -70,8 +71,8 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 		{SetBalancing{Mask: SetWanted}, no},
 		{SetBackup{Backup: Backup{Peer: self}}, no},
 		{AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}}, no},
-		{Rewrap{Generation: 1}, no},
-		{AdmitWithKey{Admit: Admit{Token: TokenID{1}, Member: member(5, "host-e")}}, no},
+		{RewrapKeys{Generation: 1}, no},
+		{AdmitWithKey{AdmitMember: AdmitMember{Token: TokenID{1}, Member: member(5, "host-e")}}, no},
 		{EndSession{Session: 1}, no},
 		{OpenSession{Peer: other, Incarnation: 9}, no},
 	} {
@@ -91,12 +92,12 @@ func TestOneAdminRemains(t *testing.T) {
 	l.want([]string{"refused", "refused", "refused", "ok"},
 		fact(1, 7, SetRole{a, cluster.User}), fact(1, 8, RemoveMember{a}),
 		fact(1, 9, SetMember{ID: a, Mask: SetState, State: cluster.Lost}),
-		fact(1, 10, TokenRevoke{TokenID{1}}))
+		fact(1, 10, RevokeToken{TokenID{1}}))
 	l.ok(fact(1, 11, SetRole{member(2, "").ID, cluster.Admin}), fact(1, 12, SetRole{a, cluster.User}))
 	l.wantRole(1, cluster.User)
 	// the new roles hold at once, also in the same entry
-	l.want([]string{"permission denied", "ok"}, fact(1, 13, TokenRevoke{TokenID{2}}),
-		fact(2, 2, TokenRevoke{TokenID{2}}))
+	l.want([]string{"permission denied", "ok"}, fact(1, 13, RevokeToken{TokenID{2}}),
+		fact(2, 2, RevokeToken{TokenID{2}}))
 }
 
 func TestSessionsBelongToTheirPeer(t *testing.T) {

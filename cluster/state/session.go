@@ -41,7 +41,7 @@ func decodeSession(id uint64, v []byte) (Session, error) {
 	return s, corrupt("session", d.Done())
 }
 
-func readSession(r reader, id uint64) (s Session, ok bool, err error) {
+func readSession(r kvReader, id uint64) (s Session, ok bool, err error) {
 	v, ok, err := r.Get(sessionKey(id))
 	if err != nil || !ok {
 		return Session{}, false, err
@@ -52,7 +52,7 @@ func readSession(r reader, id uint64) (s Session, ok bool, err error) {
 
 // resultWithoutApplying reports whether p must not be applied, and then returns its result. A repeat gets the stored
 // result. A proposal whose Seq is outside the session's Window gets an error.
-func (s Session) resultWithoutApplying(r reader, p raft.Proposal) (result []byte, done bool, err error) {
+func (s Session) resultWithoutApplying(r kvReader, p raft.Proposal) (result []byte, done bool, err error) {
 	if p.Seq < s.Low {
 		return EncodeResult(nil, fault.New("apply", fault.Stale,
 			"proposal %d of session %x was answered and forgotten", p.Seq, s.ID)), true, nil

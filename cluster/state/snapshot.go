@@ -33,10 +33,10 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Snapshot returns the state at Applied. It stays readable while later entries are applied. The caller must close it.
 func (m *Machine) Snapshot() (raft.Snapshot, error) {
 	r, index := m.At(0)
-	return &snapshot{index: index, r: r}, nil
+	return &snapshotReader{index: index, r: r}, nil
 }
 
-type snapshot struct {
+type snapshotReader struct {
 	index  uint64
 	r      kv.Reader
 	from   []byte // first key not yet sent
@@ -44,10 +44,10 @@ type snapshot struct {
 	done   bool
 }
 
-func (s *snapshot) Index() uint64 { return s.index }
-func (s *snapshot) Close()        { s.r.Close() }
+func (s *snapshotReader) Index() uint64 { return s.index }
+func (s *snapshotReader) Close()        { s.r.Close() }
 
-func (s *snapshot) Next() ([]byte, error) {
+func (s *snapshotReader) Next() ([]byte, error) {
 	if s.done {
 		return nil, nil
 	}
@@ -80,14 +80,14 @@ func (s *snapshot) Next() ([]byte, error) {
 	return b, nil
 }
 
-// chunk is one decoded chunk. Its pairs alias the encoded bytes.
-type chunk struct {
+// snapshotChunk is one decoded chunk. Its pairs alias the encoded bytes.
+type snapshotChunk struct {
 	index, number uint64
 	last          bool
 	keys, values  [][]byte
 }
 
-func decodeChunk(b []byte) (c chunk, err error) {
+func decodeChunk(b []byte) (c snapshotChunk, err error) {
 	if len(b) < 4 || len(b) > ChunkBytes {
 		return c, fault.New("state restore", fault.Invalid, "a chunk of %d bytes", len(b))
 	}
@@ -124,7 +124,7 @@ func (m *Machine) Restore(index uint64, next func() ([]byte, error)) error {
 		return fault.Wrap("state restore", err)
 	}
 
-	in := installer{store: m.store, index: index}
+	in := snapshotInstaller{store: m.store, index: index}
 	if err := in.run(next); err != nil {
 		return err
 	}
@@ -150,11 +150,11 @@ func (m *Machine) wipe() error {
 	return m.store.Wipe()
 }
 
-// installer writes a snapshot to an empty store. A snapshot may be too large for one transaction, so each transaction
-// takes at most one chunk and installPairs pairs. Every transaction needs a version. They are numbered 1, 2 and so on,
-// and the last one gets the snapshot's index. If the numbers reach that index early, the last transaction takes all
-// remaining chunks.
-type installer struct {
+// snapshotInstaller writes a snapshot to an empty store. A snapshot may be too large for one transaction, so each
+// transaction takes at most one chunk and installPairs pairs. Every transaction needs a version. They are numbered 1, 2
+// and so on, and the last one gets the snapshot's index. If the numbers reach that index early, the last transaction
+// takes all remaining chunks.
+type snapshotInstaller struct {
 	store      kv.Store
 	index      uint64
 	chunkIndex uint64 // index in the chunks; it is below index if the entries between the two have no proposals
@@ -167,7 +167,7 @@ type installer struct {
 // installPairs is the number of pairs that every kv.Store accepts in one transaction, however small they are.
 const installPairs = 8192
 
-func (in *installer) run(next func() ([]byte, error)) error {
+func (in *snapshotInstaller) run(next func() ([]byte, error)) error {
 	defer func() {
 		if in.tx != nil {
 			in.tx.Close()
@@ -210,7 +210,7 @@ func (in *installer) run(next func() ([]byte, error)) error {
 
 // begin starts the next transaction. Every transaction except the one for the final version marks the state as
 // incomplete.
-func (in *installer) begin() error {
+func (in *snapshotInstaller) begin() error {
 	in.version++
 	in.pairs = 0
 	in.tx = in.store.Begin(in.version)
@@ -220,7 +220,7 @@ func (in *installer) begin() error {
 	return in.tx.Delete(incompleteKey)
 }
 
-func (in *installer) writeChunk(c chunk) error {
+func (in *snapshotInstaller) writeChunk(c snapshotChunk) error {
 	for i, k := range c.keys {
 		if in.pairs >= installPairs {
 			if err := in.next(); err != nil {
@@ -239,7 +239,7 @@ func (in *installer) writeChunk(c chunk) error {
 }
 
 // next commits the transaction and starts another, if there is a version left for it.
-func (in *installer) next() error {
+func (in *snapshotInstaller) next() error {
 	if in.version >= in.index {
 		return nil
 	}
@@ -250,7 +250,7 @@ func (in *installer) next() error {
 }
 
 // finish makes the final version.
-func (in *installer) finish(next func() ([]byte, error)) error {
+func (in *snapshotInstaller) finish(next func() ([]byte, error)) error {
 	if b, err := next(); err != nil {
 		return fault.Wrap("state restore", err)
 	} else if b != nil {

@@ -69,7 +69,7 @@ const (
 // afterwards.
 type Options struct {
 	Parts   map[byte]Part
-	Members Members      // nil: all members support level.Newest
+	Members MemberLevels // nil: all members support level.Newest
 	Log     *slog.Logger // nil: discard
 }
 
@@ -81,54 +81,54 @@ type Machine struct {
 	tags  []byte // tags of parts, sorted
 	log   *slog.Logger
 
-	members      Members // used by Admits; may be nil
+	members      MemberLevels // used by Admits; may be nil
 	level        atomic.Uint32
 	hasNonAdmins atomic.Bool // some member may have another role than admin
 
 	subscribers []Subscriber
-	prepared    *prepared // the entry after applied, if it was prepared
+	prepared    *preparedEntry // the entry after applied, if it was prepared
 
 	mu      sync.Mutex
 	applied uint64 // guarded by mu
 }
 
 var (
-	_ raft.Machine  = (*Machine)(nil)
-	_ raft.Preparer = (*Machine)(nil)
-	_ raft.Flusher  = (*Machine)(nil)
+	_ raft.Machine       = (*Machine)(nil)
+	_ raft.EntryPreparer = (*Machine)(nil)
+	_ raft.StateFlusher  = (*Machine)(nil)
 )
 
 // Subscriber receives every change of the state, in log order, on the goroutine that applies. It must be quick.
 type Subscriber interface {
 	// Applied is called after the entry's transaction has been committed.
-	Applied(a Applied)
+	Applied(a AppliedEntry)
 	// Reset is called after a snapshot was installed: any part of the state may have changed.
 	Reset(index uint64)
 }
 
 // PrepareSubscriber is a Subscriber that also receives the changes of the next entry early, before the entry is known
 // to be committed. If a new leader replaces that entry, Applied never follows for it.
-type PrepareSubscriber interface{ Prepared(a Applied) }
+type PrepareSubscriber interface{ Prepared(a AppliedEntry) }
 
-// Applied lists the changes of one entry: one Change for each proposal that succeeded and changed the state.
-type Applied struct {
+// AppliedEntry lists the changes of one entry: one Change for each proposal that succeeded and changed the state.
+type AppliedEntry struct {
 	Index   uint64
-	Changes []Change
+	Changes []PartChange
 	Keys    []string // that the entry has set or deleted, also if it lists no Change; some may be repeated
 	// ShowsEarlier is true if a proposal failed, was a repeat, or changed nothing. The result of such a proposal
 	// depends on earlier entries: for example, fault.Exist reveals that an earlier entry has created a name.
 	ShowsEarlier bool
-	Stamp        Stamp // of the entry's last proposal that was no repeat; zero if there is none
+	Stamp        ProposalStamp // of the entry's last proposal that was no repeat; zero if there is none
 }
 
-// Stamp says who made a proposal, and when.
-type Stamp struct {
+// ProposalStamp says who made a proposal, and when.
+type ProposalStamp struct {
 	Peer cluster.PeerID // zero if the proposal opens its session
 	Time int64          // that peer's clock, UTC nanoseconds
 }
 
-// Change is the change that one proposal made to one part.
-type Change struct {
+// PartChange is the change that one proposal made to one part.
+type PartChange struct {
 	Tag     byte
 	Session uint64 // session of the proposal
 	Seq     uint64
@@ -184,7 +184,7 @@ func (m *Machine) Applied() uint64 {
 // Durable returns the highest index whose state survives a crash of the machine without the log.
 func (m *Machine) Durable() uint64 { return min(m.store.Durable(), m.Applied()) }
 
-// Flush implements raft.Flusher.
+// Flush implements raft.StateFlusher.
 func (m *Machine) Flush(ctx context.Context) error {
 	if s, ok := m.store.(kv.Flusher); ok {
 		return s.Flush(ctx)
@@ -192,7 +192,7 @@ func (m *Machine) Flush(ctx context.Context) error {
 	return nil
 }
 
-// Size implements raft.Flusher.
+// Size implements raft.StateFlusher.
 func (m *Machine) Size() int64 {
 	if s, ok := m.store.(kv.Flusher); ok {
 		return s.Size()

@@ -23,7 +23,7 @@ import (
 //	g k   append to the result whether key k exists
 type notes struct{}
 
-func (notes) Apply(tx Tx, c Context, body []byte) (result []byte, change any, err error) {
+func (notes) Apply(tx Tx, c ProposalContext, body []byte) (result []byte, change any, err error) {
 	for ; len(body) >= 2; body = body[2:] {
 		key := []byte{TagMeta, body[1]}
 		switch body[0] {
@@ -54,7 +54,7 @@ func (notes) Apply(tx Tx, c Context, body []byte) (result []byte, change any, er
 	return result, change, nil
 }
 
-func (notes) Event(tx Tx, c Context, e Event) (any, error) {
+func (notes) Event(tx Tx, c ProposalContext, e FactEvent) (any, error) {
 	switch e := e.(type) {
 	case SessionEnded:
 		return e, tx.Set(fmt.Appendf([]byte{TagMeta}, "ended%d", e.Session), nil)
@@ -69,14 +69,14 @@ type log struct {
 	m        *Machine
 	kv       *mem.Store
 	index    uint64
-	applied  []Applied
-	prepared []Applied
+	applied  []AppliedEntry
+	prepared []AppliedEntry
 	resets   []uint64
 }
 
-func (l *log) Applied(a Applied)  { l.applied = append(l.applied, a) }
-func (l *log) Prepared(a Applied) { l.prepared = append(l.prepared, a) }
-func (l *log) Reset(index uint64) { l.resets = append(l.resets, index) }
+func (l *log) Applied(a AppliedEntry)  { l.applied = append(l.applied, a) }
+func (l *log) Prepared(a AppliedEntry) { l.prepared = append(l.prepared, a) }
+func (l *log) Reset(index uint64)      { l.resets = append(l.resets, index) }
 
 func newLog(t *testing.T) *log {
 	l := &log{t: t, kv: mem.New()}

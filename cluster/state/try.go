@@ -5,13 +5,13 @@ import (
 	"runtime/debug"
 )
 
-// Panic is the error that Try returns for a panic.
-type Panic struct {
+// PanicError is the error that Try returns for a panic.
+type PanicError struct {
 	Value any
 	Stack []byte
 }
 
-func (p *Panic) Error() string { return fmt.Sprintf("panic: %v", p.Value) }
+func (p *PanicError) Error() string { return fmt.Sprintf("panic: %v", p.Value) }
 
 // Try runs fn on tx. It keeps fn's writes only if fn returns nil. An error drops them all, and so does a panic, which
 // Try returns as a *Panic. A part whose bugs must not stop other parts applies its proposals in Try.
@@ -20,7 +20,7 @@ func Try(tx Tx, fn func(Tx) error) (err error) {
 	o.unlimited = true // tx enforces the limits itself
 	defer func() {
 		if v := recover(); v != nil {
-			err = &Panic{v, debug.Stack()}
+			err = &PanicError{v, debug.Stack()}
 		}
 	}()
 	if err := fn(o); err != nil {

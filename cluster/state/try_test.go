@@ -23,7 +23,7 @@ func TestTryKeepsWritesOnlyOfSuccess(t *testing.T) {
 	if err := Try(tx, put(func() error { return failed })); err != failed {
 		t.Fatal(err)
 	}
-	var p *Panic
+	var p *PanicError
 	if err := Try(tx, put(func() error { panic("bug") })); !errors.As(err, &p) || p.Value != "bug" ||
 		len(p.Stack) == 0 {
 		t.Fatal(err)

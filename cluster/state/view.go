@@ -8,17 +8,17 @@ import (
 	"dfs/net/wire"
 )
 
-// reader is the part of a kv.Reader that a View needs.
-type reader interface {
+// kvReader is the part of a kv.Reader that a View needs.
+type kvReader interface {
 	Get(key []byte) ([]byte, bool, error)
 	Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 }
 
 // View reads the facts at one index. It is as safe for concurrent use as its reader.
-type View struct{ r reader }
+type View struct{ r kvReader }
 
 // NewView returns a view of the facts in r, a kv.Reader from Machine.At. The caller must close r.
-func NewView(r reader) View { return View{r: r} }
+func NewView(r kvReader) View { return View{r: r} }
 
 // Genesis returns the start of the cluster, or fault.NotExist if the cluster has not begun.
 func (v View) Genesis() (Genesis, error) {
@@ -114,7 +114,7 @@ func (v View) each(prefix []byte, fn func(k, b []byte) error) error {
 	return failed
 }
 
-func readMemberAt(r reader, id cluster.PeerID) (cluster.Member, bool, error) {
+func readMemberAt(r kvReader, id cluster.PeerID) (cluster.Member, bool, error) {
 	b, ok, err := r.Get(memberKey(id))
 	if err != nil || !ok {
 		return cluster.Member{}, false, err

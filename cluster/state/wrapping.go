@@ -24,20 +24,20 @@ type KeyCopy struct {
 	Wrapped []byte
 }
 
-// Rewrap replaces the wrapping key, and with it every data key's wrapped form. It may add one data key, which new
+// RewrapKeys replaces the wrapping key, and with it every data key's wrapped form. It may add one data key, which new
 // extents get from then on. It returns fault.Conflict if the wrapping key, the data keys or the members are not those
 // that the proposer saw.
-type Rewrap struct {
+type RewrapKeys struct {
 	Generation uint32    // of the new wrapping key; 1 for the first
 	Holders    []KeyCopy // one for each member, in the order of View.Members
 	Keys       [][]byte  // the data keys that the cluster has, oldest first
 	Added      []byte    // the next data key; empty: none
 }
 
-func (Rewrap) fact() byte    { return 16 }
-func (Rewrap) level() uint32 { return level.Wrapping }
+func (RewrapKeys) fact() byte    { return 16 }
+func (RewrapKeys) level() uint32 { return level.Wrapping }
 
-func (r *Rewrap) fields(f *wire.FieldCodec) {
+func (r *RewrapKeys) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &r.Generation)
 	wire.List(f, &r.Holders, membersMax, func(h *KeyCopy) {
 		wire.Fixed(f, h.Peer[:])
@@ -47,21 +47,21 @@ func (r *Rewrap) fields(f *wire.FieldCodec) {
 	wire.Bytes(f, &r.Added, bytesMax)
 }
 
-// AdmitWithKey is Admit in a cluster that has a wrapping key. It returns fault.Conflict if the wrapping key was
+// AdmitWithKey is AdmitMember in a cluster that has a wrapping key. It returns fault.Conflict if the wrapping key was
 // replaced since the proposer read it.
 type AdmitWithKey struct {
-	Admit
+	AdmitMember
 	Generation uint32 // of the wrapping key
 	Wrapped    []byte // the new member's copy
 }
 
 func (AdmitWithKey) fact() byte      { return 17 }
-func (a AdmitWithKey) level() uint32 { return max(level.Wrapping, a.Admit.level()) }
+func (a AdmitWithKey) level() uint32 { return max(level.Wrapping, a.AdmitMember.level()) }
 
 func (a *AdmitWithKey) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &a.Generation)
 	wire.Bytes(f, &a.Wrapped, bytesMax)
-	a.Admit.fields(f)
+	a.AdmitMember.fields(f)
 }
 
 func keyCopyKey(id cluster.PeerID) []byte { return append(bytes.Clone(keyCopyPrefix), id[:]...) }
@@ -90,7 +90,7 @@ func (a *factApplier) setWrapped(key, wrapped []byte) error {
 	return a.tx.Set(key, bytes.Clone(wrapped))
 }
 
-func (a *factApplier) rewrap(f Rewrap) error {
+func (a *factApplier) rewrap(f RewrapKeys) error {
 	if err := a.checkWrappingGeneration(f.Generation - 1); err != nil {
 		return err
 	}

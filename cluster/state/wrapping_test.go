@@ -7,13 +7,13 @@ import (
 	"dfs/net/fault"
 )
 
-// rewrapOf returns a Rewrap for the present members. Every wrapped key is the text mark.
-func (l *log) rewrapOf(generation uint32, keys int, added bool, mark string) Rewrap {
+// rewrapOf returns a RewrapKeys for the present members. Every wrapped key is the text mark.
+func (l *log) rewrapOf(generation uint32, keys int, added bool, mark string) RewrapKeys {
 	members, err := l.view().Members()
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	f := Rewrap{Generation: generation}
+	f := RewrapKeys{Generation: generation}
 	for _, m := range members {
 		f.Holders = append(f.Holders, KeyCopy{m.ID, []byte(mark)})
 	}
@@ -61,8 +61,8 @@ func TestRewrap(t *testing.T) {
 			l.want([]string{want}, fact(1, seq, f))
 		}
 	}
-	b, c := Admit{TokenID{1}, member(2, "b")}, Admit{TokenID{1}, member(3, "c")}
-	try("", TokenCreate{Token{ID: TokenID{1}, Uses: 2}})
+	b, c := AdmitMember{TokenID{1}, member(2, "b")}, AdmitMember{TokenID{1}, member(3, "c")}
+	try("", CreateToken{Token{ID: TokenID{1}, Uses: 2}})
 	first := l.rewrapOf(1, 0, true, "x")
 	try("", AddDataKey{DataKey{1, []byte("secret")}})
 	try("conflict", first) // it would replace the data key

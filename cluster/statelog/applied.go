@@ -10,9 +10,9 @@ import (
 	"dfs/net/fault"
 )
 
-// Applied tells up to which index the log is applied here, including entries without proposals, which the machine does
-// not see. It is safe for concurrent use.
-type Applied struct {
+// AppliedIndex tells up to which index the log is applied here, including entries without proposals, which the machine
+// does not see. It is safe for concurrent use.
+type AppliedIndex struct {
 	mu   sync.Mutex
 	at   uint64
 	next clock.Signal // signals that index has grown
@@ -27,13 +27,13 @@ type Applied struct {
 func NewApplied(
 	at uint64, quorum func(context.Context) (uint64, error), advice func() string,
 	stretch func(time.Duration) time.Duration,
-) *Applied {
-	return &Applied{at: at, Quorum: quorum, advice: advice, Stretch: stretch}
+) *AppliedIndex {
+	return &AppliedIndex{at: at, Quorum: quorum, advice: advice, Stretch: stretch}
 }
 
 // CatchUp returns when this replica includes everything that was committed before the call. It returns fault.CutOff
 // without a majority.
-func (r *Applied) CatchUp(ctx context.Context) error {
+func (r *AppliedIndex) CatchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Stretch(10*time.Second))
 	defer cancel()
 	index, err := r.Quorum(ctx)
@@ -49,7 +49,7 @@ func (r *Applied) CatchUp(ctx context.Context) error {
 }
 
 // Grow records that the log is applied up to at.
-func (r *Applied) Grow(at uint64) {
+func (r *AppliedIndex) Grow(at uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if at > r.at {
@@ -59,14 +59,14 @@ func (r *Applied) Grow(at uint64) {
 }
 
 // Index returns the newest applied index.
-func (r *Applied) Index() uint64 {
+func (r *AppliedIndex) Index() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.at
 }
 
 // Wait returns when index is applied here, or fault.Timeout.
-func (r *Applied) Wait(ctx context.Context, index uint64) error {
+func (r *AppliedIndex) Wait(ctx context.Context, index uint64) error {
 	for {
 		r.mu.Lock()
 		at := r.at

@@ -48,9 +48,9 @@ const EntryFull = 5 * time.Millisecond
 type Client struct {
 	Group    *raft.Group
 	Machine  *state.Machine
-	Releases *Releases
-	Applied  *Applied // index up to which the log is applied here
-	CutOff   *CutOff
+	Releases *ReleaseTracker
+	Applied  *AppliedIndex // index up to which the log is applied here
+	CutOff   *CutOffGuard
 	Session  *Session
 	Cramped  atomic.Bool // the voters' disks are nearly full, so ops that need space are refused
 

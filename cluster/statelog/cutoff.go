@@ -8,10 +8,10 @@ import (
 	"dfs/net/fault"
 )
 
-// CutOff refuses changes while this peer is cut off, if the peer is configured that way. It refuses new changes at
+// CutOffGuard refuses changes while this peer is cut off, if the peer is configured that way. It refuses new changes at
 // once, and ends waiting ones when Look finds the peer cut off. A peer whose log has ended is cut off for good. It is
 // safe for concurrent use.
-type CutOff struct {
+type CutOffGuard struct {
 	is     func() bool // the peer is cut off now
 	closed atomic.Bool // the log has ended
 
@@ -22,14 +22,14 @@ type CutOff struct {
 }
 
 // NewCutOff returns a CutOff that asks the given function whether the peer is cut off now.
-func NewCutOff(is func() bool) *CutOff {
-	c := &CutOff{is: is, why: fault.CutOff}
+func NewCutOff(is func() bool) *CutOffGuard {
+	c := &CutOffGuard{is: is, why: fault.CutOff}
 	c.ctx, c.release = context.WithCancelCause(context.Background())
 	return c
 }
 
 // Err returns the reason why changes are refused now, or nil.
-func (c *CutOff) Err() error {
+func (c *CutOffGuard) Err() error {
 	if c.closed.Load() {
 		return errClosed
 	}
@@ -42,7 +42,7 @@ func (c *CutOff) Err() error {
 }
 
 // Look ends waiting changes if the peer is cut off. They and later ones fail with why.
-func (c *CutOff) Look(why error) {
+func (c *CutOffGuard) Look(why error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.why = why
@@ -54,7 +54,7 @@ func (c *CutOff) Look(why error) {
 var errClosed = fault.New("log", fault.Closed, "")
 
 // Close ends all waits, and refuses later ones, with fault.Closed. Call it when the log has ended.
-func (c *CutOff) Close() {
+func (c *CutOffGuard) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed.Store(true)
@@ -63,7 +63,7 @@ func (c *CutOff) Close() {
 
 // Within returns a context that ends when the peer is cut off, and a function that releases it. It fails if the peer is
 // already cut off.
-func (c *CutOff) Within(ctx context.Context) (context.Context, func(), error) {
+func (c *CutOffGuard) Within(ctx context.Context) (context.Context, func(), error) {
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}

@@ -9,15 +9,15 @@ import (
 	"dfs/net/fault"
 )
 
-// Releases holds the set of released indexes, and lets callers wait for one.
-type Releases struct {
+// ReleaseTracker holds the set of released indexes, and lets callers wait for one.
+type ReleaseTracker struct {
 	mu   sync.Mutex
-	seen lease.Seen
+	seen lease.IndexSet
 	next clock.Signal // signals that more indexes are released
 }
 
 // Open replaces the set, and wakes the callers that wait.
-func (g *Releases) Open(seen lease.Seen) {
+func (g *ReleaseTracker) Open(seen lease.IndexSet) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.seen = seen
@@ -25,31 +25,31 @@ func (g *Releases) Open(seen lease.Seen) {
 }
 
 // Has reports whether index is released.
-func (g *Releases) Has(index uint64) bool {
+func (g *ReleaseTracker) Has(index uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.seen.Has(index)
 }
 
 // Prefix returns the index up to which all are released.
-func (g *Releases) Prefix() uint64 {
+func (g *ReleaseTracker) Prefix() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.seen.Prefix
 }
 
 // Wait returns when index is released, or fault.Timeout.
-func (g *Releases) Wait(ctx context.Context, index uint64) error {
-	return g.wait(ctx, func(s lease.Seen) bool { return s.Has(index) })
+func (g *ReleaseTracker) Wait(ctx context.Context, index uint64) error {
+	return g.wait(ctx, func(s lease.IndexSet) bool { return s.Has(index) })
 }
 
 // WaitUpTo is Wait for index and all earlier ones. Only then does no mount read an older state, because entries about
 // different objects are released in any order.
-func (g *Releases) WaitUpTo(ctx context.Context, index uint64) error {
-	return g.wait(ctx, func(s lease.Seen) bool { return s.Prefix >= index })
+func (g *ReleaseTracker) WaitUpTo(ctx context.Context, index uint64) error {
+	return g.wait(ctx, func(s lease.IndexSet) bool { return s.Prefix >= index })
 }
 
-func (g *Releases) wait(ctx context.Context, enough func(lease.Seen) bool) error {
+func (g *ReleaseTracker) wait(ctx context.Context, enough func(lease.IndexSet) bool) error {
 	for {
 		g.mu.Lock()
 		has := enough(g.seen)

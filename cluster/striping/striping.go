@@ -51,25 +51,27 @@ func Shape(w placement.Layout) placement.Layout {
 	return w
 }
 
-// Load is the data of one stripe.
-type Load[P any] struct {
+// PendingStripe is the data of one stripe.
+type PendingStripe[P any] struct {
 	Layout placement.Layout // its Shape
 	Pieces []P
 	Blocks uint32
 }
 
 // Collector collects pieces for stripes, by the shape of their layouts. The zero value is empty.
-type Collector[P any] struct{ loads map[placement.Layout]*Load[P] }
+type Collector[P any] struct {
+	loads map[placement.Layout]*PendingStripe[P]
+}
 
 // Put adds pieces that name the same blocks. If they do not fit into the stripe that is being filled, it returns that
 // one, which is full, and begins another.
-func (p *Collector[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full Load[P], any bool) {
+func (p *Collector[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full PendingStripe[P], any bool) {
 	w = Shape(w)
 	l := p.loads[w]
 	if l == nil {
-		l = &Load[P]{Layout: w}
+		l = &PendingStripe[P]{Layout: w}
 		if p.loads == nil {
-			p.loads = map[placement.Layout]*Load[P]{}
+			p.loads = map[placement.Layout]*PendingStripe[P]{}
 		}
 		p.loads[w] = l
 	}
@@ -78,7 +80,7 @@ func (p *Collector[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full
 		(len(l.Pieces)+len(pieces) > MaxPieces || uint64(l.Blocks)+uint64(blocks) > uint64(Room(w))) {
 		full = *l
 		any = true
-		*l = Load[P]{Layout: w}
+		*l = PendingStripe[P]{Layout: w}
 	}
 
 	l.Pieces = append(l.Pieces, pieces...)
@@ -93,7 +95,7 @@ func Room(w placement.Layout) uint32 {
 
 // Rest returns the stripes that are not full and still worth their cost. If somebody waits for them, small ones are,
 // too.
-func (p *Collector[P]) Rest(awaited bool) (list []Load[P]) {
+func (p *Collector[P]) Rest(awaited bool) (list []PendingStripe[P]) {
 	for w, l := range p.loads {
 		if len(l.Pieces) == 0 || (!awaited && int64(l.Blocks)*blockstore.Size < least) {
 			continue

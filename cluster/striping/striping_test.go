@@ -52,7 +52,7 @@ func TestCollector(t *testing.T) {
 		fourAndTwo, {Data: 4, Parity: 2, CommitClose: true}, {Data: 2, Parity: 1}, {Data: 30, Parity: 2},
 	}
 	var p Collector[int]
-	var loads []Load[int]
+	var loads []PendingStripe[int]
 	sizes, shapes := map[int]uint32{}, map[int]placement.Layout{}
 	for i := range 20_000 {
 		w := layouts[rng.IntN(len(layouts))]

@@ -19,23 +19,23 @@ type Sleeper interface {
 	Wake()
 }
 
-// All tells several sleepers. They prepare at the same time, because the machine waits only briefly.
-type All []Sleeper
+// MultiSleeper tells several sleepers. They prepare at the same time, because the machine waits only briefly.
+type MultiSleeper []Sleeper
 
-var _ Sleeper = All(nil)
+var _ Sleeper = MultiSleeper(nil)
 
 // Sleep implements Sleeper.
-func (all All) Sleep(ctx context.Context) {
+func (m MultiSleeper) Sleep(ctx context.Context) {
 	var preparing sync.WaitGroup
-	for _, s := range all {
+	for _, s := range m {
 		preparing.Go(func() { s.Sleep(ctx) })
 	}
 	preparing.Wait()
 }
 
 // Wake implements Sleeper.
-func (all All) Wake() {
-	for _, s := range all {
+func (m MultiSleeper) Wake() {
+	for _, s := range m {
 		s.Wake()
 	}
 }

@@ -27,7 +27,8 @@ func TestMembersThatStoreNothing(t *testing.T) {
 		{"no admin stores", "nnnu", []byte{2, 1, 3}, []byte{2}, 1, 0},
 		{"the last storing admin becomes a user", "unn", []byte{1}, []byte{2}, 1, 0},
 	} {
-		st := raft.Status{Self: pid(c.votes[0]), Voters: pids(c.votes...), Match: map[cluster.PeerID]raft.MemberLog{}}
+		st := raft.Status{Self: pid(c.votes[0]), Voters: pids(c.votes...),
+			Match: map[cluster.PeerID]raft.ReplicaProgress{}}
 		var peers []cluster.Peer
 		var absent []cluster.PeerID
 		for i, kind := range c.members {
@@ -41,7 +42,7 @@ func TestMembersThatStoreNothing(t *testing.T) {
 				absent = append(absent, p.ID)
 			}
 			peers = append(peers, p)
-			st.Match[p.ID] = raft.MemberLog{Recent: p.Seen == cluster.Alive}
+			st.Match[p.ID] = raft.ReplicaProgress{Recent: p.Seen == cluster.Alive}
 		}
 		if voters, _ := plan(peers, st, absent, nil); !Same(voters, pids(c.want...)) {
 			t.Errorf("%s: %v vote", c.name, voters)

@@ -14,7 +14,7 @@ import (
 
 // officeOf returns the leader of the members that homeOf describes.
 func officeOf(members string, votes ...byte) *leader {
-	l := &leader{Situation: homeOf(members, votes...)}
+	l := &leader{LeaderView: homeOf(members, votes...)}
 	l.Grace = Grace
 	return l
 }
@@ -103,7 +103,7 @@ func TestSpreadingTakesNoVoteFromAServer(t *testing.T) {
 		for range 30 {
 			l.Now = l.Now.Add(time.Minute)
 			l.Log.Self = l.Log.Voters[rng.IntN(count)]
-			next, _ := l.Look(l.Situation)
+			next, _ := l.Look(l.LeaderView)
 			if Same(next, l.Log.Voters) {
 				continue
 			}

@@ -5,7 +5,7 @@
 // keeps its vote unless it leaves, is away for long, or another member would spread the voters better.
 //
 // With --vote, users say which members count. Among these, --vote yes matters more than the spread. The only vote
-// follows the members' ranks, and moves to a spare while its holder is stopped or asleep (Situation.Heir).
+// follows the members' ranks, and moves to a spare while its holder is stopped or asleep (LeaderView.Heir).
 package voters
 
 import (
@@ -82,7 +82,7 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 	switch away := len(without(voters, able...)); {
 	case len(voters) == 2 || (len(voters) > 0 && 2*away >= len(voters)):
 		voters = slices.Clone(st.Voters)
-	case len(voters) > 1 && Same(voters, st.Voters): // the only vote has its own rules, see Situation.Heir
+	case len(voters) > 1 && Same(voters, st.Voters): // the only vote has its own rules, see LeaderView.Heir
 		if next, ok := promote(peers, voters, able, st.Self); ok {
 			voters = next
 		} else if away == 0 {

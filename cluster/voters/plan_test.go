@@ -97,11 +97,11 @@ func TestChoiceOfVoters(t *testing.T) {
 			self: 1, want: []byte{2}},
 	} {
 		st := raft.Status{Self: pid(c.self), Voters: pids(c.votes...), Commit: 5000,
-			Match: map[cluster.PeerID]raft.MemberLog{}}
+			Match: map[cluster.PeerID]raft.ReplicaProgress{}}
 		var peers []cluster.Peer
 		for _, n := range c.members {
 			p := cluster.Peer{Member: cluster.Member{ID: pid(n), Joined: uint64(n)}}
-			m := raft.MemberLog{Match: 5000, Recent: true}
+			m := raft.ReplicaProgress{Match: 5000, Recent: true}
 			if slices.Contains(c.lags, n) {
 				m.Match = 5000 - LagMax - 1
 			}
@@ -134,7 +134,7 @@ func TestChoiceOfVoters(t *testing.T) {
 // removes a leader that stays.
 func TestPlansAreSound(t *testing.T) {
 	for bits := range 1 << 15 {
-		st := raft.Status{Self: pid(1), Commit: 5000, Match: map[cluster.PeerID]raft.MemberLog{}}
+		st := raft.Status{Self: pid(1), Commit: 5000, Match: map[cluster.PeerID]raft.ReplicaProgress{}}
 		var peers []cluster.Peer
 		for i := range 5 {
 			state := bits >> (3 * i) & 7
@@ -150,7 +150,7 @@ func TestPlansAreSound(t *testing.T) {
 			case 2:
 				p.Seen = cluster.Dead
 			}
-			st.Match[p.ID] = raft.MemberLog{Match: 5000, Recent: p.Seen == cluster.Alive}
+			st.Match[p.ID] = raft.ReplicaProgress{Match: 5000, Recent: p.Seen == cluster.Alive}
 			peers = append(peers, p)
 		}
 		if n := len(st.Voters); n == 0 || n == 2 || st.Voters[0] != st.Self {

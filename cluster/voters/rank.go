@@ -6,13 +6,13 @@ import (
 	"dfs/net/cluster"
 )
 
-// rank orders members by their claim to the only vote. Less is better.
-type rank int
+// voteRank orders members by their claim to the only vote. Less is better.
+type voteRank int
 
 const (
-	wanted  rank = iota // --vote yes, and it stores at once
-	server              // --vote auto, and it stores at once
-	witness             // any other --vote yes. The ranks up to this one count for the number of voters
+	wanted  voteRank = iota // --vote yes, and it stores at once
+	server                  // --vote auto, and it stores at once
+	witness                 // any other --vote yes. The ranks up to this one count for the number of voters
 	spare
 	emptySpare // it stores nothing, or later. The ranks up to this one take the vote of a holder that leaves
 	unwilling  // --vote no, and it stores at once
@@ -22,7 +22,7 @@ const (
 	never
 )
 
-func rankOf(m *cluster.Member) rank {
+func rankOf(m *cluster.Member) voteRank {
 	switch stores := StoresAtOnce(m); {
 	case !m.MayVote():
 		return never
@@ -50,7 +50,7 @@ func rankOf(m *cluster.Member) rank {
 func StoresAtOnce(m *cluster.Member) bool { return !m.NoStore && m.CopyLater == 0 }
 
 // ranked returns the peers with the ranks from best to worst.
-func ranked(peers []cluster.Peer, best, worst rank) (those []cluster.Peer) {
+func ranked(peers []cluster.Peer, best, worst voteRank) (those []cluster.Peer) {
 	for i := range peers {
 		if r := rankOf(&peers[i].Member); best <= r && r <= worst {
 			those = append(those, peers[i])

@@ -12,9 +12,9 @@ import (
 
 // homeOf returns members m1, m2, ... with the --vote auto, yes, spare or no. w is a witness, l a laptop, and u a spare
 // that is no admin. Capitals are silent. The first voter leads.
-func homeOf(members string, votes ...byte) Situation {
-	s := Situation{Well: func(*cluster.Peer) bool { return true }, Log: raft.Status{Self: pid(votes[0]),
-		Voters: pids(votes...), Commit: 10, Match: map[cluster.PeerID]raft.MemberLog{}}}
+func homeOf(members string, votes ...byte) LeaderView {
+	s := LeaderView{Well: func(*cluster.Peer) bool { return true }, Log: raft.Status{Self: pid(votes[0]),
+		Voters: pids(votes...), Commit: 10, Match: map[cluster.PeerID]raft.ReplicaProgress{}}}
 	for i, letter := range members {
 		kind := unicode.ToLower(letter)
 		p := cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1)), Name: "m" + string(rune('1'+i)),
@@ -28,7 +28,7 @@ func homeOf(members string, votes ...byte) Situation {
 			p.Seen = cluster.Dead
 		}
 		s.Peers = append(s.Peers, p)
-		s.Log.Match[p.ID] = raft.MemberLog{Match: 10, Recent: kind == letter}
+		s.Log.Match[p.ID] = raft.ReplicaProgress{Match: 10, Recent: kind == letter}
 	}
 	return s
 }
@@ -59,7 +59,7 @@ func TestVoteSettings(t *testing.T) {
 		s := homeOf(c.members, c.votes...)
 		s.Away = pids(c.away...)
 		s.Left = c.left
-		voters, learners := new(Watch).Look(s)
+		voters, learners := new(Planner).Look(s)
 		if !Same(voters, pids(c.want...)) || len(voters)+len(learners) != len(s.Peers) {
 			t.Errorf("%s: %v vote, and %v learn", c.name, voters, learners)
 		}

@@ -6,18 +6,18 @@ import (
 	"dfs/net/cluster"
 )
 
-// crowding measures how badly voters are spread. Less is better, and the earlier numbers matter more:
+// crowdingScore measures how badly voters are spread. Less is better, and the earlier numbers matter more:
 //
 //   - the voters without --vote yes, which may all go off in the same evening;
 //   - how many more votes the largest machine has than the cluster can lose;
 //   - the pairs of voters that share a zone;
 //   - the pairs of voters that share a machine.
-type crowding [4]int
+type crowdingScore [4]int
 
-func (c crowding) less(o crowding) bool { return slices.Compare(c[:], o[:]) < 0 }
+func (c crowdingScore) less(o crowdingScore) bool { return slices.Compare(c[:], o[:]) < 0 }
 
 // crowdingOf measures voters. A peer that names no machine is alone on its own.
-func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowding) {
+func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowdingScore) {
 	zones := map[string]int{}
 	hosts := map[string]int{}
 	largest := 1
@@ -45,7 +45,7 @@ func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowding) {
 // the voters for one of them.
 func best(peers []cluster.Peer, choices []cluster.PeerID, with func(cluster.PeerID) []cluster.PeerID) int {
 	at := -1
-	least := crowding{}
+	least := crowdingScore{}
 	for i, id := range choices {
 		if c := crowdingOf(peers, with(id)); at < 0 || c.less(least) {
 			at = i

@@ -15,15 +15,15 @@ import (
 
 // leader plays a leader that carries out each plan at once. Members are numbered from 1.
 type leader struct {
-	Watch
-	Situation
+	Planner
+	LeaderView
 	changes int
 }
 
 // newLeader takes the members in the order of joining, each as ZONE or ZONE/HOST.
 func newLeader(members string, self byte, votes ...byte) *leader {
-	l := &leader{Situation: Situation{Grace: Grace, Well: func(p *cluster.Peer) bool { return p.Trouble == "" },
-		Log: raft.Status{Self: pid(self), Voters: pids(votes...), Match: map[cluster.PeerID]raft.MemberLog{}}}}
+	l := &leader{LeaderView: LeaderView{Grace: Grace, Well: func(p *cluster.Peer) bool { return p.Trouble == "" },
+		Log: raft.Status{Self: pid(self), Voters: pids(votes...), Match: map[cluster.PeerID]raft.ReplicaProgress{}}}}
 	for i, place := range strings.Fields(members) {
 		zone, host, _ := strings.Cut(place, "/")
 		l.Peers = append(l.Peers, cluster.Peer{
@@ -35,14 +35,14 @@ func newLeader(members string, self byte, votes ...byte) *leader {
 
 func (l *leader) see(n byte, as cluster.State) {
 	l.Peers[n-1].Seen = as
-	l.Log.Match[pid(n)] = raft.MemberLog{Recent: as == cluster.Alive}
+	l.Log.Match[pid(n)] = raft.ReplicaProgress{Recent: as == cluster.Alive}
 }
 
 // pass lets time pass, in ten looks.
 func (l *leader) pass(d time.Duration) {
 	for range 10 {
 		l.Now = l.Now.Add(d / 10)
-		if voters, _ := l.Look(l.Situation); !Same(voters, l.Log.Voters) {
+		if voters, _ := l.Look(l.LeaderView); !Same(voters, l.Log.Voters) {
 			l.Log.Voters = voters
 			l.changes++
 		}
@@ -142,7 +142,7 @@ func TestSpreadingComesToRest(t *testing.T) {
 		for step := range 30 {
 			l.Now = l.Now.Add(time.Minute)
 			l.Log.Self = l.Log.Voters[rng.IntN(count)]
-			next, _ := l.Look(l.Situation)
+			next, _ := l.Look(l.LeaderView)
 			if moved := len(without(next, l.Log.Voters...)); len(next) != count || moved > 1 ||
 				(moved > 0 && step > 5) ||
 				!slices.Contains(next, l.Log.Self) {

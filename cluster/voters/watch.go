@@ -19,15 +19,15 @@ const (
 	trustedAfter = time.Hour
 )
 
-// Watch is a leader's memory of who has been away, and who has been well. The zero value is ready to use.
-type Watch struct {
+// Planner is a leader's memory of who has been away, and who has been well. The zero value is ready to use.
+type Planner struct {
 	began      time.Time
 	away, well map[cluster.PeerID]time.Time // since when
 	unreliable map[cluster.PeerID]bool      // voters that were away for long
 }
 
-// Situation is what the leader knows at one moment.
-type Situation struct {
+// LeaderView is what the leader knows at one moment.
+type LeaderView struct {
 	Now   time.Time
 	Began time.Time // since when the leader has heard the others without a break; a new value restarts all counts
 	Grace time.Duration
@@ -42,11 +42,11 @@ type Situation struct {
 }
 
 // Look returns who should vote and who should learn. Without voters, no change is possible yet.
-func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
-	if !s.Began.Equal(w.began) {
-		w.began = s.Began
-		w.away = nil
-		w.well = nil
+func (planner *Planner) Look(s LeaderView) (voters, learners []cluster.PeerID) {
+	if !s.Began.Equal(planner.began) {
+		planner.began = s.Began
+		planner.away = nil
+		planner.well = nil
 	}
 
 	away := map[cluster.PeerID]time.Time{}
@@ -65,25 +65,25 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 	for i := range s.Peers {
 		p := &s.Peers[i]
 		needs := steadyAfter
-		unreliable[p.ID] = w.unreliable[p.ID]
+		unreliable[p.ID] = planner.unreliable[p.ID]
 		if unreliable[p.ID] {
 			needs = trustedAfter
 		}
 		switch {
 		case p.Stalled || (p.Seen == cluster.Dead && !s.Log.Match[p.ID].Recent):
-			if slices.Contains(s.Log.Voters, p.ID) && lasted(w.away, away, p.ID) >= s.Grace {
+			if slices.Contains(s.Log.Voters, p.ID) && lasted(planner.away, away, p.ID) >= s.Grace {
 				absent = append(absent, p.ID)
 				unreliable[p.ID] = true
 			}
-		case s.Well(p) && lasted(w.well, well, p.ID) >= needs:
+		case s.Well(p) && lasted(planner.well, well, p.ID) >= needs:
 			steady = append(steady, p.ID)
 			unreliable[p.ID] = false
 		}
 	}
 
-	w.away = away
-	w.well = well
-	w.unreliable = unreliable
+	planner.away = away
+	planner.well = well
+	planner.unreliable = unreliable
 
 	if s.followsRanks() {
 		return s.planSole()

@@ -125,7 +125,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		Echo:          companion(echoName),
 		Inotify:       cfg.Inotify,
 		Existing:      cfg.Existing,
-		Grace:         absence.Grace{Vanished: cfg.RepairAfter, Planned: cfg.StoppedFor},
+		Grace:         absence.GraceTimes{Vanished: cfg.RepairAfter, Planned: cfg.StoppedFor},
 		RepairRate:    cfg.RepairRate,
 		BalanceAfter:  cfg.BalanceIn,
 		UpkeepHours:   cfg.UpkeepHours,

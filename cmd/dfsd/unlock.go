@@ -30,7 +30,7 @@ var cost = keylock.Usual // a variable for tests
 
 // secret opens the locked identity of a peer.
 type secret struct {
-	way  keylock.Way // "": there is none
+	way  keylock.UnlockMethod // "": there is none
 	text []byte
 	from string // for messages
 }

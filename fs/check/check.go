@@ -46,7 +46,7 @@ func Storing(v *cluster.View) (n int) {
 }
 
 // UnverifiedDisk names a member with a disk that may have changed, and that no scrub has read since, or returns "".
-func UnverifiedDisk(members cluster.View, hints map[cluster.PeerID]roster.Hints) string {
+func UnverifiedDisk(members cluster.View, hints map[cluster.PeerID]roster.PeerHints) string {
 	for _, p := range members.Peers {
 		if h := hints[p.ID]; p.Seen != cluster.Dead && h.Unverified {
 			return h.ScrubLeft.Describe(p.Name)

@@ -75,7 +75,7 @@ type durability struct {
 	v       *meta.Image
 	members cluster.View
 	judge   *placement.SafetyJudge
-	hints   map[cluster.PeerID]roster.Hints
+	hints   map[cluster.PeerID]roster.PeerHints
 	known   verified
 	mounts  Mounts
 	hurried []cluster.PeerID

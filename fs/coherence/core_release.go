@@ -92,7 +92,7 @@ func (m *Core) remove(o *op) {
 }
 
 // Release sets the indexes known to be released.
-func (m *Core) Release(seen lease.Seen) {
+func (m *Core) Release(seen lease.IndexSet) {
 	m.released = seen
 	if seen.Prefix >= m.barrier {
 		m.barrier = 0
@@ -105,7 +105,7 @@ func (m *Core) Release(seen lease.Seen) {
 }
 
 // Acked returns the changes that the kernel has acknowledged.
-func (m *Core) Acked() lease.Seen { return m.acked }
+func (m *Core) Acked() lease.IndexSet { return m.acked }
 
 // Applied returns the index of the last applied change.
 func (m *Core) Applied() uint64 { return m.applied }
@@ -119,7 +119,7 @@ func (m *Core) Floor() uint64 {
 }
 
 // addSeen returns s with index.
-func addSeen(s lease.Seen, index uint64) lease.Seen {
+func addSeen(s lease.IndexSet, index uint64) lease.IndexSet {
 	if s.Has(index) {
 		return s
 	}

@@ -86,7 +86,7 @@ type bench struct {
 	start   time.Time
 	away    atomic.Int64 // total time for which this process was stopped, or its machine suspended
 	rejoins int
-	acked   []lease.Seen
+	acked   []lease.IndexSet
 	stop    func()
 }
 
@@ -103,7 +103,7 @@ func drive(t *testing.T, o Options, epoch bool, test func(*bench)) {
 		}
 		o.Now = b.now
 		o.Rejoin = func() { b.rejoins++ }
-		o.Acked = func(s lease.Seen) { b.acked = append(b.acked, s) }
+		o.Acked = func(s lease.IndexSet) { b.acked = append(b.acked, s) }
 		b.Driver = NewDriver(4, o)
 		b.Released(lease.NewSeen(4, nil))
 		b.Attach(b.k, epoch, nil)

@@ -22,7 +22,7 @@ type both struct {
 	d *coherence.Driver
 }
 
-func (b both) Applied(e state.Applied) {
+func (b both) Applied(e state.AppliedEntry) {
 	b.follow.Applied(e)
 	cs := []meta.Change{{Index: e.Index}}
 	for _, c := range e.Changes {
@@ -51,7 +51,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	release := func() { driver.Released(lease.NewSeen(newest(), nil)) }
 	driver = coherence.NewDriver(newest(), coherence.Options{
 		Session: l.Session(), Views: local.At, Now: func() time.Duration { return time.Hour },
-		Acked: func(lease.Seen) {}, Rejoin: func() {}, Hurry: func() { waits++; release() },
+		Acked: func(lease.IndexSet) {}, Rejoin: func() {}, Hurry: func() { waits++; release() },
 	})
 	driver.Leased(2 * time.Hour)
 	m := delegate.New(l, driver, delegate.Options{Session: l.Session()})

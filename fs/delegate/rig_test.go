@@ -200,7 +200,7 @@ func (leased) Lease() uint64                     { return 0 }
 // follow passes on the changes of the log to a mount.
 type follow struct{ m *delegate.Manager }
 
-func (f follow) Applied(e state.Applied) {
+func (f follow) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
 			f.m.Applied(*ch)

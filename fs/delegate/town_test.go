@@ -178,7 +178,7 @@ func (l *townLog) reach(ctx context.Context) error {
 // tell passes the entries of the log to a mount.
 type tell struct{ p *resident }
 
-func (f tell) Applied(e state.Applied) {
+func (f tell) Applied(e state.AppliedEntry) {
 	both{follow{f.p.m}, f.p.driver}.Applied(e)
 }
 func (tell) Reset(uint64) {}
@@ -198,7 +198,7 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 		p.log = &townLog{&log{Local: l}, p}
 		p.driver = coherence.NewDriver(w.index(), coherence.Options{
 			Session: l.Session(), Views: l.At, Now: w.now, WhenCutOff: coherence.Wait,
-			Acked:  func(lease.Seen) {},
+			Acked:  func(lease.IndexSet) {},
 			Rejoin: func() {},
 		})
 		j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: on("this")})

@@ -7,7 +7,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// Demand counts the work of programs, for job.Courtesy: the requests to this peer's mount, and the changes that all
+// Demand counts the work of programs, for job.Yielder: the requests to this peer's mount, and the changes that all
 // mounts make. It does not see the reads of other mounts.
 type Demand struct {
 	Mount *Mount
@@ -18,7 +18,7 @@ type Demand struct {
 var _ state.Subscriber = (*Demand)(nil)
 
 // Applied implements state.Subscriber.
-func (d *Demand) Applied(e state.Applied) {
+func (d *Demand) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		// Background work changes neither names nor bytes.
 		if what, ok := c.What.(*meta.Change); ok && len(what.Names)+len(what.Data) > 0 {

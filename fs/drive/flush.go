@@ -172,7 +172,7 @@ func (f *Flushes) Serve(ctx context.Context, from cluster.PeerID, _ wire.Kind, b
 		return nil, err
 	}
 	if m.Hold != 0 {
-		if err := (roster.Roles{Roster: f.Roster}).Admin(from); err != nil {
+		if err := (roster.RoleChecker{Roster: f.Roster}).Admin(from); err != nil {
 			return nil, err
 		}
 	}

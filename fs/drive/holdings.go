@@ -17,9 +17,9 @@ type Holdings struct {
 	Roster *roster.Roster
 }
 
-var _ member.Holdings = (*Holdings)(nil)
+var _ member.DataLocator = (*Holdings)(nil)
 
-// Without implements member.Holdings.
+// Without implements member.DataLocator.
 func (h *Holdings) Without(id cluster.PeerID) (all, there member.RemovalEffect, err error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {
@@ -29,8 +29,8 @@ func (h *Holdings) Without(id cluster.PeerID) (all, there member.RemovalEffect, 
 
 	without := func(stay []cluster.PeerID) (member.RemovalEffect, error) {
 		e, err := v.Without([]cluster.PeerID{id}, stay)
-		return member.RemovalEffect{Held: member.Amount(e.Held), Only: member.Amount(e.Only),
-			Less: member.Amount(e.Less), TooFew: e.TooFew}, err
+		return member.RemovalEffect{Held: member.DataAmount(e.Held), Only: member.DataAmount(e.Only),
+			Less: member.DataAmount(e.Less), TooFew: e.TooFew}, err
 	}
 
 	members := h.Roster.View()
@@ -41,23 +41,23 @@ func (h *Holdings) Without(id cluster.PeerID) (all, there member.RemovalEffect, 
 	return all, there, err
 }
 
-// LostWithout implements member.Holdings.
-func (h *Holdings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.Amount, []string, error) {
+// LostWithout implements member.DataLocator.
+func (h *Holdings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.DataAmount, []string, error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {
-		return member.Amount{}, nil, err
+		return member.DataAmount{}, nil, err
 	}
 	defer v.Close()
 
 	e, err := v.Without(gone, stay)
 	if err != nil || e.Only.Extents == 0 {
-		return member.Amount{}, nil, err
+		return member.DataAmount{}, nil, err
 	}
 	paths, err := filesWithoutReplica(v, stay, limit)
-	return member.Amount(e.Only), paths, err
+	return member.DataAmount(e.Only), paths, err
 }
 
-// FarOffer implements member.Holdings.
+// FarOffer implements member.DataLocator.
 func (h *Holdings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {
@@ -75,7 +75,7 @@ func (h *Holdings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
 	return &member.FarOffer{Time: s.Taken(), Snapshot: s.PublicName(), Gaps: !whole}, nil
 }
 
-// FilesLostWith implements member.Holdings.
+// FilesLostWith implements member.DataLocator.
 func (h *Holdings) FilesLostWith(id cluster.PeerID, limit int) (paths []string, err error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {

@@ -15,28 +15,28 @@ const (
 	attendWithin = 2 * time.Second // a resting peer that cannot catch up in this time counts as without a lease
 )
 
-// Rests implements raft.Rests.
+// Rests implements raft.IdlePolicy.
 type Rests struct {
 	Levels level.Source
 	After  time.Duration            // see coherence.Options.RestAfter
 	May    func() (may, eager bool) // see Standby
 }
 
-var _ raft.Rests = Rests{}
+var _ raft.IdlePolicy = Rests{}
 
-// Batches implements raft.Rests.
+// Batches implements raft.IdlePolicy.
 func (r Rests) Batches() bool { return r.Levels.Level() >= level.Safety }
 
-// Urgent implements raft.Rests. Only changes of files can wait: members, roles, keys and tasks concern every peer.
+// Urgent implements raft.IdlePolicy. Only changes of files can wait: members, roles, keys and tasks concern every peer.
 func (Rests) Urgent(body []byte) bool { return len(body) == 0 || body[0] != state.TagMeta }
 
-// Unmounted implements raft.Rests.
+// Unmounted implements raft.IdlePolicy.
 func (r Rests) Unmounted() time.Duration { return r.After }
 
-// Standby implements raft.Rests.
+// Standby implements raft.IdlePolicy.
 func (r Rests) Standby() (may, eager bool) { return r.May() }
 
-// StandbyAfter implements raft.Rests. A standby's beginning and end cost some messages, so a peer that is polled
+// StandbyAfter implements raft.IdlePolicy. A standby's beginning and end cost some messages, so a peer that is polled
 // several times a minute does without.
 func (Rests) StandbyAfter() time.Duration { return 20 * time.Second }
 

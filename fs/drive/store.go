@@ -162,7 +162,7 @@ func (s *Store) apply(ctx context.Context, onlySession uint64, op meta.Op,
 			continue
 		}
 
-		if on, ok := errors.AsType[*raft.UnknownOutcome](err); ok {
+		if on, ok := errors.AsType[*raft.UnknownOutcomeError](err); ok {
 			return res, s.unknownOutcome(statelog.Because(ctx, err), on, skips)
 		}
 		if !errors.Is(err, fault.Ended) {
@@ -193,7 +193,7 @@ const nobodyKnows = "this peer was away for so long that nobody knows whether it
 // conclusion fails if this peer has installed a snapshot meanwhile, because the snapshot may contain the op. The
 // outcome then stays unknown. snapshotsBefore is the number of snapshots that were installed before the op was
 // proposed.
-func (s *Store) unknownOutcome(why error, on *raft.UnknownOutcome, snapshotsBefore uint64) error {
+func (s *Store) unknownOutcome(why error, on *raft.UnknownOutcomeError, snapshotsBefore uint64) error {
 	return &meta.UnknownOutcome{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
 		ctx, end, err := s.CutOff.Within(ctx)
 		if err != nil {

@@ -37,7 +37,9 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 		Session: &statelog.Session{}}}
 	var raw []byte
 	var end error
-	on := &raft.UnknownOutcome{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) { return raw, end }}
+	on := &raft.UnknownOutcomeError{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) {
+		return raw, end
+	}}
 	_, err := s.apply(t.Context(), 0, meta.Commit{Append: true},
 		func(context.Context, []byte) ([]byte, error) { return nil, on })
 	var u *meta.UnknownOutcome

@@ -31,7 +31,7 @@ type Subscriber struct {
 var _ state.PrepareSubscriber = (*Subscriber)(nil)
 
 // Applied implements state.Subscriber.
-func (f *Subscriber) Applied(e state.Applied) {
+func (f *Subscriber) Applied(e state.AppliedEntry) {
 	f.Prepared(e)
 	f.Store.Forecast.Applied(e)
 
@@ -42,7 +42,7 @@ func (f *Subscriber) Applied(e state.Applied) {
 			if f.Mounted.Delegations != nil {
 				f.Mounted.Delegations.Applied(*what)
 			}
-		case *state.Facts:
+		case *state.FactChanges:
 			if session := f.Store.Session.ID.Load(); f.Mounted.FS != nil && slices.Contains(what.Ended, session) {
 				// Other mounts may have the locks now. This mount must know that before it can get a lease again.
 				f.Mounted.FS.Locks().SessionEnded(session)
@@ -60,7 +60,7 @@ func (f *Subscriber) Applied(e state.Applied) {
 }
 
 // Prepared implements state.PrepareSubscriber.
-func (f *Subscriber) Prepared(e state.Applied) {
+func (f *Subscriber) Prepared(e state.AppliedEntry) {
 	f.entry = f.entry[:0]
 	if e.ShowsEarlier {
 		f.entry = append(f.entry, meta.Change{Index: e.Index, ShowsEarlier: true})

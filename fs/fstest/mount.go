@@ -98,7 +98,7 @@ type mounts struct{ sync.Map }
 
 var _ state.Subscriber = (*mounts)(nil)
 
-func (all *mounts) Applied(e state.Applied) {
+func (all *mounts) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if change, ok := c.What.(*meta.Change); ok {
 			for _, m := range all.Range {

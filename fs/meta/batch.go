@@ -36,7 +36,7 @@ func Try(l *Layer, session, n uint64, op Op) (Result, *Change, error) {
 // try carries out op, and leaves only its writes in w.
 func (a *apply) try(w *opWrites, session, n uint64, op Op) (Result, *Change, error) {
 	w.reset()
-	a.begin(w, state.Context{Index: 1<<62 + n, Session: session})
+	a.begin(w, state.ProposalContext{Index: 1<<62 + n, Session: session})
 	a.history.known = true // as if there were no snapshots: only the log saves history
 	a.tried = true
 
@@ -119,7 +119,7 @@ func FailuresOf(raw []byte) ([]Failure, error) {
 }
 
 // applyBatch applies the ops of a Batch one by one. An error means that the whole batch was refused.
-func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
+func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, error) {
 	key := uptoKey(b.For)
 	known, _, err := tx.Get(key)
 	if err != nil {

@@ -34,7 +34,7 @@ type Census struct {
 var _ state.Subscriber = (*Census)(nil)
 
 // Applied implements state.Subscriber.
-func (c *Census) Applied(a state.Applied) {
+func (c *Census) Applied(a state.AppliedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, k := range a.Keys {

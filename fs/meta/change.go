@@ -70,12 +70,12 @@ type Freed struct {
 
 // ChangeOf returns the effect of one log entry on the metadata as one Change. If the entry has ops of several sessions,
 // Session is 0 and all data counts as merged.
-func ChangeOf(e state.Applied) Change {
+func ChangeOf(e state.AppliedEntry) Change {
 	c := Change{Index: e.Index, ShowsEarlier: e.ShowsEarlier}
 	first := true
 	for _, ch := range e.Changes {
 		switch what := ch.What.(type) {
-		case *state.Facts:
+		case *state.FactChanges:
 			c.Members = c.Members || what.Members
 		case *Change:
 			if first {

@@ -42,9 +42,9 @@ func (h *history) begin() (ps []raft.Proposal) {
 	h.index++
 	token := state.Token{ID: state.TokenID{1}, Uses: 2}
 	for _, f := range []state.Fact{
-		state.OpenSession{Peer: h.peers[0]}, state.Genesis{First: statetest.Member(0)}, state.TokenCreate{Token: token},
-		state.Admit{Token: token.ID, Member: statetest.Member(1)},
-		state.Admit{Token: token.ID, Member: statetest.Member(2)},
+		state.OpenSession{Peer: h.peers[0]}, state.Genesis{First: statetest.Member(0)}, state.CreateToken{Token: token},
+		state.AdmitMember{Token: token.ID, Member: statetest.Member(1)},
+		state.AdmitMember{Token: token.ID, Member: statetest.Member(2)},
 	} {
 		h.seqs[1]++
 		ps = append(ps, raft.Proposal{Session: 1, Seq: h.seqs[1], Low: 1, Body: state.Encode(f)})

@@ -49,7 +49,7 @@ var takeFarStateOp = describe(spec[TakeFarState]{
 
 var wantFarStateOp = describe(spec[WantFarState]{
 	number: 116, name: "ask for a far state", level: level.Programs, Traits: upkeep, sender: users,
-	readerMay: func(WantFarState, state.Context) bool { return true },
+	readerMay: func(WantFarState, state.ProposalContext) bool { return true },
 	fields:    func(*wire.FieldCodec, *WantFarState) {},
 	apply: onFarStates(func(_ *apply, f *FarStates, _ WantFarState) error {
 		f.Wanted = !f.Current

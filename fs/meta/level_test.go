@@ -7,7 +7,7 @@ import (
 )
 
 func TestOpsOfEarlierLevels(t *testing.T) {
-	leveltest.Check(t, leveltest.Ops{
+	leveltest.Check(t, leveltest.OpCodec{
 		Tag: tag, First: 25,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },
 		Encode:  func(op any) []byte { return Encode(op.(Op)) },

@@ -39,8 +39,8 @@ func newDrive(t *testing.T, peers int) *drive {
 	return d
 }
 
-func (d *drive) Applied(a state.Applied) { d.changes = append(d.changes, ChangeOf(a)) }
-func (d *drive) Reset(uint64)            {}
+func (d *drive) Applied(a state.AppliedEntry) { d.changes = append(d.changes, ChangeOf(a)) }
+func (d *drive) Reset(uint64)                 {}
 
 func (d *drive) last() Change { return d.changes[len(d.changes)-1] }
 

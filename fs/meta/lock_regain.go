@@ -35,7 +35,7 @@ func (Regain) kind() *kind { return regainOp }
 
 var regainOp = describe(spec[Regain]{
 	number: 92, name: "regain locks", level: level.Homes, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
-	sender: users, readerMay: func(o Regain, _ state.Context) bool {
+	sender: users, readerMay: func(o Regain, _ state.ProposalContext) bool {
 		return !slices.ContainsFunc(o.Files, func(f FileLocks) bool {
 			return slices.ContainsFunc(f.Held, func(l lock.Lock) bool { return l.Write })
 		})

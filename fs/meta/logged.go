@@ -47,7 +47,7 @@ func (Stored) kind() *kind { return storedOp }
 
 var storedOp = describe(spec[Stored]{
 	number: 90, name: "confirm logged extents", level: level.Safety, Traits: upkeep,
-	sender: admins, readerMay: func(o Stored, c state.Context) bool { return o.Peer == c.Peer },
+	sender: admins, readerMay: func(o Stored, c state.ProposalContext) bool { return o.Peer == c.Peer },
 	fields: func(f *wire.FieldCodec, o *Stored) {
 		wire.Fixed(f, o.Peer[:])
 		wire.List(f, &o.Extents, StoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })

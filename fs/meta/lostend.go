@@ -35,7 +35,7 @@ func (ReportEnd) kind() *kind { return reportEndOp }
 
 var reportEndOp = describe(spec[ReportEnd]{
 	number: 106, name: "report on an unsynced end", level: level.Programs, Traits: upkeep,
-	sender: admins, readerMay: func(o ReportEnd, c state.Context) bool { return o.Peer == c.Peer },
+	sender: admins, readerMay: func(o ReportEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
 	fields: func(f *wire.FieldCodec, o *ReportEnd) {
 		wire.Uints(f, &o.Ino, &o.In)
 		wire.Uints(f, &o.DataGen)
@@ -134,7 +134,7 @@ func (CutEnd) kind() *kind { return cutEndOp }
 
 var cutEndOp = describe(spec[CutEnd]{
 	number: 107, name: "cut off a lost end", level: level.Programs, Traits: Traits{Contents, FitsAlways, Proposed},
-	sender: admins, readerMay: func(CutEnd, state.Context) bool { return true },
+	sender: admins, readerMay: func(CutEnd, state.ProposalContext) bool { return true },
 	touches: func(o CutEnd) Touched { return Touched{Inos: []Ino{o.Ino}} },
 	fields:  func(f *wire.FieldCodec, o *CutEnd) { wire.Uints(f, &o.Ino) },
 	apply:   plain((*apply).cutEnd),
@@ -180,7 +180,7 @@ func (PunchEnd) kind() *kind { return punchEndOp }
 
 var punchEndOp = describe(spec[PunchEnd]{
 	number: 108, name: "punch out a lost end", level: level.Programs, Traits: Traits{Contents, FitsAlways, Proposed},
-	sender: admins, readerMay: func(o PunchEnd, c state.Context) bool { return o.Peer == c.Peer },
+	sender: admins, readerMay: func(o PunchEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
 	touches: func(o PunchEnd) Touched { return Touched{Inos: []Ino{o.Ino}} },
 	fields: func(f *wire.FieldCodec, o *PunchEnd) {
 		wire.Uints(f, &o.Ino)

@@ -31,7 +31,7 @@ func (NoteCuts) kind() *kind { return noteCutsOp }
 
 var noteCutsOp = describe(spec[NoteCuts]{
 	number: 150, name: "note lost ends", level: level.OnlyCopy, Traits: upkeep,
-	sender: admins, readerMay: func(o NoteCuts, _ state.Context) bool { return o.Accept == 0 },
+	sender: admins, readerMay: func(o NoteCuts, _ state.ProposalContext) bool { return o.Accept == 0 },
 	fields: func(f *wire.FieldCodec, o *NoteCuts) {
 		wire.List(f, &o.Inos, ReportMax, func(i *Ino) { wire.Uints(f, i) })
 		wire.Uints(f, &o.Accept)

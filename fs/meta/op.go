@@ -23,8 +23,8 @@ type spec[T Op] struct {
 	levelOf func(T) uint32 // optional: the level that its fields need
 
 	sender    sender
-	userMay   func(*apply, T) (bool, error) // optional: limits the sender users, see rights.go
-	readerMay func(T, state.Context) bool   // optional: exceptions for every mount and disk, whatever its role
+	userMay   func(*apply, T) (bool, error)       // optional: limits the sender users, see rights.go
+	readerMay func(T, state.ProposalContext) bool // optional: exceptions for every mount and disk, whatever its role
 
 	touches func(T) Touched // required unless the effect is Bookkeeping
 	fields  func(*wire.FieldCodec, *T)
@@ -106,7 +106,7 @@ type kind struct {
 
 	level     func(Op) uint32
 	userMay   func(*apply, Op) (bool, error)
-	readerMay func(Op, state.Context) bool
+	readerMay func(Op, state.ProposalContext) bool
 	touches   func(Op) Touched
 	append    func([]byte, Op) []byte
 	read      func(*wire.Reader) Op
@@ -136,7 +136,7 @@ func describe[T Op](s spec[T]) *kind {
 		}
 		return s.userMay(a, op.(T))
 	}
-	k.readerMay = func(op Op, c state.Context) bool { return s.readerMay != nil && s.readerMay(op.(T), c) }
+	k.readerMay = func(op Op, c state.ProposalContext) bool { return s.readerMay != nil && s.readerMay(op.(T), c) }
 	k.touches = func(op Op) (t Touched) {
 		if s.touches != nil {
 			t = s.touches(op.(T))

@@ -277,7 +277,7 @@ func (Lock) kind() *kind { return lockOp }
 
 var lockOp = describe(spec[Lock]{
 	number: 17, name: "lock", level: level.First, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
-	sender: users, readerMay: func(o Lock, _ state.Context) bool { return !o.Lock.Write },
+	sender: users, readerMay: func(o Lock, _ state.ProposalContext) bool { return !o.Lock.Write },
 	fields: func(f *wire.FieldCodec, o *Lock) {
 		wire.Uints(f, &o.Ino)
 		wire.Checked(f, &o.Lock, lock.Lock.Append, lock.ReadLock)
@@ -291,7 +291,7 @@ func (Unlock) kind() *kind { return unlockOp }
 
 var unlockOp = describe(spec[Unlock]{
 	number: 18, name: "unlock", level: level.First, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
-	sender: users, readerMay: func(Unlock, state.Context) bool { return true },
+	sender: users, readerMay: func(Unlock, state.ProposalContext) bool { return true },
 	fields: func(f *wire.FieldCodec, o *Unlock) {
 		wire.Uints(f, &o.Ino)
 		wire.Uints(f, &o.Owner)

@@ -18,7 +18,7 @@ func (EndDelegation) kind() *kind { return endDelegationOp }
 
 var endDelegationOp = describe(spec[EndDelegation]{
 	number: 8, name: "end delegations", level: level.First, Traits: upkeep,
-	sender: admins, readerMay: func(o EndDelegation, c state.Context) bool { return o.Session == c.Session },
+	sender: admins, readerMay: func(o EndDelegation, c state.ProposalContext) bool { return o.Session == c.Session },
 	touches: func(o EndDelegation) Touched { return Touched{Inos: o.Inos, Ending: o.Inos} },
 	fields: func(f *wire.FieldCodec, o *EndDelegation) {
 		wire.Uints(f, &o.Session)
@@ -73,7 +73,7 @@ func (Replace) kind() *kind { return replaceOp }
 var replaceOp = describe(spec[Replace]{
 	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, Traits: upkeep,
 	sender: users, userMay: func(a *apply, o Replace) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
-	readerMay: func(o Replace, c state.Context) bool { return reportsLostReplica(o, c.Peer) },
+	readerMay: func(o Replace, c state.ProposalContext) bool { return reportsLostReplica(o, c.Peer) },
 	fields:    replaceFields,
 	apply:     plain(func(a *apply, o Replace) error { return a.replace(o, a.addNew, false) }),
 })

@@ -15,18 +15,18 @@ import (
 type Part struct{}
 
 var (
-	_ state.Part       = Part{}
-	_ state.Recognizer = Part{}
-	_ state.Leveled    = Part{}
+	_ state.Part            = Part{}
+	_ state.RecognizingPart = Part{}
+	_ state.LeveledPart     = Part{}
 )
 
-// Knows implements state.Recognizer.
+// Knows implements state.RecognizingPart.
 func (Part) Knows(body []byte) bool {
 	_, err := decodeOp(body)
 	return state.Known(err)
 }
 
-// LevelOf implements state.Leveled.
+// LevelOf implements state.LeveledPart.
 func (Part) LevelOf(body []byte) uint32 {
 	op, err := decodeOp(body)
 	if err != nil {
@@ -36,7 +36,7 @@ func (Part) LevelOf(body []byte) uint32 {
 }
 
 // Apply applies one op.
-func (Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, error) {
+func (Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, any, error) {
 	op, err := decodeOp(body)
 	if err != nil {
 		return nil, nil, err
@@ -92,7 +92,7 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 
 // Event follows the facts. Delegations and locks end with their session, and the members determine which extents have
 // too few copies.
-func (Part) Event(tx state.Tx, c state.Context, e state.Event) (any, error) {
+func (Part) Event(tx state.Tx, c state.ProposalContext, e state.FactEvent) (any, error) {
 	a := newApply(tx, c)
 	var err error
 	switch e := e.(type) {
@@ -124,7 +124,7 @@ func (Part) Event(tx state.Tx, c state.Context, e state.Event) (any, error) {
 type apply struct {
 	tx      state.Tx // history
 	history recorder
-	c       state.Context
+	c       state.ProposalContext
 	ch      Change
 	nodes   []*node
 	memory  *applyMemory
@@ -166,14 +166,14 @@ type node struct {
 	trashBlocksWas uint64  // before the op
 }
 
-func newApply(tx state.Tx, c state.Context) *apply {
+func newApply(tx state.Tx, c state.ProposalContext) *apply {
 	a := &apply{form: &form{}}
 	a.begin(tx, c)
 	return a
 }
 
 // begin prepares a for the next op of the same log entry. The result of the previous op must no longer be used.
-func (a *apply) begin(tx state.Tx, c state.Context) {
+func (a *apply) begin(tx state.Tx, c state.ProposalContext) {
 	if a.memory == nil {
 		a.memory = new(applyMemory)
 	}

@@ -42,7 +42,7 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 			keys = append(keys, inodeKey(Ino(i)))
 		}
 		below := &countedGets{Tx: plain}
-		a := newApply(below, state.Context{})
+		a := newApply(below, state.ProposalContext{})
 		check(a.readAhead(prefix('i'), keys))
 		tx := a.history.Tx
 		compare := func() {

@@ -114,7 +114,7 @@ func (Fsynced) kind() *kind { return fsyncedOp }
 
 var fsyncedOp = describe(spec[Fsynced]{
 	number: 105, name: "record an fsync", level: level.Programs, Traits: upkeep,
-	sender: users, readerMay: func(Fsynced, state.Context) bool { return true },
+	sender: users, readerMay: func(Fsynced, state.ProposalContext) bool { return true },
 	touches: func(o Fsynced) Touched { return Touched{Inos: []Ino{o.Ino}} }, // it must follow the file's queued commits
 	fields: func(f *wire.FieldCodec, o *Fsynced) {
 		wire.Uints(f, &o.Ino)

@@ -43,12 +43,12 @@ func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
 
 // HistoryChanges follows the changes of the snapshots and their history. It is safe for concurrent use.
 type HistoryChanges struct {
-	Shadows job.Places[Ino] // whose inodes were written
+	Shadows job.DirtySet[Ino] // whose inodes were written
 
 	n       atomic.Uint64
 	layouts atomic.Uint64
-	keys    job.Places[string] // of versions, and of the index of shadows
-	index   atomic.Uint64      // of the last entry whose keys were added
+	keys    job.DirtySet[string] // of versions, and of the index of shadows
+	index   atomic.Uint64        // of the last entry whose keys were added
 }
 
 var _ state.Subscriber = (*HistoryChanges)(nil)
@@ -61,7 +61,7 @@ func (h *HistoryChanges) Count() uint64 { return 1 + h.n.Load() }
 func (h *HistoryChanges) Layouts() uint64 { return h.layouts.Load() }
 
 // Applied implements state.Subscriber.
-func (h *HistoryChanges) Applied(a state.Applied) {
+func (h *HistoryChanges) Applied(a state.AppliedEntry) {
 	changed := false
 	for _, k := range a.Keys {
 		switch kind := kindOfKey(k); kind {

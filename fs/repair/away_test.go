@@ -163,7 +163,7 @@ func TestASecondDeathChangesTheOrder(t *testing.T) {
 type order struct{ inos []meta.Ino }
 
 func (o *order) Reset(uint64) {}
-func (o *order) Applied(e state.Applied) {
+func (o *order) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
 			for _, k := range ch.Added {

@@ -16,7 +16,7 @@ func (j *Jobs) backlinksJob() job.Job {
 		Step: j.addBacklinks, Failure: "the names of older files are not indexed"}
 }
 
-func (j *Jobs) addBacklinks(ctx context.Context) (job.Result, error) {
+func (j *Jobs) addBacklinks(ctx context.Context) (job.StepResult, error) {
 	v, err := j.rp.o.View()
 	if err != nil {
 		return job.Retry, err

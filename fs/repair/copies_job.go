@@ -21,7 +21,7 @@ func (j *Jobs) Copying() bool { return j.copying.Load() }
 // Due reports whether copies are missing that can be made. Other work waits for them.
 func (j *Jobs) Due() bool { return j.c.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
 
-func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
+func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	if j.c.Safety().Repairable.Extents == 0 {
 		return job.Done, nil
 	}
@@ -76,7 +76,7 @@ func (j *Jobs) reportStuck() {
 }
 
 // reportEnd records an event when a repair by this peer has ended.
-func (j *Jobs) reportEnd(ctx context.Context) (job.Result, error) {
+func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	members := j.c.Roster().Peers
 	j.mu.Lock()
 	n := j.episode.look(members, func() bool { return !j.Copying() && j.c.Safety().Repairable.Extents == 0 })

@@ -26,7 +26,7 @@ var errOverLine = fault.New("raise", fault.Busy, "it must be sent to a far peer 
 
 // line limits the copies for one far peer.
 type line struct {
-	rate job.Rate
+	rate job.RateLimiter
 	// The bytes on their way are limited too, so that no queue grows if the line is slower than the rate.
 	window  int64
 	sending *semaphore.Weighted
@@ -46,7 +46,8 @@ func (s *lines) to(p *cluster.Peer) *line {
 	}
 	if l := s.by[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
 		window := p.CopyLater / 4
-		s.by[p.ID] = &line{rate: job.Rate{Limit: p.CopyLater}, window: window, sending: semaphore.NewWeighted(window)}
+		s.by[p.ID] = &line{rate: job.RateLimiter{Limit: p.CopyLater}, window: window,
+			sending: semaphore.NewWeighted(window)}
 	}
 	return s.by[p.ID]
 }

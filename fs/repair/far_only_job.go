@@ -15,7 +15,7 @@ import (
 func (j *Jobs) farOnlyJob() job.Job {
 	return job.Job{Name: "old bytes of far states", Failure: "old bytes of far states stay on the near peers",
 		Level: level.Programs, Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
-		Begin: j.Late.shadows.Forget, Step: func(ctx context.Context) (job.Result, error) {
+		Begin: j.Late.shadows.Forget, Step: func(ctx context.Context) (job.StepResult, error) {
 			err := j.rp.keepFarOnly(ctx, &j.Late.shadows)
 			if err != nil {
 				j.Late.shadows.Forget()
@@ -24,7 +24,7 @@ func (j *Jobs) farOnlyJob() job.Job {
 		}}
 }
 
-func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.Places[meta.Place]) error {
+func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.Place]) error {
 	places, everything := changed.Take(comparePlaces)
 	for some := range slices.Chunk(places, meta.FarOnlyMax) {
 		if err := rp.judgeShadows(ctx, func(*meta.Image) ([]meta.Place, error) { return some, nil }); err != nil {

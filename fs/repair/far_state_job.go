@@ -22,11 +22,11 @@ const farStateEvery = time.Hour
 func (j *Jobs) farStateJob() job.Job {
 	return job.Job{Name: "far states", Failure: "the state on the far peers is not renewed", Level: level.Programs,
 		Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
-		Step: func(ctx context.Context) (job.Result, error) { return retryAfter(j.keepFarStates(ctx)) }}
+		Step: func(ctx context.Context) (job.StepResult, error) { return retryAfter(j.keepFarStates(ctx)) }}
 }
 
 // retryAfter returns the result of a step. An op that another one has overtaken is no failure.
-func retryAfter(err error) (job.Result, error) {
+func retryAfter(err error) (job.StepResult, error) {
 	if err != nil && !errors.Is(err, fault.Conflict) && !errors.Is(err, fault.NotExist) {
 		return job.Retry, err
 	}

@@ -38,7 +38,7 @@ type Cluster struct {
 type Jobs struct {
 	// Progress measures the bytes that lack copies. Every peer sees them in its own state, so each can report the
 	// progress of the repair, whoever leads.
-	Progress job.Meter
+	Progress job.ProgressMeter
 	Trash    trash.Changes // must be subscribed to the state
 	Late     Backlogs      // likewise
 
@@ -74,7 +74,7 @@ func (j *Jobs) Jobs() []job.Job {
 	}
 }
 
-func (j *Jobs) measure(ctx context.Context) (job.Result, error) {
+func (j *Jobs) measure(ctx context.Context) (job.StepResult, error) {
 	left := j.c.Safety().Below.Bytes()
 	j.Progress.Look(time.Now(), left)
 	if left == 0 {

@@ -36,17 +36,17 @@ type Backlogs struct {
 	mu sync.Mutex
 	by map[cluster.PeerID]*backlog
 
-	shadows job.Places[meta.Place] // records that farOnlyJob has yet to judge
+	shadows job.DirtySet[meta.Place] // records that farOnlyJob has yet to judge
 }
 
 var _ state.Subscriber = (*Backlogs)(nil)
 
 type backlog struct {
-	records job.Places[meta.Place] // that may lack the peer
-	cleared atomic.Int64           // when the last pass began that could copy all it found
-	awaited int                    // members at the last pass; their number decides about data with zones=1
-	pass    *latePass              // in progress, or nil
-	ended   time.Time              // of the last step
+	records job.DirtySet[meta.Place] // that may lack the peer
+	cleared atomic.Int64             // when the last pass began that could copy all it found
+	awaited int                      // members at the last pass; their number decides about data with zones=1
+	pass    *latePass                // in progress, or nil
+	ended   time.Time                // of the last step
 	near    trash.Near
 
 	// The bytes of a far state come first, so that it arrives however much is written meanwhile.
@@ -57,7 +57,7 @@ type backlog struct {
 }
 
 // Applied implements state.Subscriber.
-func (s *Backlogs) Applied(e state.Applied) {
+func (s *Backlogs) Applied(e state.AppliedEntry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, k := range e.Keys {
@@ -116,7 +116,7 @@ func (j *Jobs) lateJob() job.Job {
 		Begin: func() { j.Late.keep(nil) }, Step: j.copyLate}
 }
 
-func (j *Jobs) copyLate(ctx context.Context) (job.Result, error) {
+func (j *Jobs) copyLate(ctx context.Context) (job.StepResult, error) {
 	for {
 		switch more, err := j.lateRound(ctx); {
 		case more:
@@ -248,7 +248,7 @@ func (b *backlog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error 
 type latePass struct {
 	*Repairer
 	*backlog // its records are those for the next pass
-	shadows  *job.Places[meta.Place]
+	shadows  *job.DirtySet[meta.Place]
 	to       *cluster.Peer
 	began    time.Time
 	failed   error // of the first extent that could not be copied
@@ -386,7 +386,7 @@ func (l *latePass) copyStripes(ctx context.Context, plans []Plan) {
 // behindJob records since when data has waited for each far peer, so that all peers and later leaders know it.
 func (j *Jobs) behindJob() job.Job {
 	noticed := map[cluster.PeerID]int64{} // since when some data has always been waiting
-	step := func(ctx context.Context) (_ job.Result, err error) {
+	step := func(ctx context.Context) (_ job.StepResult, err error) {
 		now := time.Now().UnixNano()
 		for _, p := range j.c.Roster().Peers {
 			var since int64

@@ -131,7 +131,7 @@ func confirm(
 func (j *Jobs) loggedJob() job.Job {
 	return job.Job{Name: "logged extents", Level: level.Safety, Every: 10 * time.Second,
 		Failure: "logged extents still wait for former members",
-		Step:    func(ctx context.Context) (job.Result, error) { return job.Done, j.rp.ExcuseFormer(ctx) }}
+		Step:    func(ctx context.Context) (job.StepResult, error) { return job.Done, j.rp.ExcuseFormer(ctx) }}
 }
 
 // ExcuseFormer stops waiting for removed and lost peers to store logged extents. But if no peer has stored an extent,

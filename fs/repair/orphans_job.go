@@ -17,7 +17,7 @@ func (j *Jobs) orphansJob() job.Job {
 	return job.Job{Name: "orphans", Every: job.Often, Early: true, Step: j.reap, Failure: "orphans are not reaped"}
 }
 
-func (j *Jobs) reap(ctx context.Context) (job.Result, error) {
+func (j *Jobs) reap(ctx context.Context) (job.StepResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, reapWithin)
 	defer cancel()
 
@@ -65,7 +65,7 @@ type NewFiles struct {
 var _ state.Subscriber = NewFiles{}
 
 // Applied implements state.Subscriber.
-func (f NewFiles) Applied(e state.Applied) {
+func (f NewFiles) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if what, ok := c.What.(*meta.Change); ok && f.Leading() {
 			f.Repairer.Applied(what)

@@ -49,7 +49,7 @@ func (p *pruning) now() uint64 {
 	return v.Index()
 }
 
-func (p *pruning) step(ctx context.Context) (job.Result, error) {
+func (p *pruning) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	history := p.rp.o.History
 	if age := began.Sub(p.since); (age > rejudgeEvery && history.Layouts() != p.layouts) ||

@@ -18,7 +18,7 @@ func (j *Jobs) quotasJob() job.Job {
 }
 
 // countTrees goes round the listed directories until none is left. One of them may have to wait for the others.
-func (j *Jobs) countTrees(ctx context.Context) (job.Result, error) {
+func (j *Jobs) countTrees(ctx context.Context) (job.StepResult, error) {
 	for after := meta.Ino(0); ; {
 		v, err := j.rp.o.View()
 		if err != nil {

@@ -78,21 +78,21 @@ type Options struct {
 type Repairer struct {
 	o       Options
 	session atomic.Uint64
-	rate    job.Rate // of Raise
+	rate    job.RateLimiter // of Raise
 	lines   lines
 
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen
 	lastOrphan meta.Ino
-	silent     []silentMount        // in the last pass
-	unjudged   job.Places[meta.Ino] // orphans that are not known to wait for these mounts
+	silent     []silentMount          // in the last pass
+	unjudged   job.DirtySet[meta.Ino] // orphans that are not known to wait for these mounts
 	births     births
 }
 
 // New returns a Repairer.
 func New(o Options) *Repairer {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	rp := &Repairer{o: o, rate: job.Rate{Limit: o.Rate}}
+	rp := &Repairer{o: o, rate: job.RateLimiter{Limit: o.Rate}}
 	rp.Renew(o.Session)
 	return rp
 }

@@ -117,8 +117,8 @@ func (r *rig) join() cluster.PeerID {
 		r.fact(state.OpenSession{Peer: m.ID})
 		r.fact(state.Genesis{First: m})
 	} else {
-		r.fact(state.TokenCreate{Token: token})
-		r.fact(state.Admit{Token: token.ID, Member: m})
+		r.fact(state.CreateToken{Token: token})
+		r.fact(state.AdmitMember{Token: token.ID, Member: m})
 	}
 	s := blockmem.New()
 	r.mu.Lock()
@@ -163,7 +163,7 @@ func (r *rig) remove(id cluster.PeerID) {
 // subscriber passes the changes of entries on to the Claims of every member. The caller holds the rig's mu.
 type subscriber struct{ *rig }
 
-func (f subscriber) Applied(e state.Applied) {
+func (f subscriber) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
 			for _, x := range f.claims {

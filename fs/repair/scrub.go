@@ -42,7 +42,7 @@ type Scrubber struct {
 	View    func() (*meta.Image, error) // this peer's newest state, which has all deletes that it has carried out
 	Suspect func(id blockstore.ID, ino meta.Ino)
 	Stored  func() int64 // number of bytes in the store
-	Burst   *job.Burst
+	Burst   *job.DailyBurst
 
 	// Index is called at the beginning of a pass. It verifies the peer's data outside the blocks. An error ends the
 	// pass.
@@ -61,7 +61,7 @@ type Scrubber struct {
 	state   ScrubState
 	kick    chan struct{}
 	asked   chan struct{} // closed and replaced by a request
-	rate    job.Rate
+	rate    job.RateLimiter
 	checked time.Time // see GiveWay
 
 	// used only by Run
@@ -115,7 +115,7 @@ func (s *Scrubber) change(fn func(*ScrubState)) {
 	clock.Wake(s.kick)
 	close(s.asked)
 	s.asked = make(chan struct{})
-	s.rate = job.Rate{}
+	s.rate = job.RateLimiter{}
 	s.mu.Unlock()
 	s.save()
 }

@@ -24,7 +24,7 @@ func (j *Jobs) trashJob() job.Job {
 		Event: j.c.Event, Now: time.Now, Changes: &j.Trash, Size: j.c.TrashSize, Gain: j.c.Gain}
 
 	return job.Job{Name: "trash", Level: level.Safety, Begin: rp.Begin, Failure: "the trash is not cleared",
-		Step: func(ctx context.Context) (job.Result, error) {
+		Step: func(ctx context.Context) (job.StepResult, error) {
 			_, err := rp.Step(ctx)
 			return job.More, err
 		}}

@@ -15,7 +15,7 @@ import (
 type aligner struct {
 	log   *slog.Logger
 	align func(ctx context.Context, may func() error) (aligned, left int, err error)
-	known func() (state.Balancing, error)
+	known func() (state.BalanceStatus, error)
 	well  func() bool // this peer leads, all named copies are reliable, and no peer is being emptied
 	calm  time.Duration
 

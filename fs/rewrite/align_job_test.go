@@ -10,14 +10,14 @@ import (
 )
 
 func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
-	var run state.Balancing
+	var run state.BalanceStatus
 	walks := 0
 	found := 0
 	well := true
 	var during func()
 	a := aligner{
 		log: slog.New(slog.DiscardHandler), calm: time.Hour,
-		known: func() (state.Balancing, error) { return run, nil },
+		known: func() (state.BalanceStatus, error) { return run, nil },
 		well:  func() bool { return well },
 		align: func(_ context.Context, may func() error) (int, int, error) {
 			walks++

@@ -30,7 +30,7 @@ const (
 type balancer struct {
 	*Jobs
 	calm   time.Duration
-	watch  balance.Watch
+	watch  balance.Trigger
 	walks  int       // of this run, under this leader
 	moved  bool      // the last walk has moved data
 	walked time.Time // end of the last walk
@@ -52,7 +52,7 @@ func (j *Jobs) balanceJob() job.Job {
 	}
 }
 
-func (b *balancer) step(ctx context.Context) (job.Result, error) {
+func (b *balancer) step(ctx context.Context) (job.StepResult, error) {
 	known, err := b.Balancing()
 	switch {
 	case err != nil:
@@ -67,7 +67,7 @@ func (b *balancer) step(ctx context.Context) (job.Result, error) {
 }
 
 // Balancing returns the present or last run.
-func (j *Jobs) Balancing() (state.Balancing, error) { return fact(j, state.View.Balancing) }
+func (j *Jobs) Balancing() (state.BalanceStatus, error) { return fact(j, state.View.Balancing) }
 
 // StartBalancing asks the leader for a run, unless one goes on.
 func (j *Jobs) StartBalancing(ctx context.Context) error {
@@ -75,17 +75,17 @@ func (j *Jobs) StartBalancing(ctx context.Context) error {
 	if err != nil || (known.Runs() && !known.Held) {
 		return err
 	}
-	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, Balancing: state.Balancing{Wanted: true}})
+	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, BalanceStatus: state.BalanceStatus{Wanted: true}})
 }
 
 // StopBalancing ends the run, and keeps others from beginning.
 func (j *Jobs) StopBalancing(ctx context.Context) error {
-	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, Balancing: state.Balancing{Held: true}})
+	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, BalanceStatus: state.BalanceStatus{Held: true}})
 }
 
 // note records the leader's progress in the log.
-func (b *balancer) note(ctx context.Context, run state.Balancing) error {
-	return b.record(ctx, state.SetBalancing{Mask: state.SetRun, Balancing: run})
+func (b *balancer) note(ctx context.Context, run state.BalanceStatus) error {
+	return b.record(ctx, state.SetBalancing{Mask: state.SetRun, BalanceStatus: run})
 }
 
 // BalancePlan creates a plan for the present state of the peers.
@@ -119,7 +119,7 @@ func (j *Jobs) Peers() cluster.View {
 
 // due reports whether balancing must begin automatically. It does not begin while members join or leave, because their
 // data may move anyway.
-func (b *balancer) due(known state.Balancing) bool {
+func (b *balancer) due(known state.BalanceStatus) bool {
 	rest := float64(known.Rest) / 1000
 	if !b.watch.Look(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.calm) {
 		return false
@@ -153,7 +153,7 @@ func (b *balancer) begin(ctx context.Context) error {
 
 	b.watch.Forget()
 	b.walks = 0
-	run := state.Balancing{Began: time.Now().UnixNano(), Left: plan.Left()}
+	run := state.BalanceStatus{Began: time.Now().UnixNano(), Left: plan.Left()}
 	if plan.Spread() > balance.StopSpread {
 		b.o.Event("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
 			100*plan.Spread(), cluster.Bytes(run.Left)))
@@ -162,7 +162,7 @@ func (b *balancer) begin(ctx context.Context) error {
 }
 
 // goOn does the next walk of a run, or ends the run.
-func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
+func (b *balancer) goOn(ctx context.Context, run state.BalanceStatus) error {
 	if since := time.Since(b.walked); b.walks > 0 && since < balanceSettle && (since < b.calm || !b.reported()) {
 		return nil
 	}
@@ -257,7 +257,7 @@ func (b *balancer) mayGoOn(ctx context.Context) error {
 	}
 }
 
-func (b *balancer) end(ctx context.Context, run state.Balancing, apart float64, why string) error {
+func (b *balancer) end(ctx context.Context, run state.BalanceStatus, apart float64, why string) error {
 	run.Ended = time.Now().UnixNano()
 	run.Left = 0
 	run.Rest = int64(1000 * apart)

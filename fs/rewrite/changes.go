@@ -17,10 +17,10 @@ const extentsPerShare = 256
 // are the places that have changed since the last walk began, and those where that walk has left work. The zero value
 // knows nothing, so the next walks cover everything. It is safe for concurrent use.
 type Changes struct {
-	windows job.Places[fileWindow] // that may be fragmented
-	files   job.Places[meta.Ino]   // that may not be stored as their layouts ask
-	shares  atomic.Uint64          // changes of shared blocks since Convert has covered everything
-	aside   map[meta.Ino]bool      // removed files with fragmented windows; only Defragment uses it
+	windows job.DirtySet[fileWindow] // that may be fragmented
+	files   job.DirtySet[meta.Ino]   // that may not be stored as their layouts ask
+	shares  atomic.Uint64            // changes of shared blocks since Convert has covered everything
+	aside   map[meta.Ino]bool        // removed files with fragmented windows; only Defragment uses it
 }
 
 var _ state.Subscriber = (*Changes)(nil)
@@ -36,7 +36,7 @@ func (w fileWindow) compare(o fileWindow) int {
 }
 
 // Applied implements state.Subscriber.
-func (c *Changes) Applied(e state.Applied) {
+func (c *Changes) Applied(e state.AppliedEntry) {
 	for _, k := range e.Keys {
 		if ino, is := meta.InodeOfKey(k); is {
 			c.files.Add(ino)
@@ -46,7 +46,7 @@ func (c *Changes) Applied(e state.Applied) {
 	}
 	for _, change := range e.Changes {
 		switch what := change.What.(type) {
-		case *state.Facts:
+		case *state.FactChanges:
 			if what.Level > 0 || what.DataKeys {
 				c.files.Forget()
 			}

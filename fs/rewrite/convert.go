@@ -94,7 +94,7 @@ type converting struct {
 	collector striping.Collector[meta.Convertible]
 	shared    map[blockstore.Span][]meta.Convertible // pieces with shared blocks, until all were seen
 	packs     map[string]*load                       // by their peers
-	rate      job.Rate
+	rate      job.RateLimiter
 	flights   []*flight // oldest first
 	flying    int64     // their bytes
 	done      Converted
@@ -316,7 +316,7 @@ func (c *converting) rest(ctx context.Context) error {
 
 // makeStripe makes one stripe and returns the number of bytes in it. relieved is the result of findRoom.
 func (rw *Rewriter) makeStripe(
-	ctx context.Context, load striping.Load[meta.Convertible], relieved []cluster.PeerID,
+	ctx context.Context, load striping.PendingStripe[meta.Convertible], relieved []cluster.PeerID,
 ) (int64, error) {
 	w := load.Layout
 	pieces := load.Pieces

@@ -26,7 +26,7 @@ type flight struct {
 }
 
 // beginStripe begins to make a stripe. It returns an error only if the conversion cannot continue.
-func (c *converting) beginStripe(ctx context.Context, load striping.Load[meta.Convertible]) error {
+func (c *converting) beginStripe(ctx context.Context, load striping.PendingStripe[meta.Convertible]) error {
 	w := load.Layout
 	shard := striping.Shard(load.Blocks, w)
 	f := &flight{pieces: len(load.Pieces), done: make(chan error, 1),

@@ -34,13 +34,13 @@ func (j *Jobs) convertJob() job.Job {
 	var from blockstore.Span
 	return job.Job{
 		Name: "conversion", Every: min(max(calm/4, job.Often), striping.Every), Level: level.Stripes,
-		Step:    func(ctx context.Context) (job.Result, error) { return j.convertAll(ctx, calm, &from) },
+		Step:    func(ctx context.Context) (job.StepResult, error) { return j.convertAll(ctx, calm, &from) },
 		Failure: "files are not stored as their layouts ask yet",
 	}
 }
 
 // convertAll is one step of convertJob. It advances from, see Conversion.From.
-func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockstore.Span) (job.Result, error) {
+func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockstore.Span) (job.StepResult, error) {
 	began := time.Now()
 	if dirs, err := j.rw.Relayout(ctx); dirs > 0 || (err != nil && ctx.Err() == nil) {
 		j.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
@@ -134,14 +134,15 @@ func (j *Jobs) Requested(path string) (Request, error) {
 
 // requestsJob carries out the requests, one after the other.
 func (j *Jobs) requestsJob() job.Job {
-	return job.Job{Name: "requested conversions", EveryPeer: true, Step: func(ctx context.Context) (job.Result, error) {
-		select {
-		case <-ctx.Done():
-		case r := <-j.requested:
-			j.convertNow(ctx, r)
-		}
-		return job.Done, nil
-	}}
+	return job.Job{Name: "requested conversions", EveryPeer: true,
+		Step: func(ctx context.Context) (job.StepResult, error) {
+			select {
+			case <-ctx.Done():
+			case r := <-j.requested:
+				j.convertNow(ctx, r)
+			}
+			return job.Done, nil
+		}}
 }
 
 // convertNow converts files until none are left, or no progress is possible.

@@ -24,7 +24,7 @@ func FreesRoom(n blockstore.ExtentOwner) bool {
 
 // findRoom checks that there are peers for the shards of a stripe. It returns those that may take one although they are
 // full, because they then lose replicas of at least that size.
-func (rw *Rewriter) findRoom(load striping.Load[meta.Convertible]) (relieved []cluster.PeerID, err error) {
+func (rw *Rewriter) findRoom(load striping.PendingStripe[meta.Convertible]) (relieved []cluster.PeerID, err error) {
 	w := load.Layout
 	members := rw.o.Members()
 	shard := striping.Shard(load.Blocks, w)

@@ -18,7 +18,7 @@ const (
 // defragJob rewrites fragmented windows now and then. Only its first walk covers the whole drive.
 func (j *Jobs) defragJob() job.Job {
 	calm := cmp.Or(j.o.DefragAfter, defragAfter)
-	step := func(ctx context.Context) (job.Result, error) {
+	step := func(ctx context.Context) (job.StepResult, error) {
 		began := time.Now()
 		bytes, young, err := j.rw.Defragment(ctx, &j.Changes, calm, defragRate)
 		j.defragmented.Add(bytes)
@@ -47,16 +47,18 @@ func (j *Jobs) Fragmented(ino meta.Ino, off int64) {
 
 // fragmentedJob rewrites the queued windows at once.
 func (j *Jobs) fragmentedJob() job.Job {
-	return job.Job{Name: "fragmented windows", EveryPeer: true, Step: func(ctx context.Context) (job.Result, error) {
-		select {
-		case <-ctx.Done():
-		case w := <-j.fragmented:
-			bytes, err := j.rw.DefragmentWindow(ctx, w.ino, w.off)
-			j.defragmented.Add(bytes)
-			if err != nil && ctx.Err() == nil {
-				j.log.Debug("a window with many pieces was not defragmented", "ino", w.ino, "off", w.off, "err", err)
+	return job.Job{Name: "fragmented windows", EveryPeer: true,
+		Step: func(ctx context.Context) (job.StepResult, error) {
+			select {
+			case <-ctx.Done():
+			case w := <-j.fragmented:
+				bytes, err := j.rw.DefragmentWindow(ctx, w.ino, w.off)
+				j.defragmented.Add(bytes)
+				if err != nil && ctx.Err() == nil {
+					j.log.Debug("a window with many pieces was not defragmented", "ino", w.ino, "off", w.off, "err",
+						err)
+				}
 			}
-		}
-		return job.Done, nil
-	}}
+			return job.Done, nil
+		}}
 }

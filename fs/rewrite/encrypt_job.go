@@ -23,12 +23,12 @@ func (j *Jobs) encryptJob() job.Job {
 }
 
 // Encryption returns the present or last run, and the number of data keys.
-func (j *Jobs) Encryption() (run state.Encryption, keys int, err error) {
-	run, err = fact(j, func(v state.View) (state.Encryption, error) {
+func (j *Jobs) Encryption() (run state.EncryptionProgress, keys int, err error) {
+	run, err = fact(j, func(v state.View) (state.EncryptionProgress, error) {
 		all, err := v.DataKeys()
 		keys = len(all)
 		if err != nil {
-			return state.Encryption{}, err
+			return state.EncryptionProgress{}, err
 		}
 		return v.Encryption()
 	})
@@ -37,7 +37,8 @@ func (j *Jobs) Encryption() (run state.Encryption, keys int, err error) {
 
 // BeginEncryption begins a run.
 func (j *Jobs) BeginEncryption(ctx context.Context) error {
-	return j.record(ctx, state.SetEncryption{Encryption: state.Encryption{Began: time.Now().UnixNano(), Left: -1}})
+	return j.record(ctx,
+		state.SetEncryption{EncryptionProgress: state.EncryptionProgress{Began: time.Now().UnixNano(), Left: -1}})
 }
 
 // FoundPlain begins a run if a peer stored plain data after the last one: it did not know of the key yet.
@@ -52,12 +53,12 @@ func (j *Jobs) FoundPlain(ctx context.Context) {
 }
 
 // encrypt encrypts the data that it finds in one walk. It ends the run when there was none.
-func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
+func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	run, _, err := j.Encryption()
 	if err != nil || !run.Runs() {
 		return job.Done, err
 	}
-	note := func() error { return j.record(ctx, state.SetEncryption{Encryption: run}) }
+	note := func() error { return j.record(ctx, state.SetEncryption{EncryptionProgress: run}) }
 	run.Left, err = j.rw.Plain(ctx)
 	if err != nil {
 		return job.Retry, err

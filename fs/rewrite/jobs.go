@@ -20,7 +20,7 @@ type Options struct {
 	Levels   level.Source
 	Facts    func(func(state.View) error) error // calls its argument with the newest facts
 	Propose  func(context.Context, state.Fact) ([]byte, error)
-	Requests func() uint64 // see job.Courtesy
+	Requests func() uint64 // see job.Yielder
 
 	SurplusAfter time.Duration // everything must have been well for so long before surplus copies are deleted
 	BalanceAfter time.Duration // data moves once peers have been unevenly full for so long

@@ -17,7 +17,7 @@ func (j *Jobs) movedStripesJob() job.Job {
 }
 
 func movedJob(name string, every time.Duration, follow func(context.Context) error) job.Job {
-	step := func(ctx context.Context) (job.Result, error) {
+	step := func(ctx context.Context) (job.StepResult, error) {
 		if err := follow(ctx); err != nil {
 			return job.Retry, err
 		}

@@ -30,18 +30,19 @@ import (
 type Rewriter struct {
 	repairer   *repair.Repairer
 	o          repair.Options
-	moving     job.Rate      // of Balance, Align and Thin
-	encryption job.Rate      // of Encrypt
-	courtesy   job.Courtesy  // of Defragment and Convert
-	gathering  chan struct{} // full while a window is defragmented, and during the pause after it
-	committing clock.Mutex   // see commitStripe
+	moving     job.RateLimiter // of Balance, Align and Thin
+	encryption job.RateLimiter // of Encrypt
+	courtesy   job.Yielder     // of Defragment and Convert
+	gathering  chan struct{}   // full while a window is defragmented, and during the pause after it
+	committing clock.Mutex     // see commitStripe
 }
 
 // New returns a Rewriter with the options and the session of rp.
 func New(rp *repair.Repairer) *Rewriter {
 	o := rp.Options()
-	return &Rewriter{repairer: rp, o: o, moving: job.Rate{Limit: o.Rate}, encryption: job.Rate{Limit: o.Rate},
-		gathering: make(chan struct{}, 1)}
+	return &Rewriter{repairer: rp, o: o, moving: job.RateLimiter{Limit: o.Rate},
+		encryption: job.RateLimiter{Limit: o.Rate},
+		gathering:  make(chan struct{}, 1)}
 }
 
 // walk goes over all extents once. For each part, find reads a view and returns the next place and whether that is the

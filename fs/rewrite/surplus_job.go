@@ -36,7 +36,7 @@ func (j *Jobs) surplusJob() job.Job {
 	s.every = min(max(s.calm/4, job.Often), surplusEvery)
 	s.names = aligner{
 		log: j.log, align: j.rw.Align, calm: s.calm,
-		known: func() (state.Balancing, error) { return fact(j, state.View.Balancing) },
+		known: func() (state.BalanceStatus, error) { return fact(j, state.View.Balancing) },
 		well: func() bool { // a drained peer must not wait for a long walk
 			view := j.o.Roster()
 			return s.well(view) && len(s.draining(view)) == 0
@@ -44,7 +44,7 @@ func (j *Jobs) surplusJob() job.Job {
 	}
 	return job.Job{
 		Name: "surplus copies", Every: s.every, Level: level.Absences, Early: true,
-		Step: func(ctx context.Context) (job.Result, error) { return s.step(ctx), nil },
+		Step: func(ctx context.Context) (job.StepResult, error) { return s.step(ctx), nil },
 		Begin: func() {
 			s.since = time.Time{}
 			s.names.reset()
@@ -52,7 +52,7 @@ func (j *Jobs) surplusJob() job.Job {
 	}
 }
 
-func (s *surplus) step(ctx context.Context) job.Result {
+func (s *surplus) step(ctx context.Context) job.StepResult {
 	view := s.o.Roster()
 	drained := s.draining(view)
 	if !s.well(view) {
@@ -123,7 +123,7 @@ func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
 
 // empty deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
 // drain for ever, and so would the full or failing disk that is the reason for it.
-func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Result {
+func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.StepResult {
 	if len(drained) == 0 {
 		return job.More
 	}
@@ -147,7 +147,7 @@ func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Resul
 
 // walked returns the result of a walk that has thinned so many extents. The first fruitless walks are repeated soon,
 // because the bad copies that the gate has found are being healed.
-func (s *surplus) walked(thinned int) job.Result {
+func (s *surplus) walked(thinned int) job.StepResult {
 	s.idle++
 	if thinned > 0 {
 		s.idle = 0

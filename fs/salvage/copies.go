@@ -63,7 +63,7 @@ func (r *run) copyIn(dir string) (*source, error) {
 
 	keys := r.peers[i].keys
 	e, err := cluster.ParseEpoch(epoch) // a saved identity may be from before a recovery
-	return &source{path: dir, peer: keys.ID(), keys: keys, copy: &file.Head, epoch: e, knowsEpoch: err == nil}, nil
+	return &source{path: dir, peer: keys.ID(), keys: keys, copy: &file.Header, epoch: e, knowsEpoch: err == nil}, nil
 }
 
 // doubtAge tells that the metadata ends with the checkpoint on a further disk.

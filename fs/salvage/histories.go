@@ -15,7 +15,7 @@ import (
 // side is a source while it is compared with the others.
 type side struct {
 	*source
-	log     *wal.ReadOnly
+	log     *wal.ReadOnlyLog
 	loaded  bool
 	state   *metadata // its committed entries, without those of other sources; nil: it has no whole state
 	differs []*side
@@ -102,7 +102,7 @@ func (r *run) loadSide(ctx context.Context, s *side) error {
 		return nil
 	}
 	s.loaded = true
-	own := raft.NewHistory([]*wal.ReadOnly{s.log})
+	own := raft.NewHistory([]*wal.ReadOnlyLog{s.log})
 	for _, b := range r.bases([]*source{s.source}) {
 		m, err := r.advance(ctx, b, own.Last(), own.ReplayCommitted)
 		if m != nil && m.gaps == nil && err == nil {

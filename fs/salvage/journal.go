@@ -111,7 +111,8 @@ func (p *replay) Newest() (kv.Reader, uint64) { return staysOpen{p.layer}, *p.in
 func (p *replay) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.Failure, error) {
 	*p.index++
 	b.Ops = withoutFailedCalls(b.Ops)
-	result, _, err := meta.Part{}.Apply(p.layer, state.Context{Index: *p.index, Session: b.For}, meta.Encode(b)[1:])
+	result, _, err := meta.Part{}.Apply(p.layer, state.ProposalContext{Index: *p.index, Session: b.For},
+		meta.Encode(b)[1:])
 	failures, err := meta.FailuresOf(state.EncodeResult(result, err))
 	p.refused += len(failures)
 	return failures, err

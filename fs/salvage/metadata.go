@@ -131,7 +131,7 @@ func is(id cluster.PeerID) func(*source) bool { return func(s *source) bool { re
 
 // metadataOf returns the newest state that can be made from the sources of one history, or nil.
 func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata, err error) {
-	var logs []*wal.ReadOnly
+	var logs []*wal.ReadOnlyLog
 	sound := true     // every peer's log is whole at its end, so no state can be newer than the logs
 	var copied uint64 // the newest entry in the checkpoint of a further disk
 	for _, s := range sources {
@@ -196,7 +196,7 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 }
 
 // openLogs opens the log of s, and those that were put aside in it.
-func (r *run) openLogs(s *source) (logs []*wal.ReadOnly) {
+func (r *run) openLogs(s *source) (logs []*wal.ReadOnlyLog) {
 	for i, dir := range append([]string{s.at("log")}, disk.Asides(s.at("log"))...) {
 		l, err := wal.OpenReadOnly(disk.ReadOnlyDir(dir), s.cipher())
 		switch {

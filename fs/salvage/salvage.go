@@ -4,7 +4,7 @@
 // It works in four steps:
 //
 //  1. Metadata. A state or a checkpoint of any peer, or else an empty state, is advanced with the joined logs of all
-//     peers (raft.History). The result that gets furthest is used.
+//     peers (raft.MergedLog). The result that gets furthest is used.
 //  2. Journals. Changes that a mount had not sent to the log yet are laid over that state.
 //  3. Blocks. All segments of all peers become one store (segment.SalvageStore). A pool over it decrypts, and rebuilds
 //     stripes.

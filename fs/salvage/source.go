@@ -33,8 +33,8 @@ type source struct {
 	locked  bool
 	damaged map[string]bool // states that have failed their checks
 
-	keysOnly bool             // path is a copy of identity/ itself
-	copy     *checkpoint.Head // not nil: path is a folder on a further disk, and has only this checkpoint
+	keysOnly bool               // path is a copy of identity/ itself
+	copy     *checkpoint.Header // not nil: path is a folder on a further disk, and has only this checkpoint
 
 	epoch      cluster.Epoch
 	knowsEpoch bool
@@ -47,12 +47,12 @@ var (
 
 func (s *source) at(name ...string) string { return filepath.Join(s.path, filepath.Join(name...)) }
 
-func (s *source) identity() identity.Remains {
+func (s *source) identity() identity.SalvageReader {
 	dir := s.at("identity")
 	if s.keysOnly {
 		dir = s.path
 	}
-	return identity.Remains{Path: dir, Read: disk.ReadOnlyDir(dir).ReadFile}
+	return identity.SalvageReader{Path: dir, Read: disk.ReadOnlyDir(dir).ReadFile}
 }
 
 // cipher returns the cipher of the log, the checkpoint and the journal, or nil.

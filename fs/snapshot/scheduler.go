@@ -43,7 +43,7 @@ func (s *Scheduler) Job() job.Job {
 
 func (s *Scheduler) begin() { s.failed = map[meta.Ino]failure{} }
 
-func (s *Scheduler) step(ctx context.Context) (job.Result, error) {
+func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
 	var plans []plan
 	err := s.Taker.read(func(v *meta.Image) (err error) { plans, err = plansOf(v); return err })
 	for _, p := range plans {

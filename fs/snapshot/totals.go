@@ -49,7 +49,7 @@ func (c *Counter) Job() job.Job {
 		Failure: "the size of the snapshots is not known"}
 }
 
-func (c *Counter) count(ctx context.Context) (job.Result, error) {
+func (c *Counter) count(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	changes := c.Changes.Count()
 	if changes == c.counted {

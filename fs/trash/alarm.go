@@ -55,7 +55,7 @@ func (a *Alarm) Job() job.Job {
 }
 
 // step reports the shortages that it finds twice in a row, because the reports of the peers lag behind the state.
-func (a *Alarm) step(ctx context.Context) (job.Result, error) {
+func (a *Alarm) step(ctx context.Context) (job.StepResult, error) {
 	v, err := a.View()
 	if err != nil {
 		return job.Done, nil // the state is being fetched

@@ -66,7 +66,7 @@ const (
 )
 
 // Applied implements state.Subscriber.
-func (f *Forecast) Applied(e state.Applied) {
+func (f *Forecast) Applied(e state.AppliedEntry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()

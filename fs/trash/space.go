@@ -58,7 +58,7 @@ const (
 func (s *Size) Job(view func() (*meta.Image, error), safety func() meta.Safety) job.Job {
 	var index uint64
 	return job.Job{Name: "size of the trash", Level: level.Safety, Every: time.Second, EveryPeer: true,
-		Failure: "the size of the trash is not known", Step: func(ctx context.Context) (job.Result, error) {
+		Failure: "the size of the trash is not known", Step: func(ctx context.Context) (job.StepResult, error) {
 			if last := s.last.Load(); last != nil && time.Since(last.began) < 2*restShare*last.took {
 				return job.Done, nil
 			}

@@ -15,8 +15,8 @@ import (
 // Changes remembers the files that may have become intruders since the last search: those that were written, and those
 // that only the trash keeps since then. It is safe for concurrent use.
 type Changes struct {
-	files   job.Places[meta.Ino]
-	written job.Places[meta.Ino] // since the last search for lateWrites
+	files   job.DirtySet[meta.Ino]
+	written job.DirtySet[meta.Ino] // since the last search for lateWrites
 	staged  stagedNames
 	applied atomic.Uint64 // the log index up to which these are complete
 }
@@ -24,7 +24,7 @@ type Changes struct {
 var _ state.Subscriber = (*Changes)(nil)
 
 // Applied implements state.Subscriber.
-func (c *Changes) Applied(e state.Applied) {
+func (c *Changes) Applied(e state.AppliedEntry) {
 	defer c.applied.Store(e.Index)
 	for _, change := range e.Changes {
 		if what, ok := change.What.(*meta.Change); ok {

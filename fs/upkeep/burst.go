@@ -21,8 +21,8 @@ const (
 	saveBurstEvery = 10 * time.Minute
 )
 
-func (u *Upkeep) newBurst() *job.Burst {
-	b := &job.Burst{Hours: cmp.Or(u.Hours, DefaultHours), Now: u.Now}
+func (u *Upkeep) newBurst() *job.DailyBurst {
+	b := &job.DailyBurst{Hours: cmp.Or(u.Hours, DefaultHours), Now: u.Now}
 	if st := new(job.BurstState); u.loadProgress(burstFile, st) {
 		b.Resume(*st)
 	}

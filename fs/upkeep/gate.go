@@ -30,8 +30,8 @@ const (
 )
 
 var (
-	_ repair.Holders  = (*Upkeep)(nil)
-	_ member.Verifier = (*Upkeep)(nil)
+	_ repair.Holders      = (*Upkeep)(nil)
+	_ member.CopyVerifier = (*Upkeep)(nil)
 
 	errOldPeers = fault.New("ask a peer", fault.Unsupported, "not all peers are updated")
 )
@@ -67,7 +67,7 @@ func (u *Upkeep) AllDisks(ctx context.Context, p cluster.PeerID) error {
 	return err
 }
 
-// standing is the question, which is empty, and the answer: a member.Standing in JSON.
+// standing is the question, which is empty, and the answer: a member.StoreCondition in JSON.
 type standing struct{ Doc []byte }
 
 func (*standing) Kind() wire.Kind             { return KindStanding }
@@ -75,8 +75,8 @@ func (m *standing) Append(b []byte) []byte    { return wire.AppendFields(b, m.fi
 func (m *standing) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
 func (m *standing) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, standingMax) }
 
-// Standing implements member.Verifier.
-func (u *Upkeep) Standing(ctx context.Context, p cluster.PeerID) (s member.Standing, err error) {
+// Standing implements member.CopyVerifier.
+func (u *Upkeep) Standing(ctx context.Context, p cluster.PeerID) (s member.StoreCondition, err error) {
 	if p == u.ID.ID() {
 		return u.standingHere(), nil
 	}
@@ -99,8 +99,8 @@ func (u *Upkeep) ServeStanding(_ context.Context, _ cluster.PeerID, _ wire.Kind,
 	return &standing{doc}, err
 }
 
-func (u *Upkeep) standingHere() member.Standing {
-	s := member.Standing{Surveying: u.Claims.Surveying(), DiskTrouble: u.DiskTrouble(), Copying: u.Copying(),
+func (u *Upkeep) standingHere() member.StoreCondition {
+	s := member.StoreCondition{Surveying: u.Claims.Surveying(), DiskTrouble: u.DiskTrouble(), Copying: u.Copying(),
 		Leaving: u.Verification(u.ID.ID().String())}
 	s.Unverified = u.Unverified()
 	h := u.Healer.Health() // includes the findings of a survey that had ended

@@ -81,7 +81,7 @@ func (u *Upkeep) releases(id cluster.PeerID, held []meta.MapEntry) (list []*repa
 	return list
 }
 
-// Verified implements member.Verifier.
+// Verified implements member.CopyVerifier.
 func (u *Upkeep) Verified(id cluster.PeerID) bool {
 	v := u.Verification(id.String())
 	return v != nil && v.Done

@@ -42,7 +42,7 @@ func (l *Leftovers) add(spans ...blockstore.Span) {
 }
 
 // Applied implements state.Subscriber. It notes the blocks that were freed before this peer has caught up.
-func (l *Leftovers) Applied(e state.Applied) {
+func (l *Leftovers) Applied(e state.AppliedEntry) {
 	if l.u.Started.Load() {
 		return
 	}

@@ -103,7 +103,7 @@ func (p *purger) localDataEncrypted() bool {
 		(noMark == nil || errors.Is(noTasks, fs.ErrNotExist))
 }
 
-func (p *purger) encryption() (run state.Encryption, err error) {
+func (p *purger) encryption() (run state.EncryptionProgress, err error) {
 	err = p.Store.Facts(func(v state.View) (err error) {
 		run, err = v.Encryption()
 		return err

@@ -72,7 +72,7 @@ type Upkeep struct {
 	Parts
 
 	Blocks     *disks.Store
-	Burst      *job.Burst
+	Burst      *job.DailyBurst
 	Claims     *repair.Claims
 	Gate       *repair.Gate
 	Healer     *repair.Healer

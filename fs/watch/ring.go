@@ -35,7 +35,7 @@ type Ring struct {
 var _ state.Subscriber = (*Ring)(nil)
 
 // Applied implements state.Subscriber.
-func (r *Ring) Applied(a state.Applied) {
+func (r *Ring) Applied(a state.AppliedEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range a.Changes {

@@ -28,7 +28,7 @@ func (t *Touched) Follow(wake chan<- struct{}) {
 }
 
 // Applied implements state.Subscriber.
-func (t *Touched) Applied(a state.Applied) {
+func (t *Touched) Applied(a state.AppliedEntry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.wake == nil {

@@ -242,7 +242,8 @@ func TestRingKnowsWhatItLacks(t *testing.T) {
 	last := uint64(10)
 	for range 2 * Kept / each {
 		last++
-		r.ring.Applied(state.Applied{Index: last, Changes: []state.Change{{What: &meta.Change{Events: events}}}})
+		r.ring.Applied(state.AppliedEntry{Index: last,
+			Changes: []state.PartChange{{What: &meta.Change{Events: events}}}})
 	}
 	first := last - Kept/each + 1
 	list, whole := r.ring.Between(first, last-1)

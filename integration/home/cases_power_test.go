@@ -161,7 +161,7 @@ func TestLostEndWaitsForAnAbsentHolder(t *testing.T) {
 					appendAndLosePower(a, a)
 					b.Crash()
 				}
-				a.Configure = func(c *node.Config) { c.Grace = absence.Grace{Vanished: time.Minute} }
+				a.Configure = func(c *node.Config) { c.Grace = absence.GraceTimes{Vanished: time.Minute} }
 				powerReturns(h, a)
 				time.Sleep(3 * time.Minute)
 				a.mustFailToRead("/file")
@@ -252,7 +252,7 @@ func TestLostEndOfAFileInUse(t *testing.T) {
 			Run(t, func(h *Home) {
 				a, b := serversOnOneFuse(h)
 				appendAndLosePower(a, a, b)
-				a.Configure = func(c *node.Config) { c.Grace = absence.Grace{Vanished: time.Minute} }
+				a.Configure = func(c *node.Config) { c.Grace = absence.GraceTimes{Vanished: time.Minute} }
 				powerReturns(h, a)
 				ask(a, func(ctx context.Context, n *node.Node) (any, error) {
 					return n.CreateSnapshot(ctx, "/", "hourly", false)

@@ -198,9 +198,9 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 	}
 	token := state.Token{ID: state.TokenID{1}, Uses: uint32(len(s.peers))}
 	facts := []state.Fact{state.Genesis{First: s.self}, state.SetLevel{Level: level.Newest},
-		state.TokenCreate{Token: token}}
+		state.CreateToken{Token: token}}
 	for _, h := range s.peers[1:] {
-		facts = append(facts, state.Admit{Token: token.ID, Member: h.Member})
+		facts = append(facts, state.AdmitMember{Token: token.ID, Member: h.Member})
 	}
 	for _, f := range facts {
 		if err := s.fact(ctx, f); err != nil {

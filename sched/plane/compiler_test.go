@@ -34,7 +34,7 @@ func TestNamesOfALaterCompilerStayReachable(t *testing.T) {
 		&Send{Name: laterName}, &Receive{Name: laterName}, &DeleteQueue{Name: laterName, Force: true},
 		&Signal{Name: laterName, Permits: 1}, &DeleteSemaphore{Name: laterName},
 	} {
-		if _, _, err := (Part{}).Apply(tx, state.Context{}, Encode(op)[1:]); err != nil {
+		if _, _, err := (Part{}).Apply(tx, state.ProposalContext{}, Encode(op)[1:]); err != nil {
 			t.Errorf("%T: %v", op, err)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestOpsOfEarlierLevels(t *testing.T) {
-	leveltest.Check(t, leveltest.Ops{
+	leveltest.Check(t, leveltest.OpCodec{
 		Tag: state.TagPlane, First: 40,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },
 		Encode:  func(op any) []byte { return Encode(op.(Op)) },

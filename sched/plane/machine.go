@@ -61,7 +61,7 @@ type reader interface {
 // machine applies one op. The first error of the store is kept in err, and makes the whole op fail.
 type machine struct {
 	tx       state.Tx
-	c        state.Context
+	c        state.ProposalContext
 	ch       Change
 	count    counters
 	loaded   bool

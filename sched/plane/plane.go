@@ -48,12 +48,12 @@ type Part struct {
 }
 
 var (
-	_ state.Part       = Part{}
-	_ state.Recognizer = Part{}
-	_ state.Leveled    = Part{}
+	_ state.Part            = Part{}
+	_ state.RecognizingPart = Part{}
+	_ state.LeveledPart     = Part{}
 )
 
-// Knows implements state.Recognizer.
+// Knows implements state.RecognizingPart.
 func (Part) Knows(body []byte) bool {
 	_, err := decodeOp(body)
 	return state.Known(err)
@@ -64,7 +64,7 @@ func (Part) Knows(body []byte) bool {
 // may be used.
 type leveled interface{ level() uint32 }
 
-// LevelOf implements state.Leveled.
+// LevelOf implements state.LeveledPart.
 func (Part) LevelOf(body []byte) uint32 {
 	op, err := decodeOp(body)
 	if l, ok := op.(leveled); ok && err == nil {
@@ -100,7 +100,7 @@ func TopicQueue(name string) string { return "q" + name }
 func TopicCopies(session uint64) string { return "c" + strconv.FormatUint(session, 10) }
 
 // Apply implements state.Part.
-func (p Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, error) {
+func (p Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, any, error) {
 	op, err := decodeOp(body)
 	if err != nil {
 		return nil, nil, err
@@ -126,7 +126,7 @@ func (p Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, err
 		return err
 	})
 
-	if bug, ok := errors.AsType[*state.Panic](err); ok {
+	if bug, ok := errors.AsType[*state.PanicError](err); ok {
 		return p.stop(tx, op, bug)
 	}
 	if err != nil {
@@ -144,7 +144,7 @@ func (p Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, err
 
 // Event implements state.Part. It is called when a daemon's session ends, and does nothing. This package has sessions
 // of its own, which belong to sidecars and clients, and which outlive a restart of the daemon.
-func (Part) Event(state.Tx, state.Context, state.Event) (any, error) { return nil, nil }
+func (Part) Event(state.Tx, state.ProposalContext, state.FactEvent) (any, error) { return nil, nil }
 
 func (c *Change) orNil() any {
 	if len(c.Topics)+len(c.Armed)+len(c.Disarmed) == 0 {
@@ -161,7 +161,7 @@ const (
 // stop records in the state that the control plane has stopped, because op has panicked. It must return a nil error to
 // keep that record: the changes of an op that returns an error are undone. So the proposer of op learns of the stop
 // from the field Result.Stopped.
-func (p Part) stop(tx state.Tx, op Op, bug *state.Panic) ([]byte, any, error) {
+func (p Part) stop(tx state.Tx, op Op, bug *state.PanicError) ([]byte, any, error) {
 	why := nameOf(op) + ": " + bug.Error()
 	why = why[:min(len(why), whyMax)]
 	if p.Log != nil {

@@ -44,7 +44,7 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-func (w *world) Applied(a state.Applied) {
+func (w *world) Applied(a state.AppliedEntry) {
 	w.change = nil
 	for _, c := range a.Changes {
 		if ch, ok := c.What.(*Change); ok {

@@ -289,7 +289,7 @@ func (f *Fake) PeerInfo(_ context.Context, peer string) (admin.PeerInfo, error) 
 
 func (f *Fake) Metrics() []admin.Metric {
 	return []admin.Metric{{Name: "dfs_reads_total", Help: "Reads.", Counter: true,
-		Labels: []admin.Label{{Name: "kind", Value: "local"}}, Value: 3}}
+		Labels: []admin.MetricLabel{{Name: "kind", Value: "local"}}, Value: 3}}
 }
 
 func (f *Fake) Recover(_ context.Context, yes bool) (admin.Recovery, error) {

@@ -137,7 +137,7 @@ func (s Stub) FsckParts(_ context.Context, path string, quick bool, _ func(admin
 	return s("FsckParts", nil, path, quick)
 }
 
-func (s Stub) GetFile(_ context.Context, ask admin.FileAsk, _ admin.Transfer, _ func(admin.FileEntry) error) error {
+func (s Stub) GetFile(_ context.Context, ask admin.FileAsk, _ admin.FileStream, _ func(admin.FileEntry) error) error {
 	return s("GetFile", nil, ask)
 }
 
@@ -187,7 +187,7 @@ func (s Stub) PlanLayout(_ context.Context, path, text string) (admin.LayoutPlan
 	return result[admin.LayoutPlan](s, "PlanLayout", path, text)
 }
 
-func (s Stub) PutFile(_ context.Context, ask admin.FileAsk, _ admin.Transfer) error {
+func (s Stub) PutFile(_ context.Context, ask admin.FileAsk, _ admin.FileStream) error {
 	return s("PutFile", nil, ask)
 }
 

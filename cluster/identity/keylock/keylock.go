@@ -67,13 +67,13 @@ func (k Key) aead() cipher.AEAD {
 	return a
 }
 
-// Way is a kind of secret that opens a slot. There is one slot for each.
-type Way string
+// UnlockMethod is a kind of secret that opens a slot. There is one slot for each.
+type UnlockMethod string
 
 // The ways. Their names are in files.
 const (
-	Passphrase Way = "passphrase"
-	KeyFile    Way = "key file"
+	Passphrase UnlockMethod = "passphrase"
+	KeyFile    UnlockMethod = "key file"
 )
 
 // Slots hold a key. They are stored as JSON.
@@ -84,11 +84,11 @@ type Slots struct {
 
 // Slot is the key, encrypted under one secret.
 type Slot struct {
-	Way     Way       `json:"way"`
-	Created time.Time `json:"created"`
-	Salt    []byte    `json:"salt"`
-	Cost    Cost      `json:"argon2id"`
-	Key     []byte    `json:"key"`
+	Way     UnlockMethod `json:"way"`
+	Created time.Time    `json:"created"`
+	Salt    []byte       `json:"salt"`
+	Cost    Cost         `json:"argon2id"`
+	Key     []byte       `json:"key"`
 }
 
 // Cost is the work that argon2id needs for one attempt.
@@ -137,7 +137,7 @@ func (s Slots) Encode() []byte {
 }
 
 // With returns the slots with one for a secret, which replaces an earlier one of the same way.
-func (s Slots) With(k Key, way Way, secret []byte, cost Cost, now time.Time) Slots {
+func (s Slots) With(k Key, way UnlockMethod, secret []byte, cost Cost, now time.Time) Slots {
 	x := Slot{Way: way, Created: now.UTC().Truncate(time.Second), Salt: make([]byte, 16), Cost: cost}
 	rand.Read(x.Salt)
 	x.Key = x.wrapper(secret).Seal(string(way), k[:])
@@ -145,12 +145,12 @@ func (s Slots) With(k Key, way Way, secret []byte, cost Cost, now time.Time) Slo
 }
 
 // Without returns the slots without those of a way.
-func (s Slots) Without(way Way) Slots {
+func (s Slots) Without(way UnlockMethod) Slots {
 	return Slots{List: slices.DeleteFunc(slices.Clone(s.List), func(x Slot) bool { return x.Way == way })}
 }
 
 // Ways returns the ways that open the slots.
-func (s Slots) Ways() (list []Way) {
+func (s Slots) Ways() (list []UnlockMethod) {
 	for _, x := range s.List {
 		list = append(list, x.Way)
 	}

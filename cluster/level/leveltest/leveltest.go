@@ -21,8 +21,8 @@ import (
 	"dfs/cluster/level"
 )
 
-// Ops describes the encoding of a part's ops.
-type Ops struct {
+// OpCodec describes the encoding of a part's ops.
+type OpCodec struct {
 	Tag     byte // the first byte of each body; the second is the op's number
 	First   int  // number of op kinds in the first release
 	Decode  func(body []byte) (any, error)
@@ -31,8 +31,8 @@ type Ops struct {
 	LevelOf func(body []byte) uint32 // returns the level that it needs
 }
 
-// sample is one line of a file.
-type sample struct {
+// opSample is one line of a file.
+type opSample struct {
 	level uint32
 	body  []byte
 	was   any // the op as JSON, as read by the version that wrote it
@@ -41,9 +41,9 @@ type sample struct {
 
 // Check fails the test unless this version reads and writes all samples like the earlier versions, and there are
 // samples of every op and field that it knows.
-func Check(t *testing.T, o Ops) {
+func Check(t *testing.T, o OpCodec) {
 	t.Helper()
-	byNumber := map[byte][]*sample{}
+	byNumber := map[byte][]*opSample{}
 	for n := level.First; n <= level.Newest; n++ {
 		for _, s := range read(t, n) {
 			o.check(t, s)
@@ -67,7 +67,7 @@ func Check(t *testing.T, o Ops) {
 }
 
 // check checks one sample.
-func (o Ops) check(t *testing.T, s *sample) {
+func (o OpCodec) check(t *testing.T, s *opSample) {
 	t.Helper()
 	op, err := o.Decode(s.body)
 	if err != nil {
@@ -94,7 +94,7 @@ func (o Ops) check(t *testing.T, s *sample) {
 }
 
 // read returns the samples of a level. There are none if the level adds nothing to this part.
-func read(t *testing.T, n uint32) (all []*sample) {
+func read(t *testing.T, n uint32) (all []*opSample) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("level-%d", n)))
 	if os.IsNotExist(err) && n > level.First {
@@ -111,7 +111,7 @@ func read(t *testing.T, n uint32) (all []*sample) {
 			continue
 		}
 		body, meaning, _ := strings.Cut(lines.Text(), " ")
-		s := &sample{level: n, was: parse(t, []byte(meaning))}
+		s := &opSample{level: n, was: parse(t, []byte(meaning))}
 		s.body, err = hex.DecodeString(body)
 		if err != nil || len(s.body) < 2 {
 			t.Fatalf("level %d: %q: %v", n, body, err)
@@ -180,7 +180,7 @@ func zero(v any) bool {
 }
 
 // added returns the fields that are missing in some sample, and for which no later sample has a value.
-func added(all []*sample) map[string]bool {
+func added(all []*opSample) map[string]bool {
 	missing := map[string]bool{}
 	for _, s := range all {
 		fresh("", s.was, s.now, missing)

@@ -9,14 +9,14 @@ import (
 	"dfs/cluster/raft/wal"
 )
 
-// Break names a rule of the late sync that the replicas break. The checks of this file must notice each.
-type Break string
+// BrokenRule names a rule of the late sync that the replicas break. The checks of this file must notice each.
+type BrokenRule string
 
 const (
-	SkipSync     Break = "a background sync is reported without being done"
-	FlushAhead   Break = "the state is flushed before the log is synced"
-	LateProposer Break = "a learner syncs its own proposals late"
-	LatePromoted Break = "a promoted learner goes on syncing late"
+	SkipSync     BrokenRule = "a background sync is reported without being done"
+	FlushAhead   BrokenRule = "the state is flushed before the log is synced"
+	LateProposer BrokenRule = "a learner syncs its own proposals late"
+	LatePromoted BrokenRule = "a promoted learner goes on syncing late"
 )
 
 // syncLate carries out Effects.Sync. The writes between the sync and its report stay unsynced.
@@ -31,7 +31,7 @@ func (r *Replica) syncLate() {
 }
 
 // batchOf returns the batch to save for a write.
-func (r *Replica) batchOf(w *raft.Write) wal.Batch {
+func (r *Replica) batchOf(w *raft.LogWrite) wal.Batch {
 	b := w.Batch
 	if b.SyncLater {
 		r.c.Counts.LateWrites++
@@ -83,12 +83,12 @@ func (r *Replica) checkUnsynced(e raft.Effects) {
 }
 
 // checkLeader checks that neither the leader nor a shortcut counts this replica's entries from first on.
-func (r *Replica) checkLeader(leader raft.Status, first uint64, sent []raft.Outgoing) {
+func (r *Replica) checkLeader(leader raft.Status, first uint64, sent []raft.OutgoingMessage) {
 	if leader.Match[r.ID].Match >= first {
 		r.c.failf("the leader counts on entry %d, which replica %d has not synced", first, r.N)
 	}
 	for _, out := range sent {
-		p, is := out.Message.(*lease.Prepared)
+		p, is := out.Message.(*lease.PrepareAck)
 		if is && p.Index >= first && leader.Applied+1 == p.Index && slices.Contains(leader.Voters, r.ID) {
 			r.c.failf("replica %d votes, and has prepared entry %d without a sync", r.N, p.Index)
 		}

@@ -1,6 +1,6 @@
 package rafttest
 
-// PassesMatches implements raft.Delays.
+// PassesMatches implements raft.DelaySource.
 func (r *Replica) PassesMatches() bool { return true }
 
 // CheckMatches checks that other replicas have the applied entries that this follower believes to be in their logs. It

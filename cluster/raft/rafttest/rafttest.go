@@ -31,9 +31,9 @@ type Cluster struct {
 	Replicas []*Replica
 	History  map[uint64]string // the Bodies of every entry that some replica has applied
 	Counts   Counts
-	Quiet    bool       // Calm was called
-	Rests    raft.Rests // for replicas that start from now on; may be nil
-	Break    Break
+	Quiet    bool            // Calm was called
+	Rests    raft.IdlePolicy // for replicas that start from now on; may be nil
+	Break    BrokenRule
 
 	fail     func(format string, args ...any)
 	failed   bool

@@ -30,13 +30,13 @@ type Storage interface {
 
 // Mount follows the log, and reports to the Core what its kernel has acknowledged.
 type Mount interface {
-	Started()                 // there is a new Core, with a new Session
-	Prepared(p *raft.Prepare) // p is the next entry, if it is committed
-	Unprepared()              // the prepared entry, if there is one, will not be applied
-	Applied(e *raft.Entry)    // the machine has e; perhaps it had it before
-	Reset(index uint64)       // a snapshot has replaced the state
-	DropCaches()              // the lease is lost; the replica asks for another one afterwards
-	Worked(e raft.Effects)    // the Core has returned e
+	Started()                        // there is a new Core, with a new Session
+	Prepared(p *raft.PrepareRequest) // p is the next entry, if it is committed
+	Unprepared()                     // the prepared entry, if there is one, will not be applied
+	Applied(e *raft.Entry)           // the machine has e; perhaps it had it before
+	Reset(index uint64)              // a snapshot has replaced the state
+	DropCaches()                     // the lease is lost; the replica asks for another one afterwards
+	Worked(e raft.Effects)           // the Core has returned e
 }
 
 // Replica is one peer. It carries out the effects of its Core, as raft.Group does.
@@ -61,7 +61,7 @@ type Replica struct {
 	hard    wal.HardState // of the newest write
 	log     *wal.Log
 	era     int // counts starts; events of an earlier era are void
-	writes  []*raft.Write
+	writes  []*raft.LogWrite
 	busy    bool
 	jobs    []func() // for the machine, in order
 	wake    time.Duration
@@ -199,7 +199,7 @@ func (r *Replica) rebuild() bool {
 		}
 		r.copyState(from)
 		if from.Through > r.log.Last() {
-			r.save(wal.Batch{Base: &wal.Mark{Index: from.Through, Term: term}, Conf: &conf})
+			r.save(wal.Batch{Base: &wal.LogPosition{Index: from.Through, Term: term}, Conf: &conf})
 		}
 		r.c.Counts.Rebuilt++
 		return true
@@ -361,7 +361,7 @@ func (r *Replica) finishWrites() {
 			r.After(100*time.Millisecond, r.finishWrites)
 			return
 		}
-	} else if n := slices.IndexFunc(ws, func(w *raft.Write) bool { return w.Install != nil }); n > 0 {
+	} else if n := slices.IndexFunc(ws, func(w *raft.LogWrite) bool { return w.Install != nil }); n > 0 {
 		ws = ws[:n]
 	}
 
@@ -379,7 +379,7 @@ func (r *Replica) finishWrites() {
 }
 
 // install copies the state of the sender, or of another replica that has applied enough entries.
-func (r *Replica) install(in *raft.Install) bool {
+func (r *Replica) install(in *raft.SnapshotInstall) bool {
 	c := r.c
 	for _, from := range append([]*Replica{c.replica(in.From)}, c.Replicas...) {
 		if from == r || from.Epoch != r.Epoch || from.Core == nil || from.Through < in.Index ||
@@ -399,7 +399,7 @@ func (r *Replica) install(in *raft.Install) bool {
 	return false
 }
 
-func (r *Replica) apply(a *raft.Apply) {
+func (r *Replica) apply(a *raft.ApplyBatch) {
 	for i := range a.Entries {
 		e := &a.Entries[i]
 		bodies := Bodies(e.Proposals)

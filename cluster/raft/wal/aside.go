@@ -24,7 +24,7 @@ func PutAside(d disk.Dir) (aside string, err error) {
 // Renew makes the log in d, which must not be open and may be damaged, begin after base. The new segment is on the disk
 // before the old ones move aside, so a crash leaves a log that opens or can be renewed again. Renew returns the
 // directory with the old segments.
-func Renew(d disk.Dir, base Mark, hard HardState, conf Conf) (aside string, err error) {
+func Renew(d disk.Dir, base LogPosition, hard HardState, conf Conf) (aside string, err error) {
 	names, err := segmentsOf(d)
 	if err != nil {
 		return "", disk.Error("log renew", err)

@@ -11,27 +11,27 @@ import (
 // AllSynced is the result of FirstUnsynced if no entry waits for a sync.
 const AllSynced = math.MaxUint64
 
-// unsynced tracks the records that wait for a sync. They are all in the newest segment, because a segment is synced
-// before the next one begins.
-type unsynced struct {
+// unsyncedRecords tracks the records that wait for a sync. They are all in the newest segment, because a segment is
+// synced before the next one begins.
+type unsyncedRecords struct {
 	// syncing is held during each sync of records, and is locked before mu. Of two concurrent syncs of a file, the
 	// system may tell only one of a failure. It also keeps a segment open during its sync.
 	syncing clock.Mutex
 	failed  error // guarded by syncing
 
 	mu              sync.Mutex
-	written, synced writeEnd // equal if nothing waits for a sync
+	written, synced writePosition // equal if nothing waits for a sync
 }
 
-// writeEnd is the position after a write.
-type writeEnd struct {
+// writePosition is the position after a write.
+type writePosition struct {
 	seg  *segment
 	end  int64
 	last uint64 // the index of the newest entry
 }
 
 // wrote records a write between two positions.
-func (u *unsynced) wrote(from, to writeEnd) {
+func (u *unsyncedRecords) wrote(from, to writePosition) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.written == u.synced {
@@ -40,7 +40,7 @@ func (u *unsynced) wrote(from, to writeEnd) {
 	u.written = to
 }
 
-func (u *unsynced) positions() (written, synced writeEnd) {
+func (u *unsyncedRecords) positions() (written, synced writePosition) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.written, u.synced
@@ -67,7 +67,7 @@ func (l *Log) SyncUpTo(index uint64) error {
 	return l.late.syncLocked()
 }
 
-func (u *unsynced) syncLocked() error {
+func (u *unsyncedRecords) syncLocked() error {
 	written, synced := u.positions()
 	if u.failed != nil || written == synced {
 		return u.failed

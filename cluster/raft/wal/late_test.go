@@ -57,7 +57,9 @@ func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
 			_ = l.Close()
 			return nil
 		},
-		"snapshot": func(l *Log) error { return l.Save(Batch{Base: &Mark{9, 1}, Conf: &Conf{9, []byte("conf")}}) },
+		"snapshot": func(l *Log) error {
+			return l.Save(Batch{Base: &LogPosition{9, 1}, Conf: &Conf{9, []byte("conf")}})
+		},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
 			resume, results := make(chan error), make(chan error, 2)

@@ -26,7 +26,7 @@ func (l *Log) MarkSynced() error {
 	}
 
 	h := l.hard
-	rec := appendRecord(nil, place{seg.seq, seg.end}, seg.synced, kindHard,
+	rec := appendRecord(nil, recordPosition{seg.seq, seg.end}, seg.synced, kindHard,
 		func(p []byte) []byte { return appendHard(p, h) })
 	if seg.end+int64(len(rec)) > seg.size {
 		return nil // the next segment's head will state it
@@ -96,8 +96,8 @@ func segmentsOf(d disk.Disk) ([]string, error) {
 	return names, err
 }
 
-// Remains describes the readable part of a damaged log.
-type Remains struct {
+// SalvageResult describes the readable part of a damaged log.
+type SalvageResult struct {
 	Term uint64 // the highest term of any vote or entry
 	Last uint64 // the highest index of an entry
 	Conf Conf   // the newest configuration; without data if none can be read
@@ -106,7 +106,7 @@ type Remains struct {
 
 // Salvage reads the remains of the log in d, which must not be open. It passes every readable entry to visit, unless
 // visit is nil. It needs no key, so entries whose data is encrypted come without data.
-func Salvage(d disk.Disk, visit func(Entry)) (r Remains, err error) {
+func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 	if visit == nil {
 		visit = func(Entry) {}
 	}
@@ -126,10 +126,11 @@ func Salvage(d disk.Disk, visit func(Entry)) (r Remains, err error) {
 		}
 
 		for off := int64(0); off+headerBytes <= int64(len(b)); {
-			rec, ok := parse(b[off:], place{seq, off})
+			rec, ok := parse(b[off:], recordPosition{seq, off})
 			if !ok {
 				// Only the record of an entry can hide an entry.
-				if n := b[off : off+headerBytes]; !blank(n) && (kind(n[16]) == kindEntry || kind(n[16]) > kindConf) {
+				if n := b[off : off+headerBytes]; !blank(n) &&
+					(recordKind(n[16]) == kindEntry || recordKind(n[16]) > kindConf) {
 					r.Hole = true
 				}
 				off += align
@@ -142,7 +143,7 @@ func Salvage(d disk.Disk, visit func(Entry)) (r Remains, err error) {
 	return r, nil
 }
 
-func (r *Remains) take(rec record, each func(Entry)) {
+func (r *SalvageResult) take(rec record, each func(Entry)) {
 	switch rec.kind {
 	case kindHead:
 		if h, err := readHead(rec.payload); err == nil {
@@ -175,7 +176,7 @@ func (r *Remains) take(rec record, each func(Entry)) {
 	}
 }
 
-func (r *Remains) configured(c Conf) {
+func (r *SalvageResult) configured(c Conf) {
 	if c.Index >= r.Conf.Index && len(c.Data) > 0 {
 		r.Conf = c
 	}

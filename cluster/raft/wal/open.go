@@ -62,7 +62,7 @@ func (l *Log) open(id string) error {
 	}
 
 	if len(l.segs) == 0 {
-		return l.cut(Mark{}, true, 0)
+		return l.cut(LogPosition{}, true, 0)
 	}
 	// The previous process may have ended after creating a segment and before syncing its name.
 	if err := l.disk.Sync(); err != nil {
@@ -113,7 +113,7 @@ func readIDFile(d disk.Disk, name string) (id string, err error) {
 		return "", err
 	}
 	b, err := readUpTo(f, 1<<10)
-	if rec, ok := parse(b, place{}); err == nil && ok {
+	if rec, ok := parse(b, recordPosition{}); err == nil && ok {
 		id = string(rec.payload)
 	}
 	return id, err
@@ -130,7 +130,7 @@ func (l *Log) checkID(id string, used bool) error {
 	case is == "" && used:
 		return fault.New("log id", fault.Conflict, "the log does not name its owner")
 	}
-	out := appendRecord(nil, place{}, 0, kindHead, func(b []byte) []byte { return append(b, id...) })
+	out := appendRecord(nil, recordPosition{}, 0, kindHead, func(b []byte) []byte { return append(b, id...) })
 	for _, name := range lost { // one after the other, so that one is intact at any moment
 		f, err := l.disk.Open(name, true)
 		if err != nil {
@@ -239,19 +239,19 @@ func parseName(name string) (uint64, error) {
 	return seq, nil
 }
 
-type placed struct {
+type locatedRecord struct {
 	record
 	off int64
 }
 
 // scan returns the valid records from the start of a segment, and the offset at which they end.
-func scan(b []byte, seq uint64) (records []placed, end int64) {
+func scan(b []byte, seq uint64) (records []locatedRecord, end int64) {
 	for {
-		rec, ok := parse(b[end:], place{seq, end})
+		rec, ok := parse(b[end:], recordPosition{seq, end})
 		if !ok || (end == 0) != (rec.kind == kindHead) {
 			return records, end
 		}
-		records = append(records, placed{rec, end})
+		records = append(records, locatedRecord{rec, end})
 		end += rec.size
 	}
 }
@@ -265,7 +265,7 @@ func damaged(b []byte, seq uint64, end int64) bool {
 		if binary.LittleEndian.Uint64(b[off:]) == 0 {
 			continue
 		}
-		if rec, ok := parse(b[off:], place{seq, off}); ok && rec.synced > end {
+		if rec, ok := parse(b[off:], recordPosition{seq, off}); ok && rec.synced > end {
 			return true
 		}
 	}
@@ -275,7 +275,7 @@ func damaged(b []byte, seq uint64, end int64) bool {
 func blank(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
 // replay adds the records of a segment to the log.
-func (l *Log) replay(seg *segment, records []placed) error {
+func (l *Log) replay(seg *segment, records []locatedRecord) error {
 	corrupt := func(err error) error { return fault.Because("log replay", fault.Corrupt, err) }
 	h, err := readHead(records[0].payload)
 	if err != nil || h.seq != seg.seq {
@@ -326,7 +326,7 @@ func (l *Log) replay(seg *segment, records []placed) error {
 	return nil
 }
 
-func (l *Log) take(seg *segment, rec placed) error {
+func (l *Log) take(seg *segment, rec locatedRecord) error {
 	switch rec.kind {
 	case kindEntry, kindSecret:
 		e, err := rec.entry(l.o.Cipher)
@@ -338,7 +338,7 @@ func (l *Log) take(seg *segment, rec placed) error {
 		}
 		seg.plain = seg.plain || l.shows(rec.kind, e)
 		data := append([]byte{}, e.Data...) // a copy, so that the whole segment does not stay in memory
-		l.push(slot{term: e.Term, seg: seg, off: rec.off, kind: e.Kind, size: uint32(len(data)), data: data})
+		l.push(entrySlot{term: e.Term, seg: seg, off: rec.off, kind: e.Kind, size: uint32(len(data)), data: data})
 	case kindHard:
 		r := wire.NewReader(rec.payload)
 		h := readHard(r)

@@ -11,9 +11,9 @@ import (
 	"dfs/net/wire"
 )
 
-// ReadOnly is a stopped log with any damage. It has the entries that can be read, with holes between them, and keeps
+// ReadOnlyLog is a stopped log with any damage. It has the entries that can be read, with holes between them, and keeps
 // only their positions in memory. It never changes the log.
-type ReadOnly struct {
+type ReadOnlyLog struct {
 	// Commit is the highest index that the log knows to be committed.
 	Commit uint64
 	// Ragged means that the log ends in damage or in a torn record, so that its last entries may be lost.
@@ -21,12 +21,13 @@ type ReadOnly struct {
 
 	cipher *crypt.LocalCipher
 	files  []disk.File
-	known  []position // ascending by index
+	known  []entryPosition // ascending by index
 }
 
-// position is an entry of a ReadOnly. Without a segment, only its term is known, from the head of a later segment.
-type position struct {
-	Mark
+// entryPosition is an entry of a ReadOnlyLog. Without a segment, only its term is known, from the head of a later
+// segment.
+type entryPosition struct {
+	LogPosition
 	seg  *segment
 	off  int64
 	size int
@@ -34,8 +35,8 @@ type position struct {
 
 // OpenReadOnly reads the log in d. cipher may be nil; encrypted entries are then known, but cannot be read. The error
 // tells the first segment that could not be read at all. The result is usable in any case, and must be closed.
-func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnly, error) {
-	l := &ReadOnly{cipher: cipher}
+func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnlyLog, error) {
+	l := &ReadOnlyLog{cipher: cipher}
 	names, first := segmentsOf(d)
 	for _, name := range names {
 		if err := l.load(d, name); err != nil {
@@ -48,7 +49,7 @@ func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnly, err
 	return l, first
 }
 
-func (l *ReadOnly) load(d disk.ReadOnlyDir, name string) error {
+func (l *ReadOnlyLog) load(d disk.ReadOnlyDir, name string) error {
 	seq, err := parseName(name)
 	if err != nil {
 		return err
@@ -67,7 +68,7 @@ func (l *ReadOnly) load(d disk.ReadOnlyDir, name string) error {
 
 	end := int64(0) // of the last valid record
 	for off := int64(0); off+headerBytes <= seg.size; {
-		rec, ok := parse(b[off:], place{seq, off})
+		rec, ok := parse(b[off:], recordPosition{seq, off})
 		if !ok {
 			off += align
 			continue
@@ -82,7 +83,7 @@ func (l *ReadOnly) load(d disk.ReadOnlyDir, name string) error {
 	return nil
 }
 
-func (l *ReadOnly) take(seg *segment, rec record, off int64) {
+func (l *ReadOnlyLog) take(seg *segment, rec record, off int64) {
 	switch rec.kind {
 	case kindHead:
 		h, err := readHead(rec.payload)
@@ -96,12 +97,12 @@ func (l *ReadOnly) take(seg *segment, rec record, off int64) {
 			l.known = nil // they are obsolete, or a lost segment had replaced some of them
 		}
 		if l.Last() != h.base {
-			l.known = append(l.known, position{Mark: h.base})
+			l.known = append(l.known, entryPosition{LogPosition: h.base})
 		}
 	case kindEntry, kindSecret:
 		if e, err := readEntry(rec.payload); err == nil {
 			l.cutFrom(e.Index)
-			l.known = append(l.known, position{Mark{e.Index, e.Term}, seg, off, len(e.Data)})
+			l.known = append(l.known, entryPosition{LogPosition{e.Index, e.Term}, seg, off, len(e.Data)})
 			l.Ragged = false
 		}
 	case kindHard:
@@ -113,32 +114,32 @@ func (l *ReadOnly) take(seg *segment, rec record, off int64) {
 }
 
 // search returns the number of known entries before index.
-func (l *ReadOnly) search(index uint64) int {
+func (l *ReadOnlyLog) search(index uint64) int {
 	return sort.Search(len(l.known), func(i int) bool { return l.known[i].Index >= index })
 }
 
-func (l *ReadOnly) cutFrom(index uint64) {
+func (l *ReadOnlyLog) cutFrom(index uint64) {
 	l.known = slices.Delete(l.known, l.search(index), len(l.known))
 }
 
 // Last returns the newest known entry, or zero.
-func (l *ReadOnly) Last() Mark {
+func (l *ReadOnlyLog) Last() LogPosition {
 	if len(l.known) == 0 {
-		return Mark{}
+		return LogPosition{}
 	}
-	return l.known[len(l.known)-1].Mark
+	return l.known[len(l.known)-1].LogPosition
 }
 
 // From returns the first known entry at or after index, or zero.
-func (l *ReadOnly) From(index uint64) Mark {
+func (l *ReadOnlyLog) From(index uint64) LogPosition {
 	if i := l.search(index); i < len(l.known) {
-		return l.known[i].Mark
+		return l.known[i].LogPosition
 	}
-	return Mark{}
+	return LogPosition{}
 }
 
 // Entry returns an entry. The error is fault.NotExist, fault.Corrupt, or fault.Refused if the key is missing.
-func (l *ReadOnly) Entry(index uint64) (Entry, error) {
+func (l *ReadOnlyLog) Entry(index uint64) (Entry, error) {
 	i := l.search(index)
 	if i == len(l.known) || l.known[i].Index != index || l.known[i].seg == nil {
 		return Entry{}, fault.New("log entry", fault.NotExist, "%d", index)
@@ -148,7 +149,7 @@ func (l *ReadOnly) Entry(index uint64) (Entry, error) {
 }
 
 // Close closes the files.
-func (l *ReadOnly) Close() {
+func (l *ReadOnlyLog) Close() {
 	for _, f := range l.files {
 		f.Close()
 	}

@@ -12,15 +12,15 @@ import (
 	"dfs/net/wire"
 )
 
-// kind is the type of a record. The numbers are stored: append only.
-type kind uint8
+// recordKind is the type of a record. The numbers are stored: append only.
+type recordKind uint8
 
 const (
-	kindHead   kind = 1 + iota // the first record in a segment, and only there
-	kindEntry                  // one entry
-	kindHard                   // HardState
-	kindConf                   // Conf
-	kindSecret                 // one entry whose data is encrypted
+	kindHead   recordKind = 1 + iota // the first record in a segment, and only there
+	kindEntry                        // one entry
+	kindHard                         // HardState
+	kindConf                         // Conf
+	kindSecret                       // one entry whose data is encrypted
 )
 
 const (
@@ -32,14 +32,14 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// place is the position of a record. A record is valid only at its own position.
-type place struct {
+// recordPosition is the position of a record. A record is valid only at its own position.
+type recordPosition struct {
 	seq uint64 // of the segment
 	off int64
 }
 
 // sum returns the checksum of a record, header included.
-func (p place) sum(rec []byte) uint32 {
+func (p recordPosition) sum(rec []byte) uint32 {
 	var at [20]byte
 	binary.LittleEndian.PutUint64(at[0:], p.seq)
 	binary.LittleEndian.PutUint64(at[8:], uint64(p.off))
@@ -49,14 +49,14 @@ func (p place) sum(rec []byte) uint32 {
 
 // record is one record as read from the disk.
 type record struct {
-	kind    kind
+	kind    recordKind
 	synced  int64
 	payload []byte
 	size    int64 // bytes in the file, including padding
 }
 
 // appendRecord appends a record that will be written at p. The function payload appends its payload.
-func appendRecord(b []byte, p place, synced int64, k kind, payload func([]byte) []byte) []byte {
+func appendRecord(b []byte, p recordPosition, synced int64, k recordKind, payload func([]byte) []byte) []byte {
 	start := len(b)
 	b = append(b, make([]byte, headerBytes)...)
 	b = payload(b)
@@ -75,7 +75,7 @@ func appendRecord(b []byte, p place, synced int64, k kind, payload func([]byte) 
 
 // parse reads the record at the start of b, which holds the segment's bytes from p on. It returns false if there is
 // no valid record. The payload aliases b.
-func parse(b []byte, p place) (record, bool) {
+func parse(b []byte, p recordPosition) (record, bool) {
 	if len(b) < headerBytes {
 		return record{}, false
 	}
@@ -90,7 +90,7 @@ func parse(b []byte, p place) (record, bool) {
 
 	size := (headerBytes + n + align - 1) / align * align
 	r := record{
-		kind:    kind(rec[16]),
+		kind:    recordKind(rec[16]),
 		synced:  int64(binary.LittleEndian.Uint64(rec[8:])),
 		payload: rec[headerBytes:],
 		size:    min(size, int64(len(b))),
@@ -98,16 +98,16 @@ func parse(b []byte, p place) (record, bool) {
 	return r, true
 }
 
-// head is the first record of a segment.
-type head struct {
+// segmentHead is the first record of a segment.
+type segmentHead struct {
 	seq   uint64
-	base  Mark
+	base  LogPosition
 	reset bool // a snapshot: everything before this segment is obsolete
 	hard  HardState
 	conf  Conf
 }
 
-func (h *head) append(b []byte) []byte {
+func (h *segmentHead) append(b []byte) []byte {
 	b = wire.AppendString(b, magic)
 	b = wire.AppendUint(b, h.seq)
 	b = wire.AppendUint(b, h.base.Index)
@@ -117,12 +117,12 @@ func (h *head) append(b []byte) []byte {
 	return appendConf(b, h.conf)
 }
 
-func readHead(b []byte) (head, error) {
+func readHead(b []byte) (segmentHead, error) {
 	r := wire.NewReader(b)
 	if r.String(len(magic)) != magic {
-		return head{}, fault.New("log head", fault.Corrupt, "not a log, or of another version")
+		return segmentHead{}, fault.New("log head", fault.Corrupt, "not a log, or of another version")
 	}
-	h := head{seq: r.Uint(), base: Mark{Index: r.Uint(), Term: r.Uint()}, reset: r.Bool()}
+	h := segmentHead{seq: r.Uint(), base: LogPosition{Index: r.Uint(), Term: r.Uint()}, reset: r.Bool()}
 	h.hard = readHard(r)
 	h.conf = readConf(r)
 	return h, r.Done()
@@ -202,7 +202,7 @@ func (s *segment) read(off int64, n int, c *crypt.LocalCipher) (Entry, error) {
 	} else if err != nil {
 		return Entry{}, disk.Error("log read", err)
 	}
-	rec, ok := parse(b, place{s.seq, off})
+	rec, ok := parse(b, recordPosition{s.seq, off})
 	if !ok || (rec.kind != kindEntry && rec.kind != kindSecret) {
 		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d at %d", s.seq, off)
 	}

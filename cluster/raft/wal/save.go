@@ -126,14 +126,14 @@ func (l *Log) addEntries(entries []Entry) error {
 		if data == nil {
 			data = []byte{} // nil means not cached
 		}
-		l.fresh = append(l.fresh, slot{term: e.Term, seg: seg, off: off, kind: e.Kind, size: uint32(len(data)),
+		l.fresh = append(l.fresh, entrySlot{term: e.Term, seg: seg, off: off, kind: e.Kind, size: uint32(len(data)),
 			data: data})
 	}
 	return nil
 }
 
 // put appends one record with at most size bytes of payload. If this segment is full, it begins a new one.
-func (l *Log) put(k kind, size int, payload func([]byte) []byte) (*segment, int64, error) {
+func (l *Log) put(k recordKind, size int, payload func([]byte) []byte) (*segment, int64, error) {
 	seg := l.segs[len(l.segs)-1]
 	need := int64(headerBytes + size + align)
 	if seg.end+int64(len(l.buf))+need > seg.size {
@@ -143,7 +143,7 @@ func (l *Log) put(k kind, size int, payload func([]byte) []byte) (*segment, int6
 		seg = l.segs[len(l.segs)-1]
 	}
 	off := seg.end + int64(len(l.buf))
-	l.buf = appendRecord(l.buf, place{seg.seq, off}, seg.synced, k, payload)
+	l.buf = appendRecord(l.buf, recordPosition{seg.seq, off}, seg.synced, k, payload)
 	return seg, off, nil
 }
 
@@ -152,7 +152,7 @@ func (l *Log) next(need int64) error {
 	if err := l.flush(); err != nil {
 		return err
 	}
-	base := Mark{l.last(), l.base.Term}
+	base := LogPosition{l.last(), l.base.Term}
 	if n := len(l.slots); n > 0 {
 		base.Term = l.slots[n-1].term
 	}
@@ -160,7 +160,7 @@ func (l *Log) next(need int64) error {
 }
 
 // shows reports whether an entry with data to encrypt is in a plain record.
-func (l *Log) shows(k kind, e Entry) bool {
+func (l *Log) shows(k recordKind, e Entry) bool {
 	return k == kindEntry && e.Kind == l.o.Secret && len(e.Data) > 0
 }
 
@@ -199,7 +199,7 @@ func (l *Log) write() error {
 		return disk.Error("log write", err)
 	}
 	seg.end += int64(len(l.buf))
-	l.late.wrote(writeEnd{seg, seg.synced, l.last()}, writeEnd{seg, seg.end, l.last() + uint64(len(l.fresh))})
+	l.late.wrote(writePosition{seg, seg.synced, l.last()}, writePosition{seg, seg.end, l.last() + uint64(len(l.fresh))})
 	l.marked = false
 	return nil
 }
@@ -239,7 +239,7 @@ func (l *Log) replace(index uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := l.cut(Mark{index - 1, term}, false, 0); err != nil {
+	if err := l.cut(LogPosition{index - 1, term}, false, 0); err != nil {
 		return err
 	}
 
@@ -256,7 +256,7 @@ func (l *Log) replace(index uint64) error {
 }
 
 // reset makes the log begin after base, and deletes everything before.
-func (l *Log) reset(base Mark) error {
+func (l *Log) reset(base LogPosition) error {
 	if err := l.flush(); err != nil {
 		return err
 	}
@@ -275,12 +275,12 @@ func (l *Log) reset(base Mark) error {
 }
 
 // cut begins a new segment after base. Every earlier segment must be synced.
-func (l *Log) cut(base Mark, reset bool, need int64) error {
-	h := head{base: base, reset: reset, hard: l.hard, conf: l.conf, seq: 1}
+func (l *Log) cut(base LogPosition, reset bool, need int64) error {
+	h := segmentHead{base: base, reset: reset, hard: l.hard, conf: l.conf, seq: 1}
 	if n := len(l.segs); n > 0 {
 		h.seq = l.segs[n-1].seq + 1
 	}
-	rec := appendRecord(nil, place{h.seq, 0}, 0, kindHead, h.append)
+	rec := appendRecord(nil, recordPosition{h.seq, 0}, 0, kindHead, h.append)
 	size := max(l.o.SegmentBytes, int64(len(rec))+need)
 
 	file, err := l.disk.Open(segmentName(h.seq), true)
@@ -336,7 +336,7 @@ func (l *Log) Compact(index uint64, conf Conf) error {
 	for i := l.firstCached; i < drop; i++ {
 		l.cachedBytes -= int64(len(l.slots[i].data))
 	}
-	l.slots = append([]slot(nil), l.slots[drop:]...)
+	l.slots = append([]entrySlot(nil), l.slots[drop:]...)
 	l.firstCached = max(l.firstCached-drop, 0)
 	l.base = base
 	l.mu.Unlock()

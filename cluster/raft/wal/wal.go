@@ -55,15 +55,15 @@ type Conf struct {
 	Data  []byte
 }
 
-// Mark is a position in the log.
-type Mark struct{ Index, Term uint64 }
+// LogPosition is a position in the log.
+type LogPosition struct{ Index, Term uint64 }
 
 // Batch is the unit that one Save makes durable. If the power fails, all of it, none of it or a part from its start
 // is durable.
 type Batch struct {
 	// Base, if not nil, replaces the whole log by the position of a snapshot. Entries continue after it. Conf is then
 	// required.
-	Base *Mark
+	Base *LogPosition
 	// Entries are consecutive, and begin at most one after the last entry of the log. They replace the entries that
 	// they overlap.
 	Entries []Entry
@@ -98,18 +98,18 @@ type Log struct {
 	disk disk.Disk
 	lock io.Closer
 	o    Options
-	late unsynced
+	late unsyncedRecords
 
 	// The next fields belong to the writing goroutine.
-	segs   []*segment // the last one is being written
-	buf    []byte     // records not yet written
-	fresh  []slot     // the entries in buf
+	segs   []*segment  // the last one is being written
+	buf    []byte      // records not yet written
+	fresh  []entrySlot // the entries in buf
 	broken error
 	marked bool // no save since the last MarkSynced
 
 	mu          sync.RWMutex
-	base        Mark   // the entry before the first
-	slots       []slot // slots[i] is entry base.Index+1+i
+	base        LogPosition // the entry before the first
+	slots       []entrySlot // slots[i] is entry base.Index+1+i
 	hard        HardState
 	conf        Conf
 	firstCached int   // slots before it have no data in memory
@@ -119,7 +119,7 @@ type Log struct {
 // segment is one file.
 type segment struct {
 	seq    uint64
-	base   Mark
+	base   LogPosition
 	file   disk.File
 	size   int64
 	end    int64 // offset of the next record
@@ -128,8 +128,8 @@ type segment struct {
 	plain  bool // has data that would be encrypted now
 }
 
-// slot is the position and the description of an entry.
-type slot struct {
+// entrySlot is the position and the description of an entry.
+type entrySlot struct {
 	term uint64
 	seg  *segment
 	off  int64

@@ -106,7 +106,7 @@ func TestReopen(t *testing.T) {
 				string(l.Conf().Data) != "later" {
 				t.Fatal("after compaction:", l.First(), l.Last(), l.Conf())
 			}
-			mustSave(t, l, Batch{Base: &Mark{1000, 5}, Conf: &Conf{1000, []byte("snap")},
+			mustSave(t, l, Batch{Base: &LogPosition{1000, 5}, Conf: &Conf{1000, []byte("snap")},
 				Entries: entries(1001, 1003, 5)})
 			l.Close()
 			l = mustOpen(t, d)
@@ -144,7 +144,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 		}
 		return nil
 	})
-	var base Mark
+	var base LogPosition
 	var log []Entry // confirmed entries
 	term := uint64(1)
 	hard := HardState{}
@@ -160,7 +160,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 			o.CacheBytes = 1 << 10
 			if opened, err = Open(d, "me", o); err == nil {
 				l = opened
-				base = Mark{l.First() - 1, 0}
+				base = LogPosition{l.First() - 1, 0}
 				got := contents(t, l)
 				if len(log) > 0 {
 					last := log[len(log)-1].Index
@@ -195,7 +195,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 			case 1:
 				to := conf.Index
 				if err = l.Compact(to, conf); err == nil {
-					base = Mark{l.First() - 1, 0}
+					base = LogPosition{l.First() - 1, 0}
 				}
 				continue
 			case 2:
@@ -205,7 +205,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 				}
 			case 3:
 				if rng.IntN(4) == 0 {
-					at := Mark{l.Last() + 10, term}
+					at := LogPosition{l.Last() + 10, term}
 					b = Batch{Base: &at, Conf: &Conf{at.Index, []byte("snap")}}
 					next = at.Index + 1
 				}
@@ -224,7 +224,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 				if err != nil {
 					// Either state is valid; the next open shows which one it is.
 					log = nil
-					base = Mark{}
+					base = LogPosition{}
 					break
 				}
 				base = *b.Base
@@ -390,9 +390,9 @@ func rebuilt(t *testing.T) *disktest.Memory {
 }
 
 func FuzzRecord(f *testing.F) {
-	h := head{seq: 3, base: Mark{4, 2}, hard: HardState{2, 1, 3}, conf: Conf{4, []byte("c")}}
-	f.Add(appendRecord(nil, place{3, 0}, 0, kindHead, h.append))
-	f.Add(appendRecord(nil, place{3, 0}, 0, kindEntry,
+	h := segmentHead{seq: 3, base: LogPosition{4, 2}, hard: HardState{2, 1, 3}, conf: Conf{4, []byte("c")}}
+	f.Add(appendRecord(nil, recordPosition{3, 0}, 0, kindHead, h.append))
+	f.Add(appendRecord(nil, recordPosition{3, 0}, 0, kindEntry,
 		func(b []byte) []byte { return appendEntry(b, Entry{5, 2, 0, []byte("x")}) }))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		records, end := scan(b, 3)

@@ -4,7 +4,7 @@ import "sort"
 
 // push appends slots, and adds up the sizes of their data. The caller holds mu, or no other goroutine knows the log
 // yet.
-func (l *Log) push(slots ...slot) {
+func (l *Log) push(slots ...entrySlot) {
 	var sum int64
 	if n := len(l.slots); n > 0 {
 		sum = l.slots[n-1].sum

@@ -16,12 +16,12 @@ import (
 
 // Log applies the proposals of one session directly to a machine, in the order of the calls.
 type Log struct {
-	*shared
+	*sharedLog
 	session, seq uint64 // seq is guarded by mu
 }
 
-// shared is the part that the sessions of one machine share.
-type shared struct {
+// sharedLog is the part that the sessions of one machine share.
+type sharedLog struct {
 	machine *state.Machine
 	parts   map[byte]state.Part
 	peers   []cluster.PeerID
@@ -29,11 +29,11 @@ type shared struct {
 
 	mu    sync.Mutex
 	index uint64
-	kept  []entry // nil until Record
+	kept  []recordedEntry // nil until Record
 }
 
-// entry is an entry of the log, and its result.
-type entry struct {
+// recordedEntry is an entry of the log, and its result.
+type recordedEntry struct {
 	index    uint64
 	proposal raft.Proposal
 	result   []byte
@@ -45,14 +45,14 @@ func New(kvs kv.Store, parts map[byte]state.Part, members int, session uint64, n
 	if err != nil {
 		return nil, err
 	}
-	l := &Log{shared: &shared{machine: m, parts: parts, now: now}, session: session}
+	l := &Log{sharedLog: &sharedLog{machine: m, parts: parts, now: now}, session: session}
 	token := state.Token{ID: state.TokenID{1}, Uses: uint32(members)}
 	facts := []state.Fact{state.OpenSession{Peer: Member(0).ID}, state.Genesis{First: Member(0)},
-		state.TokenCreate{Token: token}}
+		state.CreateToken{Token: token}}
 	for i := range members {
 		l.peers = append(l.peers, Member(i).ID)
 		if i > 0 {
-			facts = append(facts, state.Admit{Token: token.ID, Member: Member(i)})
+			facts = append(facts, state.AdmitMember{Token: token.ID, Member: Member(i)})
 		}
 	}
 	return l, l.record(facts...)
@@ -67,7 +67,7 @@ func Member(i int) cluster.Member {
 
 // Join returns the same log for the daemon of another member, with a session of its own.
 func (l *Log) Join(session uint64, member int) (*Log, error) {
-	j := &Log{shared: l.shared, session: session}
+	j := &Log{sharedLog: l.sharedLog, session: session}
 	return j, j.record(state.OpenSession{Peer: l.peers[member], Incarnation: session})
 }
 
@@ -96,7 +96,7 @@ func (l *Log) Propose(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	if l.kept != nil {
-		l.kept = append(l.kept, entry{l.index, p, results[0]})
+		l.kept = append(l.kept, recordedEntry{l.index, p, results[0]})
 	}
 	return results[0], nil
 }
@@ -105,7 +105,7 @@ func (l *Log) Propose(body []byte) ([]byte, error) {
 func (l *Log) Record() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.kept = []entry{}
+	l.kept = []recordedEntry{}
 }
 
 // Replay goes on with a new machine on kvs, as after a crash. kvs has an earlier state, from after Record. The later

@@ -25,11 +25,11 @@ type Logind struct {
 
 	t    *testing.T
 	conn *dbus.Conn
-	held chan Lock
+	held chan InhibitorLock
 
 	mu        sync.Mutex
 	preparing bool
-	locks     map[Lock]inhibitor
+	locks     map[InhibitorLock]inhibitor
 	lists     int
 }
 
@@ -39,13 +39,13 @@ type inhibitor struct {
 	UID, PID             uint32
 }
 
-// Lock is a pipe. Reading ends when nobody has its other end open.
-type Lock struct{ ours, theirs *os.File }
+// InhibitorLock is a pipe. Reading ends when nobody has its other end open.
+type InhibitorLock struct{ ours, theirs *os.File }
 
 // Start starts a Logind that ends with the test.
 func Start(t *testing.T) *Logind {
 	t.Helper()
-	l := &Logind{Address: Bus(t), t: t, held: make(chan Lock, 16), locks: map[Lock]inhibitor{}}
+	l := &Logind{Address: Bus(t), t: t, held: make(chan InhibitorLock, 16), locks: map[InhibitorLock]inhibitor{}}
 	var err error
 	l.conn, err = dbus.Connect(l.Address)
 	if err != nil {
@@ -99,9 +99,9 @@ func (l *Logind) inhibit(what, who, why, mode string) (dbus.UnixFD, *dbus.Error)
 	}
 	fd := dbus.UnixFD(theirs.Fd()) // before the test may close the file
 	l.mu.Lock()
-	l.locks[Lock{ours, theirs}] = inhibitor{What: what, Who: who, Why: why, Mode: mode}
+	l.locks[InhibitorLock{ours, theirs}] = inhibitor{What: what, Who: who, Why: why, Mode: mode}
 	l.mu.Unlock()
-	l.held <- Lock{ours, theirs}
+	l.held <- InhibitorLock{ours, theirs}
 	return fd, nil
 }
 
@@ -134,7 +134,7 @@ func (l *Logind) property(of, name string) (dbus.Variant, *dbus.Error) {
 }
 
 // NextLock waits until a watcher takes a lock, which it does at its start and after it has woken.
-func (l *Logind) NextLock() (held Lock) {
+func (l *Logind) NextLock() (held InhibitorLock) {
 	l.t.Helper()
 	select {
 	case held = <-l.held:
@@ -157,7 +157,7 @@ func (l *Logind) Announce(sleep bool) {
 
 // Released reports whether the lock is given up in time. Call it only after its watcher has reacted to Announce,
 // because the lock may still be on its way before that.
-func (l Lock) Released(within time.Duration) bool {
+func (l InhibitorLock) Released(within time.Duration) bool {
 	l.theirs.Close()
 	_ = l.ours.SetReadDeadline(time.Now().Add(within))
 	_, err := l.ours.Read(make([]byte, 1))

@@ -200,7 +200,7 @@ func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, 
 	return o, nil
 }
 
-func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.Step, err error) {
+func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.ScenarioEvent, err error) {
 	name, _ := f.GetString("trace")
 	problem := ""
 	if name == "-" {
@@ -221,7 +221,7 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.Step, err
 	}
 
 	for _, l := range lines {
-		s, err := redundancy.Reader{Duration: human.ParseDuration, Size: human.ParseSize, Number: l.Number64,
+		s, err := redundancy.EventParser{Duration: human.ParseDuration, Size: human.ParseSize, Number: l.Number64,
 			Wrong: l.Errorf}.Read(l.Words)
 		if err != nil {
 			return nil, err

@@ -75,7 +75,7 @@ func (c *Clocks) ServeClock(context.Context, cluster.PeerID, wire.Kind, wire.Bod
 }
 
 // Applied implements state.Subscriber.
-func (c *Clocks) Applied(entry state.Applied) {
+func (c *Clocks) Applied(entry state.AppliedEntry) {
 	if entry.Stamp.Peer.IsZero() {
 		return
 	}

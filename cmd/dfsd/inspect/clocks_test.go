@@ -52,8 +52,8 @@ func TestStampsShowTheClockOfAPeerThatCannotBeAsked(t *testing.T) {
 		clocks := &Clocks{Now: func() time.Time { return time.Now().Add(ownOffset) }}
 		apply := func(pause, offset time.Duration) {
 			time.Sleep(pause)
-			stamp := state.Stamp{Peer: v.Peers[1].ID, Time: time.Now().Add(offset).UnixNano()}
-			clocks.Applied(state.Applied{Stamp: stamp})
+			stamp := state.ProposalStamp{Peer: v.Peers[1].ID, Time: time.Now().Add(offset).UnixNano()}
+			clocks.Applied(state.AppliedEntry{Stamp: stamp})
 		}
 		expect := func(when, want string) {
 			t.Helper()

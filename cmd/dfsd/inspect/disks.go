@@ -162,7 +162,7 @@ func (o *Observer) diskMetrics() (all []admin.Metric) {
 			continue
 		}
 		seen[d.Path] = true
-		label := []admin.Label{{Name: "disk", Value: d.Path}}
+		label := []admin.MetricLabel{{Name: "disk", Value: d.Path}}
 		up := 1.0
 		if d.Out() {
 			up = 0

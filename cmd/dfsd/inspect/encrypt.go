@@ -28,7 +28,7 @@ const (
 type Encrypter struct {
 	ID     *identity.Identity
 	Store  *drive.Store
-	Levels *roster.Levels
+	Levels *roster.LevelTracker
 	Roster *roster.Roster
 	Jobs   *rewrite.Jobs
 	Rate   int64 // bytes a second that are rewritten; 0: no limit
@@ -114,7 +114,7 @@ func (e *Encrypter) Progress() admin.Encryption {
 
 // mayHavePlain reports whether a peer's disk may still have plain data. s is its last report, and away the time since
 // which it is absent, or 0.
-func mayHavePlain(run state.Encryption, s cluster.Secrecy, away, now int64) bool {
+func mayHavePlain(run state.EncryptionProgress, s cluster.Secrecy, away, now int64) bool {
 	switch {
 	case s.Has(cluster.PlainLeft):
 		return true

@@ -12,10 +12,10 @@ import (
 func TestMayHavePlain(t *testing.T) {
 	const ended, hour = int64(100 * time.Hour), int64(time.Hour)
 	const clean, plain = cluster.SecrecyReported, cluster.SecrecyReported | cluster.PlainLeft
-	files := state.Encryption{Began: 1, Ended: ended, Done: 1}
-	none := state.Encryption{Began: 1, Ended: ended}
+	files := state.EncryptionProgress{Began: 1, Ended: ended, Done: 1}
+	none := state.EncryptionProgress{Began: 1, Ended: ended}
 	for name, c := range map[string]struct {
-		run       state.Encryption
+		run       state.EncryptionProgress
 		report    cluster.Secrecy
 		away, now int64
 		want      bool

@@ -29,7 +29,9 @@ type exposure struct {
 }
 
 // exposureOf reads the histogram and the reports of the members in v.
-func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]roster.Hints) (e exposure, err error) {
+func exposureOf(
+	s *drive.Store, members cluster.View, hints map[cluster.PeerID]roster.PeerHints,
+) (e exposure, err error) {
 	var sure, maybe []cluster.PeerID
 	var lacking string // a peer that lacks a disk
 	var missed int64   // unreadable bytes that such peers have noticed
@@ -81,7 +83,7 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 func serves(p *cluster.Peer) bool { return p.Seen == cluster.Alive && !p.Stalled }
 
 // forgetEmptySurveys returns hints in which only peers with replicas survey their stores. A new peer cannot lack any.
-func forgetEmptySurveys(s *drive.Store, hints map[cluster.PeerID]roster.Hints) map[cluster.PeerID]roster.Hints {
+func forgetEmptySurveys(s *drive.Store, hints map[cluster.PeerID]roster.PeerHints) map[cluster.PeerID]roster.PeerHints {
 	v := s.Image(0)
 	defer v.Close()
 	hints = maps.Clone(hints)
@@ -126,7 +128,7 @@ func fewStoring(v *cluster.View) string {
 }
 
 // Surveying returns the names of the members that are still checking their stores after a start.
-func Surveying(members cluster.View, hints map[cluster.PeerID]roster.Hints) (names []string) {
+func Surveying(members cluster.View, hints map[cluster.PeerID]roster.PeerHints) (names []string) {
 	for _, p := range members.Peers {
 		if p.Seen != cluster.Dead && hints[p.ID].Surveying {
 			names = append(names, p.Name)

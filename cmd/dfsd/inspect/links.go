@@ -55,7 +55,7 @@ func relayedFor(net *peer.Net, id cluster.PeerID) (bytes uint64, conns int) {
 // relayMetrics returns the metrics of the traffic that this peer relays.
 func relayMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
 	for _, r := range net.Relays() {
-		pair := []admin.Label{{Name: "a", Value: members.NameOf(r.A)}, {Name: "b", Value: members.NameOf(r.B)}}
+		pair := []admin.MetricLabel{{Name: "a", Value: members.NameOf(r.A)}, {Name: "b", Value: members.NameOf(r.B)}}
 		all = append(all,
 			admin.Metric{Name: "dfs_relayed_bytes_total", Help: "Bytes relayed between two peers.", Counter: true,
 				Labels: pair, Value: float64(r.Bytes)},

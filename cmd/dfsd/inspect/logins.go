@@ -37,7 +37,7 @@ const (
 // loginsDoc is all that a peer knows of its people. Versions up to 0.5.0 ignore the register.
 type loginsDoc struct {
 	people.Logins
-	Register people.Register `json:"register,omitempty"`
+	Register people.NumberRegister `json:"register,omitempty"`
 
 	Who    string        `json:"who,omitempty"`    // a question for the Person with this name
 	Person *mount.Person `json:"person,omitempty"` // nil: the answering machine has no such account
@@ -166,10 +166,10 @@ func byRank(v cluster.View) []cluster.Peer {
 }
 
 // machines returns the peers whose logins are known, by rank, and the names of the others.
-func (l *Logins) machines(v cluster.View) (all []people.Machine, unknown []string) {
+func (l *Logins) machines(v cluster.View) (all []people.MachineLogins, unknown []string) {
 	for _, p := range byRank(v) {
 		if known, ok := l.known.Load(p.ID); ok {
-			all = append(all, people.Machine{Name: p.Name, Logins: known.(people.Logins)})
+			all = append(all, people.MachineLogins{Name: p.Name, Logins: known.(people.Logins)})
 		} else {
 			unknown = append(unknown, p.Name)
 		}

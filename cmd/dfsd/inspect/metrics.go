@@ -71,8 +71,8 @@ func (o *Observer) Metrics() []admin.Metric {
 }
 
 // peerLabels returns the labels of a series that has the name of a peer in "peer".
-func peerLabels(id cluster.PeerID, name string) []admin.Label {
-	return admin.PeerLabels(id.String(), name, admin.Label{Name: "peer", Value: name})
+func peerLabels(id cluster.PeerID, name string) []admin.MetricLabel {
+	return admin.PeerLabels(id.String(), name, admin.MetricLabel{Name: "peer", Value: name})
 }
 
 // mountMetrics returns the metrics of the requests that programs have made.
@@ -87,20 +87,20 @@ func mountMetrics(f mount.Figures) []admin.Metric {
 	for i, no := range mount.Failures {
 		out = append(out, admin.Metric{Name: "dfs_mount_errors_total",
 			Help: "Requests of programs that failed because of the drive, not by their own fault.", Counter: true,
-			Labels: []admin.Label{{Name: "error", Value: errorName(no)}}, Value: float64(f.Failed[i])})
+			Labels: []admin.MetricLabel{{Name: "error", Value: errorName(no)}}, Value: float64(f.Failed[i])})
 	}
 	for _, k := range f.Kinds {
 		out = append(out, admin.Metric{Name: "dfs_mount_request_seconds",
 			Help:   "Time until a request of the kernel was answered.",
-			Labels: []admin.Label{{Name: "request", Value: k.Name}},
+			Labels: []admin.MetricLabel{{Name: "request", Value: k.Name}},
 			Times:  histogram(k.Stats)})
 	}
 	return out
 }
 
 // histogram returns the figures in the form of the metrics, where each class includes the faster ones.
-func histogram(f latency.Stats) *admin.Times {
-	t := &admin.Times{Sum: f.Spent.Seconds(), Upto: map[float64]uint64{}}
+func histogram(f latency.Stats) *admin.DurationHistogram {
+	t := &admin.DurationHistogram{Sum: f.Spent.Seconds(), Upto: map[float64]uint64{}}
 	for i, n := range f.Slots {
 		t.Count += n
 		if i < len(latency.Steps) {

@@ -17,12 +17,12 @@ const (
 
 // remember merges records into the register. An admin also adds the new accounts of all machines. But it first waits
 // for the eldest admin, whose numbers count: a newcomer until it has a register, and others for a moment.
-func (l *Logins) remember(heard people.Register) {
+func (l *Logins) remember(heard people.NumberRegister) {
 	v := l.Roster.View()
 	machines, _ := l.machines(v)
 	hasEldest := len(machines) > 0 && machines[0].Name == byRank(v)[0].Name
 	learns := l.Roster.Role() == cluster.Admin
-	_ = l.Register.Change(func(reg people.Register) (people.Register, error) { // the next call saves again
+	_ = l.Register.Change(func(reg people.NumberRegister) (people.NumberRegister, error) { // the next call saves again
 		if reg = reg.Merge(heard); learns && (hasEldest || (len(reg) > 0 && l.waited.Load())) {
 			reg = reg.Learn(machines, time.Now())
 		}
@@ -70,7 +70,7 @@ func (l *Logins) People(context.Context) (admin.People, error) {
 	for _, r := range own.Register {
 		if r.Name != "" {
 			doc.People = append(doc.People, admin.Person{Kind: r.Kind, Name: r.Name, Former: r.Former(machines),
-				Number: l.IDs.Of(r.Kind).Here(r.Number), Account: r.Account(people.Machine{Logins: own.Logins})})
+				Number: l.IDs.Of(r.Kind).Here(r.Number), Account: r.Account(people.MachineLogins{Logins: own.Logins})})
 		}
 	}
 	return doc, nil
@@ -80,7 +80,7 @@ func (l *Logins) People(context.Context) (admin.People, error) {
 func (l *Logins) RememberPeople(ctx context.Context, all []admin.Person) error {
 	l.own()
 	defer l.exchange(ctx, false)
-	return l.Register.Change(func(reg people.Register) (_ people.Register, err error) {
+	return l.Register.Change(func(reg people.NumberRegister) (_ people.NumberRegister, err error) {
 		for _, p := range all {
 			if reg, err = reg.Add(p.Kind, p.Name, l.IDs.Of(p.Kind).Drive(p.Number), time.Now()); err != nil {
 				break
@@ -95,5 +95,7 @@ func (l *Logins) ForgetPerson(ctx context.Context, name string) error {
 	l.exchange(ctx, true)
 	defer l.exchange(ctx, false)
 	machines, _ := l.machines(l.Roster.View())
-	return l.Register.Change(func(reg people.Register) (people.Register, error) { return reg.Forget(name, machines) })
+	return l.Register.Change(func(reg people.NumberRegister) (people.NumberRegister, error) {
+		return reg.Forget(name, machines)
+	})
 }

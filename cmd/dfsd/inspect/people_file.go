@@ -19,27 +19,27 @@ import (
 
 const peopleFile = "people"
 
-// RegisterFile is this peer's copy of the people.Register.
+// RegisterFile is this peer's copy of the people.NumberRegister.
 type RegisterFile struct {
 	Dir    string
 	Cipher *crypt.LocalCipher
 	Log    *slog.Logger
 
-	newest atomic.Value // a people.Register; readers never wait for the disk
+	newest atomic.Value // a people.NumberRegister; readers never wait for the disk
 
 	changing        sync.Mutex
-	saved           people.Register
+	saved           people.NumberRegister
 	loaded, failing bool
 }
 
 // Get returns the result of the last Change.
-func (f *RegisterFile) Get() people.Register {
-	reg, _ := f.newest.Load().(people.Register)
+func (f *RegisterFile) Get() people.NumberRegister {
+	reg, _ := f.newest.Load().(people.NumberRegister)
 	return reg
 }
 
 // Change replaces the register, unless fn fails. If the disk fails, the change holds, and the next one saves it.
-func (f *RegisterFile) Change(fn func(people.Register) (people.Register, error)) error {
+func (f *RegisterFile) Change(fn func(people.NumberRegister) (people.NumberRegister, error)) error {
 	f.changing.Lock()
 	defer f.changing.Unlock()
 	err := f.load()

@@ -81,17 +81,17 @@ func (l *Logins) askAdmins(ctx context.Context, name string) []*loginsDoc {
 	return answers
 }
 
-func (l *Logins) userNamed(name string) (people.Record, error) {
-	found := slices.DeleteFunc(slices.Clone(l.Register.Get()), func(r people.Record) bool {
+func (l *Logins) userNamed(name string) (people.NumberRecord, error) {
+	found := slices.DeleteFunc(slices.Clone(l.Register.Get()), func(r people.NumberRecord) bool {
 		return r.Kind != people.User || r.Name != name || name == ""
 	})
 	switch len(found) {
 	case 0:
-		return people.Record{}, fault.New("mount-as", fault.NotExist, "this peer knows no user called %q", name)
+		return people.NumberRecord{}, fault.New("mount-as", fault.NotExist, "this peer knows no user called %q", name)
 	case 1:
 		return found[0], nil
 	}
-	return people.Record{}, fault.New("mount-as", fault.Conflict, "the users %d and %d are both called %s",
+	return people.NumberRecord{}, fault.New("mount-as", fault.Conflict, "the users %d and %d are both called %s",
 		found[0].Number, found[1].Number, name)
 }
 
@@ -101,7 +101,7 @@ func (l *Logins) personHere(name string, own people.Logins) *mount.Person {
 	if err != nil {
 		return nil
 	}
-	account, err := user.Lookup(r.Account(people.Machine{Logins: own}))
+	account, err := user.Lookup(r.Account(people.MachineLogins{Logins: own}))
 	if err != nil {
 		return nil
 	}

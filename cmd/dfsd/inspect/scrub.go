@@ -141,7 +141,7 @@ func (u scrubs) healthOfReplicas() admin.Health {
 func (u scrubs) replicaMetrics() []admin.Metric {
 	h := u.Healer.Health()
 	st := u.Scrubber.State()
-	kind := func(k string) []admin.Label { return []admin.Label{{Name: "kind", Value: k}} }
+	kind := func(k string) []admin.MetricLabel { return []admin.MetricLabel{{Name: "kind", Value: k}} }
 	const found = "Replicas in this peer's store found bad."
 	return []admin.Metric{
 		{Name: "dfs_bad_replicas_total", Help: found, Counter: true, Labels: kind("rotten"), Value: float64(h.Rotten)},

@@ -25,12 +25,12 @@ import (
 type Snapshotter struct {
 	Store   *drive.Store
 	Roster  *roster.Roster
-	Levels  *roster.Levels
+	Levels  *roster.LevelTracker
 	Flushes *drive.Flushes
 	Taker   *snapshot.Taker
 	Counter *snapshot.Counter
 	IDs     people.IDs
-	Stores  member.Verifier
+	Stores  member.CopyVerifier
 }
 
 // supported returns an error unless all members know snapshots.

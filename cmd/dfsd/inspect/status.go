@@ -33,18 +33,18 @@ import (
 
 // Observer describes this peer and the cluster for people and for monitoring. Only AcceptShortened changes anything.
 type Observer struct {
-	RefreshHints func(context.Context) // member.Presence.Refresh
+	RefreshHints func(context.Context) // member.PresenceReporter.Refresh
 
 	Name      string // of this peer, until the state names it
 	ID        *identity.Identity
 	Data      *datadir.Dir
 	Store     *drive.Store
-	OwnLog    *recovery.OwnLog
+	OwnLog    *recovery.LogRepairer
 	Roster    *roster.Roster
 	Members   *member.Membership
 	Net       *peer.Net
-	Addresses roster.Addresses
-	Levels    *roster.Levels
+	Addresses roster.AddressBook
+	Levels    *roster.LevelTracker
 	Keys      *crypt.KeyRing
 	Pool      *pool.Pool
 	Upkeep    *upkeep.Upkeep
@@ -53,11 +53,11 @@ type Observer struct {
 	Rewrites  *rewrite.Jobs
 	Balancer  *Balancer
 	Registry  *backups.Registry
-	Holdings  member.Holdings
-	Absences  *member.Absences
+	Holdings  member.DataLocator
+	Absences  *member.AbsenceTracker
 	Repairs   *repair.Jobs
 	Encrypter *Encrypter
-	Epochs    *recovery.Epochs
+	Epochs    *recovery.EpochManager
 	Started   *atomic.Bool // set when this peer serves
 
 	Snapshotter *Snapshotter
@@ -285,7 +285,7 @@ func (o *Observer) meanwhile(v cluster.View) string {
 }
 
 // forecast adds to s what cannot be read now, and what the next failure would cost.
-func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.Hints) error {
+func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.PeerHints) error {
 	e, err := exposureOf(o.Store, v, hints)
 	if err != nil {
 		return err

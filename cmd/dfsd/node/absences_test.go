@@ -16,7 +16,7 @@ import (
 
 // impatient makes a peer restore copies after a second of absence.
 func impatient(c *Config) {
-	c.Grace = absence.Grace{Vanished: time.Second, Planned: time.Second}
+	c.Grace = absence.GraceTimes{Vanished: time.Second, Planned: time.Second}
 	c.SurplusAfter = time.Second
 }
 

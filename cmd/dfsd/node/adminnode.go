@@ -14,12 +14,12 @@ import (
 type adminNode struct {
 	*inspect.Inspector // paths, locks and sessions
 	*inspect.Observer
-	*member.Admissions
+	*member.Admitter
 	*member.Membership
-	*member.Maintenance
+	*member.MaintenanceService
 	*inspect.Balancer
 	*backups.Registry
-	*member.Beacons
+	*member.BeaconService
 	*inspect.Auditor
 	*inspect.Encrypter
 	*inspect.Snapshotter

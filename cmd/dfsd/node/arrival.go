@@ -31,8 +31,8 @@ type arrival struct {
 	data       *datadir.Dir
 	store      *drive.Store
 	roster     *roster.Roster
-	levels     *roster.Levels
-	location   *roster.Location
+	levels     *roster.LevelTracker
+	location   *roster.OwnAddresses
 	membership *member.Membership
 	blocks     segment.Identity
 	mounted    *drive.Mount

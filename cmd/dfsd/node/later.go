@@ -24,8 +24,8 @@ import (
 type later struct{ n *Node }
 
 var (
-	_ member.Verifier    = later{}
-	_ pool.LoggedExtents = later{}
+	_ member.CopyVerifier = later{}
+	_ pool.LoggedExtents  = later{}
 )
 
 // followLog adds the log's callbacks to o. Nearly every part proposes to the log, and some also follow it.
@@ -37,7 +37,7 @@ func (l later) followLog(o raft.Options) raft.Options {
 	o.OnReset = func(index uint64) { n.subscriber.OnReset(index) }
 	o.OnUnprepared = func() { n.mounted.Driver.Unprepared() }
 	o.OnFetched = l.catchingUp
-	o.OnReleased = func(s lease.Seen) { n.mounted.Driver.Released(s); n.store.Releases.Open(s) }
+	o.OnReleased = func(s lease.IndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Open(s) }
 	o.OnLease = func(until time.Duration) { n.mounted.Driver.Leased(until) }
 	o.OnLeader = func(term uint64, leading bool) { n.lead.leads(term, leading) }
 	o.OnStandby = l.setStandby
@@ -81,7 +81,7 @@ func (l later) Verified(id cluster.PeerID) bool { return l.n.upkeep.Verified(id)
 
 func (l later) giveUp(ids []cluster.PeerID) error { return l.n.epochs.GiveUp(ids) }
 
-func (l later) Standing(ctx context.Context, id cluster.PeerID) (member.Standing, error) {
+func (l later) Standing(ctx context.Context, id cluster.PeerID) (member.StoreCondition, error) {
 	return l.n.upkeep.Standing(ctx, id)
 }
 

@@ -27,7 +27,7 @@ type leadership struct {
 	leading *atomic.Bool
 	lapsed  chan struct{} // capacity 1: the lease of some mount has certainly ended
 
-	members *member.Leader
+	members *member.LeaderDuties
 	mounts  *drive.Leader
 }
 
@@ -38,7 +38,7 @@ func (n *Node) newLeadership(repairer *repair.Repairer) *leadership {
 		defer v.Close()
 		return v.Index()
 	}}
-	l.members = &member.Leader{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
+	l.members = &member.LeaderDuties{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
 		Holdings: n.Membership.Holdings, Levels: n.levels, Verifier: n.upkeep, Absences: n.absences,
 		VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
 	l.mounts = &drive.Leader{Log: n.log, Store: n.store, Roster: n.roster,

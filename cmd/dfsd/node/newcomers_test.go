@@ -55,10 +55,10 @@ func TestEveryMemberKnowsANewToken(t *testing.T) {
 			must(t, err)
 			token, err := identity.ParseToken(made.Text)
 			must(t, err)
-			_, _, _, err = follower.Admissions.TokenKey(token.ID)
+			_, _, _, err = follower.Admitter.TokenKey(token.ID)
 			must(t, err)
 		}
-		if _, _, _, err := follower.Admissions.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.NotExist) {
+		if _, _, _, err := follower.Admitter.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.NotExist) {
 			t.Errorf("an unknown token: %v", err)
 		}
 	})

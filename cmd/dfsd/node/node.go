@@ -93,14 +93,15 @@ type Config struct {
 	CutOff     time.Duration
 	// After a failure the dead mount stays in place, because another daemon follows and replaces it.
 	KeepMount bool
-	Holder    *holder.Link  // keeps the mount alive for the next daemon; nil: it ends with this one
-	NoSidecar bool          // the control plane is turned off on this peer
-	Guard     []string      // command of the mount's guard; empty: there is none
-	Echo      []string      // command of dfs-echo; likewise
-	Inotify   string        // see drive.Config
-	OldKernel bool          // behave as on kernels before 6.16 (tests)
-	OldFiles  bool          // every file counts as old enough for a long name (tests)
-	Grace     absence.Grace // time after which the copies of an absent member are made elsewhere; zero: the default
+	Holder    *holder.Link // keeps the mount alive for the next daemon; nil: it ends with this one
+	NoSidecar bool         // the control plane is turned off on this peer
+	Guard     []string     // command of the mount's guard; empty: there is none
+	Echo      []string     // command of dfs-echo; likewise
+	Inotify   string       // see drive.Config
+	OldKernel bool         // behave as on kernels before 6.16 (tests)
+	OldFiles  bool         // every file counts as old enough for a long name (tests)
+	// time after which the copies of an absent member are made elsewhere; zero: the default
+	Grace absence.GraceTimes
 	// Everything must have been well for this time before surplus copies are deleted; default 1 h.
 	SurplusAfter  time.Duration
 	RepairRate    int64         // bytes a second that repair copies, and that balancing moves; 0 no limit
@@ -140,19 +141,19 @@ type Node struct {
 	// Others.
 	port          *peer.Listeners
 	net           *peer.Net
-	location      *roster.Location
+	location      *roster.OwnAddresses
 	roster        *roster.Roster
-	levels        *roster.Levels
-	presence      *member.Presence
-	introductions *member.Introductions
-	epochs        *recovery.Epochs
-	absences      *member.Absences
-	records       *member.Records
+	levels        *roster.LevelTracker
+	presence      *member.PresenceReporter
+	introductions *member.NewcomerExchange
+	epochs        *recovery.EpochManager
+	absences      *member.AbsenceTracker
+	records       *member.RecordUpdater
 	sharer        *events.Sharer
 
 	// The log and the state.
-	ownLog      *recovery.OwnLog
-	state       *datadir.State
+	ownLog      *recovery.LogRepairer
+	state       *datadir.StateStore
 	checkpoints *checkpoint.Saver
 	store       *drive.Store
 	subscriber  *drive.Subscriber
@@ -177,7 +178,7 @@ type Node struct {
 	started atomic.Bool // this peer serves
 	leading atomic.Bool
 	standby clock.Standby
-	stage.Exit
+	stage.ExitSwitch
 }
 
 // Open opens the data directory or fills a new one. With a token it joins that cluster, and without one it can create a

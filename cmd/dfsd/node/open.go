@@ -113,7 +113,7 @@ func (n *Node) subscribe() {
 
 // serveOthers answers requests of other peers, except those for the log and blocks.
 func (n *Node) serveOthers() {
-	may := roster.Roles{Roster: n.roster}
+	may := roster.RoleChecker{Roster: n.roster}
 	n.net.Serve(wire.KindRecall, wire.KindRecall, n.mounted.ServeRecall)
 	n.net.Serve(message.KindFlush, message.KindFlush, n.Snapshotter.Flushes.Serve)
 	n.net.Serve(stall.Kind, stall.Kind, n.data.Stalls.Serve)

@@ -13,11 +13,11 @@ import (
 
 // openAdmin creates the parts that answer requests, and the host of the control plane.
 func (n *Node) openAdmin() (err error) {
-	at := roster.Addresses{Own: n.location, Roster: n.roster, Net: n.net}
-	n.Beacons = member.NewBeacons(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
-	n.Admissions = &member.Admissions{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
+	at := roster.AddressBook{Own: n.location, Roster: n.roster, Net: n.net}
+	n.BeaconService = member.NewBeacons(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
+	n.Admitter = &member.Admitter{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
 		Levels: n.levels, Net: n.net, Addresses: at}
-	n.Maintenance = &member.Maintenance{Members: n.Membership, Absences: n.absences,
+	n.MaintenanceService = &member.MaintenanceService{Members: n.Membership, Absences: n.absences,
 		Holdings: n.Membership.Holdings, Levels: n.store.Machine,
 		Copying: func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }}
 

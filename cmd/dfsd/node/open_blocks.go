@@ -35,7 +35,7 @@ func (n *Node) openBlocks(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	may := roster.Roles{Roster: n.roster}
+	may := roster.RoleChecker{Roster: n.roster}
 	n.net.Serve(wire.KindBlock, wire.KindRecall-1,
 		remote.Guard(remote.Chained(remote.Handler(n.upkeep.Blocks), n.net, n.reachesDirectly), may.Changes, may.Admin))
 	return nil

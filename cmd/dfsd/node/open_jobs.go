@@ -46,7 +46,7 @@ func (n *Node) openJobs() {
 	n.Registry = &backups.Registry{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts,
 		Propose: n.store.Propose,
 		Member:  n.roster.Member, Serving: n.started.Load, Event: n.events.Add, Expected: n.expectedPeers,
-		Secrets: backups.Secrets{Data: n.data.Path, Cipher: n.data.Cipher}}
+		Secrets: backups.SecretStore{Data: n.data.Path, Cipher: n.data.Cipher}}
 }
 
 func (n *Node) runJobs(ctx context.Context) error {

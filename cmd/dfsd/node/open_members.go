@@ -19,17 +19,17 @@ import (
 func (n *Node) openMembers(known []cluster.Member) (err error) {
 	self := n.id.ID()
 	facts := n.store.Client
-	n.levels = &roster.Levels{Roster: n.roster, Now: facts.Machine}
+	n.levels = &roster.LevelTracker{Roster: n.roster, Now: facts.Machine}
 	n.keys = member.NewRing(n.id, facts)
 	n.keys.AvoidAES = n.roster.AnyLacksAES
-	n.introductions = &member.Introductions{Self: self, Net: n.net, State: facts, Roster: n.roster}
+	n.introductions = &member.NewcomerExchange{Self: self, Net: n.net, State: facts, Roster: n.roster}
 	n.sharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
-		Events: n.events, Paths: events.Paths{Dir: n.data.Path, Cipher: n.data.Cipher}}
+		Events: n.events, Paths: events.PathStore{Dir: n.data.Path, Cipher: n.data.Cipher}}
 
 	holdings := &drive.Holdings{Store: n.store, Roster: n.roster}
-	n.absences = &member.Absences{
+	n.absences = &member.AbsenceTracker{
 		Self: self, Log: n.log, State: facts, Roster: n.roster, Levels: facts.Machine, Group: facts.Group,
-		Grace: absence.Grace{
+		Grace: absence.GraceTimes{
 			Vanished: cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished),
 			Planned:  cmp.Or(n.cfg.Grace.Planned, absence.Default.Planned),
 		},
@@ -38,7 +38,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	}
 
 	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
-	n.Membership = member.NewMembership(member.Parts{
+	n.Membership = member.NewMembership(member.Dependencies{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
 		Holdings: holdings, Removed: later{n}.removed,
 		WaitsFor: n.ownLog.WaitsFor, Early: n.early.Changes, Redone: n.early.Redone,
@@ -48,8 +48,9 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		return err
 	}
 
-	n.epochs, err = recovery.OpenEpochs(recovery.Parts{Local: n.ownLog.Local, State: facts, Members: n.Membership,
-		OwnLog: n.ownLog, Unsent: later{n}.unsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
+	n.epochs, err = recovery.OpenEpochs(recovery.Dependencies{LocalPeer: n.ownLog.LocalPeer, State: facts,
+		Members: n.Membership,
+		OwnLog:  n.ownLog, Unsent: later{n}.unsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
 	if err != nil {
 		return err
 	}
@@ -63,7 +64,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 
 // openRecords brings this peer's identity up to date.
 func (n *Node) openRecords() error {
-	n.records = &member.Records{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk, State: n.store.Client,
+	n.records = &member.RecordUpdater{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk, State: n.store.Client,
 		Roster: n.roster, Keys: n.keys, Events: n.events}
 	if err := n.records.EncryptLocalData(); err != nil {
 		return err
@@ -94,7 +95,7 @@ func (n *Node) openGossip() error {
 		return err
 	}
 
-	n.presence = &member.Presence{
+	n.presence = &member.PresenceReporter{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
 		Roster: n.roster, Location: n.location, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
 		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.Awaits, Round: n.round,
@@ -105,7 +106,7 @@ func (n *Node) openGossip() error {
 	n.net.OnGossip(g.Accept)
 	n.net.OnPacket(g.Receive)
 	n.net.OnJoin(identity.NewAdmission(identity.AdmissionOptions{
-		Admitter: n.Admissions, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
+		Admitter: n.Admitter, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
 		Told: n.Auditor.Joined,
 	}).Serve)
 	return nil

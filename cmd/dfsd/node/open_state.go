@@ -27,8 +27,8 @@ import (
 // openState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
 func (n *Node) openState() (err error) {
 	n.session.ID.Store(statelog.RandomSession())
-	n.ownLog, err = recovery.OpenOwnLog(recovery.Local{ID: n.id, Data: n.data, Log: n.log, Events: n.events,
-		Net: n.net, Roster: n.roster, Exit: &n.Exit})
+	n.ownLog, err = recovery.OpenOwnLog(recovery.LocalPeer{ID: n.id, Data: n.data, Log: n.log, Events: n.events,
+		Net: n.net, Roster: n.roster, Exit: &n.ExitSwitch})
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (n *Node) openState() (err error) {
 		}
 	}
 
-	var rot *recovery.RottenLog
+	var rot *recovery.CorruptLogError
 	if errors.As(err, &rot) {
 		if err = n.mendState(func(m *state.Machine) error { return n.ownLog.Lose(m, rot.Err) }); err == nil {
 			err = n.tryState(true)
@@ -62,7 +62,7 @@ func (n *Node) openCheckpoint() error {
 	return n.checkpoints.Open(last)
 }
 
-// tryState opens the state and the log as they are on the disk. It may return a *RottenLog or an *unusableState.
+// tryState opens the state and the log as they are on the disk. It may return a *CorruptLogError or an *unusableState.
 func (n *Node) tryState(mayBeEmpty bool) error {
 	m, err := n.openMachine()
 	switch {
@@ -83,7 +83,7 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 
 	n.state.StayBehind(group)
 	n.store = &drive.Store{Log: n.log, Leaving: later{n}.leaving, Client: &statelog.Client{
-		Group: group, Machine: m, Session: &n.session, Releases: &statelog.Releases{},
+		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
 		Applied: statelog.NewApplied(m.Applied(), group.ReadIndex, later{n}.advice, n.net.Stretch),
 		CutOff:  statelog.NewCutOff(later{n}.cutOff),
 	}}
@@ -156,7 +156,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 
 	switch {
 	case errors.Is(err, fault.Corrupt):
-		return nil, &recovery.RottenLog{Err: err}
+		return nil, &recovery.CorruptLogError{Err: err}
 	case errors.Is(err, fault.Conflict):
 		return nil, &unusableState{err}
 	case err != nil:
@@ -173,7 +173,7 @@ const farFrom = time.Millisecond
 // connections while it travels needs hundreds of pings to reach farFrom.
 const movedFrom = 10 * time.Millisecond
 
-// delays implements raft.Delays.
+// delays implements raft.DelaySource.
 type delays struct {
 	*peer.Net
 	levels level.Source

@@ -32,7 +32,7 @@ func (n *Node) Remainder() drive.Remainder { return n.mounted.Remainder() }
 func (n *Node) runToEnd(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	n.Exit.Set(fail)
+	n.ExitSwitch.Set(fail)
 
 	stopped := n.mounted.SealInTime(ctx)
 	err := n.run(ctx, fail)
@@ -47,7 +47,7 @@ func (n *Node) runToEnd(ctx context.Context) error {
 		err = nil // it was stopped while it waited for the others
 	}
 
-	var strange *datadir.MisfitError
+	var strange *datadir.PartMismatchError
 	if err != nil && !errors.As(err, &strange) {
 		if gone := n.data.InPlace(); gone != nil { // err only tells how the loss was noticed
 			n.log.Info("ended", "err", err)
@@ -75,7 +75,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	defer links.End()
 	links.Run("transport", n.net.Run)
 	links.Run("addresses", func(ctx context.Context) error { return n.location.Run(ctx, n.cfg.Machine.FollowAddrs) })
-	links.Run("beacons", n.Beacons.Run)
+	links.Run("beacons", n.BeaconService.Run)
 	links.Run("gossip", n.presence.Gossip.Run)
 	links.Run("block store", n.upkeep.Blocks.Run)
 	links.Run("pool", n.pool.Run)
@@ -99,7 +99,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	chores.Run("leader's chores", n.lead.run)
 	chores.Run("jobs", n.runJobs)
 	chores.Run("busiest leads", func(ctx context.Context) error {
-		next := &member.Candidates{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
+		next := &member.LeaderCandidates{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
 		return n.store.Group.FollowBusiest(ctx, next.Fit)
 	})
 	chores.Run("audit", n.Auditor.Run)
@@ -268,7 +268,7 @@ func (n *Node) spreadEnd(ctx context.Context) {
 func (n *Node) watchSleep(ctx context.Context) error {
 	mount := &drive.Sleeper{Mounted: n.mounted}
 	defer mount.Wake()
-	if err := n.cfg.Machine.WatchSleep(ctx, suspend.All{n.absences, n.plane, mount}); err != nil {
+	if err := n.cfg.Machine.WatchSleep(ctx, suspend.MultiSleeper{n.absences, n.plane, mount}); err != nil {
 		n.log.Info("the others will not be told when this machine is suspended", "err", err)
 	}
 	return nil

@@ -5,7 +5,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// mayStandBy implements raft.Rests.Standby. Pins and watchers must follow each change within a second.
+// mayStandBy implements raft.IdlePolicy.Standby. Pins and watchers must follow each change within a second.
 func (l later) mayStandBy() (may, eager bool) {
 	n := l.n
 	pins, pending := n.Pinner.Pins.Counts()

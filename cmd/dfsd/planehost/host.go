@@ -135,7 +135,7 @@ func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Liste
 }
 
 // Applied implements state.Subscriber.
-func (p *Host) Applied(a state.Applied) {
+func (p *Host) Applied(a state.AppliedEntry) {
 	p.wakeRecorder()
 	for _, c := range a.Changes {
 		what, ok := c.What.(*plane.Change)
@@ -280,7 +280,7 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 				return res, err
 			}
 		default:
-			return res, roster.Roles{Roster: p.Roster}.Advise(err)
+			return res, roster.RoleChecker{Roster: p.Roster}.Advise(err)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (p *Host) Metrics() []admin.Metric {
 	var out []admin.Metric
 	state := func(name, help, state string, counter bool, n uint64) {
 		out = append(out, admin.Metric{Name: name, Help: help, Counter: counter,
-			Labels: []admin.Label{{Name: "state", Value: state}}, Value: float64(n)})
+			Labels: []admin.MetricLabel{{Name: "state", Value: state}}, Value: float64(n)})
 	}
 	const now, ended = "Tasks that wait or run now.", "Tasks that have ended."
 	state("dfs_tasks", now, "pending", false, s.Pending)
@@ -38,7 +38,7 @@ func (p *Host) Metrics() []admin.Metric {
 
 	queues, _ := v.Queues() // without them the rest still counts
 	for _, q := range queues[:min(len(queues), mostQueues)] {
-		name := []admin.Label{{Name: "queue", Value: strings.ToValidUTF8(q.Name, "\uFFFD")}}
+		name := []admin.MetricLabel{{Name: "queue", Value: strings.ToValidUTF8(q.Name, "\uFFFD")}}
 		out = append(out,
 			admin.Metric{Name: "dfs_queue_ready_messages", Help: "Messages that wait for a receiver.", Labels: name,
 				Value: float64(q.Ready)},

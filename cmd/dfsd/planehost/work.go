@@ -23,9 +23,10 @@ const KindRelay = wire.KindPlane + 2
 type workerHint struct{ link.LastReport }
 
 // Work returns the part of the report that is gossiped.
-func (h *workerHint) Work() gossip.Work {
+func (h *workerHint) Work() gossip.TaskCapacity {
 	w := h.Get()
-	return gossip.Work{Slots: w.Slots, Room: w.Capacity, Busy: w.OtherLoad, Memory: w.Memory, Runtimes: w.Runtimes}
+	return gossip.TaskCapacity{Slots: w.Slots, Room: w.Capacity, Busy: w.OtherLoad, Memory: w.Memory,
+		Runtimes: w.Runtimes}
 }
 
 // Address returns the address of the JSON protocol.
@@ -96,7 +97,7 @@ func (p *Host) ServeRelay(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 	}
 	// the other verbs feed or signal a task, which needs the right to make changes
 	if verb != link.SidecarVerb+"output" {
-		if err := (roster.Roles{Roster: p.Roster}).Changes(from); err != nil {
+		if err := (roster.RoleChecker{Roster: p.Roster}).Changes(from); err != nil {
 			return nil, err
 		}
 	}

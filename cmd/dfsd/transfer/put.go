@@ -17,7 +17,7 @@ import (
 )
 
 // PutFile implements admin.Node. The bytes go into a draft beside the file, which is renamed after its sync.
-func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Transfer) error {
+func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.FileStream) error {
 	u := upload{ask: ask, user: k.userOf(ctx)}
 	u.user.Umask = uint32(ask.Umask.Perm())
 	parent, name := path.Split(path.Clean("/" + string(ask.Path)))

@@ -18,7 +18,7 @@ const listPage = 1024 // entries that are read at once
 
 // GetFile implements admin.Node.
 func (k *Keeper) GetFile(
-	ctx context.Context, ask admin.FileAsk, to admin.Transfer, found func(admin.FileEntry) error,
+	ctx context.Context, ask admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
 ) error {
 	name := string(ask.Path)
 	return k.visitFor(ctx, ask, func(ctx context.Context, t tree) error {

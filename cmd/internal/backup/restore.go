@@ -253,7 +253,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 		return err
 	}
 
-	begun := backups.Restore{Mark: admin.Path(filepath.ToSlash(markOf(r.Dir, files.ID))), Command: r.command(files)}
+	begun := backups.RestoreNote{Mark: admin.Path(filepath.ToSlash(markOf(r.Dir, files.ID))), Command: r.command(files)}
 	if err := begun.Save(r.Client.Data()); err != nil {
 		r.Note("dfsctl status will not show this restore: " + fault.Text(err))
 	}

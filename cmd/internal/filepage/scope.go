@@ -35,7 +35,7 @@ type Scope struct {
 	// the targets of symbolic links. The routes are directly below Prefix.
 	Dashboard bool
 	// Account is that of the calling thread, for the connections to the daemon. nil: the user of this process.
-	Account admin.Account
+	Account admin.Impersonator
 }
 
 func (s Scope) reads() bool    { return !s.UploadOnly }

@@ -15,7 +15,7 @@ import (
 type leader struct {
 	p     *peer
 	term  uint64
-	table *lease.Table
+	table *lease.HolderTable
 	own   uint64 // index of the first entry of the term; 0 if it is not committed
 	busy  time.Duration
 	taken map[proposal]bool // proposals of this term that are committed or being appended

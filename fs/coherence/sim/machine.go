@@ -24,13 +24,13 @@ type machine struct {
 	*state.Machine
 	index uint64 // of the last entry
 	setup uint64 // number of entries before the simulation begins
-	did   state.Applied
+	did   state.AppliedEntry
 	peer  cluster.PeerID
 	modes uint32
 }
 
 // Applied implements state.Subscriber.
-func (m *machine) Applied(a state.Applied) { m.did = a }
+func (m *machine) Applied(a state.AppliedEntry) { m.did = a }
 
 // Reset implements state.Subscriber.
 func (m *machine) Reset(uint64) {}
@@ -73,7 +73,7 @@ const seqsUsed = 10
 
 func (m *machine) put(p raft.Proposal) (meta.Result, error) {
 	m.index++
-	m.did = state.Applied{}
+	m.did = state.AppliedEntry{}
 	raw, err := m.Apply(m.index, []raft.Proposal{p})
 	if err != nil {
 		return meta.Result{}, err

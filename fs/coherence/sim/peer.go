@@ -316,8 +316,8 @@ func (p *peer) lose() {
 	p.s.open(&p.work)
 }
 
-func (p *peer) release(seen lease.Seen) {
-	p.holder.Release(lease.Release{Released: seen})
+func (p *peer) release(seen lease.IndexSet) {
+	p.holder.Release(lease.ReleaseNotice{Released: seen})
 	if p.mount != nil {
 		p.mount.Release(p.holder.Released())
 	}
@@ -326,7 +326,7 @@ func (p *peer) release(seen lease.Seen) {
 
 // run is the loop of Driver.Run and of the replica's reports.
 func (p *peer) run() {
-	var told lease.Seen
+	var told lease.IndexSet
 	for {
 		p.s.waitFor(&p.work, 20*time.Millisecond)
 		p.pass()

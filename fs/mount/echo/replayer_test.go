@@ -63,10 +63,10 @@ func (r *rig) lock() (unlock func()) {
 	return r.mu.Unlock
 }
 
-func (r *rig) Applied(a state.Applied) { r.replayer.Queue.Add(new(meta.ChangeOf(a))) }
-func (r *rig) Reset(uint64)            {}
-func (r *rig) Has(meta.Ino) bool       { defer r.lock()(); return true }
-func (r *rig) Remembered() []meta.Ino  { return nil }
+func (r *rig) Applied(a state.AppliedEntry) { r.replayer.Queue.Add(new(meta.ChangeOf(a))) }
+func (r *rig) Reset(uint64)                 {}
+func (r *rig) Has(meta.Ino) bool            { defer r.lock()(); return true }
+func (r *rig) Remembered() []meta.Ino       { return nil }
 
 func (r *rig) Released(context.Context, uint64) error { defer r.lock()(); return r.unreleased }
 

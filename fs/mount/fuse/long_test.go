@@ -61,7 +61,9 @@ func mountLong(t *testing.T, o Options) *longMount {
 	var fs *vfs.FS
 	m.Driver = coherence.NewDriver(longStart, coherence.Options{
 		Session: 1, Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
-		Acked: func(lease.Seen) {}, Rejoin: func() {}, Now: clock.Boot, Open: func() []meta.Ino { return fs.Opened() },
+		Acked: func(lease.IndexSet) {}, Rejoin: func() {}, Now: clock.Boot, Open: func() []meta.Ino {
+			return fs.Opened()
+		},
 	})
 	m.Released(lease.NewSeen(longStart, nil))
 	fs = d.BareOn(d.Meta, d.Blocks, m, vfs.Options{})

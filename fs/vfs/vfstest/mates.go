@@ -107,7 +107,7 @@ func (s mate) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 }
 
 // Applied implements state.Subscriber.
-func (m *Mates) Applied(a state.Applied) {
+func (m *Mates) Applied(a state.AppliedEntry) {
 	for _, c := range a.Changes {
 		if ch, ok := c.What.(*meta.Change); ok && m.B != nil && !m.Deaf.Load() {
 			m.A.Applied(*ch)

@@ -39,11 +39,11 @@ type coherent struct {
 	have     int                // the first change in sim.changes that this replica does not have
 	sent     []coherence.Notify // to the kernel
 	begun    map[uint64]bool    // those that it is carrying out
-	released lease.Seen         // as far as this mount knows
+	released lease.IndexSet     // as far as this mount knows
 }
 
 // Applied implements state.Subscriber.
-func (s *sim) Applied(a state.Applied) { s.changes = append(s.changes, meta.ChangeOf(a)) }
+func (s *sim) Applied(a state.AppliedEntry) { s.changes = append(s.changes, meta.ChangeOf(a)) }
 
 // Reset implements state.Subscriber.
 func (s *sim) Reset(uint64) {}

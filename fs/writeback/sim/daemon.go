@@ -27,7 +27,7 @@ type daemon struct {
 	ended   []uint64      // sessions that this entry ends
 
 	prepared  uint64 // ID of the prepared entry
-	reported  lease.Seen
+	reported  lease.IndexSet
 	proposals map[uint64]*proposal // by Seq, until their outcome is known
 	opening   *proposal            // of the session
 	skips     int                  // installed snapshots
@@ -94,7 +94,7 @@ func (d *daemon) Started() {
 	m.coherent = &coherent{core: coherence.NewCore(d.Session, d.machine.Applied()), begun: map[uint64]bool{}}
 	d.entry = nil
 	d.ended = nil
-	d.reported = lease.Seen{}
+	d.reported = lease.IndexSet{}
 	d.pages = nil
 	d.leaseUntil = 0
 	d.proposals = map[uint64]*proposal{}
@@ -138,7 +138,7 @@ type follower struct{ d *daemon }
 
 func (f follower) Reset(uint64) {}
 
-func (f follower) Prepared(a state.Applied) {
+func (f follower) Prepared(a state.AppliedEntry) {
 	f.d.entry = []meta.Change{{Index: a.Index, ShowsEarlier: a.ShowsEarlier}}
 	for _, c := range a.Changes {
 		if what, ok := c.What.(*meta.Change); ok {
@@ -147,17 +147,17 @@ func (f follower) Prepared(a state.Applied) {
 	}
 }
 
-func (f follower) Applied(a state.Applied) {
+func (f follower) Applied(a state.AppliedEntry) {
 	f.Prepared(a)
 	for _, c := range a.Changes {
-		if facts, ok := c.What.(*state.Facts); ok {
+		if facts, ok := c.What.(*state.FactChanges); ok {
 			f.d.ended = append(f.d.ended, facts.Ended...)
 		}
 	}
 }
 
 // Prepared implements rafttest.Mount.
-func (d *daemon) Prepared(p *raft.Prepare) {
+func (d *daemon) Prepared(p *raft.PrepareRequest) {
 	if d.machine.Prepare(p.Index, p.Proposals) != nil {
 		return // the machine has the entry from a snapshot
 	}

@@ -115,9 +115,9 @@ func (s *sim) beginJoined() {
 
 	token := state.Token{ID: state.TokenID{1}, Uses: raftPeers + 1}
 	apply(state.Encode(state.Genesis{First: statetest.Member(0)}))
-	apply(state.Encode(state.TokenCreate{Token: token}))
+	apply(state.Encode(state.CreateToken{Token: token}))
 	for n := 1; n < peers; n++ {
-		apply(state.Encode(state.Admit{Token: token.ID, Member: statetest.Member(n)}))
+		apply(state.Encode(state.AdmitMember{Token: token.ID, Member: statetest.Member(n)}))
 	}
 	apply(meta.Encode(meta.Format{Mode: 0o755, Time: 1}))
 	res, _ := meta.ResultOf(apply(meta.Encode(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1})))

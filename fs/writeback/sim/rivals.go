@@ -56,7 +56,7 @@ var _ state.Subscriber = listener{}
 
 func (listener) Reset(uint64) {}
 
-func (l listener) Applied(a state.Applied) {
+func (l listener) Applied(a state.AppliedEntry) {
 	for _, m := range l.mounts {
 		if m.coherent == nil {
 			m.hear(meta.ChangeOf(a))

@@ -69,7 +69,7 @@ func (c *Cluster) apply(body []byte) ([]byte, error) {
 }
 
 // Applied implements state.Subscriber. It is called with mu held.
-func (c *Cluster) Applied(a state.Applied) {
+func (c *Cluster) Applied(a state.AppliedEntry) {
 	for _, x := range a.Changes {
 		ch, ok := x.What.(*plane.Change)
 		if !ok {
